@@ -1,24 +1,35 @@
 //! `qlab ab`: whether a version is slower than another, on one noisy host machine.
 //!
-//! Each round measures the old version twice, the new one and the floor, in random order. The new version is compared with the old one
-//! in the same round, and the old one with itself, which shows the noise of that hour. A difference counts only if it exceeds both.
-//! Messages and syncs are counted before, in a round without the floor in which the systems are idle.
+//! Each round measures the old version twice and the new one once. The new version is compared with the old one in the same round, and
+//! the old one with itself, which shows the noise. A difference counts only if it exceeds both chance and noise. There are three stages:
+//!
+//! - **idle** counts the messages and syncs of an operation.
+//! - **together** measures the processor time of an operation. The versions and the floor run at once on one processor, so every
+//!   change of its speed affects all alike. The loop is closed, which limits the size of batches. At a fixed high rate, a slower
+//!   version would make larger batches, and their savings would hide most of its additional work.
+//! - **alone** measures latency and processor time at a low rate, with one version at a time.
 //!
 //! | module | what it holds |
 //! |---|---|
 //! | [`programs`] | the two programs, which are built first if they are given as git revisions |
-//! | [`decision`] | the statistics, and the answer |
+//! | [`round`] | the measured rows |
+//! | [`figure`] | the statistics of each figure |
+//! | [`decision`] | the answer |
 
 pub mod decision;
+pub mod figure;
 pub mod programs;
+pub mod round;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
+use std::thread;
 
 use anyhow::{Context, bail, ensure};
 use clap::{Args, builder::PossibleValuesParser};
 use indicatif::ProgressBar;
 use qlab_report::ratios::{FLOOR, Metric};
+use qlab_report::rows::Spread;
 use qlab_report::statistics::DIFFERENCES_MAX;
 use qlab_report::{Cell, Output};
 use rand::SeedableRng;
@@ -26,21 +37,40 @@ use rand::seq::SliceRandom;
 use rand_pcg::Pcg32;
 use tempfile::TempDir;
 
-use self::decision::{Answer, Decision, Round};
+use self::decision::Decision;
+use self::figure::{Answer, Figure};
 use self::programs::Version;
+use self::round::{Round, Rounds};
 use crate::common::console;
+use crate::common::cores::Cores;
 use crate::common::interrupt::Interrupt;
 use crate::run::plan::System;
 
-/// The load under which messages and syncs are counted. An operation ends before the next one begins, so they share none.
-const IDLE_LOAD: &str = "open:100/constant";
+const VERSIONS: &[Arm] = &[Arm::Old, Arm::OldAgain, Arm::New];
+/// An operation ends before the next one begins, so they share no messages and syncs.
+const IDLE: Stage<'_> = Stage {
+    arms: VERSIONS,
+    load: "open:100/constant",
+    warmup: "200ms",
+    measure: "2s",
+    shares_processor: false,
+};
+/// 128 is the largest number of clients that every size of values allows.
+const TOGETHER: Stage<'_> = Stage {
+    arms: &[Arm::Old, Arm::OldAgain, Arm::New, Arm::Floor],
+    load: "closed:128",
+    warmup: "500ms",
+    measure: "2s",
+    shares_processor: true,
+};
 
 const EXAMPLES: &str = "\
 The answer is FASTER, SLOWER, SAME or CANNOT TELL. The processor time of an
-operation decides, because it is less noisy than latency and throughput. SAME
-means that any change of it is below 5 %. The new version is also SLOWER if an
-idle system needs more disk syncs or messages for an operation, or if only the
-old version keeps up with the load.
+operation decides. It is measured while the versions run together on one
+processor, so noise affects them alike. SAME means that any change of it is
+below 5 %. The new version is also SLOWER if it loses half of its throughput,
+if it needs more disk syncs, messages or processor time at a low rate, or if
+only the old version keeps up with a load. Latency decides nothing.
 
 Examples:
   qlab ab main                         a git revision against this program
@@ -64,15 +94,14 @@ pub struct AbArgs {
     /// System under test.
     #[arg(long, value_name = "NAME", default_value = "raft", value_parser = PossibleValuesParser::new(System::names()))]
     pub system: String,
-    /// The load; an open loop, so that both versions do the same work. At lower rates, the processor time of an operation varies
-    /// more; the rate must be below the capacity.
-    #[arg(long, default_value = "open:20000")]
+    /// The load of a version that runs alone, for its latency: an open loop below the capacity.
+    #[arg(long, default_value = "open:1000/constant")]
     pub load: String,
-    /// Number of rounds, 6 to 20. Each takes about 20 seconds. Up to two more replace rounds in which a version did not keep up.
+    /// Number of rounds, 6 to 20. Each takes about 12 seconds. Up to two more replace rounds in which a version did not keep up.
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u64).range(6..=DIFFERENCES_MAX as u64))]
     pub rounds: u64,
-    /// Duration of each measurement.
-    #[arg(long, value_name = "TIME", default_value = "3s")]
+    /// Duration of each measurement with --load.
+    #[arg(long, value_name = "TIME", default_value = "1s")]
     pub measure: String,
     /// Print one JSON object with the rows of all rounds instead of the table.
     #[arg(long)]
@@ -91,15 +120,25 @@ enum Arm {
     Floor,
 }
 
+/// How the rounds of a stage are measured.
+#[derive(Clone, Copy, Debug)]
+struct Stage<'a> {
+    arms: &'a [Arm],
+    load: &'a str,
+    warmup: &'a str,
+    measure: &'a str,
+    /// Whether the arms run at once on one processor, instead of one after the other on all.
+    shares_processor: bool,
+}
+
 /// Measures both versions, and prints the answer. Fails if they cannot be measured.
 pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
     let old = Version::find(&args.old)?;
     let new = args.new.as_deref().map_or_else(|| Ok(Version::running()), Version::find)?;
     let interrupt = Interrupt::listen()?;
     let what = format!(
-        "{}, {}, {} rounds: {} (old) against {} (new)",
+        "{}, {} rounds: {} (old) against {} (new)",
         args.system,
-        args.load,
         args.rounds,
         old.in_words(),
         new.in_words()
@@ -111,22 +150,12 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
         new: new.program()?,
         results: tempfile::tempdir().context("cannot make a temporary folder")?,
         interrupt,
-        progress: console::progress(args.rounds + 1, "rounds{msg}"),
+        progress: console::progress(2 * args.rounds + 1, "steps{msg}"),
     };
-    let idle = comparison.rounds(IDLE_LOAD, &[Arm::Old, Arm::OldAgain, Arm::New], 1)?;
-    let loaded = match Decision::early(&idle) {
-        Some(_) => Vec::new(),
-        None => {
-            comparison.rounds(&args.load, &[Arm::Old, Arm::OldAgain, Arm::New, Arm::Floor], args.rounds)?
-        }
-    };
+    let rounds = comparison.stages()?;
     comparison.progress.finish_and_clear();
-    let decision = Decision::of(&idle, &loaded);
-    console::print(&if args.json {
-        format!("{}\n", decision::to_json(&what, &decision, &idle, &loaded))
-    } else {
-        report(&decision, &loaded)
-    })?;
+    let decision = Decision::of(&rounds);
+    console::print(&if args.json { json(&what, &decision, &rounds) } else { report(&decision, &rounds) })?;
     if decision.answer == Answer::Violated {
         console::note(format!("the run with the violation is in {}", comparison.results.keep().display()));
     }
@@ -134,16 +163,31 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// The table, if the answer needs one, and the answer.
-fn report(decision: &Decision, loaded: &[Round]) -> String {
+fn report(decision: &Decision, rounds: &Rounds) -> String {
     let answer = format!("{}: {}\n", decision.answer.name(), decision.reason);
     if decision.figures.is_empty() {
         return answer;
     }
-    let floor = decision::variation(loaded, |round| Metric::CpuPerOp.of(round.floor.as_ref()?));
-    format!(
-        "{}\nThe speed of this host machine varied by {floor}, so versions are only compared within a round.\n{answer}",
-        console::table(&decision::layout(&decision.figures))
-    )
+    let floors = rounds.together.iter().filter_map(|round| Metric::CpuPerOp.of(round.floor.as_ref()?));
+    let drift = Spread::of(floors).map_or_else(String::new, |Spread { min, max, .. }| {
+        format!(
+            "Between rounds, the speed of this host machine varied by {:.0} %.\n",
+            100.0 * (max / min - 1.0)
+        )
+    });
+    format!("{}\n{drift}{answer}", console::table(&figure::layout(&decision.figures)))
+}
+
+/// The answer and all rows, as one line for programs.
+fn json(what: &str, decision: &Decision, rounds: &Rounds) -> String {
+    let object = serde_json::json!({
+        "what": what,
+        "answer": decision.answer.name(),
+        "reason": decision.reason,
+        "figures": decision.figures.iter().map(Figure::to_json).collect::<Vec<_>>(),
+        "rounds": rounds,
+    });
+    format!("{object}\n")
 }
 
 /// The two programs, and what their measurement needs.
@@ -157,12 +201,30 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
+    /// Measures one stage after the other, until further ones cannot change the answer.
+    fn stages(&self) -> anyhow::Result<Rounds> {
+        let alone = Stage { load: &self.args.load, measure: &self.args.measure, ..IDLE };
+        let mut all = Rounds::default();
+        let stages = [
+            (IDLE, 1, &mut all.idle),
+            (alone, self.args.rounds, &mut all.alone),
+            (TOGETHER, self.args.rounds, &mut all.together),
+        ];
+        for (stage, wanted, rounds) in stages {
+            *rounds = self.rounds(stage, wanted)?;
+            if Decision::early(rounds).is_some() {
+                break;
+            }
+        }
+        Ok(all)
+    }
+
     /// Measures until this number of rounds can be compared, or until further rounds cannot change the answer.
-    fn rounds(&self, load: &str, arms: &[Arm], wanted: u64) -> anyhow::Result<Vec<Round>> {
+    fn rounds(&self, stage: Stage<'_>, wanted: u64) -> anyhow::Result<Vec<Round>> {
         let mut rounds: Vec<Round> = Vec::new();
         let mut comparable = 0;
         while comparable < wanted && Decision::early(&rounds).is_none() {
-            let round = self.round(load, arms.to_vec(), rounds.len() as u64 + 1)?;
+            let round = self.round(stage, rounds.len() as u64 + 1)?;
             if round.is_comparable() {
                 comparable += 1;
             } else {
@@ -177,26 +239,37 @@ impl Comparison<'_> {
         Ok(rounds)
     }
 
-    fn round(&self, load: &str, mut arms: Vec<Arm>, number: u64) -> anyhow::Result<Round> {
+    fn round(&self, stage: Stage<'_>, number: u64) -> anyhow::Result<Round> {
+        let mut arms = stage.arms.to_vec();
         arms.shuffle(&mut Pcg32::seed_from_u64(number));
+        let measure = |arm: &Arm| self.row(*arm, stage, number);
+        let rows: Vec<Cell> = if stage.shares_processor {
+            on_one_processor(&arms, measure)
+        } else {
+            arms.iter().map(measure).collect()
+        }?;
         let mut round = Round::default();
-        for arm in arms {
-            let measure = |program: &Path, system: &str| self.row(program, system, load, number);
+        for (arm, row) in arms.into_iter().zip(rows) {
             match arm {
-                Arm::Old => round.old = measure(&self.old, &self.args.system)?,
-                Arm::OldAgain => round.old_again = measure(&self.old, &self.args.system)?,
-                Arm::New => round.new = measure(&self.new, &self.args.system)?,
-                Arm::Floor => round.floor = Some(measure(&self.old, FLOOR)?),
+                Arm::Old => round.old = row,
+                Arm::OldAgain => round.old_again = row,
+                Arm::New => round.new = row,
+                Arm::Floor => round.floor = Some(row),
             }
         }
         Ok(round)
     }
 
     /// The row that a program prints.
-    fn row(&self, program: &Path, system: &str, load: &str, seed: u64) -> anyhow::Result<Cell> {
+    fn row(&self, arm: Arm, stage: Stage<'_>, seed: u64) -> anyhow::Result<Cell> {
+        let (program, system) = match arm {
+            Arm::Old | Arm::OldAgain => (&self.old, &self.args.system[..]),
+            Arm::New => (&self.new, &self.args.system[..]),
+            Arm::Floor => (&self.old, FLOOR),
+        };
         let mut command = Command::new(program);
-        command.args(["run", "--system", system, "--load", load, "--warmup", "1s", "--measure"]);
-        command.args([&self.args.measure, "--seed", &seed.to_string(), "--json", "--out"]);
+        command.args(["run", "--system", system, "--load", stage.load, "--warmup", stage.warmup]);
+        command.args(["--measure", stage.measure, "--seed", &seed.to_string(), "--json", "--out"]);
         command.arg(self.results.path()).args(&self.args.flags);
         if !self.args.flags.iter().any(|flag| flag.starts_with("--connections")) {
             // Earlier versions have another default.
@@ -214,4 +287,17 @@ impl Comparison<'_> {
         };
         Ok(row)
     }
+}
+
+/// Measures all arms at once. The processes that `measure` starts share one processor.
+fn on_one_processor(
+    arms: &[Arm],
+    measure: impl Fn(&Arm) -> anyhow::Result<Cell> + Sync,
+) -> anyhow::Result<Vec<Cell>> {
+    let processor = Cores::current();
+    thread::scope(|scope| {
+        let threads: Vec<_> =
+            arms.iter().map(|arm| scope.spawn(|| processor.pin().and_then(|()| measure(arm)))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("a measurement does not panic")).collect()
+    })
 }

@@ -1,189 +1,13 @@
 //! Whether the new version is slower, from the rows of both versions alone.
 
-use qlab_report::layout::{Layout, number, word};
-use qlab_report::ratios::Metric;
-use qlab_report::rows::Spread;
-use qlab_report::statistics::{DIFFERENCES_MAX, Estimate, percent, sign_flip};
-use qlab_report::{Cell, Reason, Verdict};
-use serde::Serialize;
+use qlab_report::Verdict;
 
-/// The change, as a logarithm, below which two versions count as the same.
-const MARGIN: f64 = 0.05;
-/// Counts per operation below this one count as this one: if clients hardly write, a few more syncs are no regression.
-const COUNT_MIN: f64 = 0.1;
-/// Share of the offered rate that a version must answer. With a few thousand random arrivals, it varies by a few percent.
-const ANSWERED_SHARE_MIN: f64 = 0.95;
+use super::figure::{Answer, Figure};
+use super::round::{Round, Rounds};
+
 /// Number of rounds with a version that did not keep up with the load after which the comparison ends. A round measures the old version
 /// twice and the new one once. So if chance is the cause, all three failures are those of the new version with a probability of 1/27.
 const OVERLOADS_MAX: usize = 3;
-
-/// The rows of one round.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct Round {
-    /// The old version.
-    pub old: Cell,
-    /// The old version, measured a second time.
-    pub old_again: Cell,
-    /// The new version.
-    pub new: Cell,
-    /// The unreplicated server of the old version; `None` if the system is idle.
-    pub floor: Option<Cell>,
-}
-
-impl Round {
-    /// Whether both versions kept up with the load. A version that did not has done other work: the operations that waited share
-    /// messages and syncs, so each needs less processor time.
-    pub fn is_comparable(&self) -> bool {
-        self.old_keeps_up() && keeps_up(&self.new)
-    }
-
-    fn old_keeps_up(&self) -> bool {
-        keeps_up(&self.old) && keeps_up(&self.old_again)
-    }
-
-    /// All rows, each with the name of its version.
-    fn rows(&self) -> impl Iterator<Item = (&'static str, &Cell)> {
-        let old = [&self.old, &self.old_again].into_iter().chain(&self.floor);
-        old.map(|row| ("old", row)).chain([("new", &self.new)])
-    }
-
-    /// The new version against the mean of both measurements of the old one, and the old one against itself, as logarithms of ratios.
-    fn differences(&self, of: impl Fn(&Cell) -> Option<f64>) -> Option<(f64, f64)> {
-        let log = |row| of(row).filter(|value| *value > 0.0).map(f64::ln);
-        let (old, old_again) = (log(&self.old)?, log(&self.old_again)?);
-        Some((log(&self.new)? - f64::midpoint(old, old_again), old_again - old))
-    }
-}
-
-/// All other reasons for doubt concern latencies, or disturb both versions by chance, which the noise shows. Throughput is compared here,
-/// because versions differ in what they call `NOT_STEADY`.
-fn keeps_up(row: &Cell) -> bool {
-    use Reason::{Errors, GeneratorBound, Silence, Stopped};
-    let is_answered = row
-        .throughput_per_s
-        .zip(row.offered_per_s)
-        .is_none_or(|(answered_per_s, due_per_s)| answered_per_s >= ANSWERED_SHARE_MIN * due_per_s);
-    let is_failure = |reason: &Reason| matches!(reason, GeneratorBound | Errors | Silence | Stopped);
-    is_answered && !row.reasons.iter().any(is_failure)
-}
-
-/// The answer for one figure, or for the version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
-    /// The new version needs less.
-    Faster,
-    /// The new version needs more, or only the old one keeps up with the load.
-    Slower,
-    /// Any change is below 5 %.
-    Same,
-    /// The rounds are too few, too noisy, or no valid measurements.
-    CannotTell,
-    /// A version violated a guarantee.
-    Violated,
-}
-
-impl Answer {
-    /// The word that is printed.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Faster => "FASTER",
-            Self::Slower => "SLOWER",
-            Self::Same => "SAME",
-            Self::CannotTell => "CANNOT TELL",
-            Self::Violated => "VIOLATED",
-        }
-    }
-
-    /// The exit code.
-    pub const fn code(self) -> u8 {
-        match self {
-            Self::Faster | Self::Same => 0,
-            Self::Slower | Self::Violated => 1,
-            Self::CannotTell => 3,
-        }
-    }
-}
-
-/// The comparison of one figure. Changes are logarithms of ratios.
-#[derive(Clone, Debug)]
-pub struct Figure {
-    name: String,
-    /// The new version against the old one.
-    change: Estimate,
-    /// The old version against itself.
-    noise: Estimate,
-    /// The smallest change that would have counted.
-    visible: f64,
-    /// `None` if the figure is only information.
-    answer: Option<Answer>,
-}
-
-impl Figure {
-    /// Compares a figure under load; `None` if a round does not have it. Only the processor time gives an answer: latencies are too
-    /// noisy.
-    fn under_load(metric: Metric, rounds: &[&Round]) -> Option<Self> {
-        let differences = rounds.iter().map(|round| round.differences(|row| metric.of(row)));
-        let (changes, noise): (Vec<f64>, Vec<f64>) = differences.collect::<Option<_>>()?;
-        let (change, noise) = (sign_flip(&changes)?, sign_flip(&noise)?);
-        let is_real = change.is_significant() && change.value.abs() > noise.reach();
-        let answer = match is_real {
-            true if change.value > 0.0 => Answer::Slower,
-            true => Answer::Faster,
-            false if change.reach() < MARGIN => Answer::Same,
-            false => Answer::CannotTell,
-        };
-        let width = change.interval.end() - change.interval.start();
-        Some(Self {
-            name: metric.name().to_owned(),
-            visible: noise.reach().max(width / 2.0),
-            answer: (metric == Metric::CpuPerOp).then_some(answer),
-            change,
-            noise,
-        })
-    }
-
-    /// Compares a count of an idle system; `None` if a row does not have it. Under load, operations share messages and syncs, and a
-    /// faster version has fewer operations at a time that can share them. So only the count of an idle system shows a regression.
-    fn when_idle(metric: Metric, round: &Round) -> Option<Self> {
-        let (change, noise) = round.differences(|row| Some(metric.of(row)?.max(COUNT_MIN)))?;
-        let noise = noise.abs();
-        let visible = MARGIN + noise;
-        let around = |value| Estimate { value, interval: value - noise..=value + noise };
-        Some(Self {
-            name: format!("{} when idle", metric.name()),
-            change: around(change),
-            noise: around(0.0),
-            visible,
-            answer: (change > visible).then_some(Answer::Slower),
-        })
-    }
-
-    /// The change, and the smallest one that would have counted.
-    fn in_words(&self, rounds: &[&Round]) -> String {
-        let more = if self.answer == Some(Answer::CannotTell) { self.advice(rounds) } else { String::new() };
-        format!(
-            "{} changed by {} ({}). A change below {} would not have counted.{more}",
-            self.name,
-            percent(self.change.value),
-            self.change.interval_in_percent(),
-            percent(self.visible).trim_start_matches('+')
-        )
-    }
-
-    /// What would show a change of 5 %.
-    fn advice(&self, rounds: &[&Round]) -> String {
-        let is_busy = |(_, row): (&str, &Cell)| row.reasons.contains(&Reason::MachineBusy);
-        let needed = rounds.len() as f64 * (self.visible / MARGIN).powi(2);
-        let needed = needed.ceil().max(rounds.len() as f64 + 1.0);
-        if rounds.iter().flat_map(|round| round.rows()).any(is_busy) {
-            " Other programs used this host machine: end them first.".to_owned()
-        } else if needed <= DIFFERENCES_MAX as f64 {
-            format!(" For a change of 5 %, measure about {needed:.0} rounds.")
-        } else {
-            " This host machine is too noisy for a change of 5 %.".to_owned()
-        }
-    }
-}
 
 /// The answer for the version.
 #[derive(Clone, Debug)]
@@ -197,21 +21,17 @@ pub struct Decision {
 }
 
 impl Decision {
-    /// Decides by rounds of the idle system and by rounds under load.
-    pub fn of(idle: &[Round], loaded: &[Round]) -> Self {
-        if let Some(decision) = Self::early(idle).or_else(|| Self::early(loaded)) {
+    /// Decides by the rounds of all stages.
+    pub fn of(rounds: &Rounds) -> Self {
+        let stages = [&rounds.idle, &rounds.together, &rounds.alone];
+        if let Some(decision) = stages.into_iter().find_map(|rounds| Self::early(rounds)) {
             return decision;
         }
-        let idle = idle.iter().find(|round| round.is_comparable());
-        let loaded: Vec<&Round> = loaded.iter().filter(|round| round.is_comparable()).collect();
-        let costs = [Metric::CpuPerOp, Metric::P50].map(|metric| Figure::under_load(metric, &loaded));
-        let counts =
-            [Metric::SyncsPerOp, Metric::MessagesPerOp].map(|metric| Figure::when_idle(metric, idle?));
-        let figures: Vec<Figure> = costs.into_iter().chain(counts).flatten().collect();
+        let figures = Figure::all(rounds);
         let mut answers = figures.iter().filter_map(|figure| Some((figure.answer?, figure)));
         let slower = answers.clone().find(|(answer, _)| *answer == Answer::Slower);
         let (answer, reason) = match slower.or_else(|| answers.next()) {
-            Some((answer, figure)) => (answer, figure.in_words(&loaded)),
+            Some((answer, figure)) => (answer, figure.in_words()),
             None => (Answer::CannotTell, "the processor time of an operation is unknown.".to_owned()),
         };
         Self { answer, reason, figures }
@@ -239,73 +59,20 @@ fn by_overload(rounds: &[Round]) -> Option<(Answer, String)> {
     if count(|round| !round.is_comparable()) < OVERLOADS_MAX {
         return None;
     }
-    let (old, new) = (count(|round| !round.old_keeps_up()), count(|round| !keeps_up(&round.new)));
+    let (old, new) = (count(|round| !round.old_keeps_up()), count(|round| !round.new_keeps_up()));
     let (load, all) = (&rounds.first()?.new.load, rounds.len());
     let reason = format!(
         "the new version did not keep up with {load} in {new} of {all} rounds, the old one in {old}."
     );
     Some(match old {
         0 => (Answer::Slower, reason),
-        _ if rounds.iter().all(|round| round.floor.is_none()) => {
-            (Answer::CannotTell, reason + " This host machine is too slow or too busy.")
-        }
-        _ => (Answer::CannotTell, reason + " Use a lower --load."),
+        _ => (Answer::CannotTell, reason + " This host machine is too slow or too busy for that load."),
     })
-}
-
-/// All results for programs. Changes are shares: 0.1 means 10 % more.
-pub fn to_json(what: &str, decision: &Decision, idle: &[Round], loaded: &[Round]) -> serde_json::Value {
-    let share = |log: &f64| log.exp_m1();
-    let interval = |of: &Estimate| [share(of.interval.start()), share(of.interval.end())];
-    let figure = |figure: &Figure| {
-        serde_json::json!({
-            "figure": figure.name,
-            "change": share(&figure.change.value),
-            "interval": interval(&figure.change),
-            "noise": interval(&figure.noise),
-        })
-    };
-    serde_json::json!({
-        "what": what,
-        "answer": decision.answer.name(),
-        "reason": decision.reason,
-        "figures": decision.figures.iter().map(figure).collect::<Vec<_>>(),
-        "idle": idle,
-        "rounds": loaded,
-    })
-}
-
-/// How much a figure varied over the rounds.
-pub fn variation(rounds: &[Round], of: impl Fn(&Round) -> Option<f64>) -> String {
-    let spread = Spread::of(rounds.iter().filter_map(of));
-    spread.map_or_else(String::new, |spread| {
-        percent((spread.max / spread.min).ln()).trim_start_matches('+').to_owned()
-    })
-}
-
-/// The comparisons as a table.
-pub fn layout(figures: &[Figure]) -> Layout {
-    let row = |figure: &Figure| {
-        vec![
-            word(&figure.name),
-            number(percent(figure.change.value)),
-            number(figure.change.interval_in_percent()),
-            number(figure.noise.interval_in_percent()),
-            word(figure.answer.map_or("", Answer::name)),
-        ]
-    };
-    Layout {
-        headings: ["figure", "change", "interval", "noise", "result"].map(String::from).into(),
-        rows: figures.iter().map(row).collect(),
-        caption: "change: new against old in the same round, with the exact interval of 95 %; noise: the same for old against old. \
-                  CPU/op decides; more syncs or messages when idle also mean SLOWER; p50 is information. Idle counts are those of \
-                  one round, and their interval is the noise."
-            .into(),
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use qlab_report::{Cell, Reason};
     use rand::{RngExt, SeedableRng};
     use rand_pcg::Pcg32;
 
@@ -316,6 +83,7 @@ mod tests {
         Cell {
             system: "raft".into(),
             load: "open:20000".into(),
+            measure_ms: 1_000,
             offered_per_s: Some(20_000.0),
             throughput_per_s: Some(19_900.0),
             cpu_us_per_op: Some(cpu_us),
@@ -344,8 +112,13 @@ mod tests {
         [Round { old: row(6.0), old_again: row(6.06), new: row(6.03 * (1.0 + more)), floor: None }]
     }
 
+    /// The decision if both stages with a load have these rounds.
+    fn decide(idle: &[Round], loaded: &[Round]) -> Decision {
+        Decision::of(&Rounds { idle: idle.to_vec(), together: loaded.to_vec(), alone: loaded.to_vec() })
+    }
+
     fn answer(more: f64, noise: f64) -> Answer {
-        Decision::of(&idle(0.0), &rounds(more, noise)).answer
+        decide(&idle(0.0), &rounds(more, noise)).answer
     }
 
     /// The answer for equal versions, of which these do not keep up with the load in the first `count` rounds.
@@ -357,15 +130,49 @@ mod tests {
                 (row.throughput_per_s, row.cpu_us_per_op) = (Some(18_000.0), Some(1.0));
             }
         }
-        Decision::of(&idle(0.0), &rounds)
+        decide(&idle(0.0), &rounds)
     }
 
     #[test]
     fn a_change_beyond_the_noise_is_found() {
         assert_eq!(answer(0.10, 0.02), Answer::Slower);
         assert_eq!(answer(-0.10, 0.02), Answer::Faster);
-        let reason = Decision::of(&idle(0.0), &rounds(0.1, 0.02)).reason;
-        assert!(reason.starts_with("CPU/op changed by +"), "{reason}");
+        let reason = decide(&idle(0.0), &rounds(0.1, 0.02)).reason;
+        assert!(reason.starts_with("CPU/op (together) changed by +"), "{reason}");
+    }
+
+    #[test]
+    fn a_change_below_two_percent_does_not_count_however_small_the_noise_is() {
+        assert_eq!(answer(0.015, 0.001), Answer::Same);
+        assert_eq!(answer(0.03, 0.001), Answer::Slower);
+    }
+
+    #[test]
+    fn the_processor_time_of_a_version_alone_shows_only_regressions() {
+        let answer = |together, alone| {
+            let (together, alone) = (rounds(together, 0.01), rounds(alone, 0.01));
+            Decision::of(&Rounds { together, alone, ..Rounds::default() }).answer
+        };
+        assert_eq!(answer(-0.1, 0.1), Answer::Slower);
+        assert_eq!(answer(0.1, 0.0), Answer::Slower);
+        assert_eq!(answer(0.0, -0.1), Answer::Same);
+    }
+
+    #[test]
+    fn a_version_that_loses_half_of_its_throughput_is_slower_although_its_operations_cost_the_same() {
+        let decision = |share: f64| {
+            let row = |per_s| Cell {
+                load: "closed:128".into(),
+                offered_per_s: None,
+                throughput_per_s: Some(per_s),
+                ..cell(20.0, 2.0)
+            };
+            let round = Round { old: row(1e4), old_again: row(1e4), new: row(share * 1e4), floor: None };
+            Decision::of(&Rounds { together: vec![round; 8], ..Rounds::default() })
+        };
+        let answers = [0.4, 0.7, 3.0].map(|share| decision(share).answer);
+        assert_eq!(answers, [Answer::Slower, Answer::Same, Answer::Same]);
+        assert!(decision(0.4).reason.ends_with("A change below 50 % would not have counted."));
     }
 
     #[test]
@@ -377,23 +184,19 @@ mod tests {
 
     #[test]
     fn more_messages_of_an_idle_system_are_a_regression_even_if_operations_are_faster() {
-        let decision = Decision::of(&idle(0.12), &rounds(-0.1, 0.02));
+        let decision = decide(&idle(0.12), &rounds(-0.1, 0.02));
         assert_eq!(decision.answer, Answer::Slower);
-        let reason = "messages/op when idle changed by +12 % (+11 % to +13 %). A change below 6 % would not have counted.";
+        let reason = "messages/op (idle) changed by +12 % (+11 % to +13 %). A change below 6 % would not have counted.";
         assert_eq!(decision.reason, reason);
-        assert_eq!(
-            Decision::of(&idle(0.055), &rounds(0.0, 0.02)).answer,
-            Answer::Same,
-            "within margin and noise"
-        );
-        assert_eq!(Decision::of(&idle(-0.12), &rounds(0.0, 0.02)).answer, Answer::Same);
+        assert_eq!(decide(&idle(0.055), &rounds(0.0, 0.02)).answer, Answer::Same, "within margin and noise");
+        assert_eq!(decide(&idle(-0.12), &rounds(0.0, 0.02)).answer, Answer::Same);
     }
 
     #[test]
     fn more_messages_under_load_are_no_regression() {
         let mut rounds = rounds(-0.1, 0.02);
         rounds.iter_mut().for_each(|round| round.new = cell(round.new.cpu_us_per_op.unwrap(), 2.24));
-        assert_eq!(Decision::of(&idle(0.0), &rounds).answer, Answer::Faster);
+        assert_eq!(decide(&idle(0.0), &rounds).answer, Answer::Faster);
     }
 
     #[test]
@@ -403,7 +206,7 @@ mod tests {
             let Round { old, old_again, new, .. } = &mut idle[0];
             (old.fsyncs_per_op, old_again.fsyncs_per_op, new.fsyncs_per_op) =
                 (Some(0.0), Some(0.0), Some(syncs));
-            Decision::of(&idle, &rounds(0.0, 0.02)).answer
+            decide(&idle, &rounds(0.0, 0.02)).answer
         };
         assert_eq!(with_syncs(1.0), Answer::Slower);
         assert_eq!(with_syncs(0.01), Answer::Same);
@@ -423,7 +226,7 @@ mod tests {
         for versions in [&[old][..], &[old, |round| &mut round.new]] {
             let decision = overloaded(3, versions);
             assert_eq!(decision.answer, Answer::CannotTell);
-            assert!(decision.reason.ends_with("Use a lower --load."), "{}", decision.reason);
+            assert!(decision.reason.ends_with("too busy for that load."), "{}", decision.reason);
         }
     }
 
@@ -436,7 +239,7 @@ mod tests {
     fn late_requests_and_other_programs_do_not_exclude_a_round() {
         let mut rounds = rounds(0.1, 0.02);
         rounds.iter_mut().for_each(|round| round.new.reasons = vec![Reason::LateSend, Reason::MachineBusy]);
-        assert_eq!(Decision::of(&idle(0.0), &rounds).answer, Answer::Slower);
+        assert_eq!(decide(&idle(0.0), &rounds).answer, Answer::Slower);
     }
 
     #[test]
@@ -459,14 +262,14 @@ mod tests {
     fn without_processor_times_there_is_no_answer() {
         let mut rounds = rounds(0.0, 0.02);
         rounds[0].old.cpu_us_per_op = None;
-        assert_eq!(Decision::of(&idle(0.0), &rounds).answer, Answer::CannotTell);
+        assert_eq!(decide(&idle(0.0), &rounds).answer, Answer::CannotTell);
     }
 
     #[test]
     fn the_answer_names_the_smallest_visible_change_and_the_rounds_that_are_needed() {
-        let Decision { answer, reason, .. } = Decision::of(&idle(0.0), &rounds(0.0, 0.07));
+        let Decision { answer, reason, .. } = decide(&idle(0.0), &rounds(0.0, 0.07));
         assert_eq!(answer, Answer::CannotTell);
-        assert!(reason.starts_with("CPU/op changed by "), "{reason}");
+        assert!(reason.starts_with("CPU/op (together) changed by "), "{reason}");
         assert!(reason.contains("would not have counted") && reason.contains("measure about"), "{reason}");
     }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use anyhow::{Context, ensure};
-use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use serde::Deserialize;
 
 /// Numbers of processors, written like `0-3,8`.
@@ -17,6 +17,12 @@ pub struct Cores {
 }
 
 impl Cores {
+    /// The processor on which this thread runs now.
+    pub fn current() -> Self {
+        let number = sched_getcpu();
+        Self { numbers: [number].into(), text: number.to_string() }
+    }
+
     /// Restricts this thread to these processors, and with it all threads and processes that it starts from now on. Fails if one of them
     /// does not exist or must not be used.
     pub fn pin(&self) -> anyhow::Result<()> {

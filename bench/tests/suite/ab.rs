@@ -1,4 +1,4 @@
-//! The exit codes of `qlab ab`, with programs that measure nothing.
+//! `qlab ab`, with programs that measure nothing.
 
 use std::fs;
 use std::process::Command;
@@ -7,13 +7,13 @@ use qlab_report::{Cell, Output, Reason, Verdict};
 
 use crate::text;
 
-/// Compares two programs that print these rows. Returns the exit code and the output.
-fn compare(cells: Vec<Cell>) -> (Option<i32>, String) {
+/// Compares two programs that run a script and then print these rows. Returns the exit code and the output.
+fn compare(script: &str, cells: Vec<Cell>) -> (Option<i32>, String) {
     let dir = tempfile::tempdir().unwrap();
     let printed = serde_json::to_string(&Output { run_dir: None, cells }).unwrap();
     fs::write(dir.path().join("rows.json"), printed).unwrap();
     // `ab` starts a program with the arguments `run --system …`: the shell then executes the script `run`.
-    fs::write(dir.path().join("run"), "cat rows.json").unwrap();
+    fs::write(dir.path().join("run"), format!("{script}\ncat rows.json")).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_qlab"));
     command.args(["ab", "/bin/sh", "/bin/sh"]).current_dir(dir.path()).env("TMPDIR", dir.path());
     let output = command.output().unwrap();
@@ -26,15 +26,30 @@ fn the_exit_code_of_a_comparison_is_1_only_for_a_regression_or_a_violation() {
     let overloaded = Cell { reasons: vec![Reason::Silence], ..valid.clone() };
     let with_verdict = |verdict| Cell { verdict, ..valid.clone() };
     let cases = [
-        (vec![valid.clone()], 0, "SAME: CPU/op changed by +0 %"),
+        (vec![valid.clone()], 0, "SAME: CPU/op (together) changed by +0 %"),
         (vec![with_verdict(Verdict::Violated)], 1, "violated its guarantee"),
         (Vec::new(), 2, "measured nothing"),
         (vec![with_verdict(Verdict::Unknown)], 3, "is unknown"),
         (vec![overloaded], 3, "in 3 of 3 rounds"),
     ];
     for (cells, code, message) in cases {
-        let (found, output) = compare(cells);
+        let (found, output) = compare("", cells);
         assert_eq!(found, Some(code), "{output}");
         assert!(output.contains(message), "{output}");
     }
+}
+
+#[test]
+fn the_closed_loops_of_a_round_run_at_once_on_the_same_processor() {
+    // Each program notes its processors in a file of the round, and waits for the other three.
+    let script = r#"
+        case "$*" in *closed:*)
+            round=$(echo "$*" | sed 's/.*--seed \([0-9]*\).*/\1/')
+            grep Cpus_allowed_list /proc/self/status >> $round
+            timeout 60 sh -c "until [ \$(wc -l < $round) = 4 ]; do :; done" || exit
+            [ $(sort -u $round | wc -l) = 1 ] && ! grep -q '[-,]' $round || exit
+        esac"#;
+    let row = Cell { cpu_us_per_op: Some(20.0), verdict: Verdict::Linearizable, ..Cell::default() };
+    let (code, output) = compare(script, vec![row]);
+    assert_eq!(code, Some(0), "{output}");
 }

@@ -1,0 +1,94 @@
+//! The rows that a comparison measures, and which of them can be compared.
+
+use qlab_report::{Cell, Reason};
+use serde::Serialize;
+
+/// Share of the offered rate that a version must answer.
+const ANSWERED_SHARE_MIN: f64 = 0.95;
+
+/// The rounds of each stage. A stage has none if an earlier one has decided the comparison.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Rounds {
+    /// An operation ends before the next one begins.
+    pub idle: Vec<Round>,
+    /// All versions share one processor, each with a closed loop.
+    pub together: Vec<Round>,
+    /// One version runs at a time, with an open loop.
+    pub alone: Vec<Round>,
+}
+
+/// The rows of one round.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Round {
+    /// The old version.
+    pub old: Cell,
+    /// The old version, measured a second time.
+    pub old_again: Cell,
+    /// The new version.
+    pub new: Cell,
+    /// The unreplicated server of the old version; only in the stage `together`.
+    pub floor: Option<Cell>,
+}
+
+impl Round {
+    /// Whether both versions kept up with the load. A version that did not has done other work: the operations that waited share
+    /// messages and syncs, so each needs less processor time.
+    pub fn is_comparable(&self) -> bool {
+        self.old_keeps_up() && self.new_keeps_up()
+    }
+
+    pub(super) fn new_keeps_up(&self) -> bool {
+        keeps_up(&self.new)
+    }
+
+    pub(super) fn old_keeps_up(&self) -> bool {
+        keeps_up(&self.old) && keeps_up(&self.old_again)
+    }
+
+    /// All rows, each with the name of its version.
+    pub(super) fn rows(&self) -> impl Iterator<Item = (&'static str, &Cell)> {
+        let old = [&self.old, &self.old_again].into_iter().chain(&self.floor);
+        old.map(|row| ("old", row)).chain([("new", &self.new)])
+    }
+
+    /// The new version against the mean of both measurements of the old one, and the old one against itself, as logarithms of ratios.
+    pub(super) fn differences(&self, of: impl Fn(&Cell) -> Option<f64>) -> Option<(f64, f64)> {
+        let log = |row| of(row).filter(|value| *value > 0.0).map(f64::ln);
+        let (old, old_again) = (log(&self.old)?, log(&self.old_again)?);
+        Some((log(&self.new)? - f64::midpoint(old, old_again), old_again - old))
+    }
+}
+
+/// All other reasons for doubt concern latencies, or disturb both versions by chance, which the noise shows. Throughput is compared here,
+/// because versions differ in what they call `NOT_STEADY`.
+fn keeps_up(row: &Cell) -> bool {
+    use Reason::{Errors, GeneratorBound, Silence, Stopped};
+    let is_answered =
+        row.throughput_per_s.zip(row.offered_per_s).is_none_or(|(answered_per_s, due_per_s)| {
+            // The number of Poisson arrivals in a short window varies: three standard deviations are allowed.
+            let due = due_per_s * row.measure_ms as f64 / 1_000.0;
+            let by_chance = if row.load.ends_with("/constant") { 0.0 } else { 3.0 / due.sqrt() };
+            answered_per_s >= ANSWERED_SHARE_MIN.min(1.0 - by_chance) * due_per_s
+        });
+    let is_failure = |reason: &Reason| matches!(reason, GeneratorBound | Errors | Silence | Stopped);
+    is_answered && !row.reasons.iter().any(is_failure)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_random_arrivals_are_not_taken_for_an_overload() {
+        let row = |load: &str, measure_ms| Cell {
+            load: load.into(),
+            measure_ms,
+            offered_per_s: Some(500.0),
+            throughput_per_s: Some(460.0),
+            ..Cell::default()
+        };
+        assert!(keeps_up(&row("open:500", 1_000)));
+        assert!(!keeps_up(&row("open:500", 10_000)));
+        assert!(!keeps_up(&row("open:500/constant", 1_000)));
+    }
+}
