@@ -170,11 +170,15 @@ fn compare(before: &Path, after: &Path) -> anyhow::Result<ExitCode> {
         lines.iter().map(|line| format!("{title}{line}\n")).collect::<String>()
     };
     print(&format!(
-        "{}{}{}\n{}\n{}\n",
+        "{}{}{}\n{}{}\n",
         lines("conditions of the second run: ", &comparison.controls),
         lines("changes that mean nothing: ", &comparison.noise),
         lines("not compared: ", &comparison.left_out),
-        console::table(&comparison.layout()),
+        if comparison.figures.is_empty() {
+            String::new()
+        } else {
+            console::table(&comparison.layout()) + "\n"
+        },
         comparison.answer()
     ))?;
     Ok(ExitCode::from(match comparison.figures.first().map(|figure| figure.change) {

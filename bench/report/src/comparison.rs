@@ -359,7 +359,7 @@ mod tests {
         let mut other = run.clone();
         other.cells.iter_mut().for_each(|cell| cell.value_bytes = 1);
         let comparison = compare(&run, &other).unwrap();
-        assert_eq!(comparison.left_out, ["raft in saturated: its parameters differ"]);
+        assert_eq!(comparison.left_out, ["raft in saturated: value_bytes changed from 256 to 1"]);
         assert!(comparison.answer().starts_with("Cannot tell"));
         assert!(comparison.answer().contains("Run the same plan twice"));
     }

@@ -1,5 +1,7 @@
 //! With what a figure is compared in the same round, and whether both runs measured it.
 
+use serde_json::{Value, json};
+
 use super::{ETCD, ROUNDS_MIN};
 use crate::{
     Cell,
@@ -61,29 +63,31 @@ pub(super) fn check(side: Side<'_>, runs: [&[Cell]; 2]) -> Result<(), String> {
         cells.iter().find(|cell| cell.cell == side.cell && cell.system == side.system).map(parameters)
     };
     match runs.map(find) {
-        [Some(before), Some(after)] if before == after => Ok(()),
-        [Some(_), Some(_)] => Err("its parameters differ".to_owned()),
+        [Some(before), Some(after)] => {
+            match before.into_iter().zip(after).find(|(before, after)| before != after) {
+                Some(((name, before), (_, after))) => Err(format!("{name} changed from {before} to {after}")),
+                None => Ok(()),
+            }
+        }
         _ => Err("not both runs measured it".to_owned()),
     }
 }
 
-/// The row's parameters: a row without results.
-fn parameters(cell: &Cell) -> Cell {
-    let Cell { replicas, durability, value_bytes, read_fraction, keys, connections, measure_ms, .. } = *cell;
-    Cell {
-        replicas,
-        durability,
-        value_bytes,
-        read_fraction,
-        keys,
-        connections,
-        measure_ms,
-        key_distribution: cell.key_distribution.clone(),
-        load: cell.load.clone(),
-        switches: cell.switches.clone(),
-        fault_schedule: cell.fault_schedule.clone(),
-        ..Cell::default()
-    }
+/// The names and values of the row's parameters.
+fn parameters(cell: &Cell) -> [(&'static str, Value); 11] {
+    [
+        ("load", json!(cell.load)),
+        ("replicas", json!(cell.replicas)),
+        ("durability", json!(cell.durability)),
+        ("value_bytes", json!(cell.value_bytes)),
+        ("read_fraction", json!(cell.read_fraction)),
+        ("keys", json!(cell.keys)),
+        ("key_distribution", json!(cell.key_distribution)),
+        ("connections", json!(cell.connections)),
+        ("measure_ms", json!(cell.measure_ms)),
+        ("switches", json!(cell.switches)),
+        ("fault_schedule", json!(cell.fault_schedule)),
+    ]
 }
 
 /// What distinguishes the base: the system, or the cell.
