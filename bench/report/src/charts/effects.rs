@@ -14,9 +14,6 @@ const GAP: i32 = 20;
 /// Height of the headings.
 const TOP: i32 = 44;
 const ROW_HEIGHT: i32 = 20;
-/// Ratios beyond this one, or below its inverse, are drawn at the edge of a panel.
-const RATIO_MAX: f64 = 4.0;
-const TICKS: [f64; 3] = [0.5, 1.0, 2.0];
 
 /// The chart of a comparison, as SVG; `None` if no ratio has an interval.
 pub fn draw(comparison: &RatioTable) -> Result<Option<String>, ChartError> {
@@ -42,13 +39,14 @@ fn draw_panels(
     let width = (WIDTH - names_width) / comparison.metrics.len().max(1) as i32;
     for (column, metric) in comparison.metrics.iter().enumerate() {
         let left = names_width + width * column as i32;
-        // The place of a ratio on the logarithmic scale.
+        let tick = outer_tick(comparison.rows.iter().map(|(_, ratios)| &ratios[column]));
+        // The place of a ratio on the logarithmic scale. A longer interval ends at the edge of the panel.
         let x = |ratio: f64| {
-            let share = (ratio.ln() / RATIO_MAX.ln()).clamp(-1.0, 1.0);
+            let share = (ratio.ln() / (2.0 * tick.ln())).clamp(-1.0, 1.0);
             left + (f64::from(width - GAP) * f64::midpoint(share, 1.0)) as i32
         };
         text(metric.name(), (left, 6))?;
-        for tick in TICKS {
+        for tick in [1.0 / tick, 1.0, tick] {
             let strength = if tick == 1.0 { 0.6 } else { 0.15 };
             root.draw(&PathElement::new(
                 [(x(tick), TOP), (x(tick), height - ROW_HEIGHT)],
@@ -64,6 +62,13 @@ fn draw_panels(
         "dark: the interval of 95 % excludes 1; hollow: a measurement is suspect",
         (names_width, height - 17),
     )
+}
+
+/// The ratio halfway between 1 and the edge of a panel: the smallest power of two with which all these ratios are inside.
+fn outer_tick<'a>(ratios: impl Iterator<Item = &'a Ratio>) -> f64 {
+    let largest =
+        ratios.filter_map(|ratio| Some(ratio.change.as_ref()?.value.abs().exp())).fold(4.0, f64::max);
+    largest.sqrt().log2().ceil().exp2()
 }
 
 /// Draws a ratio as a dot on its interval.
@@ -101,6 +106,7 @@ mod tests {
         };
         let chart = draw(&settings(&rounds(6), "default")).unwrap().unwrap();
         assert!(chart.contains("raft no-batching") && chart.contains("throughput"), "{chart}");
+        assert!(chart.contains("0.25×"), "the scale contains a ratio of 0.2: {chart}");
         assert_eq!(draw(&settings(&rounds(6), "default")).unwrap().unwrap(), chart);
         assert!(draw(&settings(&rounds(3), "default")).unwrap().is_none());
     }

@@ -11,7 +11,7 @@ use super::{COLOURS, ChartError, FONT, Failure, draw_legend, draw_line, svg};
 use crate::{Cell, rows::Spread};
 
 const WIDTH: u32 = 960;
-const HEIGHT: u32 = 480;
+const HEIGHT: u32 = 500;
 
 /// Fewest points of a line.
 pub(super) const POINTS_MIN: usize = 2;
@@ -41,7 +41,7 @@ pub(super) struct Line<'a> {
     pub cell: String,
     /// In the order of the parameter.
     pub points: Vec<Point>,
-    /// The parameter at which a larger dot is drawn.
+    /// The capacity, at which a larger dot is drawn.
     pub marked: Option<f64>,
 }
 
@@ -112,7 +112,7 @@ fn draw_lines(
     };
     let (xs, ys) = (range(|point| point.x, |point| point.x), range(|point| point.y.min, |point| point.y.max));
     let mut builder = ChartBuilder::on(root);
-    builder.margin(10).margin_right(24).x_label_area_size(40).y_label_area_size(76);
+    builder.margin(10).margin_bottom(30).margin_right(24).x_label_area_size(40).y_label_area_size(76);
     let mut chart = builder.build_cartesian_2d(xs.clone().log_scale(), ys.log_scale())?;
     chart
         .configure_mesh()
@@ -132,7 +132,20 @@ fn draw_lines(
         draw_line(&mut chart, &name, medians, colour.stroke_width(2))?;
         draw_points(&mut chart, line, *colour)?;
     }
+    root.draw(&Text::new(key(lines, limit), (86, HEIGHT as i32 - 20), (FONT, 13)))?;
     draw_legend(&mut chart, names_at)
+}
+
+/// The meaning of the marks that the chart has.
+fn key(lines: &[Line<'_>], limit: Option<f64>) -> String {
+    let mut points = lines.iter().flat_map(|line| &line.points);
+    let marks = [
+        Some("dot and bar: median and range of all measurements"),
+        points.any(|point| !point.is_usable).then_some("hollow: one is suspect"),
+        lines.iter().any(|line| line.marked.is_some()).then_some("large dot: capacity"),
+        limit.map(|_| "grey line: objective"),
+    ];
+    marks.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
 /// Draws the ranges and the medians: white inside if a measurement is suspect.

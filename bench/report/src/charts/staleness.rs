@@ -22,7 +22,7 @@ const FRESH: [(f64, FreshShare); 6] = [
     (5.0, |fresh| fresh.below_5ms),
     (10.0, |fresh| fresh.below_10ms),
     (50.0, |fresh| fresh.below_50ms),
-    (200.0, |fresh| fresh.later),
+    (100.0, |fresh| fresh.later),
 ];
 
 /// The chart of all cells without faults whose reads may be stale, as SVG; `None` if there are none.
