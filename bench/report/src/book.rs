@@ -13,7 +13,7 @@
 //! | `regions PLAN` | latencies by site of the clients, as a table and as a chart |
 //! | `faults` | the effects of faults in the newest usable run of every plan with faults, as a table and as a chart |
 //! | `runs` | all runs |
-//! | `campaigns` | the newest campaign of simulated worlds of each system |
+//! | `campaigns [long]` | the newest campaign of simulated worlds of each system, or the newest long one |
 //! | `campaign SYSTEM` | the faults and events in the newest campaign of SYSTEM |
 //!
 //! A chart is a file of its own: `results/book/charts/PLAN-KIND.svg`.
@@ -306,6 +306,7 @@ fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str)
         ["faults"] => Ok(faults(newest_runs(runs).filter(|run| has_faults(run)), charts)),
         ["runs"] => Ok(markdown::table(&list(runs))),
         ["campaigns"] => Ok(markdown::table(&campaign::overview(&newest_campaigns))),
+        ["campaigns", "long"] => Ok(markdown::table(&campaign::overview(&campaign::newest_long(campaigns)))),
         ["campaign", system] => newest_campaigns
             .iter()
             .find(|campaign| campaign.system == system)
@@ -313,7 +314,7 @@ fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str)
             .ok_or_else(|| format!("no campaign of {system:?} is in results")),
         _ => Err(
             "unknown block; choose \"summary PLAN\", \"capacity PLAN\", \"answer PLAN CELL\", \"ladder PLAN CELL\", \"table PLAN\", \"rows PLAN\", \"freshness PLAN\", \"ratios PLAN [SYSTEM]\", \"settings PLAN CELL\", \"regions PLAN\", \"faults\", \
-             \"runs\", \"campaigns\" or \"campaign SYSTEM\""
+             \"runs\", \"campaigns [long]\" or \"campaign SYSTEM\""
                 .to_owned(),
         ),
     }

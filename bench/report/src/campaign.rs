@@ -79,9 +79,9 @@ impl Campaign {
         self.simulated_ms as f64 / 3_600_000.0
     }
 
-    /// Messages delivered per second of wall-clock time, on all processors together.
-    pub fn messages_per_s(&self) -> f64 {
-        self.messages as f64 * 1_000.0 / self.elapsed_ms.max(1) as f64
+    /// The first digits of the commit.
+    fn commit(&self) -> String {
+        self.code.git_commit.chars().take(8).collect()
     }
 
     /// Writes the campaign to a new file under `results`, and returns its path. Campaigns that began in the same second get
@@ -89,7 +89,7 @@ impl Campaign {
     pub fn write(&self, results: &Path) -> Result<PathBuf, RunError> {
         let dir = results.join(CAMPAIGNS).join(&self.system);
         fs::create_dir_all(&dir).map_err(at(&dir))?;
-        let commit: String = self.code.git_commit.chars().take(8).collect();
+        let commit = self.commit();
         let name = |more: String| dir.join(format!("{}-{commit}{more}.json", self.began));
         let mut path = name(String::new());
         for number in 2.. {
@@ -137,12 +137,21 @@ impl Campaign {
     }
 }
 
-/// The newest campaign of each system, among those with at least half as many worlds as the system's largest campaign.
+/// The newest campaign of each system.
 pub fn newest(campaigns: &[Campaign]) -> Vec<&Campaign> {
+    newest_by(campaigns, |_| 0)
+}
+
+/// The newest campaign of each system, among those with at least half as many worlds as the system's largest campaign.
+pub fn newest_long(campaigns: &[Campaign]) -> Vec<&Campaign> {
+    newest_by(campaigns, |campaign| campaign.worlds)
+}
+
+fn newest_by(campaigns: &[Campaign], length: fn(&Campaign) -> u64) -> Vec<&Campaign> {
     let systems: BTreeSet<&str> = campaigns.iter().map(|campaign| &*campaign.system).collect();
     let newest = |system| {
         let of_system = campaigns.iter().filter(move |campaign| campaign.system == system);
-        latest(of_system, |campaign| campaign.worlds, |campaign| &campaign.began)
+        latest(of_system, length, |campaign| &campaign.began)
     };
     systems.into_iter().filter_map(newest).collect()
 }
@@ -167,25 +176,16 @@ pub fn overview(campaigns: &[&Campaign]) -> Layout {
             word(&campaign.system),
             figure(campaign.worlds as f64),
             figure(campaign.simulated_hours()),
-            figure(campaign.events as f64),
             figure(faults as f64),
             figure(campaign.operations as f64),
             figure(campaign.failures.len() as f64),
-            figure(campaign.messages_per_s()),
+            word(campaign.commit()),
         ]
     };
-    let headings = [
-        "system",
-        "worlds",
-        "simulated\nhours",
-        "events",
-        "faults",
-        "operations\njudged",
-        "laws\nbroken",
-        "messages\n/s",
-    ]
-    .map(String::from)
-    .into();
+    let headings =
+        ["system", "worlds", "simulated\nhours", "faults", "operations\njudged", "laws\nbroken", "commit"]
+            .map(String::from)
+            .into();
     Layout { headings, rows: campaigns.iter().map(row).collect(), caption: String::new() }
 }
 
@@ -233,13 +233,15 @@ mod tests {
             campaign("paxos", "20260101T000000Z"),
             campaign("raft", "20260101T000000Z"),
             campaign("raft", "20260201T000000Z"),
+            Campaign { worlds: 4, ..campaign("raft", "20260301T000000Z") },
         ];
         for campaign in &all {
             campaign.write(results.path()).unwrap();
         }
         let read = Campaign::read_all(results.path()).unwrap();
         assert_eq!(read, all);
-        assert_eq!(newest(&read), [&all[0], &all[2]]);
+        assert_eq!(newest(&read), [&all[0], &all[3]]);
+        assert_eq!(newest_long(&read), [&all[0], &all[2]]);
         assert!(read.iter().all(|campaign| campaign.problems().is_empty()));
     }
 
@@ -275,7 +277,7 @@ mod tests {
         let campaign = campaign("raft", "20260101T000000Z");
         let row = &overview(&[&campaign]).rows[0];
         let values: Vec<&str> = row.iter().map(|entry| &*entry.value).collect();
-        assert_eq!(values, ["raft", "10", "2", "1k", "7", "50", "0", "200"]);
+        assert_eq!(values, ["raft", "10", "2", "7", "50", "0", "01234567"]);
         assert_eq!(coverage(&campaign).rows.len(), 2);
     }
 }

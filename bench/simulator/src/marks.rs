@@ -26,7 +26,7 @@ impl Marks {
             Event::Campaigned(_) => "campaigned",
             Event::Truncated(_) => "truncated its log",
             Event::Compacted(_) => "compacted its log",
-            Event::Installed(_) => "installed an image",
+            Event::Installed(_) => "installed a snapshot",
             Event::Misbehaved(_) => "saw misbehaviour",
             Event::Learned { .. } => "learned what others wrote",
             Event::FoundAlive(_) => "found somebody alive after all",
@@ -42,7 +42,7 @@ impl Marks {
                 Done::Applied { .. } => self.add("entries applied", 1),
                 Done::Queried { .. } => self.add("queries answered", 1),
                 Done::Captured { .. } => {}
-                Done::Restored { .. } => self.add("restored an image", 1),
+                Done::Restored { .. } => self.add("restored a snapshot", 1),
             }
         }
     }

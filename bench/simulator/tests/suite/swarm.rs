@@ -40,7 +40,7 @@ const JOURNAL_EVENTS: &[&str] = &[
 ];
 /// Further events in the worlds of systems with a leader.
 const LEADER_EVENTS: &[&str] =
-    &["campaigned", "deposed", "elected", "installed an image", "queries answered", "restored an image"];
+    &["campaigned", "deposed", "elected", "installed a snapshot", "queries answered", "restored a snapshot"];
 
 fn expect_events<S: Subject>(summary: &Summary, events: &[&str]) {
     for event in events {
@@ -101,7 +101,7 @@ fn swarm_with_locks<S: Subject>(seeds: Range<u64>) {
         "stale holders fenced off",
         "victims of deadlocks",
         "owners outlived their lease",
-        "restored an image",
+        "restored a snapshot",
     ];
     expect_events::<S>(&summary, &events);
     expect_operations::<S>(&summary, 10_000);
