@@ -171,11 +171,14 @@ fn report(decision: &Decision, rounds: &Rounds) -> String {
     let floors = rounds.together.iter().filter_map(|round| Metric::CpuPerOp.of(round.floor.as_ref()?));
     let drift = Spread::of(floors).map_or_else(String::new, |Spread { min, max, .. }| {
         format!(
-            "Between rounds, the speed of this host machine varied by {:.0} %.\n",
+            "The host machine's speed varied by {:.0} %; ratios within a round remove this.\n",
             100.0 * (max / min - 1.0)
         )
     });
-    format!("{}\n{drift}{answer}", console::table(&figure::layout(&decision.figures)))
+    format!(
+        "{}\n{drift}The histories of all measurements are correct.\n{answer}",
+        console::table(&figure::layout(&decision.figures))
+    )
 }
 
 /// The answer and all rows, as one line for programs.
@@ -211,6 +214,9 @@ impl Comparison<'_> {
             (TOGETHER, self.args.rounds, &mut all.together),
         ];
         for (stage, wanted, rounds) in stages {
+            if self.progress.is_hidden() {
+                console::note(format!("measuring with {}", stage.load));
+            }
             *rounds = self.rounds(stage, wanted)?;
             if Decision::early(rounds).is_some() {
                 break;

@@ -179,7 +179,8 @@ pub fn layout(figures: &[Figure]) -> Layout {
         headings: ["stage", "figure", "change", "interval", "noise", "result"].map(String::from).into(),
         rows: figures.iter().map(row).collect(),
         caption: "together: all versions at once on one processor, with many clients; alone: one at a time, at a fixed rate; idle: \
-                  counted once. change: new against old in the same round, with its interval of 95 %; noise: old against old."
+                  counted once. change: new against old in the same round, with its interval of 95 %; noise: old against old. \
+                  The first row decides, unless another one is SLOWER."
             .into(),
     }
 }
