@@ -171,7 +171,7 @@ fn report(decision: &Decision, rounds: &Rounds) -> String {
     let floors = rounds.together.iter().filter_map(|round| Metric::CpuPerOp.of(round.floor.as_ref()?));
     let drift = Spread::of(floors).map_or_else(String::new, |Spread { min, max, .. }| {
         format!(
-            "The host machine's speed varied by {:.0} %; ratios within a round remove this.\n",
+            "The host machine's speed varied by {:.0} %, so ratios are formed in each round.\n",
             100.0 * (max / min - 1.0)
         )
     });

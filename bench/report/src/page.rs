@@ -24,9 +24,6 @@ use crate::{
 /// File name of the page in a run's folder. It is derived from the other files, so it is neither hashed nor published.
 pub const PAGE_FILE: &str = "report.html";
 
-/// Explains the marks in charts with lines.
-const MARKS: &str = "<p class=\"quiet\">Dots: median of the rounds. Bars: smallest and largest value. White dots: a measurement is suspect. Large dots: capacity.</p>";
-
 const STYLE: &str = "\
 :root{color-scheme:light dark;--ink:#1b1f24;--paper:#fff;--faint:#d0d7de;--quiet:#57606a}
 @media(prefers-color-scheme:dark){:root{--ink:#e6edf3;--paper:#0d1117;--faint:#30363d;--quiet:#8b949e}svg{filter:invert(1) hue-rotate(180deg) brightness(1.1)}}
@@ -95,8 +92,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
     let spectrum = rate.map_or(Ok(None), |cell| charts::spectrum::draw(cell, &latencies))?;
     let costs = rate.or(cells.first().map(|cell| &cell.cell[..]));
     let costs = costs.map_or(Ok(None), |cell| charts::cost::draw(cell, cells))?;
-    let over_load =
-        |quantile| Ok::<_, ChartError>(charts::load::draw(cells, quantile)?.map(|chart| chart + MARKS));
+    let over_load = |quantile| charts::load::draw(cells, quantile);
     let comparison = |comparison: &RatioTable| {
         Ok::<_, ChartError>(
             charts::effects::draw(comparison)?.unwrap_or_default() + &table(&comparison.layout()),
@@ -108,9 +104,9 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         ("Median latency over load", over_load(Metric::P50)?),
         ("99th percentile over load", over_load(Metric::P99)?),
         ("99.9th percentile over load", over_load(Metric::P999)?),
-        ("Effect of a parameter", charts::sweep::draw(cells)?.map(|chart| chart + MARKS)),
+        ("Effect of a parameter", charts::sweep::draw(cells)?),
         ("Comparison", (!comparisons.is_empty()).then_some(comparisons)),
-        ("Stale reads", charts::staleness::draw(cells)?.map(|chart| chart + MARKS)),
+        ("Stale reads", charts::staleness::draw(cells)?),
         ("Effects of faults", fault_table::layout(cells).map(|layout| table(&layout))),
         ("Throughput and latency over time", charts::recovery::draw(cells, &run.slices()?)?),
         ("Latency by site of the clients", regions::draw(cells)?),
