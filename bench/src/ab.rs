@@ -21,9 +21,9 @@ pub mod figure;
 pub mod programs;
 pub mod round;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
-use std::thread;
+use std::{fs, thread};
 
 use anyhow::{Context, bail, ensure};
 use clap::{Args, builder::PossibleValuesParser};
@@ -112,7 +112,7 @@ pub struct AbArgs {
 }
 
 /// What is measured in a round.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Arm {
     Old,
     OldAgain,
@@ -248,11 +248,17 @@ impl Comparison<'_> {
     fn round(&self, stage: Stage<'_>, number: u64) -> anyhow::Result<Round> {
         let mut arms = stage.arms.to_vec();
         arms.shuffle(&mut Pcg32::seed_from_u64(number));
-        let measure = |arm: &Arm| self.row(*arm, stage, number);
         let rows: Vec<Cell> = if stage.shares_processor {
-            on_one_processor(&arms, measure)
+            // Processes of the same file share their code in the processor's caches, which would favour the old version.
+            let copies = tempfile::tempdir().context("cannot make a temporary folder")?;
+            let copy = |arm: &Arm| copies.path().join(format!("qlab-{}", *arm as u8));
+            for arm in &arms {
+                fs::copy(self.program(*arm), copy(arm))
+                    .with_context(|| format!("cannot write {}", copy(arm).display()))?;
+            }
+            on_one_processor(&arms, |arm| self.row(&copy(arm), *arm, stage, number))
         } else {
-            arms.iter().map(measure).collect()
+            arms.iter().map(|arm| self.row(self.program(*arm), *arm, stage, number)).collect()
         }?;
         let mut round = Round::default();
         for (arm, row) in arms.into_iter().zip(rows) {
@@ -266,13 +272,13 @@ impl Comparison<'_> {
         Ok(round)
     }
 
+    fn program(&self, arm: Arm) -> &Path {
+        if arm == Arm::New { &self.new } else { &self.old }
+    }
+
     /// The row that a program prints.
-    fn row(&self, arm: Arm, stage: Stage<'_>, seed: u64) -> anyhow::Result<Cell> {
-        let (program, system) = match arm {
-            Arm::Old | Arm::OldAgain => (&self.old, &self.args.system[..]),
-            Arm::New => (&self.new, &self.args.system[..]),
-            Arm::Floor => (&self.old, FLOOR),
-        };
+    fn row(&self, program: &Path, arm: Arm, stage: Stage<'_>, seed: u64) -> anyhow::Result<Cell> {
+        let system = if arm == Arm::Floor { FLOOR } else { &self.args.system };
         let mut command = Command::new(program);
         command.args(["run", "--system", system, "--load", stage.load, "--warmup", stage.warmup]);
         command.args(["--measure", stage.measure, "--seed", &seed.to_string(), "--json", "--out"]);

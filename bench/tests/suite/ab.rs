@@ -40,14 +40,16 @@ fn the_exit_code_of_a_comparison_is_1_only_for_a_regression_or_a_violation() {
 }
 
 #[test]
-fn the_closed_loops_of_a_round_run_at_once_on_the_same_processor() {
-    // Each program notes its processors in a file of the round, and waits for the other three.
+fn the_closed_loops_of_a_round_run_at_once_on_the_same_processor_from_different_files() {
+    // Each program notes its file and its processors for the round, and waits for the other three.
     let script = r#"
         case "$*" in *closed:*)
             round=$(echo "$*" | sed 's/.*--seed \([0-9]*\).*/\1/')
+            stat -L -c %i /proc/$$/exe >> files-$round
             grep Cpus_allowed_list /proc/self/status >> $round
             timeout 60 sh -c "until [ \$(wc -l < $round) = 4 ]; do :; done" || exit
             [ $(sort -u $round | wc -l) = 1 ] && ! grep -q '[-,]' $round || exit
+            [ $(sort -u files-$round | wc -l) = 4 ] || exit
         esac"#;
     let row = Cell { cpu_us_per_op: Some(20.0), verdict: Verdict::Linearizable, ..Cell::default() };
     let (code, output) = compare(script, vec![row]);
