@@ -55,7 +55,7 @@ const IDLE: Stage<'_> = Stage {
     measure: "2s",
     shares_processor: false,
 };
-/// 128 is the largest number of clients that every size of values allows.
+/// With 128 clients, the largest values just fit into the limit of the load generator for unanswered requests.
 const TOGETHER: Stage<'_> = Stage {
     arms: &[Arm::Old, Arm::OldAgain, Arm::New, Arm::Floor],
     load: "closed:128",
