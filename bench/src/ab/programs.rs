@@ -11,6 +11,8 @@ use crate::common::console;
 
 /// The folder of the programs that were built, in the folder that cargo uses.
 const FOLDER: &str = "target/ab";
+/// The folder in which cargo has built the working tree.
+const RELEASE: &str = "target/release";
 
 /// A version as the command line names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,11 +50,11 @@ impl Version {
             Self::Program(path) => return Ok(path.clone()),
             Self::Commit(commit) => commit,
         };
-        let folder = Path::new(&git(&["rev-parse", "--show-toplevel"])?).join(FOLDER);
-        let program = folder.join(format!("qlab-{commit}"));
+        let root = PathBuf::from(git(&["rev-parse", "--show-toplevel"])?);
+        let program = root.join(FOLDER).join(format!("qlab-{commit}"));
         if !program.exists() {
             console::note(format!("building {}", self.in_words()));
-            build(commit, &folder, &program).with_context(|| format!("cannot build {commit}"))?;
+            build(commit, &root, &program).with_context(|| format!("cannot build {commit}"))?;
         }
         Ok(program)
     }
@@ -68,14 +70,15 @@ impl Version {
 }
 
 /// Builds a commit in a worktree of its own. All builds share a folder, so that they compile most dependencies only once.
-fn build(commit: &str, folder: &Path, program: &Path) -> anyhow::Result<()> {
-    let source = folder.join("source");
+fn build(commit: &str, root: &Path, program: &Path) -> anyhow::Result<()> {
+    let target = root.join(FOLDER).join("build");
+    copy_build(&root.join(RELEASE), &target)?;
+    let source = root.join(FOLDER).join("source");
     let source_text = source.to_str().context("the path of the repository is not valid UTF-8")?;
     let remove = || git(&["worktree", "remove", "--force", source_text]);
     // A build that was killed has left its worktree.
     let _ = remove();
     git(&["worktree", "add", "--force", "--detach", source_text, commit])?;
-    let target = folder.join("build");
     let status = Command::new("cargo")
         .args(["build", "--release", "--bin", "qlab", "--target-dir"])
         .arg(&target)
@@ -88,6 +91,22 @@ fn build(commit: &str, folder: &Path, program: &Path) -> anyhow::Result<()> {
     let partial = program.with_extension("partial");
     fs::copy(target.join("release/qlab"), &partial)?;
     Ok(fs::rename(&partial, program)?)
+}
+
+/// Fills a new `target` with the build of the working tree, whose dependencies are already compiled. Cargo compiles the packages of
+/// the workspace again, because the files of a new worktree are newer. Building in the original folder would be wrong: cargo would
+/// later take the revision's packages for those of the working tree.
+fn copy_build(release: &Path, target: &Path) -> anyhow::Result<()> {
+    if target.exists() || !release.exists() {
+        return Ok(());
+    }
+    let partial = target.with_extension("partial");
+    fs::create_dir_all(&partial)?;
+    // Unlike `fs::copy`, this keeps the modification times, which cargo compares.
+    let status =
+        Command::new("cp").arg("-RLp").arg(release).arg(&partial).status().context("cannot start cp")?;
+    ensure!(status.success(), "cannot copy {} to {}", release.display(), partial.display());
+    Ok(fs::rename(partial, target)?)
 }
 
 #[cfg(test)]

@@ -55,3 +55,32 @@ fn the_closed_loops_of_a_round_run_at_once_on_the_same_processor_from_different_
     let (code, output) = compare(script, vec![row]);
     assert_eq!(code, Some(0), "{output}");
 }
+
+#[test]
+fn a_revision_is_built_from_its_own_sources_with_the_compiled_dependencies_of_the_working_tree() {
+    let dir = tempfile::tempdir().unwrap();
+    let script = r#"
+        commit() { git add . && git -c user.name=a -c user.email=a@example.org commit --quiet --message first; }
+        cargo new --quiet --vcs git --lib library
+        (cd library && commit)
+        cargo new --quiet --vcs git qlab
+        cd qlab
+        echo "library = { git = 'file://$PWD/../library' }" >> Cargo.toml
+        echo 'fn main() { eprint!("the revision") }' > src/main.rs
+        commit
+        echo 'fn main() { print!("the working tree") }' > src/main.rs
+        cargo build --quiet --release
+        "$0" ab HEAD HEAD || cargo run --quiet --release"#;
+    let mut command = Command::new("sh");
+    command.args(["-ec", script, env!("CARGO_BIN_EXE_qlab")]).current_dir(dir.path());
+    command
+        .env_remove("CARGO_TARGET_DIR")
+        .env("CARGO_TERM_COLOR", "never")
+        .env("GIT_CONFIG_GLOBAL", "/dev/null");
+    command.env_remove("CARGO_NET_OFFLINE").env("CARGO_HOME", dir.path().join("cargo"));
+    let output = command.output().unwrap();
+    let log = text(&output.stderr);
+    assert!(log.contains("Compiling qlab") && !log.contains("Compiling library"), "{log}");
+    assert!(log.contains("printed no results: the revision"), "{log}");
+    assert_eq!(text(&output.stdout), "the working tree");
+}
