@@ -164,7 +164,7 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
 
 /// The table, if the answer needs one, and the answer.
 fn report(decision: &Decision, rounds: &Rounds) -> String {
-    let answer = format!("{}: {}\n", decision.answer.name(), decision.reason);
+    let answer = console::paragraph(&format!("{}: {}", decision.answer.name(), decision.reason));
     if decision.figures.is_empty() {
         return answer;
     }

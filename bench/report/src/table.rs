@@ -154,7 +154,7 @@ fn in_one_line(heading: &str) -> String {
 }
 
 /// A text in lines of at most `width` characters, unless a word is longer.
-fn wrapped(text: &str, width: usize) -> String {
+pub fn wrapped(text: &str, width: usize) -> String {
     let mut lines = String::new();
     let mut used = 0;
     for word in text.split_whitespace() {

@@ -51,6 +51,11 @@ pub fn table(layout: &Layout) -> String {
     table::render(layout, columns(&io::stdout()))
 }
 
+/// Ends a paragraph with a line break, and breaks it between words to fit the terminal.
+pub fn paragraph(text: &str) -> String {
+    table::wrapped(text, columns(&io::stdout()).map_or(usize::MAX, usize::from)) + "\n"
+}
+
 /// The width of a terminal, if the stream is one and its width is known.
 pub fn columns(stream: &(impl IsTerminal + AsFd)) -> Option<u16> {
     let size = stream.is_terminal().then(|| rustix::termios::tcgetwinsize(stream).ok())?;
