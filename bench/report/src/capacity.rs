@@ -257,6 +257,11 @@ impl Capacity<'_> {
         self.median().passed_per_s()
     }
 
+    /// The measurement in which that rate passed.
+    pub(crate) fn passed(&self) -> Option<&Cell> {
+        self.median().pass
+    }
+
     /// The interval that contains the capacities of all rounds: `12.5k–14.0k`.
     pub fn interval(&self) -> String {
         let passed = self.searches.iter().map(Search::passed_per_s).collect::<Option<Vec<f64>>>();
@@ -282,7 +287,7 @@ impl Capacity<'_> {
 
     /// Processor time per operation at the median capacity, in microseconds.
     pub(crate) fn cpu_us_per_op(&self) -> Entry {
-        number(or_absent(self.median().pass.and_then(|cell| cell.cpu_us_per_op), count))
+        number(or_absent(self.passed().and_then(|cell| cell.cpu_us_per_op), count))
     }
 
     /// A search as one row; see [`summarised`].

@@ -41,8 +41,8 @@ pub(super) struct Line<'a> {
     pub cell: String,
     /// In the order of the parameter.
     pub points: Vec<Point>,
-    /// The capacity, at which a larger dot is drawn.
-    pub marked: Option<f64>,
+    /// The measurement that shows the capacity, at which a larger dot is drawn.
+    pub marked: Option<(f64, f64)>,
 }
 
 /// The lines of these rows. `place` gives the name of a row's cell without the parameter, and the parameter; `figure` is what is drawn.
@@ -159,7 +159,6 @@ fn draw_points<'b, C: CoordTranslate<From = (f64, f64)>>(
     chart.draw_series(points.iter().map(|point| Circle::new(point.place(), 3, colour.filled())))?;
     let suspect = points.iter().filter(|point| !point.is_usable);
     chart.draw_series(suspect.map(|point| Circle::new(point.place(), 2, WHITE.filled())))?;
-    let marked = points.iter().filter(|point| Some(point.x) == *marked);
-    chart.draw_series(marked.map(|point| Circle::new(point.place(), 7, colour.filled())))?;
+    chart.draw_series(marked.map(|place| Circle::new(place, 7, colour.filled())))?;
     Ok(())
 }

@@ -52,7 +52,8 @@ pub fn draw(cells: &[Cell], quantile: Metric) -> Result<Option<String>, ChartErr
     let capacities = capacities(cells);
     for line in &mut lines {
         let is_own = |capacity: &&Capacity<'_>| capacity.system == line.system && capacity.cell == line.cell;
-        line.marked = capacities.iter().find(is_own).and_then(Capacity::passed_per_s);
+        let passed = capacities.iter().find(is_own).and_then(Capacity::passed);
+        line.marked = passed.and_then(|cell| cell.offered_per_s.zip(shown_ns(cell, quantile)));
     }
     let objective = capacities.first().map(|capacity| capacity.objective);
     let objective = objective.filter(|objective| objective.quantile() == quantile.name());
@@ -63,8 +64,11 @@ pub fn draw(cells: &[Cell], quantile: Metric) -> Result<Option<String>, ChartErr
 
 /// The line of each system and cell whose rates vary.
 fn lines(cells: &[Cell], quantile: Metric) -> Vec<Line<'_>> {
-    let latency = |cell: &Cell| quantile.of(cell).map(|ns| ns.min(LATENCY_NS_MAX));
-    lines::lines(cells, |cell| series(cell).zip(cell.offered_per_s), latency)
+    lines::lines(cells, |cell| series(cell).zip(cell.offered_per_s), |cell| shown_ns(cell, quantile))
+}
+
+fn shown_ns(cell: &Cell, quantile: Metric) -> Option<f64> {
+    quantile.of(cell).map(|ns| ns.min(LATENCY_NS_MAX))
 }
 
 #[cfg(test)]
