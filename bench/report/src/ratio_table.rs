@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{
     Cell,
-    capacity::{Objective, series},
+    capacity::{Objective, series, summarised},
     layout::{Entry, Layout, number, word},
     numbers::{ABSENT, range, ratio},
     ratios::{FLOOR, Metric, Ratio, Side, paired},
@@ -23,21 +23,26 @@ pub struct RatioTable {
     pub(crate) metrics: Vec<Metric>,
     /// The names of each pair, and its ratio for each metric.
     pub(crate) rows: Vec<([String; 2], Vec<Ratio>)>,
+    /// The number of rounds of the run.
+    rounds: usize,
     caption: String,
 }
 
 /// Each system of a run relative to the floor, or to the first system if the floor was not measured; and each setting relative to the
-/// first one. Nothing for one round, whose ratios have no range, and for searches of capacities, which measured other rates for each
-/// system.
+/// first one. Searches of capacities have tables of their own. Nothing for one round, whose ratios have no range.
 pub fn of_run(cells: &[Cell]) -> Vec<RatioTable> {
-    let cells = &cells.iter().filter(|cell| Objective::of(cell).is_none()).cloned().collect::<Vec<_>>()[..];
+    let (searches, others): (Vec<Cell>, Vec<Cell>) = cells.iter().cloned().partition(is_of_search);
+    [searches, others].iter().flat_map(|cells| systems_and_settings(cells)).collect()
+}
+
+fn systems_and_settings(cells: &[Cell]) -> Vec<RatioTable> {
     let is_repeated = cells.iter().any(|cell| cell.round > 1);
     let has_floor = cells.iter().any(|cell| cell.system == FLOOR);
     let base = if has_floor { Some(FLOOR) } else { cells.iter().map(|cell| &cell.system[..]).min() };
     let of_systems = base.map(|base| systems(cells, base));
     let of_settings = base_setting(cells).map(|base| settings(cells, &base));
     let comparisons = of_systems.into_iter().chain(of_settings);
-    comparisons.filter(|comparison| is_repeated && !comparison.rows.is_empty()).collect()
+    comparisons.filter(|comparison| is_repeated && !comparison.metrics.is_empty()).collect()
 }
 
 /// The settings of a run relative to its cell `default`; `None` if it has no such cell.
@@ -52,6 +57,16 @@ pub(crate) fn base_setting(cells: &[Cell]) -> Option<String> {
     default.or_else(|| names.iter().find(|name| options(name).next().is_some())).cloned()
 }
 
+fn is_of_search(cell: &Cell) -> bool {
+    Objective::of(cell).is_some()
+}
+
+/// The rows that one table compares: those of fixed loads, or one for each search if there are only searches.
+fn comparable(cells: &[Cell]) -> Vec<Cell> {
+    let fixed: Vec<Cell> = cells.iter().filter(|cell| !is_of_search(cell)).cloned().collect();
+    if fixed.is_empty() { summarised(cells) } else { fixed }
+}
+
 /// A cell's name without its load.
 fn setting(cell: &Cell) -> String {
     series(cell).unwrap_or_else(|| cell.cell.clone())
@@ -63,11 +78,11 @@ fn options(name: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Each system relative to the system `base` in the same cell.
-pub(crate) fn systems<'a>(cells: &'a [Cell], base: &'a str) -> RatioTable {
-    let compared = |side: Side<'a>| {
-        let has_base = cells.iter().any(|row| row.cell == side.cell && row.system == base);
-        let names = [side.cell.to_owned(), format!("{} ÷ {base}", side.system)];
-        (has_base && side.system != base).then_some((names, Side { system: base, ..side }))
+pub(crate) fn systems(cells: &[Cell], base: &str) -> RatioTable {
+    let cells = &comparable(cells);
+    let compared = |own: &Cell| {
+        let other = cells.iter().find(|row| row.cell == own.cell && row.system == base)?;
+        (own.system != base).then(|| ([own.cell.clone(), format!("{} ÷ {base}", own.system)], other))
     };
     compare(cells, ["cell", "systems"], &[Metric::Throughput, Metric::P50, Metric::CpuPerOp], compared)
 }
@@ -75,15 +90,15 @@ pub(crate) fn systems<'a>(cells: &'a [Cell], base: &'a str) -> RatioTable {
 /// Each system relative to itself in the cell `base`: the effect of a setting. If the load varies, each cell is compared with that of the
 /// same load. One row has the throughput under the closed loop, and the other figures under the open one, unless there are several
 /// of a kind. Cells with another share of reads are left out, and options of other systems.
-pub(crate) fn settings<'a>(cells: &'a [Cell], base: &str) -> RatioTable {
+pub(crate) fn settings(cells: &[Cell], base: &str) -> RatioTable {
+    let cells = &comparable(cells);
     let loads: BTreeSet<&str> = cells.iter().map(|cell| &cell.load[..]).collect();
     let (closed, open): (Vec<&str>, Vec<&str>) = loads.iter().partition(|load| load.starts_with("closed:"));
     let has_one_of_a_kind = closed.len() <= 1 && open.len() <= 1;
     let name = |cell: &Cell| if has_one_of_a_kind { setting(cell) } else { cell.cell.clone() };
-    let compared = |side: Side<'a>| {
-        let own = cells.iter().find(|row| row.system == side.system && row.cell == side.cell)?;
+    let compared = |own: &Cell| {
         let base = with_setting(cells, own, base).filter(|base| base.cell != own.cell)?;
-        Some(([side.system.to_owned(), name(own)], Side { cell: &base.cell, ..side }))
+        Some(([own.system.clone(), name(own)], base))
     };
     let metrics = [Metric::Throughput, Metric::P50, Metric::P99, Metric::CpuPerOp, Metric::SyncsPerOp];
     let mut comparison = compare(cells, ["system", "setting"], &metrics, compared);
@@ -109,18 +124,22 @@ pub(crate) fn with_setting<'a>(cells: &'a [Cell], own: &Cell, base: &str) -> Opt
     (base.read_fraction == own.read_fraction && is_own).then_some(base)
 }
 
-/// The per-round ratios of each side to the side that `compared` selects for it.
+/// The per-round ratios of each row to the row that `compared` selects for it. Searches end at different rates, so they are compared
+/// by their capacities instead of by `metrics`.
 fn compare<'a>(
     cells: &'a [Cell],
     headings: [&'static str; 2],
     metrics: &[Metric],
-    compared: impl Fn(Side<'a>) -> Option<([String; 2], Side<'a>)>,
+    compared: impl Fn(&Cell) -> Option<([String; 2], &'a Cell)>,
 ) -> RatioTable {
+    let are_searches = cells.iter().all(is_of_search);
+    let metrics = if are_searches { &[Metric::Capacity] } else { metrics };
+    let side = |row: &'a Cell| Side { cell: &row.cell, system: &row.system };
     let mut pairs: Vec<_> = rows(cells)
         .into_iter()
         .filter_map(|row| {
-            let side = Side { cell: &row.first.cell, system: &row.first.system };
-            compared(side).map(|(names, base)| (names, side, base, row.first.is_closed_loop()))
+            compared(row.first)
+                .map(|(names, base)| (names, side(row.first), side(base), row.first.is_closed_loop()))
         })
         .collect();
     // Rows with equal names differ in their load. Each figure comes from the first load that has it, and an open loop is first.
@@ -145,28 +164,37 @@ fn compare<'a>(
     let columns: Vec<usize> = (0..metrics.len()).filter(is_known).collect();
     let known = |ratios: &[Ratio]| columns.iter().map(|column| ratios[*column].clone()).collect::<Vec<_>>();
     let rows: Vec<_> = rows.into_iter().map(|(names, ratios)| (names, known(&ratios))).collect();
-    let ratios = || rows.iter().flat_map(|(_, ratios)| ratios);
-    let caption = if ratios().any(|ratio| ratio.change.is_some()) {
+    let rounds = cells.iter().map(|cell| cell.round).collect::<BTreeSet<u32>>().len();
+    RatioTable {
+        headings,
+        metrics: columns.iter().map(|column| metrics[*column]).collect(),
+        caption: caption(rows.iter().flat_map(|(_, ratios)| ratios), rounds),
+        rounds,
+        rows,
+    }
+}
+
+/// The meaning of the figures and marks that these ratios have in a table.
+fn caption<'a>(ratios: impl Iterator<Item = &'a Ratio> + Clone, rounds: usize) -> String {
+    let known = || ratios.clone().filter(|ratio| ratio.spread.is_some());
+    let figures = if known().any(|ratio| ratio.change.is_some()) {
         "Geometric mean of the ratios of each round, with its exact interval of 95 %. An asterisk: the interval excludes 1. Chance \
          alone causes this in at most one of 20 figures."
     } else {
         "Median and min–max of the ratios of each round."
     };
-    let has_doubts = ratios().any(|ratio| ratio.spread.is_some() && !ratio.usable);
-    let doubts = if has_doubts { " A question mark: a measurement is suspect." } else { "" };
-    RatioTable {
-        headings,
-        metrics: columns.iter().map(|column| metrics[*column]).collect(),
-        caption: format!("{caption}{doubts}"),
-        rows,
-    }
+    let doubts = known().any(|ratio| !ratio.usable).then_some("A question mark: a measurement is suspect.");
+    let gaps = known().any(|ratio| ratio.pairs < rounds).then_some(
+        "In parentheses: only these rounds have both figures; fewer than six give a median and min–max.",
+    );
+    [Some(figures), doubts, gaps].into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
 impl RatioTable {
     /// The comparison as a table.
     pub fn layout(&self) -> Layout {
         let row = |(names, ratios): &([String; 2], Vec<Ratio>)| {
-            names.iter().map(word).chain(ratios.iter().map(entry)).collect()
+            names.iter().map(word).chain(ratios.iter().map(|ratio| entry(ratio, self.rounds))).collect()
         };
         let metrics = self.metrics.iter().copied().map(Metric::name);
         Layout {
@@ -177,7 +205,7 @@ impl RatioTable {
     }
 }
 
-fn entry(ratios: &Ratio) -> Entry {
+fn entry(ratios: &Ratio, rounds: usize) -> Entry {
     let Some(spread) = ratios.spread else { return number(ABSENT) };
     let detail = match &ratios.change {
         Some(change) => range(change.interval.start().exp(), change.interval.end().exp(), ratio),
@@ -187,17 +215,40 @@ fn entry(ratios: &Ratio) -> Entry {
     let is_significant = ratios.change.as_ref().is_some_and(Estimate::is_significant);
     let mark = if is_significant { "*" } else { "" };
     let doubt = if ratios.usable { "" } else { "?" };
-    Entry { detail, ..number(ratio(value) + mark + doubt) }
+    let gaps = if ratios.pairs < rounds { format!(" ({} of {rounds})", ratios.pairs) } else { String::new() };
+    Entry { detail, ..number(ratio(value) + mark + doubt + &gaps) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::cell_of;
+    use crate::testing::{cell_of, searched};
 
     /// Six rounds of a system in a cell, with this throughput.
     fn measured(cell: &str, system: &str, per_s: f64) -> Vec<Cell> {
         (1..=6).map(|round| Cell { cell: cell.into(), ..cell_of(system, round, per_s) }).collect()
+    }
+
+    #[test]
+    fn searches_are_compared_by_capacity_in_the_rounds_that_found_both_ends() {
+        let searches = |system: &'static str, per_s: f64| {
+            (1..=6).flat_map(move |round| {
+                [searched(per_s, 2), searched(2.0 * per_s, 90)].map(|cell| Cell {
+                    system: system.into(),
+                    round,
+                    ..cell
+                })
+            })
+        };
+        let shown = |cells: &[Cell]| {
+            let [table] = &of_run(cells)[..] else { panic!("one table is expected") };
+            assert_eq!(table.metrics, [Metric::Capacity]);
+            table.layout().rows[0][2].value.clone()
+        };
+        let mut cells: Vec<Cell> = searches("pbft", 1_000.0).chain(searches("raft", 4_000.0)).collect();
+        assert_eq!(shown(&cells), "4.00×*");
+        cells.pop();
+        assert_eq!(shown(&cells), "4.00× (5 of 6)");
     }
 
     #[test]

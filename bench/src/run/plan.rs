@@ -43,13 +43,14 @@ pub use scalar::{Scalar, in_range, option_value};
 pub use sites::{Placement, Sites};
 
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 17] = [
+const EMBEDDED: [(&str, &str); 18] = [
     ("quick", include_str!("../../plans/quick.toml")),
     ("floor", include_str!("../../plans/floor.toml")),
     ("single", include_str!("../../plans/single.toml")),
     ("layers", include_str!("../../plans/layers.toml")),
     ("overview", include_str!("../../plans/overview.toml")),
     ("ablation", include_str!("../../plans/ablation.toml")),
+    ("ablation-capacity", include_str!("../../plans/ablation-capacity.toml")),
     ("quorum", include_str!("../../plans/quorum.toml")),
     ("wan", include_str!("../../plans/wan.toml")),
     ("locks", include_str!("../../plans/locks.toml")),
@@ -248,7 +249,7 @@ mod tests {
         let error = Plan::draft("flor").unwrap_err().to_string();
         assert_eq!(
             error,
-            "unknown plan \"flor\"; choose one of quick, floor, single, layers, overview, ablation, \
+            "unknown plan \"flor\"; choose one of quick, floor, single, layers, overview, ablation, ablation-capacity, \
              quorum, wan, locks, faults, quorum-faults, byzantine, gossip, gossip-quick, gossip-worlds, clock, clock-quick, or give the path of a .toml file"
         );
         assert!(Plan::draft("./none.toml").unwrap_err().to_string().starts_with("./none.toml: "));
