@@ -209,13 +209,13 @@ impl Comparison<'_> {
         let alone = Stage { load: &self.args.load, measure: &self.args.measure, ..IDLE };
         let mut all = Rounds::default();
         let stages = [
-            (IDLE, 1, &mut all.idle),
-            (alone, self.args.rounds, &mut all.alone),
-            (TOGETHER, self.args.rounds, &mut all.together),
+            ("idle", IDLE, 1, &mut all.idle),
+            ("alone", alone, self.args.rounds, &mut all.alone),
+            ("together", TOGETHER, self.args.rounds, &mut all.together),
         ];
-        for (stage, wanted, rounds) in stages {
+        for (name, stage, wanted, rounds) in stages {
             if self.progress.is_hidden() {
-                console::note(format!("measuring with {}", stage.load));
+                console::note(format!("stage {name}: measuring with {}", stage.load));
             }
             *rounds = self.rounds(stage, wanted)?;
             if Decision::early(rounds).is_some() {

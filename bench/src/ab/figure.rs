@@ -3,6 +3,7 @@
 use std::f64::consts::LN_2;
 
 use qlab_report::layout::{Layout, number, word};
+use qlab_report::numbers::ABSENT;
 use qlab_report::ratios::Metric;
 use qlab_report::statistics::{DIFFERENCES_MAX, Estimate, percent, sign_flip};
 
@@ -172,15 +173,16 @@ pub fn layout(figures: &[Figure]) -> Layout {
             number(percent(figure.change.value)),
             number(figure.change.interval_in_percent()),
             number(figure.noise.interval_in_percent()),
-            word(figure.answer.map_or("", Answer::name)),
+            word(figure.answer.map_or(ABSENT, Answer::name)),
         ]
     };
     Layout {
         headings: ["stage", "figure", "change", "interval", "noise", "result"].map(String::from).into(),
         rows: figures.iter().map(row).collect(),
-        caption: "together: all versions at once on one processor, with many clients; alone: one at a time, at a fixed rate; idle: \
-                  counted once. change: new against old in the same round, with its interval of 95 %; noise: old against old. \
-                  The first row decides, unless another one is SLOWER."
+        caption: "together: all versions at once on one processor, with many clients; alone: one at a time, at a low rate, \
+                  where an operation costs more, so the same work is a smaller share; idle: counted once. \
+                  change: new against old in the same round, with its interval of 95 %; noise: old against old. \
+                  The first row decides, unless another one is SLOWER by the rules in qlab ab --help."
             .into(),
     }
 }
