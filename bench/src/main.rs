@@ -127,8 +127,13 @@ fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         console::note("no browser could be started: open the page yourself");
     }
     if summary.interrupted {
-        let (measured, all) = (summary.cells.len(), plan.schedule().len());
-        console::note(format!("interrupted: {measured} of {all} cells were measured"));
+        console::note(match summary.cells.last() {
+            Some(last) => format!(
+                "interrupted: the figures end in round {} of {}, which may be incomplete",
+                last.round, plan.rounds
+            ),
+            None => "interrupted: nothing was measured".to_owned(),
+        });
     }
     Ok(verdict_code(&summary))
 }

@@ -205,7 +205,7 @@ fn ctrl_c_while_replicas_start_or_are_preloaded_leaves_no_files() {
         let output = child.wait_with_output().unwrap();
         let error = text(&output.stderr);
         assert_eq!(output.status.code(), Some(1), "{error}");
-        assert!(error.contains("interrupted: 0 of 1 cells were measured"), "{error}");
+        assert!(error.contains("interrupted: nothing was measured"), "{error}");
         assert_eq!(remaining_files(out.path()), Vec::<PathBuf>::new());
     }
 }
