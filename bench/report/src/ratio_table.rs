@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{
     Cell,
-    capacity::{Objective, series, summarised},
+    capacity::{Objective, capacities, series, summarised},
     layout::{Entry, Layout, number, word},
     numbers::{ABSENT, range, ratio},
     ratios::{FLOOR, Metric, Ratio, Side, paired},
@@ -14,6 +14,8 @@ use crate::{
 
 /// The cell with which others are compared if it exists.
 pub(crate) const DEFAULT: &str = "default";
+/// Takes the place of [`DEFAULT`] for cells with its own share of reads.
+const READS: &str = "reads";
 
 /// Figures of systems or settings relative to others.
 #[derive(Clone, Debug)]
@@ -28,8 +30,8 @@ pub struct RatioTable {
     caption: String,
 }
 
-/// Each system of a run relative to the floor, or to the first system if the floor was not measured; and each setting relative to the
-/// first one. Searches of capacities have tables of their own. Nothing for one round, whose ratios have no range.
+/// The ratios between the systems of a run, and between its settings. Searches of capacities have tables of their own. Nothing for one
+/// round, whose ratios have no range.
 pub fn of_run(cells: &[Cell]) -> Vec<RatioTable> {
     let (searches, others): (Vec<Cell>, Vec<Cell>) = cells.iter().cloned().partition(is_of_search);
     [searches, others].iter().flat_map(|cells| systems_and_settings(cells)).collect()
@@ -37,12 +39,23 @@ pub fn of_run(cells: &[Cell]) -> Vec<RatioTable> {
 
 fn systems_and_settings(cells: &[Cell]) -> Vec<RatioTable> {
     let is_repeated = cells.iter().any(|cell| cell.round > 1);
-    let has_floor = cells.iter().any(|cell| cell.system == FLOOR);
-    let base = if has_floor { Some(FLOOR) } else { cells.iter().map(|cell| &cell.system[..]).min() };
-    let of_systems = base.map(|base| systems(cells, base));
-    let of_settings = base_setting(cells).map(|base| settings(cells, &base));
-    let comparisons = of_systems.into_iter().chain(of_settings);
+    let of_systems = base_system(cells).map(|base| systems(cells, base));
+    let bases = base_setting(cells).into_iter().chain(has_other_reads(cells).then(|| READS.to_owned()));
+    let comparisons = of_systems.into_iter().chain(bases.map(|base| settings(cells, &base)));
     comparisons.filter(|comparison| is_repeated && !comparison.metrics.is_empty()).collect()
+}
+
+/// The floor if it was measured, otherwise the system with the highest capacity, otherwise the first by name.
+fn base_system(cells: &[Cell]) -> Option<&str> {
+    let names = || cells.iter().map(|cell| &cell.system[..]);
+    let fastest = || capacities(cells).first().map(|capacity| capacity.system);
+    names().find(|name| *name == FLOOR).or_else(fastest).or_else(|| names().min())
+}
+
+/// Whether the cells `default` and `reads` exist, and differ in their share of reads.
+fn has_other_reads(cells: &[Cell]) -> bool {
+    let share = |name| cells.iter().find(|cell| setting(cell) == name).map(|cell| cell.read_fraction);
+    share(DEFAULT).zip(share(READS)).is_some_and(|(default, reads)| default != reads)
 }
 
 /// The settings of a run relative to its cell `default`; `None` if it has no such cell.
@@ -246,9 +259,18 @@ mod tests {
             table.layout().rows[0][2].value.clone()
         };
         let mut cells: Vec<Cell> = searches("pbft", 1_000.0).chain(searches("raft", 4_000.0)).collect();
-        assert_eq!(shown(&cells), "4.00×*");
+        assert_eq!(shown(&cells), "0.25×*");
         cells.pop();
-        assert_eq!(shown(&cells), "4.00× (5 of 6)");
+        assert_eq!(shown(&cells), "0.25× (5 of 6)");
+    }
+
+    #[test]
+    fn settings_of_reads_are_compared_with_the_cell_reads() {
+        let reads = [measured("reads", "raft", 200.0), measured("reads-lease", "raft", 300.0)].concat();
+        let mut cells = measured("default", "raft", 100.0);
+        cells.extend(reads.into_iter().map(|cell| Cell { read_fraction: 0.95, ..cell }));
+        let [table] = &of_run(&cells)[..] else { panic!("one table is expected") };
+        assert_eq!(table.layout().rows[0][2].value, "1.50×*");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use crate::{
     Cell, Validity, Verdict,
     capacity::{Capacity, capacities, definition},
     charts::common_rate,
-    layout::{Entry, Layout, number, word},
+    layout::{Entry, Layout, number, shared_parameters, word},
     numbers::{nanoseconds, or_absent, ratio},
     rows::{Row, Spread, rows},
 };
@@ -39,7 +39,11 @@ pub(crate) fn table(cells: &[Cell], tolerates: &dyn Fn(&str) -> String) -> Resul
             .map(String::from)
             .into(),
         rows: capacities.iter().map(entries).collect(),
-        caption: format!("{}. p50 with the load `{rate}`.", definition(&capacities)),
+        caption: format!(
+            "{}. p50 with the load `{rate}`. Load: {}.",
+            definition(&capacities),
+            shared_parameters(cells)
+        ),
     })
 }
 

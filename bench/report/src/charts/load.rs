@@ -38,7 +38,8 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
         headings: iter::once("offered\n/s".to_owned()).chain(names(&lines)).collect(),
         rows: rates.into_iter().map(row).collect(),
         caption: format!(
-            "99th percentile of the response time, by the number of operations offered per second{doubts}"
+            "99th percentile of the response time, by the number of operations offered per second: the median of all \
+             measurements at that rate{doubts}"
         ),
     })
 }
