@@ -14,7 +14,7 @@ use crate::{
 
 /// The cell with which others are compared if it exists.
 pub(crate) const DEFAULT: &str = "default";
-/// Takes the place of [`DEFAULT`] for cells with its own share of reads.
+/// Cells with the same share of reads as this cell are compared with it, instead of with [`DEFAULT`].
 const READS: &str = "reads";
 
 /// Figures of systems or settings relative to others.
@@ -45,7 +45,7 @@ fn systems_and_settings(cells: &[Cell]) -> Vec<RatioTable> {
     comparisons.filter(|comparison| is_repeated && !comparison.metrics.is_empty()).collect()
 }
 
-/// The floor if it was measured, otherwise the system with the highest capacity, otherwise the first by name.
+/// The floor if it was measured, otherwise the system with the highest capacity in the first cell, otherwise the first by name.
 fn base_system(cells: &[Cell]) -> Option<&str> {
     let names = || cells.iter().map(|cell| &cell.system[..]);
     let fastest = || capacities(cells).first().map(|capacity| capacity.system);

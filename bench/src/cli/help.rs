@@ -29,7 +29,7 @@ each rate.
 
 The answer is an interval that contains the capacities of all rounds. Unless
 flags say otherwise, there are four rounds, and a rate is measured for 2s. A
-system then takes about two minutes, one of them for the first round.
+system then takes two to three minutes. The first round is the longest.
 
 Examples:
   qlab capacity raft multi-paxos pbft abd
