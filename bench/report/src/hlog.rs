@@ -21,6 +21,8 @@ const HEADER: &str = "#[Histogram log format version 1.3]\n\
     \"StartTimestamp\",\"Interval_Length\",\"Interval_Max\",\"Interval_Compressed_Histogram\"\n";
 /// Nanoseconds per unit of `Interval_Max`.
 const MAX_DIVISOR_NS: f64 = 1e6;
+/// Significant digits with which service time and lag are stored. With three digits, they are three quarters of a log.
+const PART_DIGITS: u8 = 2;
 
 /// The latency that a histogram contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,6 +52,17 @@ impl LatencyKind {
             Self::HandOff => "hand-off",
             Self::Freed => "freed",
         }
+    }
+
+    /// A histogram of this kind, with the precision that it has in the log and in its row. The two parts of the response time are
+    /// rounded up by less than 1 %. The other kinds are unchanged.
+    pub fn stored(self, recorded: &Histogram<u64>) -> Histogram<u64> {
+        if !matches!(self, Self::Service | Self::Lag) {
+            return recorded.clone();
+        }
+        let mut rounded = Histogram::new(PART_DIGITS).expect("the precision is valid");
+        rounded.add(recorded).expect("the histogram grows");
+        rounded
     }
 }
 
@@ -227,7 +240,28 @@ mod tests {
         assert!(read_hlog(cut.as_bytes()).unwrap_err().to_string().contains("histogram 2"));
     }
 
+    #[test]
+    fn service_time_and_lag_are_stored_in_less_space_and_response_time_unchanged() {
+        let values: Vec<u64> = (1..100_000_u64).map(|number| number.pow(3) % 9_999_991).collect();
+        let recorded = record("get", LatencyKind::Response, &values);
+        assert_eq!(LatencyKind::Response.stored(&recorded.histogram), recorded.histogram);
+        let bytes = |histogram| write(&[LatencyRecord { histogram, ..recorded.clone() }]).unwrap().len();
+        for kind in [LatencyKind::Service, LatencyKind::Lag] {
+            assert!(3 * bytes(kind.stored(&recorded.histogram)) < bytes(recorded.histogram.clone()));
+        }
+    }
+
     proptest! {
+        #[test]
+        fn stored_quantiles_are_at_most_one_percent_higher(
+            values in proptest::collection::vec(0..1_u64 << 40, 1..40), quantile in 0.01..=1.0
+        ) {
+            let recorded = record("get", LatencyKind::Lag, &values).histogram;
+            let (exact, stored) = (recorded.value_at_quantile(quantile), LatencyKind::Lag.stored(&recorded));
+            prop_assert_eq!(stored.len(), recorded.len());
+            prop_assert!((exact..=exact + exact / 100).contains(&stored.value_at_quantile(quantile)));
+        }
+
         #[test]
         fn histograms_are_read_back_from_the_log_unchanged(
             classes in proptest::collection::vec(("[a-z-]{1,9}", proptest::collection::vec(0..1_u64 << 40, 0..40)), 0..4)

@@ -27,8 +27,8 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let rate_per_s = trial.point.load.rate_per_s();
     let counters = &measured.outcome.counters;
     let operations_per_request = counters.operations_per_request();
-    let quantiles = |histogram: &Histogram<u64>| {
-        Quantiles::of_samples(histogram, samples(histogram.len(), operations_per_request))
+    let quantiles = |kind: LatencyKind, histogram: &Histogram<u64>| {
+        Quantiles::of_samples(&kind.stored(histogram), samples(histogram.len(), operations_per_request))
     };
     let hand_overs = measured.outcome.recorder.hand_overs();
     let client_us = measured.outcome.cpu_ns as f64 / 1000.0;
@@ -54,11 +54,11 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         throughput_per_s: (seconds > 0.0).then(|| operations / seconds),
         leader_site: leader.and_then(site_of),
         expected_p50_ns: expected.map(|latency| latency.as_nanos() as u64),
-        response_ns: quantiles(&total.response),
-        service_ns: quantiles(&total.service),
-        lag_ns: quantiles(&total.lag),
-        hand_off_ns: quantiles(&hand_overs.hand_off),
-        freed_ns: quantiles(&hand_overs.freed),
+        response_ns: quantiles(LatencyKind::Response, &total.response),
+        service_ns: quantiles(LatencyKind::Service, &total.service),
+        lag_ns: quantiles(LatencyKind::Lag, &total.lag),
+        hand_off_ns: quantiles(LatencyKind::HandOff, &hand_overs.hand_off),
+        freed_ns: quantiles(LatencyKind::Freed, &hand_overs.freed),
         errors: total.errors + total.unsent,
         unknown: total.unknown,
         cpu_us_per_op: per_op((!measured.used.is_empty()).then_some(client_us + replicas_us)),
@@ -121,7 +121,7 @@ pub fn latencies(cell: &Cell, recorder: &Recorder, start: Duration) -> Vec<Laten
         kind,
         start,
         length,
-        histogram: histogram.clone(),
+        histogram: kind.stored(histogram),
     };
     measured.map(record).collect()
 }
