@@ -33,7 +33,7 @@ use crate::Cell;
 
 pub(crate) const FONT: &str = "sans-serif";
 /// Colours of systems, in the order of their names. Further systems start again with the first colour.
-pub(crate) const COLOURS: [RGBColor; 9] = [
+pub(crate) const COLOURS: [RGBColor; 12] = [
     RGBColor(31, 119, 180),
     RGBColor(214, 95, 14),
     RGBColor(44, 140, 60),
@@ -43,6 +43,9 @@ pub(crate) const COLOURS: [RGBColor; 9] = [
     RGBColor(20, 150, 160),
     RGBColor(150, 140, 20),
     RGBColor(90, 90, 100),
+    RGBColor(230, 120, 200),
+    RGBColor(20, 40, 140),
+    RGBColor(240, 175, 0),
 ];
 
 pub(crate) type Failure = DrawingAreaErrorKind<std::io::Error>;

@@ -180,7 +180,8 @@ pub fn layout(figures: &[Figure]) -> Layout {
         headings: ["stage", "figure", "change", "interval", "noise", "result"].map(String::from).into(),
         rows: figures.iter().map(row).collect(),
         caption: "together: all versions at once on one processor, with many clients; alone: one at a time, at a low rate, \
-                  where an operation costs more, so the same work is a smaller share; idle: counted once. \
+                  where an operation costs more, so the same work is a smaller share; idle: counted once, so its \
+                  interval is only the noise. \
                   change: new against old in the same round, with its interval of 95 %; noise: old against old. \
                   The first row decides, unless another one is SLOWER by the rules in qlab ab --help."
             .into(),
