@@ -13,7 +13,7 @@
 //! | `regions PLAN` | latencies by site of the clients, as a table and as a chart |
 //! | `faults` | the effects of faults in the newest usable run of every plan with faults, as a table and as a chart |
 //! | `runs` | all runs |
-//! | `campaigns [long]` | the newest campaign of simulated worlds of each system, or the newest long one |
+//! | `campaigns` | the newest campaign of simulated worlds of each system |
 //! | `campaign SYSTEM` | the faults and events in the newest campaign of SYSTEM |
 //!
 //! A chart is a file of its own: `results/book/charts/PLAN-KIND.svg`.
@@ -26,7 +26,7 @@ use std::{
 
 use crate::{
     Cell, Machine, Run, RunError, Status,
-    campaign::{self, Campaign, latest},
+    campaign::{self, Campaign},
     capacity::{self, Objective},
     charts::{self, ChartError},
     fault_table, ladder,
@@ -306,7 +306,6 @@ fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str)
         ["faults"] => Ok(faults(newest_runs(runs).filter(|run| has_faults(run)), charts)),
         ["runs"] => Ok(markdown::table(&list(runs))),
         ["campaigns"] => Ok(markdown::table(&campaign::overview(&newest_campaigns))),
-        ["campaigns", "long"] => Ok(markdown::table(&campaign::overview(&campaign::newest_long(campaigns)))),
         ["campaign", system] => newest_campaigns
             .iter()
             .find(|campaign| campaign.system == system)
@@ -314,7 +313,7 @@ fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str)
             .ok_or_else(|| format!("no campaign of {system:?} is in results")),
         _ => Err(
             "unknown block; choose \"summary PLAN\", \"capacity PLAN\", \"answer PLAN CELL\", \"ladder PLAN CELL\", \"table PLAN\", \"rows PLAN\", \"freshness PLAN\", \"ratios PLAN [SYSTEM]\", \"settings PLAN CELL\", \"regions PLAN\", \"faults\", \
-             \"runs\", \"campaigns [long]\" or \"campaign SYSTEM\""
+             \"runs\", \"campaigns\" or \"campaign SYSTEM\""
                 .to_owned(),
         ),
     }
@@ -329,6 +328,17 @@ fn newest<'a>(plan: &str, runs: &'a [Run]) -> Result<&'a Run, String> {
     let measured_ms = |run: &Run| run.cells.iter().map(|cell| cell.measure_ms).sum();
     latest(usable, measured_ms, |run| &run.manifest.run)
         .ok_or_else(|| format!("no complete run of the plan {plan:?} is in results"))
+}
+
+/// The latest item whose `length` is at least half of the greatest one, so that a quick or interrupted run does not replace a
+/// longer one. `None` if there are no items.
+fn latest<'a, T, B: Ord>(
+    items: impl Iterator<Item = &'a T> + Clone,
+    length: impl Fn(&T) -> u64,
+    began: impl Fn(&'a T) -> B,
+) -> Option<&'a T> {
+    let longest = items.clone().map(&length).max()?;
+    items.filter(|item| 2 * length(item) >= longest).max_by_key(|item| began(item))
 }
 
 /// The origin of a table's numbers.
@@ -409,6 +419,16 @@ mod tests {
 
     fn marked(name: &str) -> String {
         format!("<!-- qlab:begin {name} -->\n<!-- qlab:end {name} -->\n")
+    }
+
+    #[test]
+    fn a_quick_run_does_not_replace_a_longer_one() {
+        fn latest(items: &[(u64, &'static str)]) -> Option<(u64, &'static str)> {
+            super::latest(items.iter(), |(length, _)| *length, |(_, began)| *began).copied()
+        }
+        assert_eq!(latest(&[]), None);
+        assert_eq!(latest(&[(10, "2026"), (9, "2027"), (4, "2028")]), Some((9, "2027")));
+        assert_eq!(latest(&[(10, "2026"), (40, "2027")]), Some((40, "2027")));
     }
 
     #[test]

@@ -139,32 +139,12 @@ impl Campaign {
 
 /// The newest campaign of each system.
 pub fn newest(campaigns: &[Campaign]) -> Vec<&Campaign> {
-    newest_by(campaigns, |_| 0)
-}
-
-/// The newest campaign of each system, among those with at least half as many worlds as the system's largest campaign.
-pub fn newest_long(campaigns: &[Campaign]) -> Vec<&Campaign> {
-    newest_by(campaigns, |campaign| campaign.worlds)
-}
-
-fn newest_by(campaigns: &[Campaign], length: fn(&Campaign) -> u64) -> Vec<&Campaign> {
     let systems: BTreeSet<&str> = campaigns.iter().map(|campaign| &*campaign.system).collect();
     let newest = |system| {
-        let of_system = campaigns.iter().filter(move |campaign| campaign.system == system);
-        latest(of_system, length, |campaign| &campaign.began)
+        let of_system = campaigns.iter().filter(|campaign| campaign.system == system);
+        of_system.max_by_key(|campaign| &campaign.began)
     };
     systems.into_iter().filter_map(newest).collect()
-}
-
-/// The latest item whose `length` is at least half of the greatest one, so that a quick or interrupted run does not replace a
-/// longer one. `None` if there are no items.
-pub(crate) fn latest<'a, T, B: Ord>(
-    items: impl Iterator<Item = &'a T> + Clone,
-    length: impl Fn(&T) -> u64,
-    began: impl Fn(&'a T) -> B,
-) -> Option<&'a T> {
-    let longest = items.clone().map(&length).max()?;
-    items.filter(|item| 2 * length(item) >= longest).max_by_key(|item| began(item))
 }
 
 /// A row for each campaign.
@@ -241,7 +221,6 @@ mod tests {
         let read = Campaign::read_all(results.path()).unwrap();
         assert_eq!(read, all);
         assert_eq!(newest(&read), [&all[0], &all[3]]);
-        assert_eq!(newest_long(&read), [&all[0], &all[2]]);
         assert!(read.iter().all(|campaign| campaign.problems().is_empty()));
     }
 
@@ -252,16 +231,6 @@ mod tests {
             campaign("raft", "20260101T000000Z").write(results.path()).unwrap();
         }
         assert_eq!(Campaign::read_all(results.path()).unwrap().len(), 3);
-    }
-
-    #[test]
-    fn a_quick_run_does_not_replace_a_longer_one() {
-        fn latest(items: &[(u64, &'static str)]) -> Option<(u64, &'static str)> {
-            super::latest(items.iter(), |(length, _)| *length, |(_, began)| *began).copied()
-        }
-        assert_eq!(latest(&[]), None);
-        assert_eq!(latest(&[(10, "2026"), (9, "2027"), (4, "2028")]), Some((9, "2027")));
-        assert_eq!(latest(&[(10, "2026"), (40, "2027")]), Some((40, "2027")));
     }
 
     #[test]
