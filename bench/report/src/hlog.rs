@@ -60,7 +60,10 @@ impl LatencyKind {
         if !matches!(self, Self::Service | Self::Lag) {
             return recorded.clone();
         }
-        let mut rounded = Histogram::new(PART_DIGITS).expect("the precision is valid");
+        // A histogram that is read from a log does not grow. It needs the original bounds to be merged with others.
+        let mut rounded = Histogram::new_with_bounds(recorded.low(), recorded.high(), PART_DIGITS)
+            .expect("the bounds are valid");
+        rounded.auto(true);
         rounded.add(recorded).expect("the histogram grows");
         rounded
     }
@@ -249,6 +252,20 @@ mod tests {
         for kind in [LatencyKind::Service, LatencyKind::Lag] {
             assert!(3 * bytes(kind.stored(&recorded.histogram)) < bytes(recorded.histogram.clone()));
         }
+    }
+
+    #[test]
+    fn stored_histograms_of_different_classes_can_be_merged_after_reading() {
+        let stored = |(class, value)| {
+            let mut recorded = Histogram::new_with_max(1 << 40, 3).unwrap();
+            recorded.record(value).unwrap();
+            LatencyRecord {
+                histogram: LatencyKind::Lag.stored(&recorded),
+                ..record(class, LatencyKind::Lag, &[])
+            }
+        };
+        let read = read_hlog(&write(&[("get", 1), ("put", 1 << 30)].map(stored)).unwrap()).unwrap();
+        assert_eq!(read[0].histogram.clone().add(&read[1].histogram), Ok(()));
     }
 
     proptest! {
