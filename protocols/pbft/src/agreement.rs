@@ -7,10 +7,10 @@ use qlab_kernel::{Effects, Event, Index, NodeId, Time, mutant};
 
 use crate::Pbft;
 use crate::keys::{Digest, Signature};
-use crate::message::{Message, PrePrepare, Prepared, Signed, acceptance_statement};
+use crate::message::{Message, PrePrepare, acceptance_statement};
 use crate::record::Record;
 use crate::request::Requests;
-use crate::slots::{Accepted, Prepare};
+use crate::slots::{Acceptance, Accepted, Validity};
 
 /// Requests that are enough to share an entry: with as many, pipelining helps more than waiting for others.
 const SHARING_REQUESTS: usize = 16;
@@ -77,11 +77,14 @@ impl Pbft {
         if view != self.view || !is_active || !self.is_in_window(seq) {
             return;
         }
-        let held = self.slots.get(seq).and_then(|slot| slot.accepted);
-        let contradicts = held.is_some_and(|held| held.digest != *requests.digest());
+        let held = self.accepted_at(seq);
+        let contradicts = held.is_some_and(|held| held != *requests.digest());
+        // Only the new-view message proposes the entries of the plan, and nothing is proposed up to the plan's checkpoint. A
+        // replica that lags has no accepted digest for such an entry, and must not take one from a pre-prepare.
+        let is_planned = self.planned.is_some_and(|last| seq <= last);
         if from != self.quorum.primary(view) || contradicts {
             effects.event(Event::Misbehaved(from));
-        } else if held.is_none() {
+        } else if held.is_none() && !is_planned {
             self.admit(now, pre_prepare, effects);
         }
     }
@@ -111,37 +114,39 @@ impl Pbft {
         // No message waits for this record: a replica that has lost it sends no prepare for the entry again. It becomes durable
         // with the certificate that depends on it.
         let lsn = effects.persist_unawaited(Record::Accepted(pre_prepare.clone()));
+        let accepted = self.accepted(now, digest, signature);
         let slot = self.slots.at(seq);
         slot.doubted = None;
         slot.recorded(lsn);
         slot.keep_body(pre_prepare.requests);
-        slot.accepted = Some(Accepted { digest, signature, at: now });
+        slot.accepted = Some(accepted);
         self.prepare(seq, effects);
+    }
+
+    /// A proposal of the current view's primary that is accepted now.
+    pub(crate) fn accepted(&self, now: Time, digest: Digest, signature: Signature) -> Accepted {
+        let validity = if self.is_primary() { Validity::Valid } else { Validity::Unverified };
+        Accepted { pre_prepare: Acceptance { digest, signature, validity }, at: now }
     }
 
     /// Sends a prepare for an accepted entry if its requests are here.
     pub(crate) fn prepare(&mut self, seq: Index, effects: &mut Effects<Self>) {
-        let Some((digest, false)) = self.accepted(seq) else { return };
+        let Some(slot) = self.slots.get(seq) else { return };
+        let Some(digest) = slot.accepted_digest().filter(|digest| slot.body(digest).is_some()) else {
+            return;
+        };
         self.burst.touched.insert(seq);
         if self.is_primary() || !self.may_prepare(seq) {
             return;
         }
         let (view, me) = (self.view, self.seat.me);
         let signature = self.sign(&acceptance_statement(view, seq, &digest));
-        self.slots.at(seq).add_prepare(me, Prepare { digest, signature });
+        self.slots.at(seq).add_prepare(me, Acceptance { digest, signature, validity: Validity::Valid });
         self.broadcast(Message::Prepare { view, seq, digest, signature }, effects);
         self.burst.has_voted = true;
     }
 
-    /// The accepted digest of an entry, and whether its requests are missing.
-    fn accepted(&self, seq: Index) -> Option<(Digest, bool)> {
-        let slot = self.slots.get(seq)?;
-        let digest = slot.accepted?.digest;
-        Some((digest, slot.body(&digest).is_none()))
-    }
-
-    /// Counts a backup's prepare. The connection authenticates its sender, so the signature is not verified here: only a view change
-    /// needs it.
+    /// Counts a backup's prepare. Its signature is verified if a certificate needs it.
     pub(crate) fn on_prepare(
         &mut self,
         from: NodeId,
@@ -154,7 +159,8 @@ impl Pbft {
             return;
         }
         let is_primary = from == self.quorum.primary(self.view);
-        if is_primary || !self.slots.at(seq).add_prepare(from, Prepare { digest, signature }) {
+        let prepare = Acceptance { digest, signature, validity: Validity::Unverified };
+        if is_primary || !self.slots.at(seq).add_prepare(from, prepare) {
             effects.event(Event::Misbehaved(from));
         }
         self.burst.touched.insert(seq);
@@ -178,15 +184,11 @@ impl Pbft {
 
     /// Accepts, certifies and commits entries according to the messages of this burst.
     pub(crate) fn conclude(&mut self, now: Time, effects: &mut Effects<Self>) {
-        let touched = std::mem::take(&mut self.burst.touched);
-        for seq in touched {
-            if !self.is_in_window(seq) {
-                continue;
-            }
-            self.accept_supported(now, seq, effects);
-            self.certify(seq, effects);
-            self.count_commits(seq);
-        }
+        let mut touched = std::mem::take(&mut self.burst.touched);
+        touched.retain(|seq| self.is_in_window(*seq));
+        touched.iter().for_each(|seq| self.accept_supported(now, *seq, effects));
+        self.certify(&touched, effects);
+        touched.iter().for_each(|seq| self.count_commits(*seq));
         self.burst.touched.clear();
     }
 
@@ -200,30 +202,6 @@ impl Pbft {
         {
             self.accept(now, doubted, effects);
         }
-    }
-
-    /// The paper's *prepared(m, v, n, i)*: the requests, the primary's pre-prepare, and 2f matching prepares from backups.
-    fn certify(&mut self, seq: Index, effects: &mut Effects<Self>) {
-        let Some((digest, false)) = self.accepted(seq) else { return };
-        let (view, needed) = (self.view, self.quorum.prepares());
-        let primary = self.quorum.primary(view);
-        let slot = self.slots.at(seq);
-        if slot.is_prepared_in(view) || slot.prepares(&digest).count() < needed {
-            return;
-        }
-        let pre_prepare = slot.accepted.expect("`accepted` returned its digest").signature;
-        let mut signatures: Vec<Signed> = slot.prepares(&digest).take(needed).collect();
-        signatures.push((primary, pre_prepare));
-        signatures.sort_unstable_by_key(|(node, _)| *node);
-        let prepared = Prepared { view, seq, digest, signatures };
-        let lsn = effects.persist(Record::Prepared(prepared.clone()));
-        slot.recorded(lsn);
-        slot.prepared = Some((prepared, lsn));
-        self.writing.push_back((lsn, seq));
-        mutant!("pbft: a commit is sent before the prepared certificate is durable", {
-            let commit = Message::Commit { view, seq, digest };
-            self.seat.peers().iter().for_each(|peer| effects.send_early(peer, commit.clone()));
-        });
     }
 
     /// Sends the commits of entries whose certificates have become durable.

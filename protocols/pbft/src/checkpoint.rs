@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use qlab_kernel::{Effects, Event, Index, Lsn, NodeId, mutant};
+use qlab_kernel::{Effects, Event, Index, Lsn, NodeId, Time, mutant};
 use qlab_parts::Snapshot;
 
 use crate::Pbft;
@@ -181,7 +181,7 @@ impl Pbft {
 
     /// Moves the watermarks once the proof of a stable checkpoint is durable. A restarted replica thus knows a window that
     /// contains all entries it may have sent messages about.
-    pub(crate) fn stabilize(&mut self) {
+    pub(crate) fn stabilize(&mut self, now: Time, effects: &mut Effects<Self>) {
         let durable = self.durable;
         let Some((stable, _)) = self.checkpoints.stabilizing.take_if(|(_, lsn)| *lsn <= durable) else {
             return;
@@ -193,6 +193,7 @@ impl Pbft {
         self.checkpoints.images = self.checkpoints.images.split_off(&seq);
         self.checkpoints.votes = self.checkpoints.votes.split_off(&seq.next());
         self.next = self.next.max(seq.next());
+        self.accept_planned(now, effects);
     }
 
     /// Persists the stable checkpoint and the view again, because the journal will release their earlier records. Without them, a
@@ -202,9 +203,9 @@ impl Pbft {
         if stable.seq > Index::ZERO {
             effects.persist(Record::Stable(stable.clone()));
         }
-        effects.persist(match self.views.votes.get(&self.seat.me) {
-            Some(vote) if !self.active => Record::Voted(Arc::clone(vote)),
-            _ => Record::Entered { view: self.view },
-        })
+        match self.views.votes.get(&self.seat.me) {
+            Some(vote) if !self.active => effects.persist(Record::Voted(Arc::clone(vote))),
+            _ => self.persist_view(effects),
+        }
     }
 }

@@ -8,7 +8,7 @@ use qlab_parts::{ConfigError, Configuration};
 use serde::Deserialize;
 
 use crate::keys::{Authentication, Keyring};
-use crate::message::ViewChange;
+use crate::message::{ENTRIES_MAX, ViewChange};
 
 /// Timeouts, window sizes, switches and keys.
 #[derive(Clone, Debug, Deserialize)]
@@ -44,7 +44,8 @@ pub struct Config {
     pub entry_bytes: usize,
     /// Entries that a primary may propose beyond the last one it has executed; 1 turns pipelining off.
     pub window_entries: usize,
-    /// Entries between the low and the high watermark: the paper's *L*.
+    /// Entries between the low and the high watermark: the paper's *L*. A vote with a certificate for each must fit one frame, so
+    /// clusters of 13 or more replicas use a smaller window than the default.
     #[serde(skip)]
     pub log_window: usize,
     /// Entries between two checkpoints, at most half of `log_window`: the paper's *K*.
@@ -94,6 +95,11 @@ impl Config {
             client_bytes_max: 8 << 20,
         }
     }
+
+    /// This configuration with the window that so many replicas use.
+    pub(crate) fn for_replicas(&self, replicas: usize) -> Self {
+        Self { log_window: self.log_window.min(log_window_max(replicas)), ..self.clone() }
+    }
 }
 
 /// Placeholder keys: the host replaces them by the replica's own.
@@ -113,9 +119,17 @@ impl Configuration for Config {
              can cause a view change"
         })?;
         in_range("entry_bytes", self.entry_bytes, 1..=BATCH_BYTES_MAX)?;
-        in_range("log_window", self.log_window, 2..=log_window_max(replicas))?;
+        in_range("log_window", self.log_window, 2..=ENTRIES_MAX)?;
         in_range("window_entries", self.window_entries, 1..=self.log_window)?;
         in_range("checkpoint_entries", self.checkpoint_entries, 1..=self.log_window / 2)?;
+        require(self.checkpoint_entries < log_window_max(replicas), || {
+            format!(
+                "with {replicas} replicas, a vote has room for a log_window of {} entries, which does not reach the next \
+                 checkpoint after {}: choose fewer replicas",
+                log_window_max(replicas),
+                self.checkpoint_entries
+            )
+        })?;
         in_range("checkpoint_bytes", self.checkpoint_bytes, 1..=1 << 32)?;
         in_range("snapshot_log_bytes", self.snapshot_log_bytes, 1..=1 << 40)?;
         in_range("retained_log_bytes", self.retained_log_bytes, 0..=1 << 40)?;
@@ -136,9 +150,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_default_window_fits_thirteen_replicas_but_not_thirty_one() {
+    fn the_default_window_shrinks_to_fit_nineteen_replicas_but_not_more() {
         let config = Config::default();
-        assert_eq!((config.validate(4), config.validate(13)), (Ok(()), Ok(())));
+        for (replicas, window) in [(4, 2048), (10, 2048), (13, 1633), (19, 1158)] {
+            assert_eq!(
+                (config.validate(replicas), config.for_replicas(replicas).log_window),
+                (Ok(()), window)
+            );
+            assert!(ViewChange::bytes_max(window, replicas) <= FRAME_BYTES_MAX);
+        }
+        assert!(config.validate(22).unwrap_err().to_string().contains("choose fewer replicas"));
         assert!([0, 1, 3, 5, 6].iter().all(|replicas| config.validate(*replicas).is_err()));
         assert!(config.validate(31).unwrap_err().to_string().contains("log_window"));
         let max = log_window_max(31);

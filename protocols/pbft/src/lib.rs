@@ -38,34 +38,48 @@
 //!
 //! // The primary of view 1 must propose entry 2 again. It fills the gap before it with a null request.
 //! let null = *Requests::null().digest();
-//! let plan = plan(&votes, 3).expect("three of four votes decide, because none contradicts another");
+//! let plan = plan(&votes, 3).expect("three votes are 2f + 1");
 //! assert_eq!(plan.proposals, [(Index(1), null), (Index(2), digest)]);
 //! ```
 //!
 //! # Why it is safe
 //!
-//! 1. A correct replica accepts one digest per view and sequence number and sends PREPARE for no other. This holds across restarts: a
-//!    restarted replica sends no PREPARE for an entry if it may have lost the record of an earlier one (see `recovery`).
-//! 2. Therefore at most one digest is prepared per view and sequence number: any two sets of 2f + 1 replicas share a correct replica.
-//! 3. COMMIT states that the sender's certificate is durable. Of 2f + 1 senders, at least f + 1 are correct and hold the
-//!    certificate; the entry is committed.
-//! 4. Any 2f + 1 votes for a later view include the vote of one of these f + 1 replicas, which carries the certificate. So a new view
-//!    proposes the entry again: a different digest, or none, would need 2f + 1 votes that do not contradict it. A certificate of a
-//!    later view cannot outdo this one, because it shows that a correct replica accepted its digest there. By induction, that is
-//!    the same digest.
-//! 5. A vote for a view is durable before it is sent. Its sender sends nothing in earlier views afterwards.
-//! 6. A certificate is discarded only below a checkpoint that 2f + 1 replicas have reached durably. Votes then carry the proof of
-//!    that checkpoint instead.
-//! 7. A message counts as a statement of its sender, which the connection authenticates. What others report counts only with
-//!    signatures, all of which are verified. Requests are checked by their digest, and snapshots by hashes that f + 1 replicas
-//!    agree on.
-//! 8. An accepted entry contains only requests whose client is authenticated by this replica or by f + 1 replicas.
-//! 9. A client accepts an entry's result from 2f + 1 replicas that executed it tentatively in one view. Each of them held the
-//!    entry's certificate durably, so point 3 applies. If another entry is committed in its place, the replica undoes it.
-//! 10. A client accepts an unordered read from 2f + 1 replicas that answered from the same entry's state. That state includes all
+//! The view change is that of OSDI '99 §4.4. The paper's replicas never lose their logs; points 1 to 3 say what a replica that
+//! restarts keeps instead. A view's *plan* is what its new-view message decides: a stable checkpoint *min-s*, and a digest for each
+//! entry from there to *max-s*.
+//!
+//! 1. In one view, a correct replica signs at most one digest for an entry. It signs only between its watermarks, and its view and
+//!    its watermarks are durable before a signature leaves. After a restart it signs nothing more in that window of that view.
+//! 2. A correct replica signs nothing against its plan: nothing up to *min-s*, and only the plan's digests up to *max-s*. It
+//!    accepts pre-prepares only after *max-s*, wherever its own watermarks are. *max-s* is durable with the view, and after a
+//!    restart the replica signs nothing up to it.
+//! 3. A replica sends COMMIT only when its certificate and the entry's requests are durable. It keeps the certificate until it has
+//!    one of a later view, or a stable checkpoint at or after the entry. Its vote for a view is durable before it is sent, and
+//!    carries that checkpoint's proof and all later certificates. Afterwards it makes no certificate in an earlier view.
+//! 4. A certificate has 2f + 1 valid signatures. Any two such sets share a correct replica, so by point 1 all certificates of one
+//!    entry and one view have the same digest.
+//! 5. An entry *n* is committed with digest *d* in view *v* when 2f + 1 replicas have sent COMMIT. Then no correct replica signs
+//!    another digest for *n* in a later view *w*, by induction on *w*. Every plan of *w* comes from 2f + 1 votes, and one of them is
+//!    from a correct sender of COMMIT. By point 3, that vote has a checkpoint at or after *n*, or a certificate for *n* of view *v* or
+//!    later. So either *n* ≤ *min-s*, or the plan takes the digest of a certificate of a view from *v* to *w* − 1. That digest is
+//!    *d*, by point 4 or by the induction. Point 2 completes the step, even if the primary sends different plans to different replicas.
+//! 6. Every certificate has signatures of correct replicas. So by points 4 and 5, only *d* is ever committed at *n*.
+//! 7. A checkpoint is stable when 2f + 1 replicas have signed it. A correct replica signs it after it has durably executed the
+//!    entries up to it, which are committed.
+//! 8. A message counts as a statement of its sender, which the connection authenticates. What others report counts only with
+//!    signatures, all of which are verified, or if f + 1 replicas report the same. Requests are checked by their digest.
+//! 9. A pre-prepare is accepted only if the clients of its requests are authenticated by this replica or by f + 1 replicas.
+//! 10. A client accepts an entry's result from 2f + 1 replicas that executed it tentatively in one view. Each of them held the
+//!     entry's certificate durably, so point 5 applies. If another entry is committed in its place, the replica undoes it.
+//! 11. A client accepts an unordered read from 2f + 1 replicas that answered from the same entry's state. That state includes all
 //!     writes that were answered before: see `execution`.
-//! 11. A message is sent early, before earlier records are durable, only if a crash cannot make it false or if point 1 covers it.
+//! 12. A message is sent early, before earlier records are durable, only if a crash cannot make it false or if point 1 covers it.
 //!     A comment at each such send gives the reason.
+//!
+//! # Why a view change ends
+//!
+//! Any 2f + 1 valid votes give a plan. A correct primary chooses votes whose requests a correct replica has, and the votes of the
+//! correct replicas always qualify: see `vote_choice`. So every entry of its plan can be prepared again.
 //!
 //! # Where things are
 //!
@@ -80,10 +94,12 @@
 //! | `standing` | client authentication that involves several replicas |
 //! | `slots` | the state of each sequence number |
 //! | `agreement` | pre-prepare, prepare, commit: **when an entry is committed** |
+//! | `certification` | verification of pre-prepares and prepares: when an entry is prepared |
 //! | `execution` | execution in order, also tentatively |
 //! | `checkpoint` | points of the history that 2f + 1 replicas agree on |
 //! | `compaction` | snapshots in the journal: a replica's own, and those received from peers |
 //! | `view_change`, [`new_view`] | leaving a view and entering the next |
+//! | `vote_choice` | the votes with which a primary begins its view |
 //! | `timers` | the view-change timer |
 //! | `transfer` | retransmission to replicas that are behind |
 //! | `state_transfer` | snapshots for replicas that are too far behind for retransmission |
@@ -93,16 +109,15 @@
 //!
 //! # Trade-offs
 //!
-//! - Each replica signs one message per batch. In return, every replica can verify a view change by itself, without an exchange
-//!   of acknowledgements. These signatures are verified only in a view change. Up to f signatures in a certificate may then turn out
-//!   to be invalid, so a vote shows only that one correct replica accepted the entry, and a new primary may need more than 2f + 1
-//!   votes to decide between two digests.
+//! - For each entry, a replica makes one signature and verifies 2f. In return, every replica can verify a view change by itself,
+//!   without an exchange of acknowledgements, and any 2f + 1 votes are enough. Commits are not signed, because no replica forwards them.
 //! - With tentative execution, a client waits for 2f + 1 answers instead of f + 1, and the state machine must be able to undo an
 //!   entry.
 //! - An unordered read needs 2f + 1 answers from the same state, not only equal results as in the paper. So writes need only f + 1
 //!   answers, and a malicious primary cannot block clients as Berger, Reiser and Bessani (SRDS 2021) describe. In return, reads
 //!   beside many writes are often ordered after all.
-//! - PREPARE does not wait for the disk. In return, a restarted replica sends no PREPARE in its view for one window of entries.
+//! - PREPARE does not wait for the disk. In return, a restarted replica sends no PREPARE in its view for one window of entries, and
+//!   a new primary may have to fetch requests before it begins its view.
 //! - Replicas agree on the history, not on the state that results from it. The cost of a checkpoint does not depend on the size
 //!   of the state, but a replica with corrupted memory is detected only by its replies.
 //! - State transfer sends the whole state, not only the parts that differ.
@@ -110,6 +125,7 @@
 #![forbid(unsafe_code)]
 
 mod agreement;
+mod certification;
 mod checkpoint;
 mod compaction;
 pub mod config;
@@ -130,6 +146,7 @@ mod state_transfer;
 mod timers;
 mod transfer;
 mod view_change;
+mod vote_choice;
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -173,6 +190,9 @@ pub struct Pbft {
     view_lsn: Lsn,
     /// False until a new replica has persisted its first view.
     entered: bool,
+    /// The last entry that the new-view message of `view` decides: the paper's *max-s*. Pre-prepares count only after it. `None` if
+    /// the journal does not have it: see `recovery`.
+    planned: Option<Index>,
     /// After a restart, this replica may have forgotten messages that it sent in `view` about entries up to this one. It sends no
     /// pre-prepare or prepare for these entries.
     silent_until: Index,
@@ -264,7 +284,7 @@ impl Protocol for Pbft {
             Input::Request { ticket, request, proof } => {
                 self.on_request(now, ticket, request, proof, effects)
             }
-            Input::Durable(lsn) => self.on_durable(lsn, effects),
+            Input::Durable(lsn) => self.on_durable(now, lsn, effects),
             Input::Captured { index, image } => self.on_captured(index, image),
             Input::Timeout => self.on_timeout(now, effects),
             // A view changes only if f + 1 replicas vote for the next one: a primary cannot hand its role over.
@@ -274,6 +294,9 @@ impl Protocol for Pbft {
 
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.begin_first_view(effects);
+        if self.views.collected.take_growth() {
+            self.begin_view(now, effects);
+        }
         self.conclude(now, effects);
         self.execute(now, effects);
         self.propose(now, effects);
@@ -337,7 +360,7 @@ impl Pbft {
     /// The digest accepted at a sequence number in the current view.
     #[must_use]
     pub fn accepted_at(&self, seq: Index) -> Option<Digest> {
-        self.slots.get(seq)?.accepted.map(|accepted| accepted.digest)
+        self.slots.get(seq)?.accepted_digest()
     }
 
     /// View and digest of the newest certificate for a sequence number.
@@ -421,10 +444,10 @@ impl Pbft {
         }
     }
 
-    fn on_durable(&mut self, lsn: Lsn, effects: &mut Effects<Self>) {
+    fn on_durable(&mut self, now: Time, lsn: Lsn, effects: &mut Effects<Self>) {
         self.durable = self.durable.max(lsn);
         self.count_own_commits();
-        self.stabilize();
+        self.stabilize(now, effects);
         self.release_journal(effects);
     }
 
@@ -432,7 +455,7 @@ impl Pbft {
     fn begin_first_view(&mut self, effects: &mut Effects<Self>) {
         if !self.entered {
             self.entered = true;
-            self.view_lsn = effects.persist(Record::Entered { view: self.view });
+            self.view_lsn = self.persist_view(effects);
         }
     }
 

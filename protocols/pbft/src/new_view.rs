@@ -3,17 +3,16 @@
 use std::borrow::Borrow;
 use std::sync::Arc;
 
-use qlab_kernel::{Effects, Event, Index, NodeId, Term, Time, mutant};
+use qlab_kernel::{Effects, Event, Index, Lsn, NodeId, Term, Time, mutant};
 
 use crate::Pbft;
 use crate::keys::{Digest, SIGNATURE_BYTES, Signature};
 use crate::message::{
-    Message, NewView, PrePrepare, Prepared, Proposal, StableCheckpoint, ViewChange, acceptance_statement,
+    Message, NewView, PrePrepare, Proposal, StableCheckpoint, ViewChange, acceptance_statement,
 };
 use crate::quorum::Quorum;
 use crate::record::Record;
 use crate::request::Requests;
-use crate::slots::Accepted;
 
 /// The checkpoint and the proposals with which a view begins. All replicas compute the same plan from the same votes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +21,14 @@ pub struct Plan {
     pub stable: StableCheckpoint,
     /// The digest proposed for each sequence number after `stable`, up to the last one with a certificate in any vote.
     pub proposals: Vec<(Index, Digest)>,
+}
+
+impl Plan {
+    /// The last entry that the plan decides: the paper's *max-s*.
+    #[must_use]
+    pub fn last(&self) -> Index {
+        self.proposals.last().map_or(self.stable.seq, |(seq, _)| *seq)
+    }
 }
 
 /// Why a new-view message is rejected.
@@ -42,7 +49,7 @@ pub enum NewViewFault {
     /// A vote is for another view, or does not have the voter and digest that the message names.
     #[error("a vote has another view, voter or digest than the message names")]
     WrongVote,
-    /// The votes do not decide which proposals the view begins with.
+    /// The votes are too few to decide which proposals the view begins with.
     #[error("its votes do not decide which proposals it begins with")]
     Undecided,
     /// The proposals differ from those that the votes require.
@@ -50,17 +57,18 @@ pub enum NewViewFault {
     Proposals,
 }
 
-/// Computes the paper's *O* from valid votes, of which `certificate` (2f + 1) must agree on each proposal. `None` if further votes are
-/// needed.
+/// Computes the paper's *O* from valid votes. `None` if there are fewer than `certificate` (2f + 1) votes.
 #[must_use]
 pub fn plan<V: Borrow<ViewChange>>(votes: &[V], certificate: usize) -> Option<Plan> {
+    if votes.len() < certificate {
+        return None;
+    }
     let votes: Vec<&ViewChange> = votes.iter().map(Borrow::borrow).collect();
     let stable = votes.iter().map(|vote| &vote.stable).max_by_key(|stable| stable.seq).cloned();
     let stable = stable.unwrap_or_default();
     let last = votes.iter().filter_map(|vote| vote.prepared.last()).map(|prepared| prepared.seq).max();
     let open = stable.seq.0 + 1..=last.map_or(0, |last| last.0);
-    let decided = open.map(|seq| Some((Index(seq), decide(&votes, Index(seq), certificate)?)));
-    let proposals = decided.collect::<Option<Vec<_>>>()?;
+    let proposals: Vec<_> = open.map(Index).map(|seq| (seq, decide(&votes, seq))).collect();
     mutant!("pbft: gaps are skipped instead of filled with null requests", {
         let null = *Requests::null().digest();
         let proposals = proposals.into_iter().filter(|(_, digest)| *digest != null).collect();
@@ -69,22 +77,16 @@ pub fn plan<V: Borrow<ViewChange>>(votes: &[V], certificate: usize) -> Option<Pl
     Some(Plan { stable, proposals })
 }
 
-/// **What a new view proposes for an entry**: a digest that some vote reports as prepared and that `certificate` votes do not
-/// contradict, or a null request if as many votes report nothing. A vote contradicts a digest if it reports another one of the
-/// same view, or any of a later view (Castro and Liskov, "Practical Byzantine Fault Tolerance and Proactive Recovery", TOCS 2002).
-fn decide(votes: &[&ViewChange], seq: Index, certificate: usize) -> Option<Digest> {
-    let needed = mutant!(certificate, "pbft: a new view proposes a digest that other votes contradict", 1);
-    let reports: Vec<Option<&Prepared>> = votes.iter().map(|vote| vote.prepared_at(seq)).collect();
-    let is_uncontradicted = |candidate: &&&Prepared| {
-        let contradicts = |other: &Prepared| {
-            other.view > candidate.view || other.view == candidate.view && other.digest != candidate.digest
-        };
-        reports.iter().filter(|report| !report.is_some_and(contradicts)).count() >= needed
-    };
-    let candidates = reports.iter().flatten().filter(is_uncontradicted);
-    let chosen = candidates.max_by_key(|candidate| (candidate.view, candidate.digest));
-    let is_empty = || reports.iter().filter(|report| report.is_none()).count() >= certificate;
-    chosen.map(|chosen| chosen.digest).or_else(|| is_empty().then(|| *Requests::null().digest()))
+/// **What a new view proposes for an entry**: the digest of the certificate with the highest view in any vote, or a null request if
+/// no vote has a certificate.
+fn decide(votes: &[&ViewChange], seq: Index) -> Digest {
+    let certificates = votes.iter().filter_map(|vote| vote.prepared_at(seq));
+    let chosen = mutant!(
+        certificates.clone().max_by_key(|prepared| prepared.view),
+        "pbft: a new view proposes the digest of the lowest view",
+        certificates.clone().min_by_key(|prepared| prepared.view)
+    );
+    chosen.map_or_else(|| *Requests::null().digest(), |prepared| prepared.digest)
 }
 
 /// Checks a new-view message against its votes and returns the plan that they require. Each vote has been found valid before.
@@ -105,19 +107,18 @@ pub(crate) fn judge(
     mutant!("pbft: a replica does not verify the proposals of a new view", {
         return Ok(Plan { proposals: proposed, ..plan });
     });
-    // The signatures of the proposals are not verified, like those of pre-prepares.
+    // The signature of a proposal is verified when a certificate needs it, like that of a pre-prepare.
     if proposed == plan.proposals { Ok(plan) } else { Err(NewViewFault::Proposals) }
 }
 
 impl Pbft {
-    /// Begins the view if this replica is its primary and the votes decide what to propose. 2f + 1 replicas have voted for the view.
+    /// Begins the view if this replica is its primary and has 2f + 1 usable votes.
     pub(crate) fn begin_view(&mut self, now: Time, effects: &mut Effects<Self>) {
         let view = self.view;
         if self.quorum.primary(view) != self.seat.me || self.active {
             return;
         }
-        let votes = self.views.votes.values().filter(|vote| vote.view == view);
-        let votes: Vec<Arc<ViewChange>> = votes.cloned().collect();
+        let votes = self.usable_votes(effects);
         let Some(plan) = plan(&votes, self.quorum.certificate()) else { return };
         let propose = |(seq, digest): &(Index, Digest)| {
             let signature = self.sign(&acceptance_statement(view, *seq, digest));
@@ -199,7 +200,8 @@ impl Pbft {
     ) {
         let view = new_view.view;
         (self.view, self.active, self.resigns) = (view, true, false);
-        self.view_lsn = effects.persist(Record::Entered { view });
+        self.planned = Some(plan.last());
+        self.view_lsn = self.persist_view(effects);
         self.silent_until = Index::ZERO;
         self.view_timer.enter(now);
         self.slots.leave_view();
@@ -207,29 +209,48 @@ impl Pbft {
         self.views.votes.retain(|_, vote| vote.view > view);
         self.views.named.clear();
         self.learn_stable(plan.stable.clone(), effects);
-        let last = plan.proposals.last().map_or(plan.stable.seq, |(seq, _)| *seq);
-        self.next = last.next();
-        for proposal in &new_view.proposals {
-            self.accept_again(now, proposal, effects);
-        }
+        self.next = plan.last().next();
+        self.accept_planned(now, effects);
         effects.event(Event::ViewEntered(view));
         self.hand_over_backlog(effects);
         self.replay_ahead(now, effects);
     }
 
-    /// Accepts a proposal of the new-view message. Fetches its requests if they are missing.
-    fn accept_again(&mut self, now: Time, proposal: &Proposal, effects: &mut Effects<Self>) {
-        let Proposal { seq, digest, signature } = *proposal;
-        if !self.is_in_window(seq) {
-            return;
+    /// Persists that the current view has begun, and where its plan ends.
+    pub(crate) fn persist_view(&self, effects: &mut Effects<Self>) -> Lsn {
+        let view = self.view;
+        if let Some(last) = self.planned.filter(|_| view > Term::ZERO) {
+            effects.persist(Record::Planned { view, last });
         }
+        effects.persist(Record::Entered { view })
+    }
+
+    /// Accepts the proposals of the new-view message that are in the window. At a replica that lags, the others follow when the
+    /// window moves.
+    pub(crate) fn accept_planned(&mut self, now: Time, effects: &mut Effects<Self>) {
+        let begun =
+            self.views.begun.as_ref().filter(|(new_view, _)| self.active && new_view.view == self.view);
+        let Some(new_view) = begun.map(|(new_view, _)| Arc::clone(new_view)) else { return };
+        for proposal in &new_view.proposals {
+            if self.is_in_window(proposal.seq) && self.accepted_at(proposal.seq).is_none() {
+                self.accept_proposal(now, proposal, effects);
+            }
+        }
+    }
+
+    /// Accepts a proposal of the new-view message. Fetches its requests if they are missing.
+    fn accept_proposal(&mut self, now: Time, proposal: &Proposal, effects: &mut Effects<Self>) {
+        let Proposal { seq, digest, signature } = *proposal;
+        let accepted = self.accepted(now, digest, signature);
         let slot = self.slots.at(seq);
-        slot.accepted = Some(Accepted { digest, signature, at: now });
+        slot.accepted = Some(accepted);
         if digest == *Requests::null().digest() {
             slot.keep_body(Requests::null());
         }
         if slot.body(&digest).is_some() {
             self.prepare(seq, effects);
+        } else if let Some(requests) = self.views.collected.get(seq, &digest) {
+            self.on_body(seq, requests.clone(), effects);
         } else {
             self.fetch_body(seq, digest, effects);
         }
@@ -245,7 +266,7 @@ impl Pbft {
     /// The pre-prepare of an accepted entry, for peers that have missed it.
     pub(crate) fn pre_prepare_of(&self, seq: Index) -> Option<PrePrepare> {
         let slot = self.slots.get(seq)?;
-        let accepted = slot.accepted?;
+        let accepted = slot.accepted?.pre_prepare;
         let requests = slot.body(&accepted.digest)?.clone();
         Some(PrePrepare { view: self.view, seq, requests, signature: accepted.signature })
     }
@@ -259,6 +280,7 @@ impl Pbft {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::message::Prepared;
 
     const UNSIGNED: Signature = Signature([0; SIGNATURE_BYTES]);
 
@@ -309,11 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn two_digests_of_one_view_need_a_vote_more_if_none_of_them_has_enough_votes() {
-        let [one, other, none] = [vote(0, &[(1, 0, 1)]), vote(0, &[(1, 0, 2)]), vote(0, &[])];
-        let undecided = [one, other.clone(), none];
-        assert_eq!(plan(&undecided, 3), None);
-        let [one, first, none] = undecided;
-        assert_eq!(planned(&[one, first, none, other]), (0, vec![(1, digest(2))]));
+    fn fewer_votes_than_a_certificate_give_no_plan() {
+        assert_eq!(plan(&[vote(0, &[(1, 0, 1)]), vote(0, &[(1, 0, 1)])], 3), None);
     }
 }

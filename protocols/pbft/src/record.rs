@@ -47,6 +47,13 @@ pub enum Record {
     },
     /// A checkpoint that this replica has reached is stable. Votes and certificates for entries up to it no longer count.
     Stable(StableCheckpoint),
+    /// The new-view message of a view decides all entries up to `last`. Precedes [`Record::Entered`] in every view but the first.
+    Planned {
+        /// The view.
+        view: Term,
+        /// The paper's *max-s*.
+        last: Index,
+    },
 }
 
 wire!(enum Record {
@@ -58,4 +65,5 @@ wire!(enum Record {
     5 => Image { chunk },
     6 => Stable(stable),
     7 => Executed { seq, history, digests: List<ENTRIES_MAX> },
+    8 => Planned { view, last },
 });

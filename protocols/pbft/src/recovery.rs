@@ -2,7 +2,10 @@
 //!
 //! After a crash, the journal may lack messages that this replica sent early in its view. In that view, it therefore sends no
 //! pre-prepare or prepare for any entry that these may concern: the entries up to the end of the window after the last stable
-//! checkpoint. It still learns from the messages of its peers, and keeps every certificate for which it has sent a commit.
+//! checkpoint. It sends none for the entries of the view's plan either, because the journal has only the end of the plan. It still
+//! learns from the messages of its peers, and keeps every certificate for which it has sent a commit.
+//!
+//! Journals of version 0.1.0 do not have the end of the plan. A replica that starts from one sends no prepare until the next view.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,12 +18,12 @@ use crate::agreement::Burst;
 use crate::checkpoint::Checkpoints;
 use crate::intake::Backlog;
 use crate::keys::Digest;
-use crate::message::{PrePrepare, StableCheckpoint, ViewChange};
+use crate::message::{NUMBERS_MAX, PrePrepare, StableCheckpoint, ViewChange};
 use crate::quorum::Quorum;
 use crate::recent::Recent;
 use crate::record::Record;
 use crate::request::Requests;
-use crate::slots::{Accepted, Slots};
+use crate::slots::{Acceptance, Accepted, Slots, Validity};
 use crate::standing::Standing;
 use crate::state_transfer::StateTransfer;
 use crate::timers::ViewTimer;
@@ -40,12 +43,15 @@ pub(crate) fn recover(
         found.replay(lsn, record);
     }
     let quorum = Quorum::of(seat.members);
+    let config = &config.for_replicas(seat.members.len());
+    let planned = found.planned();
     let Found { view, view_lsn, vote, stable, slots, restarts, mut images, log, reached, .. } = found;
     let active = vote.is_none();
     // Only messages that were sent early can be missing from the journal, and a replica sends those only while its view is active.
     let silent = restarts && active;
     mutant!("pbft: a restarted replica can contradict its earlier prepares", silent = false);
-    let silent_until = if silent { Index(stable.seq.0 + config.log_window as u64) } else { Index::ZERO };
+    let last = Index(stable.seq.0 + config.log_window as u64).max(planned.unwrap_or(Index(NUMBERS_MAX)));
+    let silent_until = if silent { last } else { Index::ZERO };
     let image = images.pop_front().filter(|(image, _)| image.index <= stable.seq);
     let (image, history) = image.map_or_else(Default::default, |(image, history)| (Some(image), history));
     let executed = image.as_ref().map_or(Index::ZERO, |image| image.index);
@@ -59,6 +65,7 @@ pub(crate) fn recover(
         active,
         view_lsn,
         entered: restarts,
+        planned,
         silent_until,
         // A primary that must not propose votes for the next view at once.
         resigns: silent && quorum.primary(view) == seat.me,
@@ -88,7 +95,11 @@ pub(crate) fn recover(
     if let Some(snapshot) = image {
         pbft.on_captured(snapshot.index, snapshot.image);
     }
-    pbft.views.votes.extend(vote.map(|vote| (seat.me, vote)));
+    if let Some(vote) = vote {
+        // Version 0.1.0 put only f + 1 signatures of each certificate into a vote. Its journal has all 2f + 1.
+        let is_formed = vote.is_formed(quorum, config.log_window);
+        pbft.views.votes.insert(seat.me, if is_formed { vote } else { Arc::new(pbft.vote_for(view)) });
+    }
     pbft.execute_again(log, effects);
     pbft.resume(reached);
     pbft
@@ -139,6 +150,8 @@ struct Found {
     view: Term,
     view_lsn: Lsn,
     vote: Option<Arc<ViewChange>>,
+    /// The last record of a plan: its view and its last entry.
+    plan: Option<(Term, Index)>,
     stable: StableCheckpoint,
     slots: Slots,
     restarts: bool,
@@ -152,6 +165,12 @@ struct Found {
 }
 
 impl Found {
+    /// The last entry of the current view's plan, if the journal has it.
+    fn planned(&self) -> Option<Index> {
+        let (view, last) = self.plan.unwrap_or_default();
+        (view == self.view).then_some(last)
+    }
+
     fn replay(&mut self, lsn: Lsn, record: Record) {
         self.restarts = true;
         match record {
@@ -177,6 +196,7 @@ impl Found {
                 self.enter(vote.view, lsn);
                 self.vote = Some(vote);
             }
+            Record::Planned { view, last } => self.plan = Some((view, last)),
             Record::Entered { view } => {
                 self.enter(view, lsn);
                 self.vote = None;
@@ -240,7 +260,8 @@ impl Found {
             let slot = self.slots.at(seq);
             slot.keep_body(requests);
             slot.recorded(lsn);
-            slot.accepted = Some(Accepted { digest, signature, at: self.now });
+            let pre_prepare = Acceptance { digest, signature, validity: Validity::Unverified };
+            slot.accepted = Some(Accepted { pre_prepare, at: self.now });
         }
     }
 

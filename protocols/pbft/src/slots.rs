@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use qlab_kernel::{Index, Lsn, NodeId, Term, Time, mutant};
 
 use crate::keys::{Digest, Signature};
-use crate::message::{PrePrepare, Prepared, Signed};
+use crate::message::{PrePrepare, Prepared};
 use crate::request::Requests;
 
 /// Maximum number of bodies kept for one sequence number: that of the prepared digest, and the newest others.
@@ -24,7 +24,7 @@ pub(crate) struct Slot {
     pub(crate) accepted: Option<Accepted>,
     /// A pre-prepare that is not accepted yet, because the proof of one of its requests is invalid here.
     pub(crate) doubted: Option<PrePrepare>,
-    prepares: BTreeMap<NodeId, Prepare>,
+    prepares: BTreeMap<NodeId, Acceptance>,
     commits: BTreeMap<NodeId, Digest>,
     /// The certificate of the highest view, and its record.
     pub(crate) prepared: Option<(Prepared, Lsn)>,
@@ -40,16 +40,24 @@ pub(crate) struct Slot {
 /// An accepted pre-prepare.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Accepted {
-    pub(crate) digest: Digest,
-    pub(crate) signature: Signature,
+    pub(crate) pre_prepare: Acceptance,
     pub(crate) at: Time,
 }
 
-/// A backup's prepare. Its signature is verified only in a view change.
+/// A replica's signed statement that it accepts a digest: the primary's pre-prepare, or a backup's prepare.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Prepare {
+pub(crate) struct Acceptance {
     pub(crate) digest: Digest,
     pub(crate) signature: Signature,
+    pub(crate) validity: Validity,
+}
+
+/// What is known of a signature.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Validity {
+    Unverified,
+    Valid,
+    Invalid,
 }
 
 impl Slots {
@@ -127,7 +135,7 @@ impl Slots {
 
 impl Slot {
     /// Adds a backup's prepare. Only the first one of each replica counts; returns whether this one agrees with it.
-    pub(crate) fn add_prepare(&mut self, from: NodeId, prepare: Prepare) -> bool {
+    pub(crate) fn add_prepare(&mut self, from: NodeId, prepare: Acceptance) -> bool {
         self.prepares.entry(from).or_insert(prepare).digest == prepare.digest
     }
 
@@ -143,14 +151,27 @@ impl Slot {
         *self.commits.entry(from).or_insert(digest) == digest
     }
 
-    pub(crate) fn prepare_of(&self, node: NodeId) -> Option<Prepare> {
+    /// The digest that is accepted in the current view.
+    pub(crate) fn accepted_digest(&self) -> Option<Digest> {
+        self.accepted.map(|accepted| accepted.pre_prepare.digest)
+    }
+
+    pub(crate) fn pre_prepare_mut(&mut self) -> Option<&mut Acceptance> {
+        self.accepted.as_mut().map(|accepted| &mut accepted.pre_prepare)
+    }
+
+    pub(crate) fn prepare_of(&self, node: NodeId) -> Option<Acceptance> {
         self.prepares.get(&node).copied()
     }
 
-    /// The backups that accepted this digest, with their signatures.
-    pub(crate) fn prepares(&self, digest: &Digest) -> impl Iterator<Item = Signed> {
-        let same = self.prepares.iter().filter(move |(_, prepare)| prepare.digest == *digest);
-        same.map(|(node, prepare)| (*node, prepare.signature))
+    pub(crate) fn prepare_mut(&mut self, node: NodeId) -> Option<&mut Acceptance> {
+        self.prepares.get_mut(&node)
+    }
+
+    /// The prepares for this digest, without those whose signatures were found invalid.
+    pub(crate) fn prepares(&self, digest: &Digest) -> impl Iterator<Item = (NodeId, Acceptance)> {
+        let all = self.prepares.iter().map(|(node, prepare)| (*node, *prepare));
+        all.filter(move |(_, prepare)| prepare.digest == *digest && prepare.validity != Validity::Invalid)
     }
 
     /// The digest for which so many replicas have sent commits.
@@ -175,7 +196,7 @@ impl Slot {
 
     /// The committed or accepted digest, if its requests are missing.
     pub(crate) fn missing_body(&self) -> Option<Digest> {
-        let wanted = self.committed.or(self.accepted.map(|accepted| accepted.digest))?;
+        let wanted = self.committed.or(self.accepted_digest())?;
         self.body(&wanted).is_none().then_some(wanted)
     }
 

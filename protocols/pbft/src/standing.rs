@@ -296,7 +296,7 @@ impl Pbft {
         if self.is_primary() {
             self.backlog.requeue();
             for (_, slot) in self.slots.after(self.executed) {
-                let body = slot.accepted.and_then(|accepted| slot.body(&accepted.digest));
+                let body = slot.accepted_digest().and_then(|digest| slot.body(&digest));
                 body.into_iter().flat_map(Requests::iter).for_each(|r| self.backlog.proposed(r.digest()));
             }
             self.withhold(effects);

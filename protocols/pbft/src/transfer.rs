@@ -13,7 +13,7 @@ use crate::keys::Digest;
 use crate::message::Message;
 use crate::record::Record;
 use crate::request::Requests;
-use crate::slots::Prepare;
+use crate::slots::Acceptance;
 
 /// Maximum number of entries for which messages are sent again to a replica that makes no progress.
 const RESENT_ENTRIES: usize = 64;
@@ -52,6 +52,7 @@ impl Pbft {
     /// Sends votes, checkpoints and waiting requests again. Asks for missing data if nothing was executed since the last interval.
     pub(crate) fn retransmit(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.send_vote(effects);
+        self.views.collected.ask_again();
         self.send_checkpoints(effects);
         self.relay_to_primary(now, effects);
         let makes_no_progress =
@@ -199,7 +200,7 @@ impl Pbft {
         let Some(slot) = self.slots.get(seq) else { return };
         let certified = slot.prepared.as_ref().filter(|(prepared, _)| prepared.view == view);
         let certified = certified.map(|(prepared, _)| prepared.digest);
-        if let Some(Prepare { digest, signature }) = slot.prepare_of(me) {
+        if let Some(Acceptance { digest, signature, .. }) = slot.prepare_of(me) {
             self.send_in_view(to, Message::Prepare { view, seq, digest, signature }, effects);
         }
         if let Some(digest) = certified {
@@ -227,14 +228,21 @@ impl Pbft {
         digest: Digest,
         effects: &mut Effects<Self>,
     ) {
-        let recent = || self.recent.get(seq).filter(|requests| *requests.digest() == digest);
-        if let Some(requests) = self.slots.get(seq).and_then(|slot| slot.body(&digest)).or_else(recent) {
+        if let Some(requests) = self.body(seq, &digest) {
             // Early: the receiver checks the requests by their digest.
             effects.send_early(from, Message::Body { seq, requests: requests.clone() });
         }
     }
 
+    /// The requests of an entry, wherever this replica has them.
+    pub(crate) fn body(&self, seq: Index, digest: &Digest) -> Option<&Requests> {
+        let recent = || self.recent.get(seq).filter(|requests| requests.digest() == digest);
+        let in_slot = self.slots.get(seq).and_then(|slot| slot.body(digest));
+        in_slot.or_else(recent).or_else(|| self.views.collected.get(seq, digest))
+    }
+
     pub(crate) fn on_body(&mut self, seq: Index, requests: Requests, effects: &mut Effects<Self>) {
+        self.views.collected.add(seq, &requests);
         let Some(slot) = self.slots.get_mut(seq) else { return };
         if slot.missing_body() != Some(*requests.digest()) {
             return;

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use qlab_kernel::{Effects, Event, Index, NodeId, Term, Time, mutant};
 
 use crate::Pbft;
-use crate::keys::{Claim, Digest, SIGNATURE_BYTES, Signature};
+use crate::keys::{Digest, SIGNATURE_BYTES, Signature};
 use crate::message::{Message, NewView, Prepared, ViewChange};
 use crate::record::Record;
+use crate::vote_choice::Collected;
 
 /// Maximum number of messages of later views kept for each peer: messages of a view may arrive before it begins here.
 const AHEAD_MAX: usize = 1024;
@@ -24,6 +25,8 @@ pub(crate) struct Views {
     pub(crate) pending: Option<(NodeId, Arc<NewView>)>,
     /// Votes that the pending new-view message names. They differ from `votes` if a replica sent conflicting votes.
     pub(crate) named: BTreeMap<(NodeId, Digest), Arc<ViewChange>>,
+    /// Requests that this replica has fetched in order to begin its view.
+    pub(crate) collected: Collected,
     ahead: BTreeMap<NodeId, VecDeque<Message>>,
 }
 
@@ -93,6 +96,7 @@ impl Pbft {
         self.tentative = None;
         self.silent_until = Index::ZERO;
         self.views.forget_pending_below(view);
+        self.views.collected = Collected::default();
         let vote = Arc::new(self.vote_for(view));
         self.view_lsn = effects.persist(Record::Voted(Arc::clone(&vote)));
         self.views.votes.insert(self.seat.me, vote);
@@ -101,32 +105,14 @@ impl Pbft {
         self.consider_votes(now, effects);
     }
 
-    fn vote_for(&self, view: Term) -> ViewChange {
+    pub(crate) fn vote_for(&self, view: Term) -> ViewChange {
         let stable = self.stable.clone();
-        let mut prepared = self.slots.prepared_after(stable.seq);
-        self.prove(&mut prepared);
+        let prepared = self.slots.prepared_after(stable.seq);
         mutant!("pbft: a view-change message omits the prepared requests", prepared = Vec::new());
         let unsigned = Signature([0; SIGNATURE_BYTES]);
         let mut vote = ViewChange { view, voter: self.seat.me, stable, prepared, signature: unsigned };
         vote.signature = self.sign(&vote.digest());
         vote
-    }
-
-    /// Reduces each certificate to f + 1 valid signatures. It has at least as many: at most f of its 2f + 1 signers are Byzantine.
-    fn prove(&self, certificates: &mut [Prepared]) {
-        let weak = self.quorum.weak();
-        // Invalid signatures are rare, so the first f + 1 of each certificate are verified, all of them together.
-        let first: Vec<Claim> =
-            certificates.iter().flat_map(|certificate| certificate.all_claims().take(weak)).collect();
-        let verdicts = self.verify_all(&first);
-        for (certificate, are_valid) in certificates.iter_mut().zip(verdicts.chunks(weak)) {
-            if are_valid.contains(&false) {
-                let claims: Vec<Claim> = certificate.all_claims().collect();
-                let mut verdicts = self.verify_all(&claims).into_iter();
-                certificate.signatures.retain(|_| verdicts.next().expect("each signature has a verdict"));
-            }
-            certificate.signatures.truncate(weak);
-        }
     }
 
     /// Sends this replica's vote, for the first time or again.

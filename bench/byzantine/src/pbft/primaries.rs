@@ -22,7 +22,7 @@ const CENSORED_MAX: u16 = 3;
 const REMEMBERED_MAX: usize = 256;
 
 /// Proposes different requests to different replicas for the same entry, and votes for both. In a view change, it reports as prepared
-/// whatever f other replicas have accepted.
+/// whatever 2f other replicas have accepted. Now and then it reports what only f have accepted, which makes its vote invalid.
 #[derive(Debug)]
 pub struct Equivocating {
     forger: Forger,
@@ -64,17 +64,19 @@ impl Equivocating {
         receivers[usize::from(to.0)]
     }
 
-    /// The vote with certificates for a random choice of the digests that f other replicas have accepted.
+    /// The vote with certificates for a random choice of the digests that other replicas have accepted.
     fn falsify(&self, vote: &ViewChange, chance: &mut Pcg32) -> ViewChange {
+        let needed = self.forger.faulty() * if chance.random_ratio(1, 8) { 1 } else { 2 };
         let mut prepared: BTreeMap<Index, Prepared> =
             vote.prepared.iter().map(|prepared| (prepared.seq, prepared.clone())).collect();
         for (&(view, seq, digest), others) in &self.accepted {
             let is_open = view < vote.view && seq > vote.stable.seq;
-            if is_open && others.len() >= self.forger.faulty() && chance.random() {
+            if is_open && others.len() >= needed && chance.random() {
                 let own = (self.forger.me, self.forger.sign(&acceptance_statement(view, seq, &digest)));
-                let others = others.iter().take(self.forger.faulty());
                 let mut signatures: Vec<Signed> =
-                    others.map(|(node, signature)| (*node, *signature)).collect();
+                    others.iter().map(|(node, signature)| (*node, *signature)).collect();
+                signatures.sort_by_key(|(node, _)| *node != self.forger.primary(view));
+                signatures.truncate(needed);
                 signatures.push(own);
                 signatures.sort_unstable_by_key(|(node, _)| *node);
                 prepared.insert(seq, Prepared { view, seq, digest, signatures });
@@ -86,8 +88,10 @@ impl Equivocating {
 
 impl Byzantine<Pbft> for Equivocating {
     fn receive(&mut self, input: Input<Message>) -> Option<Input<Message>> {
-        if let Input::Message { from, message: Message::Prepare { view, seq, digest, signature } } = &input {
-            self.accepted.entry((*view, *seq, *digest)).or_default().insert(*from, *signature);
+        if let Input::Message { from, message } = &input
+            && let Some((place, signature)) = acceptance(message)
+        {
+            self.accepted.entry(place).or_default().insert(*from, signature);
             if self.accepted.len() > REMEMBERED_MAX {
                 self.accepted.pop_first();
             }
@@ -110,6 +114,17 @@ impl Byzantine<Pbft> for Equivocating {
                 other => other,
             })
         });
+    }
+}
+
+/// What a pre-prepare or prepare accepts, and its signature.
+fn acceptance(message: &Message) -> Option<(Place, Signature)> {
+    match message {
+        Message::PrePrepare(PrePrepare { view, seq, requests, signature }) => {
+            Some(((*view, *seq, *requests.digest()), *signature))
+        }
+        Message::Prepare { view, seq, digest, signature } => Some(((*view, *seq, *digest), *signature)),
+        _ => None,
     }
 }
 

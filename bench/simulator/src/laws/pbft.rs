@@ -59,7 +59,8 @@ impl PbftLaws {
             Record::Voted(vote) => self.new_views.check_own_vote(process, vote, &self.ledger)?,
             Record::Entered { view } => self.new_views.check(burst, *view, &self.ledger)?,
             Record::Stable(stable) => self.watermarks.check_stable(stable, &self.ledger)?,
-            Record::Body { .. } | Record::Image { .. } | Record::Executed { .. } => {}
+            Record::Body { .. } | Record::Planned { .. } | Record::Image { .. } | Record::Executed { .. } => {
+            }
         }
         self.ledger.write(process, lsn, record);
         Ok(())
@@ -91,7 +92,7 @@ impl Laws<Pbft> for PbftLaws {
         }
         for outgoing in &burst.output.released {
             self.messages.check(burst.node, &outgoing.message)?;
-            self.new_views.check_message(&outgoing.message, &self.ledger)?;
+            self.new_views.check_message(burst.process, &outgoing.message, &self.ledger)?;
             self.view_changes.check_message(burst, &outgoing.message, &self.ledger)?;
             self.watermarks.check_message(burst, &outgoing.message, &self.ledger)?;
         }

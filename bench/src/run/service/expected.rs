@@ -13,7 +13,7 @@
 //! last. With all clients at one site, that does not happen.
 //!
 //! A round trip to a quorum takes 2 (n − 1) messages, because every replica is asked. Every replica syncs once.
-//! In `pbft`, every replica also signs once. It verifies signatures only for checkpoints and when the view changes.
+//! In `pbft`, every replica also signs once, and verifies the 2f other signatures of its certificate.
 
 use std::time::Duration;
 
@@ -55,7 +55,8 @@ pub fn expected_cost(point: &Point) -> Option<Cost> {
     } else {
         2.0 + 2.0 * peers * f64::from(about.quorum_round_trips)
     };
-    Some(Cost { messages, syncs: replicas, signatures: about.tolerates_byzantine.then_some(replicas) })
+    let signatures = replicas * f64::from(2 * ((point.replicas - 1) / 3) + 1);
+    Some(Cost { messages, syncs: replicas, signatures: about.tolerates_byzantine.then_some(signatures) })
 }
 
 /// Whether no option, fault or state machine changes the steps of a write.
@@ -165,7 +166,7 @@ mod tests {
         assert_eq!(cost("unreplicated", "open:250"), Some((2.0, 1.0, None)));
         assert_eq!(cost("raft", "open:250"), Some((6.0, 3.0, None)));
         assert_eq!(cost("abd", "open:250"), Some((10.0, 3.0, None)));
-        assert_eq!(cost("pbft", "open:250"), Some((29.0, 4.0, Some(4.0))));
+        assert_eq!(cost("pbft", "open:250"), Some((29.0, 4.0, Some(12.0))));
         assert_eq!((cost("raft", "open:2000"), cost("dynamo", "open:250")), (None, None));
     }
 

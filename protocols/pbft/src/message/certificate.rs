@@ -28,8 +28,7 @@ pub struct Prepared {
     pub seq: Index,
     /// Digest of the entry's requests.
     pub digest: Digest,
-    /// Signatures over [`acceptance_statement`], in ascending order of replica. In the journal, they are those of all 2f + 1 replicas
-    /// and have not been verified. In a vote, they are valid ones of f + 1 replicas: at least one correct replica accepted the entry.
+    /// Valid signatures over [`acceptance_statement`] of the view's primary and of 2f backups, in ascending order of replica.
     pub signatures: Vec<Signed>,
 }
 
@@ -95,11 +94,13 @@ impl StableCheckpoint {
 
 impl Prepared {
     fn is_formed(&self, quorum: Quorum) -> bool {
-        self.signatures.len() == quorum.weak()
-            && quorum.are_distinct(self.signatures.iter().map(|(node, _)| *node))
+        let signers = || self.signatures.iter().map(|(node, _)| *node);
+        self.signatures.len() == quorum.certificate()
+            && quorum.are_distinct(signers())
+            && signers().any(|signer| signer == quorum.primary(self.view))
     }
 
-    pub(crate) fn all_claims(&self) -> impl Iterator<Item = Claim> {
+    fn all_claims(&self) -> impl Iterator<Item = Claim> {
         let statement = acceptance_statement(self.view, self.seq, &self.digest);
         self.signatures.iter().map(move |signed| claim(*signed, statement))
     }
@@ -170,7 +171,7 @@ impl ViewChange {
         let signed = 2 + 64;
         let faulty = (replicas - 1) / 3;
         let stable = 8 + 32 + 2 + (2 * faulty + 1) * signed;
-        let certificate = 8 + 8 + 32 + 2 + (faulty + 1) * signed;
+        let certificate = 8 + 8 + 32 + 2 + (2 * faulty + 1) * signed;
         // Room for the record or message around it.
         64 + 8 + 2 + stable + 4 + prepared * certificate + 64
     }

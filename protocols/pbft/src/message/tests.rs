@@ -52,7 +52,7 @@ fn an_encoded_view_change_is_not_longer_than_bytes_max() {
             view: Term(0),
             seq: Index(1),
             digest: Digest::default(),
-            signatures: signed(faulty + 1),
+            signatures: signed(2 * faulty + 1),
         };
         let vote = ViewChange {
             view: Term(1),

@@ -386,7 +386,7 @@ fn a_view_change_verifies_each_signature_of_a_certificate_once() {
     world.write_to_all(1);
     world.run_until(10 * SECOND, |world| (1..4).all(|place| world.core(place).executed() > Index(100)));
     for (before, after) in before.into_iter().zip(verified(&world)) {
-        // The three votes contain six signatures for each entry, of at most three replicas.
+        // The three votes contain nine signatures for each entry, and at most one is new here. Two more prepare the entry again.
         let each = (after - before) as f64 / ENTRIES as f64;
         assert!(each < 3.5, "{each} signatures verified for each entry");
     }

@@ -46,7 +46,7 @@ impl Fixture {
     fn certificate(&self, view: u64, seq: u64, digest: Digest) -> Prepared {
         let (view, seq) = (Term(view), Index(seq));
         let statement = acceptance_statement(view, seq, &digest);
-        let signatures = (0..2).map(|node| (NodeId(node), self.sign(node, &statement))).collect();
+        let signatures = (0..3).map(|node| (NodeId(node), self.sign(node, &statement))).collect();
         Prepared { view, seq, digest, signatures }
     }
 
@@ -188,12 +188,18 @@ fn a_new_view_with_a_vote_for_another_view_is_rejected() {
 
 #[test]
 fn a_new_view_with_an_invalid_vote_is_rejected() {
-    let wrong: [fn(&Fixture, &mut ViewChange); 8] = [
+    let wrong: [fn(&Fixture, &mut ViewChange); 9] = [
         // A signature over another statement, of another replica, twice, and too few.
         |fixture, vote| vote.prepared[0].signatures[0].1 = fixture.sign(0, &Digest([9; 32])),
-        |_, vote| vote.prepared[0].signatures[1].0 = NodeId(2),
+        |_, vote| vote.prepared[0].signatures[2].0 = NodeId(3),
         |_, vote| vote.prepared[0].signatures[0] = vote.prepared[0].signatures[1],
-        |_, vote| vote.prepared[0].signatures.truncate(1),
+        |_, vote| vote.prepared[0].signatures.truncate(2),
+        // Three valid signatures, but none of the primary.
+        |fixture, vote| {
+            let statement = acceptance_statement(Term(0), Index(2), &Digest([1; 32]));
+            vote.prepared[0].signatures =
+                (1..4).map(|node| (NodeId(node), fixture.sign(node, &statement))).collect();
+        },
         // Prepared in the next view; above the window; listed twice.
         |fixture, vote| vote.prepared = vec![fixture.certificate(1, 2, Digest([1; 32]))],
         |fixture, vote| vote.prepared = vec![fixture.certificate(0, 2049, Digest([1; 32]))],
@@ -231,12 +237,4 @@ fn a_new_view_whose_proposals_differ_from_its_votes_is_rejected() {
         fixture.proposals = fixture.proposed(&wrong);
         assert!(!fixture.enters_view(), "{wrong:?}");
     }
-}
-
-#[test]
-fn a_new_view_is_rejected_if_none_of_two_reported_digests_has_enough_votes() {
-    let mut fixture = Fixture::new();
-    let other = vec![fixture.certificate(0, 2, Digest([2; 32]))];
-    fixture.votes[0] = fixture.vote(1, 0, |vote| vote.prepared = other.clone());
-    assert!(!fixture.enters_view());
 }

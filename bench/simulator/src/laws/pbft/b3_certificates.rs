@@ -1,5 +1,5 @@
-//! B3: 2f + 1 replicas, the primary included, have accepted a prepared entry, and at least f + 1 of their signatures are valid. No two
-//! different digests are prepared for one entry in one view.
+//! B3: 2f + 1 replicas, the primary included, have signed a prepared entry. No two different digests are prepared for one entry in
+//! one view.
 
 use std::collections::HashMap;
 
@@ -35,22 +35,17 @@ impl Certificates {
 
 /// Checks a certificate that a replica persists.
 pub(crate) fn check(node: NodeId, prepared: &Prepared, ledger: &Ledger) -> Verdict {
-    let signers: NodeSet = prepared.signatures.iter().map(|(node, _)| *node).collect();
-    let is_complete =
-        signers.len() == ledger.certificate_size() && signers.contains(ledger.primary(prepared.view));
-    let complete = is_complete.then_some(()).ok_or_else(|| format!("its signers are {signers:?}"));
-    complete
-        .and_then(|()| prove(prepared, ledger))
+    prove(prepared, ledger)
         .or_else(|why| broken(VALID, format!("{node} persists an invalid certificate: {why}")))
 }
 
-/// Verifies that at least one correct replica accepted an entry. The error names the defect of the certificate.
+/// Verifies that 2f + 1 replicas, the primary included, have signed an entry. The error names the defect of the certificate.
 pub(crate) fn prove(prepared: &Prepared, ledger: &Ledger) -> Result<(), String> {
     let Prepared { view, seq, digest, ref signatures } = *prepared;
     let statement = acceptance_statement(view, seq, &digest);
     let valid = signatures.iter().filter(|(node, signature)| ledger.is_signed(*node, &statement, *signature));
     let signers: NodeSet = valid.map(|(node, _)| *node).collect();
-    if signers.len() <= ledger.faulty() {
+    if signers.len() < ledger.certificate_size() || !signers.contains(ledger.primary(view)) {
         return Err(format!("entry {seq} in view {view} has valid signatures of only {signers:?}"));
     }
     Ok(())

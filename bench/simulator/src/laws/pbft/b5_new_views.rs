@@ -1,5 +1,6 @@
-//! B5: a view begins with exactly the proposals that its 2f + 1 votes require. They are computed here again. B6: the proposals contain
-//! all entries that were committed in earlier views. A vote reports all entries that are prepared at its sender.
+//! B5: a view begins with exactly the proposals that its 2f + 1 votes require. They are computed here again. A replica signs
+//! nothing against them. B6: the proposals contain all entries that were committed in earlier views. A vote reports all entries that
+//! are prepared at its sender.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use super::ledger::{Certificate, Ledger};
 use crate::laws::{ObservedBurst, Verdict, Violation, broken};
 
 const PROPOSALS: &str = "B5 a new view contains exactly the proposals that its votes require";
+const FOLLOWED: &str = "B5 a replica signs nothing against the new view that it entered";
 const COMMITTED: &str = "B6 a new view contains all entries committed in earlier views";
 const COMPLETE: &str = "B6 a view-change vote reports all prepared entries of its sender";
 
@@ -22,14 +24,17 @@ const COMPLETE: &str = "B6 a view-change vote reports all prepared entries of it
 #[derive(Debug)]
 pub(crate) struct NewViews {
     log_window: usize,
-    checked: HashSet<Digest>,
+    /// Every new view, by the statement that its primary signed.
+    checked: HashMap<Digest, StartedView>,
+    /// The statement of the new view with which a process last entered a view. It outlasts restarts.
+    entered: HashMap<(usize, Term), Digest>,
     /// Views that only their primary has entered. They have not begun: until the primary sends its new-view message, a crash can
     /// undo its own vote, and the earlier view continues.
-    unsent: HashMap<Digest, StartedView>,
+    unsent: HashSet<Digest>,
     started: Vec<StartedView>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct StartedView {
     view: Term,
     stable: Index,
@@ -38,7 +43,13 @@ struct StartedView {
 
 impl NewViews {
     pub(crate) fn new(log_window: usize) -> Self {
-        Self { log_window, checked: HashSet::new(), unsent: HashMap::new(), started: Vec::new() }
+        Self {
+            log_window,
+            checked: HashMap::new(),
+            entered: HashMap::new(),
+            unsent: HashSet::new(),
+            started: Vec::new(),
+        }
     }
 
     /// Checks the beginning of a view that a replica enters.
@@ -47,24 +58,44 @@ impl NewViews {
             return Ok(());
         };
         let statement = new_view.statement();
-        if self.checked.insert(statement) {
+        if !self.checked.contains_key(&statement) {
             let started = self.check_proposals(burst, new_view, votes, ledger)?;
-            self.unsent.insert(statement, started);
+            self.checked.insert(statement, started);
+            self.unsent.insert(statement);
         }
+        self.entered.insert((burst.process, view), statement);
         if burst.node == ledger.primary(view) { Ok(()) } else { self.start(&statement, ledger) }
     }
 
-    /// A replica sends a new-view message.
-    pub(crate) fn check_message(&mut self, message: &Message, ledger: &Ledger) -> Verdict {
+    /// A process sends a message.
+    pub(crate) fn check_message(&mut self, process: usize, message: &Message, ledger: &Ledger) -> Verdict {
         match message {
             Message::NewView(new_view) => self.start(&new_view.statement(), ledger),
+            Message::PrePrepare(it) => self.check_signed(process, it.view, it.seq, it.requests.digest()),
+            Message::Prepare { view, seq, digest, .. } => self.check_signed(process, *view, *seq, digest),
             _ => Ok(()),
         }
     }
 
+    /// A process has signed a digest. The entry must come after the new view's checkpoint, and agree with its proposals.
+    fn check_signed(&self, process: usize, view: Term, seq: Index, digest: &Digest) -> Verdict {
+        let Some(statement) = self.entered.get(&(process, view)) else { return Ok(()) };
+        let StartedView { stable, proposals, .. } = &self.checked[statement];
+        if seq <= *stable || proposals.get(&seq).is_some_and(|proposed| proposed != digest) {
+            let what = format!(
+                "process {process} signs {digest:?} at {seq}, but view {view} begins after {stable} with {proposals:?}"
+            );
+            return broken(FOLLOWED, what);
+        }
+        Ok(())
+    }
+
     /// A view begins. Its proposals must contain all entries that are committed.
     fn start(&mut self, statement: &Digest, ledger: &Ledger) -> Verdict {
-        let Some(started) = self.unsent.remove(statement) else { return Ok(()) };
+        if !self.unsent.remove(statement) {
+            return Ok(());
+        }
+        let started = self.checked[statement].clone();
         ledger.all_committed().try_for_each(|certificate| check_contains(&started, certificate))?;
         self.started.push(started);
         Ok(())
@@ -131,8 +162,7 @@ impl NewViews {
         let reports = votes.iter().flat_map(|vote| &vote.prepared);
         let last = reports.map(|report| report.seq).max().unwrap_or_default();
         let open = (latest.0 + 1..=last.0).map(Index);
-        let required = open.map(|seq| Ok((seq, require(seq, votes, ledger)?)));
-        Ok((latest, required.collect::<Result<_, String>>()?))
+        Ok((latest, open.map(|seq| (seq, require(seq, votes))).collect()))
     }
 
     fn is_valid(&self, vote: &ViewChange, view: Term, ledger: &Ledger) -> Result<(), String> {
@@ -155,22 +185,10 @@ impl NewViews {
     }
 }
 
-/// What the votes require for an entry: a digest that 2f + 1 votes do not contradict, or a null request if 2f + 1 votes report nothing.
-fn require(seq: Index, votes: &[Arc<ViewChange>], ledger: &Ledger) -> Result<Digest, String> {
-    let reported = |vote: &Arc<ViewChange>| {
-        vote.prepared.iter().find(|report| report.seq == seq).map(|report| (report.view, report.digest))
-    };
-    let reports: Vec<(Term, Digest)> = votes.iter().filter_map(reported).collect();
-    let opponents = |(view, digest): (Term, Digest)| {
-        reports.iter().filter(|other| other.0 > view || other.0 == view && other.1 != digest).count()
-    };
-    let has_quorum = |opponents: usize| votes.len() - opponents >= ledger.certificate_size();
-    let supported = reports.iter().copied().filter(|report| has_quorum(opponents(*report))).max();
-    match supported {
-        Some((_, digest)) => Ok(digest),
-        None if has_quorum(reports.len()) => Ok(*Requests::null().digest()),
-        None => Err(format!("its votes do not decide {seq}: {reports:?}")),
-    }
+/// What the votes require for an entry: the digest that is prepared in the highest view, or a null request.
+fn require(seq: Index, votes: &[Arc<ViewChange>]) -> Digest {
+    let reports = votes.iter().flat_map(|vote| &vote.prepared).filter(|report| report.seq == seq);
+    reports.max_by_key(|report| report.view).map_or(*Requests::null().digest(), |report| report.digest)
 }
 
 fn check_contains(started: &StartedView, certificate: &Certificate) -> Verdict {

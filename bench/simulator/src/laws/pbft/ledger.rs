@@ -121,7 +121,11 @@ impl Ledger {
             }
             Record::Stable(stable) => Note::Stable(stable.seq),
             Record::Executed { seq, .. } => Note::Executed(*seq),
-            Record::Voted(_) | Record::Accepted(_) | Record::Body { .. } | Record::Image { .. } => return,
+            Record::Voted(_)
+            | Record::Accepted(_)
+            | Record::Body { .. }
+            | Record::Planned { .. }
+            | Record::Image { .. } => return,
         };
         self.disks.write(process, lsn, note);
     }
