@@ -4,6 +4,7 @@
 //! from standard input and writes reports to standard output, one JSON object on each line. It ends, with everything that it has
 //! started, when its standard input closes or stays silent. So no process is left behind, whichever side fails.
 
+pub(crate) mod copies;
 pub mod generator;
 pub mod probe;
 pub mod processes;
@@ -179,6 +180,7 @@ pub enum Report {
 /// processors `cores`, if there are any.
 pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
     cores.map_or(Ok(()), Cores::pin)?;
+    copies::remove_old(data);
     let work = WorkDir::create(data)?;
     let (sender, reports) = mpsc::channel();
     std::thread::Builder::new().name("reports".into()).spawn(move || write_reports(&reports))?;

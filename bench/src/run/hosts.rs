@@ -44,7 +44,7 @@ pub struct Host {
     pub name: String,
     /// The address at which the others reach it; by default that of the interface with the default route.
     pub address: Option<std::net::Ipv4Addr>,
-    /// Folder for journals; by default one under `/var/tmp`.
+    /// Folder for journals and for copies of this program; by default one under `/var/tmp`.
     pub data: Option<PathBuf>,
     /// The processors that its replicas and load generators may use; by default all.
     pub cores: Option<Cores>,

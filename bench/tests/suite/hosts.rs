@@ -5,7 +5,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Output};
+use std::time::SystemTime;
 
 use qlab_report::{Cell, Verdict};
 
@@ -190,6 +191,56 @@ fn an_incomplete_copy_of_the_program_is_removed() {
     let data = dir.path().join("data-1");
     assert!(data.exists());
     wait_until("the removal of the copy", || files(&data).is_empty());
+}
+
+/// The name that a copy of this program has on a host machine.
+fn copy_name(program: &[u8]) -> String {
+    format!("qlab-{}", &blake3::hash(program).to_hex()[..16])
+}
+
+/// A short run on one host machine, whose folder is `data-1`.
+fn run_on_one_host(dir: &Path) -> Output {
+    let hosts = some_hosts(1, dir, LOGIN);
+    let flags =
+        format!("run --system unreplicated --warmup 100ms --measure 200ms --repeats 1 --hosts {hosts}");
+    qlab(&flags, &dir.join("out")).output().unwrap()
+}
+
+#[test]
+fn only_old_copies_of_the_program_are_removed_from_a_host_machine() {
+    let dir = ClusterDir::new();
+    let data = dir.path().join("data-1");
+    let write_old = |name: &str, content: &str| {
+        let path = data.join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, content).unwrap();
+        fs::File::open(&path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        path
+    };
+    let old = write_old(&copy_name(b"old"), "old");
+    let names = ["qlab-results/floor/run.json", "qlab-notes.txt", "qlab-0123456789abcdef", "qlab-saved"];
+    let mut kept = names.map(|name| write_old(name, "old")).to_vec();
+    let [recent, link] = ["recent", "linked"].map(|content| data.join(copy_name(content.as_bytes())));
+    fs::write(&recent, "recent").unwrap();
+    std::os::unix::fs::symlink(write_old("target", "linked"), &link).unwrap();
+    kept.extend([recent, link]);
+    let output = run_on_one_host(dir.path());
+    assert!(output.status.success(), "{}", text(&output.stderr));
+    kept.iter().for_each(|path| assert!(path.exists(), "{} was removed", path.display()));
+    assert!(!old.exists());
+}
+
+#[test]
+fn a_copy_of_the_program_does_not_replace_a_file() {
+    let dir = ClusterDir::new();
+    let name = copy_name(&fs::read(env!("CARGO_BIN_EXE_qlab")).unwrap());
+    let file = dir.path().join("data-1").join(&name);
+    fs::create_dir(file.parent().unwrap()).unwrap();
+    fs::write(&file, "notes").unwrap();
+    let output = run_on_one_host(dir.path());
+    assert!(fs::read(&file).unwrap() == b"notes", "the file was replaced");
+    let error = text(&output.stderr);
+    assert!(!output.status.success() && error.contains(&name) && error.contains("move it away"), "{error}");
 }
 
 #[test]

@@ -13,7 +13,7 @@ use anyhow::{Context, anyhow, bail};
 use qlab_report::Machine;
 
 use super::{Host, PLACEHOLDER};
-use crate::agent::{CONTINUE_INTERVAL, Order, Report};
+use crate::agent::{CONTINUE_INTERVAL, Order, Report, copies};
 use crate::common::clock::{Stopwatch, wait};
 use crate::run::room::Room;
 
@@ -28,7 +28,7 @@ const END_TIME_MAX: Duration = Duration::from_secs(7);
 /// Lines of a launcher's error messages that are shown.
 const LINES_SHOWN: usize = 3;
 /// Advice for the error messages of launchers, shells and agents that contain these words; the first match counts.
-const ADVICE: [(&str, &str); 12] = [
+const ADVICE: [(&str, &str); 13] = [
     (
         "GLIBC_",
         "its C library is too old for this program: build quorumlab on that host machine, and start it there",
@@ -40,6 +40,10 @@ const ADVICE: [(&str, &str); 12] = [
     (
         "Permission denied",
         "programs must be allowed in its folder, which may be mounted with noexec: name another one in a hosts file",
+    ),
+    (
+        "is not an executable file",
+        "move it away; if its folder is mounted with noexec, name another one in a hosts file",
     ),
     ("belongs to another user", "name another folder in a hosts file"),
     ("cannot execute", OTHER_PROCESSOR),
@@ -236,9 +240,9 @@ impl Connection {
 fn script(host: &Host, program: &[u8]) -> String {
     let folder = host.data.as_ref().map(|data| data.display().to_string()).unwrap_or_default();
     let folder = folder.replace('\'', r"'\''");
-    let (hash, bytes) = (&blake3::hash(program).to_hex()[..16], program.len());
+    let (name, bytes) = (copies::name(blake3::hash(program)), program.len());
     let cores = host.cores.as_ref().map(|cores| format!("--cores={cores}")).unwrap_or_default();
-    format!("folder='{folder}' hash={hash} bytes={bytes} options={cores}\n{SCRIPT}")
+    format!("folder='{folder}' name={name} bytes={bytes} options={cores}\n{SCRIPT}")
 }
 
 /// The lines that a launcher writes. Login scripts may write text that is not UTF-8.

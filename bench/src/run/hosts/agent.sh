@@ -1,4 +1,4 @@
-# Receives the program, unless a copy is there, and becomes the agent. The laboratory sets $folder (empty for the default), $hash,
+# Receives the program, unless a copy is there, and becomes the agent. The laboratory sets $folder (empty for the default), $name,
 # $bytes and $options before. The braces make the shell read everything before it executes anything: the program follows on standard input. Every
 # failure must end the shell, or it would execute the rest of the program as commands.
 {
@@ -11,13 +11,12 @@
         [ -O "$folder" ] || { echo "$folder belongs to another user" >&2; exit 1; }
     fi
     mkdir -p "$folder"
-    program=$folder/qlab-$hash
-    if [ -x "$program" ]; then
+    program=$folder/$name
+    if [ -e "$program" ] || [ -L "$program" ]; then
+        [ -f "$program" ] && [ -x "$program" ] || { echo "$program is not an executable file" >&2; exit 1; }
         # Without -c, the program would be open for writing, and another agent that shares the folder could not execute it.
         touch -c "$program"
     else
-        # Other versions. Another laboratory may be using or copying those of the last hour.
-        find "$folder"/qlab-* -mmin +60 -exec rm -f {} + 2>/dev/null || true
         new=$(mktemp "$program.XXXXXX")
         trap 'rm -f "$new"' EXIT
         # A signal would end the shell without the trap above, for example when the laboratory no longer reads.
