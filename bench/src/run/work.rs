@@ -3,9 +3,12 @@
 //! A process that is killed cannot remove its folder. Each folder therefore holds a file that its owner keeps locked: the system
 //! releases the lock when the owner ends, however it ends, and the next run removes every folder whose lock is free. A process
 //! number would not do: in containers every run can have the same one.
+//!
+//! The owner writes a marker with the folder's name into the locked file. A folder without that marker is never removed: the user
+//! has made, copied or renamed it, or its owner has not locked it yet.
 
-use std::fs::{self, File, TryLockError};
-use std::io::{self, ErrorKind};
+use std::fs::{self, DirEntry, File};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -58,50 +61,67 @@ impl WorkDir {
     }
 
     fn make(out: &Path) -> io::Result<Self> {
-        loop {
-            let dir = tempfile::Builder::new().prefix(PREFIX).tempdir_in(out)?;
-            // Another run may take the new folder for a leftover before it is locked. Then this one makes another.
-            let lock = match open_lock(dir.path()) {
-                Err(error) if error.kind() == ErrorKind::NotFound => continue,
-                opened => opened?,
-            };
-            // On a file system without locks leftovers stay.
-            let is_taken = matches!(lock.try_lock(), Err(TryLockError::WouldBlock));
-            if !is_taken && dir.path().join(LOCK).exists() {
-                return Ok(Self { dir, _lock: lock });
-            }
+        let dir = tempfile::Builder::new().prefix(PREFIX).tempdir_in(out)?;
+        let mut lock = File::create_new(dir.path().join(LOCK))?;
+        // On a file system without locks or without space there is no marker, and leftovers stay.
+        if lock.try_lock().is_ok() {
+            let _ = lock.write_all(marker(dir.path()).as_bytes());
         }
+        Ok(Self { dir, _lock: lock })
     }
+}
+
+/// The content of the file that the owner of `dir` keeps locked.
+fn marker(dir: &Path) -> String {
+    let name = dir.file_name().unwrap_or_default().display();
+    format!("qlab made the folder {name}, and removes it once this file is not locked.\n")
 }
 
 /// Removes the folders whose owners have ended. One that cannot be removed stays.
 fn remove_leftovers(out: &Path) -> io::Result<()> {
     for entry in fs::read_dir(out)? {
-        let path = entry?.path();
-        let is_work = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(PREFIX));
-        if is_work
-            && let Ok(lock) = open_lock(&path)
-            && lock.try_lock().is_ok()
-        {
-            // Renamed first, so that a process notices that has just made the folder and has not locked it yet.
-            let removed = path.with_extension("removed");
-            let _ = fs::rename(&path, &removed).and_then(|()| folder::remove(&removed));
+        let entry = entry?;
+        if is_marked(&entry).unwrap_or(false) {
+            let _ = remove_unless_locked(&entry.path());
         }
     }
     Ok(())
 }
 
-/// The file of a folder that its owner keeps locked.
-fn open_lock(dir: &Path) -> io::Result<File> {
-    File::options().create(true).append(true).open(dir.join(LOCK))
+/// Whether this is a folder with its marker. Symbolic links are not followed.
+fn is_marked(entry: &DirEntry) -> io::Result<bool> {
+    if !entry.file_name().to_string_lossy().starts_with(PREFIX) || !entry.file_type()?.is_dir() {
+        return Ok(false);
+    }
+    let (lock, marker) = (entry.path().join(LOCK), marker(&entry.path()));
+    let file = fs::symlink_metadata(&lock)?;
+    Ok(file.is_file() && file.len() == marker.len() as u64 && fs::read(&lock)? == marker.as_bytes())
+}
+
+fn remove_unless_locked(dir: &Path) -> io::Result<()> {
+    // NFS locks only files that are open for writing.
+    let lock = File::options().append(true).open(dir.join(LOCK))?;
+    lock.try_lock()?;
+    // The journals go before the marker, so that the next run continues if this one is killed.
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            fs::remove_dir_all(entry.path())?;
+        }
+    }
+    // NFS cannot remove a folder with an open file.
+    drop(lock);
+    folder::remove(dir)
 }
 
 /// Removes every file but logs; returns whether there are any.
 fn keep_logs_in(dir: &Path) -> io::Result<bool> {
     let mut found = false;
     for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
-        if path.is_dir() {
+        let entry = entry?;
+        let path = entry.path();
+        // Unlike `Path::is_dir`, this does not follow symbolic links.
+        if entry.file_type()?.is_dir() {
             let has_logs = keep_logs_in(&path)?;
             if !has_logs {
                 fs::remove_dir(&path)?;
@@ -135,18 +155,6 @@ mod tests {
         assert_eq!(names(out.path()).len(), 1);
         drop(second);
         assert!(names(out.path()).is_empty());
-    }
-
-    #[test]
-    fn folders_of_killed_processes_are_removed_by_the_next_process() {
-        let out = tempfile::tempdir().unwrap();
-        for name in [".work-1", ".work-a.removed"] {
-            fs::create_dir_all(out.path().join(name).join("1-0/journal-0")).unwrap();
-        }
-        fs::write(out.path().join(".work-1").join(LOCK), "").unwrap();
-        fs::create_dir(out.path().join("runs")).unwrap();
-        drop(WorkDir::create(out.path()).unwrap());
-        assert_eq!(names(out.path()), ["runs"]);
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod page;
 mod peers;
 mod run;
 mod sessions;
+mod work;
 
 use std::fs;
 use std::path::{Path, PathBuf};
