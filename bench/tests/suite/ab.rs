@@ -57,6 +57,26 @@ fn the_closed_loops_of_a_round_run_at_once_on_the_same_processor_from_different_
 }
 
 #[test]
+fn building_a_revision_changes_no_worktree_and_no_file_of_the_user() {
+    let dir = tempfile::tempdir().unwrap();
+    let script = r#"
+        cargo new --quiet --vcs git qlab
+        cd qlab
+        git add . && git -c user.name=a -c user.email=a@example.org commit --quiet --message first
+        git worktree add --quiet --detach target/ab/source
+        program=target/ab/qlab-$(git rev-parse HEAD)
+        echo uncommitted > target/ab/source/notes
+        echo mine > $program.partial
+        "$0" ab HEAD HEAD || $program
+        cat target/ab/source/notes $program.partial
+        git worktree list | wc -l"#;
+    let mut command = Command::new("sh");
+    command.args(["-ec", script, env!("CARGO_BIN_EXE_qlab")]).current_dir(dir.path());
+    let output = command.env("GIT_CONFIG_GLOBAL", "/dev/null").output().unwrap();
+    assert_eq!(text(&output.stdout), "Hello, world!\nuncommitted\nmine\n2\n", "{}", text(&output.stderr));
+}
+
+#[test]
 fn a_revision_is_built_from_its_own_sources_with_the_compiled_dependencies_of_the_working_tree() {
     let dir = tempfile::tempdir().unwrap();
     let script = r#"
