@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, File},
-    io::Write,
+    io::{ErrorKind, Write},
     path::{Path, PathBuf},
 };
 
@@ -91,16 +91,19 @@ impl Campaign {
         fs::create_dir_all(&dir).map_err(at(&dir))?;
         let commit = self.commit();
         let name = |more: String| dir.join(format!("{}-{commit}{more}.json", self.began));
-        let mut path = name(String::new());
-        for number in 2.. {
-            if !path.exists() {
-                break;
+        let (mut path, mut number) = (name(String::new()), 1);
+        let mut file = loop {
+            match File::create_new(&path) {
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                    number += 1;
+                    path = name(format!("-{number}"));
+                }
+                created => break created.map_err(at(&path))?,
             }
-            path = name(format!("-{number}"));
-        }
+        };
         let text =
             serde_json::to_string_pretty(self).expect("a campaign can always be written as JSON") + "\n";
-        let written = File::create_new(&path).and_then(|mut file| file.write_all(text.as_bytes()));
+        let written = file.write_all(text.as_bytes());
         if written.is_err() {
             // A partial file would make the whole folder unreadable.
             let _ = fs::remove_file(&path);
@@ -231,6 +234,19 @@ mod tests {
             campaign("raft", "20260101T000000Z").write(results.path()).unwrap();
         }
         assert_eq!(Campaign::read_all(results.path()).unwrap().len(), 3);
+    }
+
+    #[test]
+    fn a_campaign_does_not_remove_the_entry_that_has_its_name() {
+        let results = tempfile::tempdir().unwrap();
+        let write = || campaign("raft", "20260101T000000Z").write(results.path());
+        let taken = write().unwrap();
+        fs::remove_file(&taken).unwrap();
+        // Like the file of another campaign that appears at this moment, the link does not "exist" and yet prevents creation.
+        std::os::unix::fs::symlink("nowhere", &taken).unwrap();
+        let written = write();
+        assert!(taken.is_symlink());
+        assert_ne!(written.unwrap(), taken);
     }
 
     #[test]
