@@ -16,7 +16,7 @@
 //! | `campaigns` | the newest campaign of simulated worlds of each system |
 //! | `campaign SYSTEM` | the faults and events in the newest campaign of SYSTEM |
 //!
-//! A chart is a file of its own: `results/book/charts/PLAN-KIND.svg`.
+//! A chart is a file of its own: `results/book/charts/PLAN-KIND.svg`. Other files in that folder are neither replaced nor removed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,7 +29,7 @@ use crate::{
     campaign::{self, Campaign},
     capacity::{self, Objective},
     charts::{self, ChartError},
-    fault_table, ladder,
+    fault_table, files, ladder,
     layout::{Layout, word},
     markdown::{self, BlockError, Blocks},
     page, ratio_table,
@@ -52,8 +52,8 @@ const REGIONS_SUFFIX: &str = "-regions.svg";
 const EFFECTS_SUFFIX: &str = "-effects.svg";
 const STALENESS_SUFFIX: &str = "-staleness.svg";
 const LOAD_SUFFIX: &str = "-load.svg";
-/// Suffix of the names of all charts.
-const CHART_SUFFIX: &str = ".svg";
+const SUFFIXES: [&str; 6] =
+    [RECOVERY_SUFFIX, SPREAD_SUFFIX, REGIONS_SUFFIX, EFFECTS_SUFFIX, STALENESS_SUFFIX, LOAD_SUFFIX];
 /// Name of a chart in the list of stale blocks.
 const CHART: &str = "chart";
 
@@ -130,12 +130,11 @@ pub fn refresh(root: &Path, mode: Mode, tolerates: fn(&str) -> String) -> Result
     for path in documents(root, &results)? {
         stale.extend(refresh_file(&path, &found, mode)?);
     }
-    stale.extend(refresh_charts(&results.join(CHARTS), &found, mode)?);
+    stale.extend(refresh_charts(&results, &found, mode)?);
     if mode == Mode::Write {
         let sections: String = newest_runs(&found.runs).map(page::section).collect::<Result<_, _>>()?;
         let path = results.join(page::PAGE_FILE);
-        fs::write(&path, page::document("Results", &sections))
-            .map_err(|reason| BookError::Io { path, reason })?;
+        page::replace(&path, "Results", &sections).map_err(|reason| BookError::Io { path, reason })?;
     }
     Ok(stale)
 }
@@ -150,27 +149,30 @@ fn documents(root: &Path, results: &Path) -> Result<BTreeSet<PathBuf>, BookError
 }
 
 /// Writes the charts, and removes those whose run no longer exists.
-fn refresh_charts(dir: &Path, found: &Found, mode: Mode) -> Result<Vec<Stale>, BookError> {
-    let io = |reason| BookError::Io { path: dir.to_owned(), reason };
+fn refresh_charts(results: &Path, found: &Found, mode: Mode) -> Result<Vec<Stale>, BookError> {
+    let dir = &results.join(CHARTS);
+    let io = |path: &Path, reason| BookError::Io { path: path.to_owned(), reason };
     let charts = charts(dir, found)?;
-    let existing: BTreeSet<PathBuf> = match fs::read_dir(dir) {
-        Ok(entries) => entries.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>().map_err(io)?,
-        Err(_) => BTreeSet::new(),
-    };
     let is_new = |(path, svg): &(&PathBuf, &String)| fs::read_to_string(path).ok().as_ref() != Some(svg);
     let changed: Vec<(&PathBuf, &String)> = charts.iter().filter(is_new).collect();
     let is_obsolete =
-        |path: &&PathBuf| file_name(path).ends_with(CHART_SUFFIX) && !charts.contains_key(*path);
-    let obsolete: Vec<&PathBuf> = existing.iter().filter(is_obsolete).collect();
-    if mode == Mode::Write && !changed.is_empty() {
-        fs::create_dir_all(dir).map_err(io)?;
-    }
+        |path: &PathBuf| !charts.contains_key(path) && files::is_removable(path, charts::is_chart);
+    let obsolete: BTreeSet<PathBuf> = chart_paths(results).filter(is_obsolete).collect();
     if mode == Mode::Write {
-        changed.iter().try_for_each(|(path, svg)| fs::write(path, svg)).map_err(io)?;
-        obsolete.iter().try_for_each(fs::remove_file).map_err(io)?;
+        for (path, svg) in &changed {
+            fs::create_dir_all(dir).map_err(|reason| io(dir, reason))?;
+            files::replace(path, svg, charts::is_chart).map_err(|reason| io(path, reason))?;
+        }
+        obsolete.iter().try_for_each(|path| fs::remove_file(path).map_err(|reason| io(path, reason)))?;
     }
-    let stale = changed.iter().map(|(path, _)| *path).chain(obsolete);
+    let stale = changed.iter().map(|(path, _)| *path).chain(&obsolete);
     Ok(stale.map(|path| Stale { path: path.clone(), name: CHART.to_owned() }).collect())
+}
+
+/// Every path at which a chart may have been written, for each plan that has a folder of runs.
+fn chart_paths(results: &Path) -> impl Iterator<Item = PathBuf> {
+    let plans = fs::read_dir(results.join("runs")).into_iter().flatten().flatten();
+    plans.flat_map(|plan| SUFFIXES.map(|suffix| results.join(CHARTS).join(file_name(&plan.path()) + suffix)))
 }
 
 fn charts(dir: &Path, found: &Found) -> Result<BTreeMap<PathBuf, String>, BookError> {
@@ -242,7 +244,7 @@ fn refresh_file(path: &Path, found: &Found, mode: Mode) -> Result<Vec<Stale>, Bo
         outdated.map(|((name, _), _)| Stale { path: path.to_owned(), name: name.to_owned() }).collect();
     if mode == Mode::Write && !stale.is_empty() {
         let mut bodies = bodies.into_iter();
-        fs::write(path, blocks.render(|_| bodies.next().unwrap_or_default())).map_err(io)?;
+        files::rewrite(path, &blocks.render(|_| bodies.next().unwrap_or_default())).map_err(io)?;
     }
     Ok(stale)
 }
@@ -466,12 +468,47 @@ mod tests {
             "{text}"
         );
         let chart = results.join("book/charts/crash-recovery.svg");
-        fs::write(&chart, "<svg/>").unwrap();
+        fs::write(&chart, fs::read_to_string(&chart).unwrap().replace("raft", "paxos")).unwrap();
         assert_eq!(stale(Mode::Check), ["chart"], "an edited chart is stale");
         fs::remove_dir_all(run).unwrap();
         assert_eq!(stale(Mode::Write), ["faults", "chart"]);
         assert!(!chart.exists() && stale(Mode::Check).is_empty());
         assert!(fs::read_to_string(root.path().join("README.md")).unwrap().contains("No run with faults"));
+    }
+
+    #[test]
+    fn only_charts_that_were_drawn_for_a_plan_are_removed() {
+        let root = book("");
+        let (cells, slices) = fault_run();
+        let results = root.path().join(RESULTS);
+        write_run_with_slices(&results, "crash", &cells, &slices);
+        refresh(root.path(), Mode::Write, tolerates).unwrap();
+        let [chart, logo, named, saved, link] =
+            ["crash-recovery", "logo", "crash-load", "old-crash-recovery", "crash-spread"]
+                .map(|name| results.join(format!("{CHARTS}/{name}.svg")));
+        fs::write(&logo, "<svg/>").unwrap();
+        fs::write(&named, "<svg/>").unwrap();
+        fs::copy(&chart, &saved).unwrap();
+        std::os::unix::fs::symlink(&saved, &link).unwrap();
+        assert_eq!(refresh(root.path(), Mode::Write, tolerates).unwrap(), []);
+        assert!([logo, named, saved, link].iter().all(|path| path.exists()));
+    }
+
+    #[test]
+    fn charts_and_the_page_do_not_replace_other_files() {
+        for name in ["book/charts/crash-recovery.svg", page::PAGE_FILE] {
+            let root = book("");
+            let (cells, slices) = fault_run();
+            let results = root.path().join(RESULTS);
+            write_run_with_slices(&results, "crash", &cells, &slices);
+            for _ in 0..2 {
+                refresh(root.path(), Mode::Write, tolerates).unwrap();
+            }
+            fs::write(results.join(name), "mine").unwrap();
+            let refusal = refresh(root.path(), Mode::Write, tolerates).unwrap_err().to_string();
+            assert!(refusal.contains(name) && refusal.ends_with("move it away"), "{refusal}");
+            assert_eq!(fs::read_to_string(results.join(name)).unwrap(), "mine");
+        }
     }
 
     #[test]

@@ -69,6 +69,13 @@ pub(crate) fn svg(
     Ok(svg + "\n")
 }
 
+/// Whether a text begins like the charts that [`svg`] draws: with the empty chart of its size.
+pub(crate) fn is_chart(text: &str) -> bool {
+    let mut numbers = text.split('"').filter_map(|value| value.parse().ok());
+    let empty = numbers.next().zip(numbers.next()).and_then(|size| svg(size, |_| Ok(())).ok());
+    empty.is_some_and(|empty| text.starts_with(empty.trim_end().trim_end_matches("</svg>")))
+}
+
 /// Draws a line that the legend names.
 pub(crate) fn draw_line<'a, 'b: 'a, C: CoordTranslate<From = (f64, f64)>>(
     chart: &mut ChartContext<'a, SVGBackend<'b>, C>,

@@ -30,6 +30,7 @@
 //! | `regions` | latency by the site of clients, as a table and as a chart |
 //! | [`book`] | the generated blocks in README files and the charts, and whether they are stale |
 //! | [`campaign`] | campaigns of simulated worlds: their files and tables |
+//! | [`files`] | writes that lose no file of the user |
 //! | [`validate`] | whether a run's folder is complete and consistent |
 //!
 //! Trade-offs: folders are append-only and small, so readers load a whole run into memory. The CSV is the source of all tables
@@ -45,6 +46,7 @@ pub mod columns;
 pub mod comparison;
 pub mod fault_table;
 pub mod faults;
+pub mod files;
 pub mod gossip;
 pub mod hlog;
 mod ladder;

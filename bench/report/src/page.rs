@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     fmt::Write as _,
-    fs,
+    io,
     path::{Path, PathBuf},
 };
 
@@ -13,7 +13,7 @@ use crate::{
     Machine, Run, RunError, capacity,
     cell::doubts,
     charts::{self, ChartError, common_rate},
-    fault_table,
+    fault_table, files,
     layout::{Entry, Layout},
     manifest::FLAGS,
     ratio_table::{self, RatioTable},
@@ -49,20 +49,27 @@ pub enum PageError {
 /// Writes the page of a run into its folder. Returns its path.
 pub fn write(run_dir: &Path) -> Result<PathBuf, PageError> {
     let run = Run::read(run_dir)?;
-    let page = document(&title(&run), &section(&run)?);
     let path = run_dir.join(PAGE_FILE);
-    fs::write(&path, page).map_err(|reason| RunError::Io { path: path.clone(), reason })?;
+    replace(&path, &title(&run), &section(&run)?)
+        .map_err(|reason| RunError::Io { path: path.clone(), reason })?;
     Ok(path)
 }
 
-/// A page with these sections.
-pub(crate) fn document(title: &str, sections: &str) -> String {
+/// Writes a page with these sections. It replaces only an earlier page with this title.
+pub(crate) fn replace(path: &Path, title: &str, sections: &str) -> io::Result<()> {
+    let head = head(title);
+    let page = format!("{head}{STYLE}</style>\n</head>\n<body>\n{sections}</body>\n</html>\n");
+    files::replace(path, &page, |found| found.starts_with(&head))
+}
+
+/// The beginning of a page, by which later versions recognise it.
+fn head(title: &str) -> String {
     let title = Escaped(title);
     format!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\
          <meta name=\"viewport\" content=\"width=device-width\">\n<title>{title}</title>\n\
-         <style>\n{STYLE}</style>\n</head>\n<body>\n{sections}</body>\n</html>\n"
+         <style>\n"
     )
 }
 
@@ -148,6 +155,8 @@ fn table(layout: &Layout) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::{
         testing::{fault_run, measured_cell, write_run_with_slices},
@@ -176,5 +185,17 @@ mod tests {
         let mut run = Run::read(&run_dir).unwrap();
         run.manifest.command = "qlab run <b>".into();
         assert!(section(&run).unwrap().contains("qlab run &lt;b&gt;"));
+    }
+
+    #[test]
+    fn a_page_replaces_only_an_earlier_page() {
+        let results = tempfile::tempdir().unwrap();
+        let (cells, slices) = fault_run();
+        let run_dir = write_run_with_slices(results.path(), "faults", &cells, &slices);
+        let path = write(&run_dir).unwrap();
+        write(&run_dir).unwrap();
+        fs::write(&path, "mine").unwrap();
+        assert!(write(&run_dir).is_err());
+        assert_eq!(fs::read_to_string(path).unwrap(), "mine");
     }
 }

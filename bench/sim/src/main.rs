@@ -191,7 +191,8 @@ fn run_scenario(path: &Path, rewrite: bool) -> Result<Report, SimError> {
     match performance.difference {
         None => report("every law and every expectation holds", true),
         Some(_) if rewrite => {
-            fs::write(path, performance.rewritten).map_err(|error| anyhow::anyhow!(named(&error)))?;
+            qlab_report::files::rewrite(path, &performance.rewritten)
+                .map_err(|error| anyhow::anyhow!(named(&error)))?;
             report("rewritten", true)
         }
         Some(difference) => report(&difference.to_string(), false),

@@ -1,6 +1,7 @@
 //! The program from outside, and real replicas under load.
 
 mod ab;
+mod book;
 mod check;
 mod faults;
 mod hosts;
