@@ -16,12 +16,15 @@ use clap::{
 use qlab_checker::{
     FailedCas, HistoryError, Model, Options, Report, Section, Unsupported, Value, Verdict, WitnessOperation,
 };
+use qlab_report::files;
 use serde::Serialize;
 
 use crate::common::console;
 
 /// The path that means standard input.
 const STANDARD_INPUT: &str = "-";
+
+const PAGE_TITLE: &str = "Is this history linearizable?";
 
 const MIB: usize = 1 << 20;
 
@@ -71,7 +74,7 @@ pub struct CheckArgs {
     /// Print one JSON object for each history: verdict, operations, witness.
     #[arg(long)]
     pub json: bool,
-    /// Also write an HTML page with drawings of the contradictions.
+    /// Also write an HTML page with drawings of the contradictions; it replaces only an earlier page or an empty file.
     #[arg(long, value_name = "OUT.html")]
     pub html: Option<PathBuf>,
 }
@@ -150,7 +153,7 @@ pub fn check(args: &CheckArgs) -> io::Result<Ending> {
         sections.push(section);
     }
     if let Some(path) = &args.html
-        && let Err(source) = fs::write(path, qlab_checker::page("Is this history linearizable?", &sections))
+        && let Err(source) = fs::write(path, qlab_checker::page(PAGE_TITLE, &sections))
     {
         console::note(CheckError::Page { path: path.clone(), source });
         ending = ending.max(Ending::Refused);
@@ -173,9 +176,16 @@ impl CheckArgs {
             |file: &Metadata| file.is_file() && (file.dev(), file.ino()) == (page.dev(), page.ino());
         match origins.iter().find(|origin| origin.metadata().is_ok_and(|file| is_page(&file))) {
             Some(origin) => Err(CheckError::Overwrites { path: path.clone(), origin: origin.clone() }),
-            None => Ok(()),
+            None if files::is_replaceable(path, is_earlier_page).map_err(refuse)? => Ok(()),
+            None => Err(CheckError::NoPage { path: path.clone() }),
         }
     }
+}
+
+/// Whether a text begins like a page of this command, up to the end of the title.
+fn is_earlier_page(text: &str) -> bool {
+    let empty = qlab_checker::page(PAGE_TITLE, &[]);
+    empty.split_inclusive("</title>").next().is_some_and(|head| text.starts_with(head))
 }
 
 /// Why there is no verdict.
@@ -234,6 +244,12 @@ pub enum CheckError {
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
+    },
+    /// The page would replace a file of the user: name another file for it.
+    #[error("--html {}: this file exists and is not a page of qlab check; name another file", path.display())]
+    NoPage {
+        /// Path of the page.
+        path: PathBuf,
     },
 }
 

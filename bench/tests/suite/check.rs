@@ -120,6 +120,26 @@ fn the_page_never_overwrites_a_history() {
 }
 
 #[test]
+fn the_page_replaces_only_an_earlier_page_or_an_empty_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let [file, link] = ["file", "link"].map(|name| folder.path().join(name));
+    std::os::unix::fs::symlink(&file, &link).unwrap();
+    // With `--html *.jsonl`, the first history becomes the page.
+    for content in [INVALID, "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<title>Mine</title>"] {
+        fs::write(&file, content).unwrap();
+        for page in [&file, &link] {
+            let output = check(&["--html", path(page), "-"], VALID);
+            assert_eq!(fs::read_to_string(&file).unwrap(), content);
+            assert!(error(&output).contains("is not a page of qlab check; name another file"));
+        }
+    }
+    fs::write(&file, "").unwrap();
+    for page in [path(&file), path(&link), "/dev/null", "/dev/stdout"] {
+        assert_eq!(check(&["--html", page, "-"], VALID).status.code(), Some(0), "{page}");
+    }
+}
+
+#[test]
 fn histories_are_checked_separately_and_the_worst_determines_the_exit_code() {
     let folder = tempfile::tempdir().unwrap();
     let names = ["valid", "invalid", "unknown", "missing"].map(|name| folder.path().join(name));
