@@ -29,11 +29,12 @@ impl Wire for Filler {
 
 fn main() -> Result<(), Box<dyn Error>> {
     let directory = std::env::args().nth(1).map(PathBuf::from).ok_or("usage: commit_latency DIR")?;
+    std::fs::create_dir_all(&directory)?;
     println!("record_bytes  space      p50_us   p99_us  mean_us  recycled");
-    for round in 0..3 {
+    for _ in 0..3 {
         for record_bytes in [3840, 65_280, 1 << 20] {
             for release in [false, true] {
-                measure(&directory.join(format!("{round}-{record_bytes}-{release}")), record_bytes, release)?;
+                measure(&directory, record_bytes, release)?;
             }
         }
     }
@@ -45,7 +46,8 @@ fn measure(directory: &Path, record_bytes: usize, release: bool) -> Result<(), B
         segment_bytes: SEGMENT_BYTES,
         ..JournalOptions::new(Identity { cluster: 1, node: NodeId(0) })
     };
-    let (mut journal, _) = Journal::open(FileDisk::open(directory)?, options)?;
+    let own = tempfile::tempdir_in(directory)?;
+    let (mut journal, _) = Journal::open(FileDisk::open(own.path())?, options)?;
     let commits = 2000.min((256 << 20) / record_bytes as u64);
     // Once around the spare segments first, so that all the space used below is recycled.
     let warm_up = if release { 4 * SEGMENT_BYTES / record_bytes as u64 } else { 0 };
@@ -68,7 +70,7 @@ fn measure(directory: &Path, record_bytes: usize, release: bool) -> Result<(), B
         journal.statistics().segments_recycled,
     );
     drop(journal);
-    Ok(std::fs::remove_dir_all(directory)?)
+    Ok(own.close()?)
 }
 
 fn report(record_bytes: usize, space: &str, mut took_ns: Vec<u128>, recycled: u64) {
@@ -76,4 +78,14 @@ fn report(record_bytes: usize, space: &str, mut took_ns: Vec<u128>, recycled: u6
     let at = |share: usize| took_ns[(took_ns.len() - 1) * share / 100] as f64 / 1000.0;
     let mean = took_ns.iter().sum::<u128>() as f64 / took_ns.len() as f64 / 1000.0;
     println!("{record_bytes:12}  {space:8} {:8.1} {:8.1} {mean:8.1} {recycled:9}", at(50), at(99));
+}
+
+#[test]
+fn a_measurement_leaves_the_directory_as_it_was() {
+    let directory = tempfile::tempdir().unwrap();
+    let notes = directory.path().join("notes.txt");
+    std::fs::write(&notes, "notes").unwrap();
+    measure(directory.path(), 64, false).unwrap();
+    assert!(notes.exists());
+    assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);
 }

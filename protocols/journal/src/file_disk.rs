@@ -1,6 +1,6 @@
 //! The real disk: one file for each segment in one directory.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, DirEntry, File, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -12,6 +12,7 @@ use rustix::fs::{FallocateFlags, FlockOperation};
 use rustix::io::Errno;
 
 use crate::Disk;
+use crate::frame::{Frame, HEADER_BYTES};
 
 const SUFFIX: &str = ".segment";
 /// Names of removed segments whose space is not free yet.
@@ -123,7 +124,7 @@ impl Disk for FileDisk {
 
     fn remove(&mut self, segment: u64) -> io::Result<()> {
         self.change()?;
-        let removed = self.name(segment).with_extension(&REMOVED_SUFFIX[1..]);
+        let removed = self.path.join(removed_name(segment));
         fs::rename(self.name(segment), &removed)?;
         // If the thread has failed, the next opening deletes the file.
         let _ = self.removed.as_ref().map(|files| files.send(removed));
@@ -140,15 +141,30 @@ impl Disk for FileDisk {
 fn delete_removed(path: &Path) -> io::Result<Sender<PathBuf>> {
     let (sender, files) = mpsc::channel::<PathBuf>();
     for entry in fs::read_dir(path)? {
-        let file = entry?.path();
-        if file.to_string_lossy().ends_with(REMOVED_SUFFIX) {
-            let _ = sender.send(file);
+        let entry = entry?;
+        if is_removed_segment(&entry).unwrap_or(false) {
+            let _ = sender.send(entry.path());
         }
     }
     // A file that cannot be deleted stays until the next opening.
     let delete = move || files.iter().for_each(|file| _ = fs::remove_file(file));
     thread::Builder::new().name("deletion".into()).spawn(delete)?;
     Ok(sender)
+}
+
+/// Whether this is a file that begins with the header of the segment in its name. Symbolic links are not followed.
+fn is_removed_segment(entry: &DirEntry) -> io::Result<bool> {
+    let name = entry.file_name();
+    if !name.to_string_lossy().ends_with(REMOVED_SUFFIX) || !entry.file_type()?.is_file() {
+        return Ok(false);
+    }
+    let mut header = [0; HEADER_BYTES];
+    File::open(entry.path())?.read_exact(&mut header)?;
+    Ok(Frame::read_header(&header).is_ok_and(|(header, _)| name == *removed_name(header.segment)))
+}
+
+fn removed_name(segment: u64) -> String {
+    format!("{segment:020}{REMOVED_SUFFIX}")
 }
 
 fn in_use(path: &Path, error: Errno) -> io::Error {
@@ -162,7 +178,12 @@ fn in_use(path: &Path, error: Errno) -> io::Error {
 
 #[cfg(test)]
 mod tests {
+    use qlab_kernel::NodeId;
+
     use super::*;
+    use crate::{Identity, Journal, JournalOptions};
+
+    const ME: Identity = Identity { cluster: 7, node: NodeId(1) };
 
     #[test]
     fn segments_are_stored_in_files_and_changes_are_visible() {
@@ -179,6 +200,32 @@ mod tests {
         assert!(disk.write_at(7, 0, b"gone").is_err());
         disk.remove(9).unwrap();
         assert!(disk.list().unwrap().is_empty());
+    }
+
+    #[test]
+    fn opening_deletes_only_segments_that_a_journal_has_removed() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        let options = JournalOptions { segment_bytes: 1 << 14, ..JournalOptions::new(ME) };
+        drop(Journal::open(FileDisk::open(&path("other")).unwrap(), options).unwrap());
+        let segment = fs::read(path("other/00000000000000000001.segment")).unwrap();
+        let left = path("00000000000000000001.removed");
+        fs::write(&left, &segment).unwrap();
+        let kept = [
+            ("notes.removed", &b"notes"[..]),
+            ("00000000000000000002.removed", b"notes"),
+            ("1.removed", &segment),
+        ];
+        kept.iter().for_each(|(name, content)| fs::write(path(name), content).unwrap());
+        let mut disk = FileDisk::open(folder.path()).unwrap();
+        // Files are deleted in order, so this one is the last.
+        disk.reserve(9, 4096).unwrap();
+        disk.remove(9).unwrap();
+        while path("00000000000000000009.removed").exists() {
+            thread::yield_now();
+        }
+        kept.iter().for_each(|(name, _)| assert!(path(name).exists(), "{name} was deleted"));
+        assert!(!left.exists());
     }
 
     #[test]
