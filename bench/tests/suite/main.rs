@@ -7,6 +7,7 @@ mod faults;
 mod hosts;
 mod journal;
 mod locks;
+mod netns;
 mod page;
 mod peers;
 mod run;
