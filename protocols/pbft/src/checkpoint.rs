@@ -55,6 +55,11 @@ impl Checkpoints {
         self.unrecorded.clear();
     }
 
+    /// The entries counted so far were executed again after a restart. The journal has their digests already.
+    pub(crate) fn forget_unrecorded(&mut self) {
+        self.unrecorded = Vec::new();
+    }
+
     /// The first record of a checkpoint that is reached but not stable.
     pub(crate) fn first_record(&self) -> Option<Lsn> {
         self.reached.first_key_value().map(|(_, (_, lsn))| *lsn)

@@ -116,6 +116,7 @@ impl Pbft {
             }
             self.cut_recent();
         }
+        self.checkpoints.forget_unrecorded();
         assert!(
             self.executed >= self.stable.seq,
             "the journal ends at entry {}, before its stable checkpoint at {}",
@@ -177,7 +178,7 @@ impl Found {
             Record::Accepted(pre_prepare) => self.replay_accepted(lsn, pre_prepare),
             Record::Body { seq, requests } => {
                 if seq > self.slots.base() {
-                    self.slots.at(seq).keep_body(requests);
+                    self.slots.at(seq).restore_body(requests);
                     self.slots.at(seq).recorded(lsn);
                 }
             }
@@ -186,7 +187,7 @@ impl Found {
                     let slot = self.slots.at(prepared.seq);
                     if prepared.digest == *Requests::null().digest() {
                         // A null request has no record of its body.
-                        slot.keep_body(Requests::null());
+                        slot.restore_body(Requests::null());
                     }
                     slot.prepared = Some((prepared, lsn));
                     slot.recorded(lsn);
@@ -258,7 +259,7 @@ impl Found {
         if seq > self.slots.base() {
             let digest = *requests.digest();
             let slot = self.slots.at(seq);
-            slot.keep_body(requests);
+            slot.restore_body(requests);
             slot.recorded(lsn);
             let pre_prepare = Acceptance { digest, signature, validity: Validity::Unverified };
             slot.accepted = Some(Accepted { pre_prepare, at: self.now });

@@ -8,7 +8,8 @@ use crate::keys::{Digest, Signature};
 use crate::message::{PrePrepare, Prepared};
 use crate::request::Requests;
 
-/// Maximum number of bodies kept for one sequence number: that of the prepared digest, and the newest others.
+/// Maximum number of bodies kept for one sequence number: that of the prepared digest, and the newest others. A restarted replica
+/// keeps as many as its journal has.
 const BODIES_MAX: usize = 4;
 
 /// Sequence numbers after the last stable checkpoint.
@@ -204,12 +205,19 @@ impl Slot {
         if self.body(requests.digest()).is_some() {
             return;
         }
-        if self.bodies.len() == BODIES_MAX {
+        if self.bodies.len() >= BODIES_MAX {
             let prepared = self.prepared.as_ref().map(|(prepared, _)| prepared.digest);
             let oldest = self.bodies.iter().position(|body| Some(*body.digest()) != prepared);
             self.bodies.remove(oldest.unwrap_or(0));
         }
         self.bodies.push(requests);
+    }
+
+    /// Keeps a body from the journal, and discards none: a later record may state that any of them is prepared or executed.
+    pub(crate) fn restore_body(&mut self, requests: Requests) {
+        if self.body(requests.digest()).is_none() {
+            self.bodies.push(requests);
+        }
     }
 
     pub(crate) fn recorded(&mut self, lsn: Lsn) {

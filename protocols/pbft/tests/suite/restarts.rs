@@ -1,0 +1,73 @@
+//! What the journal must contain so that a replica can execute its entries again after a restart.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use qlab_driver::cluster::reliable;
+use qlab_kernel::{Index, Term};
+use qlab_pbft::{Config, Message, Record};
+
+use crate::world::{SECOND, World, config};
+
+fn write(world: &mut World, primary: usize, entries: usize) {
+    for _ in 0..entries {
+        world.write_to(primary, 0);
+        world.settle();
+    }
+}
+
+/// A record that repeated all entries after the snapshot could exceed the limit of its list, and could not be read again.
+#[test]
+fn entries_that_are_executed_again_are_not_recorded_again() {
+    let mut world = World::new(Config { checkpoint_entries: 2, log_window: 8, ..config() });
+    write(&mut world, 0, 6);
+    world.members[3].restart();
+    write(&mut world, 0, 2);
+    world.run_until(SECOND, |world| world.core(3).executed() == Index(8));
+    let lengths = world.members[3].journal.iter().filter_map(|(_, record)| match record {
+        Record::Executed { digests, .. } => Some(digests.len()),
+        _ => None,
+    });
+    assert_eq!(lengths.collect::<Vec<_>>(), [2, 2, 2, 2]);
+}
+
+#[test]
+fn an_executed_entry_survives_a_restart_after_late_proposals_of_earlier_views() {
+    let mut world = World::new(Config { checkpoint_entries: 2, log_window: 8, ..config() });
+    // All messages to replica 3 are delayed. The views before view 6 propose four digests for entry 1, and prepare none.
+    let delayed = Rc::new(RefCell::new(Vec::new()));
+    let to_replica_3 = Rc::clone(&delayed);
+    world.network = Box::new(move |from, to, message| match message {
+        Message::Prepare { view, .. } if view < Term(6) => None,
+        _ if to.0 == 3 => {
+            to_replica_3.borrow_mut().push((from.0, message));
+            None
+        }
+        _ => Some(message),
+    });
+    for view in [0, 1, 2, 4, 5] {
+        world.run_until(60 * SECOND, |world| world.core(0).view() == Term(view) && world.core(0).is_active());
+        // The next primary proposes all waiting requests as entry 1.
+        let request = world.write(0);
+        (0..3).for_each(|place| world.ask(place, request.clone()));
+        world.settle();
+    }
+    world.run_until(60 * SECOND, |world| world.have_executed(0..3, 1));
+
+    // Replica 3 first learns that entry 1 is committed, and then goes through the earlier views.
+    world.network = Box::new(|_, to, message| {
+        (to.0 != 3 || matches!(message, Message::Executed { .. } | Message::Body { .. })).then_some(message)
+    });
+    world.run_until(5 * SECOND, |world| world.core(3).executed() == Index(1));
+    for (from, message) in delayed.take() {
+        if !matches!(&message, Message::PrePrepare(pre_prepare) if pre_prepare.view == Term(6)) {
+            world.receive(3, from, message);
+        }
+    }
+    world.network = reliable();
+    write(&mut world, 2, 1);
+    world.run_until(5 * SECOND, |world| world.core(3).stable() == Index(2));
+
+    world.members[3].restart();
+    assert_eq!(world.executed(3), world.executed(0));
+}
