@@ -48,8 +48,9 @@
 //! restarts keeps instead. A view's *plan* is what its new-view message decides: a stable checkpoint *min-s*, and a digest for each
 //! entry from there to *max-s*.
 //!
-//! 1. In one view, a correct replica signs at most one digest for an entry. It signs only between its watermarks, and its view and
-//!    its watermarks are durable before a signature leaves. After a restart it signs nothing more in that window of that view.
+//! 1. In one view, a correct replica signs at most one digest for an entry. It enters a view only once. After *max-s* it signs only
+//!    between its watermarks, and its view and its watermarks are durable before a signature leaves. After a restart it signs
+//!    nothing more in that window of that view. Point 2 covers the entries up to *max-s*.
 //! 2. A correct replica signs nothing against its plan: nothing up to *min-s*, and only the plan's digests up to *max-s*. It
 //!    accepts pre-prepares only after *max-s*, wherever its own watermarks are. *max-s* is durable with the view, and after a
 //!    restart the replica signs nothing up to it.
@@ -80,6 +81,9 @@
 //!
 //! Any 2f + 1 valid votes give a plan. A correct primary chooses votes whose requests a correct replica has, and the votes of the
 //! correct replicas always qualify: see `vote_choice`. So every entry of its plan can be prepared again.
+//!
+//! A backup fetches the votes that it lacks from the sender of the new-view message. Meanwhile it keeps that message, whatever
+//! other replicas send.
 //!
 //! # Where things are
 //!

@@ -150,10 +150,10 @@ impl Pbft {
             Err(NewViewFault::Outdated) => {}
             Err(_) => effects.event(Event::Misbehaved(from)),
             Ok(()) => {
-                self.views.pending = Some((from, new_view));
-                self.views.named.clear();
+                self.views.pending.insert(from, new_view);
+                self.views.forget_pending_below(self.view);
                 self.retry_new_view(now, effects);
-                if let Some((_, new_view)) = &self.views.pending {
+                if let Some(new_view) = self.views.pending.get(&from) {
                     // Early: the message only asks for data.
                     effects.send_early(from, Message::FetchVotes { view: new_view.view });
                 }
@@ -178,15 +178,17 @@ impl Pbft {
         if self.are_valid(&[claim]) { Ok(()) } else { Err(NewViewFault::NotFromPrimary) }
     }
 
-    /// Enters the view of the pending new-view message once all its votes are here.
+    /// Enters the view of a pending new-view message once all its votes are here.
     pub(crate) fn retry_new_view(&mut self, now: Time, effects: &mut Effects<Self>) {
-        let Some((from, new_view)) = self.views.pending.clone() else { return };
-        let held = |(voter, digest): &(NodeId, Digest)| self.views.find(*voter, digest);
-        let Some(votes) = new_view.votes.iter().map(held).collect::<Option<Vec<_>>>() else { return };
-        self.views.pending = None;
-        match judge(&new_view, &votes, self.quorum) {
-            Ok(plan) => self.enter(now, &new_view, votes, &plan, effects),
-            Err(_) => effects.event(Event::Misbehaved(from)),
+        for from in self.seat.peers().iter() {
+            let Some(new_view) = self.views.pending.get(&from).cloned() else { continue };
+            let held = |(voter, digest): &(NodeId, Digest)| self.views.find(*voter, digest);
+            let Some(votes) = new_view.votes.iter().map(held).collect::<Option<Vec<_>>>() else { continue };
+            self.views.pending.remove(&from);
+            match judge(&new_view, &votes, self.quorum) {
+                Ok(plan) => self.enter(now, &new_view, votes, &plan, effects),
+                Err(_) => effects.event(Event::Misbehaved(from)),
+            }
         }
     }
 
@@ -207,7 +209,8 @@ impl Pbft {
         self.slots.leave_view();
         self.views.begun = Some((Arc::clone(new_view), votes));
         self.views.votes.retain(|_, vote| vote.view > view);
-        self.views.named.clear();
+        // A replica enters a view only once: another message for it may have another plan.
+        self.views.forget_pending_below(view.next());
         self.learn_stable(plan.stable.clone(), effects);
         self.next = plan.last().next();
         self.accept_planned(now, effects);

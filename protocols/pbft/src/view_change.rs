@@ -21,10 +21,11 @@ pub(crate) struct Views {
     pub(crate) votes: BTreeMap<NodeId, Arc<ViewChange>>,
     /// The last new-view message that this replica accepted, and the votes that it names.
     pub(crate) begun: Option<(Arc<NewView>, Vec<Arc<ViewChange>>)>,
-    /// A new-view message that waits for missing votes, and its sender.
-    pub(crate) pending: Option<(NodeId, Arc<NewView>)>,
-    /// Votes that the pending new-view message names. They differ from `votes` if a replica sent conflicting votes.
-    pub(crate) named: BTreeMap<(NodeId, Digest), Arc<ViewChange>>,
+    /// New-view messages that wait for missing votes: the last one of each sender. If all senders shared one place, a Byzantine
+    /// replica could replace the message of every correct primary before its votes arrive.
+    pub(crate) pending: BTreeMap<NodeId, Arc<NewView>>,
+    /// Votes that the pending new-view messages name. They differ from `votes` if a replica sent conflicting or later votes.
+    named: BTreeMap<(NodeId, Digest), Arc<ViewChange>>,
     /// Requests that this replica has fetched in order to begin its view.
     pub(crate) collected: Collected,
     ahead: BTreeMap<NodeId, VecDeque<Message>>,
@@ -42,8 +43,8 @@ enum VoteFault {
 impl Views {
     /// The vote with this voter and digest.
     pub(crate) fn find(&self, voter: NodeId, digest: &Digest) -> Option<Arc<ViewChange>> {
-        let newest = self.votes.get(&voter).filter(|vote| vote.digest() == *digest);
-        newest.or_else(|| self.named.get(&(voter, *digest))).cloned()
+        let newest = || self.votes.get(&voter).filter(|vote| vote.digest() == *digest);
+        self.named.get(&(voter, *digest)).or_else(newest).cloned()
     }
 
     /// Keeps a message of a view that has not begun here.
@@ -63,12 +64,10 @@ impl Views {
             .flat_map(|(from, messages)| messages.into_iter().map(move |message| (from, message)))
     }
 
-    /// Discards the pending new-view message if its view is below `view`.
-    fn forget_pending_below(&mut self, view: Term) {
-        if self.pending.as_ref().is_some_and(|(_, new_view)| new_view.view < view) {
-            self.pending = None;
-            self.named.clear();
-        }
+    /// Discards the pending new-view messages of views below `view`, and the votes that no other pending message names.
+    pub(crate) fn forget_pending_below(&mut self, view: Term) {
+        self.pending.retain(|_, new_view| new_view.view >= view);
+        self.named.retain(|name, _| self.pending.values().any(|new_view| new_view.votes.contains(name)));
     }
 
     /// Number of votes for exactly this view.
@@ -145,7 +144,7 @@ impl Pbft {
         if let Err(fault) = self.examine(&vote) {
             effects.event(Event::Misbehaved(from));
             if is_named && fault == VoteFault::Content {
-                self.reject_pending(effects);
+                self.reject_pending(&vote, effects);
             }
             return;
         }
@@ -183,18 +182,22 @@ impl Pbft {
         votes.filter_map(move |vote| vote.prepared_at(seq))
     }
 
-    /// Rejects the pending new-view message, because it names an invalid vote. No correct primary does that.
-    fn reject_pending(&mut self, effects: &mut Effects<Self>) {
-        if let Some((_, new_view)) = self.views.pending.take() {
+    /// Rejects the pending new-view messages that name an invalid vote. No correct primary does that.
+    fn reject_pending(&mut self, invalid: &ViewChange, effects: &mut Effects<Self>) {
+        let name = (invalid.voter, invalid.digest());
+        for (_, new_view) in self.views.pending.extract_if(.., |_, new_view| new_view.votes.contains(&name)) {
             effects.event(Event::Misbehaved(self.quorum.primary(new_view.view)));
         }
     }
 
-    /// Whether the pending new-view message names this vote and still waits for it.
+    /// Whether a pending new-view message names this vote and still waits for it.
     fn is_named(&self, vote: &ViewChange) -> bool {
-        let Some((_, new_view)) = &self.views.pending else { return false };
+        if self.views.pending.is_empty() {
+            return false;
+        }
         let name = (vote.voter, vote.digest());
-        new_view.votes.contains(&name) && !self.views.named.contains_key(&name)
+        let is_named = self.views.pending.values().any(|new_view| new_view.votes.contains(&name));
+        is_named && !self.views.named.contains_key(&name)
     }
 
     /// Votes for a later view if f + 1 replicas have done so, and begins the next view once 2f + 1 replicas have voted for it.

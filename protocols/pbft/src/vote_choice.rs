@@ -5,7 +5,8 @@
 //! could prepare such a digest again, and nothing after it would be executed.
 //!
 //! So the primary uses a vote only if the requests of all its certificates are *available*. It asks the voter for the others. A
-//! correct replica has the requests of its own certificates on disk, so the votes of the 2f + 1 correct replicas become usable.
+//! correct replica has the requests of its own certificates on disk until a stable checkpoint replaces them. Then the primary learns
+//! of that checkpoint and catches up with it, and needs these requests no more. So the votes of the 2f + 1 correct replicas become usable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

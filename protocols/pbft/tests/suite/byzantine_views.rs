@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use qlab_driver::cluster::reliable;
-use qlab_kernel::{Batch, Index, NodeId, NodeSet, Term};
-use qlab_pbft::keys::{SIGNATURE_BYTES, Signature};
-use qlab_pbft::message::{PrePrepare, Prepared, StableCheckpoint, ViewChange, acceptance_statement};
+use qlab_kernel::{Batch, Event, Index, NodeId, NodeSet, Term};
+use qlab_pbft::keys::{Digest, SIGNATURE_BYTES, Signature};
+use qlab_pbft::message::{NewView, PrePrepare, Prepared, StableCheckpoint, ViewChange, acceptance_statement};
 use qlab_pbft::request::{ClientRequest, Requests};
 use qlab_pbft::{Config, Message, Record};
 
@@ -216,6 +216,62 @@ fn a_new_primary_fetches_the_requests_of_a_certificate_that_only_one_vote_has() 
     world.run_until(2 * SECOND, |world| world.have_executed(1..4, 2));
     assert_eq!(world.core(1).view(), Term(1));
     assert_eq!(&world.executed(1)[0], requests.iter().next().unwrap().batch());
+}
+
+/// A new-view message of replica 0 for a later view of its own. The votes that it names do not exist.
+fn new_view_without_votes(world: &World) -> Message {
+    let votes = (0..3).map(|voter| (NodeId(voter), Digest::default())).collect();
+    let signature = Signature([0; SIGNATURE_BYTES]);
+    let mut new_view = NewView { view: Term(400), votes, proposals: Vec::new(), signature };
+    new_view.signature = world.config.keys.sign(NodeId(0), &new_view.statement());
+    Message::NewView(Arc::new(new_view))
+}
+
+#[test]
+fn a_new_view_waits_for_its_votes_although_a_byzantine_replica_sends_another_one() {
+    let mut world = World::new(config());
+    world.disconnected = [NodeId(0)].into_iter().collect();
+    world.write_to_all(0);
+    let other = new_view_without_votes(&world);
+    for _ in 0..1000 {
+        // Only the primary of a view gets the vote of replica 0 for it, so the backups must fetch that vote.
+        for place in 1..4 {
+            let view = (world.core(place).view().0 + 1..).find(|view| view % 4 == place as u64).unwrap();
+            let vote = vote(&world, 0, view, Vec::new());
+            world.receive(place, 0, vote);
+        }
+        world.members.iter_mut().for_each(|member| member.pass(Duration::from_millis(50)));
+        loop {
+            (1..4).for_each(|place| world.receive(place, 0, other.clone()));
+            world.members.iter_mut().for_each(|member| while member.sync() {});
+            if !world.deliver() {
+                break;
+            }
+        }
+        if world.have_executed(1..4, 1) {
+            return assert_eq!(world.core(1).view(), Term(1), "the first correct primary succeeds");
+        }
+    }
+    panic!("nothing was executed:{}", world.summary());
+}
+
+#[test]
+fn a_view_is_entered_once_although_the_messages_of_two_senders_wait_for_votes() {
+    let mut world = World::new(config());
+    lose(&mut world, |_, to, message| match message {
+        Message::PrePrepare(_) => true,
+        Message::ViewChange(_) => to.0 == 3,
+        _ => false,
+    });
+    world.write_to_all(0);
+    world.run_until(SECOND, |world| world.core(2).view() == Term(1) && world.core(2).is_active());
+    let (new_view, votes) = world.core(2).begun().map(|(it, votes)| (it.clone(), votes.to_vec())).unwrap();
+    for from in [1, 2] {
+        world.receive(3, from, Message::NewView(Arc::new(new_view.clone())));
+    }
+    votes.into_iter().for_each(|vote| world.receive(3, 2, Message::ViewChange(vote)));
+    let entered = world.members[3].events.iter().filter(|event| **event == Event::ViewEntered(Term(1)));
+    assert_eq!(entered.count(), 1);
 }
 
 #[test]
