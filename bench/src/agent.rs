@@ -80,6 +80,8 @@ pub enum Order {
         /// When, by the clock of this host machine.
         at_ns: u64,
     },
+    /// The replicas have converged: read every key.
+    Settled,
     /// Stop the load. What was measured so far is reported.
     EndLoad,
     /// The laboratory still needs this host machine.
@@ -209,6 +211,7 @@ pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
             Ok(Order::BeginLoad { at_ns }) => {
                 generator.iter().for_each(|generator: &Generator| generator.begin(at_ns));
             }
+            Ok(Order::Settled) => generator.iter().for_each(Generator::settle),
             Ok(Order::EndLoad) => generator = None,
             Ok(order) => {
                 if let Err(error) = processes.carry_out(order) {

@@ -13,7 +13,7 @@ use self::help::{CAPACITY_EXAMPLES, EXAMPLES, RUN_EXAMPLES};
 use crate::ab::AbArgs;
 use crate::check::CheckArgs;
 use crate::common::cores::Cores;
-use crate::run::plan::{Draft, Plan, PlanError, Scalar, System};
+use crate::run::plan::{Draft, MAIN_JOB, Plan, PlanError, Scalar, System};
 
 /// The default folder of results. It is not the folder of published runs, so that a run changes no published table.
 pub const OUT: &str = "qlab-results";
@@ -29,7 +29,7 @@ const COMPARED_ROUNDS: i64 = 3;
 #[derive(Debug, Parser)]
 #[command(name = "qlab", version, after_help = EXAMPLES)]
 pub struct Cli {
-    /// The command; without one, the plan quick runs.
+    /// The command; without one, the plan comparison runs.
     #[command(subcommand)]
     pub verb: Option<Verb>,
 }
@@ -128,7 +128,8 @@ pub struct CapacityArgs {
     /// Systems under test [default: unreplicated raft].
     #[arg(value_name = "SYSTEM", value_parser = PossibleValuesParser::new(System::names()))]
     pub systems: Vec<String>,
-    /// The latency objective: a quantile (p50, p90, p99 or p99.9) and its longest time.
+    /// The latency objective: a quantile (p50, p90, p99 or p99.9) and its longest time. Append +visible=TIME to change the bound
+    /// of the p99 of visibility, which is 1s.
     #[arg(long, value_name = "QUANTILE=TIME", default_value_t = Objective::default())]
     pub slo: Objective,
     /// The other parameters of the cell.
@@ -216,7 +217,7 @@ pub struct MeasurementArgs {
     /// Seed of the order of cells and of the load [default: 7].
     #[arg(long)]
     pub seed: Option<i64>,
-    /// Host machines: names separated by commas, or a .toml file. Each replica needs one, but nodes that gossip and clocks share them.
+    /// Host machines: names separated by commas, or a .toml file. Each replica needs one, but clocks and the plan gossip share them.
     /// Load generators run on those after the replicas', or on this one if there are none [default: everything runs on this one].
     #[arg(long, value_name = "NAMES|FILE")]
     pub hosts: Option<String>,
@@ -300,6 +301,11 @@ impl RunArgs {
         Self { measurement, ..Self::default() }
     }
 
+    /// The run of the program without arguments.
+    pub fn main_job() -> Self {
+        Self { plan: Some(MAIN_JOB.to_owned()), ..Self::quick() }
+    }
+
     /// The plan that these flags describe.
     pub fn plan(&self) -> Result<Plan, PlanError> {
         let cell = self.cell_flags();
@@ -376,6 +382,7 @@ mod tests {
     use clap::CommandFactory;
 
     use super::*;
+    use crate::run::plan::{Point, Subject};
 
     fn plan(line: &str) -> Plan {
         let cli = Cli::try_parse_from(line.split_whitespace()).unwrap_or_else(|error| panic!("{error}"));
@@ -526,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_without_meaning_for_gossip_and_clocks_are_refused() {
+    fn gossip_takes_the_parameters_of_a_store_and_clocks_refuse_them() {
         let refusal = |line: &str| {
             let cli = Cli::try_parse_from(line.split_whitespace()).unwrap_or_else(|error| panic!("{error}"));
             let Some(Verb::Run(args)) = cli.verb else { panic!("{line} has another verb than run") };
@@ -534,11 +541,18 @@ mod tests {
         };
         let gossip = plan("qlab run gossip --measure 2s --repeats 2 --seed 3 --replicas 5");
         assert_eq!((gossip.rounds, gossip.seed, gossip.points[0].replicas), (2, 3, 5));
-        assert_eq!(refusal("qlab run gossip --keys 3"), "--keys: keys has no meaning for gossip: remove it");
+        let is_study = |line: &str| {
+            let is_study = |point: &Point| matches!(&point.subject, Subject::Gossip(setup) if setup.is_study);
+            plan(line).points.iter().any(is_study)
+        };
+        assert!(is_study("qlab run gossip") && is_study("qlab run --system gossip --load open:50/constant"));
+        for store in ["gossip --keys 3", "gossip --load closed:3", "--system gossip --system raft"] {
+            assert!(!is_study(&format!("qlab run {store}")), "{store}");
+        }
+        assert_eq!(refusal("qlab run clock --keys 3"), "--keys: keys has no meaning for clock: remove it");
         assert!(
             refusal("qlab run clock --load closed:3").starts_with("--load: load has no meaning for clock")
         );
-        assert!(refusal("qlab run gossip --load closed:3").contains("write open:RATE/constant"));
         assert_eq!(plan("qlab run --system gossip --system raft").points.len(), 2);
     }
 

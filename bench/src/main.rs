@@ -23,7 +23,7 @@ use laboratory::journal;
 use laboratory::replica::byzantine;
 use laboratory::replica::log;
 use laboratory::run::hosts::{Hosts, reach};
-use laboratory::run::plan::System;
+use laboratory::run::plan::{MAIN_JOB, System};
 use laboratory::run::{self, Summary};
 use qlab_report::{
     Cell, Output, Run, Verdict,
@@ -36,6 +36,7 @@ use qlab_report::{
     layout::Layout,
     page::PAGE_FILE,
     ratio_table::{self, RatioTable},
+    side_by_side, table,
     validate::{self, Inventory},
 };
 
@@ -58,7 +59,7 @@ fn main() -> ExitCode {
 
 fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
     match cli.verb {
-        None => run(&RunArgs::quick()),
+        None => run(&RunArgs::main_job()),
         Some(Verb::Run(args)) => run(&args),
         Some(Verb::Capacity(args)) => run(&args.into_run()),
         Some(Verb::Ab(args)) => Ok(ab::run(&args).unwrap_or_else(|error| {
@@ -120,7 +121,14 @@ fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         let output = Output { run_dir: Some(summary.run_dir.clone()), cells: summary.cells.clone() };
         serde_json::to_string(&output)? + "\n"
     } else {
-        format!("{}{}\n", report(&summary.cells), page.display())
+        let comparison = side_by_side::layout(&summary.cells).filter(|_| plan.name == MAIN_JOB);
+        let tables = comparison.map_or_else(
+            || report(&summary.cells),
+            |layout| {
+                table::render(&layout, Some(side_by_side::COLUMNS)) + &side_by_side::doubts(&summary.cells)
+            },
+        );
+        format!("{tables}{}\n", page.display())
     };
     print(&text)?;
     if *open && !Command::new("xdg-open").arg(&page).status().is_ok_and(|status| status.success()) {

@@ -8,18 +8,20 @@
 //! | [`search`] | the rates at which a capacity is searched |
 //! | [`hosts`] | other host machines, for replicas and load generators |
 //! | [`cluster`] | the processes under test, and the resources that they use |
-//! | [`service`] | measurements under a load of clients |
-//! | [`gossip`], [`clocks`] | measurements of clusters that clients do not load |
-//! | [`surroundings`] | the clocks and the other programs of their host machines |
+//! | [`measure`] | one measurement of any system: cluster, load, faults, probe, verdict |
+//! | [`service`] | the load, the faults, the verdict and the row of a measurement |
+//! | [`probes`] | figures that no client can see: the spread of writes, the errors of clocks |
+//! | [`surroundings`] | the clocks and the other programs of the host machines |
+//! | [`worlds`] | gossip among simulated nodes |
 //! | [`room`], [`work`] | whether memory and disk suffice for a plan, and the temporary folder of its replicas |
 //! | [`processors`] | processor time of this program and of others |
 
-pub mod clocks;
 pub mod cluster;
-pub mod gossip;
 pub mod hosts;
 pub mod live;
+pub mod measure;
 pub mod plan;
+pub mod probes;
 pub mod processors;
 pub mod room;
 pub mod search;
@@ -27,6 +29,7 @@ pub mod service;
 pub mod surroundings;
 pub mod trial;
 pub mod work;
+pub mod worlds;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -42,9 +45,9 @@ use qlab_report::{Cell, Design, EchoCosts, Health, Manifest, Reason, RunWriter, 
 use self::cluster::etcd;
 use self::hosts::Agent;
 use self::live::Live;
-use self::plan::{Load, Plan, Point, Slot, Subject, System};
+use self::measure::Measurement;
+use self::plan::{MAIN_JOB, Plan, Point, Slot, Subject, System};
 use self::search::Search;
-use self::service::measure::{Measurement, measure};
 use self::service::{judge, row, validity, verdict};
 use self::trial::Trial;
 use self::work::WorkDir;
@@ -185,6 +188,10 @@ impl<'a> Runner<'a> {
         let point = &self.plan.points[slot.point];
         let step = step(slot, point);
         self.progress.set_message(format!("round {step}"));
+        if self.plan.name == MAIN_JOB && self.progress.is_hidden() {
+            let (done, all) = (self.progress.position(), self.progress.length().unwrap_or_default());
+            console::note(format!("{} of {all}: {} {}", done + 1, point.system, point.load));
+        }
         if point.system == System::ETCD && etcd::version().is_none() {
             self.remark(
                 "etcd is not installed (Debian: apt install etcd-server); its cells are left out".into(),
@@ -198,21 +205,15 @@ impl<'a> Runner<'a> {
         let dir = self.work.path().join(format!("{}-{}", slot.round, slot.point));
         let (plan, program, hosts, interrupt) = (self.plan, self.program, self.hosts, self.interrupt);
         let trial = Trial { plan, slot, point, program, dir, hosts, interrupt };
-        match &point.subject {
-            Subject::Service => match point.load {
-                Load::Capacity(objective) => self.search_capacity(&trial, objective),
-                _ => self.measure_service(&trial, step),
-            },
-            Subject::Gossip(setup) => self.keep_unloaded(step, gossip::measure(&trial, setup)),
-            Subject::Clocks(setup) => self.keep_unloaded(step, clocks::measure(&trial, setup)),
+        match (&point.subject, point.objective) {
+            (Subject::Gossip(setup), _) if point.subject.is_simulated() => {
+                let row = worlds::measure(&trial, setup).with_context(|| step.clone())?;
+                self.writer.note_order(step);
+                Ok(self.writer.append(&row, &[])?)
+            }
+            (_, Some(objective)) => self.search_capacity(&trial, objective),
+            _ => self.measure(&trial, step),
         }
-    }
-
-    /// Writes the row of a cluster that clients do not load.
-    fn keep_unloaded(&mut self, step: String, row: anyhow::Result<Cell>) -> anyhow::Result<()> {
-        let row = row.with_context(|| step.clone())?;
-        self.writer.note_order(step);
-        Ok(self.writer.append(&row, &[])?)
     }
 
     /// Measures rates until the system's capacity is found, and in the first round also how it behaves when it is overloaded.
@@ -238,18 +239,18 @@ impl<'a> Runner<'a> {
         let step = step(trial.slot, point);
         self.progress.set_message(format!("round {step}"));
         let dir = trial.dir.with_extension(self.writer.cells().len().to_string());
-        self.measure_service(&Trial { point, dir, ..*trial }, step)?;
+        self.measure(&Trial { point, dir, ..*trial }, step)?;
         self.writer.cells().last().cloned().context("the point was not measured")
     }
 
-    fn measure_service(&mut self, trial: &Trial<'_>, step: String) -> anyhow::Result<()> {
+    fn measure(&mut self, trial: &Trial<'_>, step: String) -> anyhow::Result<()> {
         let spec = service::spec(trial)?;
         judge::warning(trial.point, &spec, &trial.generators())
             .into_iter()
             .for_each(|warning| self.remark(warning));
         let started = self.since.elapsed();
         let mut live = Live::new(&self.progress, &step, self.is_live, trial.point.generators);
-        let measured = measure(trial, &spec, &mut live).with_context(|| step.clone())?;
+        let measured = measure::measure(trial, &spec, &mut live).with_context(|| step.clone())?;
         let cell = row::cell(trial, &measured);
         self.writer.note_order(step.clone());
         self.keep(&cell, &measured, started)?;
@@ -266,9 +267,12 @@ impl<'a> Runner<'a> {
     }
 
     fn keep(&mut self, cell: &Cell, measured: &Measurement, started: Duration) -> anyhow::Result<()> {
-        let recorder = &measured.outcome.recorder;
-        self.writer.append(cell, &row::latencies(cell, recorder, started))?;
-        self.writer.append_slices(&row::slices(cell, recorder))?;
+        self.writer.append(cell, &row::latencies(cell, measured, started))?;
+        if cell.clock.is_some() {
+            // The row has all that is known of a violation, and there is no load to show over time.
+            return Ok(());
+        }
+        self.writer.append_slices(&row::slices(cell, &measured.outcome.recorder))?;
         if cell.verdict == Verdict::Violated {
             self.keep_violation(cell, measured)?;
         }
@@ -347,7 +351,7 @@ fn command() -> String {
 
 /// The cost of the transport, for runs whose tables can compare it with that of a system. It is left out if it cannot be measured.
 fn echo_costs(plan: &Plan) -> Option<EchoCosts> {
-    let serves_clients = plan.points.iter().any(|point| point.subject == Subject::Service);
+    let serves_clients = plan.points.iter().any(Point::is_service);
     (plan.rounds > 1 && serves_clients).then(echo::costs)?.ok()
 }
 

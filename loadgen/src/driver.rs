@@ -327,6 +327,11 @@ impl Driver {
         }
     }
 
+    /// Records the acknowledged writes of one key in `one_in`, for [`Recorder::tracked`].
+    pub const fn track(&mut self, one_in: u32) {
+        self.results.tracked_one_in = one_in;
+    }
+
     /// Begins a sweep with `outstanding` operations at a time. Writes cover every key, reads cover every key that may have been
     /// written.
     ///

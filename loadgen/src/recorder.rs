@@ -198,6 +198,19 @@ impl HandOvers {
     }
 }
 
+/// An acknowledged write of a tracked key, with an intended start in the window.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrackedWrite {
+    /// The key's number.
+    pub key: u32,
+    /// The number in the write's outcome, which names its version.
+    pub number: u64,
+    /// Its intended start, since the start of the window.
+    pub intended_ns: u64,
+    /// The arrival of its answer, since the start of the window.
+    pub completed_ns: u64,
+}
+
 /// Records operations. The recorders of several workers can be merged.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Recorder {
@@ -207,6 +220,7 @@ pub struct Recorder {
     slices: Vec<Slice>,
     answers: Answers,
     hand_overs: HandOvers,
+    tracked: Vec<TrackedWrite>,
 }
 
 impl Recorder {
@@ -226,6 +240,7 @@ impl Recorder {
             slices: (0..slices).map(|_| Slice::new()).collect(),
             answers: Answers::new(window),
             hand_overs: HandOvers::new(),
+            tracked: Vec::new(),
         }
     }
 
@@ -288,6 +303,15 @@ impl Recorder {
         }
     }
 
+    /// Records that a write of a tracked key was acknowledged, with this number in its outcome.
+    pub fn track(&mut self, key: u32, number: u64, times: Times) {
+        if self.window.contains(times.intended_ns) {
+            let [intended_ns, completed_ns] =
+                [times.intended_ns, times.completed_ns].map(|ns| ns - self.window.start_ns);
+            self.tracked.push(TrackedWrite { key, number, intended_ns, completed_ns });
+        }
+    }
+
     /// Ends the window early: operations with a later intended start are not measured. An `end_ns` after the end changes nothing.
     pub fn cut(&mut self, end_ns: u64) {
         self.window.end_ns = end_ns.clamp(self.window.start_ns, self.window.end_ns);
@@ -318,6 +342,7 @@ impl Recorder {
         }
         self.slices.extend(other.slices.iter().skip(self.slices.len()).cloned());
         self.answers.merge(&other.answers);
+        self.tracked.extend(&other.tracked);
         add(&mut self.hand_overs.hand_off, &other.hand_overs.hand_off);
         add(&mut self.hand_overs.freed, &other.hand_overs.freed);
     }
@@ -350,6 +375,12 @@ impl Recorder {
     #[must_use]
     pub const fn hand_overs(&self) -> &HandOvers {
         &self.hand_overs
+    }
+
+    /// The acknowledged writes of the tracked keys: see [`Spec::tracked_one_in`](crate::run::Spec::tracked_one_in).
+    #[must_use]
+    pub fn tracked(&self) -> &[TrackedWrite] {
+        &self.tracked
     }
 
     /// All classes together.

@@ -124,6 +124,23 @@ pub struct Outcome {
 }
 
 impl Outcome {
+    /// The results of a run without operations.
+    #[must_use]
+    pub fn empty(recorder: Recorder) -> Self {
+        Self {
+            recorder,
+            history: History::default(),
+            sightings: None,
+            counters: Counters::default(),
+            cpu_ns: 0,
+            busiest_cpu_ns: 0,
+            verified: false,
+            handed_over_ns: None,
+            stopped: false,
+            next_value_id: 0,
+        }
+    }
+
     /// Adds the results of a generator that offered another part of the same load.
     ///
     /// # Panics
@@ -255,7 +272,8 @@ impl<T: Target> Shell<T> {
             seed: spec.seed,
             entropy: spec.entropy,
         };
-        let driver = Driver::new(config, spec.load, tape);
+        let mut driver = Driver::new(config, spec.load, tape);
+        driver.track(spec.tracked_one_in);
         Ok(Self {
             driver,
             target,

@@ -51,6 +51,7 @@
 //! | `explanation` | which operation of a contradiction is impossible, and why |
 //! | `witness` | the contradiction, as text and as data |
 //! | `pieces` | checks a long history in pieces, with the proof that no violation is missed |
+//! | [`eventual`] | checks an eventually consistent store for lost writes and unwritten values |
 //! | `exclusion` | checks mutual exclusion of lock holders, and their fencing tokens |
 //! | `page` | draws contradictions on an HTML page |
 //! | `mutants` | seeded bugs, activated by name; only with the feature `mutants` |
@@ -78,6 +79,7 @@ mod configurations;
 mod cutter;
 mod demand;
 mod events;
+pub mod eventual;
 mod exclusion;
 mod explanation;
 mod forms;

@@ -1,7 +1,7 @@
 //! Capacity: the highest rate at which a system keeps a latency objective. It is derived from rows of open loops at several rates.
 //!
 //! A rate passes if its history is correct, goodput follows the offered load, errors are rare, the load generator is not the
-//! bottleneck, and the latency is within the objective and does not grow.
+//! bottleneck, and the latency and the time until writes are visible are within the objective and do not grow.
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
@@ -31,18 +31,26 @@ const QUANTILES: [(&str, u64); 4] = [("p50", 500), ("p90", 900), ("p99", 990), (
 /// Units of time, with their nanoseconds.
 const UNITS: [(&str, u64); 3] = [("us", 1_000), ("ms", 1_000_000), ("s", 1_000_000_000)];
 
-/// The longest response time that a quantile may have, written `p99=10ms`.
+/// Longest 99th percentile of the time until a write is visible, unless the objective names one or allows a longer response.
+const VISIBLE_NS_DEFAULT: u64 = 1_000_000_000;
+/// Stands between the objective of the response time and that of visibility.
+const VISIBLE_PART: &str = "+visible=";
+
+/// The longest response time that a quantile may have, written `p99=10ms`, and the longest 99th percentile of the time until a write
+/// is visible: `p99=10ms+visible=200ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Objective {
     /// The quantile, in thousandths.
     per_mille: u64,
     limit_ns: u64,
+    /// `None` for the default.
+    visible_ns: Option<u64>,
 }
 
 impl Default for Objective {
     /// `p99=50ms`. Small virtual machines often pause for 10 to 20 ms, which says nothing about a system.
     fn default() -> Self {
-        Self { per_mille: 990, limit_ns: 50_000_000 }
+        Self { per_mille: 990, limit_ns: 50_000_000, visible_ns: None }
     }
 }
 
@@ -55,6 +63,11 @@ impl Objective {
     /// The longest response time, in nanoseconds.
     pub const fn limit_ns(self) -> u64 {
         self.limit_ns
+    }
+
+    /// The longest 99th percentile of the time until a write is visible, in nanoseconds.
+    pub fn visible_ns(self) -> u64 {
+        self.visible_ns.unwrap_or(VISIBLE_NS_DEFAULT.max(self.limit_ns))
     }
 
     /// The objective in words: `p99 ≤ 10 ms`.
@@ -82,16 +95,17 @@ impl FromStr for Objective {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let parse = || {
-            let (quantile, time) = text.split_once('=')?;
+            let (response, visible) =
+                text.split_once(VISIBLE_PART).map_or((text, None), |(a, b)| (a, Some(b)));
+            let (quantile, time) = response.split_once('=')?;
             let (_, per_mille) = QUANTILES.iter().find(|(name, _)| *name == quantile)?;
-            let digits = time.find(|c: char| !c.is_ascii_digit())?;
-            let (_, unit_ns) = UNITS.iter().find(|(name, _)| *name == &time[digits..])?;
-            let limit_ns = time[..digits].parse::<u64>().ok()?.checked_mul(*unit_ns)?;
-            (limit_ns > 0).then_some(Self { per_mille: *per_mille, limit_ns })
+            let visible_ns = visible.map_or(Some(None), |time| read_time_ns(time).map(Some))?;
+            Some(Self { per_mille: *per_mille, limit_ns: read_time_ns(time)?, visible_ns })
         };
         parse().ok_or_else(|| {
             format!(
-                "invalid objective {text:?}: write a quantile and a time, such as p99=10ms or p99.9=500us"
+                "invalid objective {text:?}: write a quantile and a time, such as p99=10ms or p99.9=500us; p99=10ms+visible=200ms also \
+                 bounds the time until a write is visible"
             )
         })
     }
@@ -99,10 +113,27 @@ impl FromStr for Objective {
 
 impl fmt::Display for Objective {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let fits = |(_, unit_ns): &&(&str, u64)| self.limit_ns.is_multiple_of(*unit_ns);
-        let (unit, unit_ns) = UNITS.iter().rev().find(fits).unwrap_or(&UNITS[0]);
-        write!(f, "{}={}{unit}", self.quantile(), self.limit_ns / unit_ns)
+        write!(f, "{}={}", self.quantile(), written_time(self.limit_ns))?;
+        self.visible_ns.map_or(Ok(()), |visible_ns| write!(f, "{VISIBLE_PART}{}", written_time(visible_ns)))
     }
+}
+
+/// Reads a time above zero, such as `10ms`.
+fn read_time_ns(time: &str) -> Option<u64> {
+    let digits = time.find(|c: char| !c.is_ascii_digit())?;
+    let (_, unit_ns) = UNITS.iter().find(|(name, _)| *name == &time[digits..])?;
+    time[..digits].parse::<u64>().ok()?.checked_mul(*unit_ns).filter(|time_ns| *time_ns > 0)
+}
+
+fn written_time(time_ns: u64) -> String {
+    let (unit, unit_ns) =
+        UNITS.iter().rev().find(|(_, unit_ns)| time_ns.is_multiple_of(*unit_ns)).unwrap_or(&UNITS[0]);
+    format!("{}{unit}", time_ns / unit_ns)
+}
+
+/// The 99th percentile of visibility, or the longest time if there were too few writes; `None` without writes.
+fn visible_p99_ns(cell: &Cell) -> Option<u64> {
+    cell.visible_ns.p99.or(cell.visible_ns.max)
 }
 
 /// The name of the row that measures a rate of `cell`; `again` for the second measurement of a rate that has failed once.
@@ -140,6 +171,8 @@ pub enum Obstacle {
     Latency,
     /// It did, but the load generator itself had to wait for the host machine, so the system may reach a higher rate.
     HostMachine,
+    /// The time until writes were visible exceeded its bound, or grew.
+    Visibility,
 }
 
 impl Obstacle {
@@ -154,6 +187,10 @@ impl Obstacle {
             (has(Reason::Errors), Self::Errors),
             (has(Reason::NotSteady) || has(Reason::Stopped), Self::Goodput),
             (is_late, if has(Reason::LateSend) { Self::HostMachine } else { Self::Latency }),
+            (
+                has(Reason::FallsBehind) || visible_p99_ns(cell) > Some(objective.visible_ns()),
+                Self::Visibility,
+            ),
         ];
         checks.into_iter().find(|(fails, _)| *fails).map(|(_, obstacle)| obstacle)
     }
@@ -176,6 +213,12 @@ impl Obstacle {
                 } else {
                     "not steady".to_owned()
                 }
+            }
+            Self::Visibility if cell.reasons.contains(&Reason::FallsBehind) => {
+                "replicas fall behind".to_owned()
+            }
+            Self::Visibility => {
+                format!("visible p99 {}", or_absent(visible_p99_ns(cell).map(|ns| ns as f64), nanoseconds))
             }
             Self::Latency | Self::HostMachine => {
                 let measured = or_absent(objective.measured_ns(cell).map(|ns| ns as f64), nanoseconds);
@@ -300,6 +343,17 @@ impl Capacity<'_> {
         })
     }
 
+    /// The 99th percentile of visibility at the median capacity.
+    fn visible(&self) -> Entry {
+        number(or_absent(self.passed().and_then(visible_p99_ns).map(|ns| ns as f64), nanoseconds))
+    }
+
+    /// Whether the system is an eventually consistent store whose visibility was measured.
+    fn has_visibility(&self) -> bool {
+        let Search { pass, fail, .. } = self.median();
+        pass.or(*fail).is_some_and(|cell| cell.freshness.promise.is_some() && cell.visible_ns.count > 0)
+    }
+
     fn row(&self) -> Vec<Entry> {
         let Search { pass, fail, obstacle, .. } = self.median();
         let p99 = pass.and_then(|cell| cell.response_ns.p99).map(|ns| ns as f64);
@@ -363,6 +417,9 @@ pub(crate) fn summarised(cells: &[Cell]) -> Vec<Cell> {
     searches.chain(others).collect()
 }
 
+/// The place of the column of visibility in a table that has one.
+const VISIBLE_COLUMN: usize = 3;
+
 /// The capacities as a table; `None` if the rows show none.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
     let capacities = capacities(cells);
@@ -370,12 +427,20 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     let has_cells = capacities.iter().any(|capacity| capacity.cell != first.cell);
     let mut headings =
         vec!["system", "capacity\n/s", "p99", "CPU\nµs/op", "beyond it", "over-\nload", "drained\nafter"];
+    let has_visibility = capacities.iter().any(Capacity::has_visibility);
+    if has_visibility {
+        headings.insert(VISIBLE_COLUMN, "visible\np99");
+    }
     if has_cells {
         headings.insert(0, "cell");
     }
     let row = |capacity: &Capacity<'_>| {
         let cell = has_cells.then(|| word(&capacity.cell));
-        cell.into_iter().chain(capacity.row()).collect()
+        let mut row = capacity.row();
+        if has_visibility {
+            row.insert(VISIBLE_COLUMN, capacity.visible());
+        }
+        cell.into_iter().chain(row).collect()
     };
     let obstacles = capacities.iter().flat_map(|capacity| &capacity.searches).map(|search| search.obstacle);
     let is_host_late = obstacles.into_iter().any(|obstacle| obstacle == Some(Obstacle::HostMachine));
@@ -395,7 +460,10 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
 
 /// What the column `capacity` shows.
 pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
-    let objective = capacities.first().map_or_else(String::new, |first| first.objective.in_words());
+    let mut objective = capacities.first().map_or_else(String::new, |first| first.objective.in_words());
+    if let Some(eventual) = capacities.iter().find(|capacity| capacity.has_visibility()) {
+        objective += &format!(" and visible p99 ≤ {}", nanoseconds(eventual.objective.visible_ns() as f64));
+    }
     match capacities.iter().map(|capacity| capacity.searches.len()).max() {
         None | Some(0 | 1) => {
             format!(
@@ -419,10 +487,19 @@ mod tests {
 
     #[test]
     fn an_objective_is_parsed_as_it_is_written() {
-        for text in ["p99=10ms", "p99.9=500us", "p50=2s"] {
+        for text in ["p99=10ms", "p99.9=500us", "p50=2s", "p99=10ms+visible=200ms"] {
             assert_eq!(text.parse::<Objective>().unwrap().to_string(), text);
         }
-        for text in ["", "p99", "p98=1ms", "p99=ms", "p99=0ms", "p99=1h", "p99=99999999999999999999s"] {
+        for text in [
+            "",
+            "p99",
+            "p98=1ms",
+            "p99=ms",
+            "p99=0ms",
+            "p99=1h",
+            "p99=1s+visible=",
+            "p99=99999999999999999999s",
+        ] {
             assert!(text.parse::<Objective>().unwrap_err().contains("such as p99=10ms"), "{text}");
         }
     }
@@ -543,5 +620,19 @@ mod tests {
         let few = |cell: &mut Cell| (cell.response_ns.p99, cell.response_ns.max) = (None, Some(1_000_000));
         assert_eq!(obstacle(few), None, "no response took too long");
         assert_eq!(obstacle(|cell| cell.reasons.push(Reason::MachineBusy)), None);
+    }
+
+    #[test]
+    fn a_rate_fails_if_its_writes_become_visible_late_or_ever_later() {
+        let obstacle = |objective: &str, visible_ms: u64, reasons: &[Reason]| {
+            let mut cell = Cell { reasons: reasons.to_vec(), ..at(1_000.0, 2) };
+            cell.freshness.promise = Some("eventual".into());
+            cell.visible_ns = Quantiles { p99: Some(visible_ms * 1_000_000), ..cell.response_ns };
+            Obstacle::of(&cell, objective.parse().unwrap())
+        };
+        assert_eq!(obstacle("p99=10ms", 1_000, &[]), None);
+        assert_eq!(obstacle("p99=10ms", 1_001, &[]), Some(Obstacle::Visibility));
+        assert_eq!(obstacle("p99=10ms+visible=200ms", 201, &[]), Some(Obstacle::Visibility));
+        assert_eq!(obstacle("p99=10ms", 300, &[Reason::FallsBehind]), Some(Obstacle::Visibility));
     }
 }

@@ -119,6 +119,14 @@ pub struct Cell {
     #[serde(default)]
     pub freshness: Freshness,
 
+    /// Time from a write's intended start until a read at any running replica would return it or a later one. In a linearizable
+    /// system it is the response time of the writes. Elsewhere it comes from a sample of the keys.
+    #[serde(default)]
+    pub visible_ns: Quantiles,
+    /// How the replicas of an eventually consistent store became equal; empty for all other systems.
+    #[serde(default)]
+    pub convergence: Convergence,
+
     /// How updates spread; `None` for systems other than gossip.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gossip: Option<Gossip>,
@@ -221,6 +229,20 @@ pub struct Freshness {
     pub later: Option<f64>,
 }
 
+/// How the replicas of an eventually consistent store became equal.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Convergence {
+    /// Mean number of replicas that had synced a write, or a later one, when its client got the acknowledgement.
+    pub copies_at_acknowledgement: Option<f64>,
+    /// Time from the end of the load until the replicas were equal, in nanoseconds.
+    pub after_load_ns: Option<u64>,
+    /// Time from the end of a partition, a pause or a restart until all replicas held the writes that were acknowledged before, in
+    /// nanoseconds; the longest if there were several.
+    pub after_fault_ns: Option<u64>,
+    /// Share of the writes that were overwritten at a replica that had never held them, 0 to 1; for gossip only.
+    pub overwritten: Option<f64>,
+}
+
 /// What a write survives once it is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -256,7 +278,8 @@ pub enum Verdict {
     Linearizable,
     /// All replicas applied the same operations.
     Agreement,
-    /// No acknowledged update was lost, and all replicas ended in the same state.
+    /// The replicas were compared and are equal, every value that was read was written to its key, and no acknowledged write was
+    /// lost except to one that may follow it.
     Converged,
     /// No two clients held a lock at the same time, tokens followed the order of grants, and all replicas applied the same
     /// operations.
@@ -349,11 +372,13 @@ pub enum Reason {
     Stopped,
     /// The checker ran during the measurement.
     JudgeBusy,
+    /// The time until writes were visible grew.
+    FallsBehind,
 }
 
 impl Reason {
     /// All reasons, with their codes in files and their meaning.
-    pub const ALL: [(Self, &'static str, &'static str); 12] = [
+    pub const ALL: [(Self, &'static str, &'static str); 13] = [
         (Self::GeneratorBound, "GENERATOR_BOUND", "the load generator was the bottleneck"),
         (
             Self::LateSend,
@@ -374,6 +399,7 @@ impl Reason {
         (Self::Silence, "SILENCE", "the system stood still"),
         (Self::Stopped, "STOPPED", "the load ended before the window did"),
         (Self::JudgeBusy, "JUDGE_BUSY", "the checker used a processor"),
+        (Self::FallsBehind, "FALLS_BEHIND", "the time until writes were visible at all replicas grew"),
     ];
 
     /// The code in files.

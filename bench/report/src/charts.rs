@@ -3,7 +3,7 @@
 //! | module | shows |
 //! |---|---|
 //! | [`load`] | latency over offered load, with the capacity of each system |
-//! | [`sweep`] | throughput or latency over another parameter |
+//! | [`sweep`] | throughput or latency, and visibility, over another parameter |
 //! | [`staleness`] | stale reads over the time since the key's last write |
 //! | [`recovery`] | throughput and latency over time, with faults as shaded spans |
 //! | [`spectrum`] | latency over percentiles |

@@ -123,6 +123,19 @@ const DISTRIBUTIONS: &[(&str, Names, Names, Form, &str)] = &[
     ("clock_error", &["clock", "error_ns"], QUANTILES, Form::Count, "ns, error of a reading with a claim"),
 ];
 
+/// The columns that format 2 adds after the others.
+#[rustfmt::skip]
+const LATER_DISTRIBUTIONS: &[(&str, Names, Names, Form, &str)] = &[
+    ("visible", &["visible_ns"], QUANTILES, Form::Count, "ns, a write's intended start until every running replica would return it or a later one"),
+];
+#[rustfmt::skip]
+const LATER_SINGLE: &[(&str, Names, Form, &str)] = &[
+    ("copies_at_acknowledgement", &["convergence", "copies_at_acknowledgement"], Form::Real, "mean number of replicas that had synced a write when it was acknowledged; empty for linearizable systems"),
+    ("converged_after_load_ns", &["convergence", "after_load_ns"], Form::Count, "ns, end of the load until the replicas were equal"),
+    ("converged_after_fault_ns", &["convergence", "after_fault_ns"], Form::Count, "ns, end of a partition, pause or restart until all replicas held the earlier writes"),
+    ("overwritten_writes", &["convergence", "overwritten"], Form::Real, "share of writes that were overwritten at a replica that had never held them, 0 to 1"),
+];
+
 /// Systems with their own columns, which appear only in runs that measure these systems.
 const WITH_OWN_COLUMNS: [&str; 2] = ["gossip", "clock"];
 /// A column of earlier versions, which was always 1.
@@ -130,13 +143,21 @@ const RETIRED: &str = "repeat";
 
 /// All columns except those of switches.
 fn columns() -> Vec<Column> {
-    let single = SINGLE.iter().map(|&(name, path, form, meaning)| Column {
+    let first = single(SINGLE).chain(distributions(DISTRIBUTIONS));
+    first.chain(distributions(LATER_DISTRIBUTIONS)).chain(single(LATER_SINGLE)).collect()
+}
+
+fn single(table: &[(&str, Names, Form, &'static str)]) -> impl Iterator<Item = Column> {
+    table.iter().map(|&(name, path, form, meaning)| Column {
         name: name.to_owned(),
         path: path.to_vec(),
         form,
         meaning,
-    });
-    let distributions = DISTRIBUTIONS.iter().flat_map(|&(start, path, quantiles, form, meaning)| {
+    })
+}
+
+fn distributions(table: &[(&str, Names, Names, Form, &'static str)]) -> impl Iterator<Item = Column> {
+    table.iter().flat_map(|&(start, path, quantiles, form, meaning)| {
         quantiles.iter().map(move |quantile| Column {
             name: if *quantile == "count" {
                 format!("{start}_count")
@@ -147,8 +168,7 @@ fn columns() -> Vec<Column> {
             form,
             meaning,
         })
-    });
-    single.chain(distributions).collect()
+    })
 }
 
 /// Why a table of cells could not be written or read.

@@ -37,11 +37,15 @@ pub enum LatencyKind {
     HandOff,
     /// From the death of a lock's holder to the grant of its next holder.
     Freed,
+    /// From a write's intended start until it was visible. Linearizable systems have no such histogram: it is that of their
+    /// responses to writes.
+    Visible,
 }
 
 impl LatencyKind {
     /// All kinds.
-    pub const ALL: [Self; 5] = [Self::Response, Self::Service, Self::Lag, Self::HandOff, Self::Freed];
+    pub const ALL: [Self; 6] =
+        [Self::Response, Self::Service, Self::Lag, Self::HandOff, Self::Freed, Self::Visible];
 
     /// The name in tags.
     pub fn name(self) -> &'static str {
@@ -51,6 +55,7 @@ impl LatencyKind {
             Self::Lag => "lag",
             Self::HandOff => "hand-off",
             Self::Freed => "freed",
+            Self::Visible => "visible",
         }
     }
 

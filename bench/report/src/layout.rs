@@ -51,6 +51,7 @@ const COLUMNS: &[(&str, Read)] = &[
     ("p50", p50),
     ("p99", |row| spread(row.p99_ns, nanoseconds)),
     ("p99.9", |row| spread(row.p999_ns, nanoseconds)),
+    (VISIBLE, |row| figure(row, |cell| nanos(cell.visible_ns.p99), nanoseconds)),
     ("CPU\nµs/op", |row| spread(row.cpu_us_per_op, count)),
     ("fsyncs\n/op", |row| spread(row.fsyncs_per_op, count)),
     ("fsyncs\nexpected", |row| figure(row, |cell| cell.expected_fsyncs_per_op, count)),
@@ -66,7 +67,13 @@ const COLUMNS: &[(&str, Read)] = &[
     ("freed\np50", |row| figure(row, |cell| nanos(cell.freed_ns.p50), nanoseconds)),
     PROMISE,
     STALE_READS,
-    // Gossip.
+    ("copies\nat ack", |row| figure(row, |cell| cell.convergence.copies_at_acknowledgement, count)),
+    ("over-\nwritten", |row| {
+        figure(row, |cell| cell.convergence.overwritten.filter(|_| cell.keys > 0), percent)
+    }),
+    ("converged\nafter load", |row| figure(row, |cell| nanos(cell.convergence.after_load_ns), nanoseconds)),
+    ("converged\nafter fault", |row| figure(row, |cell| nanos(cell.convergence.after_fault_ns), nanoseconds)),
+    // Studies of gossip.
     ("50 %\nknow it", |row| quartet(row, |gossip| gossip.half_ns, nanoseconds)),
     ("99 %\nknow it", |row| quartet(row, |gossip| gossip.most_ns, nanoseconds)),
     ("all\nknow it", |row| quartet(row, |gossip| gossip.all_ns, nanoseconds)),
@@ -76,11 +83,11 @@ const COLUMNS: &[(&str, Read)] = &[
     }),
     ("bytes\n/node", |row| gossip(row, |gossip| Some(gossip.bytes_per_node), bytes)),
     ("probes\nunanswered", |row| {
-        share(row, |cell| cell.gossip.and_then(|gossip| Some((gossip.unanswered?, gossip.probes))))
+        share(row, |cell| studied(cell).and_then(|gossip| Some((gossip.unanswered?, gossip.probes))))
     }),
     ("expected", |row| gossip(row, |gossip| gossip.unanswered_expected, percent)),
     ("false deaths\n/probe", |row| {
-        share(row, |cell| cell.gossip.map(|gossip| (gossip.false_deaths, gossip.probes)))
+        share(row, |cell| studied(cell).map(|gossip| (gossip.false_deaths, gossip.probes)))
     }),
     ("death\ndetected", |row| quartet(row, |gossip| gossip.detection_ns, nanoseconds)),
     // Clocks.
@@ -95,6 +102,9 @@ const COLUMNS: &[(&str, Read)] = &[
     ("out-voted", |row| figure(row, |cell| cell.clock.map(|clock| clock.out_voted_max as f64), count)),
     ("expected\nverdict", |row| word(row.first.expected.map_or("", Verdict::name))),
 ];
+
+/// The heading of visibility. Without an eventually consistent store, the column would repeat the response time.
+const VISIBLE: &str = "visible\np99";
 
 const PROMISE: (&str, Read) = ("promise", |row| {
     let promise = row.first.freshness.promise.clone();
@@ -206,8 +216,10 @@ impl Layout {
     pub fn of(cells: &[Cell]) -> Self {
         let rows = rows(cells);
         let is_present = |entry: Entry| !["", ABSENT].contains(&&entry.value[..]);
+        let has_eventual = rows.iter().any(Row::is_eventual);
+        let columns = COLUMNS.iter().filter(|(heading, _)| has_eventual || *heading != VISIBLE);
         let columns: Vec<_> =
-            COLUMNS.iter().filter(|(_, read)| rows.iter().any(|row| is_present(read(row)))).collect();
+            columns.filter(|(_, read)| rows.iter().any(|row| is_present(read(row)))).collect();
         Self::with(&rows, &columns)
     }
 
@@ -342,13 +354,18 @@ fn nanos(time: Option<u64>) -> Option<f64> {
     time.map(|ns| ns as f64)
 }
 
+/// The figures of gossip in a study, which has no number of keys. Beside other stores they are left to the files.
+fn studied(cell: &Cell) -> Option<&Gossip> {
+    cell.gossip.as_ref().filter(|_| cell.keys == 0)
+}
+
 fn gossip(row: &Row<'_>, value: fn(&Gossip) -> Option<f64>, form: fn(f64) -> String) -> Entry {
-    spread(row.spread(|cell| value(cell.gossip.as_ref()?)), form)
+    spread(row.spread(|cell| value(studied(cell)?)), form)
 }
 
 /// The median over repeats of the medians, with the lowest 5th and the highest 95th percentile.
 fn quartet(row: &Row<'_>, of: fn(&Gossip) -> Option<Quartet>, form: fn(f64) -> String) -> Entry {
-    let spread_of = |value: fn(Quartet) -> f64| row.spread(|cell| of(cell.gossip.as_ref()?).map(value));
+    let spread_of = |value: fn(Quartet) -> f64| row.spread(|cell| of(studied(cell)?).map(value));
     let (low, middle, high) = (spread_of(|q| q.p05), spread_of(|q| q.p50), spread_of(|q| q.p95));
     let whole = middle.zip(low.zip(high)).map(|(middle, (low, high))| Spread {
         median: middle.median,

@@ -14,13 +14,14 @@
 //! | [`hlog`] | latency histograms as an HdrHistogram interval log (V2) |
 //! | [`manifest`] | `run.json`: code, host machine, health, design, summary, file hashes |
 //! | [`run_dir`] | a run's folder: written under a temporary name, renamed when it is complete |
-//! | [`gossip`], [`clock`] | the figures of systems that clients do not load |
+//! | [`gossip`], [`clock`] | the figures that only gossip and clocks have |
 //! | [`utc`] | the only module that reads wall-clock time |
 //! | [`ratios`], [`ratio_table`] | ratios between two systems or settings, paired by round, and their table |
 //! | [`capacity`] | the highest rate at which a system keeps a latency objective |
 //! | [`comparison`], [`statistics`] | whether two runs differ by more than chance and noise explain |
 //! | [`rows`] | cells to table rows: median and min–max over repeats, and ranks where the data supports them |
 //! | [`layout`] | rows to text, shared by terminal and Markdown |
+//! | [`side_by_side`] | one short row for each system, from a saturating load and a common rate |
 //! | `summary` | the overview of all systems: one row for each |
 //! | [`table`], [`markdown`] | a layout as terminal text and as Markdown |
 //! | [`numbers`] | numbers in short form: `12.3k`, `184 µs` |
@@ -61,6 +62,7 @@ pub mod ratios;
 mod regions;
 pub mod rows;
 pub mod run_dir;
+pub mod side_by_side;
 pub mod slices;
 pub mod statistics;
 mod summary;
@@ -72,7 +74,9 @@ pub mod utc;
 pub mod validate;
 
 pub use campaign::Campaign;
-pub use cell::{Cell, CellKey, CpuByRole, Durability, Freshness, Output, Reason, Validity, Verdict};
+pub use cell::{
+    Cell, CellKey, Convergence, CpuByRole, Durability, Freshness, Output, Reason, Validity, Verdict,
+};
 pub use clock::Clock;
 pub use faults::{FaultEffect, OUTAGE, OVERLOAD_KIND, TRANSFER_LEADER};
 pub use gossip::{Gossip, Quartet};

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Cell, Validity, numbers::bytes};
 
 /// Version of the file format.
-pub const FORMAT: u32 = 1;
+pub const FORMAT: u32 = 2;
 /// The plan's name if flags describe the cells.
 pub const FLAGS: &str = "command-line";
 

@@ -79,7 +79,7 @@ pub struct Row<'a> {
     pub validity: Validity,
     /// Number of repeats by reason.
     pub reasons: BTreeMap<Reason, usize>,
-    /// The rank among the systems of this cell; `None` if the row is not ranked.
+    /// The rank among the systems of this cell that have the same kind of guarantee; `None` if the row is not ranked.
     pub rank: Option<Rank>,
 }
 
@@ -96,6 +96,11 @@ impl Row<'_> {
     /// Whether this row is the floor with which others are compared.
     pub fn is_floor(&self) -> bool {
         self.first.system == FLOOR
+    }
+
+    /// Whether the row is of a store whose reads may be stale.
+    pub fn is_eventual(&self) -> bool {
+        self.first.freshness.promise.is_some()
     }
 
     /// The spread of a value over the repeats that have it.
@@ -124,9 +129,11 @@ pub fn rows(cells: &[Cell]) -> Vec<Row<'_>> {
     let mut groups: BTreeMap<(&str, &str), Vec<&Cell>> = BTreeMap::new();
     cells.iter().for_each(|cell| groups.entry((&cell.cell, &cell.system)).or_default().push(cell));
     let mut rows: Vec<Row<'_>> = groups.values().map(|repeats| row(cells, repeats)).collect();
-    rows.chunk_by_mut(|a, b| a.first.cell == b.first.cell).for_each(rank);
+    for of_cell in rows.chunk_by_mut(|a, b| a.first.cell == b.first.cell) {
+        [false, true].into_iter().for_each(|is_eventual| rank(of_cell, is_eventual));
+    }
     rows.sort_by_key(|row| {
-        let place = row.rank.map_or(usize::MAX, |rank| rank.place);
+        let place = row.rank.map_or((true, usize::MAX), |rank| (row.is_eventual(), rank.place));
         (order(&row.first.cell), !row.is_floor(), place, &row.first.system)
     });
     rows
@@ -181,9 +188,11 @@ fn count_reasons(repeats: &[&Cell]) -> BTreeMap<Reason, usize> {
     counts
 }
 
-/// Ranks the rows of one plan cell. Neighbours whose ranges overlap cannot be distinguished and share a place.
-fn rank(rows: &mut [Row<'_>]) {
-    let merits = rows.iter().enumerate().filter(|(_, row)| row.may_be_ranked());
+/// Ranks the rows of one plan cell that are eventually consistent, or those that are not: a weaker guarantee is no merit.
+/// Neighbours whose ranges overlap cannot be distinguished and share a place.
+fn rank(rows: &mut [Row<'_>], is_eventual: bool) {
+    let merits =
+        rows.iter().enumerate().filter(|(_, row)| row.may_be_ranked() && row.is_eventual() == is_eventual);
     let mut order: Vec<(usize, Spread)> = merits.filter_map(|(at, row)| Some((at, row.merit()?))).collect();
     if order.len() < 2 {
         // A system without competitors is not ranked.
@@ -232,6 +241,15 @@ mod tests {
             ("pbft", Some((3, false))),
         ];
         assert_eq!(ranks(&cells), expected);
+    }
+
+    #[test]
+    fn eventually_consistent_systems_are_ranked_only_against_each_other() {
+        let mut cells = [five("gossip", 900.0), five("dynamo", 800.0)].concat();
+        cells.iter_mut().for_each(|cell| cell.freshness.promise = Some("eventual".into()));
+        cells.extend([five("raft", 100.0), five("pbft", 10.0)].concat());
+        let places = [("raft", 1), ("pbft", 2), ("gossip", 1), ("dynamo", 2)];
+        assert_eq!(ranks(&cells), places.map(|(system, place)| (system, Some((place, false)))));
     }
 
     #[test]

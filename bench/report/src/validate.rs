@@ -81,7 +81,7 @@ fn manifest_problems(run: &Run) -> Vec<String> {
     let manifest = &run.manifest;
     let up = |levels: usize| run.dir.ancestors().nth(levels).map(file_name).unwrap_or_default();
     let checks = [
-        (manifest.format == FORMAT, "format is not the version that this program reads"),
+        ((1..=FORMAT).contains(&manifest.format), "format is not a version that this program reads"),
         (manifest.run == up(0), "run is not the folder's name"),
         (manifest.machine_key == up(1), "machine_key is not the name of the folder above"),
         (manifest.plan == up(2), "plan is not the name of the folder two above"),
@@ -165,6 +165,7 @@ fn cell_problems(cell: &Cell) -> Vec<String> {
         ("lag_ns", cell.lag_ns),
         ("hand_off_ns", cell.hand_off_ns),
         ("freed_ns", cell.freed_ns),
+        ("visible_ns", cell.visible_ns),
         ("clock.bound_ns", cell.clock.unwrap_or_default().bound_ns),
         ("clock.error_ns", cell.clock.unwrap_or_default().error_ns),
     ];
@@ -174,11 +175,18 @@ fn cell_problems(cell: &Cell) -> Vec<String> {
     broken.chain(quantiles).map(|what| format!("{CELLS_FILE}: {}: {what}", cell.key())).collect()
 }
 
+/// The class of writes in the log.
+const WRITES: &str = "write";
+
 /// Checks that the histograms of all classes together yield the quantiles of the rows.
 fn histogram_problems(run: &Run) -> Result<Vec<String>, RunError> {
     let mut merged: BTreeMap<(CellKey, LatencyKind), Histogram<u64>> = BTreeMap::new();
     let mut problems = Vec::new();
+    let mut responses_to_writes = BTreeMap::new();
     for record in run.latencies()? {
+        if (record.kind, &record.class[..]) == (LatencyKind::Response, WRITES) {
+            responses_to_writes.insert(record.key.clone(), record.histogram.clone());
+        }
         let at = (record.key.clone(), record.kind);
         if let Some(sum) = merged.get_mut(&at) {
             if sum.add(&record.histogram).is_err() {
@@ -189,7 +197,14 @@ fn histogram_problems(run: &Run) -> Result<Vec<String>, RunError> {
         }
     }
     for cell in &run.cells {
-        let rows = [cell.response_ns, cell.service_ns, cell.lag_ns, cell.hand_off_ns, cell.freed_ns];
+        let rows = [
+            cell.response_ns,
+            cell.service_ns,
+            cell.lag_ns,
+            cell.hand_off_ns,
+            cell.freed_ns,
+            cell.visible_ns,
+        ];
         for (kind, row) in LatencyKind::ALL.into_iter().zip(rows) {
             let quantiles = |histogram: Histogram<u64>| {
                 // Earlier versions counted every operation as a sample.
@@ -197,7 +212,10 @@ fn histogram_problems(run: &Run) -> Result<Vec<String>, RunError> {
                 let per_request = cell.operations_per_request.filter(|_| !counts_operations);
                 Quantiles::of_samples(&histogram, samples(histogram.len(), per_request))
             };
-            let log = merged.remove(&(cell.key(), kind)).map(quantiles).unwrap_or_default();
+            let is_visibility = kind == LatencyKind::Visible && row.count > 0;
+            let responses = || responses_to_writes.get(&cell.key()).filter(|_| is_visibility).cloned();
+            let log =
+                merged.remove(&(cell.key(), kind)).or_else(responses).map(quantiles).unwrap_or_default();
             if log != row {
                 problems.push(format!(
                     "{HLOG_FILE}: {}: {} of {} samples does not give the quantiles of {CELLS_FILE}, which has {}",
@@ -239,6 +257,21 @@ mod tests {
     fn an_unchanged_run_has_no_problems() {
         assert_eq!(problems_of(&[measured_cell()], |_| {}), "");
         assert_eq!(problems_of(&[], |_| {}), "");
+    }
+
+    #[test]
+    fn the_stored_sample_of_format_2_opens_whole() {
+        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples");
+        let Inventory { runs, problems, .. } = validate_all(&samples).unwrap();
+        assert_eq!((runs, problems), (1, vec![]));
+        let run = Run::read(&samples.join("runs/command-line/ae4ed6939ce2/20261225T204950Z-unknown-4d3e66"))
+            .unwrap();
+        let gossip = run.cells.iter().find(|cell| cell.system == "gossip").unwrap();
+        assert_eq!((run.manifest.format, run.cells.len(), gossip.faults.len()), (2, 3, 1));
+        assert_eq!(
+            (gossip.visible_ns.p50, gossip.convergence.after_fault_ns),
+            (Some(79_298_559), Some(61_266_251))
+        );
     }
 
     #[test]

@@ -20,6 +20,7 @@
 //! | B1 … B14 | PBFT | [`pbft`] |
 //! | L1 … L7 | the lock service, on any protocol | [`locks`] |
 //! | C2, C6, S1 | gossip: membership and objects | [`gossip`] |
+//! | E1 … E3 | gossip: the key-value store | [`gossip_store`] |
 //! | T1, T2 | synchronised clocks | [`clock`] |
 //! | L, W | progress after faults, journals | `world`, `nemesis` |
 //!
@@ -41,6 +42,7 @@ pub mod g1_linearizability;
 pub mod g3_exactly_once;
 pub mod g5_chain_hash;
 pub mod gossip;
+pub mod gossip_store;
 pub mod locks;
 pub mod multi_paxos;
 pub mod paxos;

@@ -154,6 +154,7 @@ impl Load {
 /// A load generator that works for the laboratory on another host machine. Dropping it stops the load.
 pub struct Generator {
     begin: watch::Sender<Option<u64>>,
+    settled: watch::Sender<bool>,
     stop: Interrupt,
 }
 
@@ -162,6 +163,8 @@ impl Generator {
     pub fn start(mut load: Load, operations_max: usize, reports: Sender<Report>) -> Self {
         let (begin, start) = watch::channel(None);
         load.spec.start = (load.spec.share.of > 1).then_some(start);
+        let (settled, is_settled) = watch::channel(false);
+        load.spec.settled = Some(is_settled);
         load.spec.history_operations_max = load.spec.history_operations_max.min(operations_max);
         let stop = Interrupt::default();
         let stopped = stop.clone();
@@ -175,12 +178,17 @@ impl Generator {
             let outcome = outcome.map(Box::new).map_err(|error| format!("{error:#}"));
             let _ = reports.send(Report::LoadEnded { outcome });
         });
-        Self { begin, stop }
+        Self { begin, settled, stop }
     }
 
     /// Says when the load begins, by the clock of this host machine.
     pub fn begin(&self, at_ns: u64) {
         let _ = self.begin.send(Some(at_ns));
+    }
+
+    /// Says that the replicas have converged.
+    pub fn settle(&self) {
+        let _ = self.settled.send(true);
     }
 }
 

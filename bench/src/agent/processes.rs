@@ -93,6 +93,7 @@ impl Processes {
             | Order::Examine
             | Order::Load(_)
             | Order::BeginLoad { .. }
+            | Order::Settled
             | Order::EndLoad => Ok(()),
         }
     }

@@ -2,7 +2,7 @@
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
-  qlab                                  run the plan quick, 15 seconds
+  qlab                                  compare seven systems, within a minute
   qlab run floor                        measure the cost of replication
   qlab run floor --value-bytes 1024     run a plan with a changed value
   qlab run --load closed:256            measure one cell, described by flags
@@ -23,9 +23,10 @@ failed, 3 when the answer is unknown.";
 
 pub(super) const CAPACITY_EXAMPLES: &str = "\
 The rate is doubled until one fails, then bisected. A rate passes if the history
-is correct, 98 % of the operations due are answered, fewer than 0.1 % fail, and
-the latency is within the objective. The page of the run shows all figures of
-each rate.
+is correct, 98 % of the operations due are answered, fewer than 0.1 % fail, the
+latency is within the objective, and 99 % of the writes are visible at all
+replicas within a second, a time that does not grow. The page of the run shows
+all figures of each rate.
 
 The answer is an interval that contains the capacities of all rounds. Unless
 flags say otherwise, there are four rounds, and a rate is measured for 2s. A
@@ -34,6 +35,7 @@ system then takes two to three minutes. The first round is the longest.
 Examples:
   qlab capacity raft multi-paxos pbft abd
   qlab capacity raft --slo p99.9=50ms --read-fraction 0.5
+  qlab capacity gossip raft --slo p99=50ms+visible=200ms
   qlab capacity raft --replicas 3,5,7 --repeats 3";
 
 pub(super) const RUN_EXAMPLES: &str = "\

@@ -16,7 +16,8 @@ use crate::common::interrupt::Interrupt;
 use crate::run::cluster::etcd::EtcdCluster;
 use crate::run::cluster::fleet::{Fleet, FleetSpec};
 use crate::run::cluster::used::Used;
-use crate::run::plan::System;
+use crate::run::hosts::clock::ClockWatches;
+use crate::run::plan::{Subject, System};
 use crate::run::trial::Trial;
 
 /// Longest time until the first replica leads a cluster with sites.
@@ -31,25 +32,30 @@ pub enum Cluster {
 }
 
 impl Cluster {
-    /// Starts the cluster of a measurement, unless the user interrupts.
-    pub fn start(trial: &Trial<'_>) -> anyhow::Result<Self> {
+    /// Starts the cluster of a measurement, unless the user interrupts. `clocks` are those of its host machines.
+    pub fn start(trial: &Trial<'_>, clocks: &ClockWatches) -> anyhow::Result<Self> {
         let point = trial.point;
         if point.system == System::ETCD {
             let replicas = point.replicas as usize;
             let cluster = EtcdCluster::start(replicas, trial.program, trial.dir.clone(), trial.interrupt)?;
             return Ok(Self::Etcd(cluster));
         }
-        let spec = FleetSpec {
-            emulated_link: point.faults.needs_links() || point.placement.is_some(),
-            placement: point.placement.clone(),
-            byzantine: point.faults.has_byzantine(),
-            ..spec(trial)?
-        };
-        let mut fleet = Fleet::start(spec, trial.interrupt)?;
+        let mut fleet = Fleet::start(spec(trial, clocks)?, trial.interrupt)?;
+        if let Subject::Gossip(setup) = &point.subject {
+            fleet.hide_from_clients(setup.victims(point).len());
+        }
         if point.placement.is_some() && point.system.about().leader == Leader::Transferable {
             make_first_replica_lead(&mut fleet, trial.interrupt)?;
         }
         Ok(Self::Fleet(Box::new(fleet)))
+    }
+
+    /// The laboratory's own replicas, which can be probed and compared; `None` for etcd.
+    pub fn fleet(&mut self) -> Option<&mut Fleet> {
+        match self {
+            Self::Fleet(fleet) => Some(fleet),
+            Self::Etcd(_) => None,
+        }
     }
 
     /// How load generators reach it.
@@ -119,9 +125,10 @@ fn make_first_replica_lead(fleet: &mut Fleet, interrupt: &Interrupt) -> anyhow::
     leads.with_context(|| format!("replica 0 has not become the leader after {TRANSFER_TIME_MAX:?}"))
 }
 
-/// The configuration of a cluster of the laboratory's own replicas, without faults.
-pub fn spec(trial: &Trial<'_>) -> anyhow::Result<FleetSpec> {
-    let point = trial.point;
+/// The configuration of a cluster of the laboratory's own replicas.
+fn spec(trial: &Trial<'_>, clocks: &ClockWatches) -> anyhow::Result<FleetSpec> {
+    let (point, faults) = (trial.point, trial.faults());
+    let now_ns = |node: u32| clocks.now_ns(trial.place(node as usize).unwrap_or_default());
     Ok(FleetSpec {
         program: trial.program.to_owned(),
         dir: trial.dir.clone(),
@@ -134,11 +141,14 @@ pub fn spec(trial: &Trial<'_>) -> anyhow::Result<FleetSpec> {
         replicas: u16::try_from(point.replicas).context("too many replicas")?,
         durability: point.durability.name().into(),
         seed: trial.seed(),
-        emulated_link: false,
-        placement: None,
-        byzantine: false,
+        emulated_link: faults.needs_links() || point.placement.is_some() || point.usual_links().is_some(),
+        placement: point.placement.clone(),
+        byzantine: faults.has_byzantine(),
         spin_us: point.spin_us,
-        oscillators: Vec::new(),
+        oscillators: match &point.subject {
+            Subject::Clocks(setup) => setup.oscillators(point.replicas, now_ns),
+            Subject::Service | Subject::Gossip(_) => Vec::new(),
+        },
     })
 }
 
@@ -161,6 +171,7 @@ fn used(status: &Status) -> Used {
         signatures: sum(&SIGNATURES),
         repairs: sum(&REPAIRS),
         decisions: status.counters.get("decisions").copied(),
+        replies: status.replies,
         round_trips: status.counters.get("round_trips").copied(),
         bytes: Some(transport.peer_bytes_out + transport.client_bytes_in + transport.client_bytes_out),
     }

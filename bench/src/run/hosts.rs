@@ -17,7 +17,7 @@ use anyhow::{Context, bail, ensure};
 
 pub use self::agent::Agent;
 use crate::common::cores::Cores;
-use crate::run::plan::{Plan, Point, Subject};
+use crate::run::plan::{Plan, Point};
 
 /// Starts a command on another machine unless the user names another launcher. It never asks for a password, and ends within eight
 /// seconds when the host machine no longer answers.
@@ -100,7 +100,7 @@ impl Hosts {
         for point in plan.points.iter().filter(|point| point.can_use_hosts()) {
             let (cell, system, count) = (&point.cell, point.system, self.host.len());
             ensure!(
-                point.replicas as usize <= count || point.subject != Subject::Service,
+                point.replicas as usize <= count || !point.is_service(),
                 "cell {cell:?}: {system} needs {} host machines, one for each replica, but --hosts names {count}",
                 point.replicas
             );

@@ -35,15 +35,19 @@ pub use clocks::ClockSetup;
 pub use distances::Distances;
 pub use draft::{Draft, PlanError};
 pub use faults::{Fault, Kind, OVERLOAD, Role, Schedule};
-pub use gossip::{GossipSetup, updates_per_s};
+pub use gossip::GossipSetup;
 pub use load::Load;
 pub use machine::Machine;
 pub use point::{KeyDistribution, Point, Subject, System};
 pub use scalar::{Scalar, in_range, option_value};
 pub use sites::{Placement, Sites};
 
+/// The plan of the program without arguments.
+pub const MAIN_JOB: &str = "comparison";
+
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 18] = [
+const EMBEDDED: [(&str, &str); 20] = [
+    (MAIN_JOB, include_str!("../../plans/comparison.toml")),
     ("quick", include_str!("../../plans/quick.toml")),
     ("floor", include_str!("../../plans/floor.toml")),
     ("single", include_str!("../../plans/single.toml")),
@@ -58,6 +62,7 @@ const EMBEDDED: [(&str, &str); 18] = [
     ("quorum-faults", include_str!("../../plans/quorum-faults.toml")),
     ("byzantine", include_str!("../../plans/byzantine.toml")),
     ("gossip", include_str!("../../plans/gossip.toml")),
+    ("gossip-interval", include_str!("../../plans/gossip-interval.toml")),
     ("gossip-quick", include_str!("../../plans/gossip-quick.toml")),
     ("gossip-worlds", include_str!("../../plans/gossip-worlds.toml")),
     ("clock", include_str!("../../plans/clock.toml")),
@@ -142,7 +147,7 @@ impl Plan {
     }
 
     fn services(&self) -> impl Iterator<Item = &Point> {
-        self.points.iter().filter(|point| point.subject == Subject::Service)
+        self.points.iter().filter(|point| point.is_service())
     }
 
     /// The replicas that any point places on one of `hosts` host machines.
@@ -160,7 +165,7 @@ impl Plan {
         names.into_iter().collect()
     }
 
-    /// About how long the plan takes; `None` if it also measures clusters that clients do not load.
+    /// About how long the plan takes; `None` if it also has studies of gossip, or clocks.
     pub fn duration(&self) -> Option<Duration> {
         let searched = SEARCH_FIRST + SEARCH_LATER * (self.rounds - 1);
         let measurements = |point: &Point| if point.objective.is_some() { searched } else { self.rounds };
@@ -208,10 +213,11 @@ mod tests {
     }
 
     #[test]
-    fn the_quick_plan_measures_for_less_than_a_minute() {
-        let plan = embedded("quick");
-        let seconds = (plan.warmup + plan.measure).as_secs_f64() * plan.schedule().len() as f64;
-        assert!(seconds < 45.0, "{seconds} s and the processes' start");
+    fn the_quick_plan_and_the_main_job_measure_for_less_than_a_minute() {
+        for plan in ["quick", MAIN_JOB].map(embedded) {
+            let seconds = (plan.warmup + plan.measure).as_secs_f64() * plan.schedule().len() as f64;
+            assert!(seconds < 45.0, "{seconds} s and the processes' start");
+        }
     }
 
     #[test]
@@ -249,8 +255,9 @@ mod tests {
         let error = Plan::draft("flor").unwrap_err().to_string();
         assert_eq!(
             error,
-            "unknown plan \"flor\"; choose one of quick, floor, single, layers, overview, ablation, ablation-capacity, \
-             quorum, wan, locks, faults, quorum-faults, byzantine, gossip, gossip-quick, gossip-worlds, clock, clock-quick, or give the path of a .toml file"
+            "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, ablation, ablation-capacity, \
+             quorum, wan, locks, faults, quorum-faults, byzantine, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \
+             clock-quick, or give the path of a .toml file"
         );
         assert!(Plan::draft("./none.toml").unwrap_err().to_string().starts_with("./none.toml: "));
     }

@@ -75,9 +75,13 @@ impl Search {
                 (self.passed, self.again) = (Some(step), false);
                 self.lengthen_stride(step);
             }
-            Some(Obstacle::Goodput | Obstacle::Errors | Obstacle::Latency | Obstacle::HostMachine)
-                if !self.again && answered >= CLEAR_FAILURE =>
-            {
+            Some(
+                Obstacle::Goodput
+                | Obstacle::Errors
+                | Obstacle::Latency
+                | Obstacle::HostMachine
+                | Obstacle::Visibility,
+            ) if !self.again && answered >= CLEAR_FAILURE => {
                 self.again = true;
             }
             Some(obstacle) => {

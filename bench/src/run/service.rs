@@ -1,20 +1,19 @@
-//! Measures how a replicated service answers a load of clients, and checks the whole history.
+//! The parts of a [measurement](super::measure): the load of clients, the faults, the verdict and the row.
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | [`measure`] | one measurement: cluster, load, verdict |
 //! | [`generators`] | the load generators, here or on other host machines |
 //! | [`row`], [`validity`] | its row, and the doubts about it |
 //! | [`expected`] | the latency that follows from the distances between sites |
 //! | [`nemesis`], [`effects`] | faults during a measurement, and their effects on clients |
-//! | [`judge`], [`verdict`], [`eventual`] | verdicts on the correctness of runs |
+//! | [`judge`], [`verdict`], [`eventual`], [`convergence`] | verdicts on the correctness of runs |
 
+pub mod convergence;
 pub mod effects;
 pub mod eventual;
 pub mod expected;
 pub mod generators;
 pub mod judge;
-pub mod measure;
 pub mod nemesis;
 pub mod row;
 pub mod validity;
@@ -31,6 +30,7 @@ use qlab_loadgen::values::ValueSizes;
 use crate::common::machine;
 use crate::run::cluster::fleet::CLIENT;
 use crate::run::plan::{Load, OVERLOAD, Placement};
+use crate::run::probes::spread::tracked_one_in;
 use crate::run::trial::Trial;
 
 /// Duration of the load after the window, so that the window's last operations meet the same load as its first.
@@ -40,8 +40,6 @@ const SLICE_MAX: Duration = Duration::from_secs(1);
 const SLICES_MIN: u32 = 6;
 /// Length of a slice in runs with faults: short enough to time the effects of each fault.
 const FAULT_SLICE: Duration = Duration::from_millis(100);
-/// Time for eventually consistent replicas to converge, if their load generator cannot learn when they have.
-const SETTLE: Duration = Duration::from_secs(2);
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(20);
 /// Time without an answer after which a command is sent again, to another replica.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -63,7 +61,15 @@ pub fn spec(trial: &Trial<'_>) -> anyhow::Result<Spec> {
         factor: OVERLOAD,
     });
     let timeout_of_sites = point.placement.as_ref().map(Placement::client_timeout);
+    // The links of a study may lose most datagrams, and a client that changes its replica does not learn the outcomes of its writes.
+    let usual_timeout = if point.is_study() { GIVE_UP } else { usual_timeout };
     let timeout = usual_timeout.max(timeout_of_sites.unwrap_or_default());
+    // No update of a study is due at an edge of the window, so the window has the planned number.
+    let half_gap = point
+        .load
+        .rate_per_s()
+        .filter(|_| point.is_study())
+        .map(|per_s| Duration::from_secs_f64(0.5 / per_s));
     Ok(Spec {
         client: CLIENT,
         load,
@@ -78,11 +84,12 @@ pub fn spec(trial: &Trial<'_>) -> anyhow::Result<Spec> {
         pack: point.pack,
         preload: point.preloads(),
         verify: point.verifies(),
-        settle: if point.system.has_contexts() { SETTLE } else { Duration::ZERO },
+        settle: point.eventual().map_or(Duration::ZERO, |eventual| 2 * convergence::time_max(&eventual)),
+        tracked_one_in: tracked_one_in(trial),
         contexts: point.system.has_contexts(),
-        warmup: plan.warmup,
+        warmup: plan.warmup + half_gap.unwrap_or_default().min(trial.measure() / 2),
         measure: trial.measure(),
-        cooldown: COOLDOWN,
+        cooldown: if point.is_study() { Duration::ZERO } else { COOLDOWN },
         slice: if has_faults { FAULT_SLICE } else { slice(trial.measure()) },
         connect_timeout: CONNECT_TIME_MAX,
         timeout,

@@ -1,45 +1,61 @@
-//! What the figures of a cluster depend on besides the cluster, if clients do not load it: the clocks of the host machines, and the
-//! processor time that other programs use.
+//! What the figures of a measurement depend on besides its cluster: the clocks of the host machines, and the processor time that
+//! other programs use.
 
 use qlab_clocks::sync::Interval;
-use qlab_report::Cell;
 
-use crate::agent::Order;
-use crate::run::cluster::fleet::Fleet;
+use crate::run::cluster::Cluster;
 use crate::run::hosts::clock::{ClockWatches, Offsets};
 use crate::run::processors::ProcessorTime;
-use crate::run::service::validity;
 use crate::run::trial::Trial;
 
 /// Watches the host machines of a measurement.
 pub struct Surroundings {
-    /// The clocks of other host machines.
+    /// The clocks of the other host machines; of none if no probe needs them.
     pub clocks: ClockWatches,
+    /// Whether replicas or load generators run on this host machine. If not, it may be busy.
+    is_used_here: bool,
     processors: Option<ProcessorTime>,
-}
-
-/// The results. The default is that of simulations, which depend on no host machine.
-#[derive(Default)]
-pub struct Conditions {
-    clocks: Vec<Offsets>,
     foreign: Option<f64>,
 }
 
+/// The results.
+pub struct Conditions {
+    clocks: Vec<Offsets>,
+    /// The share of processor time that other programs used in the window, on the busiest host machine; `None` if no kernel
+    /// reports it.
+    pub foreign: Option<f64>,
+}
+
 impl Surroundings {
-    /// Starts before the cluster does.
-    pub fn watch(trial: &Trial<'_>) -> anyhow::Result<Self> {
-        // Begins the period of the next such order. The answer has no receiver yet.
-        trial.hosts.iter().for_each(|agent| agent.carry_out(&Order::ForeignShare));
-        let processors = if trial.hosts.is_empty() { ProcessorTime::read() } else { None };
-        Ok(Self { clocks: ClockWatches::start(trial.hosts)?, processors })
+    /// Starts before the cluster does. Clocks are compared if a probe reads times of the replicas.
+    pub fn watch(trial: &Trial<'_>, compares_clocks: bool) -> anyhow::Result<Self> {
+        Ok(Self {
+            clocks: ClockWatches::start(if compares_clocks { trial.hosts } else { &[] })?,
+            is_used_here: trial.hosts.is_empty() || trial.point.has_load() && trial.generators().are_here(),
+            processors: None,
+            foreign: None,
+        })
     }
 
-    /// Ends before the cluster does.
-    pub fn finish(self, fleet: &mut Fleet) -> anyhow::Result<Conditions> {
-        let foreign_elsewhere = fleet.foreign_share()?;
-        let here = self.processors.zip(ProcessorTime::read());
-        let foreign_here = here.and_then(|(before, after)| after.foreign_share_since(before));
-        Ok(Conditions { clocks: self.clocks.finish()?, foreign: foreign_elsewhere.or(foreign_here) })
+    /// The window begins.
+    pub fn begin(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
+        self.processors = ProcessorTime::read().filter(|_| self.is_used_here);
+        // Begins the period of the next such question.
+        cluster.fleet().map_or(Ok(()), |fleet| fleet.foreign_share().map(drop))
+    }
+
+    /// The window ends.
+    pub fn end(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
+        let here = self.processors.and_then(|before| ProcessorTime::read()?.foreign_share_since(before));
+        let elsewhere = cluster.fleet().map_or(Ok(None), |fleet| fleet.foreign_share())?;
+        self.foreign = here.into_iter().chain(elsewhere).max_by(f64::total_cmp);
+        Ok(())
+    }
+
+    /// `at_generators` is the share of other programs on the host machines of the load generators.
+    pub fn finish(self, at_generators: Option<f64>) -> anyhow::Result<Conditions> {
+        let foreign = self.foreign.into_iter().chain(at_generators).max_by(f64::total_cmp);
+        Ok(Conditions { clocks: self.clocks.finish()?, foreign })
     }
 }
 
@@ -57,11 +73,8 @@ impl Conditions {
         }
     }
 
-    /// Adds the validity to a row. `time_ns` is the smallest time in it that the clocks must measure.
-    pub fn judged(&self, cell: Cell, time_ns: Option<f64>) -> Cell {
-        let error_ns = self.clocks.iter().map(Offsets::error_ns).max();
-        let clock_error = error_ns.zip(time_ns).map(|(error_ns, time_ns)| error_ns as f64 / time_ns);
-        let (validity, reasons) = validity::without_load(self.foreign, clock_error, cell.verdict);
-        Cell { validity, reasons, ..cell }
+    /// The largest error of a converted time, as a share of `time_ns`; `None` if no time is converted.
+    pub fn clock_error_share(&self, time_ns: f64) -> Option<f64> {
+        self.clocks.iter().map(Offsets::error_ns).max().map(|error_ns| error_ns as f64 / time_ns)
     }
 }

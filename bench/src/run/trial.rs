@@ -9,7 +9,7 @@ use qlab_report::Cell;
 use crate::common::clock::milliseconds;
 use crate::common::interrupt::Interrupt;
 use crate::run::hosts::Agent;
-use crate::run::plan::{Plan, Point, Slot};
+use crate::run::plan::{Fault, Plan, Point, Schedule, Slot, Subject};
 use crate::run::service::generators::Generators;
 
 /// One measurement, of a cluster of its own.
@@ -49,7 +49,7 @@ impl Trial<'_> {
         Generators {
             connections: self.point.connections,
             count,
-            hosts: hosts.take(count as usize).cloned().collect(),
+            hosts: hosts.take(if self.point.is_study() { 0 } else { count as usize }).cloned().collect(),
         }
     }
 
@@ -58,11 +58,23 @@ impl Trial<'_> {
         self.point.measure(self.plan.measure)
     }
 
+    /// All faults of the measurement: those of the cell's schedule, or those that the options of gossip and clocks ask for.
+    pub fn faults(&self) -> Schedule {
+        let third = self.measure() / 3;
+        let kinds = match &self.point.subject {
+            Subject::Service => Vec::new(),
+            Subject::Gossip(setup) => setup.faults(),
+            Subject::Clocks(setup) => setup.faults(),
+        };
+        let of_options = kinds.into_iter().map(|kind| Fault { kind, start: third, duration: third });
+        self.point.faults.faults().iter().copied().chain(of_options).collect()
+    }
+
     /// A row with the parameters of the measurement and without figures.
     pub fn row(&self) -> Cell {
         let Self { plan, point, .. } = self;
-        let number = |key, value| if point.system.has(key) { value } else { 0 };
-        let text = |key, value| if point.system.has(key) { value } else { String::new() };
+        let number = |key, value| if point.has(key) { value } else { 0 };
+        let text = |key, value| if point.has(key) { value } else { String::new() };
         Cell {
             system: point.system.name().into(),
             cell: point.cell.clone(),

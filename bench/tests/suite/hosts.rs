@@ -85,6 +85,11 @@ fn load_generators_on_other_host_machines_share_a_load() {
         assert!(offered.abs_diff(2 * 2000) <= 1, "{cell}");
         assert!(cell["judged_ops"].as_u64().unwrap() > 2000 * 25 / 10, "{cell}");
     }
+    let flags = "--system gossip --replicas 3 --load open:2000 --read-fraction 0.5 --generators 2 --keys 100";
+    let printed =
+        run(&format!("{flags} --warmup 500ms --measure 1s --hosts {hosts}"), &dir.path().join("gossip"));
+    let cell = &printed["cells"][0];
+    assert!(cell["verdict"] == "converged" && cell["visible_ns"]["count"].as_u64() > Some(500), "{cell}");
     let flags = "--system raft --machine locks --keys 4 --generators 2 --warmup 500ms --measure 1s";
     let printed = run(&format!("{flags} --hosts {hosts}"), &dir.path().join("locks"));
     let cell = &printed["cells"][0];

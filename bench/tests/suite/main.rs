@@ -3,6 +3,7 @@
 mod ab;
 mod book;
 mod check;
+mod eventual;
 mod faults;
 mod hosts;
 mod journal;

@@ -98,6 +98,9 @@ impl Driver {
         if let (End::Ok, Some(contexts)) = (end, &mut self.command_builder.contexts) {
             contexts.wrote(op.key, op.value, op.sent_ns, now_ns, outcome.number);
         }
+        if end == End::Ok {
+            self.results.track(&op, outcome.number, now_ns);
+        }
         self.results.counters.full += u64::from(end == End::Failed && outcome.status == kv::FULL);
         self.results.answered(&op, op.value, end, now_ns);
         self.ended(number);

@@ -1,9 +1,11 @@
 //! Enters the ends of operations into the recorder, the history and the counters.
 
+use qlab_kernel::eventual::KeyTag;
+
 use super::Counters;
 use super::lane::Op;
 use super::lock_owners::Granted;
-use crate::history::{ABSENT, End, History, Kind, NEVER, Operation, Processes};
+use crate::history::{ABSENT, End, History, Kind, NEVER, Operation, Processes, key_bytes};
 use crate::mix::Class;
 use crate::recorder::{Recorder, Times, Window};
 use crate::share::Share;
@@ -15,6 +17,8 @@ pub(crate) struct Results {
     pub(crate) history: History,
     pub(crate) counters: Counters,
     pub(crate) processes: Processes,
+    /// The writes of one key in so many are tracked; of none if it is 0.
+    pub(crate) tracked_one_in: u32,
 }
 
 impl Results {
@@ -24,6 +28,7 @@ impl Results {
             history: History::default(),
             counters: Counters::default(),
             processes: Processes::new(share),
+            tracked_one_in: 0,
         }
     }
 
@@ -32,6 +37,13 @@ impl Results {
         self.enter(op, value, end, now_ns);
         self.processes.give_back(op.process);
         self.count(op, end, now_ns);
+    }
+
+    /// A write was acknowledged with this number in its outcome.
+    pub(crate) fn track(&mut self, op: &Op, number: u64, now_ns: u64) {
+        if self.tracked_one_in > 0 && KeyTag::of(&key_bytes(op.key)).is_sampled(self.tracked_one_in) {
+            self.recorder.track(op.key, number, times(op, now_ns));
+        }
     }
 
     /// A lock was granted.

@@ -55,6 +55,9 @@ pub struct Spec {
     pub settled: Option<watch::Receiver<bool>>,
     /// Whether writes carry the context of the last read, and reads return several values: see [`sightings`](crate::sightings).
     pub contexts: bool,
+    /// The acknowledged writes of one key in so many are recorded one by one, so that replicas can report when they hold them; 0 for
+    /// none. [`KeyTag::is_sampled`](qlab_kernel::eventual::KeyTag::is_sampled) chooses the keys.
+    pub tracked_one_in: u32,
     /// Load before the measured window.
     pub warmup: Duration,
     /// The measured window.
@@ -110,6 +113,7 @@ impl Default for Spec {
             settle: Duration::ZERO,
             settled: None,
             contexts: false,
+            tracked_one_in: 0,
             warmup: Duration::from_secs(2),
             measure: Duration::from_secs(5),
             cooldown: Duration::from_millis(500),

@@ -9,6 +9,7 @@
 use std::collections::VecDeque;
 use std::vec::Drain;
 
+use qlab_kernel::eventual::Holding;
 use qlab_kernel::{
     Commit, Effects, Event, Input, Lsn, Outgoing, Protocol, Refused, Reply, Seat, Time, WallTime,
 };
@@ -168,6 +169,11 @@ impl<P: Protocol> Driver<P> {
     /// Events for observers.
     pub fn take_events(&mut self) -> Drain<'_, Event> {
         self.effects.take_events()
+    }
+
+    /// The versions that an eventually consistent replica has stored, for observers.
+    pub fn take_holdings(&mut self) -> impl Iterator<Item = Holding> {
+        self.effects.take_holdings()
     }
 }
 

@@ -1,12 +1,12 @@
 //! Events for observers: the versions that a node learns, and the health of other nodes in its view. No node acts on these
-//! events. Benchmarks use them to measure how fast updates spread.
+//! events. Benchmarks use them to measure how fast failures are detected.
 
 use std::collections::BTreeMap;
 
-use qlab_kernel::{Effects, Event, NodeId};
+use qlab_kernel::{Effects, Event, NodeId, Protocol};
 
 use crate::membership::Health;
-use crate::{Actor, Gossip, Node};
+use crate::{Actor, Node};
 
 /// The state that observers have already been notified of.
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub(crate) struct Reported {
 
 impl Reported {
     /// Emits an event for each change.
-    pub(crate) fn update(&mut self, node: &Node, effects: &mut Effects<Gossip>) {
+    pub(crate) fn update<P: Protocol>(&mut self, node: &Node, effects: &mut Effects<P>) {
         for summary in node.store().summaries() {
             let reported = self.versions.entry(summary.origin).or_default();
             // The version decreases if deletions were missed. No event is due until it has caught up.

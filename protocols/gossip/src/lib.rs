@@ -1,4 +1,7 @@
-//! Gossip: anti-entropy over version digests, SWIM membership, and replicated objects that converge.
+//! Gossip: a key-value store, anti-entropy over version digests, SWIM membership, and replicated objects that converge.
+//!
+//! The system `gossip` of the laboratory is the durable key-value store in [`kv`]. It spreads its writes in the rounds of a
+//! [`Node`], which this page describes.
 //!
 //! # Overview
 //!
@@ -53,6 +56,7 @@
 //!
 //! | module | holds |
 //! |---|---|
+//! | [`kv`] | the key-value store |
 //! | [`config`] | times, limits, switches |
 //! | [`identity`] | lives of nodes, and writers |
 //! | [`roster`] | the members of the cluster, and random selection among them |
@@ -68,7 +72,7 @@
 //! Messages are bounded: a node that is far behind catches up writer by writer, over several rounds. Peers are drawn from all
 //! members. Messages to dead nodes are therefore wasted, but a healed partition needs no intervention.
 //!
-//! Only the life is durable: the entries of a crashed node survive on the nodes that have received them. A node that lost its
+//! Of a node, only the life is durable: the entries of a crashed node survive on the nodes that have received them. A node that lost its
 //! disk starts a later life once a peer reports the old one. Entries that it writes before that may conflict with its earlier
 //! entries, so give it a new node id instead.
 
@@ -80,6 +84,7 @@ pub mod digest;
 mod events;
 pub mod identity;
 pub mod key;
+pub mod kv;
 pub mod membership;
 pub mod message;
 pub mod node;
@@ -89,23 +94,20 @@ pub mod roster;
 mod service;
 pub mod store;
 
-use std::time::Duration;
-
 use qlab_kernel::{Effects, Event, Input, Lsn, Protocol, Refusal, ReplyBody, Request, Seat, Time};
 use qlab_parts::Configuration;
-use rand::RngExt;
-use rand_pcg::Pcg32;
 
 pub use config::{Config, Exchange};
 pub use identity::{Actor, Life};
-use membership::Counters;
+pub use kv::GossipStore;
 pub use message::Message;
 pub use node::{Node, WriteError};
 pub use objects::{Object, Operation};
 pub use record::Record;
 pub use roster::Roster;
 
-/// A `Node` behind the interface that hosts drive.
+/// A `Node` alone behind the interface that hosts drive. Its clients add elements to grow-only sets. The laboratory's replicas are
+/// of the type [`GossipStore`].
 #[derive(Debug)]
 pub struct Gossip {
     node: Node,
@@ -136,12 +138,7 @@ impl Protocol for Gossip {
             panic!("{error}");
         }
         let life = records.last().map_or(Life::FIRST, |(_, Record(last))| last.next());
-        // A random first delay spreads the rounds of different nodes over time.
-        let interval_ns = config.round_interval.as_nanos().try_into().unwrap_or(u64::MAX);
-        let mut chance = Pcg32::new(seat.seed, u64::from(seat.me.0));
-        let wait = Duration::from_nanos(chance.random_range(0..=interval_ns));
-        let roster = Roster::new(seat.members.iter());
-        let node = Node::new(seat.me, life, roster, config, chance.random(), now + wait);
+        let node = Node::seated(seat, life, config, now);
         Self {
             node,
             outbox: Vec::new(),
@@ -190,15 +187,9 @@ impl Protocol for Gossip {
     }
 
     fn counters(&self, _: Time) -> Vec<(&'static str, u64)> {
-        let Counters { probes, unanswered, declared_dead, objections } = self.node.membership().counters();
-        vec![
-            ("rounds", self.node.rounds()),
-            ("probes", probes),
-            ("unanswered", unanswered),
-            ("declared_dead", declared_dead),
-            ("objections", objections),
-            ("content", self.node.content()),
-        ]
+        let mut counters = self.node.counters();
+        counters.push(("content", self.node.content()));
+        counters
     }
 
     fn check(&self) {

@@ -1,16 +1,17 @@
 //! One gossiping node: rounds of anti-entropy, membership, objects. The size of the cluster is not limited. Hosts drive a node
-//! through [`Gossip`](crate::Gossip), large simulations drive it directly.
+//! through [`GossipStore`](crate::GossipStore) or [`Gossip`](crate::Gossip), large simulations drive it directly.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use bytes::Bytes;
-use qlab_kernel::{NodeId, Sink, Time};
+use qlab_kernel::{NodeId, Seat, Sink, Time};
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
 use crate::digest::{Digest, Summary};
 use crate::key::{Key, Kind, NAME_BYTES_MAX};
-use crate::membership::{MemberState, Membership, Rumour};
+use crate::membership::{Counters, MemberState, Membership, Rumour};
 use crate::message::{Body, Message, encoded_bytes};
 use crate::objects::{Object, Objects, Operation};
 use crate::store::{Delta, Entry, Store};
@@ -80,6 +81,26 @@ impl Node {
             digest_from: Actor::MIN,
             next_round: first_round,
         }
+    }
+
+    /// The node of a replica that starts now. A random first delay spreads the rounds of different nodes over time.
+    pub(crate) fn seated(seat: Seat, life: Life, config: &Config, now: Time) -> Self {
+        let interval_ns = config.round_interval.as_nanos().try_into().unwrap_or(u64::MAX);
+        let mut chance = Pcg32::new(seat.seed, u64::from(seat.me.0));
+        let wait = Duration::from_nanos(chance.random_range(0..=interval_ns));
+        Self::new(seat.me, life, Roster::new(seat.members.iter()), config, chance.random(), now + wait)
+    }
+
+    /// Rounds and probes since the start, by name.
+    pub(crate) fn counters(&self) -> Vec<(&'static str, u64)> {
+        let Counters { probes, unanswered, declared_dead, objections } = self.membership.counters();
+        vec![
+            ("rounds", self.rounds),
+            ("probes", probes),
+            ("unanswered", unanswered),
+            ("declared_dead", declared_dead),
+            ("objections", objections),
+        ]
     }
 
     /// The writer of local entries: this node in its present life.

@@ -7,6 +7,7 @@
 
 use bytes::Bytes;
 
+use crate::eventual::Holding;
 use crate::{Batch, Image, Index, Lsn, NodeId, Outcome, Protocol, Sequence, SessionId, Term, Ticket};
 
 /// A channel for messages between two replicas. Lanes do not block each other.
@@ -170,6 +171,7 @@ pub struct Effects<P: Protocol> {
     replies: Vec<Reply>,
     refusals: Vec<Refused>,
     events: Vec<Event>,
+    holdings: Vec<Holding>,
 }
 
 impl<P: Protocol> Effects<P> {
@@ -186,6 +188,7 @@ impl<P: Protocol> Effects<P> {
             replies: Vec::new(),
             refusals: Vec::new(),
             events: Vec::new(),
+            holdings: Vec::new(),
         }
     }
 
@@ -261,6 +264,11 @@ impl<P: Protocol> Effects<P> {
         self.events.push(event);
     }
 
+    /// Reports to observers that an eventually consistent replica has stored a version of a key.
+    pub fn holds(&mut self, holding: Holding) {
+        self.holdings.push(holding);
+    }
+
     /// The records of this burst with their numbers, oldest first.
     pub fn records(&self) -> impl ExactSizeIterator<Item = (Lsn, &P::Record)> {
         let first = self.last.0 + 1 - self.records.len() as u64;
@@ -298,6 +306,11 @@ impl<P: Protocol> Effects<P> {
         self.events.drain(..)
     }
 
+    /// Takes the stored versions out.
+    pub fn take_holdings(&mut self) -> impl Iterator<Item = Holding> {
+        self.holdings.drain(..)
+    }
+
     /// Removes all outputs. Allocated capacity and record numbers stay.
     pub fn clear(&mut self) {
         self.records.clear();
@@ -306,5 +319,6 @@ impl<P: Protocol> Effects<P> {
         self.replies.clear();
         self.refusals.clear();
         self.events.clear();
+        self.holdings.clear();
     }
 }

@@ -21,6 +21,7 @@
 //! | [`sections`] | a list of byte strings that is shared instead of copied |
 //! | [`image`] | the serialised state machine in a snapshot |
 //! | [`chain`] | a running hash of all applied entries |
+//! | [`eventual`] | what a replica of an eventually consistent store tells its observers |
 //! | [`limits`] | limits that all protocols share, by name and unit |
 //! | [`mutants`] | seeded bugs, activated by name; compiled only with the feature `mutants` |
 
@@ -32,6 +33,7 @@ pub mod client;
 pub mod command;
 pub mod cursor;
 pub mod effects;
+pub mod eventual;
 pub mod fields;
 pub mod ids;
 pub mod image;

@@ -5,6 +5,7 @@ use std::fmt::Debug;
 
 use bytes::Bytes;
 
+use crate::eventual::Content;
 use crate::{Batch, Effects, Image, Index, Lane, Lsn, NodeId, NodeSet, Ticket, Time, WallTime, Wire};
 
 /// A replica of a distributed protocol. It does no I/O, reads no clock, and draws no random number except from its seed.
@@ -66,6 +67,11 @@ pub trait Protocol: Sized {
     /// them.
     fn counters(&self, _now: Time) -> Vec<(&'static str, u64)> {
         Vec::new()
+    }
+
+    /// What an eventually consistent replica stores, for the comparison with its peers; `None` in other protocols.
+    fn content(&self) -> Option<Content> {
+        None
     }
 
     /// Panics if an invariant that concerns only this replica is violated.

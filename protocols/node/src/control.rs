@@ -20,6 +20,11 @@ pub enum Order {
     Status,
     /// Report the observations made since the last such order.
     Observations,
+    /// Observe from now on when the replica holds each version of some keys.
+    Track {
+        /// The sample of keys: see [`KeyTag::is_sampled`](qlab_kernel::eventual::KeyTag::is_sampled).
+        one_in: u32,
+    },
     /// Hand leadership over, to a given replica or to the one that is best placed.
     Yield {
         /// Number of the preferred successor.
@@ -107,6 +112,15 @@ pub enum Observed {
     Suspected(u16),
     /// The replica considers this node dead.
     DeclaredDead(u16),
+    /// The replica durably holds a version of a tracked key: see [`Holding`](qlab_kernel::eventual::Holding).
+    Holds {
+        /// The key's tag.
+        key: u64,
+        /// The replica that numbered the version.
+        writer: u16,
+        /// The version's number.
+        count: u64,
+    },
 }
 
 /// The current status of a replica. Counters grow from its start.
@@ -116,12 +130,18 @@ pub struct Status {
     pub node: u16,
     /// Time of this status in nanoseconds, by the host's clock.
     pub at_ns: u64,
+    /// The same time by the wall clock, in nanoseconds since 1970.
+    #[serde(default)]
+    pub wall_ns: u64,
     /// Number of the leader, as far as the replica knows it.
     pub leader: Option<u16>,
     /// Index of the last entry applied.
     pub applied_index: u64,
     /// Hash of everything applied, in hexadecimal; `None` if nothing is applied, and for protocols that apply no log.
     pub chain: Option<String>,
+    /// What an eventually consistent replica stores; `None` in other protocols.
+    #[serde(default)]
+    pub content: Option<ContentStatus>,
     /// Processor time of the process so far, in microseconds: user and system.
     pub cpu_us: u64,
     /// Peak of the resident memory, in KiB.
@@ -154,6 +174,15 @@ pub struct Status {
     pub journal: JournalStatus,
     /// Counters of the transport.
     pub transport: Counts,
+}
+
+/// A replica's [`Content`](qlab_kernel::eventual::Content).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ContentStatus {
+    /// Number and hash of each range of keys that the replica stores.
+    pub ranges: Vec<(u16, u64)>,
+    /// Writes and keys outside these ranges that may still change one.
+    pub in_transit: u64,
 }
 
 /// Counters of a journal. Nanoseconds are the elapsed time of whole commits: write, sync, and the delay set by an order.

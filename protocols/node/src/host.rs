@@ -19,7 +19,7 @@ use qlab_transport::{Arrival, Endpoint, LinkControl, LinkId, LinkRule};
 
 use crate::clients::Clients;
 use crate::clock::{self, Oscillator};
-use crate::control::{JournalStatus, Order, Report, Status, report};
+use crate::control::{ContentStatus, JournalStatus, Order, Report, Status, report};
 use crate::observed::Observations;
 use crate::tamper::Tamper;
 use crate::usage::usage;
@@ -211,6 +211,9 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
         for outgoing in driver.take_sends() {
             send::<P>(&mut self.endpoint, &mut self.counts, outgoing);
         }
+        let awaited = driver.awaited();
+        self.observations.note_holdings(driver.take_holdings(), awaited);
+        self.observations.note_durable(driver.durable(), now);
         let (counts, observations) = (&mut self.counts, &mut self.observations);
         let served = self.replica.serve(clock::now, &mut self.clients, |news, _| {
             count(counts, &news);
@@ -233,6 +236,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
         match order {
             Order::Status => report(&Report::Status(Box::new(self.status()))),
             Order::Observations => report(&self.observations.take()),
+            Order::Track { one_in } => self.observations.track(one_in),
             Order::Yield { to } => self.next.push(Input::Yield { to: to.map(NodeId) }),
             Order::SyncDelay { ms } => self.journal.set_sync_delay(Duration::from_millis(ms)),
             Order::Link { delay_ms, jitter_ms, loss } => {
@@ -264,6 +268,8 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
         Status {
             node: self.endpoint.node().0,
             at_ns: now.0,
+            wall_ns: clock::wall().0,
+            content: core.content().map(|it| ContentStatus { ranges: it.ranges, in_transit: it.in_transit }),
             leader: core.leader().map(|node| node.0),
             applied_index: chain.index.0,
             chain: (chain.index > Index::ZERO)

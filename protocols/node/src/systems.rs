@@ -7,14 +7,15 @@
 
 use std::time::Duration;
 
-use qlab_kernel::Protocol;
+use qlab_kernel::eventual::Version;
+use qlab_kernel::{NodeId, Protocol};
 use qlab_machines::MachineKind;
 use qlab_parts::Configuration;
 use qlab_pbft::Keyring;
-use qlab_quorum::dynamo::Guarantee;
+use qlab_quorum::dynamo::{Guarantee, envelope};
 
 pub use qlab_clocks::sync::Clock;
-pub use qlab_gossip::Gossip;
+pub use qlab_gossip::{Gossip, GossipStore};
 pub use qlab_paxos::{CasPaxos, MultiPaxos, Paxos};
 pub use qlab_pbft::Pbft;
 pub use qlab_quorum::{Abd, Dynamo};
@@ -29,7 +30,7 @@ macro_rules! with_system {
     ($name:expr, $system:ident => $do:expr) => { $crate::with_system!(@every pick [$name, $system => $do]) };
     (@every $rule:ident $args:tt) => {
         $crate::with_system!(
-            @$rule $args Unreplicated Raft MultiPaxos Paxos CasPaxos Pbft Abd Dynamo Gossip Clock
+            @$rule $args Unreplicated Raft MultiPaxos Paxos CasPaxos Pbft Abd Dynamo GossipStore Clock
         )
     };
     (@names [] $($each:ident)*) => { [$(<$crate::systems::$each as $crate::systems::System>::ABOUT.name),*] };
@@ -59,6 +60,32 @@ pub trait System: Protocol<Config: Configuration> {
     fn options_for_distance(_round_trip: Duration) -> toml::Table {
         toml::Table::new()
     }
+
+    /// What a store that is not linearizable promises with this configuration; `None` for all other systems.
+    fn eventual(_config: &Self::Config, _replicas: usize) -> Option<Eventual> {
+        None
+    }
+}
+
+/// The promise of an eventually consistent store, and what the laboratory must know to check it.
+#[derive(Clone, Copy, Debug)]
+pub struct Eventual {
+    /// The promise in words.
+    pub promise: &'static str,
+    /// Whether the write with the latest timestamp wins. Otherwise concurrent values are kept side by side.
+    pub last_writer_wins: bool,
+    /// Whether a read reflects every write that was acknowledged before it was sent.
+    pub reads_see_writes: bool,
+    /// Replicas that store each key.
+    pub copies: usize,
+    /// Number of these that every read consults.
+    pub read_quorum: usize,
+    /// Time for which a write may wait before it is sent to another replica.
+    pub spread_interval: Duration,
+    /// Time within which replicas that differ begin to repair that.
+    pub repair_interval: Duration,
+    /// The version of the write whose outcome has this number.
+    pub version_of: fn(u64) -> Version,
 }
 
 /// The properties of a system.
@@ -118,6 +145,8 @@ pub enum Keys {
     Siblings,
     /// Nothing: load generators cannot use the system.
     Nothing,
+    /// A register in which the write with the latest timestamp wins. Reads and writes are not linearizable.
+    LastWriterWins,
 }
 
 impl System for Unreplicated {
@@ -255,19 +284,59 @@ impl System for Dynamo {
     fn options_for_distance(round_trip: Duration) -> toml::Table {
         millis(&[("retry_interval_ms", 4 * round_trip)])
     }
+
+    fn eventual(config: &Self::Config, replicas: usize) -> Option<Eventual> {
+        let (Guarantee { name, may_lose }, copies) = (config.guarantee(replicas), config.copies(replicas));
+        Some(Eventual {
+            promise: name,
+            last_writer_wins: may_lose,
+            reads_see_writes: !may_lose && config.reads_see_writes(replicas),
+            copies,
+            read_quorum: if config.sloppy { 1 } else { config.quorums(replicas).read },
+            spread_interval: Duration::ZERO,
+            // A replica compares each of its ranges with each other home in turn.
+            repair_interval: config.anti_entropy_interval * (copies * (copies - 1)) as u32,
+            version_of: envelope::version_of,
+        })
+    }
 }
 
-impl System for Gossip {
+impl System for GossipStore {
     const ABOUT: About = About {
         name: Self::NAME,
         tolerates: "crashes of all but one",
         replicas: 3,
         leader: Leader::None,
         quorum_round_trips: 0,
-        keys: Keys::Nothing,
+        keys: Keys::LastWriterWins,
         tolerates_byzantine: false,
         no_locks: Some("it has no log, and locks need one"),
     };
+
+    fn options_for_distance(round_trip: Duration) -> toml::Table {
+        let usual = qlab_gossip::Config::default();
+        let (timeout, interval) =
+            (usual.probe_timeout.max(2 * round_trip), usual.probe_interval.max(7 * round_trip));
+        millis(&[("probe_timeout_ms", timeout), ("probe_interval_ms", interval)])
+    }
+
+    fn eventual(config: &Self::Config, replicas: usize) -> Option<Eventual> {
+        Some(Eventual {
+            promise: "eventual (last writer wins)",
+            last_writer_wins: true,
+            reads_see_writes: false,
+            copies: replicas,
+            read_quorum: 1,
+            spread_interval: config.node.round_interval,
+            // A given pair of replicas meets in one of so many rounds.
+            repair_interval: config.node.round_interval * replicas.div_ceil(config.node.fanout) as u32,
+            version_of: |count| Version { writer: NodeId(0), count },
+        })
+    }
+}
+
+impl System for Gossip {
+    const ABOUT: About = About { keys: Keys::Nothing, ..GossipStore::ABOUT };
 }
 
 impl System for Clock {
@@ -357,6 +426,17 @@ pub fn check_option(system: &str, key: &str, value: toml::Value) -> Result<(), O
 /// The consistency guarantee of Dynamo with these options. Reports must state it beside every figure.
 pub fn dynamo_guarantee(options: &toml::Table, replicas: usize) -> Result<Guarantee, OptionsError> {
     Ok(configure::<Dynamo>(options, replicas)?.guarantee(replicas))
+}
+
+/// What a system promises with these options, if it is an eventually consistent store.
+pub fn eventual(
+    system: &str,
+    options: &toml::Table,
+    replicas: usize,
+) -> Result<Option<Eventual>, OptionsError> {
+    let found =
+        with_system!(system, S => configure::<S>(options, replicas).map(|it| S::eventual(&it, replicas)));
+    found.unwrap_or_else(|| Err(OptionsError::UnknownSystem(system.into())))
 }
 
 /// Creates the configuration from a table of options.

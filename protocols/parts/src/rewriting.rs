@@ -11,7 +11,7 @@ use qlab_kernel::{Effects, Event, Index, Lsn, Protocol, Wire};
 
 use crate::pace::Pace;
 
-pub use items::Items;
+pub use items::{Items, ItemsBuilder};
 
 /// Bytes at which a record of rewritten items is complete. The last item may exceed this size.
 pub const RECORD_BYTES: usize = 256 << 10;
@@ -104,17 +104,16 @@ impl Rewriting {
         effects: &mut Effects<P>,
     ) {
         let Phase::InProgress { from, next, pace, .. } = self.phase else { return };
-        let (mut count, mut next, mut bytes) = (0, next, Vec::with_capacity(RECORD_BYTES + SPARE_BYTES));
-        while bytes.len() < RECORD_BYTES
+        let (mut next, mut written) = (next, ItemsBuilder::with_capacity(RECORD_BYTES + SPARE_BYTES));
+        while written.bytes() < RECORD_BYTES
             && let Some((place, key, item)) = items.next()
         {
             next = place + 1;
-            count += 1;
-            items::put(key, item.borrow(), &mut bytes);
+            written.push(key, item.borrow());
         }
-        let is_full = bytes.len() >= RECORD_BYTES;
-        if count > 0 {
-            effects.persist(record(Items::new(count, bytes)));
+        let is_full = written.bytes() >= RECORD_BYTES;
+        if written.bytes() > 0 {
+            effects.persist(record(written.finish()));
         }
         self.phase = if is_full && next < places {
             Phase::InProgress { from, next, wait_bytes: self.due_bytes * next / places, pace }

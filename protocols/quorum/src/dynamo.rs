@@ -259,6 +259,13 @@ impl Protocol for Dynamo {
         counters
     }
 
+    fn content(&self) -> Option<qlab_kernel::eventual::Content> {
+        let ranges = self.roots().map(|(range, root)| (range, root.0 as u64)).collect();
+        // A write that learns the state of its key from a home is stored nowhere yet.
+        let in_transit = (self.store.hints() + self.learning.len()) as u64;
+        Some(qlab_kernel::eventual::Content { ranges, in_transit })
+    }
+
     fn check(&self) {
         invariant::check(self);
     }

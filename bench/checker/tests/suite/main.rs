@@ -4,6 +4,7 @@
 mod common;
 mod differential;
 mod effort;
+mod eventual;
 mod files;
 mod golden;
 #[cfg(feature = "mutants")]

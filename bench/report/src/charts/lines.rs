@@ -91,6 +91,16 @@ pub(super) fn draw(lines: &[Line<'_>], x: &Axis, y: &Axis, limit: Option<f64>) -
     svg((WIDTH, HEIGHT), |root| draw_lines(root, lines, x, y, limit, SeriesLabelPosition::UpperLeft))
 }
 
+/// Draws several figures over the same parameter as one SVG, one above the other.
+pub(super) fn draw_stacked(figures: &[(Vec<Line<'_>>, Axis)], x: &Axis) -> Result<String, ChartError> {
+    svg((WIDTH, HEIGHT * figures.len() as u32), |root| {
+        let areas = root.split_evenly((figures.len(), 1));
+        figures.iter().zip(&areas).try_for_each(|((lines, y), area)| {
+            draw_lines(area, lines, x, y, None, SeriesLabelPosition::UpperLeft)
+        })
+    })
+}
+
 /// Draws lines that sink as SVG.
 pub(super) fn draw_sinking(lines: &[Line<'_>], x: &Axis, y: &Axis) -> Result<String, ChartError> {
     svg((WIDTH, HEIGHT), |root| draw_lines(root, lines, x, y, None, SeriesLabelPosition::MiddleRight))

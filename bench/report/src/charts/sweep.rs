@@ -1,5 +1,5 @@
-//! Throughput, or the median latency under an open loop, over a parameter that varies: the number of replicas, for example. The same run
-//! yields the same bytes.
+//! Throughput, or the median latency under an open loop, over a parameter that varies: the number of replicas, for example. If a system
+//! is eventually consistent, the visibility of writes stands below it. The same run yields the same bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use super::{
     lines::{self, Axis},
 };
 use crate::{
-    Cell,
+    Cell, Verdict,
     capacity::Objective,
     numbers::{count, nanoseconds},
     ratios::Metric,
@@ -34,9 +34,15 @@ pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
             (Metric::P50, "median response time", nanoseconds)
         };
     let lines = lines::lines(&cells, place, |cell| metric.of(cell));
-    let (x, y) =
-        (Axis { title: (*parameter).to_owned(), form: count }, Axis { title: title.to_owned(), form });
-    if lines.is_empty() { Ok(None) } else { lines::draw(&lines, &x, &y, None).map(Some) }
+    if lines.is_empty() {
+        return Ok(None);
+    }
+    let mut figures = vec![(lines, Axis { title: title.to_owned(), form })];
+    let visible = lines::lines(&cells, place, |cell| cell.visible_ns.p99.map(|ns| ns as f64));
+    if !visible.is_empty() && cells.iter().any(|cell| cell.verdict == Verdict::Converged) {
+        figures.push((visible, Axis { title: "p99 of visibility".to_owned(), form: nanoseconds }));
+    }
+    lines::draw_stacked(&figures, &Axis { title: (*parameter).to_owned(), form: count }).map(Some)
 }
 
 /// The parameter and its value in a part of a cell's name, such as `replicas=5` or `load=closed:64`. The rates of open loops have
@@ -63,5 +69,20 @@ mod tests {
             draw(&[cell("cell/raft.batching=true"), cell("cell/raft.batching=false")]).unwrap().is_none()
         );
         assert!(draw(&[cell("cell/replicas=3")]).unwrap().is_none());
+    }
+
+    #[test]
+    fn the_chart_of_an_eventually_consistent_system_also_shows_visibility() {
+        let chart = |verdict| {
+            let cells = [10, 100].map(|interval_ms| {
+                let mut cell = cell_of("gossip", 1, 1_000.0);
+                cell.visible_ns.p99 = Some(interval_ms * 1_000_000);
+                Cell { cell: format!("cell/gossip.round_interval_ms={interval_ms}"), verdict, ..cell }
+            });
+            draw(&cells).unwrap().unwrap()
+        };
+        let both = chart(Verdict::Converged);
+        assert!(both.contains("operations per second") && both.contains("p99 of visibility"), "{both}");
+        assert!(!chart(Verdict::Linearizable).contains("visibility"));
     }
 }

@@ -11,9 +11,9 @@ use jiff::Timestamp;
 use proptest::{collection, option, prelude::*, sample};
 
 use crate::{
-    Cell, Clock, Code, CpuByRole, Design, Durability, FaultEffect, Freshness, Gossip, Health, LatencyKind,
-    LatencyRecord, Machine, Manifest, Quantiles, Quartet, Reason, RunWriter, Slice, Status, Validity,
-    Verdict,
+    Cell, Clock, Code, Convergence, CpuByRole, Design, Durability, FaultEffect, Freshness, Gossip, Health,
+    LatencyKind, LatencyRecord, Machine, Manifest, Quantiles, Quartet, Reason, RunWriter, Slice, Status,
+    Validity, Verdict,
     capacity::{OBJECTIVE, name_at},
     manifest::{FORMAT, Summary},
     ratios::FLOOR,
@@ -52,6 +52,8 @@ pub(crate) fn cell() -> Cell {
         throughput_per_s: Some(12_300.0),
         response_ns: latency,
         service_ns: latency,
+        visible_ns: Quantiles::default(),
+        convergence: Convergence::default(),
         lag_ns: Quantiles {
             p50: Some(0),
             p90: Some(0),
@@ -215,6 +217,13 @@ pub(crate) fn any_cell() -> impl Strategy<Value = Cell> {
             lag_ns: latency[2],
             hand_off_ns: latency[3],
             freed_ns: latency[4],
+            visible_ns: latency[3],
+            convergence: Convergence {
+                copies_at_acknowledgement: rates.3,
+                after_load_ns: latency[4].p50,
+                after_fault_ns: latency[4].max,
+                overwritten: rates.4,
+            },
             freshness: Freshness {
                 promise: rest.1.map(|_| "no lost update".into()),
                 stale: rates.3,

@@ -5,7 +5,7 @@
 
 use qlab_gossip::membership::{Health, Incarnation};
 use qlab_gossip::store::Entry;
-use qlab_gossip::{Actor, Config, Gossip};
+use qlab_gossip::{Actor, Config, Gossip, Node};
 use qlab_kernel::{NodeId, Time};
 
 use super::{Laws, ObservedBurst, Verdict, Violation, broken};
@@ -27,13 +27,23 @@ impl Laws<Gossip> for GossipLaws {
     }
 
     fn after_burst(&mut self, burst: &ObservedBurst<'_, Gossip>) -> Verdict {
-        let membership = burst.core.node().membership();
-        let highest = &mut self.incarnations[usize::from(burst.node.0)];
+        self.check_incarnations(burst.node, burst.core.node())
+    }
+
+    fn missing(&mut self, replicas: &[(NodeId, Time, &Gossip)]) -> Result<Option<String>, Violation> {
+        self.compare(&replicas.iter().map(|(id, _, core)| (*id, core.node())).collect::<Vec<_>>())
+    }
+}
+
+impl GossipLaws {
+    /// Checks a node after a burst.
+    pub(super) fn check_incarnations(&mut self, node: NodeId, core: &Node) -> Verdict {
+        let membership = core.membership();
+        let highest = &mut self.incarnations[usize::from(node.0)];
         *highest = membership.incarnation().max(*highest);
         for (other, highest) in (0..).map(NodeId).zip(&self.incarnations) {
             let incarnation = membership.state(other).incarnation;
             if incarnation > *highest {
-                let node = burst.node;
                 broken(
                     INCARNATION,
                     format!("{node} has {incarnation:?} for {other}, whose highest one is {highest:?}"),
@@ -43,9 +53,10 @@ impl Laws<Gossip> for GossipLaws {
         Ok(())
     }
 
-    fn missing(&mut self, replicas: &[(NodeId, Time, &Gossip)]) -> Result<Option<String>, Violation> {
-        let [(first, _, reference), others @ ..] = replicas else { return Ok(None) };
-        for (node, _, other) in others {
+    /// Why the running nodes have not converged yet; `None` if they have.
+    pub(super) fn compare(&self, replicas: &[(NodeId, &Node)]) -> Result<Option<String>, Violation> {
+        let [(first, reference), others @ ..] = replicas else { return Ok(None) };
+        for (node, other) in others {
             if summaries(other) != summaries(reference) {
                 return Ok(Some(format!("the digests of {first} and {node} differ")));
             }
@@ -60,16 +71,14 @@ impl Laws<Gossip> for GossipLaws {
         }
         Ok(self.wrong_health(replicas))
     }
-}
 
-impl GossipLaws {
     /// Finds a running node that is not considered alive, or a stopped one that is not considered dead.
-    fn wrong_health(&self, replicas: &[(NodeId, Time, &Gossip)]) -> Option<String> {
-        for (node, _, core) in replicas {
+    fn wrong_health(&self, replicas: &[(NodeId, &Node)]) -> Option<String> {
+        for (node, core) in replicas {
             for other in (0..self.incarnations.len()).map(|other| NodeId(other as u16)) {
-                let runs = replicas.iter().any(|(running, _, _)| *running == other);
+                let runs = replicas.iter().any(|(running, _)| *running == other);
                 let expected = if runs { Health::Alive } else { Health::Dead };
-                let state = core.node().membership().state(other);
+                let state = core.membership().state(other);
                 if state.health != expected {
                     return Some(format!("{node} has {state:?} for {other}, which is {expected:?}"));
                 }
@@ -79,16 +88,16 @@ impl GossipLaws {
     }
 }
 
-fn summaries(core: &Gossip) -> Vec<qlab_gossip::digest::Summary> {
-    core.node().store().digest(Actor::MIN, usize::MAX).summaries
+fn summaries(core: &Node) -> Vec<qlab_gossip::digest::Summary> {
+    core.store().digest(Actor::MIN, usize::MAX).summaries
 }
 
-fn entries(core: &Gossip) -> Vec<(Actor, &Entry)> {
-    core.node().store().entries().collect()
+fn entries(core: &Node) -> Vec<(Actor, &Entry)> {
+    core.store().entries().collect()
 }
 
-fn objects(core: &Gossip) -> Vec<u8> {
+fn objects(core: &Node) -> Vec<u8> {
     let mut bytes = Vec::new();
-    core.node().encode_objects(&mut bytes);
+    core.encode_objects(&mut bytes);
     bytes
 }

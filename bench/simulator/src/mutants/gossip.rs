@@ -1,11 +1,26 @@
-//! Gossip, its membership protocol and its objects. Entries that stay different break C6 if the digests of the nodes are equal,
+//! Gossip: the store, its membership protocol and its objects. Replicas that never become equal break L. Entries that stay different break C6 if the digests of the nodes are equal,
 //! and L if the digests differ.
 
-use qlab_gossip::Gossip;
+use qlab_gossip::GossipStore;
 
 use crate::mutants::{Mutant, mutant};
 
-pub(crate) const MUTANTS: &[Mutant<Gossip>] = &[
+pub(crate) const MUTANTS: &[Mutant<GossipStore>] = &[
+    // The store.
+    mutant("gossip: a read returns the value of another key", &["E2"]),
+    mutant("gossip: a write is acknowledged before it is durable", &["E3"]).within(1_000),
+    mutant("gossip: a restart forgets the rewritten registers", &["E3", "L"]).within(1_000),
+    mutant("gossip: the write that arrives last wins", &["L", "E3"]),
+    mutant("gossip: a write spreads before it is durable", &["L", "E3"]).within(1_000),
+    mutant("gossip: every batch carries the sender's knowledge", &["L"]),
+    mutant("gossip: a gap in an exchange is not noticed", &["L"]),
+    mutant("gossip: a cursor of an earlier life counts", &["L"]).within(1_000),
+    mutant("gossip: the clock ignores the timestamps of peers", &["panic"]),
+    mutant("gossip: a rewrite leaves out the knowledge", &["L", "E3"]).within(1_000),
+    mutant("gossip: a tombstone is removed before all replicas have it", &["L", "E3"]),
+    mutant("gossip: a tombstone is removed before concurrent writes have arrived", &["L", "E3"])
+        .within(1_000),
+    // Objects and membership.
     mutant("crdt: a merge sums the counters", &["C2"]),
     mutant("crdt: a removal also removes concurrent additions", &["C2"]),
     mutant("crdt: dots are reused after a restart", &["C2"]),

@@ -1,24 +1,66 @@
-//! Gossip: nodes write by themselves, and must reach the same state.
+//! Gossip: clients use the store, nodes write objects by themselves, and all must reach the same state.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use qlab_gossip::{Config, Exchange, Gossip, Operation};
+use qlab_gossip::{Config, Exchange, Gossip, GossipStore, Node, Operation, kv};
 use qlab_kernel::Time;
+use qlab_parts::Limits;
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
+use super::registers::limits;
 use super::{Subject, pick};
 use crate::laws::gossip::GossipLaws;
+use crate::laws::gossip_store::GossipStoreLaws;
 #[cfg(feature = "mutants")]
 use crate::mutants::{self, Mutant};
 use crate::schedule::Schedule;
 
-impl Subject for Gossip {
-    type Laws = GossipLaws;
+/// Least upper end of the time between two actions.
+const THINK_MAX_MIN: Duration = Duration::from_millis(50);
+
+impl Subject for GossipStore {
+    type Laws = GossipStoreLaws;
 
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::GOSSIP;
+
+    const COMPARES: bool = false;
+
+    const LOCAL_SESSIONS: bool = true;
+
+    const LINEARIZABLE: bool = false;
+
+    const ACTS: bool = true;
+
+    /// Batches and windows are small, so that exchanges have several batches and slow the clients. The store never fills: the
+    /// laws are about the state in which replicas end.
+    fn config(chance: &mut Pcg32, nodes: usize) -> kv::Config {
+        kv::Config {
+            node: Gossip::config(chance, nodes),
+            batch_bytes: pick(chance, &[1, 300, 128 << 10]),
+            window_bytes: pick(chance, &[1, 1000, 4 << 20]),
+            limits: Limits { store_bytes_max: Limits::default().store_bytes_max, ..limits(chance) },
+        }
+    }
+
+    fn convergence_timeout(config: &kv::Config) -> Duration {
+        Gossip::convergence_timeout(&config.node)
+    }
+
+    /// Writes are about as frequent as rounds, so that a lost one is not always overwritten.
+    fn adapt(schedule: &mut Schedule) {
+        schedule.conditions.think_max = schedule.conditions.think_max.max(THINK_MAX_MIN);
+    }
+
+    fn act(core: &mut Self, now: Time, chance: &mut Pcg32) {
+        operate(core.node_mut(), now, chance);
+    }
+}
+
+impl Subject for Gossip {
+    type Laws = GossipLaws;
 
     const ACTS: bool = true;
 
@@ -49,30 +91,34 @@ impl Subject for Gossip {
     /// There are no clients. Writes are less frequent than rounds, so that they can be told apart.
     fn adapt(schedule: &mut Schedule) {
         schedule.clients = 0;
-        schedule.conditions.think_max = schedule.conditions.think_max.max(Duration::from_millis(50));
+        schedule.conditions.think_max = schedule.conditions.think_max.max(THINK_MAX_MIN);
     }
 
     fn act(core: &mut Self, now: Time, chance: &mut Pcg32) {
-        let some_bytes = |chance: &mut Pcg32| Bytes::from(vec![chance.random_range(0..20_u8); 30]);
-        let name = Bytes::from_static(b"object");
-        let node = core.node_mut();
-        // An operation is refused if it does not fit any more. The laws are about accepted ones.
-        let _ = match chance.random_range(0..11) {
-            0 => node.operate(&name, Operation::Grow(some_bytes(chance))),
-            1 => node.operate(&name, Operation::Count(chance.random_range(0..9))),
-            2 => node.operate(&name, Operation::Increment(chance.random_range(0..9))),
-            3 => node.operate(&name, Operation::Decrement(chance.random_range(0..9))),
-            4 => node.operate(&name, Operation::WriteLast { time: now.0, value: some_bytes(chance) }),
-            5 => node.operate(&name, Operation::Write(some_bytes(chance))),
-            6 => node.operate(&name, Operation::Add(some_bytes(chance))),
-            7 => node.operate(&name, Operation::Remove(some_bytes(chance))),
-            8 => node.delete(now, own_name(chance)),
-            _ => {
-                let name = own_name(chance);
-                node.set(name, some_bytes(chance))
-            }
-        };
+        operate(core.node_mut(), now, chance);
     }
+}
+
+/// A random operation on an object.
+fn operate(node: &mut Node, now: Time, chance: &mut Pcg32) {
+    let some_bytes = |chance: &mut Pcg32| Bytes::from(vec![chance.random_range(0..20_u8); 30]);
+    let name = Bytes::from_static(b"object");
+    // An operation is refused if it does not fit any more. The laws are about accepted ones.
+    let _ = match chance.random_range(0..11) {
+        0 => node.operate(&name, Operation::Grow(some_bytes(chance))),
+        1 => node.operate(&name, Operation::Count(chance.random_range(0..9))),
+        2 => node.operate(&name, Operation::Increment(chance.random_range(0..9))),
+        3 => node.operate(&name, Operation::Decrement(chance.random_range(0..9))),
+        4 => node.operate(&name, Operation::WriteLast { time: now.0, value: some_bytes(chance) }),
+        5 => node.operate(&name, Operation::Write(some_bytes(chance))),
+        6 => node.operate(&name, Operation::Add(some_bytes(chance))),
+        7 => node.operate(&name, Operation::Remove(some_bytes(chance))),
+        8 => node.delete(now, own_name(chance)),
+        _ => {
+            let name = own_name(chance);
+            node.set(name, some_bytes(chance))
+        }
+    };
 }
 
 fn own_name(chance: &mut Pcg32) -> Bytes {

@@ -25,7 +25,7 @@ const SMALL_STATE_BYTES: usize = 1 << 10;
 /// Limits for the state of a replica, in bytes.
 const STATE_BYTES_MAX: &[usize] = &[SMALL_STATE_BYTES, 4 << 30, 4 << 30, 4 << 30, 4 << 30, 4 << 30];
 
-fn limits(chance: &mut Pcg32) -> Limits {
+pub(super) fn limits(chance: &mut Pcg32) -> Limits {
     Limits {
         commands_max: pick(chance, &[1, 4, 1 << 15]),
         sessions_max: pick(chance, &[3, 16, SESSIONS_MAX]),

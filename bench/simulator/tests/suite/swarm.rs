@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use qlab_clocks::sync::Clock;
-use qlab_gossip::Gossip;
+use qlab_gossip::GossipStore;
 use qlab_kernel::Protocol;
 use qlab_machines::MachineKind;
 use qlab_node::systems::{self, Keys, Leader, System};
@@ -135,12 +135,17 @@ fn swarm_without_leader<S: Subject>() {
 
 #[test]
 fn gossip_breaks_no_law_in_a_swarm_and_every_fault_and_event_occurs() {
-    let summary = swarm::<Gossip>(0..300);
-    // Datagrams overtake each other in any weather.
-    expect_faults_except::<Gossip>(&["reorder"], &summary);
-    let events =
-        ["acted by itself", "ended by its disk", "refused a damaged journal", "started from a journal"];
-    expect_events::<Gossip>(&summary, &events);
+    let summary = swarm::<GossipStore>(0..300);
+    expect_faults_except::<GossipStore>(&[], &summary);
+    let events = [
+        "acted by itself",
+        "compacted its log",
+        "sessions expired",
+        "ended by its disk",
+        "refused a damaged journal",
+        "started from a journal",
+    ];
+    expect_events::<GossipStore>(&summary, &events);
 }
 
 #[test]

@@ -85,6 +85,10 @@ pub struct Fleet {
     removals: Vec<Option<String>>,
     /// Shares of processor time used by other programs, as other host machines have reported them since they were asked.
     foreign_shares: Vec<Option<f64>>,
+    /// The replicas report the versions of one key in so many; of none if it is 0.
+    tracked_one_in: u32,
+    /// Number of replicas, the last ones, that clients are not told of.
+    hidden: usize,
 }
 
 /// A host machine of replicas.
@@ -159,6 +163,8 @@ impl Fleet {
             reports,
             removals: Vec::new(),
             foreign_shares: Vec::new(),
+            tracked_one_in: 0,
+            hidden: 0,
         };
         for (node, identity) in identities.iter().enumerate() {
             fleet.spawn(node, Some(identity.to_pem()))?;
@@ -173,9 +179,20 @@ impl Fleet {
         Ok(fleet)
     }
 
+    /// Clients are not told of the last replicas.
+    pub const fn hide_from_clients(&mut self, replicas: usize) {
+        self.hidden = replicas;
+    }
+
+    /// Every replica reports the versions of one key in `one_in` from now on, also after a restart.
+    pub fn track(&mut self, one_in: u32) -> anyhow::Result<()> {
+        self.tracked_one_in = one_in;
+        self.serving().into_iter().try_for_each(|node| self.order(node, &Order::Track { one_in }))
+    }
+
     /// What a client must know of the cluster.
     pub fn contact(&self) -> Contact {
-        let keys = self.configs[0].replicas.iter().copied();
+        let keys = self.configs[0].replicas.iter().copied().take(self.replicas() - self.hidden);
         Contact {
             cluster: self.configs[0].cluster.clone(),
             replicas: keys.zip(self.addresses.iter().copied()).collect(),
@@ -419,7 +436,8 @@ impl Fleet {
 
     fn send_addresses(&mut self, node: usize) -> anyhow::Result<()> {
         self.replicas[node].condition = Condition::Recovering;
-        self.order(node, &Order::Start { addresses: self.addresses.clone() })
+        self.order(node, &Order::Start { addresses: self.addresses.clone() })?;
+        self.order(node, &Order::Track { one_in: self.tracked_one_in })
     }
 
     fn await_status(&mut self, node: usize) -> anyhow::Result<Status> {

@@ -23,4 +23,49 @@ pub struct Used {
     pub decisions: Option<u64>,
     /// Round trips to a quorum for these decisions.
     pub round_trips: Option<u64>,
+    /// Commands that it answered without a log.
+    pub replies: u64,
+}
+
+impl Used {
+    /// The growth since an earlier reading.
+    #[must_use]
+    pub fn since(&self, before: &Self) -> Self {
+        let growth = |of: fn(&Self) -> Option<u64>| Some(of(self)?.saturating_sub(of(before)?));
+        Self {
+            cpu_us: self.cpu_us.saturating_sub(before.cpu_us),
+            // A replica that led for a part of the time counts neither as leader nor as follower.
+            leads: self.leads.filter(|leads| before.leads == Some(*leads)),
+            syncs: growth(|used| used.syncs),
+            // A maximum that did not grow is from before.
+            slowest_write_ns: self
+                .slowest_write_ns
+                .filter(|_| self.slowest_write_ns > before.slowest_write_ns),
+            messages: growth(|used| used.messages),
+            bytes: growth(|used| used.bytes),
+            signatures: growth(|used| used.signatures),
+            repairs: growth(|used| used.repairs),
+            decisions: growth(|used| used.decisions),
+            round_trips: growth(|used| used.round_trips),
+            replies: self.replies.saturating_sub(before.replies),
+        }
+    }
+
+    /// A share of all sums.
+    #[must_use]
+    pub fn scaled(&self, share: f64) -> Self {
+        let part = |sum: u64| (sum as f64 * share).round() as u64;
+        Self {
+            cpu_us: part(self.cpu_us),
+            syncs: self.syncs.map(part),
+            messages: self.messages.map(part),
+            bytes: self.bytes.map(part),
+            signatures: self.signatures.map(part),
+            repairs: self.repairs.map(part),
+            decisions: self.decisions.map(part),
+            round_trips: self.round_trips.map(part),
+            replies: part(self.replies),
+            ..*self
+        }
+    }
 }

@@ -4,7 +4,7 @@ use qlab_node::clock::Oscillator;
 use qlab_node::control::Order;
 use serde::Deserialize;
 
-use super::{Point, in_range};
+use super::{Kind, Point, in_range};
 
 /// The oscillators of the clocks that follow references, in turn: how far ahead they start in milliseconds, and how much too fast
 /// they are in parts per million.
@@ -31,7 +31,7 @@ pub struct ClockSetup {
     /// Number of threads that keep the processors busy.
     pub busy_threads: u32,
     /// Whether followers are cut off from all other replicas for a third of the time.
-    pub isolated: bool,
+    isolated: bool,
 }
 
 impl Default for ClockSetup {
@@ -67,15 +67,16 @@ impl ClockSetup {
         in_range("busy_threads", self.busy_threads.into(), (0.0, 64.0))
     }
 
-    /// Whether links must be emulated.
-    pub const fn has_link(&self) -> bool {
-        self.delay_ms + self.jitter_ms > 0 || self.loss_percent > 0 || self.isolated
+    /// The order that gives the links their condition outside faults; `None` if they are undisturbed then.
+    pub(super) fn usual_links(&self) -> Option<Order> {
+        let Self { delay_ms, jitter_ms, loss_percent, .. } = *self;
+        let order = Order::Link { delay_ms, jitter_ms, loss: f64::from(loss_percent) / 100.0 };
+        (delay_ms + jitter_ms > 0 || loss_percent > 0).then_some(order)
     }
 
-    /// The order for the links of a replica, which may be cut off.
-    pub fn link(&self, is_cut: bool) -> Order {
-        let loss = if is_cut { 1.0 } else { f64::from(self.loss_percent) / 100.0 };
-        Order::Link { delay_ms: self.delay_ms, jitter_ms: self.jitter_ms, loss }
+    /// The faults of the middle third of the window.
+    pub fn faults(&self) -> Vec<Kind> {
+        self.isolated.then_some(Kind::Isolate { from: self.references as u16 }).into_iter().collect()
     }
 
     /// The oscillators of all replicas, in the order of their numbers: references first. `now_ns` returns what the clock of a replica's

@@ -245,9 +245,10 @@ impl DraftCell {
     /// is checked later, for the whole cell.
     fn check_parameters(&self) -> Result<(), PlanError> {
         let systems = self.systems();
-        let is_foreign = |key: &str| {
-            systems.iter().all(|system| system.parse::<System>().is_ok_and(|system| !system.has(key)))
-        };
+        let is_simulated = self.parameters.contains_key("gossip.simulated_nodes");
+        let has = |system: System, key: &str| system.has(key, is_simulated && system == System::GOSSIP);
+        let is_foreign =
+            |key: &str| systems.iter().all(|system| system.parse().is_ok_and(|system| !has(system, key)));
         for (key, given) in &self.parameters {
             let Some((system, switch)) = key.split_once('.') else {
                 if is_foreign(key) {
@@ -302,7 +303,7 @@ impl DraftCell {
             expanded = next;
         }
         for point in &mut expanded {
-            point.choose_defaults(|key| self.parameters.contains_key(key));
+            point.choose_defaults(|key| self.parameters.contains_key(key), &self.systems());
             point
                 .complete()
                 .map_err(|reason| invalid(place(), &format!("cell {:?}: {reason}", self.name)))?;

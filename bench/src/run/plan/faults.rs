@@ -44,6 +44,18 @@ pub enum Kind {
     /// The leader becomes Byzantine, and remains so if it loses leadership. The messages that it has sent stay effective after
     /// the fault, so it counts as faulty for the rest of the run.
     Byzantine(Behaviour),
+    /// The last replicas are killed for good: the option `gossip.kills`.
+    Crash {
+        /// Their number.
+        replicas: u16,
+    },
+    /// The two halves of the replicas are cut off from each other: the option `gossip.partition`.
+    Split,
+    /// Replicas lose every datagram that they send: the option `clock.isolated`.
+    Isolate {
+        /// The first of these replicas; all later ones follow.
+        from: u16,
+    },
 }
 
 /// The role of the replica that a fault strikes, at the time of the strike.
@@ -57,7 +69,7 @@ pub enum Role {
 }
 
 impl Kind {
-    /// Every name. A kind with several names is written by the first one.
+    /// Every name that a schedule may have. A kind with several names is written by the first one.
     pub const NAMES: [(&'static str, Self); 19] = [
         ("kill-leader", Self::Kill(Role::Leader)),
         ("kill-follower", Self::Kill(Role::Follower)),
@@ -82,22 +94,31 @@ impl Kind {
 
     /// The name in plans, files and tables.
     pub fn name(self) -> &'static str {
-        let named = Self::NAMES.iter().find(|(_, kind)| *kind == self);
-        named.expect("every kind has a name").0
+        match self {
+            Self::Crash { .. } => "gossip.kills",
+            Self::Split => "gossip.partition",
+            Self::Isolate { .. } => "clock.isolated",
+            _ => Self::NAMES.iter().find(|(_, kind)| *kind == self).expect("every other kind has a name").0,
+        }
     }
 
-    /// The role that it strikes; `None` if it strikes every link.
+    /// The role that it strikes; `None` if it strikes every link, or replicas by their numbers.
     pub fn role(self) -> Option<Role> {
         match self {
             Self::Kill(role) | Self::Pause(role) | Self::Partition(role) | Self::SlowDisk(role) => Some(role),
             Self::Transfer | Self::Byzantine(_) => Some(Role::Leader),
-            Self::Loss | Self::Delay | Self::Overload => None,
+            Self::Loss
+            | Self::Delay
+            | Self::Overload
+            | Self::Crash { .. }
+            | Self::Split
+            | Self::Isolate { .. } => None,
         }
     }
 
     /// Whether links must be emulated for it.
     fn needs_links(self) -> bool {
-        matches!(self, Self::Partition(_) | Self::Loss | Self::Delay)
+        matches!(self, Self::Partition(_) | Self::Loss | Self::Delay | Self::Split | Self::Isolate { .. })
     }
 }
 
@@ -170,7 +191,7 @@ impl Schedule {
 
     /// Whether a replica is killed, which resets its counters.
     pub fn kills(&self) -> bool {
-        self.faults.iter().any(|fault| matches!(fault.kind, Kind::Kill(_)))
+        self.faults.iter().any(|fault| matches!(fault.kind, Kind::Kill(_) | Kind::Crash { .. }))
     }
 
     /// Whether a replica becomes Byzantine.
@@ -229,6 +250,12 @@ impl Schedule {
 impl From<Fault> for Schedule {
     fn from(fault: Fault) -> Self {
         Self { faults: vec![fault] }
+    }
+}
+
+impl FromIterator<Fault> for Schedule {
+    fn from_iter<I: IntoIterator<Item = Fault>>(faults: I) -> Self {
+        Self { faults: faults.into_iter().collect() }
     }
 }
 

@@ -1,17 +1,27 @@
 //! The parameters of gossip in a plan, besides those of all cells.
+//!
+//! Gossip serves the same loads as every other store. A *study* is a cell that measures only how single updates spread: it compares
+//! gossip with no other store, and has only the keys [`STUDY_KEYS`], with few small updates at equal intervals. Each update has a
+//! key of its own, and the replicas may share host machines.
 
 use std::ops::Range;
 
 use qlab_gossip::Exchange;
+use qlab_loadgen::arrivals::{Load as Offered, Spacing};
+use qlab_node::control::Order;
 use serde::Deserialize;
 
-use qlab_loadgen::arrivals::{Load as Offered, Spacing};
+use super::{Kind, Load, Point, in_range};
 
-use super::{Load, Point, in_range};
-
-/// Range of an update's size in bytes; the smallest one holds its number.
-const UPDATE_BYTES: (u32, u32) = (8, 512);
-/// Highest number of updates per second.
+/// The parameters that a study has besides those of every system.
+pub(super) const STUDY_KEYS: [&str; 2] = ["value_bytes", "load"];
+/// The load of a study unless the plan names one.
+pub(super) const STUDY_LOAD: Load =
+    Load::Offered(Offered::Open { rate_per_s: 10.0, spacing: Spacing::Constant });
+/// Bytes of an update of a study: unless the plan names them, and at most.
+pub(super) const UPDATE_BYTES: u32 = 32;
+const UPDATE_BYTES_MAX: u32 = 512;
+/// Highest number of updates per second in a study.
 const UPDATES_PER_S_MAX: f64 = 10_000.0;
 
 /// The table `[cell.gossip]` of a plan.
@@ -30,13 +40,16 @@ pub struct GossipSetup {
     /// Number of nodes that are killed after a third of the time.
     kills: u32,
     /// Whether the two halves are partitioned from each other for a third of the time.
-    pub partition: bool,
+    partition: bool,
     /// Percentage of datagrams that are lost.
     pub loss_percent: u32,
     /// Number of nodes in simulated worlds, which then replace the processes; 0 for processes.
     pub simulated_nodes: u32,
     /// Number of periods in which simulated nodes probe each other, to count false suspicions.
     pub simulated_periods: u32,
+    /// Whether the cell is a study.
+    #[serde(skip)]
+    pub is_study: bool,
 }
 
 impl Default for GossipSetup {
@@ -52,11 +65,17 @@ impl Default for GossipSetup {
             loss_percent: 0,
             simulated_nodes: 0,
             simulated_periods: 0,
+            is_study: false,
         }
     }
 }
 
 impl GossipSetup {
+    /// The defaults, for a study or for another cell.
+    pub(super) fn new(is_study: bool) -> Self {
+        Self { is_study, ..Self::default() }
+    }
+
     /// The options of the protocol.
     pub fn options(&self) -> toml::Table {
         let integer = |value: u64| toml::Value::Integer(value.cast_signed());
@@ -87,29 +106,43 @@ impl GossipSetup {
             let has_faults = self.kills > 0 || self.partition;
             return if has_faults { Err("simulated nodes have no faults but losses".into()) } else { Ok(()) };
         }
-        in_range("replicas", point.replicas.into(), (2.0, 63.0))?;
+        if self.is_study {
+            in_range("replicas", point.replicas.into(), (2.0, 63.0))?;
+        }
         in_range("kills", self.kills.into(), (0.0, f64::from(point.replicas - 1)))?;
-        in_range("value_bytes", point.value_bytes.into(), (UPDATE_BYTES.0.into(), UPDATE_BYTES.1.into()))?;
-        updates_per_s(point).map(drop)
+        let has_faults = !self.faults().is_empty() || self.loss_percent > 0;
+        if has_faults && !point.faults.is_empty() {
+            return Err("faults cannot be combined with the options kills, partition and loss_percent: choose one way".into());
+        }
+        if self.kills > 0 && point.placement.is_some() {
+            return Err(
+                "sites cannot be combined with the option kills: use faults, such as kill-follower@2s".into(),
+            );
+        }
+        Ok(())
+    }
+
+    /// The order that gives the links their condition outside faults; `None` if they are undisturbed then.
+    pub(super) fn usual_links(&self) -> Option<Order> {
+        let loss = f64::from(self.loss_percent) / 100.0;
+        (self.loss_percent > 0).then_some(Order::Link { delay_ms: 0, jitter_ms: 0, loss })
+    }
+
+    /// The faults that begin after a third of the window.
+    pub fn faults(&self) -> Vec<Kind> {
+        let crash = (self.kills > 0).then_some(Kind::Crash { replicas: self.kills as u16 });
+        crash.into_iter().chain(self.partition.then_some(Kind::Split)).collect()
     }
 
     /// The nodes that will be killed: those with the highest numbers. No update is written there, because an update that only
     /// killed nodes hold is lost.
     pub fn victims(&self, point: &Point) -> Range<u16> {
-        (point.replicas - self.kills) as u16..point.replicas as u16
+        point.replicas.saturating_sub(self.kills) as u16..point.replicas as u16
     }
 }
 
-/// Updates per second that the load offers.
-pub fn updates_per_s(point: &Point) -> Result<f64, String> {
-    match point.load {
-        Load::Offered(Offered::Open { rate_per_s, spacing: Spacing::Constant })
-            if rate_per_s <= UPDATES_PER_S_MAX =>
-        {
-            Ok(rate_per_s)
-        }
-        load => Err(format!(
-            "load {load} does not fit gossip: write open:RATE/constant with at most {UPDATES_PER_S_MAX} updates per second"
-        )),
-    }
+/// Whether a study can have this load and these values.
+pub(super) fn suits_a_study(load: Load, value_bytes: u32) -> bool {
+    let is_even = matches!(load, Load::Offered(Offered::Open { spacing: Spacing::Constant, .. }));
+    is_even && load.rate_per_s() <= Some(UPDATES_PER_S_MAX) && value_bytes <= UPDATE_BYTES_MAX
 }

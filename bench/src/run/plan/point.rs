@@ -8,8 +8,10 @@ use qlab_report::capacity::{OBJECTIVE, Objective, name_at};
 use qlab_report::{Durability, OVERLOAD_KIND, Verdict};
 
 use qlab_machines::MachineKind;
-use qlab_node::systems::{self, About, Keys, Leader, Raft, Unreplicated};
+use qlab_node::control::Order;
+use qlab_node::systems::{self, About, Eventual, GossipStore, Keys, Leader, Raft, Unreplicated};
 
+use super::gossip::{STUDY_KEYS, STUDY_LOAD, UPDATE_BYTES, suits_a_study};
 use super::{
     ClockSetup, Fault, GossipSetup, Kind, Load, Machine, Placement, Scalar, Schedule, Sites, option_value,
 };
@@ -96,7 +98,7 @@ pub enum Subject {
     /// How it serves clients, under a load.
     #[default]
     Service,
-    /// How updates spread among nodes that gossip.
+    /// The same for gossip, and how updates spread among its nodes.
     Gossip(GossipSetup),
     /// How accurate synchronised clocks are.
     Clocks(ClockSetup),
@@ -146,6 +148,8 @@ impl System {
     pub const DEFAULT: Self = Self(&<Raft as systems::System>::ABOUT);
     /// The unreplicated server, with which replication is compared.
     pub const FLOOR: Self = Self(&<Unreplicated as systems::System>::ABOUT);
+    /// The store that gossips.
+    pub const GOSSIP: Self = Self(&<GossipStore as systems::System>::ABOUT);
 
     /// The faults that the system with this name tolerates, in words; empty for an unknown system.
     pub fn tolerates(name: &str) -> String {
@@ -190,12 +194,11 @@ impl System {
         self.0.keys == Keys::Siblings
     }
 
-    /// Whether a parameter of a cell has a meaning for it.
-    pub fn has(self, key: &str) -> bool {
-        match self.name() {
-            "gossip" => ["value_bytes", "load"].contains(&key) || COMMON_KEYS.contains(&key),
-            "clock" => COMMON_KEYS.contains(&key),
-            _ => true,
+    /// Whether a parameter of a cell has a meaning for it, in a study of gossip or elsewhere.
+    pub(super) fn has(self, key: &str, is_study: bool) -> bool {
+        match self.0.keys {
+            Keys::Nothing => COMMON_KEYS.contains(&key),
+            _ => !is_study || STUDY_KEYS.contains(&key) || COMMON_KEYS.contains(&key),
         }
     }
 
@@ -265,21 +268,55 @@ impl fmt::Display for KeyDistribution {
 }
 
 impl Point {
+    /// Whether a parameter of a cell has a meaning for it.
+    pub fn has(&self, key: &str) -> bool {
+        self.system.has(key, self.is_study())
+    }
+
+    /// Whether it is a study of how single updates spread by gossip.
+    pub const fn is_study(&self) -> bool {
+        matches!(&self.subject, Subject::Gossip(setup) if setup.is_study)
+    }
+
+    /// Whether clients send requests.
+    pub fn has_load(&self) -> bool {
+        self.has("load")
+    }
+
+    /// Whether it measures how a system serves its clients.
+    pub fn is_service(&self) -> bool {
+        self.has_load() && !self.is_study()
+    }
+
+    /// The promise of its store, if that is eventually consistent and its options are valid.
+    pub fn eventual(&self) -> Option<Eventual> {
+        systems::eventual(self.system.name(), &self.options(), self.replicas as usize).ok().flatten()
+    }
+
+    /// The order that gives the links their condition outside faults; `None` if they are undisturbed then.
+    pub fn usual_links(&self) -> Option<Order> {
+        match &self.subject {
+            Subject::Service => None,
+            Subject::Gossip(setup) => setup.usual_links(),
+            Subject::Clocks(setup) => setup.usual_links(),
+        }
+    }
+
     /// Whether it can be measured on several host machines.
     pub fn can_use_hosts(&self) -> bool {
         self.system != System::ETCD && !self.subject.is_simulated()
     }
 
-    /// Place of a replica's host machine among `hosts`. Replicas that serve clients have one each. Nodes that gossip take turns. All
+    /// Place of a replica's host machine among `hosts`. Replicas that serve clients have one each. Those of a study take turns. All
     /// reference clocks are on the first one, where they show the same time, and the clocks that follow them take turns on the others.
     pub fn host_place(&self, node: usize, hosts: usize) -> usize {
         match &self.subject {
-            Subject::Service => node,
+            _ if self.is_service() => node,
             Subject::Clocks(setup) if hosts > 1 => {
                 let follower = node.checked_sub(setup.references as usize);
                 follower.map_or(0, |follower| 1 + follower % (hosts - 1))
             }
-            Subject::Gossip(_) | Subject::Clocks(_) => node % hosts,
+            _ => node % hosts,
         }
     }
 
@@ -358,21 +395,24 @@ impl Point {
         Ok(())
     }
 
-    /// Sets the system's own defaults for parameters that are not given.
-    pub(super) fn choose_defaults(&mut self, is_given: impl Fn(&str) -> bool) {
+    /// Sets the system's own defaults for parameters that are not given. `systems` are all that its cell measures.
+    pub(super) fn choose_defaults(&mut self, is_given: impl Fn(&str) -> bool, systems: &[String]) {
         let is_unset = |key| !is_given(key);
         match self.system.name() {
             _ if self.system.writes_once() && is_unset("key_distribution") => {
                 self.key_distribution = KeyDistribution::Fresh;
             }
             "gossip" => {
-                if is_unset("load") {
-                    let spacing = Spacing::Constant;
-                    self.load = Load::Offered(Offered::Open { rate_per_s: 10.0, spacing });
+                let load = if is_unset("load") { STUDY_LOAD } else { self.load };
+                let value_bytes = if is_unset("value_bytes") { UPDATE_BYTES } else { self.value_bytes };
+                let is_study = systems.iter().all(|system| ["gossip", "clock"].contains(&&system[..]))
+                    && Self::KEYS.iter().all(|key| is_unset(key) || self.system.has(key, true))
+                    && suits_a_study(load, value_bytes);
+                if is_study {
+                    (self.load, self.value_bytes, self.key_distribution) =
+                        (load, value_bytes, KeyDistribution::Fresh);
                 }
-                if is_unset("value_bytes") {
-                    self.value_bytes = 32;
-                }
+                self.subject = Subject::Gossip(GossipSetup::new(is_study));
             }
             // Clocks have nothing to keep.
             "clock" if is_unset("durability") => self.durability = Durability::Memory,
@@ -384,7 +424,7 @@ impl Point {
     /// that write fresh keys.
     pub fn preloads(&self) -> bool {
         self.machine.kind == MachineKind::Kv
-            && self.subject == Subject::Service
+            && self.is_service()
             && !self.system.writes_once()
             && self.key_distribution != KeyDistribution::Fresh
     }
@@ -399,7 +439,11 @@ impl Point {
         let of_sites = || self.placement.as_ref().map(|placement| placement.options(self.system));
         match &self.subject {
             Subject::Service => of_sites().into_iter().flatten().chain(self.own_switches()).collect(),
-            Subject::Gossip(setup) => setup.options(),
+            Subject::Gossip(setup) => {
+                let given = self.own_switches();
+                let of_sites = of_sites().into_iter().flatten().filter(|(name, _)| !given.contains_key(name));
+                setup.options().into_iter().chain(of_sites).collect()
+            }
             Subject::Clocks(setup) => setup.options(),
         }
     }
@@ -454,11 +498,20 @@ impl Point {
         }
         let own = format!("{}.", self.system);
         self.switches.retain(|name, _| name.starts_with(&own));
+        let is_study = self.is_study();
         self.subject = Subject::of(self.system.name(), self.own_switches())?;
+        if let Subject::Gossip(setup) = &mut self.subject {
+            setup.is_study = is_study || setup.simulated_nodes > 0;
+        }
+        self.place()?;
         match &self.subject {
             Subject::Service => {}
             Subject::Gossip(setup) => setup.check(self)?,
             Subject::Clocks(setup) => setup.check(self)?,
+        }
+        if let (true, Subject::Gossip(setup)) = (is_study, &self.subject) {
+            // One client for each node that survives, so that the updates begin at all of them in turn.
+            self.connections = setup.victims(self).start.into();
         }
         if self.system == System::ETCD && self.durability != Durability::Fdatasync {
             return Err(format!(
@@ -466,14 +519,16 @@ impl Point {
                 self.durability.name()
             ));
         }
+        if !self.has("faults") {
+            self.faults = Schedule::default();
+        }
         self.objective = match self.load {
-            Load::Capacity(objective) => Some(objective),
+            Load::Capacity(objective) if self.is_service() => Some(objective),
             _ => None,
         };
         if self.objective.is_some() && !self.faults.is_empty() {
             return Err(format!("faults have no meaning with load {}: choose one rate", self.load));
         }
-        self.place()?;
         self.check_generators()?;
         self.check_faults()?;
         self.machine.check(self)?;
@@ -482,7 +537,7 @@ impl Point {
 
     /// Checks that the load can be divided among several generators.
     fn check_generators(&mut self) -> Result<(), String> {
-        if !self.system.has("generators") {
+        if !self.has("generators") {
             self.generators = 1;
         }
         let generators = self.generators;
@@ -504,7 +559,7 @@ impl Point {
 
     /// Determines where replicas and clients are.
     fn place(&mut self) -> Result<(), String> {
-        if !self.system.has(Sites::KEYS[0]) {
+        if !self.has(Sites::KEYS[0]) {
             self.sites = Sites::default();
         }
         self.placement = self.sites.place(self.replicas)?;

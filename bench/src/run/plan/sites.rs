@@ -184,7 +184,7 @@ mod tests {
             ),
             ("client_site = \"virginia\"", "can be set together with sites only"),
             ("sites = \"virginia\"\nsystem = \"etcd\"", "the laboratory cannot delay the messages of etcd"),
-            ("sites = \"virginia\"\nsystem = \"gossip\"", "sites has no meaning for gossip"),
+            ("sites = \"virginia\"\nsystem = \"clock\"", "sites has no meaning for clock"),
         ] {
             let error = plan(cell).expect_err(cell).to_string();
             assert!(error.contains(reason), "{cell}: {error}");

@@ -7,7 +7,7 @@
 //! | `pbft` | clients → primary, then three steps among all replicas, and the answers of f + 1 replicas |
 //! | `caspaxos` | clients ⇄ nearest replica, that replica ⇄ nearest majority |
 //! | `abd`, `paxos` | clients ⇄ nearest replica, that replica ⇄ nearest majority, twice |
-//! | `dynamo` | clients ⇄ nearest replica |
+//! | `dynamo`, `gossip` | clients ⇄ nearest replica |
 //!
 //! ⇄ is a round trip, and → half of one. CASPaxos needs a second round trip to a majority if another replica changed the register
 //! last. With all clients at one site, that does not happen.
@@ -18,7 +18,7 @@
 use std::time::Duration;
 
 use qlab_machines::MachineKind;
-use qlab_node::systems::{Keys, Leader};
+use qlab_node::systems::Leader;
 use qlab_report::Durability;
 
 use crate::run::plan::{Placement, Point, System};
@@ -41,8 +41,7 @@ pub struct Cost {
 /// change the number of steps.
 pub fn expected_cost(point: &Point) -> Option<Cost> {
     let about = point.system.about();
-    let has_formula =
-        point.system != System::ETCD && about.keys != Keys::Siblings && about.keys != Keys::Nothing;
+    let has_formula = point.system != System::ETCD && point.eventual().is_none() && point.has_load();
     let is_idle = point.load.rate_per_s().is_some_and(|rate_per_s| rate_per_s <= IDLE_PER_S_MAX);
     let is_durable = point.durability == Durability::Fdatasync;
     if !(is_plain(point) && has_formula && is_idle && is_durable && point.read_fraction == 0.0) {

@@ -12,12 +12,14 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, bail};
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::history::{Kind, NEVER, Operation};
+use qlab_loadgen::recorder::{Recorder, Window};
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::share::Share;
 use tokio::sync::watch;
 
 use crate::agent::generator::Load;
 use crate::agent::{Order, Report};
+use crate::common::clock::wait;
 use crate::common::interrupt::Interrupt;
 use crate::run::cluster::Cluster;
 use crate::run::hosts::Agent;
@@ -113,7 +115,7 @@ pub fn drive(
             );
         }
         drop(moment_sender);
-        let (mut next_call, mut ready) = (Ok(WATCH_INTERVAL), 0);
+        let (mut next_call, mut ready, mut drained) = (Ok(WATCH_INTERVAL), 0, 0);
         while let Ok(wait) = &next_call {
             let moment = match moments.recv_timeout(WATCH_INTERVAL.min(*wait)) {
                 Ok((_, Moment::Ready, _)) => {
@@ -121,6 +123,10 @@ pub fn drive(
                     let start_ns = monotonic_ns() + START_DELAY.as_nanos() as u64;
                     begin.send_replace((ready == generators.count).then_some(start_ns));
                     None
+                }
+                Ok((_, Moment::Drained, now_ns)) => {
+                    drained += 1;
+                    (drained == generators.count).then_some((Moment::Drained, now_ns))
                 }
                 // Each reports its own progress. Otherwise the first one is enough, because all have the same window.
                 Ok((0, moment, now_ns) | (_, moment @ Moment::Progress(_), now_ns)) => Some((moment, now_ns)),
@@ -139,6 +145,28 @@ pub fn drive(
         let loaded = merge(threads.into_iter().map(join).collect());
         failure.map_or(loaded, Err)
     })
+}
+
+/// Lets the warm-up and the window pass without a load, for a cluster that has no clients. `watch` is called as by [`drive`].
+pub fn idle(
+    cluster: &mut Cluster,
+    spec: &Spec,
+    interrupt: &Interrupt,
+    mut watch: impl FnMut(&mut Cluster, Option<(Moment, u64)>) -> anyhow::Result<Duration>,
+) -> anyhow::Result<Loaded> {
+    let start_ns = monotonic_ns() + spec.warmup.as_nanos() as u64;
+    let window = Window { start_ns, end_ns: start_ns + spec.measure.as_nanos() as u64 };
+    for (moment, at_ns) in [(Moment::MeasureStart, window.start_ns), (Moment::MeasureEnd, window.end_ns)] {
+        while monotonic_ns() < at_ns {
+            anyhow::ensure!(!interrupt.is_requested(), "interrupted");
+            cluster.expect_alive()?;
+            let next = watch(cluster, None)?;
+            wait(next.min(Duration::from_nanos(at_ns.saturating_sub(monotonic_ns()))));
+        }
+        watch(cluster, Some((moment, at_ns)))?;
+    }
+    let outcome = Outcome::empty(Recorder::new(window, window.len_ns()));
+    Ok(Loaded { outcome, clock_error_ns: None, foreign: None })
 }
 
 /// The results of all generators together, or the failure that has stopped them.
@@ -182,7 +210,7 @@ fn offer_there(
     start: &watch::Receiver<Option<u64>>,
     interrupts: [&Interrupt; 2],
 ) -> anyhow::Result<Loaded> {
-    let is_shared = load.spec.share.of > 1;
+    let (is_shared, mut settled) = (load.spec.share.of > 1, load.spec.settled.clone());
     let mut clock = ClockWatch::start(agent.probed())
         .with_context(|| format!("host machine {} answers no probes any more", agent.name))?;
     let ahead_ns = clock.ahead_ns();
@@ -196,6 +224,9 @@ fn offer_there(
         if !has_begun && let Some(start_ns) = *start.borrow() {
             agent.carry_out(&Order::BeginLoad { at_ns: start_ns.wrapping_add(ahead_ns) });
             has_begun = true;
+        }
+        if settled.take_if(|settled| *settled.borrow()).is_some() {
+            agent.carry_out(&Order::Settled);
         }
         if !is_stopped && interrupts.iter().any(|interrupt| interrupt.is_requested()) {
             agent.carry_out(&Order::EndLoad);

@@ -26,7 +26,7 @@ const PIECES_WAITING_MAX: usize = 4;
 const MEMORY_SHARE: u64 = 4;
 
 /// Expected throughput of a closed loop, in operations per second; it is unknown before the run.
-const CLOSED_LOOP_PER_S: f64 = 200_000.0;
+pub const CLOSED_LOOP_PER_S: f64 = 200_000.0;
 
 /// Operations that a run may keep in memory on a host machine with `memory_bytes`, if that is known.
 pub fn operations_max(memory_bytes: Option<u64>) -> usize {
@@ -43,10 +43,11 @@ pub enum Guarantee {
     Exclusive,
 }
 
-/// The guarantee of a system, if it can be judged in pieces; `None` if all operations must be known at once.
+/// The guarantee of a system, if it can be judged in pieces; `None` if all operations must be known at once, or if
+/// there are none.
 pub fn guarantee(point: &Point) -> Option<Guarantee> {
     match point.machine.kind {
-        _ if point.system.has_contexts() => None,
+        _ if point.eventual().is_some() || !point.has_load() => None,
         MachineKind::Kv => Some(Guarantee::Linearizable(point.system.model())),
         MachineKind::Locks => Some(Guarantee::Exclusive),
     }
@@ -60,6 +61,7 @@ pub fn warning(point: &Point, spec: &Spec, generators: &Generators) -> Option<St
     };
     let seconds = spec.history_operations_max as f64 / rate_per_s;
     let why = match guarantee(point) {
+        None if !point.has_load() => return None,
         None => point.system.name(),
         Some(_) if !generators.are_here() => "a load from other host machines",
         Some(_) => return None,

@@ -17,6 +17,7 @@ use crate::common::clock::{Stopwatch, wait};
 use crate::run::cluster::Cluster;
 use crate::run::cluster::fleet::{Fleet, START_TIME_MAX};
 use crate::run::plan::{Fault, Kind, Role, Schedule};
+use crate::run::trial::Trial;
 
 /// What [`Kind::SlowDisk`] adds to each commit of a journal, in milliseconds.
 const SLOW_DISK_MS: u64 = 50;
@@ -75,6 +76,8 @@ pub struct Nemesis {
     candidacies: u64,
     /// Faults whose killed replica was started again and does not serve yet.
     restarting: Vec<usize>,
+    /// The order that gives the links their condition outside faults; `None` if they are undisturbed then.
+    usual_links: Option<Order>,
 }
 
 impl Nemesis {
@@ -98,7 +101,27 @@ impl Nemesis {
             active: None,
             candidacies: 0,
             restarting: Vec::new(),
+            usual_links: None,
         }
+    }
+
+    /// The faults of a measurement.
+    pub fn of(trial: &Trial<'_>) -> Self {
+        Self {
+            usual_links: trial.point.usual_links(),
+            ..Self::new(&trial.faults(), trial.point.system.has_leader())
+        }
+    }
+
+    /// Gives the links the condition that they have outside faults.
+    pub fn set_usual_links(&self, fleet: &mut Fleet) -> anyhow::Result<()> {
+        let Some(order) = &self.usual_links else { return Ok(()) };
+        fleet.serving().into_iter().try_for_each(|node| fleet.order(node, order))
+    }
+
+    /// Whether the next call of [`act`](Self::act) may begin a fault.
+    pub fn is_about_to_strike(&self) -> bool {
+        self.pending.front().is_some_and(|number| self.is_due(self.strikes[*number].fault.start))
     }
 
     /// The measured window begins: the times of faults count from here.
@@ -188,7 +211,8 @@ impl Nemesis {
         strike(fault.kind, node, cluster)?;
         let strike = &mut self.strikes[number];
         (strike.node, strike.at_ns) = (node, Some(at_ns));
-        self.active = Some(number);
+        // A crash has no end.
+        self.active = Some(number).filter(|_| !matches!(fault.kind, Kind::Crash { .. }));
         Ok(())
     }
 
@@ -210,6 +234,9 @@ impl Nemesis {
         let Strike { fault, node, .. } = self.strikes[number];
         self.active = None;
         undo(fault.kind, node, cluster)?;
+        if let (Kind::Isolate { .. }, Some(fleet)) = (fault.kind, cluster.fleet()) {
+            self.set_usual_links(fleet)?;
+        }
         if matches!(fault.kind, Kind::Kill(_)) {
             self.restarting.push(number);
         } else {
@@ -308,6 +335,19 @@ fn strike(kind: Kind, node: Option<usize>, cluster: &mut Cluster) -> anyhow::Res
         Kind::Loss => disturb_links(fleet, 0, LOSS),
         Kind::Delay => disturb_links(fleet, DELAY_MS, 0.0),
         Kind::Byzantine(behaviour) => fleet.set_behaviour(struck(node), Some(behaviour)),
+        Kind::Crash { replicas } => {
+            (fleet.replicas() - usize::from(replicas)..fleet.replicas()).try_for_each(|node| fleet.kill(node))
+        }
+        Kind::Split => fleet.serving().into_iter().try_for_each(|node| {
+            let half = fleet.replicas() / 2;
+            let others = if node < half { half..fleet.replicas() } else { 0..half };
+            let from = others.map(|other| fleet.address(other)).collect();
+            fleet.order(node, &Order::Partition { from })
+        }),
+        Kind::Isolate { from } => {
+            let cut = Order::Link { delay_ms: 0, jitter_ms: 0, loss: 1.0 };
+            (from.into()..fleet.replicas()).try_for_each(|node| fleet.order(node, &cut))
+        }
     }
 }
 
@@ -323,8 +363,12 @@ fn undo(kind: Kind, node: Option<usize>, cluster: &mut Cluster) -> anyhow::Resul
         Kind::Pause(_) => fleet.resume(struck(node)),
         Kind::Partition(_) => fleet.order(struck(node), &Order::Partition { from: Vec::new() }),
         Kind::SlowDisk(_) => fleet.order(struck(node), &Order::SyncDelay { ms: 0 }),
-        Kind::Transfer | Kind::Overload => Ok(()),
-        Kind::Loss | Kind::Delay => disturb_links(fleet, 0, 0.0),
+        Kind::Split => {
+            let whole = Order::Partition { from: Vec::new() };
+            fleet.serving().into_iter().try_for_each(|node| fleet.order(node, &whole))
+        }
+        Kind::Transfer | Kind::Overload | Kind::Crash { .. } => Ok(()),
+        Kind::Loss | Kind::Delay | Kind::Isolate { .. } => disturb_links(fleet, 0, 0.0),
         Kind::Byzantine(_) => fleet.set_behaviour(struck(node), None),
     }
 }

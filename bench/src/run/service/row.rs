@@ -9,14 +9,38 @@ use qlab_report::quantiles::{is_known, samples};
 use qlab_report::{Cell, CpuByRole, FaultEffect, Freshness, LatencyKind, LatencyRecord, Quantiles, Slice};
 
 use crate::run::cluster::used::Used;
+use crate::run::measure::Measurement;
 use crate::run::service::effects::{effects, outage};
 use crate::run::service::expected::{expected_cost, expected_latency};
-use crate::run::service::measure::Measurement;
 use crate::run::service::validity::{Facts, validity};
 use crate::run::trial::Trial;
 
 /// The row of one measurement.
 pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
+    let (point, recorder) = (trial.point, &measured.outcome.recorder);
+    let planned_faults = effects(&measured.strikes, recorder);
+    let (validity, reasons) = validity(&Facts {
+        measured,
+        faults: &planned_faults,
+        measure: trial.measure(),
+        is_open_loop: point.load.rate_per_s().is_some(),
+        is_service: point.is_service(),
+    });
+    let has_outage = measured.strikes.is_empty() && point.is_service();
+    Cell {
+        gossip: measured.probed.gossip,
+        clock: measured.probed.clock,
+        verdict: measured.judgement.verdict,
+        judged_ops: measured.judgement.judged_ops,
+        validity,
+        reasons,
+        faults: if has_outage { Vec::from_iter(outage(recorder)) } else { planned_faults },
+        ..if point.has_load() { of_load(trial, measured) } else { trial.row() }
+    }
+}
+
+/// A row with the figures of the load.
+fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let total = measured.outcome.recorder.total();
     let seconds = measured.outcome.recorder.window().len_ns() as f64 / 1e9;
     let operations = total.completed as f64;
@@ -37,17 +61,12 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let site_of = |leader: usize| Some(trial.point.placement.as_ref()?.replicas[leader].clone());
     let expected = expected_latency(trial.point, leader);
     let expected_cost = expected_cost(trial.point);
-    let planned_faults = effects(&measured.strikes, &measured.outcome.recorder);
-    let (validity, reasons) = validity(&Facts {
-        measured,
-        faults: &planned_faults,
-        measure: trial.measure(),
-        is_open_loop: rate_per_s.is_some(),
-    });
-    let faults = if measured.strikes.is_empty() {
-        Vec::from_iter(outage(&measured.outcome.recorder))
-    } else {
-        planned_faults
+    let visibility = measured.probed.visibility.as_ref();
+    // In a linearizable system, a write is visible when it is answered.
+    let answered_writes = &measured.outcome.recorder.class(Class::Write).response;
+    let freshness = Freshness {
+        repairs_per_op: per_op(sum(|used| used.repairs).map(|repairs| repairs as f64)),
+        ..measured.freshness.clone()
     };
     Cell {
         offered_per_s: rate_per_s,
@@ -76,15 +95,10 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         expected_fsyncs_per_op: expected_cost.map(|cost| cost.syncs),
         expected_signatures_per_op: expected_cost.and_then(|cost| cost.signatures),
         round_trips_per_decision: round_trips_per_decision(&measured.used),
-        freshness: Freshness {
-            repairs_per_op: per_op(sum(|used| used.repairs).map(|repairs| repairs as f64)),
-            ..measured.freshness.clone()
-        },
-        verdict: measured.judgement.verdict,
-        judged_ops: measured.judgement.judged_ops,
-        validity,
-        reasons,
-        faults,
+        visible_ns: quantiles(LatencyKind::Visible, visibility.map_or(answered_writes, |it| &it.visible_ns)),
+        convergence: visibility.map(|it| it.convergence).unwrap_or_default(),
+        // A study has no reads but the last ones.
+        freshness: if trial.point.is_study() { Freshness::default() } else { freshness },
         ..trial.row()
     }
 }
@@ -97,7 +111,8 @@ fn round_trips_per_decision(used: &[Used]) -> Option<f64> {
 }
 
 /// The histograms behind a row, one for each class of operations and kind of latency.
-pub fn latencies(cell: &Cell, recorder: &Recorder, start: Duration) -> Vec<LatencyRecord> {
+pub fn latencies(cell: &Cell, measured: &Measurement, start: Duration) -> Vec<LatencyRecord> {
+    let recorder = &measured.outcome.recorder;
     let length = Duration::from_nanos(recorder.window().len_ns());
     let of_class = |class| {
         let record = recorder.class(class);
@@ -113,7 +128,9 @@ pub fn latencies(cell: &Cell, recorder: &Recorder, start: Duration) -> Vec<Laten
         (Class::Lock, LatencyKind::HandOff, &hand_overs.hand_off),
         (Class::Lock, LatencyKind::Freed, &hand_overs.freed),
     ];
-    let all = Class::ALL.into_iter().flat_map(of_class).chain(of_locks);
+    let visible =
+        measured.probed.visibility.iter().map(|it| (Class::Write, LatencyKind::Visible, &it.visible_ns));
+    let all = Class::ALL.into_iter().flat_map(of_class).chain(of_locks).chain(visible);
     let measured = all.filter(|(.., histogram)| !histogram.is_empty());
     let record = |(class, kind, histogram): (Class, LatencyKind, &Histogram<u64>)| LatencyRecord {
         key: cell.key(),

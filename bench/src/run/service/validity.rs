@@ -12,8 +12,8 @@ use qlab_report::numbers::nanoseconds;
 use qlab_report::quantiles::samples;
 use qlab_report::{Cell, FaultEffect, Reason, Validity, Verdict};
 
+use crate::run::measure::Measurement;
 use crate::run::service::effects::undisturbed_slices;
-use crate::run::service::measure::Measurement;
 
 /// Share of one processor above which the generator's thread counts as the bottleneck.
 const GENERATOR_CPU_SHARE_MAX: f64 = 0.9;
@@ -41,6 +41,8 @@ const SILENCE_GAPS_MAX: u64 = 30;
 const SIBLINGS_MAX: f64 = 2.0;
 /// Longest delay of a fault that is no reason for doubt.
 const FAULT_LATE_NS_MAX: u64 = 100_000_000;
+/// The reasons that also apply where the figures are those of a probe, and not those of clients.
+const OF_EVERY_ROW: [Reason; 4] = [Reason::MachineBusy, Reason::Clock, Reason::Unchecked, Reason::Stopped];
 
 /// The facts that determine the validity of a row.
 pub struct Facts<'a> {
@@ -52,6 +54,8 @@ pub struct Facts<'a> {
     pub measure: Duration,
     /// Whether the load is an open loop.
     pub is_open_loop: bool,
+    /// Whether the row measures how a system serves its clients.
+    pub is_service: bool,
 }
 
 /// The validity of a row, and the reasons for doubt.
@@ -69,16 +73,18 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
         (failed > ERROR_SHARE_SUSPECT, Reason::Errors),
         (answered < SAMPLES_MIN, Reason::LowSamples),
         (facts.measured.foreign.is_some_and(|share| share > FOREIGN_SHARE_MAX), Reason::MachineBusy),
-        (clock_error(facts.measured).is_some(), Reason::Clock),
+        (clock_error(facts.measured).is_some() || has_vague_clocks(facts.measured), Reason::Clock),
         (facts.faults.iter().any(is_missed), Reason::FaultMissed),
         (matches!(verdict, Verdict::Unknown | Verdict::Unchecked), Reason::Unchecked),
         (silence(facts.measured).is_some(), Reason::Silence),
         (outcome.stopped, Reason::Stopped),
         (outcome.handed_over_ns.is_some_and(|at_ns| at_ns < window.end_ns), Reason::JudgeBusy),
+        (facts.measured.probed.visibility.as_ref().is_some_and(|it| it.grows), Reason::FallsBehind),
     ];
+    let applies = |reason: &Reason| facts.is_service || OF_EVERY_ROW.contains(reason);
     let reasons: Vec<Reason> =
-        doubts.into_iter().filter_map(|(doubt, reason)| doubt.then_some(reason)).collect();
-    let is_invalid = failed > ERROR_SHARE_INVALID
+        doubts.into_iter().filter_map(|(doubt, reason)| doubt.then_some(reason)).filter(applies).collect();
+    let is_invalid = facts.is_service && failed > ERROR_SHARE_INVALID
         || reasons.iter().any(|reason| matches!(reason, Reason::Unchecked | Reason::Stopped));
     let validity = match reasons.is_empty() {
         _ if is_invalid => Validity::Invalid,
@@ -88,28 +94,14 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
     (validity, reasons)
 }
 
-/// The validity of a row of a cluster that clients do not load. `foreign` is the share of processor time that other programs used.
-/// `clock_error` is the largest error of the clocks, as a share of the time that they measured.
-pub fn without_load(
-    foreign: Option<f64>,
-    clock_error: Option<f64>,
-    verdict: Verdict,
-) -> (Validity, Vec<Reason>) {
-    if matches!(verdict, Verdict::Unknown | Verdict::Unchecked) {
-        return (Validity::Invalid, vec![Reason::Unchecked]);
-    }
-    let doubts = [
-        (foreign.is_some_and(|share| share > FOREIGN_SHARE_MAX), Reason::MachineBusy),
-        (clock_error.is_some_and(|share| share > CLOCK_ERROR_MAX), Reason::Clock),
-    ];
-    let reasons: Vec<Reason> =
-        doubts.into_iter().filter_map(|(doubt, reason)| doubt.then_some(reason)).collect();
-    (if reasons.is_empty() { Validity::Valid } else { Validity::Suspect }, reasons)
+/// Whether the clocks of the replicas' host machines are too uncertain for the times that the probe measured.
+fn has_vague_clocks(measured: &Measurement) -> bool {
+    measured.probe_clock_error.is_some_and(|share| share > CLOCK_ERROR_MAX)
 }
 
 /// Figures for the reasons that no column of a row explains.
 pub fn remarks(cell: &Cell, measured: &Measurement) -> Vec<String> {
-    let silence = silence(measured).map(|silence_ns| {
+    let silence = silence(measured).filter(|_| cell.reasons.contains(&Reason::Silence)).map(|silence_ns| {
         let slowest = measured.used.iter().filter_map(|used| used.slowest_write_ns).max().unwrap_or_default();
         let disk = format!("; one journal commit took {:.0} ms", slowest as f64 / 1e6);
         let disk = if slowest > silence_ns / 2 { &disk } else { "" };
@@ -290,6 +282,8 @@ mod tests {
                 explanation: String::new(),
             },
             freshness: Freshness::default(),
+            probed: Default::default(),
+            probe_clock_error: None,
             remarks: Vec::new(),
         }
     }
@@ -298,7 +292,7 @@ mod tests {
         let outcome = &measured.outcome;
         let faults = effects(&measured.strikes, &outcome.recorder);
         let measure = Duration::from_nanos(outcome.recorder.window().len_ns());
-        let facts = Facts { measured, faults: &faults, measure, is_open_loop: true };
+        let facts = Facts { measured, faults: &faults, measure, is_open_loop: true, is_service: true };
         validity(&facts).1
     }
 
@@ -432,7 +426,7 @@ mod tests {
         let mut measured = measured(&[(200, 200); 12], None);
         measured.outcome.stopped = true;
         let measure = Duration::from_nanos(measured.outcome.recorder.window().len_ns());
-        let facts = Facts { measured: &measured, faults: &[], measure, is_open_loop: true };
+        let facts = Facts { measured: &measured, faults: &[], measure, is_open_loop: true, is_service: true };
         assert_eq!(validity(&facts), (Validity::Invalid, vec![Reason::Stopped]));
     }
 

@@ -25,6 +25,17 @@ pub struct Judgement {
 }
 
 impl Judgement {
+    /// A verdict without an explanation.
+    pub const fn of(verdict: Verdict, judged_ops: u64) -> Self {
+        Self { verdict, judged_ops, explanation: String::new(), witness: None, history: None }
+    }
+
+    /// Records that a guarantee was violated.
+    pub fn violate(&mut self, how: &str) {
+        self.verdict = Verdict::Violated;
+        self.explain(how);
+    }
+
     /// Records that a check was incomplete: a verdict that holds becomes unknown.
     pub fn mark_incomplete(&mut self, why: &str) {
         if self.verdict.holds() {
@@ -63,12 +74,6 @@ pub fn judged(history: history::History) -> History {
     let mut judged = History::with_capacity(history.len());
     history.into_operations().filter_map(convert).for_each(|operation| judged.push(operation));
     judged
-}
-
-/// `Some` if all replicas report the same content, or if none reports any; `None` while they differ.
-pub fn convergence(statuses: &[Status]) -> Option<()> {
-    let contents = || statuses.iter().map(|status| status.counters.get("content"));
-    contents().next().filter(|first| contents().all(|content| content == *first)).map(drop)
 }
 
 /// Whether all replicas applied the same commands: equal hashes at the same index. `None` while their indices differ. Replicas

@@ -7,6 +7,7 @@ mod messages;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod node;
+mod store;
 
 /// One test for each law, so that the laws are checked in parallel.
 macro_rules! laws {

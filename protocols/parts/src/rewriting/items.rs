@@ -1,4 +1,4 @@
-//! The items of a table in a journal record.
+//! The items of a table in a journal record or a message.
 
 use std::marker::PhantomData;
 
@@ -16,9 +16,16 @@ pub struct Items<T> {
 }
 
 impl<T: Wire> Items<T> {
-    /// `bytes` are the encodings of `count` items, each behind its key.
-    pub(super) fn new(count: u32, bytes: Vec<u8>) -> Self {
-        Self { count, bytes: bytes.into(), item: PhantomData }
+    /// Whether there is no item.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// Bytes of the encoded items and keys.
+    #[must_use]
+    pub const fn bytes(&self) -> usize {
+        self.bytes.len()
     }
 
     /// Decodes the items, each with its key.
@@ -31,12 +38,50 @@ impl<T: Wire> Items<T> {
 
 impl<T: Wire> FromIterator<(Bytes, T)> for Items<T> {
     fn from_iter<I: IntoIterator<Item = (Bytes, T)>>(items: I) -> Self {
-        let (mut count, mut bytes) = (0, Vec::new());
-        for (key, item) in items {
-            count += 1;
-            put(&key, &item, &mut bytes);
-        }
-        Self::new(count, bytes)
+        let mut builder = ItemsBuilder::default();
+        items.into_iter().for_each(|(key, item)| builder.push(&key, &item));
+        builder.finish()
+    }
+}
+
+/// Collects [`Items`].
+#[derive(Debug)]
+pub struct ItemsBuilder<T> {
+    count: u32,
+    bytes: Vec<u8>,
+    item: PhantomData<T>,
+}
+
+impl<T> Default for ItemsBuilder<T> {
+    fn default() -> Self {
+        Self { count: 0, bytes: Vec::new(), item: PhantomData }
+    }
+}
+
+impl<T: Wire> ItemsBuilder<T> {
+    /// A builder with memory for `bytes` of items.
+    #[must_use]
+    pub fn with_capacity(bytes: usize) -> Self {
+        Self { bytes: Vec::with_capacity(bytes), ..Self::default() }
+    }
+
+    /// Adds an item.
+    pub fn push(&mut self, key: &[u8], item: &T) {
+        self.count += 1;
+        Key::encode(key, &mut self.bytes);
+        item.encode(&mut self.bytes);
+    }
+
+    /// Bytes of the items and keys so far.
+    #[must_use]
+    pub const fn bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Takes the items out.
+    pub fn finish(&mut self) -> Items<T> {
+        let Self { count, bytes, item } = std::mem::take(self);
+        Items { count, bytes: bytes.into(), item }
     }
 }
 
@@ -55,11 +100,6 @@ impl<T: Wire> Wire for Items<T> {
         let bytes = reader.take(reader.left() - checked.left())?;
         Ok(Self { count, bytes, item: PhantomData })
     }
-}
-
-pub(super) fn put<T: Wire>(key: &[u8], item: &T, bytes: &mut Vec<u8>) {
-    Key::encode(key, bytes);
-    item.encode(bytes);
 }
 
 fn take<T: Wire>(reader: &mut Reader) -> Result<(Bytes, T), WireError> {

@@ -16,6 +16,7 @@
 
 use bytes::Bytes;
 use qlab_clocks::{Dot, VectorClock};
+use qlab_kernel::eventual::Version;
 use qlab_kernel::{NodeId, Reader, Wire, WireError};
 
 use super::content::{Content, State};
@@ -102,6 +103,12 @@ pub(crate) fn dot_number(dot: Dot) -> u64 {
     dot.count << 16 | u64::from(dot.node.0)
 }
 
+/// The version of the write whose outcome has this number.
+#[must_use]
+pub const fn version_of(number: u64) -> Version {
+    Version { writer: NodeId(number as u16), count: number >> 16 }
+}
+
 /// What a client knows of a key: the values that it has read and its own writes. `W` identifies one of its writes.
 #[derive(Clone, Debug)]
 pub struct ClientContext<W> {
@@ -132,7 +139,8 @@ impl<W> ClientContext<W> {
 
     /// Adds an acknowledged put, whose outcome had this number. Calls `cover` with each own write that the context covers from now on.
     pub fn add_write(&mut self, number: u64, write: W, mut cover: impl FnMut(W)) {
-        let dot = Dot { node: NodeId(number as u16), count: number >> 16 };
+        let Version { writer: node, count } = version_of(number);
+        let dot = Dot { node, count };
         self.uncovered.push((dot, write));
         let Self { covered, uncovered } = self;
         while let Some(next) = uncovered.iter().position(|(dot, _)| dot.count <= covered.get(dot.node) + 1) {

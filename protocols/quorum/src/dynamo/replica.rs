@@ -1,6 +1,7 @@
 //! The role of a replica: it reports and stores states for coordinators.
 
 use bytes::Bytes;
+use qlab_kernel::eventual::{Holding, KeyTag, Version};
 use qlab_kernel::{Effects, Lsn, NodeId, NodeSet, Time, mutant};
 
 use super::Dynamo;
@@ -65,8 +66,18 @@ impl Dynamo {
         if is_tombstone(&state) {
             self.keep_tombstone(now, key.clone(), Digest::of(key, &state));
         }
+        self.report_holding(key, &state, effects);
         self.store.set(key, state, lsn);
         lsn
+    }
+
+    /// Tells observers which writes of a key this replica reflects, if it is a home of the key.
+    fn report_holding(&self, key: &[u8], state: &State, effects: &mut Effects<Self>) {
+        let is_home = self.config.copies.is_none() || self.homes(key).contains(self.seat.me);
+        for writer in self.seat.members.iter().take(if is_home { state.context().len() } else { 0 }) {
+            let version = Version { writer, count: state.context().get(writer) };
+            effects.holds(Holding { key: KeyTag::of(key), version });
+        }
     }
 
     /// The state held for a key, its digest, and its journal record.

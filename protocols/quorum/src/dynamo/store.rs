@@ -45,6 +45,7 @@ pub(crate) struct Store {
     /// By range; `None` if this replica is not a home of the range.
     ranges: Vec<Option<Range>>,
     weight_bytes: usize,
+    hints: usize,
 }
 
 /// The Merkle tree and the keys of a range.
@@ -69,6 +70,7 @@ impl Store {
             entries: Table::default(),
             ranges: (0..ring.ranges()).map(|range| is_home(range).then(Range::default)).collect(),
             weight_bytes: 0,
+            hints: 0,
         }
     }
 
@@ -103,6 +105,8 @@ impl Store {
         if let Some(range) = &mut self.ranges[usize::from(entry.place.range)] {
             range.tree.toggle(entry.place.bucket, entry.digest.in_tree(&entry.state));
             range.buckets[usize::from(entry.place.bucket)].retain(|other| *other != slot);
+        } else {
+            self.hints -= 1;
         }
     }
 
@@ -121,6 +125,11 @@ impl Store {
     /// Estimated memory of all entries, in bytes.
     pub(crate) const fn weight_bytes(&self) -> usize {
         self.weight_bytes
+    }
+
+    /// Number of keys that this replica is not a home of.
+    pub(crate) const fn hints(&self) -> usize {
+        self.hints
     }
 
     /// Number of slots, free ones included.
@@ -153,6 +162,8 @@ impl Store {
         let slot = self.entries.insert(entry);
         if let Some(range) = &mut self.ranges[usize::from(place.range)] {
             range.buckets[usize::from(place.bucket)].push(slot);
+        } else {
+            self.hints += 1;
         }
         slot
     }

@@ -1,11 +1,11 @@
-//! Computes a row from the readings of clocks.
+//! Computes figures and a verdict from the readings of clocks.
 
 use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
 use qlab_clocks::sync::{Config, Interval};
 use qlab_node::control::Status;
-use qlab_report::{Cell, Clock, Quantiles, Verdict};
+use qlab_report::{Clock, Quantiles, Verdict};
 
 use crate::run::surroundings::Conditions;
 use crate::run::trial::Trial;
@@ -44,29 +44,23 @@ impl Default for Tally {
     }
 }
 
-/// The row of one cluster.
-pub(super) fn row(trial: &Trial<'_>, statuses: &[Vec<Status>], conditions: &Conditions) -> Cell {
+/// The figures of one cluster, and its verdict.
+pub(super) fn of(trial: &Trial<'_>, statuses: &[Status], conditions: &Conditions) -> (Clock, Verdict) {
     let mut by_clock: BTreeMap<u16, Vec<Sample>> = BTreeMap::new();
-    for status in statuses.iter().flatten() {
+    for status in statuses {
         let truth = conditions.at_first(trial.place(status.node.into()), status.at_ns);
         by_clock.entry(status.node).or_default().push(Sample::of(status, truth));
     }
     let mut tally = Tally::default();
     by_clock.values().for_each(|samples| tally.add(samples));
-    let all = || statuses.iter().flatten();
-    let is_disputed = all().any(|status| count(status, "disputed") > 0);
-    Cell {
-        verdict: tally.verdict(is_disputed),
-        judged_ops: all().count() as u64,
-        clock: Some(Clock {
-            bound_ns: Quantiles::of(&tally.bounds_ns),
-            error_ns: Quantiles::of(&tally.errors_ns),
-            outside: tally.outside,
-            steps: tally.steps,
-            out_voted_max: all().map(|status| count(status, "falsetickers")).max().unwrap_or(0),
-        }),
-        ..trial.row()
-    }
+    let clock = Clock {
+        bound_ns: Quantiles::of(&tally.bounds_ns),
+        error_ns: Quantiles::of(&tally.errors_ns),
+        outside: tally.outside,
+        steps: tally.steps,
+        out_voted_max: statuses.iter().map(|status| count(status, "falsetickers")).max().unwrap_or(0),
+    };
+    (clock, tally.verdict(statuses.iter().any(|status| count(status, "disputed") > 0)))
 }
 
 impl Sample {

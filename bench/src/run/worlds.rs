@@ -1,8 +1,8 @@
-//! Measures the same with nodes in simulated worlds, where rounds are synchronous as in the literature, up to 10,000 nodes.
+//! Measures how updates spread among nodes that gossip in simulated worlds, where rounds are synchronous as in the literature, up to 10,000 nodes.
 
 use qlab_epidemic::{self as epidemic, Errors, Network, ROUNDS_MAX, Spread};
 use qlab_gossip::Config;
-use qlab_report::{Cell, Durability, Gossip, Quartet, Verdict};
+use qlab_report::{Cell, Durability, Gossip, Quartet, Validity, Verdict};
 
 use crate::run::plan::GossipSetup;
 use crate::run::trial::Trial;
@@ -11,7 +11,7 @@ use crate::run::trial::Trial;
 const WORLDS: u64 = 20;
 
 /// Measures simulated worlds. Every seed has worlds of its own.
-pub(super) fn measure(trial: &Trial<'_>, setup: &GossipSetup) -> anyhow::Result<Cell> {
+pub fn measure(trial: &Trial<'_>, setup: &GossipSetup) -> anyhow::Result<Cell> {
     let (seed, owned_setup) = (trial.seed(), setup.clone());
     let measured =
         trial.interrupt.run_interruptible(move || (spreads(&owned_setup, seed), errors(&owned_setup, seed)));
@@ -46,6 +46,8 @@ pub(super) fn measure(trial: &Trial<'_>, setup: &GossipSetup) -> anyhow::Result<
         gossip: Some(figures),
         verdict: if has_reached_all { Verdict::Converged } else { Verdict::Violated },
         judged_ops: WORLDS,
+        // No figure depends on the host machine.
+        validity: Validity::Valid,
         ..trial.row()
     })
 }

@@ -1,0 +1,277 @@
+//! Checks the history of an eventually consistent store, and measures how stale its reads were.
+//!
+//! The caller waits until the replicas are equal, and then reads every key once more. The history is correct if
+//!
+//! 1. every value that a read found was written to that key, and
+//! 2. the last read of each key *reflects* every acknowledged write of that key: it found the write, or one that may follow it.
+//!
+//! [`Conflicts`] says which writes may follow another. A read is stale if it does not reflect a write that was acknowledged before
+//! the read was sent. Values must be unique.
+
+use std::collections::HashSet;
+
+use rayon::prelude::*;
+
+use crate::{ABSENT, NEVER_NS};
+
+/// Number of the latest writes before a read that are searched for in its result. Older ones were replaced long before.
+const WRITES_MAX: usize = 16;
+/// Maximum number of writes that are visited when the writes that replaced one are searched.
+const STEPS_MAX: usize = 64;
+/// Upper ends of the classes of [`Staleness::by_age`], in nanoseconds.
+pub const AGES_NS: [u64; 6] = [1_000_000, 2_000_000, 5_000_000, 10_000_000, 50_000_000, u64::MAX];
+
+/// A put or a deletion that may have taken effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Write {
+    /// The key.
+    pub key: u64,
+    /// The value; [`ABSENT`] for a deletion.
+    pub value: u64,
+    /// When it was first sent, in nanoseconds.
+    pub sent_ns: u64,
+    /// When it was acknowledged; [`NEVER_NS`] if its outcome is unknown.
+    pub acknowledged_ns: u64,
+}
+
+/// Which writes may follow another write of their key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Conflicts {
+    /// The store keeps the write with the latest timestamp. Any write may follow another, unless it was acknowledged before the other
+    /// was sent, by more than the replicas' clocks differ.
+    LastWriterWins {
+        /// Largest difference between the clocks of two replicas, in nanoseconds.
+        skew_ns: u64,
+    },
+    /// The store keeps concurrent values side by side. A write follows the values that its client knew, and what those follow. A
+    /// write that no read finds, and that no such write follows, may never have taken effect: it excuses nothing.
+    Siblings {
+        /// Pairs of a value, and the value of a write whose client knew it.
+        replacements: Vec<(u64, u64)>,
+    },
+}
+
+/// The writes and reads of a run, in any order.
+#[derive(Clone, Debug, Default)]
+pub struct History {
+    writes: Vec<Write>,
+    reads: Vec<Read>,
+    /// The values of all reads.
+    found: Vec<u64>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Read {
+    key: u64,
+    sent_ns: u64,
+    /// The place of its values in [`History::found`], and their number.
+    first: usize,
+    count: usize,
+}
+
+/// The result of a check.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Findings {
+    /// Values that were read from a key to which no client wrote them.
+    pub unwritten: Cases,
+    /// Acknowledged writes that the last read of their key does not reflect.
+    pub lost: Cases,
+    /// Keys with a write that was acknowledged after their last read. Nothing is known about their writes.
+    pub unread_keys: u64,
+    /// How stale the reads were.
+    pub staleness: Staleness,
+}
+
+/// How often something happened.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Cases {
+    /// The number of cases.
+    pub count: u64,
+    /// Key and value of the case with the lowest key.
+    pub first: Option<(u64, u64)>,
+}
+
+/// Staleness of the reads of keys that had been written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Staleness {
+    /// The number of these reads.
+    pub reads: u64,
+    /// Values that they found.
+    pub values: u64,
+    /// Reads that missed a write.
+    pub stale: u64,
+    /// Writes that they missed, in all.
+    pub missed: u64,
+    /// Number of reads, and of stale ones, by the time from the acknowledgement of the key's last write until the read.
+    pub by_age: [(u64, u64); AGES_NS.len()],
+}
+
+impl History {
+    /// Adds a write. One that certainly had no effect is left out.
+    pub fn write(&mut self, write: Write) {
+        self.writes.push(write);
+    }
+
+    /// Adds a read that was answered: no value if the key was absent, several if the store keeps siblings.
+    pub fn read(&mut self, key: u64, sent_ns: u64, values: impl IntoIterator<Item = u64>) {
+        let first = self.found.len();
+        self.found.extend(values);
+        self.reads.push(Read { key, sent_ns, first, count: self.found.len() - first });
+    }
+
+    /// Checks the history, key by key.
+    #[must_use]
+    pub fn check(mut self, conflicts: &Conflicts) -> Findings {
+        self.writes.par_sort_unstable_by_key(|write| (write.key, write.acknowledged_ns));
+        self.reads.par_sort_unstable_by_key(|read| (read.key, read.sent_ns));
+        let order = Order::of(conflicts);
+        let (mut writes, mut reads) = (&self.writes[..], &self.reads[..]);
+        let mut findings = Findings::default();
+        while let Some(key) =
+            writes.first().map(|it| it.key).into_iter().chain(reads.first().map(|it| it.key)).min()
+        {
+            let (of_writes, of_reads);
+            (of_writes, writes) = writes.split_at(writes.iter().take_while(|write| write.key == key).count());
+            (of_reads, reads) = reads.split_at(reads.iter().take_while(|read| read.key == key).count());
+            Key::new(of_writes, &order).check(of_reads, &self.found, &mut findings);
+        }
+        findings
+    }
+}
+
+/// [`Conflicts`], ready for searches.
+enum Order {
+    Time {
+        skew_ns: u64,
+    },
+    /// The replacements sorted by the earlier value, and their reverse sorted by the later one.
+    Replacements {
+        forward: Vec<(u64, u64)>,
+        backward: Vec<(u64, u64)>,
+    },
+}
+
+impl Order {
+    fn of(conflicts: &Conflicts) -> Self {
+        match conflicts {
+            Conflicts::LastWriterWins { skew_ns } => Self::Time { skew_ns: *skew_ns },
+            Conflicts::Siblings { replacements } => {
+                let mut forward = replacements.clone();
+                let mut backward: Vec<_> =
+                    forward.iter().map(|(earlier, later)| (*later, *earlier)).collect();
+                forward.par_sort_unstable();
+                backward.par_sort_unstable();
+                Self::Replacements { forward, backward }
+            }
+        }
+    }
+}
+
+/// The writes of one key.
+struct Key<'a> {
+    order: &'a Order,
+    /// The acknowledged writes, in the order of their acknowledgements.
+    acknowledged: &'a [Write],
+    /// Each value with the time of its acknowledgement, sorted. The last pairs are the deletions.
+    values: Vec<(u64, u64)>,
+}
+
+impl<'a> Key<'a> {
+    fn new(writes: &'a [Write], order: &'a Order) -> Self {
+        let mut values: Vec<_> = writes.iter().map(|write| (write.value, write.acknowledged_ns)).collect();
+        values.sort_unstable();
+        let acknowledged = &writes[..writes.partition_point(|write| write.acknowledged_ns != NEVER_NS)];
+        Self { order, acknowledged, values }
+    }
+
+    fn check(&self, reads: &[Read], found: &[u64], findings: &mut Findings) {
+        let found = |read: &Read| &found[read.first..read.first + read.count];
+        for read in reads {
+            let unwritten = found(read).iter().filter(|value| self.acknowledged_ns(**value).is_none());
+            unwritten.for_each(|value| findings.unwritten.add(read.key, *value));
+            self.count_staleness(read.sent_ns, found(read), &mut findings.staleness);
+        }
+        let Some(last_write) = self.acknowledged.last() else { return };
+        match reads.last().filter(|read| read.sent_ns >= last_write.acknowledged_ns) {
+            None => findings.unread_keys += 1,
+            Some(read) => self.lost(found(read)).for_each(|write| findings.lost.add(write.key, write.value)),
+        }
+    }
+
+    /// When the write of a value was acknowledged, or the last deletion; `None` if there is no such write.
+    fn acknowledged_ns(&self, value: u64) -> Option<u64> {
+        let last = self.values.partition_point(|(other, _)| *other <= value).checked_sub(1)?;
+        Some(self.values[last])
+            .filter(|(other, _)| *other == value)
+            .map(|(_, acknowledged_ns)| acknowledged_ns)
+    }
+
+    /// The acknowledged writes that a last read does not reflect.
+    fn lost(&self, found: &[u64]) -> impl Iterator<Item = &Write> {
+        let mut followed: HashSet<u64> = HashSet::new();
+        if let Order::Replacements { backward, .. } = self.order {
+            let mut next = found.to_vec();
+            while let Some(value) = next.pop() {
+                if followed.insert(value) {
+                    next.extend(partners(backward, value));
+                }
+            }
+        }
+        self.acknowledged.iter().filter(move |write| match self.order {
+            Order::Time { .. } => !self.is_reflected(write, found),
+            Order::Replacements { .. } => !followed.contains(&write.value),
+        })
+    }
+
+    /// Whether a read found a write, or one that may follow it.
+    fn is_reflected(&self, write: &Write, found: &[u64]) -> bool {
+        match self.order {
+            Order::Time { skew_ns } => {
+                let winners = if found.is_empty() { &[ABSENT] } else { found };
+                let mut times = winners.iter().filter_map(|value| self.acknowledged_ns(*value));
+                times.any(|acknowledged_ns| acknowledged_ns.saturating_add(*skew_ns) >= write.sent_ns)
+            }
+            Order::Replacements { forward, .. } => {
+                let mut next = vec![write.value];
+                for _ in 0..=STEPS_MAX {
+                    let Some(value) = next.pop() else { return false };
+                    if found.contains(&value) {
+                        return true;
+                    }
+                    next.extend(partners(forward, value));
+                }
+                // A write with so many successors is old, and counts as replaced.
+                true
+            }
+        }
+    }
+
+    fn count_staleness(&self, sent_ns: u64, found: &[u64], staleness: &mut Staleness) {
+        let before =
+            &self.acknowledged[..self.acknowledged.partition_point(|it| it.acknowledged_ns < sent_ns)];
+        let Some(last) = before.last() else { return };
+        let missed = before.iter().rev().take(WRITES_MAX).filter(|it| !self.is_reflected(it, found)).count();
+        let (reads, stale) = &mut staleness.by_age[AGES_NS
+            .partition_point(|end_ns| *end_ns <= sent_ns - last.acknowledged_ns)
+            .min(AGES_NS.len() - 1)];
+        *reads += 1;
+        *stale += u64::from(missed > 0);
+        staleness.reads += 1;
+        staleness.stale += u64::from(missed > 0);
+        staleness.values += found.len() as u64;
+        staleness.missed += missed as u64;
+    }
+}
+
+impl Cases {
+    fn add(&mut self, key: u64, value: u64) {
+        self.count += 1;
+        self.first.get_or_insert((key, value));
+    }
+}
+
+/// The second values of the sorted pairs whose first one is `value`.
+fn partners(pairs: &[(u64, u64)], value: u64) -> impl Iterator<Item = u64> {
+    let first = pairs.partition_point(|(other, _)| *other < value);
+    pairs[first..].iter().take_while(move |(other, _)| *other == value).map(|(_, partner)| *partner)
+}

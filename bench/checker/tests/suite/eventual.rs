@@ -1,0 +1,98 @@
+//! Each clause of the check of eventually consistent histories, with a history that violates only that clause.
+
+use qlab_checker::eventual::{Cases, Conflicts, Findings, History, Write};
+use qlab_checker::{ABSENT, NEVER_NS};
+
+const KEY: u64 = 7;
+const MS: u64 = 1_000_000;
+const SAME_CLOCK: Conflicts = Conflicts::LastWriterWins { skew_ns: 0 };
+
+/// Checks writes (value, sent, acknowledged) and reads (sent, values) of one key.
+fn check(conflicts: &Conflicts, writes: &[(u64, u64, u64)], reads: &[(u64, &[u64])]) -> Findings {
+    let mut history = History::default();
+    for &(value, sent_ns, acknowledged_ns) in writes {
+        history.write(Write { key: KEY, value, sent_ns, acknowledged_ns });
+    }
+    reads.iter().for_each(|(sent_ns, values)| history.read(KEY, *sent_ns, values.iter().copied()));
+    history.check(conflicts)
+}
+
+fn lost(conflicts: &Conflicts, writes: &[(u64, u64, u64)], last_read: &[u64]) -> u64 {
+    check(conflicts, writes, &[(1000, last_read)]).lost.count
+}
+
+fn siblings(replacements: &[(u64, u64)]) -> Conflicts {
+    Conflicts::Siblings { replacements: replacements.to_vec() }
+}
+
+#[test]
+fn an_empty_store_has_lost_every_acknowledged_write() {
+    let writes = [(1, 0, 10), (2, 20, 30), (3, 40, NEVER_NS)];
+    assert_eq!(lost(&SAME_CLOCK, &writes, &[]), 2);
+    assert_eq!(lost(&siblings(&[(1, 2), (2, 3)]), &writes, &[]), 2);
+}
+
+#[test]
+fn the_last_writer_may_be_any_write_that_did_not_end_before_another_began() {
+    let writes = [(1, 0, 10), (2, 20, 40), (3, 30, 50), (4, 0, NEVER_NS)];
+    assert_eq!([1, 2, 3, 4].map(|winner| lost(&SAME_CLOCK, &writes, &[winner])), [2, 0, 0, 0]);
+    assert_eq!(lost(&Conflicts::LastWriterWins { skew_ns: 10 }, &writes, &[1]), 1);
+    assert_eq!(lost(&Conflicts::LastWriterWins { skew_ns: 20 }, &writes, &[1]), 0);
+}
+
+#[test]
+fn only_a_deletion_that_may_follow_a_write_excuses_an_absent_key() {
+    assert_eq!(lost(&SAME_CLOCK, &[(1, 0, 10), (ABSENT, 20, 30)], &[]), 0);
+    assert_eq!(lost(&SAME_CLOCK, &[(ABSENT, 0, 10), (1, 20, 30)], &[]), 1);
+    assert_eq!(lost(&SAME_CLOCK, &[(1, 0, 10), (ABSENT, 20, 30)], &[1]), 1, "a deleted value came back");
+}
+
+#[test]
+fn concurrent_siblings_must_all_stay() {
+    let (writes, conflicts) = ([(1, 0, 10), (2, 20, 30), (3, 20, 30)], siblings(&[(1, 2)]));
+    assert_eq!(lost(&conflicts, &writes, &[2, 3]), 0);
+    assert_eq!(check(&conflicts, &writes, &[(99, &[2])]).lost, Cases { count: 1, first: Some((KEY, 3)) });
+}
+
+#[test]
+fn a_write_that_never_took_effect_excuses_no_loss() {
+    let writes = [(1, 0, 10), (2, 20, NEVER_NS), (3, 20, 30)];
+    assert_eq!(lost(&siblings(&[(1, 2)]), &writes, &[3]), 1);
+    assert_eq!(lost(&siblings(&[(1, 2)]), &writes, &[2, 3]), 0);
+    assert_eq!(
+        lost(&siblings(&[(1, 2), (2, 3), (3, 2)]), &writes, &[3]),
+        0,
+        "the chain ends in a value that was read"
+    );
+}
+
+#[test]
+fn a_value_of_another_key_is_unwritten_in_any_read() {
+    let mut history = History::default();
+    for (key, value) in [(1, 11), (2, 22)] {
+        history.write(Write { key, value, sent_ns: 0, acknowledged_ns: 10 });
+        history.read(key, 99, [value]);
+    }
+    history.read(2, 20, [11]);
+    history.read(3, 20, [33]);
+    let findings = history.check(&SAME_CLOCK);
+    assert_eq!((findings.unwritten, findings.lost.count), (Cases { count: 2, first: Some((2, 11)) }, 0));
+}
+
+#[test]
+fn a_key_that_was_not_read_after_its_last_write_is_not_judged() {
+    let findings = check(&SAME_CLOCK, &[(1, 0, 10), (2, 20, 30)], &[(15, &[1])]);
+    assert_eq!((findings.unread_keys, findings.lost.count), (1, 0));
+}
+
+#[test]
+fn a_read_is_stale_if_it_finds_neither_an_earlier_write_nor_one_that_may_follow_it() {
+    let writes = [(1, 0, MS), (2, 2 * MS, 3 * MS), (3, 9 * MS, 99 * MS)];
+    let reads: [(u64, &[u64]); 5] =
+        [(0, &[]), (MS + 1, &[1]), (3 * MS + 1, &[1]), (3 * MS + 2, &[2]), (10 * MS, &[2])];
+    for conflicts in [SAME_CLOCK, siblings(&[(1, 2)])] {
+        let staleness = check(&conflicts, &writes, &reads).staleness;
+        assert_eq!((staleness.reads, staleness.values, staleness.stale, staleness.missed), (4, 4, 1, 1));
+        assert_eq!(staleness.by_age, [(3, 1), (0, 0), (0, 0), (1, 0), (0, 0), (0, 0)]);
+    }
+}

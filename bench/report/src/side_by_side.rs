@@ -1,0 +1,138 @@
+//! One short row for each system of a run that has a saturating load and a common rate.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    Cell, Validity, Verdict, cell,
+    layout::{Entry, Layout, number, shared_parameters, word},
+    numbers::{count, nanoseconds, or_absent},
+    ratios::FLOOR,
+    rows::Spread,
+    table::wrapped,
+};
+
+/// Width of the table, in characters.
+pub const COLUMNS: u16 = 80;
+
+/// The table; `None` unless the rows are of one cell with a closed loop and one with an open loop. Linearizable systems come first,
+/// and the fastest of each kind before the others.
+pub fn layout(cells: &[Cell]) -> Option<Layout> {
+    let (closed, open): (Vec<&Cell>, Vec<&Cell>) = cells.iter().partition(|cell| cell.is_closed_loop());
+    let (saturating, common) = (*closed.first()?, *open.first()?);
+    let names: BTreeSet<&str> = cells.iter().map(|cell| &cell.cell[..]).collect();
+    if names.len() != 2 || cells.iter().any(|cell| cell.fault_schedule.is_some()) {
+        return None;
+    }
+    let names: BTreeSet<&str> = cells.iter().map(|cell| &cell.system[..]).collect();
+    let mut systems: Vec<System<'_>> =
+        names.iter().map(|name| System(cells.iter().filter(|cell| cell.system == *name).collect())).collect();
+    systems.sort_by_key(|it| {
+        (it.is_eventual(), it.0[0].system != FLOOR, -it.throughput().unwrap_or(0.0) as i64)
+    });
+    Some(Layout {
+        headings: ["system", "guarantee", "verdict", "ops/s", "p50", "p99", "visible\np99", "failed"]
+            .map(String::from)
+            .into(),
+        rows: systems.iter().map(System::row).collect(),
+        caption: format!(
+            "ops/s with the load {}; p50, p99 and visible with {}. visible: until a read at any replica returns a write or a later \
+             one. failed: operations that were refused or given up. {}.",
+            saturating.load,
+            common.load,
+            capitalised(&shared_parameters(cells))
+        ),
+    })
+}
+
+/// The measurements that the table marks with `?`, and what their reasons mean.
+pub fn doubts(cells: &[Cell]) -> String {
+    let describe = |cell: &Cell| {
+        let reasons: Vec<&str> = cell.reasons.iter().map(|reason| reason.name()).collect();
+        format!("? {} with {}: {}\n", cell.system, cell.load, reasons.join(", "))
+    };
+    let marked: String = cells.iter().filter(|cell| cell.validity != Validity::Valid).map(describe).collect();
+    (marked + &cell::doubts(cells)).lines().map(|line| wrapped(line, COLUMNS.into()) + "\n").collect()
+}
+
+/// The rows of one system.
+struct System<'a>(Vec<&'a Cell>);
+
+impl System<'_> {
+    fn row(&self) -> Vec<Entry> {
+        let mark = if self.0.iter().all(|cell| cell.validity == Validity::Valid) { "" } else { "?" };
+        let verdict = self.0.iter().map(|cell| cell.verdict).max().unwrap_or(Verdict::Unchecked);
+        let failed: u64 = self.0.iter().map(|cell| cell.errors + cell.unknown).sum();
+        let time = |of: fn(&Cell) -> Option<u64>| {
+            number(or_absent(self.median(false, |cell| of(cell).map(|ns| ns as f64)), nanoseconds))
+        };
+        vec![
+            word(format!("{}{mark}", self.0[0].system)),
+            word(if self.is_eventual() { "eventual" } else { "strong" }),
+            word(verdict.name()),
+            number(or_absent(self.throughput(), count)),
+            time(|cell| cell.response_ns.p50),
+            time(|cell| cell.response_ns.p99),
+            time(|cell| cell.visible_ns.p99),
+            number(count(failed as f64)),
+        ]
+    }
+
+    fn is_eventual(&self) -> bool {
+        self.0[0].freshness.promise.is_some()
+    }
+
+    fn throughput(&self) -> Option<f64> {
+        self.median(true, |cell| cell.throughput_per_s)
+    }
+
+    /// The median over the rounds of a closed loop, or of an open one.
+    fn median(&self, is_closed_loop: bool, of: impl Fn(&Cell) -> Option<f64>) -> Option<f64> {
+        let cells = self.0.iter().filter(|cell| cell.is_closed_loop() == is_closed_loop);
+        Spread::of(cells.filter_map(|cell| of(cell))).map(|spread| spread.median)
+    }
+}
+
+fn capitalised(text: &str) -> String {
+    let mut characters = text.chars();
+    characters.next().into_iter().flat_map(char::to_uppercase).chain(characters).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Reason, table::render, testing::cell_of};
+
+    fn measured(system: &str, throughput_per_s: f64) -> [Cell; 2] {
+        let saturated = cell_of(system, 1, throughput_per_s);
+        let mut common = Cell { cell: "latency".into(), load: "open:2000".into(), ..saturated.clone() };
+        (common.offered_per_s, common.visible_ns) = (Some(2_000.0), common.response_ns);
+        [saturated, common]
+    }
+
+    #[test]
+    fn each_system_has_one_row_with_its_worst_verdict_and_all_its_failures() {
+        let mut cells = [measured("gossip", 9e4), measured("pbft", 1e4), measured("raft", 5e4)].concat();
+        cells[..2].iter_mut().for_each(|cell| {
+            (cell.verdict, cell.freshness.promise) = (Verdict::Converged, Some("eventual".into()));
+        });
+        (cells[2].verdict, cells[2].errors, cells[3].unknown) = (Verdict::Violated, 3, 4);
+        (cells[5].validity, cells[5].reasons) = (Validity::Suspect, vec![Reason::LateSend]);
+        let table = render(&layout(&cells).unwrap(), Some(COLUMNS));
+        let rows: Vec<String> = table
+            .lines()
+            .skip(3)
+            .take(3)
+            .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
+            .collect();
+        assert_eq!(
+            rows,
+            [
+                "raft? strong linearizable 50k 184 µs 1.23 ms 1.23 ms 0",
+                "pbft strong VIOLATED 10k 184 µs 1.23 ms 1.23 ms 7",
+                "gossip eventual converged 90k 184 µs 1.23 ms 1.23 ms 0",
+            ]
+        );
+        assert!(doubts(&cells).starts_with("? raft with open:2000: LATE_SEND\n"));
+        assert!(layout(&cells[..1]).is_none(), "there is no common rate");
+    }
+}

@@ -1,0 +1,97 @@
+//! Eventually consistent stores under load and faults, beside the linearizable ones.
+
+use std::process::Command;
+
+use qlab_report::{Cell, Verdict};
+
+use crate::{ClusterDir, run, text};
+
+const LOAD: &str = "--read-fraction 0.5 --keys 100 --warmup 300ms";
+const MILLISECOND: u64 = 1_000_000;
+
+/// The rows of a run, by the names of their systems.
+fn rows<const N: usize>(arguments: &str) -> [Cell; N] {
+    let out = ClusterDir::new();
+    let printed = run(&format!("{arguments} {LOAD}"), out.path());
+    let mut cells: Vec<Cell> = serde_json::from_value(printed["cells"].clone()).unwrap();
+    cells.sort_by(|a, b| a.system.cmp(&b.system));
+    cells.try_into().unwrap()
+}
+
+#[test]
+fn gossip_and_raft_get_the_same_load_and_differ_in_visibility() {
+    let [gossip, raft] = rows("--system gossip --system raft --replicas 3 --load open:1000 --measure 1s");
+    assert_eq!((gossip.verdict, raft.verdict), (Verdict::Converged, Verdict::Linearizable));
+    assert_eq!(gossip.response_ns.count, raft.response_ns.count);
+    assert_eq!(gossip.visible_ns.count, raft.visible_ns.count, "every write of 100 keys is tracked");
+    assert!(raft.visible_ns.max <= raft.response_ns.max, "{raft:?}");
+    // A write waits for the next round, and then for the disks of the peers.
+    assert!(gossip.visible_ns.p50 > gossip.response_ns.p50, "{gossip:?}");
+    let copies = gossip.convergence.copies_at_acknowledgement.unwrap();
+    assert!((1.0..2.0).contains(&copies) && gossip.freshness.stale > Some(0.0), "{gossip:?}");
+    assert!(gossip.convergence.after_load_ns.is_some(), "{gossip:?}");
+}
+
+#[test]
+fn clients_of_gossip_are_answered_on_both_sides_of_a_partition() {
+    let [gossip] = rows(
+        "--system gossip --replicas 3 --load open:1000/constant --measure 3s --faults partition-follower@500ms/2s",
+    );
+    assert_eq!((gossip.verdict, gossip.errors, gossip.unknown), (Verdict::Converged, 0, 0));
+    // A third of the clients would wait 250 ms if their replica did not answer.
+    assert!(gossip.response_ns.p90 < Some(250 * MILLISECOND), "{gossip:?}");
+    assert!(gossip.visible_ns.max > Some(1_500 * MILLISECOND), "the replicas were not separated: {gossip:?}");
+    assert!(gossip.convergence.after_fault_ns > Some(0), "{gossip:?}");
+}
+
+#[test]
+fn a_killed_replica_of_gossip_loses_no_write_that_only_it_had() {
+    // No round comes between most writes and the kill, and no later write of their keys hides a loss.
+    let [gossip] = rows(
+        "--system gossip --replicas 3 --option gossip.round_interval_ms=1000 --load open:1000/constant \
+         --key-distribution fresh --measure 2s --faults kill-follower@1s/500ms",
+    );
+    assert_eq!((gossip.verdict, gossip.faults[0].node), (Verdict::Converged, Some(2)), "{gossip:?}");
+}
+
+#[test]
+fn dynamo_with_fewer_copies_than_replicas_converges_after_a_late_kill() {
+    let [dynamo] = rows(
+        "--system dynamo --replicas 5 --option dynamo.copies=3 --load open:1000/constant --measure 2s \
+         --faults kill-follower@1s/900ms",
+    );
+    assert_eq!(dynamo.verdict, Verdict::Converged, "{dynamo:?}");
+    assert!(dynamo.convergence.after_load_ns.is_some() && dynamo.visible_ns.count > 0, "{dynamo:?}");
+}
+
+#[test]
+fn gossip_serves_several_generators_and_sites() {
+    let [shared] = rows(
+        "--system gossip --replicas 3 --load closed:32 --generators 2 --key-distribution zipf:0.99 --measure 1s",
+    );
+    assert!(shared.verdict == Verdict::Converged && shared.visible_ns.count > 0, "{shared:?}");
+    let [far] = rows(
+        "--system gossip --sites virginia+ireland+california --client-site virginia --load open:200 --measure 1s",
+    );
+    assert_eq!(far.verdict, Verdict::Converged);
+    // The nearest replica answers, and a write needs 30 ms or more to reach the others.
+    assert!(far.visible_ns.p50.unwrap() > far.response_ns.p50.unwrap() + 20 * MILLISECOND, "{far:?}");
+}
+
+#[test]
+fn the_program_without_arguments_compares_seven_systems_in_80_columns() {
+    let dir = ClusterDir::new();
+    let output = Command::new(env!("CARGO_BIN_EXE_qlab")).current_dir(dir.path()).output().unwrap();
+    let (printed, progress) = (text(&output.stdout), text(&output.stderr));
+    assert!(output.status.success() && progress.contains("14 of 14"), "{printed}{progress}");
+    let lines: Vec<&str> = printed.lines().filter(|line| !line.ends_with("report.html")).collect();
+    assert!(lines.iter().all(|line| line.chars().count() <= 80), "{printed}");
+    let verdict = |system: &str| {
+        let row = lines.iter().find(|line| line.split([' ', '?']).next() == Some(system));
+        row.and_then(|row| row.split_whitespace().nth(2))
+    };
+    for system in ["unreplicated", "raft", "multi-paxos", "pbft", "abd"] {
+        assert_eq!(verdict(system), Some("linearizable"), "{printed}");
+    }
+    assert_eq!([verdict("dynamo"), verdict("gossip")], [Some("converged"); 2], "{printed}");
+}

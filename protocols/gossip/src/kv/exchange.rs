@@ -1,0 +1,137 @@
+//! Rounds and exchanges: a replica sends its feed in batches, and takes in the feeds of its peers.
+
+use qlab_kernel::{Effects, NodeId, Time, mutant};
+use qlab_parts::rewriting::ItemsBuilder;
+
+use super::message::{Cursor, Deltas, Digest};
+use super::peer::Peer;
+use super::registers::Position;
+use super::{GossipStore, Message, Write};
+use crate::Exchange;
+
+/// Registers that are examined for one batch. After a restart most are skipped, and clients must not wait for the whole feed.
+const EXAMINED_MAX: usize = 4096;
+
+impl GossipStore {
+    pub(super) fn begin_round(&mut self, to: NodeId) {
+        let exchange = self.config.node.exchange;
+        let offer = (exchange != Exchange::Pull).then(|| self.cursor_at(self.registers.end()));
+        let round = Message::Round { digest: self.digest_for(to), pulls: exchange != Exchange::Push, offer };
+        self.outbox.push((to, round));
+    }
+
+    pub(super) fn on_round(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        digest: &Digest,
+        pulls: bool,
+        offer: Option<Cursor>,
+    ) {
+        if self.note_digest(now, from, digest) < self.registers.end() && pulls {
+            self.peer(from).open();
+        }
+        if offer.is_some_and(|end| self.peer(from).cursor < end) {
+            self.outbox
+                .push((from, Message::Round { digest: self.digest_for(from), pulls: true, offer: None }));
+        }
+    }
+
+    pub(super) fn on_received(&mut self, now: Time, from: NodeId, digest: &Digest, gap: Option<u32>) {
+        let position = self.note_digest(now, from, digest);
+        let peer = self.peer(from);
+        if gap == Some(peer.attempt) {
+            peer.go_back(position);
+        }
+    }
+
+    /// Notes what a peer has. Returns how far it has taken in this replica's feed.
+    fn note_digest(&mut self, now: Time, from: NodeId, digest: &Digest) -> Position {
+        let Cursor { life, position } = digest.cursor;
+        let is_current = mutant!(life == self.life, "gossip: a cursor of an earlier life counts", true);
+        let position = if is_current { position.min(self.registers.end()) } else { 0 };
+        let replicas = self.seat.members.len();
+        let peer = self.peer(from);
+        peer.knowledge.merge(&digest.knowledge);
+        peer.note_received(now, position, replicas);
+        position
+    }
+
+    /// Sends one batch of each exchange that is due. The next burst sends the next, so that clients are answered in between.
+    pub(super) fn continue_exchanges(&mut self) {
+        for to in self.seat.peers().iter() {
+            if self.peers[usize::from(to.0)].may_send(&self.config) {
+                let deltas = self.next_batch(to);
+                self.outbox.push((to, Message::Deltas(deltas)));
+            }
+        }
+    }
+
+    /// The next batch of an exchange. It is empty if the window is full.
+    fn next_batch(&mut self, to: NodeId) -> Deltas {
+        let after = self.cursor_at(self.peers[usize::from(to.0)].sent);
+        let peer = &mut self.peers[usize::from(to.0)];
+        let examined_max = if peer.has_room(&self.config) { EXAMINED_MAX } else { 0 };
+        let (mut writes, mut until) = (ItemsBuilder::default(), self.registers.end());
+        for (examined, register) in self.registers.after(after.position).enumerate() {
+            if examined == examined_max || writes.bytes() >= self.config.batch_bytes {
+                until = register.position - 1;
+                break;
+            }
+            if !register.write.is_covered_by(&peer.knowledge) {
+                writes.push(&register.key, &register.write);
+                self.counts.exchanged += 1;
+            }
+        }
+        let ends_feed = until == self.registers.end();
+        peer.note_sent(until, writes.bytes(), ends_feed, &self.config);
+        mutant!("gossip: every batch carries the sender's knowledge", ends_feed = true);
+        let knowledge = ends_feed.then(|| self.knowledge.clone());
+        Deltas { after, until, attempt: peer.attempt, writes: writes.finish(), knowledge }
+    }
+
+    pub(super) fn on_deltas(&mut self, from: NodeId, deltas: &Deltas, effects: &mut Effects<Self>) {
+        // Writes count even after a gap: the order in which they arrive does not matter.
+        deltas.writes.iter().for_each(|(key, write)| self.take_in(&key, &write, effects));
+        let Deltas { after, until, attempt, .. } = *deltas;
+        let peer = self.peer(from);
+        peer.cursor = peer.cursor.max(Cursor { position: 0, ..after });
+        if after.life < peer.cursor.life {
+            return;
+        }
+        let has_gap = mutant!(after > peer.cursor, "gossip: a gap in an exchange is not noticed", false);
+        if !has_gap {
+            peer.cursor.position = peer.cursor.position.max(until);
+            if let Some(knowledge) = &deltas.knowledge {
+                self.learn(knowledge);
+            }
+        }
+        if has_gap || !deltas.writes.is_empty() {
+            let received =
+                Message::Received { digest: self.digest_for(from), gap: has_gap.then_some(attempt) };
+            self.outbox.push((from, received));
+        }
+    }
+
+    fn take_in(&mut self, key: &[u8], write: &Write, effects: &mut Effects<Self>) {
+        let is_new = self.seat.members.contains(write.origin) && !write.is_covered_by(&self.knowledge);
+        if is_new && self.registers.join(key, write) {
+            mutant!(self.observe(write.written_at), "gossip: the clock ignores the timestamps of peers", ());
+            self.note_winner(key, write, effects);
+        } else {
+            self.counts.redundant += 1;
+        }
+    }
+
+    fn digest_for(&self, peer: NodeId) -> Digest {
+        Digest { knowledge: self.knowledge.clone(), cursor: self.peers[usize::from(peer.0)].cursor }
+    }
+
+    const fn cursor_at(&self, position: Position) -> Cursor {
+        Cursor { life: self.life, position }
+    }
+
+    fn peer(&mut self, node: NodeId) -> &mut Peer {
+        &mut self.peers[usize::from(node.0)]
+    }
+}

@@ -1,0 +1,114 @@
+//! The exchanges with one peer, in both directions.
+//!
+//! No timer repeats a lost batch. Every request for an exchange is answered by a batch, if only by an empty one. The receiver
+//! reports a gap before that batch, and the sender goes back to the receiver's cursor.
+
+use std::collections::VecDeque;
+
+use qlab_clocks::VectorClock;
+use qlab_kernel::Time;
+
+use super::Config;
+use super::message::Cursor;
+use super::registers::Position;
+use crate::Life;
+
+#[derive(Debug)]
+pub(super) struct Peer {
+    /// How far this replica has taken in the peer's feed without a gap.
+    pub(super) cursor: Cursor,
+    /// The peer's knowledge, as far as it has reported it.
+    pub(super) knowledge: VectorClock,
+
+    /// The last position of this replica's feed that was sent.
+    pub(super) sent: Position,
+    pub(super) attempt: u32,
+    /// Whether an exchange is in progress. It ends when it reaches the end of the feed.
+    is_open: bool,
+    /// Whether the peer has asked for an exchange and has not got a batch since.
+    has_asked: bool,
+    /// The last position and the bytes of each batch that is not acknowledged, and the sum of these bytes.
+    in_flight: VecDeque<(Position, usize)>,
+    in_flight_bytes: usize,
+
+    /// Bytes of client writes that may be accepted; `None` unless the present exchange has filled its window.
+    credit_bytes: Option<usize>,
+    /// When the peer last acknowledged a batch.
+    acknowledged_at: Option<Time>,
+}
+
+impl Default for Peer {
+    fn default() -> Self {
+        Self {
+            cursor: Cursor { life: Life::FIRST, position: 0 },
+            knowledge: VectorClock::new(),
+            sent: 0,
+            attempt: 0,
+            is_open: false,
+            has_asked: false,
+            in_flight: VecDeque::new(),
+            in_flight_bytes: 0,
+            credit_bytes: None,
+            acknowledged_at: None,
+        }
+    }
+}
+
+impl Peer {
+    /// The peer asks for an exchange.
+    pub(super) const fn open(&mut self) {
+        (self.is_open, self.has_asked) = (true, true);
+    }
+
+    /// Whether a batch is due.
+    pub(super) const fn may_send(&self, config: &Config) -> bool {
+        self.has_asked || self.is_open && self.has_room(config)
+    }
+
+    pub(super) const fn has_room(&self, config: &Config) -> bool {
+        self.in_flight_bytes < config.window_bytes
+    }
+
+    /// A batch up to `until` is sent.
+    pub(super) fn note_sent(&mut self, until: Position, bytes: usize, ends_feed: bool, config: &Config) {
+        (self.sent, self.has_asked) = (until, false);
+        if bytes > 0 {
+            self.in_flight.push_back((until, bytes));
+            self.in_flight_bytes += bytes;
+        }
+        if ends_feed {
+            (self.is_open, self.credit_bytes) = (false, None);
+        } else if !self.has_room(config) {
+            self.credit_bytes.get_or_insert(0);
+        }
+    }
+
+    /// The peer has taken in the feed up to `position`. Each of the `replicas` may accept an equal share of what the peer takes in.
+    /// The feed has the writes of all of them but the peer, so it then grows more slowly than it is sent, and the exchange ends.
+    pub(super) fn note_received(&mut self, now: Time, position: Position, replicas: usize) {
+        self.sent = self.sent.max(position);
+        while let Some((_, bytes)) = self.in_flight.pop_front_if(|(until, _)| *until <= position) {
+            self.in_flight_bytes -= bytes;
+            self.credit_bytes = self.credit_bytes.map(|credit_bytes| credit_bytes + bytes.div_ceil(replicas));
+            self.acknowledged_at = Some(now);
+        }
+    }
+
+    /// A batch was lost, or the peer has restarted: the exchange goes on after `position`.
+    pub(super) fn go_back(&mut self, position: Position) {
+        self.in_flight.clear();
+        (self.sent, self.in_flight_bytes, self.is_open) = (position, 0, true);
+        self.attempt = self.attempt.wrapping_add(1);
+    }
+
+    /// Until when client writes of `bytes` wait for this peer, unless it acknowledges more; `None` if they do not wait.
+    pub(super) fn throttles_until(&self, bytes: usize, config: &Config) -> Option<Time> {
+        self.credit_bytes.filter(|credit_bytes| *credit_bytes < bytes)?;
+        Some(self.acknowledged_at? + config.node.probe_interval)
+    }
+
+    /// Client writes of `bytes` are accepted.
+    pub(super) fn charge(&mut self, bytes: usize) {
+        self.credit_bytes = self.credit_bytes.map(|credit_bytes| credit_bytes.saturating_sub(bytes));
+    }
+}

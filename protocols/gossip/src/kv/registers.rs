@@ -1,0 +1,186 @@
+//! The registers of a replica, and its feed: the registers in the order in which they last changed.
+
+use std::collections::BTreeMap;
+use std::hash::Hasher;
+
+use bytes::Bytes;
+use qlab_kernel::{NodeId, mutant};
+use qlab_parts::{Keyed, Table};
+use siphasher::sip::SipHasher13;
+
+use super::Write;
+
+/// Estimated memory of a register besides its key and its value, in bytes.
+const REGISTER_BYTES: usize = 200;
+
+/// The number of a change. It grows with each one, and starts again at a restart.
+pub(super) type Position = u64;
+
+#[derive(Debug)]
+pub(super) struct Registers {
+    table: Table<Register>,
+    /// The place in the table of each register, by its position.
+    feed: BTreeMap<Position, u32>,
+    end: Position,
+    /// The place of each tombstone, by its dot.
+    tombstones: BTreeMap<(NodeId, u64), u32>,
+    /// The exclusive or of the registers' hashes.
+    content: u64,
+    weight_bytes: usize,
+}
+
+#[derive(Debug)]
+pub(super) struct Register {
+    pub(super) key: Box<[u8]>,
+    pub(super) write: Write,
+    pub(super) position: Position,
+    hash: u64,
+}
+
+impl Default for Registers {
+    fn default() -> Self {
+        Self {
+            table: Table::default(),
+            feed: BTreeMap::new(),
+            // An empty feed ends after the first cursor, too: each life has an exchange, which carries the knowledge.
+            end: 1,
+            tombstones: BTreeMap::new(),
+            content: 0,
+            weight_bytes: 0,
+        }
+    }
+}
+
+impl Registers {
+    pub(super) fn get(&self, key: &[u8]) -> Option<&Register> {
+        mutant!("gossip: a read returns the value of another key", {
+            return self.table.from(0).next().map(|(_, register)| register);
+        });
+        self.table.find(key)
+    }
+
+    /// Stores a write unless the register has a later one. Returns whether it won. The value is copied: a shared one would keep
+    /// its whole message in memory.
+    pub(super) fn join(&mut self, key: &[u8], write: &Write) -> bool {
+        let place = self.table.place(key);
+        let wins = place.is_none_or(|place| write.wins_against(&self.table.get(place).write));
+        mutant!("gossip: the write that arrives last wins", wins = true);
+        if wins {
+            self.store(
+                place,
+                key,
+                Write { value: write.value.as_deref().map(Bytes::copy_from_slice), ..*write },
+            );
+        }
+        wins
+    }
+
+    /// Stores a client's write, which has a later timestamp than all that this replica has seen.
+    pub(super) fn overwrite(&mut self, key: &[u8], write: Write) {
+        let place = self.table.place(key);
+        let wins = place.is_none_or(|place| write.wins_against(&self.table.get(place).write));
+        assert!(wins, "a client's write is older than the one that it replaces");
+        self.store(place, key, write);
+    }
+
+    fn store(&mut self, place: Option<usize>, key: &[u8], write: Write) {
+        self.end += 1;
+        let (position, hash) = (self.end, hash(key, &write));
+        let place = match place {
+            None => self.table.insert(Register { key: key.into(), write, position, hash }),
+            Some(place) => {
+                self.leave_out(place);
+                let register = self.table.get_mut(place);
+                (register.write, register.position, register.hash) = (write, position, hash);
+                place
+            }
+        };
+        let register = self.table.get(place);
+        self.feed.insert(position, place as u32);
+        if register.write.value.is_none() {
+            self.tombstones.insert((register.write.origin, register.write.count), place as u32);
+        }
+        self.content ^= hash;
+        self.weight_bytes += register.weight_bytes();
+    }
+
+    /// Takes a register's write out of the feed and of all sums.
+    fn leave_out(&mut self, place: usize) {
+        let register = self.table.get(place);
+        self.feed.remove(&register.position);
+        if register.write.value.is_none() {
+            self.tombstones.remove(&(register.write.origin, register.write.count));
+        }
+        self.content ^= register.hash;
+        self.weight_bytes -= register.weight_bytes();
+    }
+
+    /// Removes the tombstones of `origin` up to a count.
+    pub(super) fn remove_tombstones(&mut self, origin: NodeId, count: u64) {
+        while let Some((_, &place)) = self.tombstones.range((origin, 0)..=(origin, count)).next() {
+            self.leave_out(place as usize);
+            let key = self.table.get(place as usize).key.clone();
+            self.table.remove(&key);
+        }
+    }
+
+    /// The last position of the feed.
+    pub(super) const fn end(&self) -> Position {
+        self.end
+    }
+
+    /// The registers that have changed after a position, in the order of the feed.
+    pub(super) fn after(&self, position: Position) -> impl Iterator<Item = &Register> {
+        self.feed.range(position + 1..).map(|(_, place)| self.table.get(*place as usize))
+    }
+
+    /// The registers from a place of the table on: place, key and write.
+    pub(super) fn from(&self, place: usize) -> impl Iterator<Item = (usize, &[u8], &Write)> {
+        self.table.from(place).map(|(place, register)| (place, &*register.key, &register.write))
+    }
+
+    /// Number of places in the table, vacant ones included.
+    pub(super) fn places(&self) -> usize {
+        self.table.places()
+    }
+
+    pub(super) fn tombstones(&self) -> usize {
+        self.tombstones.len()
+    }
+
+    /// A hash of all keys, values and timestamps. Tombstones are left out, because replicas remove them at different times.
+    pub(super) const fn content(&self) -> u64 {
+        self.content
+    }
+
+    /// Estimated memory of all registers, in bytes.
+    pub(super) const fn weight_bytes(&self) -> usize {
+        self.weight_bytes
+    }
+
+    pub(super) fn check(&self) {
+        assert!(self.feed.len() <= self.table.places(), "the feed lists a register twice");
+        assert!(self.tombstones.len() <= self.feed.len(), "a tombstone is not in the feed");
+    }
+}
+
+impl Register {
+    fn weight_bytes(&self) -> usize {
+        REGISTER_BYTES + self.key.len() + self.write.value_bytes()
+    }
+}
+
+impl Keyed for Register {
+    fn key(&self) -> &[u8] {
+        &self.key
+    }
+}
+
+/// Zero for a tombstone.
+fn hash(key: &[u8], write: &Write) -> u64 {
+    let Some(value) = &write.value else { return 0 };
+    let mut hasher = SipHasher13::new_with_keys(write.version().count, key.len() as u64);
+    hasher.write(key);
+    hasher.write(value);
+    hasher.finish()
+}

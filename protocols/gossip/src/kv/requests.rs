@@ -1,0 +1,90 @@
+//! Client requests. A write needs a session that was opened at this replica; a read needs none.
+
+use bytes::Bytes;
+use qlab_kernel::command::{ABSENT, DELETED, FOUND, KEY_BYTES_MAX, STORED, TOO_LARGE, VALUE_BYTES_MAX};
+use qlab_kernel::{Command, Effects, Outcome, ReplyBody, SessionId, Time, mutant};
+use qlab_parts::coordinator::ClientWrite;
+use qlab_parts::own_sessions::Client;
+use qlab_parts::{Coordinator, Limits};
+
+use super::record::Change;
+use super::{GossipStore, Record, Write};
+
+impl Coordinator for GossipStore {
+    fn limits(&self) -> &Limits {
+        &self.config.limits
+    }
+
+    fn load(&self) -> (usize, usize) {
+        (self.sessions.in_progress(), self.registers.weight_bytes())
+    }
+
+    fn open_session(&mut self, session: SessionId, effects: &mut Effects<Self>) {
+        self.sessions.answer_opening(session, |sessions| Record::Store(Change::Opened { sessions }), effects);
+    }
+
+    fn take_write(&mut self, _: Time, request: ClientWrite<'_>, effects: &mut Effects<Self>) {
+        let (key, value) = match parse_write(request.command) {
+            Ok(parsed) => parsed,
+            Err(status) => {
+                self.sessions.admit(request, Err(Outcome::of(status)), effects);
+                return;
+            }
+        };
+        let origin = self.seat.me;
+        let write = Write {
+            written_at: self.clock.tick(self.wall.0),
+            origin,
+            count: self.knowledge.get(origin) + 1,
+            value: value.map(Bytes::copy_from_slice),
+        };
+        let status = if value.is_some() { STORED } else { DELETED };
+        let outcome = Outcome { status, number: write.version().count };
+        if self.sessions.admit(request, Ok(outcome), effects) {
+            self.knowledge.raise(origin, write.count);
+            self.note_winner(key, &write, effects);
+            self.registers.overwrite(key, write);
+            let position = self.registers.end();
+            mutant!("gossip: a write is acknowledged before it is durable", position = 0);
+            self.unacknowledged.push_back((position, request.client, outcome));
+            mutant!("gossip: a write is acknowledged before it is durable", { self.acknowledge(effects) });
+        }
+    }
+
+    fn take_read(&mut self, _: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
+        let register = self.registers.get(key);
+        let body = match register.and_then(|register| register.write.value.clone()) {
+            Some(value) => ReplyBody::Found { status: FOUND, value },
+            None => ReplyBody::Found { status: ABSENT, value: Bytes::new() },
+        };
+        if register.is_none_or(|register| register.position <= self.journal.durable_position()) {
+            // Early: the register's write is durable.
+            effects.reply_early(client.0, client.1, body);
+        } else {
+            self.late_reads.push((client, body));
+        }
+    }
+}
+
+impl GossipStore {
+    /// **When a write is acknowledged**: once it is durable in this replica's journal.
+    pub(super) fn acknowledge(&mut self, effects: &mut Effects<Self>) {
+        let durable = self.journal.durable_position();
+        while let Some((_, client, outcome)) = self.unacknowledged.pop_front_if(|(at, ..)| *at <= durable) {
+            self.sessions.complete(client);
+            // Early: the write is durable.
+            effects.reply_early(client.0, client.1, ReplyBody::Written(outcome));
+        }
+    }
+}
+
+/// The key of a put or delete, and the value of a put. The error is the status that rejects the command.
+fn parse_write(command: &[u8]) -> Result<(&[u8], Option<&[u8]>), u8> {
+    let (key, value) = match Command::parse(command) {
+        Ok(Command::Put { key, value }) => (key, Some(value)),
+        Ok(Command::Delete { key }) => (key, None),
+        _ => return Err(Outcome::MALFORMED),
+    };
+    let fits = key.len() <= KEY_BYTES_MAX && value.is_none_or(|value| value.len() <= VALUE_BYTES_MAX);
+    if fits { Ok((key, value)) } else { Err(TOO_LARGE) }
+}

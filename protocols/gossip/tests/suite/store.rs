@@ -1,0 +1,267 @@
+//! Scenarios for the key-value store.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use qlab_gossip::kv::{Config, GossipStore, Message, Record};
+use qlab_gossip::{Exchange, Life};
+use qlab_kernel::command::{ABSENT, DELETED, FOUND, STORED};
+use qlab_kernel::{Command, NodeId, NodeSet, Outcome, Protocol, ReplyBody, WallTime, Wire};
+
+type Cluster = qlab_driver::cluster::Cluster<GossipStore>;
+
+/// Several rounds.
+const A_WHILE: Duration = Duration::from_secs(2);
+
+/// Three replicas, and a client with a session at each.
+struct Store {
+    cluster: Cluster,
+    sessions: [u64; 3],
+    sequence: u64,
+}
+
+impl Store {
+    fn new(config: &Config) -> Self {
+        let mut store = Self { cluster: Cluster::new(3, config), sessions: [0; 3], sequence: 0 };
+        (0..3).for_each(|node| store.open(node));
+        store
+    }
+
+    fn open(&mut self, node: usize) {
+        self.sessions[node] += 1;
+        self.cluster.members[node].open(self.sessions[node]);
+        assert_eq!(self.written(node), [Outcome::OPENED]);
+    }
+
+    fn restart(&mut self, node: usize) {
+        self.cluster.members[node].restart();
+        self.open(node);
+    }
+
+    fn ask(&mut self, node: usize, command: Command<'_>) {
+        self.sequence += 1;
+        self.cluster.members[node].ask(self.sessions[node], self.sequence, command);
+    }
+
+    /// Syncs a replica's disk, and returns the statuses of the writes that it has answered.
+    fn written(&mut self, node: usize) -> Vec<u8> {
+        while self.cluster.members[node].sync() {}
+        let status = |(_, _, body)| match body {
+            ReplyBody::Written(outcome) => outcome.status,
+            other => panic!("a write is answered with {other:?}"),
+        };
+        self.cluster.members[node].take_answers().into_iter().map(status).collect()
+    }
+
+    fn put(&mut self, node: usize, key: &str, value: &str) {
+        self.ask(node, Command::Put { key: key.as_bytes(), value: value.as_bytes() });
+        assert_eq!(self.written(node), [STORED]);
+    }
+
+    fn delete(&mut self, node: usize, key: &str) {
+        self.ask(node, Command::Delete { key: key.as_bytes() });
+        assert_eq!(self.written(node), [DELETED]);
+    }
+
+    fn get(&mut self, node: usize, key: &str) -> Option<Bytes> {
+        self.ask(node, Command::Get { key: key.as_bytes() });
+        while self.cluster.members[node].sync() {}
+        match self.cluster.answer() {
+            Some(ReplyBody::Found { status: FOUND, value }) => Some(value),
+            Some(ReplyBody::Found { status: ABSENT, .. }) => None,
+            other => panic!("a read is answered with {other:?}"),
+        }
+    }
+
+    #[track_caller]
+    fn assert_everywhere(&mut self, key: &str, value: Option<&str>) {
+        for node in 0..3 {
+            assert_eq!(self.get(node, key).as_deref(), value.map(str::as_bytes), "{key} at replica {node}");
+        }
+    }
+
+    fn disconnect(&mut self, node: u16) {
+        self.cluster.disconnected = NodeSet::from_iter([NodeId(node)]);
+    }
+
+    fn heal(&mut self) {
+        self.cluster.disconnected = NodeSet::EMPTY;
+        self.cluster.pass(5 * A_WHILE);
+    }
+
+    fn counter(&self, name: &str) -> u64 {
+        self.cluster.members.iter().map(|member| member.counter(name)).sum()
+    }
+}
+
+#[test]
+fn puts_and_deletions_reach_every_replica_in_each_direction_of_exchange() {
+    for exchange in [Exchange::Push, Exchange::Pull, Exchange::PushPull] {
+        let mut store = Store::new(&qlab_gossip::Config { exchange, ..Default::default() }.into());
+        store.put(0, "key", "value");
+        assert_eq!(store.get(1, "key"), None, "the write has spread without a round");
+        store.cluster.pass(A_WHILE);
+        store.assert_everywhere("key", Some("value"));
+        store.delete(2, "key");
+        store.cluster.pass(A_WHILE);
+        store.assert_everywhere("key", None);
+    }
+}
+
+#[test]
+fn a_write_is_neither_acknowledged_nor_read_before_it_is_durable() {
+    let mut store = Store::new(&Config::default());
+    store.ask(0, Command::Put { key: b"key", value: b"value" });
+    store.ask(0, Command::Get { key: b"key" });
+    assert_eq!(store.cluster.answer(), None);
+    store.restart(0);
+    assert_eq!(store.get(0, "key"), None);
+}
+
+#[test]
+fn an_acknowledged_write_survives_a_restart_and_then_spreads() {
+    let mut store = Store::new(&Config::default());
+    store.put(0, "key", "value");
+    store.restart(0);
+    store.cluster.pass(A_WHILE);
+    store.assert_everywhere("key", Some("value"));
+}
+
+#[test]
+fn a_write_wins_against_one_that_its_replica_has_seen_from_a_faster_clock() {
+    let mut store = Store::new(&Config::default());
+    store.cluster.members[0].wall = WallTime(3_600_000_000_000);
+    store.put(0, "key", "an hour ahead");
+    store.cluster.pass(A_WHILE);
+    store.restart(1);
+    store.put(1, "key", "later");
+    store.cluster.pass(A_WHILE);
+    store.assert_everywhere("key", Some("later"));
+}
+
+#[test]
+fn both_sides_of_a_partition_answer_and_converge_after_it() {
+    let mut store = Store::new(&Config::default());
+    store.disconnect(2);
+    store.cluster.members[2].wall = WallTime(1_000);
+    store.put(0, "shared", "earlier");
+    store.put(2, "shared", "later");
+    store.put(0, "own", "majority");
+    store.cluster.pass(10 * A_WHILE);
+    assert_eq!(store.get(2, "own"), None);
+    store.heal();
+    store.assert_everywhere("shared", Some("later"));
+    store.assert_everywhere("own", Some("majority"));
+}
+
+#[test]
+fn overwritten_versions_are_not_sent() {
+    let mut store = Store::new(&Config::default());
+    (0..100).for_each(|version| store.put(0, "key", &version.to_string()));
+    store.cluster.pass(A_WHILE);
+    store.assert_everywhere("key", Some("99"));
+    assert_eq!(store.counter("exchanged"), 2, "one version for each peer");
+}
+
+#[test]
+fn an_exchange_goes_back_after_a_lost_batch() {
+    let mut store = Store::new(&Config { batch_bytes: 1, ..Config::default() });
+    (0..20).for_each(|key| store.put(0, &key.to_string(), "value"));
+    let mut batches = 0;
+    store.cluster.network = Box::new(move |_, _, message| {
+        batches += usize::from(matches!(message, Message::Deltas(_)));
+        Some(message).filter(|message| !matches!(message, Message::Deltas(_)) || batches % 5 != 0)
+    });
+    store.cluster.pass(5 * A_WHILE);
+    (0..20).for_each(|key| store.assert_everywhere(&key.to_string(), Some("value")));
+}
+
+/// The first replica has filled the window of an exchange. Its peers have acknowledged one batch each, and then nothing.
+fn with_a_slow_peer() -> (Store, Config) {
+    let config = Config { batch_bytes: 1, window_bytes: 200, ..Config::default() };
+    let mut store = Store::new(&config);
+    (0..50).for_each(|key| store.put(0, &key.to_string(), "value"));
+    let mut acknowledged = NodeSet::EMPTY;
+    store.cluster.network = Box::new(move |from, to, message| match message {
+        Message::Received { .. } if acknowledged.contains(from) => None,
+        Message::Received { .. } if to == NodeId(0) => {
+            acknowledged.insert(from);
+            Some(message)
+        }
+        // Rounds acknowledge batches, too.
+        Message::Round { .. } if acknowledged.contains(from) => None,
+        _ => Some(message),
+    });
+    store.cluster.pass(config.node.round_interval + Duration::from_millis(10));
+    (store, config)
+}
+
+#[test]
+fn a_slow_peer_has_several_batches_in_flight_and_delays_writes_but_not_reads() {
+    let (mut store, config) = with_a_slow_peer();
+    let sent = store.cluster.members[0].counter("exchanged");
+    assert!((6..30).contains(&sent), "{sent} writes were sent within two windows");
+    store.ask(0, Command::Put { key: b"waits", value: &[7; 100] });
+    assert_eq!((store.written(0), store.counter("throttled")), (vec![], 1));
+    assert!(store.get(0, "0").is_some());
+
+    store.cluster.network = qlab_driver::cluster::reliable();
+    store.cluster.pass(config.node.round_interval);
+    assert_eq!(store.written(0), [STORED]);
+}
+
+#[test]
+fn a_peer_that_stops_answering_no_longer_delays_writes() {
+    let (mut store, config) = with_a_slow_peer();
+    store.disconnect(0);
+    store.cluster.pass(config.node.probe_interval);
+    store.put(0, "key", &"7".repeat(100));
+    assert_eq!(store.counter("throttled"), 0);
+}
+
+#[test]
+fn the_journal_stays_short_and_keeps_every_register() {
+    let mut config = Config::default();
+    config.limits.rewrite_log_bytes = 1_000;
+    let mut store = Store::new(&config);
+    store.put(0, "old", "value");
+    (0..1_000).for_each(|version| store.put(0, "key", &version.to_string()));
+    let records = store.cluster.members[0].needed_records().count();
+    assert!(records < 100, "the journal keeps {records} records");
+    store.restart(0);
+    store.cluster.pass(A_WHILE);
+    store.assert_everywhere("old", Some("value"));
+    store.assert_everywhere("key", Some("999"));
+}
+
+#[test]
+fn a_tombstone_stays_until_every_replica_has_it() {
+    let mut store = Store::new(&Config::default());
+    store.put(2, "key", "value");
+    store.cluster.pass(A_WHILE);
+    store.disconnect(2);
+    store.delete(0, "key");
+    store.cluster.pass(10 * A_WHILE);
+    assert_eq!(store.counter("tombstones"), 2);
+    store.heal();
+    assert_eq!(store.counter("tombstones"), 0);
+    (0..3).for_each(|node| store.restart(node));
+    store.cluster.pass(A_WHILE);
+    store.assert_everywhere("key", None);
+    assert!(store.cluster.members.iter().all(|member| member.core().registers().count() == 0));
+    assert_eq!(store.cluster.members[0].core().content(), store.cluster.members[2].core().content());
+}
+
+#[test]
+fn commands_that_need_consensus_are_malformed() {
+    let mut store = Store::new(&Config::default());
+    store.ask(0, Command::Append { key: b"key", value: b"value" });
+    assert_eq!(store.written(0), [Outcome::MALFORMED]);
+}
+
+#[test]
+fn the_journal_of_a_node_without_a_store_opens() {
+    let stored = qlab_gossip::Record(Life(7)).to_bytes();
+    assert_eq!(stored[..], [7, 0, 0, 0]);
+    assert_eq!(Record::decode_all(stored.into()), Ok(Record::Life(Life(7))));
+}
