@@ -2,18 +2,27 @@
 
 use std::hint::black_box;
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use qlab_kernel::{Batch, BatchBuilder, Command, Input, Protocol, Request, Sequence, SessionId, Ticket};
+use qlab_gossip::kv::GossipStore;
+use qlab_kernel::{
+    Batch, BatchBuilder, Command, Input, NodeId, Protocol, Request, Sequence, SessionId, Ticket,
+};
 use qlab_paxos::single::{self, FirstBallot};
-use qlab_paxos::{MultiPaxos, Paxos, multi};
+use qlab_paxos::{CasPaxos, MultiPaxos, Paxos, multi};
 use qlab_pbft::{Authentication, Keyring, Pbft};
+use qlab_quorum::dynamo::envelope::Update;
+use qlab_quorum::{Abd, Dynamo, dynamo};
 use qlab_raft::Raft;
 use qlab_simulator::Pump;
 
 const COMMAND_BYTES: usize = 64;
 const BURSTS: [u64; 5] = [1, 16, 256, 1024, 4096];
+/// Keys of the stores without a log. No two puts of a burst have the same key.
+const KEYS: u64 = 4096;
+const VALUE: [u8; COMMAND_BYTES] = [7; COMMAND_BYTES];
 
 /// One request for each command, because the measurement includes the packing of requests.
 fn requests<M>(sequences: Range<u64>, prove: impl Fn(&Request) -> Bytes) -> Vec<Input<M>> {
@@ -21,7 +30,7 @@ fn requests<M>(sequences: Range<u64>, prove: impl Fn(&Request) -> Bytes) -> Vec<
     sequences
         .map(|sequence| {
             builder.begin(SessionId(1), Sequence(sequence), Sequence(1));
-            builder.push_bytes(&[7; COMMAND_BYTES]);
+            builder.push_bytes(&VALUE);
             let request = Request::Write(builder.finish());
             let proof = prove(&request);
             Input::Request { ticket: Ticket(1), request, proof }
@@ -60,35 +69,67 @@ fn commits<P: Protocol>(
 }
 
 /// One put in each request, each to another key.
-fn puts(count: u64) -> Vec<Batch> {
-    let mut builder = BatchBuilder::new();
-    (1..=count)
+fn puts(sequences: Range<u64>, value: &[u8]) -> Vec<Batch> {
+    let (mut builder, settled) = (BatchBuilder::new(), Sequence(sequences.start));
+    sequences
         .map(|sequence| {
-            builder.begin(SessionId(1), Sequence(sequence), Sequence(1));
-            let (key, value) = (sequence.to_le_bytes(), [7; COMMAND_BYTES]);
-            let put = Command::Put { key: &key, value: &value };
-            builder.push_bytes(&put.to_bytes());
+            builder.begin(SessionId(1), Sequence(sequence), settled);
+            builder.push_bytes(&Command::Put { key: &(sequence % KEYS).to_le_bytes(), value }.to_bytes());
             builder.finish()
         })
         .collect()
+}
+
+/// Gives the requests to the first replica, and runs until it has answered each.
+fn write<P: Protocol>(pump: &mut Pump<P>, requests: &[Batch]) {
+    let node = pump.leader();
+    let before = pump.replies(node);
+    for batch in requests {
+        let (ticket, request) = (Ticket(1), Request::Write(batch.clone()));
+        pump.give(node, Input::Request { ticket, request, proof: Bytes::new() });
+    }
+    pump.settle();
+    assert_eq!(black_box(pump.replies(node)) - before, requests.len() as u64, "a request has no answer");
+}
+
+/// Puts to a store without a log. `spread` brings them to the replicas that the acknowledgements have not waited for.
+fn writes<P: Protocol>(
+    criterion: &mut Criterion,
+    config: &P::Config,
+    value: &[u8],
+    spread: impl Fn(&mut Pump<P>),
+) {
+    let mut group = criterion.benchmark_group(format!("writes/{}", P::NAME));
+    for burst in BURSTS {
+        let mut pump = Pump::<P>::new(3, config);
+        write(&mut pump, &[Batch::of(SessionId(1), Sequence::ZERO, &[])]);
+        let mut next = 1;
+        group.throughput(Throughput::Elements(burst));
+        group.bench_function(BenchmarkId::from_parameter(burst), |bencher| {
+            let new_requests = || {
+                next += burst;
+                puts(next - burst..next, value)
+            };
+            let replicate = |requests: Vec<Batch>| {
+                write(&mut pump, &requests);
+                spread(&mut pump);
+            };
+            bencher.iter_batched(new_requests, replicate, BatchSize::LargeInput);
+        });
+    }
+    group.finish();
 }
 
 /// Each iteration has a new cluster, because a register is decided only once.
 fn decisions(criterion: &mut Criterion, name: &str, config: &single::Config) {
     let mut group = criterion.benchmark_group(format!("decisions/{name}"));
     for burst in BURSTS {
-        let requests = puts(burst);
+        let requests = puts(1..burst + 1, &VALUE);
         group.throughput(Throughput::Elements(burst));
         group.bench_function(BenchmarkId::from_parameter(burst), |bencher| {
             let cluster = || Pump::<Paxos>::new(3, config);
             let decide = |mut pump: Pump<Paxos>| {
-                let node = pump.leader();
-                for batch in &requests {
-                    let (ticket, request) = (Ticket(1), Request::Write(batch.clone()));
-                    pump.give(node, Input::Request { ticket, request, proof: Bytes::new() });
-                }
-                pump.settle();
-                assert_eq!(black_box(pump.replies(node)), burst, "not every request was decided");
+                write(&mut pump, &requests);
                 pump
             };
             bencher.iter_batched(cluster, decide, BatchSize::LargeInput);
@@ -114,5 +155,32 @@ fn logs(criterion: &mut Criterion) {
     commits::<Pbft>(criterion, &qlab_pbft::Config::new(keys), 4, |request| prover.prove(request));
 }
 
-criterion_group!(benches, logs, paxos);
+fn stores(criterion: &mut Criterion) {
+    writes::<Abd>(criterion, &Default::default(), &VALUE, |_| {});
+    writes::<CasPaxos>(criterion, &Default::default(), &VALUE, |_| {});
+    // These clients read nothing. With siblings, each of their writes would add one.
+    let config = dynamo::Config { conflicts: dynamo::Conflicts::LastWriterWins, ..Default::default() };
+    let update = Update { context: Default::default(), value: Some(Bytes::from_static(&VALUE)) };
+    writes::<Dynamo>(criterion, &config, &update.encoded(), |_| {});
+    // Each burst is followed by rounds until all replicas have it.
+    let config = qlab_gossip::kv::Config::default();
+    writes::<GossipStore>(criterion, &config, &VALUE, |pump| {
+        let is_behind =
+            |pump: &Pump<GossipStore>, node| pump.core(node).content() != pump.core(NodeId(0)).content();
+        while is_behind(pump, NodeId(1)) || is_behind(pump, NodeId(2)) {
+            pump.pass(config.node.round_interval);
+        }
+    });
+}
+
+criterion_group! {
+    name = benches;
+    // 45 benchmarks in about two minutes. Options on the command line take precedence.
+    config = Criterion::default()
+        .warm_up_time(Duration::from_millis(400))
+        .measurement_time(Duration::from_millis(1_600))
+        .sample_size(20)
+        .nresamples(20_000);
+    targets = logs, paxos, stores
+}
 criterion_main!(benches);

@@ -2,6 +2,8 @@
 //!
 //! It measures what the cores and the driver cost.
 
+use std::time::Duration;
+
 use qlab_driver::Driver;
 use qlab_kernel::{Commit, Image, Index, Input, Lsn, NodeId, NodeSet, Protocol, Seat, Time, WallTime};
 
@@ -65,6 +67,20 @@ impl<P: Protocol> Pump<P> {
         }
     }
 
+    /// Advances the clock by `time`, and runs until no timeout is due.
+    pub fn pass(&mut self, time: Duration) {
+        self.now = self.now + time;
+        while let Some(id) = self.replicas.iter().position(|replica| replica.is_due(self.now)) {
+            self.inboxes[id].push(Input::Timeout);
+            self.settle();
+        }
+    }
+
+    /// The core of `node`.
+    pub fn core(&self, node: NodeId) -> &P {
+        self.replicas[usize::from(node.0)].driver.core()
+    }
+
     /// The last index `node` has applied.
     pub fn applied(&self, node: NodeId) -> Index {
         self.replicas[usize::from(node.0)].applied
@@ -104,6 +120,10 @@ impl<P: Protocol> Replica<P> {
     fn new(seat: Seat, config: &P::Config, now: Time) -> Self {
         let driver = Driver::recover(seat, config, now, std::iter::empty(), Lsn::ZERO);
         Self { driver, burst: Vec::new(), applied: Index::ZERO, applied_bytes: 0, queries: 0, replies: 0 }
+    }
+
+    fn is_due(&self, now: Time) -> bool {
+        self.driver.core().deadline().is_some_and(|deadline| deadline <= now)
     }
 
     /// Whether the replica still waits for its last records to become durable.
