@@ -10,14 +10,19 @@ use rustix::process::{Pid, Signal, kill_process};
 #[test]
 fn an_interrupted_campaign_ends_at_once_and_prints_its_results() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_qlab-sim"));
-    let child = command.args(["pbft", "--seeds", "0..10000000"]).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = command.args(["pbft", "--seeds", "0..10000000"]).stdout(Stdio::piped()).spawn().unwrap();
     let status = format!("/proc/{}/status", child.id());
     let handles_sigint = || {
         let status = fs::read_to_string(&status).unwrap();
         let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
         u64::from_str_radix(mask.trim(), 16).unwrap() & 2 != 0
     };
+    let since_start = Stopwatch::start();
     while !handles_sigint() {
+        if since_start.elapsed() > Duration::from_secs(20) {
+            child.kill().and_then(|()| child.wait()).unwrap();
+            panic!("the program does not handle SIGINT; a shell's background job ignores it");
+        }
         std::thread::park_timeout(Duration::from_millis(20));
     }
     let watch = Stopwatch::start();
