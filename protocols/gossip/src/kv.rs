@@ -14,9 +14,10 @@
 //! # Guarantee
 //!
 //! Running replicas converge. An acknowledged write is lost only to a write with a higher timestamp, or with the disk of its
-//! replica before it has spread. A write has a higher timestamp than every write that its replica has received, and than every
-//! write that was acknowledged earlier by more than the difference between the wall clocks. Reads may be stale, and a client that
-//! changes its replica may miss its own writes.
+//! replica before it has spread. A write has a higher timestamp than every write that its replica has received. Unless a wall clock
+//! is set back, it also has a higher one than every write that was acknowledged earlier by more than the difference between the wall
+//! clocks. Reads may be stale, and a client that changes its replica may miss its own writes. A read returns nothing that a crash
+//! can undo.
 //!
 //! # Why it is safe
 //!
@@ -24,13 +25,14 @@
 //!    durable. So no dot that a peer has seen is used again, and the knowledge that a replica has reported never decreases.
 //! 2. If a replica's knowledge covers a dot, the replica holds that write or a later one of the same key, or has removed a later
 //!    tombstone. This holds for its own writes. It holds for the knowledge of a peer once the replica has taken in that peer's feed
-//!    without a gap, up to the end that the feed had when the peer read its knowledge. Only then are the two merged. The record of
-//!    the knowledge follows those of the writes.
+//!    without a gap, up to the end that the feed had when the peer read its knowledge. Only then are the two merged. A register
+//!    only moves towards the end, so batches leave none out if each was made after those before it in the feed. Therefore a batch
+//!    from before the sender last went back does not count. The record of the knowledge follows those of the writes.
 //! 3. A sender skips only writes that the receiver's reported knowledge covers, and a receiver ignores only those that its own
 //!    knowledge covers. By points 1 and 2, neither changes the winner of a register.
 //! 4. A cursor is valid for one life of the sender and one of the receiver. After either restarts, the feed is read from its start.
-//! 5. A tombstone is removed when the knowledge of every replica covers it, and this replica's knowledge covers all that each
-//!    replica had written by then. Later writes have higher timestamps, and earlier ones are ignored by point 3.
+//! 5. A tombstone is removed when it is durable, the knowledge of every replica covers it, and this replica's knowledge covers all
+//!    that each replica had written by then. Later writes have higher timestamps, and earlier ones are ignored by point 3.
 //! 6. A session belongs to the replica that opened it and expires with its restart, so no write is executed twice.
 //!
 //! # Modules
@@ -39,7 +41,7 @@
 //! |---|---|
 //! | [`config`] | limits |
 //! | [`mod@write`], [`message`], [`record`] | a write, and what carries it |
-//! | `registers` | the registers and the feed |
+//! | `registers`, `feed` | the registers, and the order of their changes |
 //! | `requests` | client requests |
 //! | `exchange`, `peer` | sending and receiving feeds |
 //! | `throttle` | client writes that wait for a slow peer |
@@ -55,6 +57,7 @@
 
 pub mod config;
 mod exchange;
+mod feed;
 mod journal;
 pub mod message;
 mod peer;
@@ -78,9 +81,10 @@ pub use self::message::Message;
 pub use self::record::Record;
 pub use self::write::Write;
 
+use self::feed::Position;
 use self::journal::Journal;
 use self::peer::Peer;
-use self::registers::{Position, Registers};
+use self::registers::Registers;
 use self::throttle::Throttle;
 use self::tombstones::Horizon;
 use crate::message::Body;

@@ -3,9 +3,9 @@
 use qlab_kernel::{Effects, NodeId, Time, mutant};
 use qlab_parts::rewriting::ItemsBuilder;
 
+use super::feed::Position;
 use super::message::{Cursor, Deltas, Digest};
 use super::peer::Peer;
-use super::registers::Position;
 use super::{GossipStore, Message, Write};
 use crate::Exchange;
 
@@ -95,8 +95,7 @@ impl GossipStore {
         deltas.writes.iter().for_each(|(key, write)| self.take_in(&key, &write, effects));
         let Deltas { after, until, attempt, .. } = *deltas;
         let peer = self.peer(from);
-        peer.cursor = peer.cursor.max(Cursor { position: 0, ..after });
-        if after.life < peer.cursor.life {
+        if !peer.note_batch(after.life, attempt) {
             return;
         }
         let has_gap = mutant!(after > peer.cursor, "gossip: a gap in an exchange is not noticed", false);

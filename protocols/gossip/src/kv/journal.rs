@@ -12,9 +12,10 @@ use qlab_kernel::{Effects, Lsn, Seat, Time, WallTime, mutant};
 use qlab_parts::rewriting::{Items, ItemsBuilder, RECORD_BYTES, Rewriting, Task};
 use qlab_parts::{Configuration, OwnSessions};
 
+use super::feed::Position;
 use super::peer::Peer;
 use super::record::Change;
-use super::registers::{Position, Registers};
+use super::registers::Registers;
 use super::throttle::Throttle;
 use super::{Config, Counts, GossipStore, Record, Write};
 use crate::{Life, Node, events};

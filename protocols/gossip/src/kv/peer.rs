@@ -9,14 +9,16 @@ use qlab_clocks::VectorClock;
 use qlab_kernel::Time;
 
 use super::Config;
+use super::feed::Position;
 use super::message::Cursor;
-use super::registers::Position;
 use crate::Life;
 
 #[derive(Debug)]
 pub(super) struct Peer {
     /// How far this replica has taken in the peer's feed without a gap.
     pub(super) cursor: Cursor,
+    /// The highest attempt among the batches of the cursor's life.
+    cursor_attempt: u32,
     /// The peer's knowledge, as far as it has reported it.
     pub(super) knowledge: VectorClock,
 
@@ -41,6 +43,7 @@ impl Default for Peer {
     fn default() -> Self {
         Self {
             cursor: Cursor { life: Life::FIRST, position: 0 },
+            cursor_attempt: 0,
             knowledge: VectorClock::new(),
             sent: 0,
             attempt: 0,
@@ -55,6 +58,17 @@ impl Default for Peer {
 }
 
 impl Peer {
+    /// A batch arrives. Returns false if the peer has restarted or gone back since it made the batch.
+    pub(super) fn note_batch(&mut self, life: Life, attempt: u32) -> bool {
+        if life > self.cursor.life {
+            (self.cursor, self.cursor_attempt) = (Cursor { life, position: 0 }, attempt);
+        }
+        if life == self.cursor.life {
+            self.cursor_attempt = self.cursor_attempt.max(attempt);
+        }
+        (life, attempt) == (self.cursor.life, self.cursor_attempt)
+    }
+
     /// The peer asks for an exchange.
     pub(super) const fn open(&mut self) {
         (self.is_open, self.has_asked) = (true, true);
@@ -98,7 +112,7 @@ impl Peer {
     pub(super) fn go_back(&mut self, position: Position) {
         self.in_flight.clear();
         (self.sent, self.in_flight_bytes, self.is_open) = (position, 0, true);
-        self.attempt = self.attempt.wrapping_add(1);
+        self.attempt = self.attempt.saturating_add(1);
     }
 
     /// Until when client writes of `bytes` wait for this peer, unless it acknowledges more; `None` if they do not wait.

@@ -1,4 +1,4 @@
-//! The registers of a replica, and its feed: the registers in the order in which they last changed.
+//! The registers of a replica.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
@@ -7,21 +7,18 @@ use bytes::Bytes;
 use qlab_kernel::{NodeId, mutant};
 use qlab_parts::{Keyed, Table};
 use siphasher::sip::SipHasher13;
+use smallvec::SmallVec;
 
 use super::Write;
+use super::feed::{Feed, Position};
 
 /// Estimated memory of a register besides its key and its value, in bytes.
 const REGISTER_BYTES: usize = 200;
 
-/// The number of a change. It grows with each one, and starts again at a restart.
-pub(super) type Position = u64;
-
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Registers {
     table: Table<Register>,
-    /// The place in the table of each register, by its position.
-    feed: BTreeMap<Position, u32>,
-    end: Position,
+    feed: Feed,
     /// The place of each tombstone, by its dot.
     tombstones: BTreeMap<(NodeId, u64), u32>,
     /// The exclusive or of the registers' hashes.
@@ -31,24 +28,10 @@ pub(super) struct Registers {
 
 #[derive(Debug)]
 pub(super) struct Register {
-    pub(super) key: Box<[u8]>,
+    pub(super) key: SmallVec<[u8; 16]>,
     pub(super) write: Write,
     pub(super) position: Position,
     hash: u64,
-}
-
-impl Default for Registers {
-    fn default() -> Self {
-        Self {
-            table: Table::default(),
-            feed: BTreeMap::new(),
-            // An empty feed ends after the first cursor, too: each life has an exchange, which carries the knowledge.
-            end: 1,
-            tombstones: BTreeMap::new(),
-            content: 0,
-            weight_bytes: 0,
-        }
-    }
 }
 
 impl Registers {
@@ -84,19 +67,18 @@ impl Registers {
     }
 
     fn store(&mut self, place: Option<usize>, key: &[u8], write: Write) {
-        self.end += 1;
-        let (position, hash) = (self.end, hash(key, &write));
+        let hash = hash(key, &write);
         let place = match place {
-            None => self.table.insert(Register { key: key.into(), write, position, hash }),
+            None => self.table.insert(Register { key: SmallVec::from_slice(key), write, position: 0, hash }),
             Some(place) => {
                 self.leave_out(place);
                 let register = self.table.get_mut(place);
-                (register.write, register.position, register.hash) = (write, position, hash);
+                (register.write, register.hash) = (write, hash);
                 place
             }
         };
-        let register = self.table.get(place);
-        self.feed.insert(position, place as u32);
+        let register = self.table.get_mut(place);
+        register.position = self.feed.push(place);
         if register.write.value.is_none() {
             self.tombstones.insert((register.write.origin, register.write.count), place as u32);
         }
@@ -107,7 +89,7 @@ impl Registers {
     /// Takes a register's write out of the feed and of all sums.
     fn leave_out(&mut self, place: usize) {
         let register = self.table.get(place);
-        self.feed.remove(&register.position);
+        self.feed.remove(register.position);
         if register.write.value.is_none() {
             self.tombstones.remove(&(register.write.origin, register.write.count));
         }
@@ -126,12 +108,12 @@ impl Registers {
 
     /// The last position of the feed.
     pub(super) const fn end(&self) -> Position {
-        self.end
+        self.feed.end()
     }
 
     /// The registers that have changed after a position, in the order of the feed.
     pub(super) fn after(&self, position: Position) -> impl Iterator<Item = &Register> {
-        self.feed.range(position + 1..).map(|(_, place)| self.table.get(*place as usize))
+        self.feed.after(position).map(|place| self.table.get(place))
     }
 
     /// The registers from a place of the table on: place, key and write.
@@ -159,8 +141,7 @@ impl Registers {
     }
 
     pub(super) fn check(&self) {
-        assert!(self.feed.len() <= self.table.places(), "the feed lists a register twice");
-        assert!(self.tombstones.len() <= self.feed.len(), "a tombstone is not in the feed");
+        assert!(self.tombstones.len() <= self.table.places(), "a register has two tombstones");
     }
 }
 

@@ -3,10 +3,15 @@
 use qlab_kernel::{NodeId, mutant};
 
 use super::GossipStore;
+use super::feed::Position;
 
 /// What all replicas had reported at one time, for each origin.
 #[derive(Debug)]
-pub(super) struct Horizon(Vec<Origin>);
+pub(super) struct Horizon {
+    origins: Vec<Origin>,
+    /// The end of the feed at that time.
+    end: Position,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Origin {
@@ -21,15 +26,22 @@ impl GossipStore {
     /// Called once a round. Removes the tombstones below the horizon once this replica has all writes that were concurrent with
     /// them, and sets the next horizon.
     pub(super) fn remove_tombstones(&mut self) {
-        let has_all = |Horizon(origins): &mut Horizon| {
+        let has_all = |Horizon { origins, end }: &mut Horizon| {
             let has_all = origins.iter().all(|origin| origin.written <= self.knowledge.get(origin.node));
-            mutant!(has_all, "gossip: a tombstone is removed before concurrent writes have arrived", true)
+            // A read of a removed key does not wait for the journal.
+            *end <= self.journal.durable_position()
+                && mutant!(
+                    has_all,
+                    "gossip: a tombstone is removed before concurrent writes have arrived",
+                    true
+                )
         };
-        if let Some(Horizon(origins)) = self.horizon.take_if(has_all) {
+        if let Some(Horizon { origins, .. }) = self.horizon.take_if(has_all) {
             origins.iter().for_each(|it| self.registers.remove_tombstones(it.node, it.known_to_all));
         }
         if self.horizon.is_none() && self.registers.tombstones() > 0 {
-            self.horizon = Some(Horizon(self.seat.members.iter().map(|node| self.origin(node)).collect()));
+            let origins = self.seat.members.iter().map(|node| self.origin(node)).collect();
+            self.horizon = Some(Horizon { origins, end: self.registers.end() });
         }
     }
 

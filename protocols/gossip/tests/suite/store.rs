@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use qlab_gossip::kv::{Config, GossipStore, Message, Record};
+use qlab_clocks::{HybridTime, VectorClock};
+use qlab_gossip::kv::message::{Cursor, Deltas};
+use qlab_gossip::kv::{Config, GossipStore, Message, Record, Write};
 use qlab_gossip::{Exchange, Life};
 use qlab_kernel::command::{ABSENT, DELETED, FOUND, STORED};
-use qlab_kernel::{Command, NodeId, NodeSet, Outcome, Protocol, ReplyBody, WallTime, Wire};
+use qlab_kernel::{Command, Input, NodeId, NodeSet, Outcome, Protocol, ReplyBody, WallTime, Wire};
 
 type Cluster = qlab_driver::cluster::Cluster<GossipStore>;
 
@@ -174,6 +176,52 @@ fn an_exchange_goes_back_after_a_lost_batch() {
     });
     store.cluster.pass(5 * A_WHILE);
     (0..20).for_each(|key| store.assert_everywhere(&key.to_string(), Some("value")));
+}
+
+#[test]
+fn a_late_batch_from_before_the_sender_went_back_hides_no_write() {
+    let mut store = Store::new(&Config::default());
+    store.disconnect(0);
+    let mut deliver = |to: usize, (after, until), attempt, writes: &[(&'static str, u64)]| {
+        let write = |&(key, count): &(&'static str, u64)| {
+            let written_at = HybridTime { physical_ns: count, counter: 0 };
+            (Bytes::from(key), Write { written_at, origin: NodeId(0), count, value: Some("value".into()) })
+        };
+        let mut knowledge = VectorClock::new();
+        knowledge.raise(NodeId(0), 3);
+        let deltas = Deltas {
+            after: Cursor { life: Life::FIRST, position: after },
+            until,
+            attempt,
+            writes: writes.iter().map(write).collect(),
+            knowledge: (until == 4).then_some(knowledge),
+        };
+        store.cluster.members[to].give(Input::Message { from: NodeId(0), message: Message::Deltas(deltas) });
+    };
+    deliver(1, (0, 4), 0, &[("moved", 1), ("a", 2), ("b", 3)]);
+    // The first batch to replica 2 was lost. When the sender goes back, a write that never leaves it has moved the first register.
+    deliver(2, (0, 3), 1, &[("a", 2)]);
+    deliver(2, (3, 4), 0, &[("b", 3)]);
+    store.cluster.pass(5 * A_WHILE);
+    assert!(store.get(2, "moved").is_some());
+}
+
+#[test]
+fn a_key_is_not_read_as_absent_before_its_tombstone_is_durable() {
+    let mut store = Store::new(&Config::default());
+    store.put(0, "key", "value");
+    store.cluster.pass(A_WHILE);
+    store.delete(0, "key");
+    // The disk of replica 2 stalls once the tombstone has arrived.
+    for _ in 0..200 {
+        for (node, member) in store.cluster.members.iter_mut().enumerate() {
+            member.pass(A_WHILE / 100);
+            while node != 2 && member.sync() {}
+        }
+        store.cluster.deliver();
+    }
+    store.ask(2, Command::Get { key: b"key" });
+    assert_eq!(store.cluster.answer(), None);
 }
 
 /// The first replica has filled the window of an exchange. Its peers have acknowledged one batch each, and then nothing.
