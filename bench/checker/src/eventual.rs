@@ -32,13 +32,15 @@ pub struct Write {
     pub sent_ns: u64,
     /// When it was acknowledged; [`NEVER_NS`] if its outcome is unknown.
     pub acknowledged_ns: u64,
+    /// When a read had returned it; [`NEVER_NS`] if that is not known. It had taken effect by then, even if its outcome is unknown.
+    pub seen_ns: u64,
 }
 
 /// Which writes may follow another write of their key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Conflicts {
-    /// The store keeps the write with the latest timestamp. Any write may follow another, unless it was acknowledged before the other
-    /// was sent, by more than the replicas' clocks differ.
+    /// The store keeps the write with the latest timestamp. Any write may follow another, unless it was acknowledged or read before
+    /// the other was sent, by more than the replicas' clocks differ.
     LastWriterWins {
         /// Largest difference between the clocks of two replicas, in nanoseconds.
         skew_ns: u64,
@@ -172,13 +174,14 @@ struct Key<'a> {
     order: &'a Order,
     /// The acknowledged writes, in the order of their acknowledgements.
     acknowledged: &'a [Write],
-    /// Each value with the time of its acknowledgement, sorted. The last pairs are the deletions.
+    /// Each value with the time by which it had taken effect, sorted. The last pairs are the deletions.
     values: Vec<(u64, u64)>,
 }
 
 impl<'a> Key<'a> {
     fn new(writes: &'a [Write], order: &'a Order) -> Self {
-        let mut values: Vec<_> = writes.iter().map(|write| (write.value, write.acknowledged_ns)).collect();
+        let mut values: Vec<_> =
+            writes.iter().map(|write| (write.value, write.acknowledged_ns.min(write.seen_ns))).collect();
         values.sort_unstable();
         let acknowledged = &writes[..writes.partition_point(|write| write.acknowledged_ns != NEVER_NS)];
         Self { order, acknowledged, values }
@@ -187,7 +190,7 @@ impl<'a> Key<'a> {
     fn check(&self, reads: &[Read], found: &[u64], findings: &mut Findings) {
         let found = |read: &Read| &found[read.first..read.first + read.count];
         for read in reads {
-            let unwritten = found(read).iter().filter(|value| self.acknowledged_ns(**value).is_none());
+            let unwritten = found(read).iter().filter(|value| self.effective_ns(**value).is_none());
             unwritten.for_each(|value| findings.unwritten.add(read.key, *value));
             self.count_staleness(read.sent_ns, found(read), &mut findings.staleness);
         }
@@ -198,12 +201,10 @@ impl<'a> Key<'a> {
         }
     }
 
-    /// When the write of a value was acknowledged, or the last deletion; `None` if there is no such write.
-    fn acknowledged_ns(&self, value: u64) -> Option<u64> {
+    /// By when the write of a value had taken effect, or the last deletion; `None` if there is no such write.
+    fn effective_ns(&self, value: u64) -> Option<u64> {
         let last = self.values.partition_point(|(other, _)| *other <= value).checked_sub(1)?;
-        Some(self.values[last])
-            .filter(|(other, _)| *other == value)
-            .map(|(_, acknowledged_ns)| acknowledged_ns)
+        Some(self.values[last]).filter(|(other, _)| *other == value).map(|(_, effective_ns)| effective_ns)
     }
 
     /// The acknowledged writes that a last read does not reflect.
@@ -228,8 +229,8 @@ impl<'a> Key<'a> {
         match self.order {
             Order::Time { skew_ns } => {
                 let winners = if found.is_empty() { &[ABSENT] } else { found };
-                let mut times = winners.iter().filter_map(|value| self.acknowledged_ns(*value));
-                times.any(|acknowledged_ns| acknowledged_ns.saturating_add(*skew_ns) >= write.sent_ns)
+                let mut times = winners.iter().filter_map(|value| self.effective_ns(*value));
+                times.any(|effective_ns| effective_ns.saturating_add(*skew_ns) >= write.sent_ns)
             }
             Order::Replacements { forward, .. } => {
                 let mut next = vec![write.value];

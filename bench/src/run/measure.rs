@@ -129,6 +129,8 @@ struct Watcher<'a> {
     /// Tells the load generators that the last reads may begin.
     settled: watch::Sender<bool>,
     skew_ns: u64,
+    /// The wall clock's offset at the start. If the clock is set meanwhile, timestamps are out of order by that much more.
+    wall_offset_ns: i64,
 }
 
 impl<'a> Watcher<'a> {
@@ -149,6 +151,7 @@ impl<'a> Watcher<'a> {
             comparison: None,
             settled,
             skew_ns: 0,
+            wall_offset_ns: convergence::wall_offset_ns(),
         }
     }
 
@@ -255,7 +258,7 @@ impl<'a> Watcher<'a> {
             let facts = eventual::Facts {
                 eventual,
                 sightings: outcome.sightings.as_ref(),
-                skew_ns: self.skew_ns,
+                skew_ns: self.skew_ns + self.wall_offset_ns.abs_diff(convergence::wall_offset_ns()),
                 comparison: self.comparison.as_ref().unwrap_or(&not_compared),
                 has_last_reads: outcome.verified,
             };

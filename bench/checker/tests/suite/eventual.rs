@@ -11,7 +11,7 @@ const SAME_CLOCK: Conflicts = Conflicts::LastWriterWins { skew_ns: 0 };
 fn check(conflicts: &Conflicts, writes: &[(u64, u64, u64)], reads: &[(u64, &[u64])]) -> Findings {
     let mut history = History::default();
     for &(value, sent_ns, acknowledged_ns) in writes {
-        history.write(Write { key: KEY, value, sent_ns, acknowledged_ns });
+        history.write(Write { key: KEY, value, sent_ns, acknowledged_ns, seen_ns: NEVER_NS });
     }
     reads.iter().for_each(|(sent_ns, values)| history.read(KEY, *sent_ns, values.iter().copied()));
     history.check(conflicts)
@@ -70,7 +70,7 @@ fn a_write_that_never_took_effect_excuses_no_loss() {
 fn a_value_of_another_key_is_unwritten_in_any_read() {
     let mut history = History::default();
     for (key, value) in [(1, 11), (2, 22)] {
-        history.write(Write { key, value, sent_ns: 0, acknowledged_ns: 10 });
+        history.write(Write { key, value, sent_ns: 0, acknowledged_ns: 10, seen_ns: NEVER_NS });
         history.read(key, 99, [value]);
     }
     history.read(2, 20, [11]);

@@ -58,7 +58,8 @@ impl Laws<GossipStore> for GossipStoreLaws {
                     }
                     _ => continue,
                 };
-                let write = Write { key, value, sent_ns: self.now.0, acknowledged_ns: NEVER_NS };
+                let write =
+                    Write { key, value, sent_ns: self.now.0, acknowledged_ns: NEVER_NS, seen_ns: NEVER_NS };
                 self.writes.entry((burst.session, sequence.0)).or_insert((write, None));
             }
         }

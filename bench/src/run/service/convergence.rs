@@ -6,6 +6,7 @@ use std::time::Duration;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_node::control::{ContentStatus, Status};
 use qlab_node::systems::Eventual;
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::run::cluster::fleet::Fleet;
 
@@ -99,6 +100,12 @@ fn difference(statuses: &[Status]) -> Option<String> {
         }
     }
     first.is_empty().then(|| "no replica reports a range of keys".to_owned())
+}
+
+/// How far the wall clock of this host machine is ahead of its monotonic clock, in nanoseconds. It changes when the clock is set.
+pub fn wall_offset_ns() -> i64 {
+    let wall = clock_gettime(ClockId::Realtime);
+    wall.tv_sec * 1_000_000_000 + wall.tv_nsec - monotonic_ns().cast_signed()
 }
 
 /// An upper bound of the difference between the wall clocks of two replicas, in nanoseconds.

@@ -4,6 +4,9 @@
 //! no acknowledged write was lost except to one that may follow it. A store that promises fresh reads must also have no stale one.
 //! [`qlab_checker::eventual`] checks the history.
 
+use std::collections::HashMap;
+
+use qlab_checker::NEVER_NS;
 use qlab_checker::eventual::{self, Cases, Conflicts, Findings, Staleness, Write};
 use qlab_loadgen::history::{ABSENT, End, History, Kind};
 use qlab_loadgen::sightings::Sightings;
@@ -66,11 +69,19 @@ pub fn judge(history: &History, facts: &Facts<'_>) -> (Judgement, Freshness) {
 
 fn check(history: &History, facts: &Facts<'_>) -> Findings {
     let mut checked = eventual::History::default();
+    let seen = first_reads_of_unknown_writes(history);
     for operation in history.iter() {
         let (key, value, sent_ns) = (operation.key.into(), operation.value, operation.sent_ns);
         match (operation.kind, operation.end) {
             (Kind::Put, End::Ok | End::Unknown) => {
-                checked.write(Write { key, value, sent_ns, acknowledged_ns: operation.completed_ns });
+                let seen_ns = seen.get(&value).copied().unwrap_or(NEVER_NS);
+                checked.write(Write {
+                    key,
+                    value,
+                    sent_ns,
+                    acknowledged_ns: operation.completed_ns,
+                    seen_ns,
+                });
             }
             (Kind::Get, End::Ok) if facts.sightings.is_none() => {
                 checked.read(key, sent_ns, (value != ABSENT).then_some(value));
@@ -89,6 +100,19 @@ fn check(history: &History, facts: &Facts<'_>) -> Findings {
         true => Conflicts::LastWriterWins { skew_ns: facts.skew_ns },
         false => Conflicts::Siblings { replacements },
     })
+}
+
+/// For the value of each write of unknown outcome, when a read first returned it.
+fn first_reads_of_unknown_writes(history: &History) -> HashMap<u64, u64> {
+    let of =
+        |kind, end| history.iter().filter(move |operation| (operation.kind, operation.end) == (kind, end));
+    let mut seen: HashMap<u64, u64> = of(Kind::Put, End::Unknown).map(|put| (put.value, NEVER_NS)).collect();
+    for get in of(Kind::Get, End::Ok) {
+        if let Some(seen_ns) = seen.get_mut(&get.value) {
+            *seen_ns = get.completed_ns.min(*seen_ns);
+        }
+    }
+    seen
 }
 
 /// The figures for a row of a store with this promise; `None` where nothing was counted.
@@ -199,6 +223,14 @@ mod tests {
                 [1, 2, ABSENT].map(ending),
                 [Verdict::Converged, Verdict::Converged, Verdict::Violated]
             );
+        }
+    }
+
+    #[test]
+    fn a_write_of_unknown_outcome_follows_no_write_that_was_sent_after_it_was_read() {
+        for store in STORES {
+            let returning = [put(1, 0, End::Unknown), get(1, 10), put(2, 20, End::Ok), get(1, 30)];
+            assert_eq!(verdict(store, &returning, &[(1, 2)], &EQUAL), Verdict::Violated, "{store:?}");
         }
     }
 
