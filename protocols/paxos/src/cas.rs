@@ -23,8 +23,11 @@
 //!    accepts nothing below its promise.
 //! 3. A state is chosen when a quorum has accepted it in *one* ballot. A proposer changes the state that its quorum of promises
 //!    accepted in the highest ballot. Any two quorums intersect, so that state contains every change that was chosen before.
-//!    The promises that come with accepts are a quorum of promises, too, and the highest state that they report is the accepted one.
-//! 4. Therefore the chosen states of a register form one sequence, in which each contains the changes before it. A command takes
+//! 4. An acceptor confirms an accept, for the first time or again, only while that is its last accept, and only when a promise of at
+//!    least the proposer's next ballot is durable. A crash can keep the accept and lose the promise: nothing was confirmed then, and
+//!    the acceptor promises when the accept is repeated. So a quorum of confirmations is a quorum of promises for the next ballot,
+//!    and the highest state that they report is the confirmed one. Point 3 therefore holds without phase 1, too.
+//! 5. Therefore the chosen states of a register form one sequence, in which each contains the changes before it. A command takes
 //!    effect when the first state with its change is chosen, which is between its request and its answer.
 //!
 //! # Exactly once

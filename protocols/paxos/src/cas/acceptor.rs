@@ -39,12 +39,15 @@ impl CasPaxos {
                 return self.instances.answer(from, place, Step::Rejected { ballot, promised });
             }
             self.instances.accept(place, ballot, state);
-            mutant!("caspaxos: an acceptor accepts a state without promising the next ballot", {
-                if from != self.instances.seat.me {
-                    return self.instances.answer(from, place, Step::Accepted { ballot });
-                }
-            });
-            // The proposer's next ballot needs no phase 1 (§2.2.1).
+        }
+        mutant!("caspaxos: an acceptor accepts a state without promising the next ballot", {
+            if from != self.instances.seat.me {
+                return self.instances.answer(from, place, Step::Accepted { ballot });
+            }
+        });
+        // The proposer's next ballot needs no phase 1 (§2.2.1). A repeated proposal needs this promise, too: a record can end
+        // between an accept and its promise, and a crash can lose the next record.
+        if self.instances.registers.get(place).promised < successor(ballot) {
             self.instances.promise(place, successor(ballot));
         }
         mutant!("caspaxos: an accepted state is acknowledged before it is durable", {
