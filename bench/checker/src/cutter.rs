@@ -1,11 +1,11 @@
 //! Splits a history file into the texts of its events.
 //!
 //! Events are maps. They follow each other, as in a file of JSON lines, or are the elements of one list, as in JSON arrays and
-//! many EDN files. At most one event is held in memory.
+//! many EDN files. Jepsen's `history.txt` is split into lines instead. At most one event is held in memory.
 
-use std::io::BufRead;
+use std::io::{BufRead, Read};
 
-use crate::forms::{Forms, Nesting, is_blank};
+use crate::forms::{Forms, Nesting, ends_line, is_blank};
 
 /// Maximum length of an event in a history file, in bytes: 16 MiB, enough for a list of some million elements.
 pub const EVENT_BYTES_MAX: usize = 16 << 20;
@@ -31,6 +31,31 @@ impl<R: BufRead> Cutter<R> {
     /// The line in which the last event began, or the line of the fault that ended the reading.
     pub(crate) fn line(&self) -> u64 {
         self.line
+    }
+
+    /// The first byte after blanks and comments, which shows the format.
+    pub(crate) fn first_byte(&mut self) -> Result<Option<u8>, String> {
+        let start = self.reader.fill_buf().map_err(|error| cannot_read(&error))?;
+        if start.iter().take(TEXT_PROBE_BYTES).any(|byte| *byte == 0) {
+            return Err(NOT_TEXT.to_owned());
+        }
+        loop {
+            match self.peek()? {
+                Some(b';') => self.skip_comment()?,
+                Some(byte) if is_blank(byte) => {
+                    self.line += u64::from(byte == b'\n');
+                    self.reader.consume(1);
+                }
+                first => return Ok(first),
+            }
+        }
+    }
+
+    /// The next line, with its end.
+    pub(crate) fn next_line(&mut self) -> Result<Option<&[u8]>, String> {
+        self.pass_event();
+        self.cut_until(ends_line)?;
+        Ok((!self.event.is_empty()).then_some(&self.event))
     }
 
     /// The text of the next event.
@@ -82,7 +107,7 @@ impl<R: BufRead> Cutter<R> {
     }
 
     fn skip_comment(&mut self) -> Result<(), String> {
-        while self.peek()?.is_some_and(|byte| byte != b'\n') {
+        while self.peek()?.is_some_and(|byte| !ends_line(byte)) {
             self.reader.consume(1);
         }
         Ok(())
@@ -90,12 +115,18 @@ impl<R: BufRead> Cutter<R> {
 
     fn cut_event(&mut self) -> Result<(), String> {
         let mut nesting = Nesting::default();
+        let is_complete = self.cut_until(|byte| nesting.ends_with(byte))?;
+        if is_complete { Ok(()) } else { Err("the file ends within this event".to_owned()) }
+    }
+
+    /// Adds bytes to the event, including the last one. Returns false if the file ends before it.
+    fn cut_until(&mut self, mut is_last: impl FnMut(u8) -> bool) -> Result<bool, String> {
         loop {
             let bytes = self.reader.fill_buf().map_err(|error| cannot_read(&error))?;
             if bytes.is_empty() {
-                return Err("the file ends within this event".to_owned());
+                return Ok(false);
             }
-            let last = bytes.iter().position(|byte| nesting.ends_with(*byte));
+            let last = bytes.iter().position(|byte| is_last(*byte));
             let length = last.map_or(bytes.len(), |last| last + 1);
             self.event.extend_from_slice(&bytes[..length]);
             self.reader.consume(length);
@@ -103,22 +134,33 @@ impl<R: BufRead> Cutter<R> {
                 return Err(format!("the event is longer than {EVENT_BYTES_MAX} bytes"));
             }
             if last.is_some() {
-                return Ok(());
+                return Ok(true);
             }
         }
     }
 
     /// An error that quotes the beginning of a text that is no event.
     fn refuse_text(&mut self) -> String {
-        let bytes = self.reader.fill_buf().unwrap_or_default();
-        let line = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
-        let start = String::from_utf8_lossy(&line[..line.len().min(QUOTED_BYTES_MAX)]).into_owned();
-        format!("{start:?} is not an event: expected a map in braces")
+        let mut start = Vec::new();
+        match (&mut self.reader).take(QUOTED_BYTES_MAX).read_until(b'\n', &mut start) {
+            Err(error) => cannot_read(&error),
+            Ok(_) if start.contains(&0) => NOT_TEXT.to_owned(),
+            Ok(_) => {
+                let start = String::from_utf8_lossy(start.trim_ascii_end());
+                format!("{start:?} is not an event: expected a map in braces")
+            }
+        }
     }
 }
 
 /// Maximum number of bytes quoted from a text that is no event.
-const QUOTED_BYTES_MAX: usize = 40;
+const QUOTED_BYTES_MAX: u64 = 40;
+
+/// In UTF-16 without a byte order mark, one of the first two bytes is zero.
+const TEXT_PROBE_BYTES: usize = 2;
+
+const NOT_TEXT: &str =
+    "the file is not text in UTF-8, or in UTF-16 with a byte order mark; unpack it, or save it as UTF-8";
 
 fn newlines(bytes: &[u8]) -> u64 {
     bytes.iter().filter(|byte| **byte == b'\n').count() as u64

@@ -1,4 +1,4 @@
-//! History files: events of clients, in JSON or EDN, paired into operations.
+//! History files: events of clients, paired into operations.
 //!
 //! ```text
 //! {"process": 3, "type": "invoke", "f": "cas", "key": "k", "value": [1, 2], "time": 17}
@@ -15,7 +15,8 @@
 //! Events follow each other, or are the elements of one list. An operation is an event that invokes it and, possibly, a later
 //! event of the same process that completes it with `ok`, `fail` or `info`. An operation that is never completed has an unknown
 //! outcome, as if it had ended in `info`: it may have taken effect at any later time, or never. The completing event of a get
-//! contains the value that was read. All other completing events repeat the value or contain `null`. Other fields are ignored.
+//! contains the value that was read. Every other `ok` repeats the value or contains `null`. The value of a `fail` or an `info`
+//! can be anything, such as a reason.
 //!
 //! | model | `f` and the content of `value` |
 //! |---|---|
@@ -34,151 +35,28 @@
 //!   neither, there is one object.
 //! - **Time.** `time` is in nanoseconds, on one clock for all processes. The events of a process must be sorted by time; those of
 //!   different processes need not be. If the first event has no time, the order of the events is the real-time order.
+//! - **Other fields** are ignored, unless a missing key, time or value may be in one of them. The event is then refused, and a
+//!   [`Dialect`] must say what the field means.
 //! - **Faults.** Events of the process `nemesis` are ignored.
 //! - **Failures.** `fail` means that the operation certainly did not take effect. The operation is left out, except in two cases
 //!   that carry information about the object. A failed cas shows that the value differed from the expected one (see
-//!   [`FailedCas`]), and a failed put of a write-once register shows that the register already had a value. If one of these
-//!   failed for another reason, it must end in `info`, not in `fail`.
+//!   [`FailedCas`](crate::FailedCas)), and a failed put of a write-once register shows that the register already had a value.
+//!   These two are left out as well if they have an error that names no mismatch.
 
-use std::borrow::Cow;
 use std::collections::HashMap;
-use std::io::BufRead;
 
-use crate::cutter::Cutter;
-use crate::forms::{self, Forms, untagged};
-use crate::history::{History, OPERATIONS_MAX};
+use crate::dialect::{Dialect, Field};
+use crate::failures::names_mismatch;
+use crate::fields::{Event, EventKind, Process};
+use crate::forms;
+use crate::history::OPERATIONS_MAX;
 use crate::operation::{Function, Operation, Outcome};
+use crate::recording::Recording;
 use crate::values::{PLAIN_NUMBER_MAX, Value};
 use crate::witness::value_in_words;
 
-const EXAMPLE: &str =
-    r#"{"process": 3, "type": "invoke", "f": "get", "key": "k", "value": null, "time": 17}"#;
-
-/// A history file was refused.
-#[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("line {line}: {reason}")]
-pub struct HistoryError {
-    /// Line in which the faulty event begins, counted from 1.
-    pub line: u64,
-    /// The fault, and how to correct it.
-    pub reason: String,
-}
-
-/// Meaning of a cas that ended in `fail`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum FailedCas {
-    /// The value differed from the expected one at some moment of the cas's interval.
-    #[default]
-    Differed,
-    /// The cas did not take effect, for any reason. It is left out.
-    NotDone,
-}
-
-/// Reads a history file to its end.
-///
-/// # Errors
-///
-/// If an event cannot be read or contradicts earlier events.
-pub fn read_history(reader: impl BufRead, failed_cas: FailedCas) -> Result<History, HistoryError> {
-    let mut events = Events::default();
-    let mut cutter = Cutter::new(reader);
-    loop {
-        let taken = match cutter.next() {
-            Ok(Some(text)) => Event::parse(text).and_then(|event| events.take(&event)),
-            Ok(None) => return Ok(events.finish(failed_cas)),
-            Err(reason) => Err(reason),
-        };
-        taken.map_err(|reason| HistoryError { line: cutter.line(), reason })?;
-    }
-}
-
-/// The fields of an event, not yet parsed.
-#[derive(Default)]
-struct Event<'a> {
-    process: Option<&'a [u8]>,
-    kind: Option<&'a [u8]>,
-    f: Option<&'a [u8]>,
-    key: Option<&'a [u8]>,
-    value: Option<&'a [u8]>,
-    time: Option<&'a [u8]>,
-}
-
-impl<'a> Event<'a> {
-    fn parse(text: &'a [u8]) -> Result<Self, String> {
-        Self::fields(text).map_err(|fault| format!("invalid event: {fault}; an event looks like {EXAMPLE}"))
-    }
-
-    fn fields(text: &'a [u8]) -> Result<Self, String> {
-        let mut event = Event::default();
-        let mut forms = Forms::within(untagged(text), b'{', b'}').ok_or("it is not a map")?;
-        while let Some(name) = forms.next()? {
-            if name.starts_with(b"\"") {
-                forms.skip_colon();
-            }
-            let name = forms::name(name)?;
-            let value = forms.next()?.ok_or_else(|| format!("the field {name} has no value"))?;
-            let field = match &*name {
-                "process" => &mut event.process,
-                "type" => &mut event.kind,
-                "f" => &mut event.f,
-                "key" => &mut event.key,
-                "value" => &mut event.value,
-                "time" => &mut event.time,
-                _ => continue,
-            };
-            if field.replace(value).is_some() {
-                return Err(format!("the field {name} occurs twice"));
-            }
-        }
-        Ok(event)
-    }
-
-    fn process(&self) -> Result<Process, String> {
-        let process = self.process.ok_or("the event has no field process")?;
-        let name = forms::name(process)?;
-        match name.parse() {
-            Ok(number) => Ok(Process::Client(number)),
-            Err(_) if name == "nemesis" => Ok(Process::Nemesis),
-            Err(_) => Err(format!("the process {name} is neither nemesis nor a number up to {}", u32::MAX)),
-        }
-    }
-
-    fn kind(&self) -> Result<EventKind, String> {
-        match &*forms::name(self.kind.ok_or("the event has no field type")?)? {
-            "invoke" => Ok(EventKind::Invoke),
-            "ok" => Ok(EventKind::Ok),
-            "fail" => Ok(EventKind::Fail),
-            "info" => Ok(EventKind::Info),
-            other => Err(format!("there is no type {other:?}; choose invoke, ok, fail or info")),
-        }
-    }
-
-    fn function(&self) -> Result<Function, String> {
-        let name: Cow<'_, str> = forms::name(self.f.ok_or("the event has no field f")?)?;
-        Function::from_name(&name).ok_or_else(|| {
-            format!(
-                "there is no function {name:?}; choose get, put, delete, cas, append, add, acquire or release"
-            )
-        })
-    }
-
-    fn value(&self) -> Result<Value, String> {
-        self.value.map_or(Ok(Value::Null), forms::value)
-    }
-}
-
-enum Process {
-    Client(u32),
-    Nemesis,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum EventKind {
-    Invoke,
-    Ok,
-    Fail,
-    Info,
-}
+/// Maximum number of distinct errors of one function that are kept for the report.
+const ERRORS_KEPT_MAX: usize = 3;
 
 /// Properties of the first event that all others must share.
 #[derive(Clone, Copy)]
@@ -191,21 +69,37 @@ struct Shape {
 impl Shape {
     fn of(event: &Event<'_>) -> Result<Self, String> {
         let is_pair = |value: &Value| matches!(value, Value::List(elements) if elements.len() == 2);
-        let has_pairs = event.key.is_none()
+        let has_pairs = event.get(Field::Key).is_none()
             && match event.value()? {
                 Value::List(pair) if pair.len() == 2 => {
                     event.function()? != Function::Cas || is_pair(&pair[1])
                 }
                 _ => false,
             };
-        Ok(Shape { has_pairs, has_times: event.time.is_some() })
+        Ok(Shape { has_pairs, has_times: event.get(Field::Time).is_some() })
+    }
+
+    /// The optional fields whose absence from such an event has a meaning.
+    fn fields_read(self, kind: EventKind, function: Function) -> impl Iterator<Item = Field> {
+        use Function::{Add, Append, Cas, Get, Put};
+        let invokes = kind == EventKind::Invoke;
+        let has_value =
+            matches!((kind, function), (EventKind::Invoke, Put | Cas | Append | Add) | (EventKind::Ok, Get));
+        [
+            (Field::Key, invokes && !self.has_pairs),
+            (Field::Value, has_value),
+            (Field::Time, invokes || self.has_times),
+        ]
+        .into_iter()
+        .filter_map(|(field, is_read)| is_read.then_some(field))
     }
 }
 
 /// The events read so far.
-#[derive(Default)]
-struct Events {
-    history: History,
+pub(crate) struct Events<'a> {
+    dialect: &'a Dialect,
+    /// Its history has the values, but no operations yet.
+    recording: Recording,
     operations: Vec<Operation>,
     clients: HashMap<u32, Client>,
     shape: Option<Shape>,
@@ -229,21 +123,22 @@ struct Step {
     function: Function,
     /// `None` if the event has no key.
     key: Option<u64>,
+    /// `null` for a `fail` or an `info`.
     value: Value,
     time: u64,
 }
 
-impl Events {
-    fn take(&mut self, event: &Event<'_>) -> Result<(), String> {
+impl<'a> Events<'a> {
+    pub(crate) fn new(dialect: &'a Dialect) -> Self {
+        let (recording, clients) = (Recording::default(), HashMap::new());
+        Events { dialect, recording, operations: Vec::new(), clients, shape: None, count: 0 }
+    }
+
+    pub(crate) fn take(&mut self, event: &Event<'_>) -> Result<(), String> {
         self.count += 1;
         let Process::Client(process) = event.process()? else { return Ok(()) };
-        let shape = match self.shape {
-            Some(shape) => shape,
-            None => *self.shape.insert(Shape::of(event)?),
-        };
-        let (key, value) = self.key_and_value(event, shape)?;
-        let (kind, function, time) = (event.kind()?, event.function()?, self.time(event, shape)?);
-        let step = Step { process, kind, function, key, value, time };
+        let step = self.step(process, event)?;
+        let Step { kind, time, .. } = step;
         let client = self.clients.entry(process).or_default();
         if time < client.time {
             let before = client.time;
@@ -252,7 +147,9 @@ impl Events {
         client.time = time;
         match (client.open.take(), kind) {
             (None, EventKind::Invoke) => self.invoke(&step),
-            (Some(place), EventKind::Ok | EventKind::Fail | EventKind::Info) => self.complete(place, &step),
+            (Some(place), EventKind::Ok | EventKind::Fail | EventKind::Info) => {
+                self.complete(place, &step, event)
+            }
             (Some(place), EventKind::Invoke) => {
                 let since = self.operations[place].invoke_ns;
                 Err(format!(
@@ -265,10 +162,29 @@ impl Events {
         }
     }
 
-    fn key_and_value(&mut self, event: &Event<'_>, shape: Shape) -> Result<(Option<u64>, Value), String> {
-        let value = event.value()?;
+    fn step(&mut self, process: u32, event: &Event<'_>) -> Result<Step, String> {
+        let (kind, function) = (event.kind()?, event.function()?);
+        let shape = match self.shape {
+            Some(shape) => shape,
+            None => *self.shape.insert(Shape::of(event)?),
+        };
+        event.refuse_misnamed(shape.fields_read(kind, function))?;
+        let value = match kind {
+            EventKind::Invoke | EventKind::Ok => event.value()?,
+            EventKind::Fail | EventKind::Info => Value::Null,
+        };
+        let (key, value) = self.key_and_value(event, value, shape)?;
+        Ok(Step { process, kind, function, key, value, time: self.time(event, shape)? })
+    }
+
+    fn key_and_value(
+        &mut self,
+        event: &Event<'_>,
+        value: Value,
+        shape: Shape,
+    ) -> Result<(Option<u64>, Value), String> {
         if !shape.has_pairs {
-            let key = event.key.map(forms::value).transpose()?;
+            let key = event.get(Field::Key).map(forms::value).transpose()?;
             return Ok((key.map(|key| self.key(&key)).transpose()?, value));
         }
         match value {
@@ -286,12 +202,12 @@ impl Events {
     fn key(&mut self, key: &Value) -> Result<u64, String> {
         match key {
             Value::Bool(_) | Value::List(_) => Err(format!("the key {key} is neither a string nor a number")),
-            _ => Ok(self.history.values_mut().intern(key)),
+            _ => Ok(self.recording.values_mut().intern(key)),
         }
     }
 
     fn time(&self, event: &Event<'_>, shape: Shape) -> Result<u64, String> {
-        match (event.time, shape.has_times) {
+        match (event.get(Field::Time), shape.has_times) {
             (None, false) => Ok(self.count),
             (Some(time), true) => {
                 let time = forms::name(time)?;
@@ -357,35 +273,40 @@ impl Events {
             Value::List(elements) if elements.iter().any(is_list) => {
                 Err("a list holds strings, numbers, booleans and null only".to_owned())
             }
-            _ => Ok(self.history.values_mut().intern(value)),
+            _ => Ok(self.recording.values_mut().intern(value)),
         }
     }
 
-    fn complete(&mut self, place: usize, step: &Step) -> Result<(), String> {
+    fn complete(&mut self, place: usize, step: &Step, event: &Event<'_>) -> Result<(), String> {
         let invoked = self.operations[place];
         if invoked.function != step.function || step.key.is_some_and(|key| key != invoked.key) {
-            let (name, key) = (invoked.function.name(), self.history.values().value(invoked.key));
+            let (name, key) = (invoked.function.name(), self.recording.history.values().value(invoked.key));
             return Err(format!(
                 "process {} has a {name} of key {key} open, but this event completes another operation",
                 step.process
             ));
         }
-        let result = self.result(invoked, step)?;
         self.operations[place] = match step.kind {
-            EventKind::Ok => result.during(invoked.invoke_ns, step.time),
+            EventKind::Ok => self.result(invoked, step)?.during(invoked.invoke_ns, step.time),
             EventKind::Fail => invoked.failed_during(invoked.invoke_ns, step.time),
             EventKind::Info | EventKind::Invoke => invoked,
         };
+        if step.kind == EventKind::Fail
+            && invoked.function.can_fail()
+            && let Some(error) = self.error(&invoked, event)
+            && !names_mismatch(&error, &invoked, &self.dialect.mismatch_errors)
+        {
+            self.note_untried(place, invoked.function, &error);
+        }
         Ok(())
     }
 
     /// The operation with its result.
     fn result(&mut self, invoked: Operation, step: &Step) -> Result<Operation, String> {
         if invoked.function == Function::Get {
-            let value = if step.kind == EventKind::Ok { self.value(&step.value)? } else { invoked.value };
-            return Ok(Operation { value, ..invoked });
+            return Ok(Operation { value: self.value(&step.value)?, ..invoked });
         }
-        let words = value_in_words(&invoked, self.history.values());
+        let words = value_in_words(&invoked, self.recording.history.values());
         if step.value.is_null() || step.value == words {
             return Ok(invoked);
         }
@@ -395,13 +316,51 @@ impl Events {
         ))
     }
 
-    fn finish(mut self, failed_cas: FailedCas) -> History {
-        let is_left_out = |operation: &Operation| {
-            let has_no_effect = operation.function == Function::Cas && failed_cas == FailedCas::NotDone;
-            operation.outcome == Outcome::Fail && (has_no_effect || !operation.function.can_fail())
-        };
-        self.operations.retain(|operation| !is_left_out(operation));
-        self.history.adopt(self.operations);
-        self.history
+    /// Why the operation failed: the field `error`, or a value that does not repeat the invocation.
+    fn error(&self, invoked: &Operation, event: &Event<'_>) -> Option<String> {
+        let text = |form| String::from_utf8_lossy(form).into_owned();
+        let is_given = |form: &&[u8]| !forms::is_null(form) && !matches!(*form, b"" | b"\"\"" | b"false");
+        if let Some(error) = event.get(Field::Error).filter(is_given) {
+            return Some(text(error));
+        }
+        let Ok(mut value) = event.value() else { return event.get(Field::Value).map(text) };
+        let values = self.recording.history.values();
+        if self.shape.is_some_and(|shape| shape.has_pairs)
+            && let Value::List(pair) = &value
+            && let [key, second] = &pair[..]
+            && *key == values.value(invoked.key)
+        {
+            value = second.clone();
+        }
+        (!value.is_null() && value != value_in_words(invoked, values)).then(|| value.to_string())
+    }
+
+    fn note_untried(&mut self, place: usize, function: Function, error: &str) {
+        self.recording.untried.push(place as u32);
+        let (errors, entry) = (&mut self.recording.untried_errors, (function, forms::excerpt(error)));
+        if errors.iter().filter(|(of, _)| *of == function).count() < ERRORS_KEPT_MAX
+            && !errors.contains(&entry)
+        {
+            errors.push(entry);
+        }
+    }
+
+    /// Leaves out the failed operations that never carry information about the object.
+    pub(crate) fn finish(self) -> Recording {
+        let Events { mut recording, mut operations, .. } = self;
+        recording.invoked = operations.len() as u64;
+        recording.untried.sort_unstable();
+        let mut untried = recording.untried.iter_mut().peekable();
+        let (mut place, mut new_place) = (0, 0);
+        operations.retain(|operation| {
+            if let Some(index) = untried.next_if(|index| **index == place) {
+                *index = new_place;
+            }
+            let stays = operation.outcome != Outcome::Fail || operation.function.can_fail();
+            (place, new_place) = (place + 1, new_place + u32::from(stays));
+            stays
+        });
+        recording.history.adopt(operations);
+        recording
     }
 }

@@ -10,6 +10,8 @@ use crate::values::Value;
 /// Maximum nesting of lists in a value. The deepest is a pair of a key and a cas from one list to another.
 const NESTING_MAX: usize = 3;
 
+const EXCERPT_CHARACTERS_MAX: usize = 60;
+
 /// Finds the end of a form that begins with a bracket or a quote, byte by byte.
 #[derive(Default)]
 pub(crate) struct Nesting {
@@ -33,7 +35,7 @@ impl Nesting {
             return false;
         }
         match (self.within, byte) {
-            (Within::Comment, b'\n') => self.within = Within::Brackets,
+            (Within::Comment, _) if ends_line(byte) => self.within = Within::Brackets,
             (Within::Comment, _) => {}
             (_, b'\\') => self.escaped = true,
             (Within::Text, b'"') => {
@@ -57,6 +59,10 @@ impl Nesting {
 /// Whether the byte separates forms.
 pub(crate) fn is_blank(byte: u8) -> bool {
     byte.is_ascii_whitespace() || byte == b','
+}
+
+pub(crate) fn ends_line(byte: u8) -> bool {
+    matches!(byte, b'\n' | b'\r')
 }
 
 fn ends_word(byte: u8) -> bool {
@@ -104,7 +110,7 @@ impl<'a> Forms<'a> {
             if !self.text.starts_with(b";") {
                 return;
             }
-            let comment = self.text.iter().take_while(|byte| **byte != b'\n').count();
+            let comment = self.text.iter().take_while(|byte| !ends_line(**byte)).count();
             self.text = &self.text[comment..];
         }
     }
@@ -116,8 +122,7 @@ impl<'a> Forms<'a> {
             let rest = &self.text[length..];
             let word = word(rest);
             length += word;
-            let is_tag = rest.starts_with(b"#") && !rest.starts_with(b"#_");
-            if word > 0 && !is_tag {
+            if word > 0 && !is_prefix(rest) {
                 break;
             }
             length += self.text[length..].iter().take_while(|byte| is_blank(**byte)).count();
@@ -135,11 +140,18 @@ impl<'a> Forms<'a> {
     }
 }
 
+/// Whether the text begins with a tag, or with the `#` before a bracket or a string. `##NaN`, `#'name` and `#<object>` are complete.
+fn is_prefix(text: &[u8]) -> bool {
+    text.starts_with(b"#") && !matches!(text.get(1), Some(b'_' | b'#' | b'\'' | b'<'))
+}
+
 /// The length of the word with which the text begins.
 fn word(text: &[u8]) -> usize {
     let length = |text: &[u8]| text.iter().take_while(|byte| !ends_word(**byte)).count();
     match text {
         [b'#', b'_', ..] => 2,
+        // An object as Clojure printed it before version 1.7. It can contain blanks.
+        [b'#', b'<', ..] => text.iter().position(|byte| *byte == b'>').map_or(text.len(), |last| last + 1),
         // A character: the backslash includes the byte after it.
         [b'\\', _, rest @ ..] => 2 + length(rest),
         _ => length(text),
@@ -148,10 +160,25 @@ fn word(text: &[u8]) -> usize {
 
 /// A form without its tags. The tags of Jepsen's records and pairs carry no information beyond their values.
 pub(crate) fn untagged(mut form: &[u8]) -> &[u8] {
-    while form.starts_with(b"#") && !form.starts_with(b"#{") {
+    while is_prefix(form) && !form.starts_with(b"#{") {
         form = form[word(form)..].trim_ascii_start();
     }
     form
+}
+
+pub(crate) fn is_null(form: &[u8]) -> bool {
+    matches!(form, b"null" | b"nil")
+}
+
+pub(crate) fn is_boolean(form: &[u8]) -> bool {
+    matches!(form, b"true" | b"false")
+}
+
+/// The beginning of a text of the file, on one line, for a message.
+pub(crate) fn excerpt(text: &str) -> String {
+    let mut characters = text.chars().map(|character| if character.is_control() { ' ' } else { character });
+    let start: String = characters.by_ref().take(EXCERPT_CHARACTERS_MAX).collect();
+    if characters.next().is_some() { start + "…" } else { start }
 }
 
 /// A word or a string as text, for the comparison of names: `"ok"`, `:ok` and `ok` are equal.
@@ -186,12 +213,12 @@ fn nested_value(form: &[u8], depth: usize) -> Result<Value, String> {
         b"false" => Ok(Value::Bool(false)),
         form @ [b'"', ..] => Ok(Value::Text(text(form)?.into())),
         [b':', name @ ..] => Ok(Value::Keyword(utf8(name)?.into())),
-        [b'[' | b'(' | b'#', ..] if depth == NESTING_MAX => {
+        [b'[' | b'(', ..] | [b'#', b'{', ..] if depth == NESTING_MAX => {
             Err(format!("lists are nested too deeply: at most {NESTING_MAX} levels are allowed"))
         }
         form @ [b'[', ..] => list(Forms::within(form, b'[', b']'), depth),
         form @ [b'(', ..] => list(Forms::within(form, b'(', b')'), depth),
-        [b'#', set @ ..] => list(Forms::within(set, b'{', b'}'), depth),
+        form @ [b'#', b'{', ..] => list(Forms::within(&form[1..], b'{', b'}'), depth),
         [b'{', ..] => {
             Err("a value is a string, a number, a boolean, null or a list of these, and not an object"
                 .to_owned())
@@ -243,6 +270,7 @@ mod tests {
             ("[1 2.50, \"a\"]", r#"[1,2.5,"a"]"#),
             ("(1 2N ; the second\n)", "[1,2]"),
             ("#{1 2}", "[1,2]"),
+            ("[##NaN ##Inf ##-Inf 1]", "[NaN,Infinity,-Infinity,1]"),
             ("#jepsen.independent.Tuple [3 nil]", "[3,null]"),
             ("#tag[3 #_ 4 #_[5] nil]", "[3,null]"),
             ("\"tab\\t and é\"", r#""tab\t and \u00e9""#),

@@ -1,5 +1,6 @@
 //! The operations of a run.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 use crate::operation::Operation;
@@ -68,6 +69,21 @@ impl History {
         );
         debug_assert!(operations.iter().all(|operation| operation.contradiction().is_none()));
         self.operations = operations;
+    }
+
+    /// Removes the operations that `keep` refuses. It receives each operation with its index.
+    pub(crate) fn retain(&mut self, keep: impl Fn(usize, &Operation) -> bool) {
+        let mut places = 0..;
+        self.operations.retain(|operation| places.next().is_some_and(|place| keep(place, operation)));
+    }
+
+    /// The history without the operations that `keep` refuses. It is copied only if there are any.
+    pub(crate) fn filtered(&self, keep: impl Fn(usize, &Operation) -> bool) -> Cow<'_, History> {
+        let mut history = Cow::Borrowed(self);
+        if !self.operations.iter().enumerate().all(|(place, operation)| keep(place, operation)) {
+            history.to_mut().retain(keep);
+        }
+        history
     }
 
     /// The indices of the operations, grouped by key, and the end of each group.

@@ -29,9 +29,15 @@
 //! | `values` | the values of a history, each with a 64-bit id |
 //! | `number` | numbers of any length, in a canonical form |
 //! | `history` | the operations of a run, split by key |
-//! | `cutter` | splits history files in JSON or EDN into events |
+//! | `file` | reads a history file in any of its formats and encodings |
+//! | `cutter` | splits history files into events |
 //! | `forms` | the syntax of JSON and EDN, and the values that it represents |
+//! | `rows` | the columns of Jepsen's `history.txt` |
+//! | `dialect` | other names of fields, and further errors that name a mismatch |
+//! | `fields` | the fields of an event; refuses those that may be misnamed |
+//! | `failures` | what the error of a failed operation says about the object |
 //! | `events` | pairs events into operations, or refuses them with a reason |
+//! | `recording` | the verdict on a file, and whether it depends on the meaning of failed operations |
 //! | `json_lines` | writes history files |
 //! | `model` | the supported objects, and the reduction of some of them to others |
 //! | `specification` | sequential specifications of the objects |
@@ -78,10 +84,14 @@ mod clusters;
 mod configurations;
 mod cutter;
 mod demand;
+mod dialect;
 mod events;
 pub mod eventual;
 mod exclusion;
 mod explanation;
+mod failures;
+mod fields;
+mod file;
 mod forms;
 mod history;
 mod json_lines;
@@ -95,7 +105,9 @@ mod operation;
 mod page;
 mod pieces;
 mod process_order;
+mod recording;
 mod refutation;
+mod rows;
 mod search;
 mod shrink;
 mod specification;
@@ -107,13 +119,15 @@ mod zones;
 
 pub use check::{Method, Options, Report, Verdict, check};
 pub use cutter::EVENT_BYTES_MAX;
-pub use events::{FailedCas, HistoryError, read_history};
+pub use dialect::{Alias, Dialect, Field, InvalidAlias};
 pub use exclusion::{Breach, BreachKind, Tenure, check_exclusion};
+pub use file::{HistoryError, read_history, read_recording};
 pub use history::{History, OPERATIONS_MAX};
 pub use json_lines::write_json_lines;
 pub use model::{Model, UnknownModel, Unsupported};
 pub use operation::{ABSENT, Function, NEVER_NS, NO_KEY, Operation, Outcome};
 pub use page::{Escaped, Section, page};
 pub use pieces::{Pieces, TenurePieces};
+pub use recording::{FailedCas, Finding, Recording};
 pub use values::{InvalidValue, PLAIN_NUMBER_MAX, Value, Values};
 pub use witness::{Witness, WitnessOperation};

@@ -3,7 +3,17 @@
 /// Maximum number of zeros between the digits and the decimal point. Beyond it a decimal is written with an exponent.
 const ZEROS_MAX: i64 = 20;
 
-/// The canonical form of a number, which is valid JSON; `None` if the text is no number of JSON or EDN.
+/// The name in EDN of a number that is not finite. JSON has none, but Python and JavaScript write these.
+pub(crate) fn not_finite(text: &str) -> Option<&'static str> {
+    match text {
+        "##NaN" | "NaN" => Some("##NaN"),
+        "##Inf" | "Infinity" => Some("##Inf"),
+        "##-Inf" | "-Infinity" => Some("##-Inf"),
+        _ => None,
+    }
+}
+
+/// The canonical form of a finite number, which is valid JSON; `None` if the text is no number of JSON or EDN.
 ///
 /// Whole numbers have neither a decimal point nor an exponent. All others have a decimal point, even if they do not need it:
 /// `1e3` is the decimal `1000.0`, not the whole number 1000.

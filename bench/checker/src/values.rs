@@ -16,9 +16,9 @@ use crate::operation::ABSENT;
 ///
 /// Two values are equal if they have the same kind and the same content. Numbers are compared exactly, with any number of digits:
 /// 1.5 and 1.50 are equal. A whole number and a decimal are of different kinds, because 1 and 1.0 are different texts to a store
-/// that appends.
+/// that appends. `##NaN` equals itself, because a register returns what was written.
 ///
-/// Its text (`{}`) is JSON.
+/// Its text (`{}`) is JSON. Keywords and numbers that are not finite become strings.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Value {
     /// Nothing: the value of a key that is absent.
@@ -40,6 +40,9 @@ pub enum Value {
 impl Value {
     /// The number that `text` represents in JSON or EDN; `None` if it represents no number.
     pub fn number(text: &str) -> Option<Self> {
+        if let Some(name) = number::not_finite(text) {
+            return Some(Value::Number(name.into()));
+        }
         number::canonical(text).map(|canonical| match canonical.parse() {
             Ok(whole) => Value::Whole(whole),
             Err(_) => Value::Number(canonical.into()),
@@ -58,6 +61,7 @@ impl fmt::Display for Value {
             Value::Null => f.write_str("null"),
             Value::Bool(truth) => truth.fmt(f),
             Value::Whole(number) => number.fmt(f),
+            Value::Number(name) if number::not_finite(name).is_some() => quoted(name, f),
             Value::Number(number) => f.write_str(number),
             Value::Text(text) => quoted(text, f),
             Value::Keyword(name) => quoted(&format!(":{name}"), f),

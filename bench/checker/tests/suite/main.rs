@@ -2,9 +2,11 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod dialects;
 mod differential;
 mod effort;
 mod eventual;
+mod failures;
 mod files;
 mod golden;
 #[cfg(feature = "mutants")]
