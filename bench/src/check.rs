@@ -1,7 +1,9 @@
 //! Checks history files: the verdict, the number of operations behind it, and the contradiction if there is one.
 
+mod output;
+
 use std::{
-    fmt::{self, Write as _},
+    fmt,
     fs::{self, File, Metadata, OpenOptions},
     io::{self, BufRead, BufReader},
     os::{fd::AsFd, unix::fs::MetadataExt},
@@ -14,10 +16,9 @@ use clap::{
     builder::{PossibleValuesParser, TypedValueParser},
 };
 use qlab_checker::{
-    FailedCas, HistoryError, Model, Options, Report, Section, Unsupported, Value, Verdict, WitnessOperation,
+    Alias, Dialect, FailedCas, Finding, HistoryError, Model, Options, Section, Unsupported, Value, Verdict,
 };
 use qlab_report::files;
-use serde::Serialize;
 
 use crate::common::console;
 
@@ -34,15 +35,23 @@ Formats, detected automatically:
     {\"process\":3, \"type\":\"invoke\", \"f\":\"put\", \"key\":\"k\", \"value\":1, \"time\":17}
   EDN, as Jepsen writes it
     {:process 3, :type :invoke, :f :write, :value [\"k\" 1], :time 17}
+  Jepsen's history.txt
+    3  :invoke  :write  [\"k\" 1]
 
 An event invokes an operation or completes it. Completions are ok, fail (the
 operation had no effect) and info (its outcome is unknown). Without a field key,
 values can be pairs [key, value]. Without times, the order of the events is
-their real-time order. Events of the process nemesis are ignored.
+their real-time order. Events of the process nemesis are ignored. An unknown
+field is an error if the event lacks a key, a time or a value.
+
+A failed cas shows that the value differed, unless it has an error that names
+no mismatch. The output says so if the verdict depends on what a failed cas
+means. A history in which no operation ended in ok is never valid.
 
 Examples:
   qlab check history.jsonl --model kv
   qlab check history.edn --model cas-register --initial 0 --failed-cas not-done
+  qlab check history.jsonl --field key=k,time=timestamp --ignore-field host
   qlab check run-*/history.edn --model set --html contradictions.html
 
 Exit code: 0 when every history is valid. Otherwise the first that applies:
@@ -65,6 +74,15 @@ pub struct CheckArgs {
     /// Meaning of a cas that ended in fail: the value differed from the expected one, or only that the cas was not done.
     #[arg(long, value_name = "MEANING", default_value = DIFFERED, value_parser = failed_cas())]
     pub failed_cas: FailedCas,
+    /// Text in the error of a failed cas that means that the value differed, besides the usual ones; '' matches every error.
+    #[arg(long, value_name = "TEXT")]
+    pub mismatch_error: Vec<String>,
+    /// Name of a field in the files, as in time=timestamp; the fields are process, type, f, key, value, time and error.
+    #[arg(long, value_name = "FIELD=NAME", value_delimiter = ',')]
+    pub field: Vec<Alias>,
+    /// Field of the files that has no meaning for the check.
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub ignore_field: Vec<String>,
     /// Number of operations that the search may try for one key; beyond it, the verdict is unknown.
     #[arg(long, value_name = "STEPS", default_value_t = Options::default().search_steps_per_key_max)]
     pub budget: u64,
@@ -136,13 +154,12 @@ pub fn check(args: &CheckArgs) -> io::Result<Ending> {
     let mut sections = Vec::new();
     for origin in &origins {
         let section = match judge(origin, args) {
-            Ok(report) => {
-                ending = ending.max(report.verdict.into());
+            Ok(finding) => {
+                ending = ending.max(finding.report.verdict.into());
                 let name = if origins.len() > 1 { format!("{origin}: ") } else { String::new() };
-                let text =
-                    if args.json { json(&report, origin)? } else { name + &text(&report, args.failed_cas) };
-                console::print(&text)?;
-                section(report, origin)
+                let output = output::Output::new(finding, args.model, args.failed_cas);
+                console::print(&if args.json { output.json(origin)? } else { name + &output.text() })?;
+                output.section(origin)
             }
             Err(error) => {
                 ending = ending.max(Ending::Refused);
@@ -162,6 +179,14 @@ pub fn check(args: &CheckArgs) -> io::Result<Ending> {
 }
 
 impl CheckArgs {
+    fn dialect(&self) -> Dialect {
+        let mut dialect = Dialect::default();
+        dialect.aliases.clone_from(&self.field);
+        dialect.ignored.clone_from(&self.ignore_field);
+        dialect.mismatch_errors.clone_from(&self.mismatch_error);
+        dialect
+    }
+
     /// Refuses contradictory flags before any time is spent on a check.
     fn refuse_contradictions(&self, origins: &[Origin]) -> Result<(), CheckError> {
         if !self.initial.is_null() && !self.model.has_initial_value() {
@@ -293,132 +318,28 @@ impl fmt::Display for Origin {
 }
 
 /// Reads a history and checks it.
-pub fn judge(origin: &Origin, args: &CheckArgs) -> Result<Report, CheckError> {
+pub fn judge(origin: &Origin, args: &CheckArgs) -> Result<Finding, CheckError> {
     let named = || origin.clone();
     let reader = origin.open().map_err(|source| CheckError::Open { origin: named(), source })?;
-    let mut history = qlab_checker::read_history(reader, args.failed_cas)
+    let mut recording = qlab_checker::read_recording(reader, &args.dialect())
         .map_err(|source| CheckError::Line { origin: named(), source })?;
-    if history.operations().is_empty() {
+    if recording.invoked() == 0 {
         return Err(CheckError::Empty { origin: named() });
     }
     let options = Options {
         search_steps_per_key_max: args.budget,
         search_memory_bytes_max: args.memory.saturating_mul(MIB),
-        initial: history.values_mut().intern(&args.initial),
+        initial: recording.values_mut().intern(&args.initial),
         ..Options::default()
     };
-    qlab_checker::check(&history, args.model, &options)
+    recording
+        .check(args.model, args.failed_cas, &options)
         .map_err(|source| CheckError::Model { origin: named(), source })
-}
-
-/// The report as text: one line, and the witness below it.
-fn text(report: &Report, failed_cas: FailedCas) -> String {
-    let mut text = sentence(report) + "\n";
-    if report.keys_undecided > 0 {
-        text += "a larger --budget may decide the undecided keys\n";
-    }
-    if let Some(witness) = &report.witness {
-        write!(text, "\n{witness}").expect("writing to a string cannot fail");
-        let is_failed_cas =
-            |operation: &WitnessOperation| (operation.f, operation.outcome) == ("cas", "fail");
-        if failed_cas == FailedCas::Differed && witness.operations.iter().any(is_failed_cas) {
-            text += "If a cas can fail although the value is the expected one, check again with --failed-cas not-done\n";
-        }
-    }
-    text
-}
-
-fn sentence(report: &Report) -> String {
-    let verdict = match report.verdict {
-        Verdict::Valid => "valid",
-        Verdict::Invalid => "INVALID",
-        Verdict::Unknown => "unknown",
-    };
-    let Report { operations, unknown_outcomes, keys_without_search, keys_by_search, .. } = report;
-    let mut sentence = format!(
-        "{verdict}: {operations} operations judged, {unknown_outcomes} of unknown outcome in the history; \
-         keys: {keys_without_search} decided without search, {keys_by_search} by search"
-    );
-    for (keys, what) in [(report.keys_violated, "violated"), (report.keys_undecided, "undecided")] {
-        if keys > 0 {
-            sentence += &format!(", {keys} {what}");
-        }
-    }
-    sentence
-}
-
-/// The report as a part of an HTML page, with the witness drawn if there is one.
-fn section(report: Report, origin: &Origin) -> Section {
-    Section { heading: origin.to_string(), verdict: sentence(&report), witness: report.witness }
-}
-
-/// The report as JSON: one object on one line.
-fn json(report: &Report, origin: &Origin) -> serde_json::Result<String> {
-    let Report { verdict, operations, unknown_outcomes, keys_violated, keys_undecided, .. } = *report;
-    let json = Json {
-        verdict,
-        operations,
-        witness: report.witness.as_ref().map_or(&[][..], |witness| &witness.operations),
-        explanation: report.witness.as_ref().map(|witness| witness.explanation.as_str()),
-        unknown_outcomes,
-        keys_violated,
-        keys_undecided,
-        file: origin.to_string(),
-    };
-    Ok(serde_json::to_string(&json)? + "\n")
-}
-
-/// The output of `--json`. The first three fields are a stable interface.
-#[derive(Serialize)]
-struct Json<'a> {
-    verdict: Verdict,
-    operations: u64,
-    /// Empty unless the history is invalid.
-    witness: &'a [WitnessOperation],
-    /// Why there is no legal order; null unless the history is invalid.
-    explanation: Option<&'a str>,
-    unknown_outcomes: u64,
-    keys_violated: u64,
-    keys_undecided: u64,
-    /// Where the history came from.
-    file: String,
 }
 
 #[cfg(test)]
 mod tests {
-    use qlab_checker::{History, Operation};
-
     use super::*;
-
-    fn report(operations: &[Operation], steps_max: u64) -> Report {
-        let mut history = History::default();
-        operations.iter().for_each(|operation| history.push(*operation));
-        let options = Options { search_steps_per_key_max: steps_max, ..Options::default() };
-        qlab_checker::check(&history, Model::Kv, &options).unwrap()
-    }
-
-    #[test]
-    fn an_unknown_verdict_suggests_a_larger_budget() {
-        let puts = (0..12).map(|process| Operation::put(process, 1, process.into()).during(0, 10));
-        let read_again = [Operation::put(20, 1, 1).during(11, 12), Operation::get(0, 1, 1).during(20, 21)];
-        let spent = report(&puts.chain(read_again).collect::<Vec<_>>(), 3);
-        assert_eq!(
-            text(&spent, FailedCas::Differed),
-            "unknown: 0 operations judged, 0 of unknown outcome in the history; \
-             keys: 0 decided without search, 0 by search, 1 undecided\n\
-             a larger --budget may decide the undecided keys\n"
-        );
-        let json: serde_json::Value =
-            serde_json::from_str(&json(&spent, &Origin::StandardInput).unwrap()).unwrap();
-        assert_eq!((&json["verdict"], &json["keys_undecided"]), (&"unknown".into(), &1.into()));
-    }
-
-    #[test]
-    fn the_witness_is_printed_below_the_verdict() {
-        let stale = [Operation::put(1, 7, 1).during(0, 1), Operation::get(2, 7, 9).during(2, 3)];
-        let text = text(&report(&stale, 1000), FailedCas::Differed);
-        assert!(text.starts_with("INVALID: ") && text.contains("1 violated\n\nkey 7: "), "{text}");
-    }
 
     #[test]
     fn the_worst_ending_determines_the_exit_code() {

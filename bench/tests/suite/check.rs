@@ -166,7 +166,7 @@ fn histories_are_checked_separately_and_the_worst_determines_the_exit_code() {
 const JEPSEN: &str = "\
 {:type :info, :f :start, :value nil, :process :nemesis, :time 1, :index 0}
 {:type :invoke, :f :cas, :value [7 [0 1]], :process 0, :time 2, :index 1}
-{:type :fail, :f :cas, :value [7 [0 1]], :process 0, :time 3, :index 2, :error :no-leader}
+{:type :fail, :f :cas, :value [7 [0 1]], :process 0, :time 3, :index 2}
 {:type :invoke, :f :read, :value [7 nil], :process 1, :time 4, :index 3}
 {:type :ok, :f :read, :value [7 0], :process 1, :time 5, :index 4}
 ";
@@ -179,11 +179,62 @@ fn a_history_of_jepsen_needs_the_flags_initial_and_failed_cas() {
     assert_eq!(code(&["--failed-cas", "not-done"]), Some(1), "no operation wrote 0");
     assert_eq!(code(&["--initial", "0"]), Some(1), "the failed cas expected the value that the register had");
     let output = check(&["-", "--model", "cas-register", "--initial", "0"], JEPSEN);
-    assert!(text(&output.stdout).ends_with("--failed-cas not-done\n"), "{}", text(&output.stdout));
+    assert!(text(&output.stdout).contains("(--failed-cas not-done)\n"), "{}", text(&output.stdout));
     assert!(
         error(&check(&["-", "--model", "set", "--initial", "0"], VALID)).contains("has no initial value")
     );
     assert!(error(&check(&["-", "--initial", "word"], VALID)).contains("write a string in quotes"));
+}
+
+#[test]
+fn a_verdict_that_depends_on_a_failed_cas_says_so_in_text_json_and_page() {
+    let refused = JEPSEN.replace(":index 2", ":error :no-leader");
+    let folder = tempfile::tempdir().unwrap();
+    let page = folder.path().join("page.html");
+    for (history, flags, code, other, advice) in [
+        (JEPSEN, &[][..], 1, "valid", "(--failed-cas not-done)"),
+        (JEPSEN, &["--failed-cas", "not-done"], 0, "invalid", "(--failed-cas differed)"),
+        (&refused, &[], 0, "invalid", "(--mismatch-error TEXT, for errors such as :no-leader)"),
+        (&refused, &["--mismatch-error", "leader"], 1, "valid", "(--failed-cas not-done)"),
+    ] {
+        let run = |more: &[&str]| check(&[&["-", "--initial", "0"], flags, more].concat(), history);
+        let output = run(&["--html", path(&page)]);
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        let remark = text(&output.stdout).lines().nth(1).unwrap();
+        assert!(
+            remark.starts_with("the verdict depends on what a failed cas means") && remark.ends_with(advice),
+            "{remark}"
+        );
+        assert!(fs::read_to_string(&page).unwrap().contains(remark));
+        let json: Value = serde_json::from_slice(&run(&["--json"]).stdout).unwrap();
+        let said = [&json["depends_on_failed_cas"], &json["other_verdict"], &json["remarks"]];
+        assert_eq!(said, [&json!(true), &json!(other), &json!([remark])]);
+    }
+    let json: Value = serde_json::from_slice(&check(&["-", "--json"], VALID).stdout).unwrap();
+    assert_eq!([&json["depends_on_failed_cas"], &json["succeeded"]], [&json!(false), &json!(2)]);
+}
+
+#[test]
+fn misnamed_fields_are_refused_until_flags_explain_them() {
+    let history = INVALID.replace("\"time\"", "\"at\"").replace("\"key\"", "\"name\"");
+    let output = check(&["-"], &history);
+    assert!(
+        error(&output)
+            .contains("line 1: the event has no field key or time, but has the unknown fields name, at")
+    );
+    assert_eq!(check(&["-", "--field", "key=name,time=at"], &history).status.code(), Some(1));
+    assert_eq!(check(&["-", "--field", "key=name", "--ignore-field", "at"], &history).status.code(), Some(1));
+    assert!(error(&check(&["-", "--field", "at=time"], &history)).contains("expected FIELD=NAME"));
+}
+
+#[test]
+fn a_history_without_an_ok_gives_exit_code_3_and_an_empty_one_2() {
+    for kind in ["fail", "info"] {
+        let output = check(&["-"], &VALID.replace("\"ok\"", &format!("\"{kind}\"")));
+        assert_eq!(output.status.code(), Some(3));
+        assert!(text(&output.stdout).contains("\nno operation ended in ok"), "{output:?}");
+    }
+    assert!(error(&check(&["-"], "[]")).contains("the history contains no operation"));
 }
 
 #[test]
