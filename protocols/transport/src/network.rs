@@ -33,6 +33,8 @@ pub struct LinkId(pub u64);
 
 /// Bits of a [`LinkId`] that hold the connection's place. The other bits count connections.
 const PLACE_BITS: u32 = 24;
+/// Longest wait for closed connections to drain. QUIC waits for three probe timeouts, and those include a pause of this process.
+const DRAIN_TIME_MAX: Duration = Duration::from_millis(200);
 
 impl LinkId {
     fn place(self) -> usize {
@@ -271,12 +273,15 @@ impl Network {
         self.flush();
     }
 
-    /// Closes all connections, and answers until the other sides must have noticed.
+    /// Closes all connections, and answers for a short time, in case the other sides have not noticed.
     pub(crate) fn shut_down(&mut self) {
         self.quic.set_server_config(None);
         self.close_all();
-        while self.quic.open_connections() > 0 {
-            self.wait(None, Duration::MAX);
+        let began = clock();
+        while self.quic.open_connections() > 0
+            && let Some(left) = DRAIN_TIME_MAX.checked_sub(clock() - began)
+        {
+            self.wait(None, left);
             self.receive();
             self.flush();
         }

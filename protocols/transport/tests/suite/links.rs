@@ -37,6 +37,25 @@ fn both_lanes_carry_frames_in_order_both_ways() {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the test pauses an endpoint, and measures a time")]
+fn an_endpoint_closes_quickly_after_a_pause() {
+    const PAUSE: Duration = Duration::from_secs(2);
+    let (mut a, mut b) = pair(&mut TestCluster::new(2), Options::default());
+    // The acknowledgement of this frame waits in the socket, so the pause counts as a round trip.
+    a.with(|endpoint| {
+        endpoint.send(NodeId(1), Lane::Control, |sink| sink.put(b"frame")).unwrap();
+        endpoint.flush();
+        std::thread::sleep(PAUSE);
+    });
+    b.frame_on(Lane::Control);
+    assert!(b.send(0, Lane::Control, b"answer"));
+    a.frame_on(Lane::Control);
+    let began = std::time::Instant::now();
+    a.close();
+    assert!(began.elapsed() < PAUSE, "closing took {:?}", began.elapsed());
+}
+
+#[test]
 fn frames_of_the_maximum_size_are_delivered_and_larger_ones_are_dropped() {
     let (a, mut b) = pair(&mut TestCluster::new(2), Options::default());
     let largest = Bytes::from(vec![7; qlab_kernel::limits::FRAME_BYTES_MAX]);
