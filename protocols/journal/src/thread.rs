@@ -248,12 +248,10 @@ impl Shared {
         Ok(queue.pressure())
     }
 
-    /// Whether a commit is so short that the replica may wait for it.
+    /// Whether the next commit will probably be so short that the replica may wait for it. A disk gives no warning before a slow one.
     fn is_quick(&self) -> bool {
         let queue = self.lock();
-        self.delay_ns.load(Ordering::Relaxed) == 0
-            && queue.last_commit <= QUICK_COMMIT_MAX
-            && queue.group.payload_bytes() <= SMALL_GROUP_BYTES_MAX
+        queue.last_commit <= QUICK_COMMIT_MAX && queue.group.payload_bytes() <= SMALL_GROUP_BYTES_MAX
     }
 
     /// Adds one record, as soon as there is room.

@@ -83,15 +83,14 @@ fn records_reported_durable_survive_an_immediate_power_failure() {
 fn an_idle_replica_commits_by_itself_only_while_the_disk_is_quick() {
     let disk = FaultDisk::default();
     let (mut journal, reports) = spawn(&disk, 64);
+    journal.set_sync_delay(Duration::from_millis(100));
     let mut commit_idle = |lsn: u64| {
         let _ = journal.submit([(Lsn(lsn), &Blob(content(lsn, 10)))], Lsn::ZERO, Lsn(lsn)).unwrap();
         journal.commit_due(true);
-        let is_durable = reports.try_recv().is_ok_and(|durable| durable.unwrap() == Lsn(lsn));
-        journal.set_sync_delay(Duration::from_millis(20));
-        is_durable
+        reports.try_recv().is_ok_and(|durable| durable.unwrap() == Lsn(lsn))
     };
-    assert!(commit_idle(1), "the record is durable when the call returns");
-    assert!(!commit_idle(2), "a slow disk does not stop the replica");
+    assert!(commit_idle(1), "the first slow commit stops the replica, as that of a real disk does");
+    assert!(!commit_idle(2), "a disk that is known to be slow does not");
     journal.shutdown();
     assert_eq!(reports.iter().last().unwrap().unwrap(), Lsn(2));
 }
