@@ -11,7 +11,7 @@ use qlab_quorum::dynamo::envelope::{ClientContext, Reading, put_update};
 use serde::{Deserialize, Serialize};
 
 use crate::history::FOREIGN;
-use crate::values::value_id;
+use crate::values::Values;
 
 /// A read and the values that it found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,9 +98,16 @@ struct Current {
 impl Contexts {
     /// Records the result of a read. Returns the highest id among its values, if there are any; `None` if `bytes` cannot be
     /// parsed.
-    pub(crate) fn found(&mut self, key: u32, sent_ns: u64, now_ns: u64, bytes: &[u8]) -> Option<Option<u64>> {
+    pub(crate) fn found(
+        &mut self,
+        key: u32,
+        sent_ns: u64,
+        now_ns: u64,
+        bytes: &[u8],
+        written: &Values,
+    ) -> Option<Option<u64>> {
         let Reading { context, values } = Reading::decode(Bytes::copy_from_slice(bytes)).ok()?;
-        let ids = || values.iter().map(|value| value_id(value).unwrap_or(FOREIGN));
+        let ids = || values.iter().map(|value| written.id(value).unwrap_or(FOREIGN));
         self.sightings.saw(key, sent_ns, ids());
         let known = self.keys.entry(key).or_default();
         known.context.add_read(&context);
@@ -139,13 +146,17 @@ fn cover(current: &mut Vec<Current>, id: u64, now_ns: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::values::{ValueSizes, Values};
+    use crate::values::ValueSizes;
     use qlab_kernel::NodeId;
     use qlab_quorum::dynamo::envelope::Update;
 
+    fn values() -> Values {
+        Values::new(ValueSizes::fixed(16).unwrap(), 7)
+    }
+
     fn value(id: u64) -> Vec<u8> {
         let mut bytes = Vec::new();
-        Values::new(ValueSizes::fixed(16).unwrap(), 7).write(id, &mut bytes);
+        values().write(id, &mut bytes);
         bytes
     }
 
@@ -174,10 +185,10 @@ mod tests {
     fn a_write_replaces_the_values_that_were_read() {
         let mut contexts = Contexts::default();
         assert_eq!(covered(&mut contexts, 7), 0, "the key is unknown");
-        assert_eq!(contexts.found(1, 10, 11, &reading(1, &[7])), Some(Some(7)));
-        assert_eq!(contexts.found(1, 20, 21, &reading(3, &[8, 9])), Some(Some(9)));
-        assert_eq!(contexts.found(2, 30, 31, &reading(0, &[])), Some(None));
-        assert_eq!(contexts.found(2, 30, 31, b"?"), None);
+        assert_eq!(contexts.found(1, 10, 11, &reading(1, &[7]), &values()), Some(Some(7)));
+        assert_eq!(contexts.found(1, 20, 21, &reading(3, &[8, 9]), &values()), Some(Some(9)));
+        assert_eq!(contexts.found(2, 30, 31, &reading(0, &[]), &values()), Some(None));
+        assert_eq!(contexts.found(2, 30, 31, b"?", &values()), None);
         assert_eq!(covered(&mut contexts, 11), 3);
         assert_eq!(contexts.sightings.reads().len(), 3);
         assert_eq!(replacements(contexts), [(7, 11), (8, 11), (9, 11)]);
@@ -187,7 +198,7 @@ mod tests {
     fn a_write_that_is_sent_again_after_it_was_read_does_not_replace_itself() {
         let mut contexts = Contexts::default();
         covered(&mut contexts, 7);
-        contexts.found(1, 10, 11, &reading(1, &[7]));
+        contexts.found(1, 10, 11, &reading(1, &[7]), &values());
         covered(&mut contexts, 7);
         assert_eq!(replacements(contexts), []);
     }

@@ -108,17 +108,23 @@ impl Values {
 
     /// Appends the value with this id.
     pub fn write(&self, id: u64, into: &mut Vec<u8>) {
-        let len = self.len(id);
-        let mark = mixed(id);
         into.extend_from_slice(&id.to_le_bytes());
-        let marked = (len - 8).min(8);
-        into.extend_from_slice(&mark.to_le_bytes()[..marked]);
-        let offset = mark as usize % FILLER_OFFSETS;
-        into.extend_from_slice(&self.filler[offset..offset + len - 8 - marked]);
+        into.extend_from_slice(&mixed(id).to_le_bytes()[..(self.len(id) - 8).min(8)]);
+        into.extend_from_slice(self.filler(id));
+    }
+
+    /// The id of a value that was read; `None` unless its length and every byte are those that were written.
+    #[must_use]
+    pub fn id(&self, value: &[u8]) -> Option<u64> {
+        value_id(value).filter(|id| value.len() == self.len(*id) && value.ends_with(self.filler(*id)))
+    }
+
+    fn filler(&self, id: u64) -> &[u8] {
+        &self.filler[mixed(id) as usize % FILLER_OFFSETS..][..self.len(id).saturating_sub(16)]
     }
 }
 
-/// The id of a value that was read; `None` if no [`Values`] wrote it.
+/// The id of a value with a matching mark. [`Values::id`] also checks the rest.
 #[must_use]
 pub fn value_id(value: &[u8]) -> Option<u64> {
     let (id, rest) = value.split_first_chunk::<8>()?;
@@ -171,16 +177,17 @@ mod tests {
             values.write(id, &mut bytes);
             prop_assert_eq!(bytes.len(), values.len(id));
             prop_assert!((low as usize..=(low + more) as usize).contains(&bytes.len()));
-            prop_assert_eq!(value_id(&bytes), Some(id));
+            prop_assert_eq!(values.id(&bytes), Some(id));
         }
 
         #[test]
-        fn a_corrupted_value_has_no_id(id: u64, at in 0_usize..16, flip in 1_u8..) {
-            let mut bytes = Vec::new();
-            Values::new(ValueSizes::fixed(16).unwrap(), 7).write(id, &mut bytes);
+        fn a_changed_shortened_or_extended_value_has_no_id(id: u64, at in 0_usize..100, flip in 1_u8..) {
+            let (values, mut bytes) = (Values::new(ValueSizes::fixed(100).unwrap(), 7), Vec::new());
+            values.write(id, &mut bytes);
+            prop_assert_eq!(values.id(&bytes[..at]), None);
+            prop_assert_eq!(values.id(&[&bytes[..], &bytes[at..]].concat()), None);
             bytes[at] ^= flip;
-            prop_assert_eq!(value_id(&bytes), None);
-            prop_assert_eq!(value_id(&bytes[..7]), None);
+            prop_assert_eq!(values.id(&bytes), None);
         }
     }
 }

@@ -10,7 +10,6 @@ use super::lane::Op;
 use super::session::{Opening, number_of};
 use crate::history::{ABSENT, End, FOREIGN, Kind};
 use crate::mix::Class;
-use crate::values::value_id;
 
 impl Driver {
     pub(super) fn answer(&mut self, link: usize, answer: &Answer<'_>, now_ns: u64) {
@@ -130,7 +129,7 @@ impl Driver {
             (Kind::Get, kv::FOUND | kv::ABSENT) if self.command_builder.contexts.is_some() => {
                 self.seen(&op, value, now_ns)
             }
-            (Kind::Get, kv::FOUND) => value_id(value).unwrap_or(FOREIGN),
+            (Kind::Get, kv::FOUND) => self.command_builder.values.id(value).unwrap_or(FOREIGN),
             (Kind::Get, kv::ABSENT) => ABSENT,
             (Kind::Get, Outcome::MALFORMED) => return self.read(number, &op, ABSENT, End::Failed, now_ns),
             _ => return self.wrongly_answered(number, &op, now_ns),
@@ -146,8 +145,8 @@ impl Driver {
 
     /// Records a read of a store that returns several values side by side. One of them represents all in the history.
     fn seen(&mut self, op: &Op, value: &[u8], now_ns: u64) -> u64 {
-        let contexts = self.command_builder.contexts.as_mut();
-        let found = contexts.and_then(|contexts| contexts.found(op.key, op.sent_ns, now_ns, value));
+        let (contexts, values) = (self.command_builder.contexts.as_mut(), &self.command_builder.values);
+        let found = contexts.and_then(|contexts| contexts.found(op.key, op.sent_ns, now_ns, value, values));
         found.map_or(FOREIGN, |value| value.unwrap_or(ABSENT))
     }
 

@@ -102,7 +102,7 @@ impl Packer {
 /// Builds the commands of operations. Operations hold numbers only, so that a retry needs no stored command.
 #[derive(Debug)]
 pub(crate) struct CommandBuilder {
-    values: Values,
+    pub(crate) values: Values,
     key: [u8; KEY_BYTES],
     value: Vec<u8>,
     expected: Vec<u8>,
