@@ -25,6 +25,8 @@ const ERROR_SHARE_INVALID: f64 = 0.01;
 const SAMPLES_MIN: u64 = 1000;
 /// Difference between the first and the last third of the window above which it was not steady.
 const DRIFT_MAX: f64 = 0.2;
+/// Operations that may be in progress at the edge of a window or slice, however low the rate is.
+const IN_PROGRESS_MAX: u64 = 3;
 /// Factor by which the median response time may grow from the first to the last third of the window.
 const GROWTH_MAX: f64 = 2.0;
 /// A growth by less is no reason for doubt, whatever the factor: small virtual machines often pause for 10 to 20 ms.
@@ -76,7 +78,7 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
         (clock_error(facts.measured).is_some() || has_vague_clocks(facts.measured), Reason::Clock),
         (facts.faults.iter().any(is_missed), Reason::FaultMissed),
         (matches!(verdict, Verdict::Unknown | Verdict::Unchecked), Reason::Unchecked),
-        (silence(facts.measured).is_some(), Reason::Silence),
+        (silence(facts.measured).is_some() && facts.has_waiting_clients(), Reason::Silence),
         (outcome.stopped, Reason::Stopped),
         (outcome.handed_over_ns.is_some_and(|at_ns| at_ns < window.end_ns), Reason::JudgeBusy),
         (facts.measured.probed.visibility.as_ref().is_some_and(|it| it.grows), Reason::FallsBehind),
@@ -170,6 +172,11 @@ impl Facts<'_> {
         failed as f64 / offered.max(1) as f64
     }
 
+    /// Whether a silence can be the system's. In an open loop, none is unless an operation has waited that long.
+    fn has_waiting_clients(&self) -> bool {
+        !self.is_open_loop || self.recorder().total().response.max() >= SILENCE_NS_MAX
+    }
+
     /// Whether the generator sent requests later than they were due, for reasons of its own.
     fn is_late(&self) -> bool {
         let total = self.recorder().total();
@@ -187,21 +194,23 @@ impl Facts<'_> {
             let sum = |of: fn(&Slice) -> u64| undisturbed(self.measured).iter().map(of).sum::<u64>();
             (sum(|slice| slice.completed), sum(|slice| slice.offered))
         };
-        let keeps_up = !self.is_open_loop || completed as f64 >= GOODPUT_MIN * offered as f64;
         let slices = undisturbed(self.measured);
-        keeps_up && drift(slices) <= DRIFT_MAX && !(self.is_open_loop && latency_grows(slices))
+        if !self.is_open_loop {
+            return !drifts(slices, |_| 0);
+        }
+        let keeps_up = (completed + IN_PROGRESS_MAX) as f64 >= GOODPUT_MIN * offered as f64;
+        keeps_up && !drifts(slices, |slice| slice.offered) && !latency_grows(slices)
     }
 }
 
-/// The difference between the throughputs of the first and the last third, as a share of the larger one.
-fn drift(slices: &[Slice]) -> f64 {
+/// Whether the throughputs of the first and the last third differ by more than the operations that were `due` in them explain.
+fn drifts(slices: &[Slice], due: fn(&Slice) -> u64) -> bool {
     let third = slices.len() / 3;
-    if third == 0 {
-        return 0.0;
-    }
-    let sum = |slices: &[Slice]| slices.iter().map(|slice| slice.completed).sum::<u64>() as f64;
-    let (first, last) = (sum(&slices[..third]), sum(&slices[slices.len() - third..]));
-    (first - last).abs() / first.max(last).max(1.0)
+    let sum = |slices: &[Slice], of: fn(&Slice) -> u64| slices.iter().map(of).sum::<u64>() as f64;
+    let (first, last) = (&slices[..third], &slices[slices.len() - third..]);
+    let completed = |slices| sum(slices, |slice| slice.completed);
+    let unexplained = (completed(first) - sum(first, due) - completed(last) + sum(last, due)).abs();
+    unexplained > (DRIFT_MAX * completed(first).max(completed(last))).max(IN_PROGRESS_MAX as f64)
 }
 
 /// Whether the median response time grew, as it does while a queue grows.
@@ -348,6 +357,12 @@ mod tests {
     }
 
     #[test]
+    fn arrivals_that_vary_do_not_make_the_system_unsteady() {
+        let arrivals = [14, 12, 15, 11, 9, 10, 8, 12, 7, 9, 6, 8].map(|count| (count, count));
+        assert_eq!(reasons(&measured(&arrivals, None)), [Reason::LowSamples]);
+    }
+
+    #[test]
     fn late_and_missed_faults_are_reported() {
         let undisturbed = [(200, 200); 12];
         assert_eq!(reasons(&measured(&undisturbed, Some(Some(FAULT_LATE_NS_MAX)))), []);
@@ -411,7 +426,14 @@ mod tests {
     fn a_system_that_answers_nothing_is_reported() {
         let mut measured = measured(&[(0, 0); 12], None);
         let is_silence = |measured: &Measurement| reasons(measured).contains(&Reason::Silence);
-        assert!(is_silence(&measured), "a closed loop offers no operations while it waits for answers");
+        let measure = Duration::from_nanos(12 * SLICE_NS);
+        let closed =
+            Facts { measured: &measured, faults: &[], measure, is_open_loop: false, is_service: true };
+        assert!(
+            validity(&closed).1.contains(&Reason::Silence),
+            "a closed loop offers nothing while it waits"
+        );
+        assert_eq!(reasons(&measured), [Reason::LowSamples], "nothing was due in an open loop");
         let times = Times { intended_ns: 0, sent_ns: 0, completed_ns: 9 };
         measured.outcome.recorder.answered(Class::Write, times, false);
         assert!(!is_silence(&measured), "a single answer leaves a long gap by chance");
