@@ -1,12 +1,42 @@
-//! Tells the program what it was built with: results name the compiler and the profile.
+//! Tells the program what it was built from and with: results name the commit, the compiler and the profile.
 
-use std::{env, process::Command};
+use std::{env, path::Path, process::Command};
+
+/// The parts of the repository that the program is made of.
+const SOURCES: [&str; 5] = ["Cargo.toml", "Cargo.lock", "bench", "loadgen", "protocols"];
 
 fn main() {
     let rustc = env::var("RUSTC").unwrap_or_else(|_| "rustc".to_owned());
-    let version = Command::new(rustc).arg("--version").output().ok();
-    let version = version.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
+    let version = printed(Command::new(rustc).arg("--version"));
     println!("cargo::rustc-env=QLAB_RUSTC={}", version.unwrap_or_default());
     println!("cargo::rustc-env=QLAB_PROFILE={}", env::var("PROFILE").unwrap_or_default());
     println!("cargo::rerun-if-changed=build.rs");
+
+    // Sources that are unpacked within another repository have no commit.
+    let is_checkout = git(&["rev-parse", "--show-prefix"]).is_some_and(|prefix| prefix.is_empty());
+    let commit = git(&["rev-parse", "HEAD"]).filter(|_| is_checkout);
+    let changes = git(&[&["status", "--porcelain", "--untracked-files=no", "--"][..], &SOURCES].concat());
+    let is_dirty = commit.is_none() || changes.is_none_or(|changes| !changes.is_empty());
+    println!("cargo::rustc-env=QLAB_DIRTY={is_dirty}");
+    if commit.is_some() {
+        let branch = git(&["symbolic-ref", "HEAD"]);
+        let heads = ["HEAD", "logs/HEAD"].into_iter().chain(branch.as_deref());
+        let heads = heads.filter_map(|name| git(&["rev-parse", "--git-path", name]));
+        let paths = heads.chain(SOURCES.map(String::from)).map(|path| Path::new("..").join(path));
+        // A path that does not exist would start this script for every build.
+        paths
+            .filter(|path| path.exists())
+            .for_each(|path| println!("cargo::rerun-if-changed={}", path.display()));
+    }
+    println!("cargo::rustc-env=QLAB_COMMIT={}", commit.unwrap_or_default());
+}
+
+/// Runs git in the root of the workspace.
+fn git(arguments: &[&str]) -> Option<String> {
+    printed(Command::new("git").current_dir("..").arg("--no-optional-locks").args(arguments))
+}
+
+fn printed(command: &mut Command) -> Option<String> {
+    let output = command.output().ok().filter(|output| output.status.success())?;
+    Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

@@ -125,9 +125,9 @@ pub enum Status {
 /// The code that was run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Code {
-    /// Full commit hash; empty if it is unknown.
+    /// Full hash of the commit that the program was built from; empty if it is unknown.
     pub git_commit: String,
-    /// Whether the checkout differed from the commit.
+    /// Whether the program's sources differed from the commit.
     pub git_dirty: bool,
     /// `rustc --version`.
     pub rustc: String,

@@ -5,14 +5,11 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 use qlab_report::Code;
 
-/// Reads these facts. The commit is that of the checkout in the working directory; outside a checkout it is empty and counts as
-/// changed.
+/// These facts of this program. If it was not built from a checkout, the commit is empty and counts as changed.
 pub fn code() -> Code {
-    let commit = git(&["rev-parse", "HEAD"]).ok();
-    let changes = git(&["status", "--porcelain", "--untracked-files=no"]).ok();
     Code {
-        git_dirty: commit.is_none() || changes.is_none_or(|changes| !changes.is_empty()),
-        git_commit: commit.unwrap_or_default(),
+        git_dirty: env!("QLAB_DIRTY") == "true",
+        git_commit: env!("QLAB_COMMIT").to_owned(),
         rustc: env!("QLAB_RUSTC").to_owned(),
         profile: env!("QLAB_PROFILE").to_owned(),
         version: env!("CARGO_PKG_VERSION").to_owned(),

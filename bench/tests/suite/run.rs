@@ -62,6 +62,20 @@ fn a_small_run_is_judged_and_its_folder_is_valid() {
 }
 
 #[test]
+fn a_run_in_another_repository_records_the_commit_of_its_build() {
+    let dir = ClusterDir::new();
+    for arguments in
+        ["init -q", "-c user.name=a -c user.email=a@example.org commit -q --allow-empty -m other"]
+    {
+        let mut git = std::process::Command::new("git");
+        assert!(git.args(arguments.split(' ')).current_dir(dir.path()).status().unwrap().success());
+    }
+    let arguments = "run --system unreplicated --keys 10 --warmup 0s --measure 100ms";
+    assert!(qlab(arguments, dir.path()).current_dir(dir.path()).output().unwrap().status.success());
+    assert_eq!(Run::read_all(dir.path()).unwrap()[0].manifest.code, laboratory::common::code::code());
+}
+
+#[test]
 fn faults_strike_on_time_and_their_effects_are_recorded() {
     let out = ClusterDir::new();
     let arguments = "--load open:2000/constant --read-fraction 0.5 --keys 100 --warmup 300ms --measure 4500ms \
