@@ -131,6 +131,8 @@ pub struct Slice {
     pub errors: u64,
     /// Operations first sent in it that were given up.
     pub unknown: u64,
+    /// Operations of the window that ended in it without a result: with an error, or given up.
+    pub abandoned: u64,
     /// Response times of the operations with an intended start in it, ns.
     #[serde(with = "crate::portable")]
     pub response: Histogram<u32>,
@@ -140,7 +142,7 @@ impl Slice {
     fn new() -> Self {
         let response = Histogram::new_with_bounds(1, LATENCY_NS_MAX, SLICE_DIGITS);
         let response = response.expect("constant bounds are valid");
-        Self { offered: 0, completed: 0, errors: 0, unknown: 0, response }
+        Self { offered: 0, completed: 0, errors: 0, unknown: 0, abandoned: 0, response }
     }
 }
 
@@ -268,6 +270,7 @@ impl Recorder {
             record.errors += 1;
             record.lag.saturating_record(times.sent_ns.saturating_sub(times.intended_ns));
             self.offered(times.intended_ns);
+            self.abandoned(times.completed_ns);
         }
     }
 
@@ -281,6 +284,7 @@ impl Recorder {
             record.unknown += 1;
             record.lag.saturating_record(times.sent_ns.saturating_sub(times.intended_ns));
             self.responded(class, times.intended_ns, times.completed_ns);
+            self.abandoned(times.completed_ns);
         }
     }
 
@@ -338,6 +342,7 @@ impl Recorder {
             mine.completed += theirs.completed;
             mine.errors += theirs.errors;
             mine.unknown += theirs.unknown;
+            mine.abandoned += theirs.abandoned;
             add(&mut mine.response, &theirs.response);
         }
         self.slices.extend(other.slices.iter().skip(self.slices.len()).cloned());
@@ -412,6 +417,12 @@ impl Recorder {
             self.classes[class as usize].completed += 1;
             self.slice_at(completed_ns).completed += 1;
             self.answers.note(completed_ns);
+        }
+    }
+
+    fn abandoned(&mut self, at_ns: u64) {
+        if self.window.contains(at_ns) {
+            self.slice_at(at_ns).abandoned += 1;
         }
     }
 

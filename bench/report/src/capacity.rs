@@ -205,7 +205,7 @@ impl Obstacle {
         match self {
             Self::Verdict | Self::Unchecked => cell.verdict.name().to_owned(),
             Self::Generator => "load generator is the bottleneck".to_owned(),
-            Self::Errors => format!("{} operations failed", count((cell.errors + cell.unknown) as f64)),
+            Self::Errors => format!("{} operations failed", count(cell.failed() as f64)),
             Self::Goodput => {
                 let share = cell.throughput_per_s.unwrap_or(0.0) / cell.offered_per_s.unwrap_or(1.0);
                 if share < GOODPUT_MIN {
@@ -354,6 +354,11 @@ impl Capacity<'_> {
         pass.or(*fail).is_some_and(|cell| cell.freshness.promise.is_some() && cell.visible_ns.count > 0)
     }
 
+    /// Operations without a result in the measurements that passed at the end of a search.
+    pub(crate) fn failed(&self) -> u64 {
+        self.searches.iter().filter_map(|search| search.pass).map(Cell::failed).sum()
+    }
+
     fn row(&self) -> Vec<Entry> {
         let Search { pass, fail, obstacle, .. } = self.median();
         let p99 = pass.and_then(|cell| cell.response_ns.p99).map(|ns| ns as f64);
@@ -366,7 +371,14 @@ impl Capacity<'_> {
             self.cpu_us_per_op(),
             word(beyond.unwrap_or_default()),
             number(or_absent(self.searches.iter().find_map(Search::under_overload), ratio)),
-            number(drained.map_or_else(|| ABSENT.to_owned(), |(cell, fault)| drained_after(cell, fault))),
+            drained.map_or_else(
+                || number(ABSENT),
+                |(cell, fault)| {
+                    let failed =
+                        (cell.failed() > 0).then(|| format!("{} failed", count(cell.failed() as f64)));
+                    Entry { detail: failed.unwrap_or_default(), ..number(drained_after(cell, fault)) }
+                },
+            ),
         ]
     }
 }
@@ -444,18 +456,19 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     };
     let obstacles = capacities.iter().flat_map(|capacity| &capacity.searches).map(|search| search.obstacle);
     let is_host_late = obstacles.into_iter().any(|obstacle| obstacle == Some(Obstacle::HostMachine));
-    Some(Layout {
+    let layout = Layout {
         headings: headings.into_iter().map(String::from).collect(),
         rows: capacities.iter().map(row).collect(),
         caption: format!(
             "{}. p99, beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
              1.5 times its capacity for two seconds; the throughput meanwhile relative to that capacity, and the time until the backlog \
-             was answered. Load: {}{}",
+             was answered or given up. Load: {}{}",
             definition(&capacities),
             shared_parameters(cells),
             if is_host_late { HOST_LATE } else { "" }
         ),
-    })
+    };
+    Some(layout.with_failures(capacities.iter().map(Capacity::failed)))
 }
 
 /// What the column `capacity` shows.

@@ -151,6 +151,11 @@ pub struct Cell {
 }
 
 impl Cell {
+    /// Operations without a result: refused, never sent or given up.
+    pub const fn failed(&self) -> u64 {
+        self.errors.saturating_add(self.unknown)
+    }
+
     /// Identifies this row within its run.
     pub fn key(&self) -> CellKey {
         CellKey { cell: self.cell.clone(), system: self.system.clone(), round: self.round }
@@ -391,7 +396,7 @@ impl Reason {
             "throughput changed or did not keep up with the load, or latency grew",
         ),
         (Self::Errors, "ERRORS", "too many operations failed"),
-        (Self::LowSamples, "LOW_SAMPLES", "a p99 would rest on fewer than ten samples"),
+        (Self::LowSamples, "LOW_SAMPLES", "fewer than 1,000 requests were answered"),
         (Self::MachineBusy, "MACHINE_BUSY", "other programs used the host machine"),
         (Self::Clock, "CLOCK", "the clocks of several host machines are not known well enough"),
         (Self::FaultMissed, "FAULT_MISSED", "a fault did not happen as planned"),

@@ -40,14 +40,15 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     };
     let meanwhile =
         if has_rate { "; meanwhile: throughput from when it struck until it was over" } else { "" };
-    Some(Layout {
+    let layout = Layout {
         headings: headings.into_iter().map(String::from).collect(),
         rows: faults.iter().map(|(key, repeats)| entries(*key, repeats, has_rate)).collect(),
         caption: format!(
             "{transfers}unavailable: longest time without an answer; below half, recovered: against the throughput before the first \
              fault{meanwhile}{of_repeats}"
         ),
-    })
+    };
+    Some(layout.with_failures(faults.values().map(|repeats| repeats.iter().map(|fault| fault.failed).sum())))
 }
 
 fn entries((cell, system, _): Key<'_>, repeats: &[&FaultEffect], has_rate: bool) -> Vec<Entry> {
@@ -130,6 +131,24 @@ mod tests {
         let layout = layout(&cells).unwrap();
         assert_golden("faults.md", &markdown::table(&layout));
         assert_golden("faults.txt", &crate::table::render(&layout, None));
+    }
+
+    #[test]
+    fn failed_operations_are_in_the_rows_of_their_cell_and_their_fault_even_in_brief_tables() {
+        let (mut cells, _) = fault_run();
+        let last_column = |layout: Layout| {
+            (
+                layout.headings.last().unwrap().clone(),
+                layout.rows.iter().map(|row| row.last().unwrap().value.clone()).max(),
+            )
+        };
+        assert_ne!(last_column(Layout::of(&cells)).0, "failed");
+        (cells[0].errors, cells[0].unknown, cells[0].faults[0].failed) = (100, 20, 120);
+        for table in [Layout::of(&cells), layout(&cells).unwrap()] {
+            for table in [table.brief(), table] {
+                assert_eq!(last_column(table), ("failed".into(), Some("120".into())));
+            }
+        }
     }
 
     #[test]

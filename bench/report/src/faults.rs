@@ -4,7 +4,7 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Cell, CellKey};
+use crate::{Cell, CellKey, Slice};
 
 /// The kind of fault in which the leader is ordered to transfer its leadership.
 pub const TRANSFER_LEADER: &str = "transfer-leader";
@@ -39,8 +39,11 @@ pub struct FaultEffect {
     /// Total time of the slices in that span with less than half the throughput before the first fault.
     pub degraded_ns: Option<u64>,
     /// Time from the fault to the first of three consecutive slices with 95 % of the throughput before the first fault, after
-    /// which no slice has less than half of it. For an [`OVERLOAD_KIND`], the time until its backlog was answered.
+    /// which no slice has less than half of it. For an [`OVERLOAD_KIND`], the time until its backlog was answered or given up.
     pub recovered_ns: Option<u64>,
+    /// Operations without a result that are due to this fault. `faults.csv` does not have it: see [`count_failures`].
+    #[serde(default)]
+    pub failed: u64,
 }
 
 /// One line of `faults.csv`.
@@ -118,6 +121,7 @@ impl FaultRow {
             unavailable_ns: self.unavailable_ns,
             degraded_ns: self.degraded_ns,
             recovered_ns: self.recovered_ns,
+            failed: 0,
         }
     }
 }
@@ -137,6 +141,44 @@ pub(crate) fn attach(cells: &mut [Cell], rows: Vec<FaultRow>) {
     }
 }
 
+/// Attributes the failed operations of a cell to its faults. `slices` are those of the cell.
+///
+/// An operation counts for the last fault that struck by the end of the slice after the one in which it was first sent: it may still
+/// have waited then. Operations that were never sent waited until the end, and count for the last fault.
+pub fn count_failures(cell: &mut Cell, slices: &[Slice]) {
+    let failed = |slice: &Slice| slice.errors.unwrap_or(0) + slice.unknown.unwrap_or(0);
+    let unsent = cell.failed().saturating_sub(slices.iter().map(failed).sum());
+    let counts = slices.iter().map(|slice| (slice.at_ms + 2 * slice.length_ms.cast_signed(), failed(slice)));
+    for (until_ms, count) in counts.chain([(i64::MAX, unsent)]) {
+        let has_struck = |fault: &&mut FaultEffect| fault.at_ns.is_some_and(|ns| milliseconds(ns) < until_ms);
+        if let Some(fault) = cell.faults.iter_mut().rfind(has_struck) {
+            fault.failed += count;
+        }
+    }
+}
+
+/// Corrects the overloads of a cell of format 1, whose backlog kept the failed operations for ever. The files lack the backlog, but at
+/// one rate it is proportional to the response time (Little's law). So it ends with the first slice after the overload whose median
+/// is at most twice the largest one before.
+pub(crate) fn correct_backlogs(cell: &mut Cell, slices: &[Slice]) {
+    let is_affected = |fault: &&mut FaultEffect| fault.kind == OVERLOAD_KIND && fault.failed > 0;
+    for fault in cell.faults.iter_mut().filter(is_affected) {
+        let (Some(at_ns), Some(until_ns), None) = (fault.at_ns, fault.until_ns, fault.recovered_ns) else {
+            continue;
+        };
+        let before = slices.iter().filter(|it| it.at_ms + it.length_ms.cast_signed() <= milliseconds(at_ns));
+        let Some(usual_ns) = before.filter_map(|slice| slice.response_p50_ns).max() else { continue };
+        let mut after = slices.iter().filter(|slice| slice.at_ms >= milliseconds(until_ns));
+        let drained = after.find(|slice| slice.response_p50_ns.is_some_and(|ns| ns <= 2 * usual_ns));
+        fault.recovered_ns =
+            drained.map(|slice| (slice.at_ms.unsigned_abs() * 1_000_000).saturating_sub(at_ns));
+    }
+}
+
+const fn milliseconds(ns: u64) -> i64 {
+    (ns / 1_000_000).cast_signed()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -154,6 +196,39 @@ mod tests {
         attach(&mut cells, rows);
         assert!(cells[0].faults.is_empty());
         assert_eq!(cells[1], first);
+    }
+
+    /// Slices of 100 ms with these medians in milliseconds, and numbers of operations that were given up.
+    fn slices(figures: &[(u64, u64)]) -> Vec<Slice> {
+        let slice = |(number, (p50_ms, unknown)): (i64, &(u64, u64))| Slice {
+            at_ms: 100 * number,
+            length_ms: 100,
+            response_p50_ns: Some(p50_ms * 1_000_000),
+            errors: Some(0),
+            unknown: Some(*unknown),
+            ..crate::testing::fault_run().1.remove(0)
+        };
+        (0..).zip(figures).map(slice).collect()
+    }
+
+    #[test]
+    fn failed_operations_count_for_the_fault_that_they_waited_for() {
+        let at = |ms: u64| FaultEffect { at_ns: Some(ms * 1_000_000), ..fault() };
+        let mut cell = Cell { errors: 5_000, unknown: 321, faults: vec![at(202), at(502)], ..cell() };
+        count_failures(&mut cell, &slices(&[(1, 1), (1, 10), (1, 10), (1, 0), (1, 100), (1, 200)]));
+        assert_eq!([cell.faults[0].failed, cell.faults[1].failed], [20, 5_300]);
+    }
+
+    #[test]
+    fn an_overload_of_format_1_with_failed_operations_ends_when_the_latency_is_usual() {
+        let drained = |last_ms| {
+            let (kind, at_ns, until_ns) = (OVERLOAD_KIND.into(), Some(100_000_000), Some(200_000_000));
+            let overload = FaultEffect { kind, at_ns, until_ns, recovered_ns: None, failed: 9, ..fault() };
+            let mut cell = Cell { faults: vec![overload], ..cell() };
+            correct_backlogs(&mut cell, &slices(&[(5, 0), (900, 9), (300, 0), (last_ms, 0)]));
+            cell.faults[0].recovered_ns
+        };
+        assert_eq!([drained(10), drained(11)], [Some(200_000_000), None]);
     }
 
     #[test]

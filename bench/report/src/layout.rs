@@ -103,6 +103,9 @@ const COLUMNS: &[(&str, Read)] = &[
     ("expected\nverdict", |row| word(row.first.expected.map_or("", Verdict::name))),
 ];
 
+/// The heading of the operations without a result. Every table has this column if one of its rows has such an operation.
+const FAILED: &str = "failed";
+
 /// The heading of visibility. Without an eventually consistent store, the column would repeat the response time.
 const VISIBLE: &str = "visible\np99";
 
@@ -239,6 +242,7 @@ impl Layout {
         };
         let place = |heading: &&str| self.headings.iter().position(|own| own == heading).filter(varies);
         let mut columns: Vec<usize> = BRIEF.iter().filter_map(place).take(BRIEF_COLUMNS_MAX).collect();
+        columns.extend(self.headings.iter().position(|heading| heading == FAILED));
         columns.sort_unstable();
         let entry = |entry: &Entry| Entry { detail: String::new(), ..entry.clone() };
         Self {
@@ -265,6 +269,22 @@ impl Layout {
         let entries = rows.iter().map(|row| entries(row, &varying, columns, has_ranks)).collect();
         let headings = headings.into_iter().map(String::from).collect();
         Self { headings, rows: entries, caption: caption(rows, &shared) }
+            .with_failures(rows.iter().map(Row::failed))
+    }
+
+    /// Adds the number of operations without a result to each row, unless all are 0.
+    pub(crate) fn with_failures(mut self, counts: impl Iterator<Item = u64>) -> Self {
+        let counts: Vec<u64> = counts.collect();
+        if counts.iter().any(|failed| *failed > 0) {
+            self.headings.push(FAILED.to_owned());
+            self.rows.iter_mut().zip(counts).for_each(|(row, failed)| row.push(number(count(failed as f64))));
+            let separator = if self.caption.is_empty() { "" } else { "; " };
+            self.caption = format!(
+                "{}{separator}{FAILED}: operations that were refused, never sent or given up, in all measurements of the row",
+                self.caption.trim_end_matches('.')
+            );
+        }
+        self
     }
 }
 

@@ -44,14 +44,15 @@ pub(crate) fn table(cells: &[Cell]) -> Layout {
             time(row.p99_ns.map(|spread| spread.median)),
         ]
     };
-    let rows = by_site(cells).into_iter();
+    let sites = by_site(cells);
     Layout {
         headings: ["clients in", "system", "leader in", "p50 expected", "p50", "p99"]
             .map(String::from)
             .into(),
-        rows: rows.flat_map(|(site, rows)| rows.into_iter().map(move |row| entries(site, &row))).collect(),
+        rows: sites.iter().flat_map(|(site, rows)| rows.iter().map(move |row| entries(site, row))).collect(),
         caption: String::new(),
     }
+    .with_failures(sites.values().flatten().map(Row::failed))
 }
 
 /// The chart as SVG, with a part for each site of clients; `None` if the run has no sites. The same run yields the same bytes.

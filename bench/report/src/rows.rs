@@ -103,6 +103,11 @@ impl Row<'_> {
         self.first.freshness.promise.is_some()
     }
 
+    /// Operations without a result, in all repeats.
+    pub fn failed(&self) -> u64 {
+        self.cells.iter().map(|cell| cell.failed()).fold(0, u64::saturating_add)
+    }
+
     /// The spread of a value over the repeats that have it.
     pub fn spread(&self, value: impl Fn(&Cell) -> Option<f64>) -> Option<Spread> {
         Spread::of(self.cells.iter().filter_map(|cell| value(cell)))

@@ -17,7 +17,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{
     Cell, Health, LatencyRecord, Manifest, Slice, Status,
     columns::{CellsWriter, ColumnsError, read_cells},
-    faults::{FaultRow, attach, read_faults},
+    faults::{FaultRow, attach, correct_backlogs, count_failures, read_faults},
     hlog::{HlogError, HlogWriter, read_hlog},
     manifest::{Summary, to_sorted_json},
     slices::read_slices,
@@ -220,6 +220,16 @@ impl Run {
         let mut run = Self { dir: dir.to_owned(), manifest, cells };
         let faults = run.faults()?;
         attach(&mut run.cells, faults);
+        let has_failures = |cell: &Cell| cell.failed() > 0 && !cell.faults.is_empty();
+        let slices = if run.cells.iter().any(has_failures) { run.slices()? } else { Vec::new() };
+        for cell in run.cells.iter_mut().filter(|cell| has_failures(cell)) {
+            let key = cell.key();
+            let slices: Vec<Slice> = slices.iter().filter(|slice| slice.key() == key).cloned().collect();
+            count_failures(cell, &slices);
+            if run.manifest.format == 1 {
+                correct_backlogs(cell, &slices);
+            }
+        }
         Ok(run)
     }
 

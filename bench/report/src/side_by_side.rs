@@ -61,7 +61,7 @@ impl System<'_> {
     fn row(&self) -> Vec<Entry> {
         let mark = if self.0.iter().all(|cell| cell.validity == Validity::Valid) { "" } else { "?" };
         let verdict = self.0.iter().map(|cell| cell.verdict).max().unwrap_or(Verdict::Unchecked);
-        let failed: u64 = self.0.iter().map(|cell| cell.errors + cell.unknown).sum();
+        let failed: u64 = self.0.iter().map(|cell| cell.failed()).sum();
         let time = |of: fn(&Cell) -> Option<u64>| {
             number(or_absent(self.median(false, |cell| of(cell).map(|ns| ns as f64)), nanoseconds))
         };

@@ -34,7 +34,11 @@ pub(crate) fn table(cells: &[Cell], tolerates: &dyn Fn(&str) -> String) -> Resul
         ]
     };
     let rate = at_rate.first().map_or("", |row| &row.first.load[..]);
-    Ok(Layout {
+    let failed = |capacity: &Capacity<'_>| {
+        let at_rate = cells.iter().filter(|cell| cell.system == capacity.system && cell.cell == rate_cell);
+        capacity.failed() + at_rate.map(Cell::failed).sum::<u64>()
+    };
+    let layout = Layout {
         headings: ["system", "tolerates", "verdict", "capacity /s", "p50", "× floor", "CPU µs/op"]
             .map(String::from)
             .into(),
@@ -44,7 +48,8 @@ pub(crate) fn table(cells: &[Cell], tolerates: &dyn Fn(&str) -> String) -> Resul
             definition(&capacities),
             shared_parameters(cells)
         ),
-    })
+    };
+    Ok(layout.with_failures(capacities.iter().map(failed)))
 }
 
 /// One sentence with the throughput of each system in a cell, relative to the floor.

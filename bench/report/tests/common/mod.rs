@@ -92,6 +92,7 @@ pub(crate) fn cell() -> Cell {
 /// The effect of a killed and restarted leader, as clients observed it.
 pub(crate) fn fault() -> FaultEffect {
     FaultEffect {
+        failed: 0,
         kind: "kill-leader".into(),
         due_ns: 400_000_000,
         node: Some(1),

@@ -54,6 +54,8 @@ struct Trace<'a> {
     completed: Vec<u64>,
     /// Operations due in each slice.
     offered: Vec<u64>,
+    /// Operations that ended without a result in each slice.
+    abandoned: Vec<u64>,
     answers: &'a Answers,
 }
 
@@ -64,6 +66,7 @@ impl<'a> Trace<'a> {
             slice_ns: recorder.slice_ns(),
             completed: recorder.slices().iter().map(|slice| slice.completed).collect(),
             offered: recorder.slices().iter().map(|slice| slice.offered).collect(),
+            abandoned: recorder.slices().iter().map(|slice| slice.abandoned).collect(),
             answers: recorder.answers(),
         }
     }
@@ -87,6 +90,7 @@ impl<'a> Trace<'a> {
             // Slices are long without planned faults, so an outage can lie within two of them.
             degraded_ns: Some(self.degraded_ns(span, usual).max(length_ns)),
             recovered_ns: self.recovered_ns(span, usual).map(|ns| ns.max(length_ns)),
+            failed: 0,
         })
     }
 
@@ -123,6 +127,7 @@ impl<'a> Trace<'a> {
                 }
                 _ => span.zip(usual).and_then(|(span, usual)| self.recovered_ns(span, usual)),
             },
+            failed: 0,
         }
     }
 
@@ -131,8 +136,8 @@ impl<'a> Trace<'a> {
     fn drained_ns(&self, span: (u64, u64), ended_ns: u64) -> Option<u64> {
         let slices = self.slices(span);
         let mut due = 0;
-        let backlogs = self.offered.iter().zip(&self.completed).map(|(offered, completed)| {
-            due += offered.cast_signed() - completed.cast_signed();
+        let backlogs = self.offered.iter().enumerate().map(|(slice, offered)| {
+            due += offered.cast_signed() - (self.completed[slice] + self.abandoned[slice]).cast_signed();
             due
         });
         let backlogs: Vec<i64> = backlogs.collect();
@@ -182,6 +187,8 @@ impl<'a> Trace<'a> {
 #[cfg(test)]
 mod tests {
     use proptest::{collection, prelude::*};
+    use qlab_loadgen::mix::Class;
+    use qlab_loadgen::recorder::Times;
 
     use super::*;
     use crate::run::plan::Schedule;
@@ -211,8 +218,8 @@ mod tests {
     impl Slices {
         fn trace(&self) -> Trace<'_> {
             let (window, completed) = (window(&self.completed), self.completed.clone());
-            let offered = vec![100; completed.len()];
-            Trace { window, slice_ns: 100 * MS, completed, offered, answers: &self.answers }
+            let (offered, abandoned) = (vec![100; completed.len()], vec![0; completed.len()]);
+            Trace { window, slice_ns: 100 * MS, completed, offered, abandoned, answers: &self.answers }
         }
     }
 
@@ -309,6 +316,21 @@ mod tests {
         assert_eq!(drained(&[100, 100, 60, 80, 120]), None);
         let disturbed_later = [100, 100, 60, 80, 160, 100, 40, 160];
         assert_eq!(drained(&disturbed_later), Some(200 * MS));
+    }
+
+    #[test]
+    fn operations_that_were_given_up_leave_the_backlog() {
+        let mut recorder = Recorder::new(window(&[0; 8]), 100 * MS);
+        for number in 0..800 {
+            let intended_ns = START_NS + number * MS;
+            let times = |completed_ns| Times { intended_ns, sent_ns: intended_ns, completed_ns };
+            match number {
+                300..400 => recorder.unknown(Class::Write, times(START_NS + 550 * MS)),
+                _ => recorder.answered(Class::Write, times(intended_ns + 1), false),
+            }
+        }
+        let drained = Trace::of(&recorder).drained_ns((START_NS + 200 * MS, u64::MAX), START_NS + 400 * MS);
+        assert_eq!(drained, Some(300 * MS));
     }
 
     #[test]

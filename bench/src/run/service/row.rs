@@ -27,7 +27,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         is_service: point.is_service(),
     });
     let has_outage = measured.strikes.is_empty() && point.is_service();
-    Cell {
+    let mut cell = Cell {
         gossip: measured.probed.gossip,
         clock: measured.probed.clock,
         verdict: measured.judgement.verdict,
@@ -36,7 +36,12 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         reasons,
         faults: if has_outage { Vec::from_iter(outage(recorder)) } else { planned_faults },
         ..if point.has_load() { of_load(trial, measured) } else { trial.row() }
+    };
+    if cell.failed() > 0 {
+        let slices = slices(&cell, recorder);
+        qlab_report::faults::count_failures(&mut cell, &slices);
     }
+    cell
 }
 
 /// A row with the figures of the load.
