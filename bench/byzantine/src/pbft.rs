@@ -2,23 +2,23 @@
 //!
 //! | module | attacks |
 //! |---|---|
+//! | `adversary` | any message that can be built from recorded signatures and the own key; withheld messages |
 //! | `primaries` | proposals: conflicting, late, or without the requests of one client; certificates for conflicting proposals |
 //! | `votes` | the three phases: votes for every digest, invalid signatures |
-//! | `views` | view changes: votes that omit or invent certificates, conflicting votes, new views that do not follow from their votes |
+//! | `views` | the adversary with fixed tactics: constant view changes, false votes, false new views |
 //! | `state` | wrong checkpoints, snapshot chunks, request bodies and answers to clients |
 //! | `noise` | random misbehaviour: old messages, changed messages, silence |
 //!
 //! A Byzantine replica cannot sign for others. Everything else is allowed.
 
+mod adversary;
 mod noise;
 mod primaries;
 mod state;
 mod views;
 mod votes;
 
-use std::sync::Arc;
-
-use qlab_kernel::{Effects, Index, Input, NodeId, Outgoing, Term, Time};
+use qlab_kernel::{Effects, Index, Input, NodeId, NodeSet, Outgoing, Term, Time};
 use qlab_pbft::keys::{Digest, SIGNATURE_BYTES, Signature, Statement};
 use qlab_pbft::message::{
     Message, NewView, PrePrepare, Prepared, Proposal, StableCheckpoint, ViewChange, acceptance_statement,
@@ -31,6 +31,7 @@ use rand_pcg::Pcg32;
 
 use super::Byzantine;
 
+pub use adversary::Adversary;
 pub use noise::{ChangedMessages, Replaying, Silent};
 pub use primaries::{Censoring, DelayedProposals, Equivocating};
 pub use state::{WrongAnswers, WrongBodies, WrongState};
@@ -43,32 +44,32 @@ pub type Behaviour = Box<dyn Byzantine<Pbft>>;
 /// A replica with several behaviours switches between them after one burst in this many, on average.
 const BURSTS_PER_BEHAVIOUR: u32 = 40;
 
-/// Draws one behaviour, or up to four that alternate.
+/// Draws the [`Adversary`] in two of three cases. Otherwise draws one script, or up to four that alternate.
 pub fn draw_behaviour(node: NodeId, nodes: usize, config: &Config, chance: &mut Pcg32) -> Option<Behaviour> {
+    if chance.random_ratio(2, 3) {
+        return draw_adversary(node, nodes, config, chance);
+    }
     let forger = Forger { me: node, nodes, config: config.clone() };
     let count = [1, 1, 2, 4][chance.random_range(0..4)];
-    let mut behaviours: Vec<Behaviour> = (0..count).map(|_| draw_one(&forger, chance)).collect();
+    let mut behaviours: Vec<Behaviour> = (0..count).map(|_| draw_script(&forger, chance)).collect();
     if count == 1 { behaviours.pop() } else { Some(Box::new(Alternating { behaviours, current: 0 })) }
 }
 
-fn draw_one(forger: &Forger, chance: &mut Pcg32) -> Behaviour {
+/// Draws the [`Adversary`], and never a script.
+pub fn draw_adversary(node: NodeId, nodes: usize, config: &Config, chance: &mut Pcg32) -> Option<Behaviour> {
+    Some(Box::new(Adversary::drawn(Forger { me: node, nodes, config: config.clone() }, chance)))
+}
+
+/// Scripts do what the adversary does not: they delay, censor, corrupt bytes, and execute wrongly.
+fn draw_script(forger: &Forger, chance: &mut Pcg32) -> Behaviour {
     let forger = forger.clone();
-    match chance.random_range(0..16) {
-        0 | 1 => Box::new(Equivocating::new(forger)),
-        2 => Box::new(VotingForAll::new(forger)),
-        3 => Box::new(Silent::drawn(chance)),
-        4 => Box::new(DelayedProposals::new(&forger.config, chance)),
-        5 => Box::new(Censoring::drawn(chance)),
-        6 => Box::new(ConstantViewChanges::new(forger)),
-        7 | 8 => Box::new(FalseVotes::new(forger)),
-        9 | 10 => Box::new(FalseNewViews::new(forger)),
-        11 => Box::new(WrongState::new(forger)),
-        12 => Box::new(BadSignatures),
-        13 => Box::new(WrongBodies::new(forger)),
-        14 => [Box::new(Replaying::default()) as Behaviour, Box::new(WrongAnswers)]
-            .into_iter()
-            .nth(chance.random_range(0..2))
-            .expect("the array has two behaviours"),
+    match chance.random_range(0..7) {
+        0 => Box::new(DelayedProposals::new(&forger.config, chance)),
+        1 => Box::new(Censoring::drawn(chance)),
+        2 => Box::new(WrongState::new(forger)),
+        3 => Box::new(BadSignatures),
+        4 => Box::new(WrongBodies::new(forger)),
+        5 => Box::new(WrongAnswers),
         _ => Box::new(ChangedMessages::new(forger)),
     }
 }
@@ -91,6 +92,10 @@ impl Forger {
 
     fn primary(&self, view: Term) -> NodeId {
         NodeId((view.0 % self.nodes as u64) as u16)
+    }
+
+    fn peers(&self) -> NodeSet {
+        NodeSet::first(self.nodes).without(self.me)
     }
 
     /// The paper's *f*.
