@@ -20,6 +20,7 @@
 //! | [`scenario`] | scripted runs: text files, in which nothing happens without a command |
 //! | [`pump`] | a cluster without faults or latencies, to measure the cores alone |
 //! | `nemesis` | injects the scheduled faults |
+//! | `view_partitions` | partitions that change with the view; they separate twins and make replicas lag |
 //! | `byzantine_client` | clients that violate the protocol |
 //! | `lock_clients` | clients of the lock service, where that is the replicated state machine |
 //! | `event_queue`, `network`, `clock`, `process`, `client_answers`, `clients` | the parts of a world |
@@ -52,6 +53,7 @@ pub mod schedule;
 mod shrink;
 pub mod subject;
 mod trace;
+mod view_partitions;
 pub mod world;
 pub mod worlds;
 

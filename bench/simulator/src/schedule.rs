@@ -61,6 +61,8 @@ pub struct Conditions {
     pub replay_percent: u32,
     /// Whether messages overtake each other.
     pub reorder: bool,
+    /// Whether each view has its own partition. Only systems with views have such worlds.
+    pub partitions_by_view: bool,
     /// Messages with an additional delay, in percent.
     pub late_percent: u32,
     /// Longest additional delay.
@@ -134,9 +136,10 @@ impl Schedule {
         let Traffic { in_flight, commands_max, value_bytes } = self.traffic;
         let faults: Vec<&str> = self.faults.iter().map(Fault::name).collect();
         let faults = if faults.is_empty() { "none".to_owned() } else { faults.join(" ") };
+        let by_view = if self.conditions.partitions_by_view { "; partitions are by view" } else { "" };
         format!(
             "{nodes} replicas that remember {sessions_max} sessions, {clients} clients with {in_flight} requests of up to \
-             {commands_max} commands in flight, {keys} keys of {value_bytes} bytes, {fault_phase:?} with these faults: {faults}"
+             {commands_max} commands in flight, {keys} keys of {value_bytes} bytes, {fault_phase:?} with these faults: {faults}{by_view}"
         )
     }
 
@@ -145,6 +148,14 @@ impl Schedule {
         self.fault_phase /= 2;
         for injection in &mut self.injections {
             (injection.at.0, injection.duration) = (injection.at.0 / 2, injection.duration / 2);
+        }
+    }
+
+    /// Replaces the scheduled partitions by partitions by view, in two of three worlds that have partitions.
+    pub(crate) fn partition_by_view(&mut self) {
+        if self.faults.contains(Fault::Partition) && !self.seed.is_multiple_of(3) {
+            self.conditions.partitions_by_view = true;
+            self.injections.retain(|injection| injection.fault != Fault::Partition);
         }
     }
 
@@ -187,6 +198,7 @@ impl Conditions {
             duplicate_percent: chance.random_range(1..=50),
             replay_percent: chance.random_range(1..=20),
             reorder: true,
+            partitions_by_view: false,
             late_percent: chance.random_range(1..=10),
             late_max: Duration::from_millis([100, 1_000, 10_000][chance.random_range(0..3)]),
             latency_max: Duration::from_micros([100, 500, 5_000][chance.random_range(0..3)]),
@@ -209,6 +221,7 @@ impl Conditions {
             Fault::Replay => self.replay_percent = 0,
             Fault::Reorder => self.reorder = false,
             Fault::Delay => self.late_percent = 0,
+            Fault::Partition => self.partitions_by_view = false,
             _ => {}
         }
     }

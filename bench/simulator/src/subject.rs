@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_checker::Model;
-use qlab_kernel::{NodeId, Protocol, Request, Time};
+use qlab_kernel::{NodeId, Protocol, Request, Term, Time};
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
@@ -31,6 +31,9 @@ pub trait Subject: Protocol + 'static {
 
     /// Whether it tolerates Byzantine replicas. If so, worlds have some.
     const TOLERATES_BYZANTINE_REPLICAS: bool = false;
+
+    /// Probability that a Byzantine replica is a pair of twins, in percent.
+    const TWINS_PERCENT: u32 = 0;
 
     /// The kind of object behind each key.
     const MODEL: Model = Model::Kv;
@@ -94,6 +97,16 @@ pub trait Subject: Protocol + 'static {
     /// Whether the state may exceed its limit. Then replicas refuse writes, and a world need not converge.
     fn may_fill(_config: &Self::Config) -> bool {
         false
+    }
+
+    /// Draws the number of Byzantine replicas in a world that tolerates `most` of them.
+    fn byzantine_replicas(most: usize, chance: &mut Pcg32) -> usize {
+        chance.random_range(0..=most)
+    }
+
+    /// The view whose partition applies to a message that this replica sends; `None` if the message crosses partitions by view.
+    fn view_of(_sender: &Self, _message: &Self::Message) -> Option<Term> {
+        None
     }
 
     /// Draws a Byzantine behaviour for this replica; `None` for protocols that trust replicas, whose worlds have no Byzantine ones.

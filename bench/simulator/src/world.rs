@@ -8,6 +8,7 @@ mod handing_over;
 mod healing;
 mod hosting;
 mod locking;
+mod own_laws;
 mod traffic;
 
 use std::ops::Range;
@@ -33,11 +34,12 @@ use crate::laws::locks::LockLaws;
 use crate::laws::{Laws as _, Violation, broken, g1_linearizability};
 use crate::lock_clients::LockClient;
 use crate::marks::Marks;
-use crate::network::{Network, below, some_of};
+use crate::network::{Network, below, percent, some_of};
 use crate::process::{Output, Running};
 use crate::schedule::Schedule;
 use crate::subject::{Subject, TRUE_TIME_STARTS};
 use crate::trace::Trace;
+use crate::view_partitions::ViewPartitions;
 use healing::correct_replicas;
 use qlab_byzantine::Byzantine;
 use traffic::RetryTimer;
@@ -63,7 +65,8 @@ pub struct Setup<S: Subject> {
     pub machine: MachineKind,
     /// Replaces the configuration that the seed draws.
     pub config: Option<S::Config>,
-    /// Number of replicas that run as twins: two processes under the same identity, each with its own disk.
+    /// Number of replicas that run as twins: two processes under the same identity, each with its own disk. Unless
+    /// `byzantine_replicas` is given, the seed may draw more.
     pub twins: usize,
     /// Whether a replica whose disk was replaced by an empty one rejoins under its identity.
     pub rejoins_empty: bool,
@@ -77,6 +80,8 @@ pub struct Setup<S: Subject> {
     pub draw_behaviour: DrawBehaviour<S>,
     /// Number of clients that violate the protocol, if the system tolerates them. `None` draws up to two.
     pub byzantine_clients: Option<usize>,
+    /// Whether the system's own laws are checked. Without them, a bug must lead to different histories, wrong answers or a stall.
+    pub checks_own_laws: bool,
     /// Whether the world's events are logged.
     pub records_trace: bool,
 }
@@ -93,6 +98,7 @@ impl<S: Subject> Default for Setup<S> {
             byzantine_replicas: None,
             draw_behaviour: S::byzantine_behaviour,
             byzantine_clients: None,
+            checks_own_laws: true,
             records_trace: false,
         }
     }
@@ -131,8 +137,9 @@ pub(crate) struct World<'a, S: Subject> {
     queue: EventQueue<WorldEvent<S::Message>>,
     pub(crate) processes: Vec<Process<S>>,
     pub(crate) network: Network,
-    /// Old messages that may be sent again.
-    remembered: Vec<(NodeId, NodeId, S::Message)>,
+    view_partitions: ViewPartitions,
+    /// Old messages that may be sent again, each with the process that sent it and its receiver.
+    remembered: Vec<(usize, NodeId, S::Message)>,
     through_codec: bool,
     clients: Vec<Client>,
     /// The clients of the lock service. They replace `clients` where locks are replicated.
@@ -143,7 +150,7 @@ pub(crate) struct World<'a, S: Subject> {
     byzantine_clients: Vec<ByzantineClient>,
     clients_active: bool,
     common: Common,
-    laws: S::Laws,
+    laws: Option<S::Laws>,
     lock_laws: LockLaws,
     output: Output<S>,
     /// Reused buffer: the accepted frames.
@@ -222,7 +229,8 @@ impl<'a, S: Subject> World<'a, S> {
             schedule,
             setup,
             network: Network::new(nodes, schedule.conditions.clone()),
-            laws: S::Laws::new(nodes, &config),
+            view_partitions: ViewPartitions::default(),
+            laws: setup.checks_own_laws.then(|| S::Laws::new(nodes, &config)),
             config,
             now: Time(1),
             queue: EventQueue::default(),
@@ -244,11 +252,7 @@ impl<'a, S: Subject> World<'a, S> {
             trace: Trace::new(setup.records_trace),
             chance,
         };
-        let byzantine_replicas = world.draw_byzantine_replicas();
-        for process in 0..nodes + setup.twins {
-            let node = process % nodes;
-            world.add_process(NodeId(node as u16), byzantine_replicas.contains(&node));
-        }
+        world.add_processes();
         world.draw_byzantine_clients();
         if S::MODEL == Model::Kv && !S::LOCAL_SESSIONS {
             world.client_state.quota =
@@ -274,6 +278,23 @@ impl<'a, S: Subject> World<'a, S> {
         }
     }
 
+    /// Adds a process for each replica, and then a second one for each replica that has a twin.
+    fn add_processes(&mut self) {
+        let (nodes, given) = (self.schedule.nodes, self.setup.twins);
+        let byzantine = self.draw_byzantine_replicas();
+        let twins_percent = if self.setup.byzantine_replicas.is_none() { S::TWINS_PERCENT } else { 0 };
+        let drawn =
+            byzantine.iter().filter(|node| **node >= given && percent(&mut self.chance, twins_percent));
+        let twins: Vec<usize> = (0..given).chain(drawn.copied()).collect();
+        for node in (0..nodes).chain(twins.iter().copied()) {
+            self.add_process(NodeId(node as u16), byzantine.contains(&node), twins.contains(&node));
+        }
+        self.outcome.marks.add("replicas with a twin", twins.len() as u64);
+        let processes: Vec<_> = self.processes.iter().map(|host| (host.node, host.is_byzantine)).collect();
+        self.view_partitions =
+            ViewPartitions::new(self.schedule.seed, &processes, S::faulty_max(nodes, &self.config));
+    }
+
     /// Draws the Byzantine replicas. Twins are Byzantine, too, if the system tolerates that.
     fn draw_byzantine_replicas(&mut self) -> Vec<usize> {
         if !S::TOLERATES_BYZANTINE_REPLICAS {
@@ -281,12 +302,13 @@ impl<'a, S: Subject> World<'a, S> {
         }
         let nodes = self.schedule.nodes;
         let most = S::faulty_max(nodes, &self.config).saturating_sub(self.setup.twins);
-        let count = self.setup.byzantine_replicas.unwrap_or_else(|| self.chance.random_range(0..=most));
+        let count =
+            self.setup.byzantine_replicas.unwrap_or_else(|| S::byzantine_replicas(most, &mut self.chance));
         let byzantine_replicas = some_of(&mut self.chance, nodes, count).into_iter();
         byzantine_replicas.chain(0..self.setup.twins).collect()
     }
 
-    fn add_process(&mut self, node: NodeId, is_byzantine: bool) {
+    fn add_process(&mut self, node: NodeId, is_byzantine: bool, is_twin: bool) {
         let has_true_time = S::has_true_time(node, &self.config);
         let mut clock = Clock::starting_at(Time(self.chance.random_range(CLOCKS_START)));
         if has_true_time {
@@ -296,7 +318,6 @@ impl<'a, S: Subject> World<'a, S> {
             clock.set_drift(self.now, self.chance.random_range(-half_ppm..=half_ppm));
             self.outcome.tally.count(Fault::ClockDrift);
         }
-        let is_twin = usize::from(node.0) < self.setup.twins;
         let byzantine = if is_byzantine && !is_twin {
             (self.setup.draw_behaviour)(node, self.schedule.nodes, &self.config, &mut self.chance)
         } else {
@@ -429,6 +450,14 @@ impl<'a, S: Subject> World<'a, S> {
     /// Reading of a process's clock.
     pub(crate) fn local(&self, process: usize) -> Time {
         self.processes[process].clock.local(self.now)
+    }
+
+    /// The process of a replica, and that of its twin.
+    fn processes_of(&self, node: NodeId) -> impl Iterator<Item = usize> + use<S> {
+        let twin =
+            (self.schedule.nodes..self.processes.len()).find(|twin| self.processes[*twin].node == node);
+        let first = Some(usize::from(node.0)).filter(|first| *first < self.schedule.nodes);
+        first.into_iter().chain(twin)
     }
 
     /// The first process that considers itself the leader.

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_kernel::limits::{BATCH_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};
-use qlab_kernel::{NodeId, Request};
+use qlab_kernel::{NodeId, Request, Term};
 use qlab_paxos::{MultiPaxos, multi};
 use qlab_pbft::{Authentication, Keyring, Pbft};
 use qlab_raft::{Config, LeaderWrite, Raft, Reads};
 use qlab_unreplicated::Unreplicated;
+use rand::RngExt;
 use rand_pcg::Pcg32;
 
 use super::{Subject, pick};
@@ -156,19 +157,23 @@ impl Subject for Pbft {
 
     const TOLERATES_BYZANTINE_REPLICAS: bool = true;
 
+    const TWINS_PERCENT: u32 = 20;
+
     fn config(chance: &mut Pcg32, _: usize) -> qlab_pbft::Config {
-        let log_window = pick(chance, &[4, 8, 32]);
+        let log_window = pick(chance, &[2, 3, 4, 8, 32]);
+        let (view_timeout, status_interval) =
+            pick(chance, &[(100, 20), (100, 50), (200, 20), (200, 50), (800, 200)]);
         let client_bytes_max = pick(chance, &[BATCH_BYTES_MAX + 4096, 8 << 20]);
         qlab_pbft::Config {
             keys: keys(),
             authentication: pick(chance, &[Authentication::Macs, Authentication::Signatures]),
-            view_timeout: Duration::from_millis(pick(chance, &[100, 200])),
-            status_interval: Duration::from_millis(pick(chance, &[20, 50])),
+            view_timeout: Duration::from_millis(view_timeout),
+            status_interval: Duration::from_millis(status_interval),
             batching: pick(chance, &[false, true, true]),
             entry_bytes: pick(chance, &[1, 200, 16 << 10]),
-            window_entries: pick(chance, &[1, 2, 4]),
+            window_entries: pick(chance, &[1, 2, 4]).min(log_window),
             log_window,
-            checkpoint_entries: pick(chance, &[1, 2, log_window / 2]),
+            checkpoint_entries: pick(chance, &[1, 2, log_window / 2]).min(log_window / 2),
             checkpoint_bytes: pick(chance, &[300, 1 << 20]),
             snapshot_log_bytes: pick(chance, &[300, 3_000, 1 << 20]),
             retained_log_bytes: pick(chance, &[0, 1_000, 64 << 20]),
@@ -196,6 +201,7 @@ impl Subject for Pbft {
     /// An operation costs a hundred messages, so that worlds are shorter and have fewer operations.
     fn adapt(schedule: &mut Schedule) {
         schedule.halve_durations();
+        schedule.partition_by_view();
         schedule.clients = schedule.clients.div_ceil(2);
         schedule.traffic.in_flight = schedule.traffic.in_flight.min(4);
         // A replica that takes one message per burst is too slow for the messages of seven replicas.
@@ -205,6 +211,16 @@ impl Subject for Pbft {
 
     fn faulty_max(nodes: usize, _: &qlab_pbft::Config) -> usize {
         (nodes - 1) / 3
+    }
+
+    /// The larger of two draws: few worlds have none.
+    fn byzantine_replicas(most: usize, chance: &mut Pcg32) -> usize {
+        chance.random_range(0..=most).max(chance.random_range(0..=most))
+    }
+
+    /// Votes cross partitions. Otherwise a view in which no group has a quorum would never end.
+    fn view_of(sender: &Self, message: &qlab_pbft::Message) -> Option<Term> {
+        (!matches!(message, qlab_pbft::Message::ViewChange(_))).then(|| sender.view())
     }
 
     fn byzantine_behaviour(

@@ -178,7 +178,7 @@ impl<S: Subject> World<'_, S> {
         let verdict = if is_byzantine { Ok(()) } else { self.check_laws(process, &output) };
         let node = self.processes[process].node;
         for Outgoing { to, message, .. } in output.released.drain(..) {
-            self.send(node, to, message);
+            self.send(process, to, message);
         }
         for (client, frame) in output.answers.drain(..) {
             let arrivals = self.network.carry_client(self.now, &mut self.chance, &mut self.outcome.tally);

@@ -33,7 +33,7 @@ pub(super) struct RetryTimer {
 }
 
 impl<S: Subject> World<'_, S> {
-    pub(super) fn send(&mut self, from: NodeId, to: NodeId, message: S::Message) {
+    pub(super) fn send(&mut self, from: usize, to: NodeId, message: S::Message) {
         let message = if self.through_codec { through_codec(&message) } else { message };
         self.transmit(from, to, &message);
         let replay_percent = self.network.conditions.replay_percent;
@@ -55,9 +55,12 @@ impl<S: Subject> World<'_, S> {
         }
     }
 
-    fn transmit(&mut self, from: NodeId, to: NodeId, message: &S::Message) {
-        for process in [usize::from(to.0), usize::from(to.0) + self.schedule.nodes] {
-            if process >= self.processes.len() {
+    fn transmit(&mut self, sender: usize, to: NodeId, message: &S::Message) {
+        let from = self.processes[sender].node;
+        for process in self.processes_of(to) {
+            if self.is_partitioned_by_view(sender, process, message) {
+                self.outcome.tally.count(Fault::Partition);
+                self.outcome.marks.add("messages lost to partitions by view", 1);
                 continue;
             }
             let link = (usize::from(from.0), usize::from(to.0));
@@ -67,6 +70,13 @@ impl<S: Subject> World<'_, S> {
                 self.schedule_at(at, WorldEvent::Arrive { process, from, message: message.clone() });
             }
         }
+    }
+
+    fn is_partitioned_by_view(&mut self, from: usize, to: usize, message: &S::Message) -> bool {
+        let sender =
+            self.processes[from].running.as_ref().filter(|_| self.network.conditions.partitions_by_view);
+        let view = sender.and_then(|sender| S::view_of(sender.core(), message));
+        view.is_some_and(|view| self.view_partitions.separates(view, from, to))
     }
 
     pub(super) fn ask(&mut self, client: ClientNumber, place: usize) {
@@ -189,10 +199,7 @@ impl<S: Subject> World<'_, S> {
 
     /// Sends a request to a replica, or to both processes if it has a twin.
     fn send_request(&mut self, client: ClientNumber, node: NodeId, request: &Request, proof: &Bytes) {
-        for process in [usize::from(node.0), usize::from(node.0) + self.schedule.nodes] {
-            if process >= self.processes.len() {
-                continue;
-            }
+        for process in self.processes_of(node) {
             let (chance, tally) = (&mut self.chance, &mut self.outcome.tally);
             for at in self.network.carry_client(self.now, chance, tally).into_iter().flatten() {
                 let (request, proof) = (request.clone(), proof.clone());

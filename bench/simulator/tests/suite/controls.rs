@@ -164,6 +164,19 @@ fn correct_replicas_disagree_with_f_plus_one_twins() {
 }
 
 #[test]
+fn correct_replicas_disagree_with_f_plus_one_twins_under_partitions() {
+    Control::<Pbft> {
+        nodes: [4, 4],
+        with_defect: || equivocating(0, 2),
+        without_defect: || equivocating(0, 1),
+        faults: "partition",
+        seeds: 10,
+        laws: DISAGREEMENT_LAWS,
+    }
+    .check();
+}
+
+#[test]
 fn one_byzantine_replica_breaks_a_cluster_of_three_but_not_of_four() {
     Control::<Pbft> {
         nodes: [3, 4],
