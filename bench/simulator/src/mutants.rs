@@ -15,7 +15,7 @@ mod unreplicated;
 
 use qlab_machines::MachineKind;
 
-use crate::Subject;
+use crate::{Setup, Subject};
 
 pub use self::locks::MUTANTS as LOCKS;
 pub(crate) use self::{
@@ -37,13 +37,26 @@ pub struct Mutant<P: Subject> {
     pub config: Option<fn() -> P::Config>,
     /// The replicated state machine.
     pub machine: MachineKind,
+    /// Byzantine replicas of the worlds, and the laws that are checked.
+    pub setup: fn() -> Setup<P>,
+    /// How `setup` differs from the default, for the table of results.
+    pub setup_name: Option<&'static str>,
     /// Number of worlds in which the bug must be found.
     pub seeds_max: u64,
 }
 
 /// A seeded bug that the swarm finds.
 pub(crate) const fn mutant<P: Subject>(name: &'static str, laws: &'static [&'static str]) -> Mutant<P> {
-    Mutant { name, laws, faults: "swarm", config: None, machine: MachineKind::Kv, seeds_max: 100 }
+    Mutant {
+        name,
+        laws,
+        faults: "swarm",
+        config: None,
+        machine: MachineKind::Kv,
+        setup: Setup::default,
+        setup_name: None,
+        seeds_max: 100,
+    }
 }
 
 impl<P: Subject> Mutant<P> {
@@ -55,6 +68,11 @@ impl<P: Subject> Mutant<P> {
     /// With this configuration.
     pub(crate) const fn with(self, config: fn() -> P::Config) -> Self {
         Self { config: Some(config), ..self }
+    }
+
+    /// In worlds with this setup. Its configuration and its state machine do not count.
+    pub(crate) const fn among(self, name: &'static str, setup: fn() -> Setup<P>) -> Self {
+        Self { setup, setup_name: Some(name), ..self }
     }
 
     /// In worlds in which locks are replicated.

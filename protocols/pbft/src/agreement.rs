@@ -82,6 +82,7 @@ impl Pbft {
         // Only the new-view message proposes the entries of the plan, and nothing is proposed up to the plan's checkpoint. A
         // replica that lags has no accepted digest for such an entry, and must not take one from a pre-prepare.
         let is_planned = self.planned.is_some_and(|last| seq <= last);
+        mutant!("pbft: a lagging backup signs against the plan of its view", is_planned = false);
         if from != self.quorum.primary(view) || contradicts {
             effects.event(Event::Misbehaved(from));
         } else if held.is_none() && !is_planned {

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use qlab_kernel::{Effects, Index, NodeSet};
+use qlab_kernel::{Effects, Index, NodeSet, mutant};
 
 use crate::Pbft;
 use crate::keys::Digest;
@@ -84,6 +84,9 @@ impl Pbft {
 
     /// Whether a correct replica has the requests of a certificate: this one, or one of f + 1 voters that report their digest.
     fn is_available(&self, prepared: &Prepared, votes: &[Arc<ViewChange>]) -> bool {
+        mutant!("pbft: a new view proposes a digest whose requests no correct replica has", {
+            return true;
+        });
         let Prepared { seq, digest, .. } = prepared;
         let reports = votes.iter().filter_map(|vote| vote.prepared_at(*seq));
         self.body(*seq, digest).is_some()

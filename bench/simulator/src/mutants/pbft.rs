@@ -1,8 +1,13 @@
 //! PBFT.
 
-use qlab_pbft::Pbft;
+use std::time::Duration;
 
+use qlab_byzantine::pbft::draw_adversary;
+use qlab_pbft::{Config, Pbft};
+
+use crate::Setup;
 use crate::mutants::{LEADERS_CHANGE, Mutant, mutant};
+use crate::subject::keys;
 
 /// Faults that make replicas forget what is not durable.
 const RESTARTS: &str = "kill,power-loss,blackout,partition";
@@ -21,6 +26,12 @@ pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
     mutant("pbft: a view-change message omits the prepared requests", &["B6", "B1"]).under(LEADERS_CHANGE),
     mutant("pbft: gaps are skipped instead of filled with null requests", &["B5"]).within(1_000),
     mutant("pbft: a replica does not verify the proposals of a new view", &["B5", "B6"]).within(1_000),
+    mutant("pbft: a lagging backup signs against the plan of its view", &["B5"]).within(1_000),
+    mutant("pbft: a new view proposes a digest whose requests no correct replica has", &["L"])
+        .under("partition,blackout")
+        .with(long_timeouts)
+        .among("one adversary", one_adversary)
+        .within(1_500),
     mutant("pbft: the view-change timeout is never doubled", &["B13"]).under(LEADERS_CHANGE),
     // Checkpoints, restarts.
     mutant("pbft: f + 1 replicas are enough to make a checkpoint stable", &["B7"]),
@@ -42,3 +53,18 @@ pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
     // Unordered reads.
     mutant("pbft: an unordered read ignores certificates of later entries", &["G1"]).within(3_000),
 ];
+
+/// Requests stay unsynced for a whole view timeout, and a stall of many minutes takes few events.
+fn long_timeouts() -> Config {
+    let (view_timeout, status_interval) = (Duration::from_secs(2), Duration::from_millis(500));
+    Config { view_timeout, status_interval, log_window: 8, checkpoint_entries: 4, ..Config::new(keys()) }
+}
+
+fn one_adversary() -> Setup<Pbft> {
+    Setup {
+        byzantine_replicas: Some(1),
+        draw_behaviour: draw_adversary,
+        byzantine_clients: Some(0),
+        ..Setup::default()
+    }
+}

@@ -1,5 +1,6 @@
 //! The simulator: its worlds, its laws and its scenarios.
 
+mod adversary;
 mod controls;
 mod laws_document;
 #[cfg(feature = "mutants")]

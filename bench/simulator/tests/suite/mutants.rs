@@ -38,7 +38,7 @@ impl<P: Subject> Search<'_, P> {
     }
 
     fn setup(&self) -> Setup<P> {
-        Setup { config: self.0.config.map(|config| config()), machine: self.0.machine, ..Setup::default() }
+        Setup { config: self.0.config.map(|config| config()), machine: self.0.machine, ..(self.0.setup)() }
     }
 
     /// Searches all ranges. The mutant is active.
@@ -83,7 +83,8 @@ impl<P: Subject> Search<'_, P> {
             if seeds == u64::MAX { format!("> {}", self.0.seeds_max) } else { seeds.to_string() }
         };
         let (median, most) = (shown(seeds[seeds.len() / 2]), shown(seeds[seeds.len() - 1]));
-        format!("| {} | {} | {} | {median} | {most} |", self.0.name, laws.join(", "), self.0.faults)
+        let setup = self.0.setup_name.map(|name| format!("; {name}")).unwrap_or_default();
+        format!("| {} | {} | {}{setup} | {median} | {most} |", self.0.name, laws.join(", "), self.0.faults)
     }
 }
 
