@@ -6,7 +6,7 @@ use qlab_gossip::GossipStore;
 use crate::mutants::{Mutant, mutant};
 
 pub(crate) const MUTANTS: &[Mutant<GossipStore>] = &[
-    // The store.
+    // The store. Four bugs that need a rare schedule have scenarios in the crate's own tests instead.
     mutant("gossip: a read returns the value of another key", &["E2"]),
     mutant("gossip: a write is acknowledged before it is durable", &["E3"]).within(1_000),
     mutant("gossip: a restart forgets the rewritten registers", &["E3", "L"]).within(1_000),
@@ -15,11 +15,8 @@ pub(crate) const MUTANTS: &[Mutant<GossipStore>] = &[
     mutant("gossip: every batch carries the sender's knowledge", &["L"]),
     mutant("gossip: a gap in an exchange is not noticed", &["L"]),
     mutant("gossip: a cursor of an earlier life counts", &["L"]).within(1_000),
-    mutant("gossip: the clock ignores the timestamps of peers", &["panic"]),
-    mutant("gossip: a rewrite leaves out the knowledge", &["L", "E3"]).within(1_000),
+    mutant("gossip: the clock ignores the timestamps of peers", &["panic"]).within(1_000),
     mutant("gossip: a tombstone is removed before all replicas have it", &["L", "E3"]),
-    mutant("gossip: a tombstone is removed before concurrent writes have arrived", &["L", "E3"])
-        .within(1_000),
     // Objects and membership.
     mutant("crdt: a merge sums the counters", &["C2"]),
     mutant("crdt: a removal also removes concurrent additions", &["C2"]),

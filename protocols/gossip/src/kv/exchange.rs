@@ -95,7 +95,8 @@ impl GossipStore {
         deltas.writes.iter().for_each(|(key, write)| self.take_in(&key, &write, effects));
         let Deltas { after, until, attempt, .. } = *deltas;
         let peer = self.peer(from);
-        if !peer.note_batch(after.life, attempt) {
+        let is_current = peer.note_batch(after.life, attempt);
+        if !mutant!(is_current, "gossip: a batch of an earlier attempt counts", true) {
             return;
         }
         let has_gap = mutant!(after > peer.cursor, "gossip: a gap in an exchange is not noticed", false);

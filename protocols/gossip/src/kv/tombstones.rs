@@ -29,7 +29,8 @@ impl GossipStore {
         let has_all = |Horizon { origins, end }: &mut Horizon| {
             let has_all = origins.iter().all(|origin| origin.written <= self.knowledge.get(origin.node));
             // A read of a removed key does not wait for the journal.
-            *end <= self.journal.durable_position()
+            let is_durable = *end <= self.journal.durable_position();
+            mutant!(is_durable, "gossip: a tombstone is removed before it is durable", true)
                 && mutant!(
                     has_all,
                     "gossip: a tombstone is removed before concurrent writes have arrived",

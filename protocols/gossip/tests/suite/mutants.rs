@@ -5,6 +5,7 @@ use std::panic::catch_unwind;
 use qlab_kernel::mutants;
 
 use crate::laws::*;
+use crate::store::*;
 
 /// Seeds within which a mutant must be found.
 const SEEDS: u64 = 20;
@@ -24,7 +25,7 @@ const S1: &[Law] = &[
 ];
 
 /// Each mutant, and the laws of which it must break at least one.
-const MUTANTS: [(&str, &[Law]); 10] = [
+const MUTANTS: [(&str, &[Law]); 14] = [
     ("crdt: a merge sums the counters", &[merge_is_a_join]),
     ("crdt: a removal also removes concurrent additions", &[values_follow_the_specification]),
     ("crdt: dots are reused after a restart", &[no_dot_is_used_twice]),
@@ -35,6 +36,23 @@ const MUTANTS: [(&str, &[Law]); 10] = [
     ("gossip: nodes with equal versions do not compare their entries", C6),
     ("swim: a node raises the incarnation of another node", S1),
     ("swim: a suspected node does not refute the suspicion", S1),
+    // Scenarios of the store, which need no seed.
+    (
+        "gossip: a batch of an earlier attempt counts",
+        &[|_| a_late_batch_from_before_the_sender_went_back_hides_no_write()],
+    ),
+    (
+        "gossip: a rewrite leaves out the knowledge",
+        &[|_| no_dot_is_used_again_after_a_rewrite_without_own_writes()],
+    ),
+    (
+        "gossip: a tombstone is removed before it is durable",
+        &[|_| a_key_is_not_read_as_absent_before_its_tombstone_is_durable()],
+    ),
+    (
+        "gossip: a tombstone is removed before concurrent writes have arrived",
+        &[|_| a_late_concurrent_write_does_not_undo_a_deletion()],
+    ),
 ];
 
 #[test]

@@ -1,5 +1,7 @@
 //! Scenarios for the key-value store.
 
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -179,7 +181,7 @@ fn an_exchange_goes_back_after_a_lost_batch() {
 }
 
 #[test]
-fn a_late_batch_from_before_the_sender_went_back_hides_no_write() {
+pub(crate) fn a_late_batch_from_before_the_sender_went_back_hides_no_write() {
     let mut store = Store::new(&Config::default());
     store.disconnect(0);
     let mut deliver = |to: usize, (after, until), attempt, writes: &[(&'static str, u64)]| {
@@ -207,7 +209,7 @@ fn a_late_batch_from_before_the_sender_went_back_hides_no_write() {
 }
 
 #[test]
-fn a_key_is_not_read_as_absent_before_its_tombstone_is_durable() {
+pub(crate) fn a_key_is_not_read_as_absent_before_its_tombstone_is_durable() {
     let mut store = Store::new(&Config::default());
     store.put(0, "key", "value");
     store.cluster.pass(A_WHILE);
@@ -298,6 +300,45 @@ fn a_tombstone_stays_until_every_replica_has_it() {
     store.assert_everywhere("key", None);
     assert!(store.cluster.members.iter().all(|member| member.core().registers().count() == 0));
     assert_eq!(store.cluster.members[0].core().content(), store.cluster.members[2].core().content());
+}
+
+#[test]
+pub(crate) fn a_late_concurrent_write_does_not_undo_a_deletion() {
+    let mut store = Store::new(&Config::default());
+    let late = Rc::new(RefCell::new(Vec::new()));
+    let delayed = Rc::clone(&late);
+    store.cluster.network = Box::new(move |from, to, message| match message {
+        Message::Deltas(_) if to == NodeId(0) => {
+            delayed.borrow_mut().push(Input::Message { from, message });
+            None
+        }
+        _ => Some(message),
+    });
+    store.put(2, "key", "earlier");
+    store.cluster.pass(A_WHILE);
+    store.cluster.members[0].wall = WallTime(1_000);
+    store.delete(0, "key");
+    store.cluster.pass(A_WHILE);
+    late.take().into_iter().for_each(|input| store.cluster.members[0].give(input));
+    store.assert_everywhere("key", None);
+}
+
+#[test]
+pub(crate) fn no_dot_is_used_again_after_a_rewrite_without_own_writes() {
+    let mut config = Config::default();
+    config.limits.rewrite_log_bytes = 1_000;
+    let mut store = Store::new(&config);
+    store.put(0, "key", "value");
+    store.cluster.pass(A_WHILE);
+    // These writes replace the only one of replica 0, and begin a rewrite there.
+    for _ in 0..2 {
+        store.put(1, "key", &"7".repeat(700));
+        store.cluster.pass(A_WHILE);
+    }
+    store.restart(0);
+    store.put(0, "next", "value");
+    store.cluster.pass(A_WHILE);
+    store.assert_everywhere("next", Some("value"));
 }
 
 #[test]
