@@ -303,6 +303,7 @@ impl Protocol for Pbft {
         }
         self.conclude(now, effects);
         self.execute(now, effects);
+        self.continue_catching_up(effects);
         self.propose(now, effects);
         self.send_commits(now, effects);
         // Last, so that no message sent above waits for these records.

@@ -1,7 +1,8 @@
 //! Retransmission to replicas that are behind: messages of the current view, new-view messages, and requests (Castro's thesis, §5.3).
 //!
 //! Replicas broadcast their progress at intervals; a peer that is ahead sends what is missing. A replica that is only slow is not
-//! helped, because its next status shows progress.
+//! helped, because its next status shows progress. A replica that is far behind takes half a window of entries at a time, and sends
+//! its next status as soon as it has executed them. A status promises nothing, so its time does not matter for safety.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,6 +32,8 @@ pub(crate) struct Transfer {
     peers_executed: BTreeMap<NodeId, Index>,
     /// The last executed entry at the previous status interval.
     executed: Index,
+    /// The last entry that was taken from a report with further ones.
+    taken_until: Option<Index>,
     /// Selects the next peer to ask.
     turn: usize,
 }
@@ -46,6 +49,14 @@ impl Pbft {
             let (view, active, stable, executed) = (self.view, self.active, self.stable.seq, self.executed);
             // Early: at worst, a peer sends something that is already known here.
             effects.send_early(peer, Message::Status { view, active, stable, executed });
+        }
+    }
+
+    /// Asks for the next entries once those of a report are executed. At one report for each status interval, a replica could stay
+    /// behind for ever.
+    pub(crate) fn continue_catching_up(&mut self, effects: &mut Effects<Self>) {
+        if self.transfer.taken_until.take_if(|last| *last <= self.executed).is_some() {
+            self.send_status(effects);
         }
     }
 
@@ -148,6 +159,9 @@ impl Pbft {
         let weak = self.quorum.weak();
         // Entries above the high watermark are allowed: the watermarks move only once this replica has reached a stable checkpoint.
         let last = self.executed.0 + (self.config.log_window / 2) as u64;
+        if first.0.saturating_add(digests.len() as u64) > last + 1 {
+            self.transfer.taken_until.get_or_insert(Index(last));
+        }
         for (seq, &digest) in (first.0..=last).map(Index).zip(digests) {
             if seq <= self.slots.base() {
                 continue;
