@@ -23,6 +23,7 @@ fn calm() -> Schedule {
         fault_phase: Duration::from_secs(1),
         faults: FaultSet::default(),
         conditions: Conditions {
+            partitions_by_view: false,
             loss_percent: 0,
             duplicate_percent: 0,
             replay_percent: 0,
