@@ -130,8 +130,18 @@ fn a_slow_receiver_of_the_history_ends_the_load_and_does_not_delay_it() {
 #[test]
 fn a_stopped_run_keeps_its_measurements() {
     let spec = Spec { measure: Duration::from_secs(3600), ..spec("open:5000/constant", "0") };
-    let outcome =
-        execute(&spec, |_, _| {}, async { tokio::time::sleep(Duration::from_millis(250)).await }).unwrap();
+    let began = Notify::new();
+    let observe = |moment, _| {
+        if moment == Moment::MeasureStart {
+            began.notify_one();
+        }
+    };
+    // The time counts from the start of the window, however long the preparation takes.
+    let stop = async {
+        began.notified().await;
+        tokio::time::sleep(Duration::from_millis(250)).await;
+    };
+    let outcome = execute(&spec, observe, stop).unwrap();
     let total = outcome.recorder.total();
     let expected = outcome.recorder.window().len_ns() / 200_000;
     assert!(outcome.stopped && expected > 500);
