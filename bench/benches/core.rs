@@ -175,7 +175,7 @@ fn stores(criterion: &mut Criterion) {
 
 criterion_group! {
     name = benches;
-    // 45 benchmarks in about two minutes. Options on the command line take precedence.
+    // Two seconds for each of 45 benchmarks. Options on the command line take precedence.
     config = Criterion::default()
         .warm_up_time(Duration::from_millis(400))
         .measurement_time(Duration::from_millis(1_600))
