@@ -48,9 +48,9 @@
 //! restarts keeps instead. A view's *plan* is what its new-view message decides: a stable checkpoint *min-s*, and a digest for each
 //! entry from there to *max-s*.
 //!
-//! 1. In one view, a correct replica signs at most one digest for an entry. It enters a view only once. After *max-s* it signs only
-//!    between its watermarks, and its view and its watermarks are durable before a signature leaves. After a restart it signs
-//!    nothing more in that window of that view. Point 2 covers the entries up to *max-s*.
+//! 1. In one view, a correct replica signs at most one digest for an entry. Its view and its watermarks are durable before a
+//!    signature leaves, and it never enters a durable view again. After *max-s* it signs only between its watermarks. After a
+//!    restart it signs nothing more in that window of that view. Point 2 covers the entries up to *max-s*.
 //! 2. A correct replica signs nothing against its plan: nothing up to *min-s*, and only the plan's digests up to *max-s*. It
 //!    accepts pre-prepares only after *max-s*, wherever its own watermarks are. *max-s* is durable with the view, and after a
 //!    restart the replica signs nothing up to it.
@@ -84,6 +84,14 @@
 //!
 //! A backup fetches the votes that it lacks from the sender of the new-view message. Meanwhile it keeps that message, whatever
 //! other replicas send.
+//!
+//! # Why a committed entry reaches every correct replica
+//!
+//! This holds even if no client asks again. Once f + 1 correct replicas have executed the entry, their reports convince the
+//! others. Until then, a correct replica that holds its certificate has not executed it. That replica's timer expires, and its
+//! vote shows the certificate to all. Each replica that lacks the entry then starts its own timer. So f + 1 replicas vote, the
+//! others join them, and the next view proposes the entry again. Timers decide only when a replica votes; no point of the
+//! safety argument depends on that.
 //!
 //! # Where things are
 //!

@@ -84,7 +84,8 @@ impl Pbft {
         }
         let asked = self.backlog.oldest().filter(|_| !self.is_primary());
         let accepted = self.slots.oldest_after(self.executed, self.view);
-        let oldest = asked.into_iter().chain(accepted).min()?;
+        let shown = self.views.oldest_after(self.executed, self.view);
+        let oldest = asked.into_iter().chain(accepted).chain(shown).min()?;
         let waiting_since = oldest.max(self.view_timer.since.unwrap_or_default());
         Some(waiting_since + self.view_timer.current_timeout(self.config.view_timeout))
     }

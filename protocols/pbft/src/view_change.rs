@@ -19,6 +19,8 @@ const AHEAD_MAX: usize = 1024;
 pub(crate) struct Views {
     /// The newest valid vote of each replica.
     pub(crate) votes: BTreeMap<NodeId, Arc<ViewChange>>,
+    /// When the vote of each peer arrived.
+    arrivals: BTreeMap<NodeId, Time>,
     /// The last new-view message that this replica accepted, and the votes that it names.
     pub(crate) begun: Option<(Arc<NewView>, Vec<Arc<ViewChange>>)>,
     /// New-view messages that wait for missing votes: the last one of each sender. If all senders shared one place, a Byzantine
@@ -68,6 +70,20 @@ impl Views {
     pub(crate) fn forget_pending_below(&mut self, view: Term) {
         self.pending.retain(|_, new_view| new_view.view >= view);
         self.named.retain(|name, _| self.pending.values().any(|new_view| new_view.votes.contains(name)));
+    }
+
+    /// When the first vote arrived that has a certificate of `view`, or of a later one, for an entry after `executed`. Certificates
+    /// of earlier views do not count: the plan of `view` may have dropped their entries.
+    pub(crate) fn oldest_after(&self, executed: Index, view: Term) -> Option<Time> {
+        let shows_entry = |vote: &&Arc<ViewChange>| {
+            vote.prepared.iter().rev().take_while(|it| it.seq > executed).any(|it| it.view >= view)
+        };
+        self.votes
+            .values()
+            .filter(shows_entry)
+            .filter_map(|vote| self.arrivals.get(&vote.voter))
+            .min()
+            .copied()
     }
 
     /// Number of votes for exactly this view.
@@ -152,6 +168,7 @@ impl Pbft {
             self.views.named.insert((vote.voter, vote.digest()), Arc::clone(&vote));
         }
         if is_newer {
+            self.views.arrivals.insert(vote.voter, now);
             self.views.votes.insert(vote.voter, vote);
         }
         self.consider_votes(now, effects);

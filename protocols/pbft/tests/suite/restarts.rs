@@ -7,7 +7,7 @@ use qlab_driver::cluster::reliable;
 use qlab_kernel::{Index, Term};
 use qlab_pbft::{Config, Message, Record};
 
-use crate::world::{SECOND, World, config};
+use crate::world::{SECOND, World, config, lose};
 
 fn write(world: &mut World, primary: usize, entries: usize) {
     for _ in 0..entries {
@@ -70,4 +70,19 @@ fn an_executed_entry_survives_a_restart_after_late_proposals_of_earlier_views() 
 
     world.members[3].restart();
     assert_eq!(world.executed(3), world.executed(0));
+}
+
+/// One report of an executed entry is not enough, and no client waits: only the vote shows replica 3 that it lacks an entry.
+#[test]
+fn an_entry_that_one_replica_executed_reaches_the_others_without_a_further_request() {
+    let mut world = World::new(config());
+    // Replica 3 hears nothing of entry 1, and only replica 2 learns that it is committed.
+    lose(&mut world, |_, to, message| to.0 == 3 || to.0 != 2 && matches!(message, Message::Commit { .. }));
+    write(&mut world, 0, 1);
+    assert_eq!([0, 2, 3].map(|place| world.core(place).executed().0), [0, 1, 0]);
+
+    // Replica 1 fails for good. The restarted primary votes for the next view, alone.
+    lose(&mut world, |from, to, _| from.0 == 1 || to.0 == 1);
+    world.members[0].restart();
+    world.run_until(60 * SECOND, |world| world.have_executed([0, 2, 3].into_iter(), 1));
 }
