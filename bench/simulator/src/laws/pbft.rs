@@ -57,7 +57,7 @@ impl PbftLaws {
                 self.watermarks.check_window(burst, prepared.seq)?;
             }
             Record::Voted(vote) => self.new_views.check_own_vote(process, vote, &self.ledger)?,
-            Record::Entered { view } => self.new_views.check(burst, *view, &self.ledger)?,
+            Record::Entered { view } => self.new_views.check(burst, *view, lsn, &self.ledger)?,
             Record::Stable(stable) => self.watermarks.check_stable(stable, &self.ledger)?,
             Record::Body { .. } | Record::Planned { .. } | Record::Image { .. } | Record::Executed { .. } => {
             }
@@ -128,6 +128,7 @@ impl Laws<Pbft> for PbftLaws {
     fn started(&mut self, process: usize, last: Lsn) -> Verdict {
         self.ledger.started(process, last);
         self.acceptance.started(process, last);
+        self.new_views.started(process, last);
         Ok(())
     }
 

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
-use qlab_kernel::{Index, NodeSet, Term};
+use qlab_kernel::{Index, Lsn, NodeSet, Term};
 use qlab_pbft::Pbft;
 use qlab_pbft::keys::Digest;
 use qlab_pbft::message::{Message, NewView, StableCheckpoint, ViewChange, checkpoint_statement};
@@ -26,12 +26,22 @@ pub(crate) struct NewViews {
     log_window: usize,
     /// Every new view, by the statement that its primary signed.
     checked: HashMap<Digest, StartedView>,
-    /// The statement of the new view with which a process last entered a view. It outlasts restarts.
-    entered: HashMap<(usize, Term), Digest>,
+    /// How each process entered a view. A view that it left in the same burst is missing: its plan cannot be observed.
+    entered: HashMap<(usize, Term), Entered>,
     /// Views that only their primary has entered. They have not begun: until the primary sends its new-view message, a crash can
     /// undo its own vote, and the earlier view continues.
     unsent: HashSet<Digest>,
     started: Vec<StartedView>,
+}
+
+#[derive(Debug)]
+struct Entered {
+    /// The statement of the new view.
+    statement: Digest,
+    /// The first record of it.
+    lsn: Lsn,
+    /// Whether the process has sent a signature in this view.
+    has_signed: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -52,8 +62,19 @@ impl NewViews {
         }
     }
 
-    /// Checks the beginning of a view that a replica enters.
-    pub(crate) fn check(&mut self, burst: &ObservedBurst<'_, Pbft>, view: Term, ledger: &Ledger) -> Verdict {
+    /// A process starts with the records up to `last`. A view whose record is lost binds it only if it has sent a signature in it.
+    pub(crate) fn started(&mut self, process: usize, last: Lsn) {
+        self.entered.retain(|(other, _), it| *other != process || it.lsn <= last || it.has_signed);
+    }
+
+    /// Checks the beginning of a view that a replica enters with the record `lsn`.
+    pub(crate) fn check(
+        &mut self,
+        burst: &ObservedBurst<'_, Pbft>,
+        view: Term,
+        lsn: Lsn,
+        ledger: &Ledger,
+    ) -> Verdict {
         let Some((new_view, votes)) = burst.core.begun().filter(|(new_view, _)| new_view.view == view) else {
             return Ok(());
         };
@@ -63,7 +84,7 @@ impl NewViews {
             self.checked.insert(statement, started);
             self.unsent.insert(statement);
         }
-        self.entered.insert((burst.process, view), statement);
+        self.entered.entry((burst.process, view)).or_insert(Entered { statement, lsn, has_signed: false });
         if burst.node == ledger.primary(view) { Ok(()) } else { self.start(&statement, ledger) }
     }
 
@@ -78,9 +99,10 @@ impl NewViews {
     }
 
     /// A process has signed a digest. The entry must come after the new view's checkpoint, and agree with its proposals.
-    fn check_signed(&self, process: usize, view: Term, seq: Index, digest: &Digest) -> Verdict {
-        let Some(statement) = self.entered.get(&(process, view)) else { return Ok(()) };
-        let StartedView { stable, proposals, .. } = &self.checked[statement];
+    fn check_signed(&mut self, process: usize, view: Term, seq: Index, digest: &Digest) -> Verdict {
+        let Some(entered) = self.entered.get_mut(&(process, view)) else { return Ok(()) };
+        entered.has_signed = true;
+        let StartedView { stable, proposals, .. } = &self.checked[&entered.statement];
         if seq <= *stable || proposals.get(&seq).is_some_and(|proposed| proposed != digest) {
             let what = format!(
                 "process {process} signs {digest:?} at {seq}, but view {view} begins after {stable} with {proposals:?}"
