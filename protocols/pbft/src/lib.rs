@@ -88,10 +88,11 @@
 //! # Why a committed entry reaches every correct replica
 //!
 //! This holds even if no client asks again. Once f + 1 correct replicas have executed the entry, their reports convince the
-//! others. Until then, a correct replica that holds its certificate has not executed it. That replica's timer expires, and its
-//! vote shows the certificate to all. Each replica that lacks the entry then starts its own timer. So f + 1 replicas vote, the
-//! others join them, and the next view proposes the entry again. Timers decide only when a replica votes; no point of the
-//! safety argument depends on that.
+//! others. Until then, a correct replica that holds its certificate has not executed it. That replica waits for the entry: it has
+//! accepted or certified it in its view, or the entry is in the plan of its view. Both outlast a restart. Its timer expires, and
+//! its vote shows the certificate to all. Each replica that lacks the entry then waits for it, too: because of that certificate
+//! if it is of the current view, and otherwise because of the plan. So f + 1 replicas vote, the others join them, and the next
+//! view proposes the entry again. Timers decide only when a replica votes; no point of the safety argument depends on that.
 //!
 //! # Where things are
 //!

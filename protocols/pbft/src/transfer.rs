@@ -1,8 +1,8 @@
 //! Retransmission to replicas that are behind: messages of the current view, new-view messages, and requests (Castro's thesis, §5.3).
 //!
 //! Replicas broadcast their progress at intervals; a peer that is ahead sends what is missing. A replica that is only slow is not
-//! helped, because its next status shows progress. A replica that is far behind takes half a window of entries at a time, and sends
-//! its next status as soon as it has executed them. A status promises nothing, so its time does not matter for safety.
+//! helped, because its next status shows progress. A replica that is far behind takes up to half a window of entries at a time, and
+//! sends its next status as soon as it has executed them. A status promises nothing, so its time does not matter for safety.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +32,9 @@ pub(crate) struct Transfer {
     peers_executed: BTreeMap<NodeId, Index>,
     /// The last executed entry at the previous status interval.
     executed: Index,
-    /// The last entry that was taken from a report with further ones.
+    /// The end of the last status interval in which this replica executed an entry, or knew that it was behind.
+    pub(crate) progress_at: Time,
+    /// The last entry that was taken from a report, if the peers have further ones.
     taken_until: Option<Index>,
     /// Selects the next peer to ask.
     turn: usize,
@@ -68,6 +70,9 @@ impl Pbft {
         self.relay_to_primary(now, effects);
         let makes_no_progress =
             std::mem::replace(&mut self.transfer.executed, self.executed) == self.executed;
+        if !makes_no_progress || self.is_behind() {
+            self.transfer.progress_at = now;
+        }
         self.state_transfer.forget_old(now, self.config.status_interval);
         if !makes_no_progress {
             self.end_state_transfer();
@@ -159,8 +164,10 @@ impl Pbft {
         let weak = self.quorum.weak();
         // Entries above the high watermark are allowed: the watermarks move only once this replica has reached a stable checkpoint.
         let last = self.executed.0 + (self.config.log_window / 2) as u64;
-        if first.0.saturating_add(digests.len() as u64) > last + 1 {
-            self.transfer.taken_until.get_or_insert(Index(last));
+        let reported = first.0.saturating_add(digests.len() as u64).saturating_sub(1);
+        let ahead = self.transfer.peers_executed.values().filter(|executed| executed.0 > reported).count();
+        if reported > last || reported > self.executed.0 && ahead >= weak {
+            self.transfer.taken_until.get_or_insert(Index(last.min(reported)));
         }
         for (seq, &digest) in (first.0..=last).map(Index).zip(digests) {
             if seq <= self.slots.base() {

@@ -86,3 +86,25 @@ fn an_entry_that_one_replica_executed_reaches_the_others_without_a_further_reque
     world.members[0].restart();
     world.run_until(60 * SECOND, |world| world.have_executed([0, 2, 3].into_iter(), 1));
 }
+
+/// The journal has the end of the plan, but not its proposals, and the replica's certificate is of the earlier view.
+#[test]
+fn a_restarted_replica_waits_for_the_entries_of_its_plan() {
+    let mut world = World::new(config());
+    // Only replica 1 learns that entry 1 is committed, and replica 3 hears nothing of it.
+    let is_commit = |message: &Message| matches!(message, Message::Commit { .. });
+    lose(&mut world, move |_, to, message| to.0 == 3 || to.0 != 1 && is_commit(message));
+    write(&mut world, 0, 1);
+    // View 1 begins, but prepares nothing, and its primary gets no request.
+    lose(&mut world, move |_, _, message| {
+        is_commit(message) || matches!(message, Message::Prepare { .. } | Message::Relay(_))
+    });
+    let has_begun =
+        |world: &World, place| world.core(place).view() == Term(1) && world.core(place).is_active();
+    world.run_until(5 * SECOND, |world| (0..4).all(|place| has_begun(world, place)));
+    assert_eq!([0, 1, 3].map(|place| world.core(place).executed().0), [0, 1, 0]);
+
+    lose(&mut world, |from, to, _| from.0 == 2 || to.0 == 2);
+    world.members[0].restart();
+    world.run_until(60 * SECOND, |world| world.have_executed([0, 1, 3].into_iter(), 1));
+}

@@ -34,6 +34,10 @@ impl Messages {
             Message::ViewChange(vote) if vote.voter == node => {
                 self.check_version(node, "view-change", vote.view, 0, vote.digest())
             }
+            // Also one that it forwards: it has entered the view with that message.
+            Message::NewView(new_view) => {
+                self.check_version(node, "new-view", new_view.view, 0, new_view.statement())
+            }
             _ => Ok(()),
         }
     }
