@@ -21,7 +21,7 @@ use qlab_loadgen::history::Operation;
 use qlab_loadgen::run::{Moment, Outcome};
 use qlab_node::config::Config;
 use qlab_node::control;
-use qlab_report::Machine;
+use qlab_report::{Interference, Machine};
 use serde::{Deserialize, Serialize};
 
 use self::generator::{Generator, Load};
@@ -59,8 +59,8 @@ pub enum Order {
     },
     /// Stop every replica and remove their folder.
     End,
-    /// Report the share of processor time that other programs have used since the last such order.
-    ForeignShare,
+    /// Report what the kernel has done to the measurement since the last such order.
+    Interference,
     /// Keep the processors busy with this many threads until the replicas are stopped.
     Spin {
         /// The number of threads, which replaces the last one.
@@ -149,8 +149,8 @@ pub enum Report {
         /// Why the folder could not be removed.
         error: Option<String>,
     },
-    /// Answers [`Order::ForeignShare`]; `None` the first time, and if the kernel does not report it.
-    ForeignShare(Option<f64>),
+    /// Answers [`Order::Interference`]; empty the first time.
+    Interference(Interference),
     /// Answers [`Order::Probe`]: the shortest round trip, if any probe was answered.
     Probed(Option<Duration>),
     /// Answers [`Order::Examine`].

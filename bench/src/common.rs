@@ -4,12 +4,14 @@
 //! |---|---|
 //! | [`clock`] | the one reader of monotonic time |
 //! | [`code`], [`machine`] | facts about program and hardware that every result records |
+//! | [`cgroups`] | the limits that control groups set |
 //! | [`cores`] | the processors that a host machine's programs may use |
 //! | [`folder`] | removal of a measurement's folders |
 //! | [`console`] | output at the terminal |
 //! | [`echo`] | the cost of a request and its answer without any protocol |
 //! | [`interrupt`] | signals that end a command |
 
+pub mod cgroups;
 pub mod clock;
 pub mod code;
 pub mod console;

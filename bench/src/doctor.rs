@@ -12,16 +12,15 @@ use qlab_report::{
     layout::{Entry, Layout, word},
     numbers::{bytes, nanoseconds},
 };
+use qlab_transport::SOCKET_BUFFER_BYTES;
 use serde::{Deserialize, Serialize};
 
-use crate::common::machine::{free_disk_bytes, machine};
+use crate::common::machine::{free_disk_bytes, machine, socket_buffer_bytes};
 use crate::run::processors::ProcessorTime;
 use crate::run::service::validity::FOREIGN_SHARE_MAX;
 
 /// With fewer processors, replicas and load generator wait for each other.
 const CPUS_MIN: u32 = 4;
-/// Bytes of socket buffer that the transport asks for.
-const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 /// An fdatasync faster than this did not reach a disk.
 const SYNC_NS_MIN: u64 = 15_000;
 /// An fdatasync whose 99th percentile is slower than this dominates the latency of every protocol.
@@ -75,8 +74,8 @@ pub fn examine(data_dir: &Path) -> Diagnosis {
     let start = ProcessorTime::read();
     let checks = vec![
         processors(machine.effective_cpus),
-        socket_buffer("UDP receive buffer", "rmem", probes::receive_buffer_bytes(SOCKET_BUFFER_BYTES)),
-        socket_buffer("UDP send buffer", "wmem", probes::send_buffer_bytes(SOCKET_BUFFER_BYTES)),
+        socket_buffer("UDP receive buffer", "rmem", socket_buffer_bytes().map(|[receive, _]| receive)),
+        socket_buffer("UDP send buffer", "wmem", socket_buffer_bytes().map(|[_, send]| send)),
         offload(probes::offload_segments()),
         round_trip(echo::round_trip_ns()),
         disk_sync(&machine.filesystem, probes::fdatasync_ns(data_dir)),
@@ -84,6 +83,7 @@ pub fn examine(data_dir: &Path) -> Diagnosis {
         free_disk(free_disk_bytes(data_dir)),
         open_files(probes::open_files_max()),
         other_programs(start),
+        process_handles(probes::process_handle()),
     ];
     Diagnosis { machine_key: machine.key(), machine, checks }
 }
@@ -147,7 +147,7 @@ fn other_programs(start: Option<ProcessorTime>) -> Check {
     )
 }
 
-fn socket_buffer(name: &'static str, sysctl: &str, granted: std::io::Result<usize>) -> Check {
+fn socket_buffer(name: &'static str, sysctl: &str, granted: std::io::Result<u64>) -> Check {
     match granted {
         Err(error) => Check::failed(name, &error),
         Ok(granted) => {
@@ -157,7 +157,7 @@ fn socket_buffer(name: &'static str, sysctl: &str, granted: std::io::Result<usiz
                 bytes(SOCKET_BUFFER_BYTES as f64)
             );
             let advice = format!("sudo sysctl -w net.core.{sysctl}_max={SOCKET_BUFFER_BYTES}");
-            Check::new(name, value, granted >= SOCKET_BUFFER_BYTES, advice)
+            Check::new(name, value, granted >= SOCKET_BUFFER_BYTES as u64, advice)
         }
     }
 }
@@ -172,7 +172,7 @@ fn offload(segments: std::io::Result<(usize, usize)>) -> Check {
                 name,
                 value,
                 gso > 1 && gro > 1,
-                "GSO or GRO is missing, so QUIC bulk transfer is 2 to 4 times slower: use Linux 5.0 or later",
+                "GSO or GRO is missing, so QUIC bulk transfer is 2 to 4 times slower: use Linux 5.3 or later",
             )
         }
     }
@@ -246,6 +246,16 @@ fn open_files(limit: Option<u64>) -> Check {
     Check::new("open files", value, limit.is_none_or(|limit| limit >= OPEN_FILES_MIN), "ulimit -n 65536")
 }
 
+fn process_handles(opened: std::io::Result<()>) -> Check {
+    let value = opened.as_ref().map_or_else(ToString::to_string, |()| "available".to_owned());
+    Check::new(
+        "pidfd_open",
+        value,
+        opened.is_ok(),
+        "no replica can start: use Linux 5.3 or later, and allow this call in a sandbox",
+    )
+}
+
 fn median_and_tail(times: &Quantiles) -> String {
     let time = |ns: Option<u64>| ns.map_or_else(|| "unknown".to_owned(), |ns| nanoseconds(ns as f64));
     format!("p50 {}, p99 {}, max {}", time(times.p50), time(times.p99), time(times.max))
@@ -263,6 +273,8 @@ mod tests {
         assert_eq!(small.advice.as_deref(), Some("sudo sysctl -w net.core.rmem_max=4194304"));
         assert_eq!(socket_buffer("UDP receive buffer", "rmem", Ok(4 << 20)).advice, None);
         assert_eq!((open_files(Some(1024)).verdict, open_files(None).verdict), (Verdict::Warn, Verdict::Ok));
+        let missing = process_handles(Err(rustix::io::Errno::NOSYS.into()));
+        assert!(missing.advice.unwrap().contains("Linux 5.3"));
         assert_eq!((processors(2).verdict, processors(8).verdict), (Verdict::Warn, Verdict::Ok));
     }
 

@@ -14,10 +14,13 @@
 //! | [`surroundings`] | the clocks and the other programs of the host machines |
 //! | [`worlds`] | gossip among simulated nodes |
 //! | [`room`], [`work`] | whether memory and disk suffice for a plan, and the temporary folder of its replicas |
-//! | [`processors`] | processor time of this program and of others |
+//! | [`processors`], [`interference`] | processor time of this program and of others, and what else a kernel does to a measurement |
+//! | [`conditions`] | remarks on limits that change figures |
 
 pub mod cluster;
+pub mod conditions;
 pub mod hosts;
+pub mod interference;
 pub mod live;
 pub mod measure;
 pub mod plan;
@@ -173,7 +176,23 @@ impl<'a> Runner<'a> {
         })
     }
 
+    /// Says which limits of the host machines change the figures.
+    fn remark_on_machines(&mut self) {
+        let (plan, hosts) = (self.plan, self.hosts);
+        if hosts.is_empty() || plan.loads_from_here(hosts.len()) {
+            let remarks = conditions::of_machine(&machine::machine(self.work.path()), plan, hosts.is_empty());
+            remarks.into_iter().for_each(|remark| self.remark(remark));
+        }
+        for (place, agent) in hosts.iter().enumerate() {
+            let has_journals = !plan.replicas_at(place, hosts.len()).is_empty();
+            for remark in conditions::of_machine(&agent.machine, plan, has_journals) {
+                self.remark(format!("host machine {}: {remark}", agent.name));
+            }
+        }
+    }
+
     fn run_all(&mut self) -> anyhow::Result<()> {
+        self.remark_on_machines();
         for slot in self.plan.schedule() {
             if self.interrupt.is_requested() {
                 break;
@@ -260,7 +279,8 @@ impl<'a> Runner<'a> {
                     .to_owned(),
             );
         }
-        for remark in measured.remarks.iter().cloned().chain(validity::remarks(&cell, &measured)) {
+        let remarks = measured.remarks.iter().cloned().chain(validity::remarks(&cell, &measured));
+        for remark in remarks.chain(conditions::of_row(&cell, trial.longest_round_trip())) {
             self.remark(format!("{step}: {remark}"));
         }
         Ok(())
@@ -297,6 +317,7 @@ impl<'a> Runner<'a> {
     fn remark(&mut self, remark: String) {
         if !self.remarks.contains(&remark) {
             self.progress.suspend(|| console::note(&remark));
+            self.writer.note_remark(remark.clone());
             self.remarks.push(remark);
         }
     }
@@ -382,6 +403,7 @@ fn manifest(plan: &Plan, work: &Path, health_before: Health) -> Manifest {
             order: Vec::new(),
         },
         summary: qlab_report::manifest::Summary::default(),
+        remarks: Vec::new(),
         files: std::collections::BTreeMap::new(),
         supersedes: None,
         withdrawn: None,

@@ -5,6 +5,7 @@
 
 mod spec;
 
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -121,6 +122,9 @@ pub struct Outcome {
     pub stopped: bool,
     /// The id after the last value that can have been written.
     pub next_value_id: u64,
+    /// The number of calls that a foreign system answered with each error. [`run`] leaves it empty: the target knows them.
+    #[serde(default)]
+    pub errors: BTreeMap<String, u64>,
 }
 
 impl Outcome {
@@ -138,6 +142,7 @@ impl Outcome {
             handed_over_ns: None,
             stopped: false,
             next_value_id: 0,
+            errors: BTreeMap::new(),
         }
     }
 
@@ -156,6 +161,7 @@ impl Outcome {
         self.handed_over_ns = self.handed_over_ns.into_iter().chain(other.handed_over_ns).min();
         self.stopped |= other.stopped;
         self.next_value_id = self.next_value_id.max(other.next_value_id);
+        other.errors.into_iter().for_each(|(error, calls)| *self.errors.entry(error).or_default() += calls);
     }
 }
 
@@ -209,6 +215,7 @@ pub async fn run<T: Target>(
         handed_over_ns,
         stopped,
         next_value_id,
+        errors: BTreeMap::new(),
     })
 }
 

@@ -8,7 +8,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Clock, FaultEffect, Gossip, Quantiles};
+use crate::{Clock, FaultEffect, Gossip, Interference, Quantiles};
 
 /// One measurement of one system under one load. Field names carry their units and are a contract with readers of `--json` and of
 /// `cells.csv`. `None` (`null`, an empty CSV field) means that the value could not be measured; it is never written as 0.
@@ -126,6 +126,10 @@ pub struct Cell {
     /// How the replicas of an eventually consistent store became equal; empty for all other systems.
     #[serde(default)]
     pub convergence: Convergence,
+
+    /// What the kernels of the host machines did to the measurement.
+    #[serde(default)]
+    pub interference: Interference,
 
     /// How updates spread; `None` for systems other than gossip.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -396,7 +400,7 @@ impl Reason {
             "throughput changed or did not keep up with the load, or latency grew",
         ),
         (Self::Errors, "ERRORS", "too many operations failed"),
-        (Self::LowSamples, "LOW_SAMPLES", "fewer than 1,000 requests were answered"),
+        (Self::LowSamples, "LOW_SAMPLES", "fewer than 1,000 of the requests that were due in the window were answered"),
         (Self::MachineBusy, "MACHINE_BUSY", "other programs used the host machine"),
         (Self::Clock, "CLOCK", "the clocks of several host machines are not known well enough"),
         (Self::FaultMissed, "FAULT_MISSED", "a fault did not happen as planned"),

@@ -134,6 +134,9 @@ const LATER_SINGLE: &[(&str, Names, Form, &str)] = &[
     ("converged_after_load_ns", &["convergence", "after_load_ns"], Form::Count, "ns, end of the load until the replicas were equal"),
     ("converged_after_fault_ns", &["convergence", "after_fault_ns"], Form::Count, "ns, end of a partition, pause or restart until all replicas held the earlier writes"),
     ("overwritten_writes", &["convergence", "overwritten"], Form::Real, "share of writes that were overwritten at a replica that had never held them, 0 to 1"),
+    ("foreign_share", &["interference", "foreign_share"], Form::Real, "share of the processor time that other programs used, 0 to 1, on the busiest host machine"),
+    ("throttled_ns", &["interference", "throttled_ns"], Form::Count, "ns for which a quota of processor time stopped processes"),
+    ("dropped_datagrams", &["interference", "dropped_datagrams"], Form::Count, "UDP datagrams that the kernels dropped because a socket's buffer was full"),
 ];
 
 /// Systems with their own columns, which appear only in runs that measure these systems.

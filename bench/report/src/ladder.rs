@@ -20,6 +20,11 @@ const LAYERS: [(&str, &str, &str); 4] = [
 /// The table of a run whose cell `cell` was also measured without disks, in `cell`-memory.
 pub(crate) fn layout(manifest: &Manifest, cells: &[Cell], cell: &str) -> Result<Layout, String> {
     let echo = manifest.echo.ok_or("the run did not measure the transport")?;
+    let failed_in = |(_, system, ending): (&str, &str, &str)| {
+        let rows = cells.iter().filter(|row| row.system == system && row.cell == format!("{cell}{ending}"));
+        rows.map(Cell::failed).sum::<u64>()
+    };
+    let failed = [0, 0].into_iter().chain(LAYERS.map(failed_in));
     let cells = usable(cells);
     let all = rows(&cells);
     let cost = |system: &str, name: &str| {
@@ -44,7 +49,8 @@ pub(crate) fn layout(manifest: &Manifest, cells: &[Cell], cell: &str) -> Result<
         rows: rungs.iter().zip(below).map(entries).collect(),
         caption: "Processor time of all processes for one put, clients included; median of the valid rounds."
             .to_owned(),
-    })
+    }
+    .with_failures(failed))
 }
 
 #[cfg(test)]
@@ -71,5 +77,9 @@ mod tests {
         let table = layout(&manifest, &cells, "one").unwrap();
         let added: Vec<&str> = table.rows.iter().map(|row| &row[3].value[..]).collect();
         assert_eq!(added, ["8", "4", "3", "5", "30", "100"]);
+        cells[2].unknown = 3;
+        let table = layout(&manifest, &cells, "one").unwrap();
+        let failed: Vec<&str> = table.rows.iter().map(|row| &row[4].value[..]).collect();
+        assert_eq!(failed, ["0", "0", "0", "0", "3", "0"]);
     }
 }

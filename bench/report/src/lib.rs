@@ -13,6 +13,7 @@
 //! | [`columns`] | the flat CSV form of a cell: stable columns with documented units |
 //! | [`hlog`] | latency histograms as an HdrHistogram interval log (V2) |
 //! | [`manifest`] | `run.json`: code, host machine, health, design, summary, file hashes |
+//! | [`limits`] | conditions of a host machine that change figures |
 //! | [`run_dir`] | a run's folder: written under a temporary name, renamed when it is complete |
 //! | [`gossip`], [`clock`] | the figures that only gossip and clocks have |
 //! | [`utc`] | the only module that reads wall-clock time |
@@ -52,6 +53,7 @@ pub mod gossip;
 pub mod hlog;
 mod ladder;
 pub mod layout;
+pub mod limits;
 pub mod manifest;
 pub mod markdown;
 pub mod numbers;
@@ -81,6 +83,7 @@ pub use clock::Clock;
 pub use faults::{FaultEffect, OUTAGE, OVERLOAD_KIND, TRANSFER_LEADER};
 pub use gossip::{Gossip, Quartet};
 pub use hlog::{LatencyKind, LatencyRecord};
+pub use limits::{Interference, Limits};
 pub use manifest::{Code, Design, EchoCosts, Health, Machine, Manifest, Status};
 pub use quantiles::Quantiles;
 pub use run_dir::{Run, RunError, RunWriter};

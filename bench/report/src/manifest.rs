@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{Cell, Validity, numbers::bytes};
+use crate::{Cell, Limits, Validity, numbers::bytes};
 
 /// Version of the file format.
 pub const FORMAT: u32 = 2;
@@ -53,6 +53,9 @@ pub struct Manifest {
     pub design: Design,
     /// Number of rows by verdict, validity and reason.
     pub summary: Summary,
+    /// What the run said about conditions that change its figures, and about parts that it left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remarks: Vec<String>,
     /// BLAKE3 hash of each other file in the folder, in hexadecimal.
     pub files: BTreeMap<String, String>,
     /// Name of the run that this one replaces.
@@ -156,6 +159,9 @@ pub struct Machine {
     pub kernel: String,
     /// Filesystem of the data folder.
     pub filesystem: String,
+    /// What the kernel allowed the processes of the run; empty in files of format 1.
+    #[serde(default)]
+    pub limits: Limits,
 }
 
 impl Machine {

@@ -107,6 +107,10 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
     };
     let comparisons = ratio_table::of_run(cells).iter().map(comparison).collect::<Result<String, _>>()?;
     let figures = [
+        (
+            "Remarks",
+            (!manifest.remarks.is_empty()).then(|| format!("<p>{}</p>", lines(&manifest.remarks.join("\n")))),
+        ),
         ("Capacity", capacity::layout(cells).map(|layout| table(&layout))),
         ("Median latency over load", over_load(Metric::P50)?),
         ("99th percentile over load", over_load(Metric::P99)?),
@@ -184,7 +188,9 @@ mod tests {
         let run_dir = write_run_with_slices(results.path(), "floor", &[measured_cell()], &[]);
         let mut run = Run::read(&run_dir).unwrap();
         run.manifest.command = "qlab run <b>".into();
-        assert!(section(&run).unwrap().contains("qlab run &lt;b&gt;"));
+        run.manifest.remarks = vec!["etcd said <i>".into()];
+        let section = section(&run).unwrap();
+        assert!(section.contains("qlab run &lt;b&gt;") && section.contains("etcd said &lt;i&gt;"));
     }
 
     #[test]

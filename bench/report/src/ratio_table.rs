@@ -25,6 +25,8 @@ pub struct RatioTable {
     pub(crate) metrics: Vec<Metric>,
     /// The names of each pair, and its ratio for each metric.
     pub(crate) rows: Vec<([String; 2], Vec<Ratio>)>,
+    /// For each row, the operations without a result on both sides.
+    failed: Vec<u64>,
     /// The number of rounds of the run.
     rounds: usize,
     caption: String,
@@ -172,6 +174,17 @@ fn compare<'a>(
     };
     let rows: Vec<([String; 2], Vec<Ratio>)> =
         pairs.chunk_by(|(a, ..), (b, ..)| a == b).map(of_pair).collect();
+    let failed_in = |side: Side<'_>| {
+        cells
+            .iter()
+            .filter(|cell| cell.cell == side.cell && cell.system == side.system)
+            .map(Cell::failed)
+            .sum::<u64>()
+    };
+    let failed = pairs
+        .chunk_by(|(a, ..), (b, ..)| a == b)
+        .map(|loads| loads.iter().map(|(_, side, base, _)| failed_in(*side) + failed_in(*base)).sum())
+        .collect();
     // A run with closed loops only has no latencies to compare, and one with open loops only no throughputs.
     let is_known = |column: &usize| rows.iter().any(|(_, ratios)| ratios[*column].spread.is_some());
     let columns: Vec<usize> = (0..metrics.len()).filter(is_known).collect();
@@ -182,6 +195,7 @@ fn compare<'a>(
         headings,
         metrics: columns.iter().map(|column| metrics[*column]).collect(),
         caption: caption(rows.iter().flat_map(|(_, ratios)| ratios), rounds),
+        failed,
         rounds,
         rows,
     }
@@ -215,6 +229,7 @@ impl RatioTable {
             rows: self.rows.iter().map(row).collect(),
             caption: self.caption.clone(),
         }
+        .with_failures(self.failed.iter().copied())
     }
 }
 
@@ -292,5 +307,16 @@ mod tests {
             .collect();
         assert_eq!(rows, [["raft", "cell/raft.batching=true", "7.00×*"]]);
         assert!(of_run(&cells[..1]).is_empty(), "one round has no range");
+    }
+
+    #[test]
+    fn a_ratio_shows_the_failed_operations_of_both_sides() {
+        let of = |system, round, unknown| Cell { unknown, ..crate::testing::cell_of(system, round, 1_000.0) };
+        let cells = [of(FLOOR, 1, 0), of(FLOOR, 2, 1), of("raft", 1, 2), of("raft", 2, 4)];
+        let layout = systems(&cells, FLOOR).layout();
+        assert_eq!(
+            (&layout.headings.last().unwrap()[..], &layout.rows[0].last().unwrap().value[..]),
+            ("failed", "7")
+        );
     }
 }

@@ -145,6 +145,11 @@ impl RunWriter {
         self.manifest.design.order.push(step);
     }
 
+    /// Records a remark on the run.
+    pub fn note_remark(&mut self, remark: String) {
+        self.manifest.remarks.push(remark);
+    }
+
     /// The folder under its temporary name, for additional files. They are hashed with the others.
     pub fn dir(&self) -> &Path {
         &self.partial

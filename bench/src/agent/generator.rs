@@ -4,10 +4,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use qlab_kernel::{NodeId, Request};
 use qlab_loadgen::history::Operation;
-use qlab_loadgen::run::{Moment, Outcome, Spec, run};
+use qlab_loadgen::run::{Moment, Outcome, RunError, Spec, run};
 use qlab_loadgen::targets::Reach;
 use qlab_loadgen::targets::etcd::Etcd;
 use qlab_loadgen::targets::quic::Quic;
@@ -117,7 +117,17 @@ impl Load {
                 Target::Fleet(contact) => self.offer_to(contact, observe, stop).await,
                 Target::Etcd(members) => {
                     let etcd = Etcd::start(members.clone(), self.connections)?;
-                    Ok(run(etcd, &self.spec, observe, stop).await?)
+                    let errors = etcd.errors();
+                    match (run(etcd, &self.spec, observe, stop).await, errors.of_last_connection()) {
+                        (Ok(outcome), _) => Ok(Outcome { errors: errors.answers(), ..outcome }),
+                        (Err(RunError::NotReady { .. }), Some(reason)) => {
+                            bail!(
+                                "not all of {} connections to etcd could be opened: {reason}",
+                                self.connections
+                            )
+                        }
+                        (Err(error), _) => Err(error.into()),
+                    }
                 }
             }
         })

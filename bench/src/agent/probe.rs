@@ -6,10 +6,14 @@ use std::time::Duration;
 
 use qlab_loadgen::clock::monotonic_ns;
 
+use crate::common::clock::Stopwatch;
+
 /// Datagrams sent to each address, in case some are lost.
 const PROBES: u32 = 5;
 /// Time that the answer to a probe has.
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(400);
+/// The same on a path on which an answer has come later than that.
+const LATE_ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 /// Bytes of a probe: its number.
 const PROBE_BYTES: usize = 4;
 /// Bytes of an answer: the probe's number, and the time at which it was answered. The lengths differ, so that no answer is answered.
@@ -36,7 +40,9 @@ pub fn answer_probes() -> io::Result<u16> {
 /// The shortest round trip to an address that answers probes; `None` if no probe was answered.
 pub fn round_trip(to: SocketAddr) -> Option<Duration> {
     let mut prober = Prober::new(to).ok()?;
-    let answered = (0..PROBES).filter_map(|_| prober.ask());
+    let began = Stopwatch::start();
+    let in_time = (0..PROBES).take_while(|_| began.elapsed() < 2 * LATE_ANSWER_TIME_MAX);
+    let answered = in_time.filter_map(|_| prober.ask());
     answered.map(|(sent_ns, _, returned_ns)| Duration::from_nanos(returned_ns - sent_ns)).min()
 }
 
@@ -56,7 +62,7 @@ impl Prober {
     }
 
     /// Sends a probe and waits for its answer. Returns when it was sent, what the other clock showed, and when the answer arrived.
-    /// Late answers to earlier probes are ignored. A host machine with several addresses may answer from another one.
+    /// A late answer to an earlier probe only extends the wait. A host machine with several addresses may answer from another one.
     pub fn ask(&mut self) -> Option<(u64, u64, u64)> {
         self.sent += 1;
         let probe = self.sent.to_le_bytes();
@@ -66,12 +72,15 @@ impl Prober {
         loop {
             let bytes = self.socket.recv(&mut answer).ok()?;
             let returned_ns = monotonic_ns();
-            if let Some((number, time)) = answer.split_first_chunk::<PROBE_BYTES>()
-                && bytes == ANSWER_BYTES
-                && *number == probe
-            {
+            let Some((number, time)) =
+                answer.split_first_chunk::<PROBE_BYTES>().filter(|_| bytes == ANSWER_BYTES)
+            else {
+                continue;
+            };
+            if *number == probe {
                 return Some((sent_ns, u64::from_le_bytes(time.try_into().ok()?), returned_ns));
             }
+            self.socket.set_read_timeout(Some(LATE_ANSWER_TIME_MAX)).ok()?;
         }
     }
 }
@@ -96,5 +105,21 @@ mod tests {
             let (sent_ns, there_ns, returned_ns) = prober.ask().unwrap();
             assert!(sent_ns <= there_ns && there_ns <= returned_ns);
         }
+    }
+
+    #[test]
+    fn a_round_trip_may_take_longer_than_the_first_probe_waits() {
+        let distant = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let mut prober = Prober::new(distant.local_addr().unwrap()).unwrap();
+        let delay = ANSWER_TIME_MAX + Duration::from_millis(100);
+        std::thread::spawn(move || {
+            let mut answer = [0; ANSWER_BYTES];
+            while let Ok((_, from)) = distant.recv_from(&mut answer) {
+                crate::common::clock::wait(delay);
+                distant.send_to(&answer, from).unwrap();
+            }
+        });
+        let (sent_ns, _, returned_ns) = (0..PROBES).find_map(|_| prober.ask()).unwrap();
+        assert!(Duration::from_nanos(returned_ns - sent_ns) >= delay);
     }
 }

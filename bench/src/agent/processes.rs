@@ -23,7 +23,7 @@ use super::spinning::Spinning;
 use super::{Order, Report, Signal, Start};
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::folder;
-use crate::run::processors::ProcessorTime;
+use crate::run::interference::KernelCounters;
 
 /// Longest time that a replica may take to end when ordered to.
 const STOP_TIME_MAX: Duration = Duration::from_secs(5);
@@ -36,8 +36,8 @@ pub struct Processes {
     dir: PathBuf,
     reports: Sender<Report>,
     running: BTreeMap<u16, Process>,
-    /// At the last [`Order::ForeignShare`].
-    processor_time: Option<ProcessorTime>,
+    /// At the last [`Order::Interference`].
+    counters: Option<KernelCounters>,
     spinning: Spinning,
 }
 
@@ -57,7 +57,7 @@ impl Processes {
             dir,
             reports,
             running: BTreeMap::new(),
-            processor_time: None,
+            counters: None,
             spinning: Spinning::default(),
         }
     }
@@ -76,11 +76,10 @@ impl Processes {
                 let _ = self.reports.send(Report::Removed { error });
                 Ok(())
             }
-            Order::ForeignShare => {
-                let now = ProcessorTime::read();
-                let before = std::mem::replace(&mut self.processor_time, now);
-                let share = now.zip(before).and_then(|(now, before)| now.foreign_share_since(before));
-                let _ = self.reports.send(Report::ForeignShare(share));
+            Order::Interference => {
+                let now = KernelCounters::read();
+                let interference = self.counters.replace(now).map(|before| now.since(before));
+                let _ = self.reports.send(Report::Interference(interference.unwrap_or_default()));
                 Ok(())
             }
             Order::Spin { threads } => {
@@ -123,7 +122,8 @@ impl Processes {
             .with_context(|| format!("cannot start {}", self.program.display()))?;
         let orders = child.stdin.take().context("a replica has no standard input")?;
         let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
-        let handle = pidfd_open(pid.context("a replica has no process number")?, PidfdFlags::empty())?;
+        let handle = pidfd_open(pid.context("a replica has no process number")?, PidfdFlags::empty())
+            .context("cannot watch a replica's process: pidfd_open needs Linux 5.3 or later, and a sandbox must allow it")?;
         let (reports, incarnation) = (self.reports.clone(), *incarnation);
         let watcher = std::thread::spawn(move || watch(child, &log_path, (node, incarnation), &reports));
         self.running.insert(node, Process { orders, handle, watcher });

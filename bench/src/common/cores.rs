@@ -23,17 +23,21 @@ impl Cores {
         Self { numbers: [number].into(), text: number.to_string() }
     }
 
+    /// The processors that this thread may use; none if the kernel does not say.
+    pub fn allowed() -> Vec<usize> {
+        let allowed = sched_getaffinity(None).unwrap_or_default();
+        (0..CpuSet::MAX_CPU).filter(|core| allowed.is_set(*core)).collect()
+    }
+
     /// Restricts this thread to these processors, and with it all threads and processes that it starts from now on. Fails if one of them
     /// does not exist or must not be used.
     pub fn pin(&self) -> anyhow::Result<()> {
-        let allowed = sched_getaffinity(None).context("cannot read the processors of this program")?;
-        let (mut chosen, numbers) =
-            (CpuSet::new(), || (0..CpuSet::MAX_CPU).filter(|core| allowed.is_set(*core)));
+        let (mut chosen, allowed) = (CpuSet::new(), Self::allowed());
         for core in &self.numbers {
             ensure!(
-                numbers().any(|number| number == *core),
+                allowed.contains(core),
                 "cores {self}: this host machine has no processor {core} for this program, but {}",
-                numbers().map(|core| core.to_string()).collect::<Vec<_>>().join(",")
+                allowed.iter().map(usize::to_string).collect::<Vec<_>>().join(",")
             );
             chosen.set(*core);
         }

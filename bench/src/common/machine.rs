@@ -2,25 +2,51 @@
 //!
 //! A missing file makes a fact unknown (empty, 0 or `None`), never an error, so that runs on unusual kernels are possible.
 
-use std::{fs, io, num::NonZero, path::Path, thread};
+use std::{fs, io, net::Ipv4Addr, num::NonZero, path::Path, thread};
 
-use qlab_report::{Health, Machine};
+use qlab_report::{Health, Limits, Machine};
+use qlab_transport::Socket;
+
+use super::cgroups::Cgroups;
+use super::cores::Cores;
 
 /// Reads the facts. `data_dir` is where replicas will keep their journals; it need not exist yet.
 pub fn machine(data_dir: &Path) -> Machine {
     let cpuinfo = read("/proc/cpuinfo");
     let uname = rustix::system::uname();
     let kernel = format!("{} {}", uname.sysname().to_string_lossy(), uname.release().to_string_lossy());
+    let cores = cpuinfo.lines().filter(|line| line.starts_with("processor")).count();
+    let memory_bytes = memory_bytes(&read("/proc/meminfo"));
     Machine {
         arch: std::env::consts::ARCH.to_owned(),
         cpu_model: cpu_model(&cpuinfo),
-        cores: cpuinfo.lines().filter(|line| line.starts_with("processor")).count() as u32,
+        cores: cores as u32,
         effective_cpus: thread::available_parallelism().map_or(0, NonZero::get) as u32,
         numa_nodes: numa_nodes(),
-        memory_bytes: memory_bytes(&read("/proc/meminfo")),
+        memory_bytes,
         kernel,
         filesystem: filesystem(&read("/proc/self/mountinfo"), &existing_part(data_dir)).unwrap_or_default(),
+        limits: limits(cores, memory_bytes),
     }
+}
+
+/// The limits of this process, on a host machine with so many processors and so much memory.
+fn limits(cores: usize, memory_bytes: u64) -> Limits {
+    let (groups, buffers) = (Cgroups::own(), socket_buffer_bytes().ok());
+    Limits {
+        receive_buffer_bytes: buffers.map(|[receive, _]| receive),
+        send_buffer_bytes: buffers.map(|[_, send]| send),
+        processors: Some(Cores::allowed()).filter(|allowed| (1..cores).contains(&allowed.len())),
+        processor_quota: groups.processor_quota(),
+        memory_bytes: groups.memory_bytes().filter(|bytes| *bytes < memory_bytes),
+    }
+}
+
+/// Bytes of receive and of send buffer that the kernel grants a socket of the transport.
+pub fn socket_buffer_bytes() -> io::Result<[u64; 2]> {
+    let socket = Socket::bind((Ipv4Addr::LOCALHOST, 0).into())?;
+    // Linux reports twice what it grants, for its own bookkeeping.
+    Ok([socket.receive_buffer_bytes()?, socket.send_buffer_bytes()?].map(|reported| reported as u64 / 2))
 }
 
 fn read(path: &str) -> String {
@@ -55,12 +81,10 @@ fn memory_bytes(meminfo: &str) -> u64 {
     kibibytes.unwrap_or(0) << 10
 }
 
-/// Bytes of memory that this process and its replicas may use: the host machine's, or the limit of the container if that is less.
+/// Bytes of memory that this process and its replicas may use: the host machine's, or the limit of a control group if that is less.
 pub fn memory_limit_bytes() -> Option<u64> {
-    let limits = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
-    let allowed = limits.into_iter().filter_map(|path| read(path).trim().parse().ok());
     let installed = Some(memory_bytes(&read("/proc/meminfo"))).filter(|bytes| *bytes > 0);
-    allowed.chain(installed).min()
+    Cgroups::own().memory_bytes().into_iter().chain(installed).min()
 }
 
 /// Bytes that may still be written under a folder.
@@ -110,7 +134,7 @@ impl HealthProbe {
     }
 }
 
-/// Processor time of the whole host machine since it started, in ticks.
+/// Processor time since the host machine started, in ticks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CpuTicks {
     pub(crate) total: u64,
@@ -120,10 +144,29 @@ pub(crate) struct CpuTicks {
 }
 
 impl CpuTicks {
-    /// Reads the first line of `/proc/stat`: user nice system idle iowait irq softirq steal; guest time, which follows, is
-    /// part of user time.
-    pub(crate) fn parse(stat: &str) -> Option<Self> {
-        let fields = stat.lines().next()?.strip_prefix("cpu ")?.split_whitespace();
+    /// Reads the first line of `/proc/stat`, which has the sums of all processors.
+    fn parse(stat: &str) -> Option<Self> {
+        Self::of_fields(stat.lines().next()?.strip_prefix("cpu ")?)
+    }
+
+    /// The sums of these processors in `/proc/stat`.
+    pub(crate) fn of_processors(stat: &str, processors: &[usize]) -> Option<Self> {
+        let of_line = |line: &str| {
+            let (number, fields) = line.strip_prefix("cpu")?.split_once(' ')?;
+            processors.contains(&number.parse().ok()?).then(|| Self::of_fields(fields))?
+        };
+        let add = |a: Self, b: Self| Self {
+            total: a.total + b.total,
+            busy: a.busy + b.busy,
+            stolen: a.stolen + b.stolen,
+        };
+        // A container may number its processors differently there.
+        stat.lines().filter_map(of_line).reduce(add).or_else(|| Self::parse(stat))
+    }
+
+    /// Reads: user nice system idle iowait irq softirq steal. Guest time, which follows, is part of user time.
+    fn of_fields(fields: &str) -> Option<Self> {
+        let fields = fields.split_whitespace();
         let ticks: Vec<u64> = fields.take(8).map(|field| field.parse().ok()).collect::<Option<_>>()?;
         let [user, nice, system, _, _, _, _, stolen] = ticks[..] else { return None };
         Some(Self { total: ticks.iter().sum(), busy: user + nice + system + stolen, stolen })
@@ -174,6 +217,14 @@ mod tests {
         assert_eq!(later.steal_fraction_since(start), Some(0.25));
         assert_eq!(start.steal_fraction_since(start), None);
         assert_eq!(ticks("").or(ticks("cpu  1 2 3\n")).or(ticks("intr 3\n")), None);
+    }
+
+    #[test]
+    fn only_the_processors_that_may_be_used_count() {
+        let stat = "cpu  90 0 0 210 0 0 0 0\ncpu0 80 0 0 20 0 0 0 0\ncpu1 10 0 0 90 0 0 0 0\ncpu2 0 0 0 100 0 0 0 0\n";
+        let of =
+            |processors| CpuTicks::of_processors(stat, processors).map(|ticks| (ticks.busy, ticks.total));
+        assert_eq!([of(&[0]), of(&[1, 2])], [Some((80, 100)), Some((10, 200))]);
     }
 
     #[test]

@@ -12,13 +12,12 @@ use std::{
 use hdrhistogram::Histogram;
 use qlab_report::Quantiles;
 use rustix::{
-    process::{Resource, getrlimit},
+    process::{PidfdFlags, Resource, getpid, getrlimit, pidfd_open},
     time::{
         Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
         timerfd_settime,
     },
 };
-use socket2::SockRef;
 
 use crate::common::clock::Stopwatch;
 
@@ -33,25 +32,9 @@ const FILE_BLOCKS: usize = 1024;
 /// How far ahead a timer is set.
 const TIMER_AHEAD: Duration = Duration::from_millis(1);
 
-/// Bytes of receive buffer that the kernel grants for a request of `requested` bytes.
-pub(super) fn receive_buffer_bytes(requested: usize) -> io::Result<usize> {
-    let socket = udp_socket()?;
-    let socket = SockRef::from(&socket);
-    socket.set_recv_buffer_size(requested)?;
-    Ok(granted(socket.recv_buffer_size()?))
-}
-
-/// Bytes of send buffer that the kernel grants for a request of `requested` bytes.
-pub(super) fn send_buffer_bytes(requested: usize) -> io::Result<usize> {
-    let socket = udp_socket()?;
-    let socket = SockRef::from(&socket);
-    socket.set_send_buffer_size(requested)?;
-    Ok(granted(socket.send_buffer_size()?))
-}
-
-/// Linux doubles the requested size, for its own bookkeeping, and reports the double.
-fn granted(reported: usize) -> usize {
-    if cfg!(target_os = "linux") { reported / 2 } else { reported }
+/// Opens a handle of this process, as is done for each replica.
+pub(super) fn process_handle() -> io::Result<()> {
+    Ok(pidfd_open(getpid(), PidfdFlags::empty()).map(drop)?)
 }
 
 /// Datagrams in one system call: sent (GSO), received (GRO).
@@ -157,11 +140,5 @@ mod tests {
     fn a_probe_returns_the_error_of_the_operating_system() {
         assert!(sample(|_| Err(io::ErrorKind::StorageFull.into())).is_err());
         assert!(fdatasync_ns(Path::new("/proc/none")).is_err());
-    }
-
-    #[test]
-    fn the_kernel_grants_small_buffers() {
-        assert!(receive_buffer_bytes(8192).unwrap() >= 8192);
-        assert!(send_buffer_bytes(8192).unwrap() >= 8192);
     }
 }

@@ -24,6 +24,8 @@ use crate::run::plan::{Plan, Point};
 pub const LAUNCHER: &str = "ssh -o BatchMode=yes -o ConnectTimeout=8 -o ServerAliveInterval=2 {host}";
 /// What a launcher has in place of the name of a host machine.
 const PLACEHOLDER: &str = "{host}";
+/// Launchers that start at the same time. An SSH server, such as a jump host, begins to refuse logins at ten.
+const STARTS_MAX: usize = 8;
 
 /// Host machines, as the user describes them.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
@@ -54,6 +56,12 @@ fn default_launcher() -> String {
     LAUNCHER.to_owned()
 }
 
+/// The words of a launcher, split as a shell does.
+fn words(launcher: &str) -> anyhow::Result<Vec<String>> {
+    shlex::split(launcher)
+        .with_context(|| format!("the launcher {launcher:?} ends within quotes or after a backslash"))
+}
+
 impl Hosts {
     /// The host machines that `--hosts` names: a list of names, or a file that ends with `.toml`.
     pub fn parse(hosts: &str, launcher: Option<&str>) -> anyhow::Result<Self> {
@@ -75,6 +83,7 @@ impl Hosts {
             "the launcher {:?} does not contain {PLACEHOLDER}, which stands for the name of the host machine",
             self.launcher
         );
+        words(&self.launcher)?;
         ensure!(!self.host.is_empty(), "the hosts file names no host machine: add a table [[host]]");
         for (place, host) in self.host.iter().enumerate() {
             let name = &host.name;
@@ -119,13 +128,20 @@ impl Hosts {
     /// Starts an agent on every host machine. A failure names the host machine.
     pub fn connect(&self) -> anyhow::Result<Vec<Arc<Agent>>> {
         let program = std::fs::read("/proc/self/exe").context("cannot read this program")?;
-        let agents: Vec<_> = std::thread::scope(|scope| {
-            let start = |host| Agent::start(host, &self.launcher, &program);
-            let starts: Vec<_> = self.host.iter().map(|host| scope.spawn(move || start(host))).collect();
-            starts.into_iter().map(|start| start.join().expect("starting an agent does not panic")).collect()
-        });
-        let agents: Vec<Arc<Agent>> =
-            agents.into_iter().map(|agent| agent.map(Arc::new)).collect::<anyhow::Result<_>>()?;
+        let (launcher, mut agents) = (words(&self.launcher)?, Vec::new());
+        for hosts in self.host.chunks(STARTS_MAX) {
+            let started: Vec<_> = std::thread::scope(|scope| {
+                let start = |host| Agent::start(host, &launcher, &program);
+                let starts: Vec<_> = hosts.iter().map(|host| scope.spawn(move || start(host))).collect();
+                starts
+                    .into_iter()
+                    .map(|start| start.join().expect("starting an agent does not panic"))
+                    .collect()
+            });
+            for agent in started {
+                agents.push(Arc::new(agent?));
+            }
+        }
         let mut names = HashMap::new();
         for agent in &agents {
             if let Some(other) = names.insert(agent.address, &agent.name) {
@@ -173,6 +189,7 @@ mod tests {
         assert!(refusal("a,,b", None).contains("\"\" is no name"));
         assert!(refusal("a,-oProxyCommand=x", None).contains("is no name"));
         assert!(refusal("a,b", Some("ssh")).contains("does not contain {host}"));
+        assert!(refusal("a,b", Some("ssh -o 'A=b {host}")).contains("ends within quotes"));
         assert!(refusal("missing.toml", None).contains("cannot read missing.toml"));
     }
 }

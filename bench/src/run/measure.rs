@@ -5,7 +5,7 @@ use std::time::Duration;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::run::{Moment, Outcome, Spec};
 use qlab_node::systems::Eventual;
-use qlab_report::{Freshness, Verdict};
+use qlab_report::{Freshness, Interference, Verdict};
 use tokio::sync::watch;
 
 use crate::common::clock::{Stopwatch, wait};
@@ -34,9 +34,8 @@ pub struct Measurement {
     pub clock_error_ns: Option<u64>,
     /// Resources that each replica used for the window; empty if the window was never reached, or if a replica was killed in it.
     pub used: Vec<Used>,
-    /// The share of a host machine's processor time that other programs used in the window, if the kernel reports it; of the busiest
-    /// host machine, if there are several.
-    pub foreign: Option<f64>,
+    /// What the kernels of the host machines did to the window.
+    pub interference: Interference,
     /// The course of each fault of the cell's schedule.
     pub strikes: Vec<Strike>,
     /// The verdict on correctness.
@@ -67,7 +66,7 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
     let why_full = if history_taker.is_some() { "the judge could not keep up" } else { "no more fit" };
     let loading = Spec { history_taker, settled: Some(is_settled), ..spec.clone() };
     let watch = |cluster: &mut Cluster, moment| watcher.watch(cluster, moment, live);
-    let Loaded { mut outcome, clock_error_ns, foreign: foreign_at_generators } = match point.has_load() {
+    let Loaded { mut outcome, clock_error_ns, interference: at_generators } = match point.has_load() {
         true => drive(&mut cluster, &generators, &loading, trial.interrupt, watch)?,
         false => idle(&mut cluster, &loading, trial.interrupt, watch)?,
     };
@@ -86,9 +85,14 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
     }
     let full = outcome.counters.full;
     remarks.extend((full > 0).then(|| format!("{full} writes were refused: {}", point.limit_of_stores())));
+    remarks.extend(
+        outcome.errors.iter().map(|(error, calls)| {
+            format!("{} answered {calls} calls with the error {error:?}", point.system)
+        }),
+    );
     let used = watcher.used();
     let Watcher { nemesis, probe, surroundings, comparison, .. } = watcher;
-    let conditions = surroundings.finish(foreign_at_generators)?;
+    let conditions = surroundings.finish(at_generators)?;
     remarks.extend(cluster.stop().err().map(|error| format!("{error:#}")));
 
     let mut strikes = nemesis.into_strikes();
@@ -104,7 +108,7 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
         outcome,
         clock_error_ns,
         used,
-        foreign: conditions.foreign,
+        interference: conditions.interference,
         strikes,
         judgement,
         freshness,

@@ -4,6 +4,7 @@ use std::fs;
 
 use rustix::process::getpid;
 
+use crate::common::cores::Cores;
 use crate::common::machine::CpuTicks;
 
 /// Ticks that may be counted as foreign by mistake, because the times of processes are rounded.
@@ -12,6 +13,7 @@ const ROUNDING_TICKS: u64 = 10;
 /// Processor time since the host machine started, in ticks.
 #[derive(Clone, Copy, Debug)]
 pub struct ProcessorTime {
+    /// Of the processors that this program may use.
     machine: CpuTicks,
     /// Of this process and its children, including children that have ended.
     own: u64,
@@ -20,7 +22,7 @@ pub struct ProcessorTime {
 impl ProcessorTime {
     /// Reads the present values; `None` if the kernel does not provide them.
     pub fn read() -> Option<Self> {
-        let machine = CpuTicks::parse(&fs::read_to_string("/proc/stat").ok()?)?;
+        let machine = CpuTicks::of_processors(&fs::read_to_string("/proc/stat").ok()?, &Cores::allowed())?;
         let stats = fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| {
             entry.file_name().to_str()?.parse::<u32>().ok()?;
             // A process may end at any time.

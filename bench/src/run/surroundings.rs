@@ -1,11 +1,12 @@
-//! What the figures of a measurement depend on besides its cluster: the clocks of the host machines, and the processor time that
-//! other programs use.
+//! What the figures of a measurement depend on besides its cluster: the clocks of the host machines, and what their kernels
+//! do to it.
 
 use qlab_clocks::sync::Interval;
+use qlab_report::Interference;
 
 use crate::run::cluster::Cluster;
 use crate::run::hosts::clock::{ClockWatches, Offsets};
-use crate::run::processors::ProcessorTime;
+use crate::run::interference::KernelCounters;
 use crate::run::trial::Trial;
 
 /// Watches the host machines of a measurement.
@@ -14,16 +15,15 @@ pub struct Surroundings {
     pub clocks: ClockWatches,
     /// Whether replicas or load generators run on this host machine. If not, it may be busy.
     is_used_here: bool,
-    processors: Option<ProcessorTime>,
-    foreign: Option<f64>,
+    at_start: Option<KernelCounters>,
+    interference: Interference,
 }
 
 /// The results.
 pub struct Conditions {
     clocks: Vec<Offsets>,
-    /// The share of processor time that other programs used in the window, on the busiest host machine; `None` if no kernel
-    /// reports it.
-    pub foreign: Option<f64>,
+    /// That of the window, on all host machines.
+    pub interference: Interference,
 }
 
 impl Surroundings {
@@ -32,30 +32,29 @@ impl Surroundings {
         Ok(Self {
             clocks: ClockWatches::start(if compares_clocks { trial.hosts } else { &[] })?,
             is_used_here: trial.hosts.is_empty() || trial.point.has_load() && trial.generators().are_here(),
-            processors: None,
-            foreign: None,
+            at_start: None,
+            interference: Interference::default(),
         })
     }
 
     /// The window begins.
     pub fn begin(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
-        self.processors = ProcessorTime::read().filter(|_| self.is_used_here);
+        self.at_start = self.is_used_here.then(KernelCounters::read);
         // Begins the period of the next such question.
-        cluster.fleet().map_or(Ok(()), |fleet| fleet.foreign_share().map(drop))
+        cluster.fleet().map_or(Ok(()), |fleet| fleet.interference().map(drop))
     }
 
     /// The window ends.
     pub fn end(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
-        let here = self.processors.and_then(|before| ProcessorTime::read()?.foreign_share_since(before));
-        let elsewhere = cluster.fleet().map_or(Ok(None), |fleet| fleet.foreign_share())?;
-        self.foreign = here.into_iter().chain(elsewhere).max_by(f64::total_cmp);
+        let here = self.at_start.map(|start| KernelCounters::read().since(start)).unwrap_or_default();
+        self.interference =
+            here.and(cluster.fleet().map(|fleet| fleet.interference()).transpose()?.unwrap_or_default());
         Ok(())
     }
 
-    /// `at_generators` is the share of other programs on the host machines of the load generators.
-    pub fn finish(self, at_generators: Option<f64>) -> anyhow::Result<Conditions> {
-        let foreign = self.foreign.into_iter().chain(at_generators).max_by(f64::total_cmp);
-        Ok(Conditions { clocks: self.clocks.finish()?, foreign })
+    /// `at_generators` is the interference on other host machines of the load generators.
+    pub fn finish(self, at_generators: Interference) -> anyhow::Result<Conditions> {
+        Ok(Conditions { clocks: self.clocks.finish()?, interference: self.interference.and(at_generators) })
     }
 }
 

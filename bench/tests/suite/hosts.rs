@@ -249,6 +249,24 @@ fn a_copy_of_the_program_does_not_replace_a_file() {
 }
 
 #[test]
+fn a_launcher_keeps_its_quoted_words_and_is_started_again_when_it_is_turned_away() {
+    let dir = ClusterDir::new();
+    let tried = dir.path().join("tried");
+    let script = format!(
+        "[ \"$1\" = 'ProxyCommand ssh -W' ] || exit 1; shift\n\
+         [ -e {0} ] || {{ touch {0}; echo 'kex_exchange_identification: Connection closed' >&2; exit 255; }}\n{LOGIN}",
+        tried.display()
+    );
+    let hosts = some_hosts(1, dir.path(), &script);
+    let launcher = format!("{} \"ProxyCommand ssh -W\" {{host}}", dir.path().join("launcher").display());
+    let flags = format!(
+        "run --system unreplicated --repeats 1 --warmup 100ms --measure 200ms --keys 10 --hosts {hosts}"
+    );
+    let output = qlab(&flags, &dir.path().join("out")).arg("--launcher").arg(launcher).output().unwrap();
+    assert!(output.status.success() && tried.exists(), "{}", text(&output.stderr));
+}
+
+#[test]
 fn a_lost_host_machine_ends_the_run_with_its_name() {
     let dir = ClusterDir::new();
     let hosts = hosts(dir.path(), LOGIN);

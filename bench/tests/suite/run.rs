@@ -357,3 +357,28 @@ fn a_replica_whose_port_is_in_use_reports_this_and_ends() {
     assert_eq!(output.status.code(), Some(1));
     assert!(text(&output.stdout).contains("is the port in use?"), "{}", text(&output.stdout));
 }
+
+#[test]
+fn journals_in_memory_and_the_limits_of_the_host_machine_are_said_and_stored() {
+    let _turn = ClusterDir::new();
+    let out = tempfile::tempdir_in("/dev/shm").unwrap();
+    let printed =
+        run("--system unreplicated --keys 10 --load open:500 --warmup 100ms --measure 200ms", out.path());
+    let run_dir = std::path::Path::new(printed["run_dir"].as_str().unwrap());
+    let stored = qlab_report::Run::read(run_dir).unwrap();
+    let said = "fdatasync reaches no disk";
+    assert!(stored.manifest.remarks.iter().any(|remark| remark.contains(said)), "{:?}", stored.manifest);
+    assert!(std::fs::read_to_string(run_dir.join("report.html")).unwrap().contains(said));
+    assert!(stored.manifest.machine.limits.receive_buffer_bytes > Some(0));
+    assert!(stored.cells[0].interference.dropped_datagrams.is_some());
+}
+
+#[test]
+#[ignore = "needs etcd in the path, and writes 3 GB"]
+fn etcd_stores_more_than_its_default_quota() {
+    let out = ClusterDir::new();
+    let flags = "--system etcd --replicas 1 --value-bytes 131072 --keys 100 --load open:600/constant --warmup 1s --measure 32s";
+    let printed = run(flags, out.path());
+    let cell = &printed["cells"][0];
+    assert!(cell["judged_ops"].as_u64() > Some(18_000) && cell["unknown"] == 0, "{cell}");
+}

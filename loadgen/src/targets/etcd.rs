@@ -7,8 +7,9 @@
 //!
 //! etcd executes a command each time it receives it, so writes without an answer are never sent again: their outcome is unknown. The
 //! same holds for a write that etcd answers with an error, unless the error says that the request was not accepted. Errors that
-//! leave the outcome open are dropped, and the command is given up after its timeout.
+//! leave the outcome open are counted in [`Errors`], and the command is given up after its timeout.
 
+mod errors;
 mod leader;
 mod message;
 
@@ -30,6 +31,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
+pub use self::errors::Errors;
 use self::leader::Leader;
 use self::message::Method;
 use super::links::{Connections, Links, Reach, Redial};
@@ -63,6 +65,12 @@ impl Etcd {
     pub fn start(members: Vec<SocketAddr>, links: usize) -> io::Result<Self> {
         // The only place that a connection can dial is the leader, whichever member that is.
         Ok(Self { links: Links::start(Calls::new(members, links), 1, links, Redial::Same, Reach::Near)? })
+    }
+
+    /// The errors of its connections, also those that happen later.
+    #[must_use]
+    pub fn errors(&self) -> Errors {
+        self.links.connections.errors.clone()
     }
 }
 
@@ -102,6 +110,7 @@ struct Calls {
     reports: mpsc::Receiver<Report>,
     reporting: mpsc::Sender<Report>,
     received: Vec<Report>,
+    errors: Errors,
 }
 
 #[derive(Debug, Default)]
@@ -147,6 +156,7 @@ impl Calls {
             reports,
             reporting,
             received: Vec::new(),
+            errors: Errors::default(),
         }
     }
 }
@@ -160,9 +170,10 @@ impl Connections for Calls {
             // Sending fails only when the target has been dropped, which also ends this task.
             async move { _ = reporting.send(Report { link, generation, what }).await }
         };
+        let errors = self.errors.clone();
         let task = tokio::spawn(async move {
-            let Err(end) = serve(leader, &report).await;
-            tracing::debug!(link, %end, "connection ended");
+            let Err(end) = serve(leader, errors.clone(), &report).await;
+            errors.note_connection(end.to_string());
             report(What::Down).await;
         });
         self.connections[link] = Connection { generation, sender: None, _task: Some(AbortOnDrop(task)) };
@@ -221,13 +232,14 @@ enum End {
 /// Connects to the leader, and reports answers until the connection ends or another member leads.
 async fn serve<F: Future<Output = ()>>(
     mut leader: watch::Receiver<Leader>,
+    errors: Errors,
     report: impl Fn(What) -> F,
 ) -> Result<Infallible, End> {
     let member = leader::successor(&mut leader, None).await?;
     let (http, connection) = connect(member).await?;
     let (answering, mut answers) = mpsc::channel(ANSWERS_MAX);
     let uris = Method::ALL.map(|method| uri(member, method.path()));
-    report(What::Up(Box::new(Sender { http, uris, answering }))).await;
+    report(What::Up(Box::new(Sender { http, uris, answering, errors }))).await;
     let mut connection = pin!(connection);
     let mut successor = pin!(leader::successor(&mut leader, Some(member)));
     loop {
@@ -272,6 +284,7 @@ struct Sender {
     /// One URI for each method.
     uris: [Uri; 3],
     answering: mpsc::Sender<Bytes>,
+    errors: Errors,
 }
 
 impl Sender {
@@ -319,15 +332,14 @@ impl Sender {
 
     fn start(&self, call: Call, message: Bytes) {
         let (http, uri) = (self.http.clone(), self.uris[call.method as usize].clone());
-        let answering = self.answering.clone();
+        let (answering, errors) = (self.answering.clone(), self.errors.clone());
         tokio::spawn(async move {
             match exchange(http, uri, message).await {
-                // Sending fails only if the connection has been given up.
-                Ok(reply) => {
-                    if let Some(answer) = call.answer(&reply) {
-                        let _ = answering.send(answer).await;
-                    }
-                }
+                Ok(reply) => match call.answer(&reply) {
+                    // Sending fails only if the connection has been given up.
+                    Some(answer) => _ = answering.send(answer).await,
+                    None => errors.note_answer(reply.error()),
+                },
                 Err(error) => tracing::debug!(%error, "call failed"),
             }
         });
@@ -358,6 +370,18 @@ struct Reply {
     /// etcd's message about the status.
     reason: Bytes,
     message: BytesMut,
+}
+
+impl Reply {
+    /// What is wrong with a reply that gives no answer.
+    fn error(&self) -> String {
+        let [status, reason] = [&self.status, &self.reason].map(|text| String::from_utf8_lossy(text));
+        if reason.is_empty() {
+            format!("a reply with status {status} that cannot be read")
+        } else {
+            reason.into_owned()
+        }
+    }
 }
 
 async fn exchange(http: SendRequest<Bytes>, uri: Uri, message: Bytes) -> Result<Reply, h2::Error> {
@@ -407,10 +431,7 @@ impl Call {
                 Method::Range => Some(self.found(message::range_response(&reply.message)?)),
             },
             RESOURCE_EXHAUSTED if reply.reason == TOO_MANY_REQUESTS => Some(self.refused()),
-            _ => {
-                tracing::debug!(status = ?reply.status, reason = ?reply.reason, "etcd answered with an error");
-                None
-            }
+            _ => None,
         }
     }
 

@@ -70,3 +70,4 @@ pub use quic::Reference;
 pub use roster::{ReplicaEntry, Role, Roster, RosterError};
 pub use socket::Socket;
 pub use tls::TlsError;
+pub use tuning::{SOCKET_BUFFER_BYTES, STREAM_WINDOW_BYTES};

@@ -31,7 +31,7 @@ use crate::admission::Limit;
 
 /// Kernel buffers of the UDP socket, for each direction. With the default of 208 KiB a burst causes loss, and loss causes
 /// congestion collapse: throughput falls to a seventh in bulk and to a twentieth in small frames.
-pub(crate) const SOCKET_BUFFER_BYTES: usize = 4 << 20;
+pub const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 
 /// Size of datagrams on loopback. Ten of them (what quinn passes to one GSO call) must stay under 65,507 bytes. Otherwise the
 /// kernel refuses the call, quinn takes this for a failed MTU probe, and the whole batch is lost without an error.
@@ -45,8 +45,9 @@ const _: () = assert!(LOOPBACK_MTU_BYTES as usize * 10 < 65_507);
 /// Initial congestion window. A cluster's links have a short delay and a high bandwidth. With a smaller window, benchmarks would
 /// measure slow start.
 const INITIAL_WINDOW_BYTES: u64 = 8 << 20;
-/// Unread bytes that one stream may hold at the receiver: several of the largest frames.
-const STREAM_WINDOW_BYTES: u32 = 4 << 20;
+/// Unread bytes that one stream may hold at the receiver: several of the largest frames. A stream carries at most so many in a
+/// round trip.
+pub const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// Unread bytes that one connection may hold at the receiver. With `Options::clients_max` this bounds the memory of all
 /// connections.
 const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;

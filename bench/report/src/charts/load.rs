@@ -10,7 +10,7 @@ use super::{
 use crate::{
     Cell,
     capacity::{Capacity, capacities, series},
-    layout::{Layout, number},
+    layout::{Entry, Layout, number},
     numbers::{ABSENT, count, nanoseconds},
     ratios::Metric,
 };
@@ -29,7 +29,10 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     };
     let row = |rate: u64| {
         let at_rate = |line: &Line<'_>| line.points.iter().find(|point| point.x as u64 == rate).map(latency);
-        let entries = lines.iter().map(|line| number(at_rate(line).unwrap_or_else(|| ABSENT.to_owned())));
+        let entries = lines.iter().map(|line| Entry {
+            detail: failures(cells, line, rate),
+            ..number(at_rate(line).unwrap_or_else(|| ABSENT.to_owned()))
+        });
         iter::once(number(count(rate as f64))).chain(entries).collect()
     };
     let doubts =
@@ -42,6 +45,20 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
              measurements at that rate{doubts}"
         ),
     })
+}
+
+/// The operations without a result in the measurements behind a point, in words; empty if there are none.
+fn failures(cells: &[Cell], line: &Line<'_>, rate: u64) -> String {
+    let is_behind = |cell: &&Cell| {
+        cell.system == line.system
+            && series(cell).as_ref() == Some(&line.cell)
+            && cell.fault_schedule.is_none()
+            && cell.offered_per_s.is_some_and(|offered| offered as u64 == rate)
+    };
+    match cells.iter().filter(is_behind).map(Cell::failed).sum::<u64>() {
+        0 => String::new(),
+        failed => format!("{} failed", count(failed as f64)),
+    }
 }
 
 /// The chart of a latency of the systems whose rates vary, as SVG; `None` if there are none.
@@ -101,5 +118,12 @@ mod tests {
     fn a_run_with_one_rate_has_no_chart() {
         assert!(draw(&[at("raft", 1_000.0), cell_of("raft", 1, 1.0)], Metric::P50).unwrap().is_none());
         assert!(draw(&[], Metric::P50).unwrap().is_none());
+    }
+
+    #[test]
+    fn a_rate_shows_its_failed_operations() {
+        let at = |rate, unknown| Cell { unknown, ..crate::testing::searched(rate, 5) };
+        let table = layout(&[at(1_000.0, 0), at(2_000.0, 12)]).unwrap();
+        assert_eq!([&table.rows[0][1].detail, &table.rows[1][1].detail], ["", "12 failed"]);
     }
 }

@@ -12,8 +12,8 @@ use proptest::{collection, option, prelude::*, sample};
 
 use crate::{
     Cell, Clock, Code, Convergence, CpuByRole, Design, Durability, FaultEffect, Freshness, Gossip, Health,
-    LatencyKind, LatencyRecord, Machine, Manifest, Quantiles, Quartet, Reason, RunWriter, Slice, Status,
-    Validity, Verdict,
+    Interference, LatencyKind, LatencyRecord, Machine, Manifest, Quantiles, Quartet, Reason, RunWriter,
+    Slice, Status, Validity, Verdict,
     capacity::{OBJECTIVE, name_at},
     manifest::{FORMAT, Summary},
     ratios::FLOOR,
@@ -54,6 +54,7 @@ pub(crate) fn cell() -> Cell {
         service_ns: latency,
         visible_ns: Quantiles::default(),
         convergence: Convergence::default(),
+        interference: Interference::default(),
         lag_ns: Quantiles {
             p50: Some(0),
             p90: Some(0),
@@ -225,6 +226,11 @@ pub(crate) fn any_cell() -> impl Strategy<Value = Cell> {
                 after_fault_ns: latency[4].max,
                 overwritten: rates.4,
             },
+            interference: Interference {
+                foreign_share: rates.3,
+                throttled_ns: latency[0].p90,
+                dropped_datagrams: latency[0].max,
+            },
             freshness: Freshness {
                 promise: rest.1.map(|_| "no lost update".into()),
                 stale: rates.3,
@@ -324,6 +330,7 @@ pub(crate) fn manifest(plan: &str) -> Manifest {
         echo: None,
         design: Design::default(),
         summary: Summary::default(),
+        remarks: Vec::new(),
         files: BTreeMap::new(),
         supersedes: None,
         withdrawn: None,

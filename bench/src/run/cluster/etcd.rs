@@ -14,14 +14,22 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 
 use crate::common::clock::{Stopwatch, wait};
-use crate::common::folder;
 use crate::common::interrupt::Interrupt;
+use crate::common::{folder, machine};
 use crate::run::cluster::used::Used;
 
 /// Longest time until a member accepts clients.
 const START_TIME_MAX: Duration = Duration::from_secs(30);
-/// Longest time that a member may take to report its status.
-const STATUS_TIME_MAX: Duration = Duration::from_millis(20);
+/// Longest time that a member under load may take to report its status.
+const STATUS_TIME_MAX: Duration = Duration::from_secs(1);
+/// The same for a member that starts. It accepts connections long before it answers, and faults must not wait for it.
+const STARTING_STATUS_TIME_MAX: Duration = Duration::from_millis(20);
+/// etcd's default quota of storage. It keeps every revision of a key, so a long or heavy load exceeds this.
+const QUOTA_BYTES_MIN: u64 = 2 << 30;
+/// A member reserves as much address space as its quota.
+const QUOTA_BYTES_MAX: u64 = 64 << 30;
+/// The only variable of etcd that is passed on: without it, some versions do not start on Arm.
+const UNSUPPORTED_ARCH: &str = "ETCD_UNSUPPORTED_ARCH";
 
 /// Members of one cluster. Dropping it kills them.
 pub struct EtcdCluster {
@@ -33,6 +41,7 @@ pub struct EtcdCluster {
     clients: Vec<SocketAddr>,
     program: PathBuf,
     dir: PathBuf,
+    quota_bytes: u64,
 }
 
 /// The version of the installed program `etcd`, such as `3.5.30`; `None` if there is none.
@@ -44,7 +53,7 @@ pub fn version() -> Option<String> {
 }
 
 impl EtcdCluster {
-    /// Starts `members` members with etcd's default settings, each with its data under `dir`. `program` is this one; its verb
+    /// Starts `members` members with etcd's default settings but for its quota, each with its data under `dir`. `program` is this one; its verb
     /// `die-with-parent` makes the members end when this process does.
     pub fn start(
         members: usize,
@@ -57,7 +66,10 @@ impl EtcdCluster {
         let (peers, clients) = addresses.split_at(members);
         let (peers, clients, program) = (peers.to_vec(), clients.to_vec(), program.to_owned());
         let serving = vec![true; members];
-        let mut cluster = Self { members: Vec::new(), serving, peers, clients, program, dir };
+        // Half of the disk is left for the members' logs, and for other programs.
+        let share_bytes = machine::free_disk_bytes(&dir).unwrap_or_default() / 2 / members as u64;
+        let quota_bytes = share_bytes.clamp(QUOTA_BYTES_MIN, QUOTA_BYTES_MAX);
+        let mut cluster = Self { members: Vec::new(), serving, peers, clients, program, dir, quota_bytes };
         for member in 0..members {
             let process = cluster.spawn(member)?;
             cluster.members.push(Some(process));
@@ -79,7 +91,8 @@ impl EtcdCluster {
 
     /// Number and leader of every member that serves.
     pub fn statuses(&self) -> Vec<Status> {
-        let report = |(node, client): (u16, &SocketAddr)| Some((node, report(*client).ok()?));
+        let report =
+            |(node, client): (u16, &SocketAddr)| Some((node, report(*client, STATUS_TIME_MAX).ok()?));
         let serving = (0..).zip(&self.clients).filter(|(node, _)| self.serving[usize::from(*node)]);
         let reports: Vec<(u16, Report)> = serving.filter_map(report).collect();
         let number = |id: &str| {
@@ -110,7 +123,7 @@ impl EtcdCluster {
 
     /// Whether a restarted member serves.
     pub fn restarted(&mut self, member: usize) -> bool {
-        self.serving[member] = report(self.clients[member]).is_ok();
+        self.serving[member] = report(self.clients[member], STARTING_STATUS_TIME_MAX).is_ok();
         self.serving[member]
     }
 
@@ -158,7 +171,8 @@ impl EtcdCluster {
         let mut command = Command::new(&self.program);
         // Removes settings from the environment, so that etcd uses its defaults.
         let inherited = std::env::vars_os().map(|(name, _)| name);
-        let settings = inherited.filter(|name| name.to_string_lossy().starts_with("ETCD_"));
+        let settings =
+            inherited.filter(|name| name.to_string_lossy().starts_with("ETCD_") && name != UNSUPPORTED_ARCH);
         settings.for_each(|name| _ = command.env_remove(name));
         command
             .args(["die-with-parent", "etcd"])
@@ -170,6 +184,7 @@ impl EtcdCluster {
                 "--initial-cluster-state",
                 "new",
             ])
+            .args(["--quota-backend-bytes", &self.quota_bytes.to_string()])
             .arg("--data-dir")
             .arg(self.dir.join(format!("member-{member}")))
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
@@ -210,9 +225,9 @@ struct Header {
 }
 
 /// The report of a member; an error if it does not serve clients. Clients of the load ask the same, but asynchronously.
-fn report(client: SocketAddr) -> std::io::Result<Report> {
+fn report(client: SocketAddr, timeout: Duration) -> std::io::Result<Report> {
     let mut stream = TcpStream::connect(client)?;
-    stream.set_read_timeout(Some(STATUS_TIME_MAX))?;
+    stream.set_read_timeout(Some(timeout))?;
     let request =
         format!("POST /v3/maintenance/status HTTP/1.0\r\nHost: {client}\r\nContent-Length: 2\r\n\r\n{{}}");
     stream.write_all(request.as_bytes())?;

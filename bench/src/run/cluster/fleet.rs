@@ -15,6 +15,7 @@ use qlab_node::clock::Oscillator;
 use qlab_node::config::Config;
 use qlab_node::control::{Observation, Order, Report, Status};
 use qlab_node::keys::Credentials;
+use qlab_report::Interference;
 use qlab_transport::{Identity, Roster};
 
 use self::configurations::configurations;
@@ -83,8 +84,8 @@ pub struct Fleet {
     reports: Receiver<agent::Report>,
     /// Why folders of host machines could not be removed, for each that has tried.
     removals: Vec<Option<String>>,
-    /// Shares of processor time used by other programs, as other host machines have reported them since they were asked.
-    foreign_shares: Vec<Option<f64>>,
+    /// What other host machines have reported since they were asked.
+    interferences: Vec<Interference>,
     /// The replicas report the versions of one key in so many; of none if it is 0.
     tracked_one_in: u32,
     /// Number of replicas, the last ones, that clients are not told of.
@@ -162,7 +163,7 @@ impl Fleet {
             credentials,
             reports,
             removals: Vec::new(),
-            foreign_shares: Vec::new(),
+            interferences: Vec::new(),
             tracked_one_in: 0,
             hidden: 0,
         };
@@ -333,22 +334,21 @@ impl Fleet {
         self.replicas.iter().position(has_ended).map_or(Ok(()), |node| Err(self.exit_error(node)))
     }
 
-    /// The largest share of processor time that other programs have used since the last call on another host machine of the replicas;
-    /// `None` if all replicas run on this one.
-    pub fn foreign_share(&mut self) -> anyhow::Result<Option<f64>> {
-        self.foreign_shares.clear();
+    /// The interference on the other host machines of the replicas since the last call; none if all replicas run on this one.
+    pub fn interference(&mut self) -> anyhow::Result<Interference> {
+        self.interferences.clear();
         let others = self.hosts.iter().filter_map(|host| match host {
             Host::There(agent) => Some(agent),
             Host::Here(_) => None,
         });
-        let asked = others.map(|agent| agent.carry_out(&agent::Order::ForeignShare)).count();
+        let asked = others.map(|agent| agent.carry_out(&agent::Order::Interference)).count();
         let waited = Stopwatch::start();
-        while self.foreign_shares.len() < asked {
+        while self.interferences.len() < asked {
             self.expect_alive()?;
             anyhow::ensure!(waited.elapsed() < ANSWER_TIME_MAX, "a host machine has not answered in time");
             self.receive(WATCH_INTERVAL);
         }
-        Ok(self.foreign_shares.iter().copied().flatten().max_by(f64::total_cmp))
+        Ok(self.interferences.iter().copied().fold(Interference::default(), Interference::and))
     }
 
     /// Keeps the processors of all host machines busy, with this many threads on each, until the cluster ends.
@@ -529,7 +529,7 @@ impl Fleet {
                 let replicas = self.replicas.iter_mut().filter(|replica| Some(replica.host) == place);
                 replicas.for_each(|replica| replica.end = Some(how.clone()));
             }
-            agent::Report::ForeignShare(share) => self.foreign_shares.push(share),
+            agent::Report::Interference(interference) => self.interferences.push(interference),
             // These answer orders that the fleet does not give.
             agent::Report::Ready { .. }
             | agent::Report::Probed(_)

@@ -28,14 +28,21 @@ const END_TIME_MAX: Duration = Duration::from_secs(7);
 /// Lines of a launcher's error messages that are shown.
 const LINES_SHOWN: usize = 3;
 /// Advice for the error messages of launchers, shells and agents that contain these words; the first match counts.
-const ADVICE: [(&str, &str); 13] = [
+const ADVICE: [(&str, &str); 14] = [
+    (
+        TURNED_AWAY,
+        "an SSH server on the way refuses logins for now: raise its MaxStartups, or try again later",
+    ),
     (
         "GLIBC_",
         "its C library is too old for this program: build quorumlab on that host machine, and start it there",
     ),
     ("Permission denied (", "add your key to its authorized_keys, or load it with ssh-add"),
     ("Host key verification failed", "connect to it once with ssh, to check and accept its key"),
-    ("Connection refused", "start an SSH server there, or name its port in the launcher: ssh -p PORT {host}"),
+    (
+        "Connection refused",
+        "start an SSH server there, or name its port in the launcher: ssh -o BatchMode=yes -p PORT {host}",
+    ),
     ("timed out", "check that it runs, and that no firewall blocks connections to it"),
     (
         "Permission denied",
@@ -52,6 +59,10 @@ const ADVICE: [(&str, &str); 13] = [
     ("No route to host", "check its address, and that it runs"),
     ("No space left", "make space there, or name another folder in a hosts file"),
 ];
+/// What SSH says if a server has too many logins in progress.
+const TURNED_AWAY: &str = "kex_exchange_identification";
+/// Pauses before a launcher that was turned away is started again.
+const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
 const OTHER_PROCESSOR: &str =
     "it has another processor than this host machine: build quorumlab there, and start it there";
 /// Makes the shell of a host machine the agent.
@@ -70,6 +81,8 @@ pub struct Agent {
     pub machine: Machine,
     /// Memory and disk for its replicas.
     pub room: Room,
+    /// The longest round trip from another host machine that was measured.
+    longest_round_trip: Mutex<Duration>,
     launcher: Mutex<Child>,
     orders: Orders,
     reports: Reports,
@@ -90,7 +103,17 @@ struct Subscription {
 
 impl Agent {
     /// Starts the agent, after copying `program` to the host machine if necessary.
-    pub(super) fn start(host: &Host, launcher: &str, program: &[u8]) -> anyhow::Result<Self> {
+    pub(super) fn start(host: &Host, launcher: &[String], program: &[u8]) -> anyhow::Result<Self> {
+        for pause in RETRY_PAUSES {
+            match Self::start_once(host, launcher, program) {
+                Err(error) if error.to_string().contains(TURNED_AWAY) => wait(pause),
+                started => return started,
+            }
+        }
+        Self::start_once(host, launcher, program)
+    }
+
+    fn start_once(host: &Host, launcher: &[String], program: &[u8]) -> anyhow::Result<Self> {
         let name = &host.name;
         let mut connection = Connection::open(name, launcher)?;
         let ready = connection.start_agent(host, program);
@@ -110,6 +133,7 @@ impl Agent {
             probe_port,
             machine,
             room,
+            longest_round_trip: Mutex::default(),
             launcher: Mutex::new(launcher),
             orders,
             reports,
@@ -119,6 +143,16 @@ impl Agent {
     /// The address that answers probes.
     pub const fn probed(&self) -> SocketAddr {
         SocketAddr::new(self.address, self.probe_port)
+    }
+
+    /// The longest round trip from another host machine; zero before [`reach::check`](super::reach::check).
+    pub fn longest_round_trip(&self) -> Duration {
+        *lock(&self.longest_round_trip)
+    }
+
+    pub(super) fn note_round_trip(&self, round_trip: Duration) {
+        let mut longest = lock(&self.longest_round_trip);
+        *longest = round_trip.max(*longest);
     }
 
     /// Sends all further reports to `reports`.
@@ -171,11 +205,16 @@ struct Connection {
 
 impl Connection {
     /// Starts a shell on the host machine.
-    fn open(name: &str, launcher: &str) -> anyhow::Result<Self> {
-        let words: Vec<String> =
-            launcher.split_whitespace().map(|word| word.replace(PLACEHOLDER, name)).collect();
+    fn open(name: &str, launcher: &[String]) -> anyhow::Result<Self> {
+        let words: Vec<String> = launcher.iter().map(|word| word.replace(PLACEHOLDER, name)).collect();
         let [program, arguments @ ..] = &words[..] else { bail!("the launcher is empty") };
-        let mut launcher = Command::new(program)
+        let mut command = Command::new(program);
+        if std::env::var_os("SSH_ASKPASS").is_none() {
+            // A launcher cannot read from the terminal. With these, SSH fails with its reason instead of waiting for an answer,
+            // also without BatchMode and on the way to a jump host.
+            command.env("SSH_ASKPASS", "false").env("SSH_ASKPASS_REQUIRE", "force");
+        }
+        let mut launcher = command
             .args(arguments)
             .arg("sh")
             .stdin(Stdio::piped())
@@ -212,7 +251,7 @@ impl Connection {
             {
                 let address = host.address.map(IpAddr::from).or(address);
                 let address = address.context(
-                    "it has no default route, so its address is unknown: name the address in a hosts file",
+                    "it has no default route for IPv4, and IPv6 is not supported: name its IPv4 address in a hosts file",
                 )?;
                 return Ok((address, probe_port, *machine, room));
             }
@@ -230,7 +269,7 @@ impl Connection {
 
     fn line(&self, timeout: Duration) -> anyhow::Result<String> {
         self.lines.recv_timeout(timeout).map_err(|error| match error {
-            RecvTimeoutError::Timeout => anyhow!("no answer after {timeout:?}"),
+            RecvTimeoutError::Timeout => anyhow!("no answer after {timeout:?}: check that the launcher starts a command there without asking anything"),
             RecvTimeoutError::Disconnected => anyhow!("the agent could not be started"),
         })
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{bail, ensure};
+use anyhow::bail;
 use qlab_report::numbers::nanoseconds;
 
 use super::Agent;
@@ -36,14 +36,17 @@ fn paths(agents: &[Arc<Agent>]) -> impl Iterator<Item = anyhow::Result<Path>> {
     from_here.chain(between)
 }
 
-/// Fails if datagrams do not pass between two host machines.
+/// Fails if datagrams do not pass between two host machines. Each agent learns its longest round trip.
 pub fn check(agents: &[Arc<Agent>]) -> anyhow::Result<()> {
     for path in paths(agents) {
         let Path { from, to, round_trip } = path?;
-        ensure!(
-            round_trip.is_some(),
-            "no UDP datagram passes from {from} to {to} and back: open all UDP ports between the host machines, in both directions"
-        );
+        let Some(round_trip) = round_trip else {
+            bail!(
+                "no UDP datagram passes from {from} to {to} and back within two seconds: open all UDP ports between the host \
+                 machines, in both directions"
+            )
+        };
+        agents.iter().filter(|agent| agent.name == to).for_each(|agent| agent.note_round_trip(round_trip));
     }
     Ok(())
 }

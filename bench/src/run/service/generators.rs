@@ -15,6 +15,7 @@ use qlab_loadgen::history::{Kind, NEVER, Operation};
 use qlab_loadgen::recorder::{Recorder, Window};
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::share::Share;
+use qlab_report::Interference;
 use tokio::sync::watch;
 
 use crate::agent::generator::Load;
@@ -48,9 +49,8 @@ pub struct Loaded {
     pub outcome: Outcome,
     /// Largest error of a time in the history; `None` if all generators read the same clock.
     pub clock_error_ns: Option<u64>,
-    /// The share of processor time that other programs used in the window on the generators' host machines, the largest; `None` if
-    /// that is this one.
-    pub foreign: Option<f64>,
+    /// That of the window on the generators' host machines; none if that is this one.
+    pub interference: Interference,
 }
 
 impl Generators {
@@ -166,7 +166,7 @@ pub fn idle(
         watch(cluster, Some((moment, at_ns)))?;
     }
     let outcome = Outcome::empty(Recorder::new(window, window.len_ns()));
-    Ok(Loaded { outcome, clock_error_ns: None, foreign: None })
+    Ok(Loaded { outcome, clock_error_ns: None, interference: Interference::default() })
 }
 
 /// The results of all generators together, or the failure that has stopped them.
@@ -180,7 +180,7 @@ fn merge(results: Vec<anyhow::Result<Loaded>>) -> anyhow::Result<Loaded> {
     let merged = loaded.into_iter().flatten().reduce(|mut all, next| {
         all.outcome.merge(next.outcome);
         all.clock_error_ns = all.clock_error_ns.max(next.clock_error_ns);
-        all.foreign = all.foreign.into_iter().chain(next.foreign).max_by(f64::total_cmp);
+        all.interference = all.interference.and(next.interference);
         all
     });
     merged.context("there is no load generator")
@@ -199,7 +199,7 @@ fn offer_here(
         }
     };
     let outcome = load.offer(observe, stop)?;
-    Ok(Loaded { outcome, clock_error_ns: None, foreign: None })
+    Ok(Loaded { outcome, clock_error_ns: None, interference: Interference::default() })
 }
 
 /// Has the agent of another host machine offer a load.
@@ -218,7 +218,7 @@ fn offer_there(
     agent.subscribe(sender);
     agent.carry_out(&Order::Load(Box::new(load)));
     let (mut has_begun, mut is_stopped) = (false, false);
-    let (mut operations, mut foreign) = (Vec::new(), None);
+    let (mut operations, mut interference) = (Vec::new(), Interference::default());
     let mut outcome = loop {
         clock.update();
         if !has_begun && let Some(start_ns) = *start.borrow() {
@@ -235,11 +235,11 @@ fn offer_there(
         match reports.recv_timeout(EXCHANGE_INTERVAL) {
             Ok(Report::Moment { moment, now_ns }) => {
                 if matches!(moment, Moment::MeasureStart | Moment::MeasureEnd) {
-                    agent.carry_out(&Order::ForeignShare);
+                    agent.carry_out(&Order::Interference);
                 }
                 observe(moment, now_ns.wrapping_sub(ahead_ns));
             }
-            Ok(Report::ForeignShare(share)) => foreign = share,
+            Ok(Report::Interference(reported)) => interference = reported,
             Ok(Report::Operations(next)) => operations.push(next),
             Ok(Report::LoadEnded { outcome: Ok(outcome) }) => break *outcome,
             Ok(Report::LoadEnded { outcome: Err(reason) } | Report::Lost { reason, .. }) => {
@@ -255,7 +255,7 @@ fn offer_there(
     // With a single generator, all times are of one clock.
     let convert = |operation| offsets.as_ref().map_or(operation, |offsets| widened(operation, offsets));
     operations.map(convert).for_each(|operation| outcome.history.push(operation));
-    Ok(Loaded { outcome, clock_error_ns: offsets.map(|offsets| offsets.error_ns()), foreign })
+    Ok(Loaded { outcome, clock_error_ns: offsets.map(|offsets| offsets.error_ns()), interference })
 }
 
 /// The operation by this host machine's clock, with the longest duration that it can have had.

@@ -28,6 +28,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     });
     let has_outage = measured.strikes.is_empty() && point.is_service();
     let mut cell = Cell {
+        interference: measured.interference,
         gossip: measured.probed.gossip,
         clock: measured.probed.clock,
         verdict: measured.judgement.verdict,

@@ -74,7 +74,10 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
         (!facts.is_steady(), Reason::NotSteady),
         (failed > ERROR_SHARE_SUSPECT, Reason::Errors),
         (answered < SAMPLES_MIN, Reason::LowSamples),
-        (facts.measured.foreign.is_some_and(|share| share > FOREIGN_SHARE_MAX), Reason::MachineBusy),
+        (
+            facts.measured.interference.foreign_share.is_some_and(|share| share > FOREIGN_SHARE_MAX),
+            Reason::MachineBusy,
+        ),
         (clock_error(facts.measured).is_some() || has_vague_clocks(facts.measured), Reason::Clock),
         (facts.faults.iter().any(is_missed), Reason::FaultMissed),
         (matches!(verdict, Verdict::Unknown | Verdict::Unchecked), Reason::Unchecked),
@@ -279,9 +282,10 @@ mod tests {
                 handed_over_ns: None,
                 stopped: false,
                 next_value_id: 1,
+                errors: Default::default(),
             },
             used: Vec::new(),
-            foreign: None,
+            interference: Default::default(),
             strikes: strike_late_ns.map(strike).into_iter().collect(),
             judgement: Judgement {
                 witness: None,
@@ -467,7 +471,7 @@ mod tests {
     fn processor_time_of_other_programs_is_reported() {
         let with_foreign = |share| {
             let mut measured = measured(&[(200, 200); 12], None);
-            measured.foreign = Some(share);
+            measured.interference.foreign_share = Some(share);
             reasons(&measured)
         };
         assert_eq!(with_foreign(FOREIGN_SHARE_MAX), []);
