@@ -1,6 +1,6 @@
 //! Requests that wait for execution. Each client's requests are proposed in order of arrival, and clients take turns.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
 use qlab_kernel::Time;
@@ -26,7 +26,8 @@ pub(crate) enum Added {
 /// Requests that are not executed yet, with a limit in bytes for each client and in total.
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
-    known: BTreeMap<Digest, Known>,
+    /// Nothing may depend on the order of this map, or of `done_at`: it differs from run to run.
+    known: HashMap<Digest, Known>,
     /// Requests to propose, by client.
     queues: BTreeMap<u16, VecDeque<Digest>>,
     client_bytes: BTreeMap<u16, usize>,
@@ -37,7 +38,7 @@ pub(crate) struct Backlog {
     arrivals: VecDeque<(Time, Digest)>,
     /// Recently executed requests, oldest first. If peers relay them late, they are ignored.
     done: VecDeque<(Time, Digest)>,
-    done_at: BTreeMap<Digest, Time>,
+    done_at: HashMap<Digest, Time>,
 }
 
 #[derive(Debug)]
