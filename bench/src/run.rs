@@ -280,7 +280,8 @@ impl<'a> Runner<'a> {
             );
         }
         let remarks = measured.remarks.iter().cloned().chain(validity::remarks(&cell, &measured));
-        for remark in remarks.chain(conditions::of_row(&cell, trial.longest_round_trip())) {
+        let round_trip = hosts::reach::longest_round_trip(self.hosts, trial.point.placement.as_ref());
+        for remark in remarks.chain(conditions::of_row(&cell, round_trip)) {
             self.remark(format!("{step}: {remark}"));
         }
         Ok(())

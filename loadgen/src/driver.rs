@@ -85,7 +85,7 @@ pub struct DriverConfig {
     /// Id of the first value: sweeps write `first_value_id + key`, position p of the tape `first_value_id + keys + p`.
     pub first_value_id: u64,
     /// Time without an answer after which a command is sent again, to another replica. Under [`Retry::ReadsOnly`] only reads are
-    /// sent again, and over the same connection while a write waits there.
+    /// sent again, and over the same connection while a write waits there. The time in a long queue that moves does not count.
     pub timeout: Duration,
     /// Time without an answer after which a command is given up.
     pub give_up: Duration,
@@ -252,6 +252,10 @@ struct Link {
     moves: u32,
     /// Time of the last frame, or of the connection's start.
     last_frame_ns: u64,
+    /// When a command was last answered.
+    answered_ns: u64,
+    /// The latest time at which an answered command was sent.
+    answered_attempt_ns: u64,
 }
 
 /// The pure core of the load generator.
@@ -272,6 +276,7 @@ pub struct Driver {
     /// Sessions in which an operation of a closed loop ended.
     vacancies: Vec<usize>,
     outstanding: u64,
+    may_be_censored: bool,
     command_builder: CommandBuilder,
     /// The lock owners, if the load is on locks.
     lock_owners: Option<LockOwners>,
@@ -308,6 +313,7 @@ impl Driver {
             turn: 0,
             vacancies: Vec::new(),
             outstanding: 0,
+            may_be_censored: false,
             command_builder: CommandBuilder::new(
                 Values::new(config.values.clone(), config.seed),
                 config.contexts.then(Contexts::default),
@@ -325,6 +331,12 @@ impl Driver {
             results: Results::new(config.share),
             config,
         }
+    }
+
+    /// Whether an overdue command redirects its connection even while a long queue moves there: see
+    /// [`Target::may_censor`](crate::target::Target::may_censor).
+    pub const fn expect_censorship(&mut self, may_be_censored: bool) {
+        self.may_be_censored = may_be_censored;
     }
 
     /// Records the acknowledged writes of one key in `one_in`, for [`Recorder::tracked`].

@@ -110,6 +110,9 @@ pub struct Outcome {
     pub sightings: Option<Sightings>,
     /// Counters of the whole run.
     pub counters: Counters,
+    /// The counters when the window began.
+    #[serde(default)]
+    pub counters_before: Counters,
     /// Processor time of all generators inside the measured window, transport included.
     pub cpu_ns: u64,
     /// The same of the generator that used most.
@@ -136,6 +139,7 @@ impl Outcome {
             history: History::default(),
             sightings: None,
             counters: Counters::default(),
+            counters_before: Counters::default(),
             cpu_ns: 0,
             busiest_cpu_ns: 0,
             verified: false,
@@ -155,6 +159,7 @@ impl Outcome {
         self.recorder.merge(&other.recorder);
         self.history.append(other.history);
         self.counters.add(&other.counters);
+        self.counters_before.add(&other.counters_before);
         self.cpu_ns += other.cpu_ns;
         self.busiest_cpu_ns = self.busiest_cpu_ns.max(other.busiest_cpu_ns);
         self.verified &= other.verified;
@@ -202,13 +207,14 @@ pub async fn run<T: Target>(
     }
     let next_value_id = shell.driver.next_value_id();
     let sightings = shell.driver.take_sightings();
-    let handed_over_ns = shell.handed_over_ns;
+    let (handed_over_ns, counters_before) = (shell.handed_over_ns, shell.counters_before);
     let (recorder, history, counters) = shell.driver.into_results();
     Ok(Outcome {
         recorder,
         history,
         sightings,
         counters,
+        counters_before,
         cpu_ns,
         busiest_cpu_ns: cpu_ns,
         verified,
@@ -254,6 +260,7 @@ struct Shell<T> {
     history_operations_max: usize,
     history_taker: Option<Sender<Piece>>,
     handed_over_ns: Option<u64>,
+    counters_before: Counters,
 }
 
 impl<T: Target> Shell<T> {
@@ -281,6 +288,7 @@ impl<T: Target> Shell<T> {
         };
         let mut driver = Driver::new(config, spec.load, tape);
         driver.track(spec.tracked_one_in);
+        driver.expect_censorship(target.may_censor());
         Ok(Self {
             driver,
             target,
@@ -290,6 +298,7 @@ impl<T: Target> Shell<T> {
             history_operations_max: spec.history_operations_max,
             history_taker: spec.history_taker.clone(),
             handed_over_ns: None,
+            counters_before: Counters::default(),
         })
     }
 
@@ -388,6 +397,7 @@ impl<T: Target> Shell<T> {
         self.driver.begin_load(start_ns, window, nanoseconds(spec.slice));
         let mut stopped = self.offer(window.start_ns, stop).await?;
         let cpu_ns = thread_cpu_ns();
+        self.counters_before = *self.driver.counters();
         observe(Moment::MeasureStart, self.now_ns);
         if !stopped {
             stopped = self.measure(window, observe, stop).await?;

@@ -32,6 +32,11 @@ pub trait Target {
     /// Which commands without an answer may be sent again.
     fn retry(&self) -> Retry;
 
+    /// Whether a replica that answers may still ignore some commands on purpose. Only a redirect gets those executed.
+    fn may_censor(&self) -> bool {
+        false
+    }
+
     /// Number of connections. They are made by [`receive`](Self::receive) and announced by [`Event::Up`].
     fn links(&self) -> usize;
 

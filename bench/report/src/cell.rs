@@ -74,6 +74,15 @@ pub struct Cell {
     pub errors: u64,
     /// Operations whose outcome stays unknown: they timed out, or the end of the run cut them off.
     pub unknown: u64,
+    /// Commands that clients sent again, from the start of the window on.
+    #[serde(default)]
+    pub retries: Option<u64>,
+    /// Commands that a replica refused as busy in that time.
+    #[serde(default)]
+    pub refusals: Option<u64>,
+    /// Times that a connection left its replica for another one in that time.
+    #[serde(default)]
+    pub redirects: Option<u64>,
 
     /// Processor time of all processes per operation, in microseconds.
     pub cpu_us_per_op: Option<f64>,
@@ -400,7 +409,11 @@ impl Reason {
             "throughput changed or did not keep up with the load, or latency grew",
         ),
         (Self::Errors, "ERRORS", "too many operations failed"),
-        (Self::LowSamples, "LOW_SAMPLES", "fewer than 1,000 of the requests that were due in the window were answered"),
+        (
+            Self::LowSamples,
+            "LOW_SAMPLES",
+            "fewer than 1,000 of the requests that were due in the window were answered",
+        ),
         (Self::MachineBusy, "MACHINE_BUSY", "other programs used the host machine"),
         (Self::Clock, "CLOCK", "the clocks of several host machines are not known well enough"),
         (Self::FaultMissed, "FAULT_MISSED", "a fault did not happen as planned"),

@@ -137,6 +137,9 @@ const LATER_SINGLE: &[(&str, Names, Form, &str)] = &[
     ("foreign_share", &["interference", "foreign_share"], Form::Real, "share of the processor time that other programs used, 0 to 1, on the busiest host machine"),
     ("throttled_ns", &["interference", "throttled_ns"], Form::Count, "ns for which a quota of processor time stopped processes"),
     ("dropped_datagrams", &["interference", "dropped_datagrams"], Form::Count, "UDP datagrams that the kernels dropped because a socket's buffer was full"),
+    ("retries", &["retries"], Form::Count, "commands that clients sent again, from the start of the window on"),
+    ("refusals", &["refusals"], Form::Count, "commands that a replica refused as busy"),
+    ("redirects", &["redirects"], Form::Count, "times that a connection left its replica for another one"),
 ];
 
 /// Systems with their own columns, which appear only in runs that measure these systems.

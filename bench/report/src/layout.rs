@@ -60,6 +60,9 @@ const COLUMNS: &[(&str, Read)] = &[
     ("signatures\n/op", |row| figure(row, |cell| cell.signatures_per_op, count)),
     ("signatures\nexpected", |row| figure(row, |cell| cell.expected_signatures_per_op, count)),
     ("bytes\n/op", |row| spread(row.bytes_per_op, count)),
+    ("retries", |row| if_any(row, |cell| cell.retries)),
+    ("refusals", |row| if_any(row, |cell| cell.refusals)),
+    ("redirects", |row| if_any(row, |cell| cell.redirects)),
     // Decisions of single values, locks, and stale reads.
     ("round trips\n/decision", |row| figure(row, |cell| cell.round_trips_per_decision, count)),
     ("hand-off\np50", |row| figure(row, |cell| nanos(cell.hand_off_ns.p50), nanoseconds)),
@@ -363,6 +366,11 @@ fn over_floor(mut entry: Entry, over: Option<f64>) -> Entry {
 
 fn figure(row: &Row<'_>, value: fn(&Cell) -> Option<f64>, form: fn(f64) -> String) -> Entry {
     spread(row.spread(value), form)
+}
+
+/// A count that is usually 0. It is absent then, so that most tables do without its column.
+fn if_any(row: &Row<'_>, value: fn(&Cell) -> Option<u64>) -> Entry {
+    spread(row.spread(|cell| value(cell).map(|value| value as f64)).filter(|spread| spread.max > 0.0), count)
 }
 
 fn spread(spread: Option<Spread>, form: fn(f64) -> String) -> Entry {

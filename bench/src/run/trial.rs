@@ -9,7 +9,7 @@ use qlab_report::Cell;
 use crate::common::clock::milliseconds;
 use crate::common::interrupt::Interrupt;
 use crate::run::hosts::Agent;
-use crate::run::plan::{Fault, Placement, Plan, Point, Schedule, Slot, Subject};
+use crate::run::plan::{Fault, Plan, Point, Schedule, Slot, Subject};
 use crate::run::service::generators::Generators;
 
 /// One measurement, of a cluster of its own.
@@ -51,13 +51,6 @@ impl Trial<'_> {
             count,
             hosts: hosts.take(if self.point.is_study() { 0 } else { count as usize }).cloned().collect(),
         }
-    }
-
-    /// The longest round trip between two processes: that of the sites, and that of the host machines.
-    pub fn longest_round_trip(&self) -> Duration {
-        let emulated = self.point.placement.as_ref().map(Placement::longest_round_trip);
-        let real = self.hosts.iter().map(|agent| agent.longest_round_trip()).max();
-        emulated.unwrap_or_default() + real.unwrap_or_default()
     }
 
     /// Duration of the measurement.

@@ -165,8 +165,13 @@ impl Driver {
         let lane = self.sessions[number].lane(answer.session)?;
         let op = lane.take(sequence);
         let has_fresh = lane.has_fresh();
-        if op.is_none() {
-            self.results.counters.stale += 1;
+        match &op {
+            None => self.results.counters.stale += 1,
+            Some(op) => {
+                let link = &mut self.links[self.sessions[number].link];
+                link.answered_ns = link.last_frame_ns;
+                link.answered_attempt_ns = link.answered_attempt_ns.max(op.attempt_ns);
+            }
         }
         if has_fresh {
             // The window may have moved.

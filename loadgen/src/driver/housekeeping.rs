@@ -14,6 +14,9 @@ const HOUSEKEEPING_NS: u64 = 10_000_000;
 /// Shortest time after which a command of a sweep is given up. It is long, because one missing answer spoils the whole run.
 const SWEEP_GIVE_UP: Duration = Duration::from_secs(60);
 
+/// Outstanding operations from which a late answer may be due to the queue that they form.
+const QUEUE_MIN: u64 = 1024;
+
 /// What a check of a session's timeouts found.
 enum Overdue {
     /// A command has waited for the timeout.
@@ -30,6 +33,10 @@ impl Driver {
             let link = self.sessions[number].link;
             match self.expire(number, now_ns) {
                 None => {}
+                // Leaving a replica that works could lose the session, and with it the outcomes of all its writes.
+                Some(_) if !self.may_be_censored && self.is_moving_queue(link, now_ns) => {
+                    self.resend_parked(number, now_ns)
+                }
                 Some(Overdue::Timeout) if self.is_held(link) => self.resend_parked(number, now_ns),
                 Some(Overdue::GivenUp) if self.is_held(link) && !self.is_silent(link, now_ns) => {
                     self.resend_parked(number, now_ns);
@@ -113,6 +120,20 @@ impl Driver {
         }
     }
 
+    /// Whether many operations are outstanding, and this connection has answered one within the timeout.
+    fn is_moving_queue(&self, link: usize, now_ns: u64) -> bool {
+        self.outstanding >= QUEUE_MIN
+            && self.links[link].answered_ns + nanoseconds(self.config.timeout) > now_ns
+    }
+
+    /// Commands that were last sent over this connection before the returned time are overdue. In a queue that moves, a command
+    /// is overdue only once one that was sent a timeout later has overtaken it: sending it again would lengthen the queue.
+    fn timeout_before_ns(&self, link: usize, now_ns: u64) -> u64 {
+        let until_ns =
+            if self.is_moving_queue(link, now_ns) { self.links[link].answered_attempt_ns } else { now_ns };
+        until_ns.saturating_sub(nanoseconds(self.config.timeout))
+    }
+
     /// Parks commands that have waited for the timeout, and gives up those that have waited too long. Returns which of both
     /// happened. Writes that must not be sent twice are not parked: they go on waiting.
     fn expire(&mut self, number: usize, now_ns: u64) -> Option<Overdue> {
@@ -121,7 +142,7 @@ impl Driver {
             _ => self.config.give_up,
         };
         let give_up_before_ns = now_ns.saturating_sub(nanoseconds(give_up));
-        let timeout_before_ns = now_ns.saturating_sub(nanoseconds(self.config.timeout));
+        let timeout_before_ns = self.timeout_before_ns(self.sessions[number].link, now_ns);
         let writes_before_ns = match self.config.retry {
             Retry::SameNumber => timeout_before_ns,
             Retry::ReadsOnly => 0,

@@ -1,5 +1,8 @@
 //! The driver in simulated time, with a real store behind a network that loses and reorders messages.
 
+mod at_most_once;
+mod queues;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;

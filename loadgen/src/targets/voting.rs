@@ -156,6 +156,10 @@ impl<P: Prove> Target for Voting<P> {
         Retry::SameNumber
     }
 
+    fn may_censor(&self) -> bool {
+        true
+    }
+
     fn links(&self) -> usize {
         self.bundles.len()
     }

@@ -210,6 +210,10 @@ impl Protocol for GossipStore {
         Some(Content { ranges: vec![(0, self.registers.content())], in_transit: self.throttle.len() as u64 })
     }
 
+    fn backlog(&self) -> usize {
+        self.sessions.in_progress() + self.throttle.len()
+    }
+
     fn check(&self) {
         self.node.check();
         self.registers.check();

@@ -74,6 +74,12 @@ pub trait Protocol: Sized {
         None
     }
 
+    /// Number of clients' commands that wait at this replica; a request with several may count as one. While it is high, a host
+    /// reads no further requests, so that an overload waits at the clients and not among the replicas' own messages.
+    fn backlog(&self) -> usize {
+        0
+    }
+
     /// Panics if an invariant that concerns only this replica is violated.
     fn check(&self);
 }

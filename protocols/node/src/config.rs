@@ -56,6 +56,9 @@ pub struct Config {
     /// The distances to the other replicas and to clients, which `emulated_link` makes possible; by default all are near.
     #[serde(default)]
     pub distances: Distances,
+    /// The longest round trip within the cluster, emulated or real, in microseconds. The longer it is, the more commands may wait.
+    #[serde(default)]
+    pub round_trip_us: u64,
     /// Microseconds for which an idle replica looks for news before it sleeps. This saves the time of waking up, and keeps a
     /// processor busy.
     #[serde(default)]

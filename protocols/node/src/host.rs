@@ -73,6 +73,8 @@ pub(crate) struct Host<P: Protocol, T> {
     pub(crate) observations: Observations,
     /// Time for which the loop looks for news before it sleeps.
     pub(crate) spin: Duration,
+    /// The [backlog](Protocol::backlog) from which no further requests are read.
+    pub(crate) backlog_max: usize,
     /// The clock that the core reads.
     pub(crate) oscillator: Oscillator,
     /// Inputs that did not come from a connection.
@@ -106,6 +108,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
     /// Sends what the last burst has queued, then waits for an input, a deadline or an order. Returns the order, if there is one.
     fn wait(&mut self, arrivals: &mut Vec<Arrival>) -> Option<Order> {
         let began = clock::now();
+        self.endpoint.hold_clients(self.replica.driver().core().backlog() >= self.backlog_max);
         loop {
             self.endpoint.flush();
             self.endpoint.receive(arrivals, BURST_INPUTS_MAX);

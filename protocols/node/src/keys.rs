@@ -164,6 +164,7 @@ mod tests {
             hash_key: 0,
             emulated_link: false,
             distances: crate::config::Distances::default(),
+            round_trip_us: 0,
             spin_us: 0,
             oscillator: crate::clock::Oscillator::default(),
         }

@@ -32,6 +32,10 @@ use crate::{clock, keys, with_system};
 /// Bytes that may wait on a client's connection: requests at the client, and answers at the replica. A frame that finds the queue
 /// full is lost until the client retries.
 pub const CLIENT_QUEUE_BYTES: usize = 64 << 20;
+/// Commands that may wait at a replica whose peers are near. They fill several batches, and take far less time than a retry.
+const BACKLOG_MAX: usize = 2048;
+/// One more may wait for every so many microseconds of the round trip, so that the limit allows 200,000 commands per second.
+const BACKLOG_GAP_US: u64 = 5;
 /// Orders that may wait for the replica.
 const ORDERS_MAX: usize = 64;
 
@@ -115,6 +119,7 @@ fn serve<P: System>(
         counts: Status::default(),
         observations: Observations::default(),
         spin: Duration::from_micros(config.spin_us),
+        backlog_max: BACKLOG_MAX + (config.round_trip_us / BACKLOG_GAP_US) as usize,
         oscillator: config.oscillator,
         next: Vec::new(),
     };

@@ -85,6 +85,12 @@ pub struct Requests {
 }
 
 impl Requests {
+    /// Number of waiting requests.
+    #[must_use]
+    pub fn backlog(&self) -> usize {
+        self.writes.waiting.len() + self.reads.len()
+    }
+
     /// Adds a request. Refuses it as busy beyond `bytes_max` bytes of writes, and of reads, or `reads_max` reads.
     pub fn push<P: Protocol>(
         &mut self,

@@ -154,6 +154,10 @@ impl Protocol for CasPaxos {
         self.instances.counters()
     }
 
+    fn backlog(&self) -> usize {
+        self.sessions.in_progress()
+    }
+
     fn check(&self) {
         self.instances.check();
         assert_eq!(

@@ -149,6 +149,10 @@ impl Protocol for Paxos {
         self.instances.counters()
     }
 
+    fn backlog(&self) -> usize {
+        self.waiting
+    }
+
     fn check(&self) {
         self.instances.check();
         let attempts = &self.instances.attempts;

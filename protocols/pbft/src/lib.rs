@@ -335,6 +335,11 @@ impl Protocol for Pbft {
         ]
     }
 
+    fn backlog(&self) -> usize {
+        // A backup must go on reading: requests that the primary ignores start its timer.
+        if self.is_primary() { self.backlog.waiting() } else { 0 }
+    }
+
     fn check(&self) {
         invariant::check(self);
     }

@@ -167,6 +167,10 @@ impl Protocol for Abd {
         vec![("round_trips", self.round_trips), ("write_backs", self.write_backs)]
     }
 
+    fn backlog(&self) -> usize {
+        self.sessions.in_progress()
+    }
+
     fn check(&self) {
         invariant::check(self);
     }

@@ -266,6 +266,10 @@ impl Protocol for Dynamo {
         Some(qlab_kernel::eventual::Content { ranges, in_transit })
     }
 
+    fn backlog(&self) -> usize {
+        self.sessions.in_progress()
+    }
+
     fn check(&self) {
         invariant::check(self);
     }

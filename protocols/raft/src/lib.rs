@@ -185,6 +185,10 @@ impl Protocol for Raft {
         self.leader
     }
 
+    fn backlog(&self) -> usize {
+        if let Role::Leader(leader) = &self.role { leader.requests.backlog() } else { 0 }
+    }
+
     fn check(&self) {
         invariant::check(self);
     }

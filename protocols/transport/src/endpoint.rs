@@ -126,6 +126,7 @@ pub struct Endpoint {
     /// Connections with frames to read, in turn.
     readable_peers: VecDeque<(LinkId, NodeId)>,
     readable_clients: VecDeque<LinkId>,
+    holds_clients: bool,
 }
 
 impl Endpoint {
@@ -158,6 +159,7 @@ impl Endpoint {
             changes: VecDeque::new(),
             readable_peers: VecDeque::new(),
             readable_clients: VecDeque::new(),
+            holds_clients: false,
         })
     }
 
@@ -189,6 +191,11 @@ impl Endpoint {
         }
     }
 
+    /// While this is set, the frames of clients stay with QUIC. Those of peers still arrive.
+    pub const fn hold_clients(&mut self, holds: bool) {
+        self.holds_clients = holds;
+    }
+
     /// Queues a frame for a replica. Never waits: without a connection or room in the queue, the frame is dropped and counted.
     /// Protocols may ignore the error, because they retransmit what matters. `encode` runs at most once.
     pub fn send(
@@ -217,7 +224,8 @@ impl Endpoint {
 
     /// Blocks until there is something to [`receive`](Self::receive), `other` can be read, or `time_max` has passed.
     pub fn wait(&self, other: Option<BorrowedFd<'_>>, time_max: Duration) {
-        let has_frames = !self.readable_peers.is_empty() || !self.readable_clients.is_empty();
+        let has_frames =
+            !self.readable_peers.is_empty() || !self.holds_clients && !self.readable_clients.is_empty();
         if !has_frames && self.changes.is_empty() {
             let dials = self.dialers.iter().filter_map(Dialer::due);
             let dial = dials.min().map(|at| at.saturating_duration_since(clock()));
@@ -373,7 +381,8 @@ impl Endpoint {
     }
 
     fn read_clients(&mut self, burst: &mut Vec<Arrival>, end: usize) {
-        while burst.len() < end
+        while !self.holds_clients
+            && burst.len() < end
             && let Some(from) = self.readable_clients.pop_front()
         {
             let room = end - burst.len();

@@ -121,6 +121,10 @@ impl Protocol for Unreplicated {
         Some(self.me)
     }
 
+    fn backlog(&self) -> usize {
+        self.log.backlog()
+    }
+
     fn check(&self) {
         self.log.check(&self.config);
         assert!(self.images.index() <= self.log.executed(), "a snapshot must cover only executed entries");

@@ -45,6 +45,11 @@ impl Log {
         self.persisted.front().map(|entry| entry.lsn)
     }
 
+    /// Number of waiting requests, and of entries that are not durable.
+    pub(crate) fn backlog(&self) -> usize {
+        self.requests + self.persisted.len()
+    }
+
     /// Whether the window has room for another request.
     pub(crate) fn has_room(&self, batch: &Batch, config: &Config) -> bool {
         self.entries() < config.window_entries_max && self.bytes() + batch.len() <= config.window_bytes_max

@@ -9,6 +9,7 @@ use qlab_report::numbers::nanoseconds;
 use super::Agent;
 use crate::agent::{Order, Report, probe};
 use crate::doctor::{Check, Diagnosis};
+use crate::run::plan::Placement;
 
 /// The shortest round trip of a datagram between two host machines; `None` if none came back.
 struct Path {
@@ -49,6 +50,12 @@ pub fn check(agents: &[Arc<Agent>]) -> anyhow::Result<()> {
         agents.iter().filter(|agent| agent.name == to).for_each(|agent| agent.note_round_trip(round_trip));
     }
     Ok(())
+}
+
+/// The longest round trip between two processes: that of the host machines, and that of the sites.
+pub fn longest_round_trip(agents: &[Arc<Agent>], placement: Option<&Placement>) -> Duration {
+    let real = agents.iter().map(|agent| agent.longest_round_trip()).max();
+    real.unwrap_or_default() + placement.map(Placement::longest_round_trip).unwrap_or_default()
 }
 
 /// The diagnosis of each host machine, by its name.

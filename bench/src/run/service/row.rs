@@ -55,7 +55,7 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         measured.used.iter().map(of).sum::<Option<u64>>().filter(|_| !measured.used.is_empty())
     };
     let rate_per_s = trial.point.load.rate_per_s();
-    let counters = &measured.outcome.counters;
+    let (counters, counters_before) = (&measured.outcome.counters, &measured.outcome.counters_before);
     let operations_per_request = counters.operations_per_request();
     let quantiles = |kind: LatencyKind, histogram: &Histogram<u64>| {
         Quantiles::of_samples(&kind.stored(histogram), samples(histogram.len(), operations_per_request))
@@ -86,6 +86,9 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         freed_ns: quantiles(LatencyKind::Freed, &hand_overs.freed),
         errors: total.errors + total.unsent,
         unknown: total.unknown,
+        retries: Some(counters.retries - counters_before.retries),
+        refusals: Some(counters.busy - counters_before.busy),
+        redirects: Some(counters.redirects - counters_before.redirects),
         cpu_us_per_op: per_op((!measured.used.is_empty()).then_some(client_us + replicas_us)),
         cpu_us_per_op_by_role: CpuByRole {
             client: per_op(Some(client_us)),

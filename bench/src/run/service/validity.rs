@@ -276,6 +276,7 @@ mod tests {
                 history: History::default(),
                 sightings: None,
                 counters: Counters::default(),
+                counters_before: Counters::default(),
                 busiest_cpu_ns: 0,
                 cpu_ns: 0,
                 verified: true,

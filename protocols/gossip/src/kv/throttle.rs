@@ -1,4 +1,5 @@
-//! Client writes that wait while a peer answers but cannot keep up with an exchange. Reads never wait for a peer.
+//! Client writes that wait while a peer answers but cannot keep up with an exchange. Reads pass them, until so many wait
+//! that the host takes no further requests.
 //!
 //! The writes are kept and not refused, because a client would send a refused write again at once.
 

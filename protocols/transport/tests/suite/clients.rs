@@ -157,3 +157,18 @@ fn dialling_a_replica_that_is_not_listed_is_an_error() {
     let outcome = client.with(|endpoint| endpoint.dial(NodeId(9)));
     assert!(matches!(outcome, Err(DialError::UnknownNode(NodeId(9)))));
 }
+
+#[test]
+fn requests_wait_while_the_host_holds_its_clients() {
+    let mut cluster = TestCluster::new(1);
+    let mut host = cluster.start(0, Options::default());
+    let (client, link) = cluster.connect(0);
+    host.with(|endpoint| endpoint.hold_clients(true));
+    let counts = || host.with(|endpoint| endpoint.counts());
+    let before = counts().udp_bytes_in;
+    client.with(move |endpoint| endpoint.send(link, |sink| sink.put(&[7; 50_000])).unwrap());
+    eventually(|| counts().udp_bytes_in > before + 50_000);
+    assert_eq!(counts().client_frames_in, 0);
+    host.with(|endpoint| endpoint.hold_clients(false));
+    assert_eq!(host.request().1[..], [7; 50_000]);
+}

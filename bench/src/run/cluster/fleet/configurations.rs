@@ -9,6 +9,7 @@ use qlab_node::keys::{self, Credentials, PublicKey};
 use qlab_transport::Identity;
 
 use super::FleetSpec;
+use crate::run::hosts::reach::longest_round_trip;
 
 /// A configuration and a new identity for every replica, and the credentials that their client needs. `addresses` are those of the
 /// replicas' host machines.
@@ -48,6 +49,7 @@ pub(super) fn configurations(
         hash_key,
         emulated_link: spec.emulated_link,
         distances: distances(spec, node),
+        round_trip_us: longest_round_trip(&spec.hosts, spec.placement.as_ref()).as_micros() as u64,
         spin_us: spec.spin_us,
         oscillator: spec.oscillators.get(usize::from(node)).copied().unwrap_or_default(),
     });
