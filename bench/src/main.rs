@@ -158,7 +158,7 @@ fn report(cells: &[Cell]) -> String {
     let text: String = tables.map(|layout| console::table(&layout) + "\n").collect();
     match &doubts(&listed)[..] {
         "" if listed.len() < cells.len() => {
-            format!("{text}{}\n", qlab_report::manifest::Summary::of(cells).in_words())
+            format!("{text}{}\n", capacity::verdicts_in_words(cells))
         }
         "" => text,
         doubts => format!("{text}{doubts}\n"),

@@ -351,7 +351,7 @@ fn origin(run: &Run) -> String {
         manifest.plan,
         manifest.run,
         manifest.conditions(Machine::processors),
-        manifest.summary.in_words()
+        capacity::verdicts_in_words(&run.cells)
     )
 }
 
@@ -397,7 +397,7 @@ fn list(runs: &[Run]) -> Layout {
         };
         let machine = format!("`{}` {}", manifest.machine_key, manifest.machine.cpu_model);
         let names = [manifest.plan.clone(), format!("`{}`", manifest.run), machine];
-        names.into_iter().chain([status, manifest.summary.in_words()]).map(word).collect()
+        names.into_iter().chain([status, capacity::verdicts_in_words(&run.cells)]).map(word).collect()
     });
     let headings = ["plan", "run", "machine", "status", "verdicts and validity"].map(String::from).into();
     Layout { headings, rows: rows.collect(), caption: String::new() }

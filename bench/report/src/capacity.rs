@@ -3,8 +3,13 @@
 //! A rate passes if its history is correct, goodput follows the offered load, errors are rare, the load generator is not the
 //! bottleneck, and the latency and the time until writes are visible are within the objective and do not grow.
 
-use std::{collections::BTreeMap, fmt, str::FromStr};
+mod objective;
+mod steps;
 
+use std::collections::BTreeMap;
+
+pub use self::objective::Objective;
+pub use self::steps::verdicts_in_words;
 use crate::{
     Cell, FaultEffect, OVERLOAD_KIND, Reason, Verdict,
     fault_table::answered_per_s,
@@ -25,111 +30,6 @@ const LOAD_PART: &str = "load=";
 pub const SEARCH_PREFIX: &str = "capacity:";
 /// The part of a cell's name that marks a second measurement of the same rate.
 const AGAIN_PART: &str = "again";
-
-/// The quantiles that an objective can name, with their shares in thousandths.
-const QUANTILES: [(&str, u64); 4] = [("p50", 500), ("p90", 900), ("p99", 990), ("p99.9", 999)];
-/// Units of time, with their nanoseconds.
-const UNITS: [(&str, u64); 3] = [("us", 1_000), ("ms", 1_000_000), ("s", 1_000_000_000)];
-
-/// Longest 99th percentile of the time until a write is visible, unless the objective names one or allows a longer response.
-const VISIBLE_NS_DEFAULT: u64 = 1_000_000_000;
-/// Stands between the objective of the response time and that of visibility.
-const VISIBLE_PART: &str = "+visible=";
-
-/// The longest response time that a quantile may have, written `p99=10ms`, and the longest 99th percentile of the time until a write
-/// is visible: `p99=10ms+visible=200ms`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Objective {
-    /// The quantile, in thousandths.
-    per_mille: u64,
-    limit_ns: u64,
-    /// `None` for the default.
-    visible_ns: Option<u64>,
-}
-
-impl Default for Objective {
-    /// `p99=50ms`. Small virtual machines often pause for 10 to 20 ms, which says nothing about a system.
-    fn default() -> Self {
-        Self { per_mille: 990, limit_ns: 50_000_000, visible_ns: None }
-    }
-}
-
-impl Objective {
-    /// The objective of a row that was measured to find a capacity.
-    pub fn of(cell: &Cell) -> Option<Self> {
-        cell.switches.get(OBJECTIVE)?.parse().ok()
-    }
-
-    /// The longest response time, in nanoseconds.
-    pub const fn limit_ns(self) -> u64 {
-        self.limit_ns
-    }
-
-    /// The longest 99th percentile of the time until a write is visible, in nanoseconds.
-    pub fn visible_ns(self) -> u64 {
-        self.visible_ns.unwrap_or(VISIBLE_NS_DEFAULT.max(self.limit_ns))
-    }
-
-    /// The objective in words: `p99 ≤ 10 ms`.
-    pub(crate) fn in_words(self) -> String {
-        format!("{} ≤ {}", self.quantile(), nanoseconds(self.limit_ns as f64))
-    }
-
-    /// The response time that the objective limits. If there were too few operations for the quantile, it is the longest one: no quantile
-    /// is longer. `None` without operations.
-    fn measured_ns(self, cell: &Cell) -> Option<u64> {
-        let quantiles = cell.response_ns.with_shares();
-        let measured =
-            quantiles.into_iter().find(|(share, _)| *share == self.per_mille).and_then(|(_, ns)| ns);
-        measured.or(cell.response_ns.max)
-    }
-
-    /// The name of the quantile: `p99`.
-    pub(crate) fn quantile(self) -> &'static str {
-        QUANTILES.iter().find(|(_, share)| *share == self.per_mille).map_or("", |(name, _)| name)
-    }
-}
-
-impl FromStr for Objective {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let parse = || {
-            let (response, visible) =
-                text.split_once(VISIBLE_PART).map_or((text, None), |(a, b)| (a, Some(b)));
-            let (quantile, time) = response.split_once('=')?;
-            let (_, per_mille) = QUANTILES.iter().find(|(name, _)| *name == quantile)?;
-            let visible_ns = visible.map_or(Some(None), |time| read_time_ns(time).map(Some))?;
-            Some(Self { per_mille: *per_mille, limit_ns: read_time_ns(time)?, visible_ns })
-        };
-        parse().ok_or_else(|| {
-            format!(
-                "invalid objective {text:?}: write a quantile and a time, such as p99=10ms or p99.9=500us; p99=10ms+visible=200ms also \
-                 bounds the time until a write is visible"
-            )
-        })
-    }
-}
-
-impl fmt::Display for Objective {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}", self.quantile(), written_time(self.limit_ns))?;
-        self.visible_ns.map_or(Ok(()), |visible_ns| write!(f, "{VISIBLE_PART}{}", written_time(visible_ns)))
-    }
-}
-
-/// Reads a time above zero, such as `10ms`.
-fn read_time_ns(time: &str) -> Option<u64> {
-    let digits = time.find(|c: char| !c.is_ascii_digit())?;
-    let (_, unit_ns) = UNITS.iter().find(|(name, _)| *name == &time[digits..])?;
-    time[..digits].parse::<u64>().ok()?.checked_mul(*unit_ns).filter(|time_ns| *time_ns > 0)
-}
-
-fn written_time(time_ns: u64) -> String {
-    let (unit, unit_ns) =
-        UNITS.iter().rev().find(|(_, unit_ns)| time_ns.is_multiple_of(*unit_ns)).unwrap_or(&UNITS[0]);
-    format!("{}{unit}", time_ns / unit_ns)
-}
 
 /// The 99th percentile of visibility, or the longest time if there were too few writes; `None` without writes.
 fn visible_p99_ns(cell: &Cell) -> Option<u64> {
@@ -179,7 +79,7 @@ impl Obstacle {
     /// Why this row's rate did not pass; `None` if it passed.
     pub fn of(cell: &Cell, objective: Objective) -> Option<Self> {
         let has = |reason| cell.reasons.contains(&reason);
-        let is_late = objective.measured_ns(cell).is_none_or(|ns| ns > objective.limit_ns);
+        let is_late = objective.measured_ns(cell).is_none_or(|ns| ns > objective.limit_ns());
         let checks = [
             (cell.verdict == Verdict::Violated, Self::Verdict),
             (!cell.verdict.holds(), Self::Unchecked),
@@ -240,6 +140,8 @@ struct Search<'a> {
     obstacle: Option<Obstacle>,
     /// The row of the overload and its effect; `None` if it was not measured.
     overload: Option<(&'a Cell, &'a FaultEffect)>,
+    /// The rows above the highest rate that passed, and that of the overload.
+    beyond: Vec<&'a Cell>,
 }
 
 impl<'a> Search<'a> {
@@ -258,7 +160,12 @@ impl<'a> Search<'a> {
         let overload = cells.iter().find_map(|cell| {
             cell.faults.iter().find(|fault| fault.kind == OVERLOAD_KIND).map(|fault| (*cell, fault))
         });
-        Self { pass, fail, obstacle: fail.and_then(obstacle), overload }
+        let beyond = cells
+            .iter()
+            .copied()
+            .filter(|cell| rate(cell) > reached || cell.fault_schedule.is_some())
+            .collect();
+        Self { pass, fail, obstacle: fail.and_then(obstacle), overload, beyond }
     }
 
     fn passed_per_s(&self) -> Option<f64> {

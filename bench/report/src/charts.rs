@@ -32,7 +32,7 @@ use plotters::{
 use crate::Cell;
 
 pub(crate) const FONT: &str = "sans-serif";
-/// Colours of systems, in the order of their names. Further systems start again with the first colour.
+/// The colours of all charts.
 pub(crate) const COLOURS: [RGBColor; 12] = [
     RGBColor(31, 119, 180),
     RGBColor(214, 95, 14),
@@ -47,6 +47,22 @@ pub(crate) const COLOURS: [RGBColor; 12] = [
     RGBColor(20, 40, 140),
     RGBColor(240, 175, 0),
 ];
+
+/// The systems that have a colour of their own, in the order of [`COLOURS`].
+const COLOURED: [&str; 10] =
+    ["raft", "multi-paxos", "gossip", "abd", "paxos", "pbft", "dynamo", "caspaxos", "unreplicated", "etcd"];
+
+/// The colours of lines that show these systems. A system's first line has the same colour in every chart. Further lines, and those
+/// of other systems, get the colours that are left.
+pub(crate) fn colours<'a>(systems: impl Iterator<Item = &'a str>) -> Vec<RGBColor> {
+    let mut taken = BTreeSet::new();
+    let own = |system| COLOURED.iter().position(|name| *name == system).filter(|place| taken.insert(*place));
+    let own: Vec<Option<usize>> = systems.map(own).collect();
+    let mut left = (0..COLOURS.len()).filter(|place| !taken.contains(place)).cycle();
+    own.into_iter()
+        .map(|place| COLOURS[place.or_else(|| left.next()).expect("some colours belong to no system")])
+        .collect()
+}
 
 pub(crate) type Failure = DrawingAreaErrorKind<std::io::Error>;
 
@@ -105,4 +121,18 @@ pub(crate) fn common_rate(cells: &[Cell]) -> Option<&str> {
     }
     let most = systems.values().map(BTreeSet::len).max()?;
     systems.into_iter().find(|(_, systems)| systems.len() == most).map(|(cell, _)| cell)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_system_has_one_colour_whatever_else_a_chart_shows() {
+        let (few, many) =
+            (colours(["pbft"].into_iter()), colours(["mine", "abd", "pbft", "pbft", "raft"].into_iter()));
+        assert_eq!(few[0], many[2]);
+        let distinct: BTreeSet<_> = many.iter().map(Color::rgb).collect();
+        assert_eq!(distinct.len(), many.len());
+    }
 }

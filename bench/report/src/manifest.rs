@@ -246,15 +246,22 @@ impl Summary {
 
     /// The summary in words: `10 measurements: 10 linearizable; 9 VALID, 1 SUSPECT (1 LATE_SEND)`.
     pub fn in_words(&self) -> String {
-        let words = |counts: &BTreeMap<String, u64>| {
-            counts.iter().map(|(name, count)| format!("{count} {name}")).collect::<Vec<_>>().join(", ")
-        };
+        format!("{}; {}", self.verdicts_in_words(), self.validity_in_words())
+    }
+
+    pub(crate) fn verdicts_in_words(&self) -> String {
+        format!("{} measurements: {}", self.cells, words(&self.verdicts))
+    }
+
+    pub(crate) fn validity_in_words(&self) -> String {
         let valid = self.validity.get(Validity::Valid.name()) == Some(&self.cells);
         let validity = if valid { "all VALID".to_owned() } else { words(&self.validity) };
-        let reasons =
-            if self.reasons.is_empty() { String::new() } else { format!(" ({})", words(&self.reasons)) };
-        format!("{} measurements: {}; {validity}{reasons}", self.cells, words(&self.verdicts))
+        if self.reasons.is_empty() { validity } else { format!("{validity} ({})", words(&self.reasons)) }
     }
+}
+
+fn words(counts: &BTreeMap<String, u64>) -> String {
+    counts.iter().map(|(name, count)| format!("{count} {name}")).collect::<Vec<_>>().join(", ")
 }
 
 fn tally<'a>(names: impl Iterator<Item = &'a str>) -> BTreeMap<String, u64> {

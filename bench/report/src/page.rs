@@ -88,7 +88,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
     let mut text = format!(
         "<h1>{}</h1>\n<p>{}.</p>\n<pre>{}</pre>\n<p class=\"quiet\">{} on {}, {}</p>\n",
         Escaped(&title(run)),
-        Escaped(&manifest.summary.in_words()),
+        Escaped(&capacity::verdicts_in_words(cells)),
         Escaped(&manifest.command),
         Escaped(&manifest.run),
         Escaped(&manifest.conditions(Machine::details)),

@@ -7,7 +7,7 @@ use plotters::{
     prelude::*,
 };
 
-use super::{COLOURS, ChartError, FONT, Failure, draw_legend, draw_line, svg};
+use super::{ChartError, FONT, Failure, colours, draw_legend, draw_line, svg};
 use crate::{Cell, rows::Spread};
 
 const WIDTH: u32 = 960;
@@ -137,10 +137,12 @@ fn draw_lines(
     if let Some(limit) = limit {
         chart.draw_series([PathElement::new([(xs.start, limit), (xs.end, limit)], BLACK.mix(0.5))])?;
     }
-    for ((line, name), colour) in lines.iter().zip(names(lines)).zip(COLOURS.iter().cycle()) {
+    for ((line, name), colour) in
+        lines.iter().zip(names(lines)).zip(colours(lines.iter().map(|line| line.system)))
+    {
         let medians = line.points.iter().map(Point::place).collect();
         draw_line(&mut chart, &name, medians, colour.stroke_width(2))?;
-        draw_points(&mut chart, line, *colour)?;
+        draw_points(&mut chart, line, colour)?;
     }
     root.draw(&Text::new(key(lines, limit), (86, HEIGHT as i32 - 20), (FONT, 13)))?;
     draw_legend(&mut chart, names_at)

@@ -14,7 +14,7 @@ use plotters::{
     prelude::*,
 };
 
-use super::{COLOURS, ChartError, FONT, Failure, draw_legend, draw_line, svg};
+use super::{ChartError, FONT, Failure, colours, draw_legend, draw_line, svg};
 use crate::{
     Cell, FaultEffect, Slice,
     rows::{Spread, order},
@@ -157,7 +157,7 @@ fn draw_throughput(area: &Area<'_>, figure: &Figure<'_>) -> Result<(), Failure> 
         builder(area).caption(figure.cell, (FONT, 18)).build_cartesian_2d(0.0..figure.end_s, 0.0..top)?;
     draw_axes(&mut chart, "operations/s", "")?;
     draw_spans(&mut chart, figure, (0.0, top))?;
-    for ((system, points), colour) in figure.series.iter().zip(COLOURS.iter().cycle()) {
+    for ((system, points), colour) in figure.series.iter().zip(colours(figure.series.keys().copied())) {
         let edge = |of: fn(&Spread) -> f64| {
             points.iter().map(move |point| (point.at_s, of(&point.throughput_per_s)))
         };
@@ -185,7 +185,7 @@ fn draw_latency(area: &Area<'_>, figure: &Figure<'_>) -> Result<(), Failure> {
     let mut chart = builder(area).build_cartesian_2d(0.0..figure.end_s, (bottom..top).log_scale())?;
     draw_axes(&mut chart, name, "seconds")?;
     draw_spans(&mut chart, figure, (bottom, top))?;
-    for (points, colour) in figure.series.values().zip(COLOURS.iter().cycle()) {
+    for (points, colour) in figure.series.values().zip(colours(figure.series.keys().copied())) {
         // The line has gaps where there were too few samples.
         for piece in points.split(|point| quantile(point).is_none()) {
             let line: Vec<(f64, f64)> =

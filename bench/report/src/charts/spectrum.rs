@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hdrhistogram::Histogram;
 use plotters::{coord::Shift, prelude::*};
 
-use super::{COLOURS, ChartError, FONT, Failure, draw_legend, draw_line, svg};
+use super::{ChartError, FONT, Failure, colours, draw_legend, draw_line, svg};
 use crate::{LatencyKind, LatencyRecord, numbers::nanoseconds, quantiles::SAMPLES_BEYOND_MIN};
 
 const WIDTH: u32 = 960;
@@ -62,7 +62,7 @@ fn draw_lines(
         .y_label_formatter(&|ns| nanoseconds(*ns))
         .label_style((FONT, 13))
         .draw()?;
-    for ((system, line), colour) in lines.iter().zip(COLOURS.iter().cycle()) {
+    for ((system, line), colour) in lines.iter().zip(colours(lines.keys().copied())) {
         draw_line(&mut chart, system, line.clone(), colour.stroke_width(2))?;
     }
     draw_legend(&mut chart, SeriesLabelPosition::UpperLeft)
