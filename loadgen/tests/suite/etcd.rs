@@ -83,6 +83,8 @@ struct Members {
     leader: AtomicU8,
     /// The member that received the last request of a client.
     asked: AtomicU8,
+    /// The error with which every call ends.
+    error: Option<&'static str>,
 }
 
 impl Members {
@@ -106,8 +108,11 @@ impl Members {
             };
             let mut stream = response.send_response(Response::new(()), false).unwrap();
             stream.send_data(message, false).unwrap();
-            let status = ("grpc-status".parse().unwrap(), HeaderValue::from_static("0"));
-            stream.send_trailers(HeaderMap::from_iter([status])).unwrap();
+            let (status, reason) = self.error.map_or(("0", ""), |error| ("8", error));
+            let trailers = [("grpc-status", status), ("grpc-message", reason)];
+            let trailers =
+                trailers.map(|(name, value)| (name.parse().unwrap(), HeaderValue::from_static(value)));
+            stream.send_trailers(HeaderMap::from_iter(trailers)).unwrap();
         }
     }
 }
@@ -144,5 +149,26 @@ fn all_connections_lead_to_the_leader_and_follow_when_another_member_leads() {
                 assert_eq!(members.asked.load(Ordering::Relaxed), leader);
             }
         }
+    });
+}
+
+#[test]
+fn an_error_that_leaves_the_outcome_open_is_counted_with_its_message() {
+    const FULL: &str = "etcdserver: mvcc: database space exceeded";
+    block_on(async {
+        let members = Arc::new(Members { leader: 1.into(), error: Some(FULL), ..Members::default() });
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut etcd = Etcd::start(vec![listener.local_addr().unwrap()], 2).unwrap();
+        tokio::spawn(members.serve(1, listener));
+        await_both(&mut etcd, |event| matches!(event, Event::Up { .. })).await;
+        let put = qlab_machines::Command::Put { key: b"k", value: b"v" }.to_bytes();
+        (0..2)
+            .for_each(|link| etcd.send(link, Request::Write(Batch::of(SessionId(2), Sequence(1), &[&put]))));
+        let counted = async {
+            while etcd.errors().answers().get(FULL) != Some(&2) {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(20), counted).await.expect("both errors are counted");
     });
 }
