@@ -167,7 +167,8 @@ pub fn slices(cell: &Cell, recorder: &Recorder) -> Vec<Slice> {
             cell: cell.cell.clone(),
             round: cell.round,
             at_ms: (start_ns / 1_000_000).cast_signed(),
-            length_ms: (end_ns - start_ns) / 1_000_000,
+            // Both ends are rounded, so that the lengths add up to the window.
+            length_ms: end_ns / 1_000_000 - start_ns / 1_000_000,
             operations: slice.completed,
             response_p50_ns: quantile(500),
             response_p99_ns: quantile(990),
