@@ -122,8 +122,7 @@ mod tests {
 
     #[test]
     fn a_rate_shows_its_failed_operations() {
-        let at = |rate, unknown| Cell { unknown, ..crate::testing::searched(rate, 5) };
-        let table = layout(&[at(1_000.0, 0), at(2_000.0, 12)]).unwrap();
+        let table = layout(&[at("raft", 1_000.0), Cell { unknown: 12, ..at("raft", 2_000.0) }]).unwrap();
         assert_eq!([&table.rows[0][1].detail, &table.rows[1][1].detail], ["", "12 failed"]);
     }
 }

@@ -33,5 +33,5 @@ fn a_replica_whose_queue_stands_still_is_left() {
 
 #[test]
 fn an_overtaken_command_is_sent_to_the_same_replica_again_unless_that_may_censor() {
-    assert_eq!([reaction(2000, 1, false), reaction(2000, 1, true)], [(true, false), (true, true)]);
+    assert_eq!([reaction(250, 1, false), reaction(250, 1, true)], [(true, false), (true, true)]);
 }
