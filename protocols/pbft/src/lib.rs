@@ -430,7 +430,7 @@ impl Pbft {
             Message::NewView(new_view) => self.on_new_view(now, from, new_view, effects),
             Message::Relay(request) => self.on_relay(now, from, request, effects),
             Message::Doubt { request } => self.on_doubt(from, request, effects),
-            Message::Vouch { request } => self.on_vouch(now, from, request),
+            Message::Vouch { request } => self.on_vouch(now, from, request, effects),
             other => self.on_transfer_message(now, from, other, effects),
         }
     }

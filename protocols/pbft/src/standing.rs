@@ -9,6 +9,10 @@
 //! client only after f + 1 other replicas have vouched for it. A request that any replica doubts gets an entry of its own. The
 //! attack therefore costs at most one view for each primary.
 //!
+//! While a primary withholds a request, it answers each voucher with a doubt. A correct backup that finds the proof invalid doubts
+//! it, too. So either the correct backups are enough to vouch for the request, or the primary and those that doubt are f + 1, and no
+//! backup waits for it. This gives a Byzantine primary no new power: it could always send doubts.
+//!
 //! A Byzantine primary can corrupt the proof of a correct client. Such a client is cleared when the same request is executed.
 //!
 //! The disadvantage: a Byzantine replica that doubts every request prevents requests from sharing entries.
@@ -191,14 +195,11 @@ impl Pbft {
         if is_proved && is_new {
             self.relay_to_all(&request, effects);
         }
-        if let Some(voucher) = voucher.filter(|_| !is_proved) {
-            effects.send_early(voucher, Message::Doubt { request: digest });
+        self.standing.opinion_on(&request, true);
+        match voucher {
+            Some(voucher) => self.on_vouch(now, voucher, digest, effects),
+            None => self.take_if_vouched(now, &digest),
         }
-        let opinion = self.standing.opinion_on(&request, true);
-        if let Some(voucher) = voucher {
-            opinion.vouchers.insert(voucher);
-        }
-        self.take_if_vouched(now, &digest);
         Added::Known
     }
 
@@ -212,14 +213,17 @@ impl Pbft {
         }
     }
 
-    pub(crate) fn on_vouch(&mut self, now: Time, from: NodeId, digest: Digest) {
+    pub(crate) fn on_vouch(&mut self, now: Time, from: NodeId, digest: Digest, effects: &mut Effects<Self>) {
         if !self.is_primary() {
             return;
         }
-        if let Some(opinion) = self.standing.opinions.get_mut(&digest) {
-            opinion.vouchers.insert(from);
-            self.take_if_vouched(now, &digest);
+        let Some(opinion) = self.standing.opinions.get_mut(&digest) else { return };
+        opinion.vouchers.insert(from);
+        if opinion.request.is_some() && opinion.vouchers.len() < self.quorum.weak() {
+            // Early: an opinion about a request is no vote on an entry.
+            effects.send_early(from, Message::Doubt { request: digest });
         }
+        self.take_if_vouched(now, &digest);
     }
 
     /// A peer finds the proof of a request invalid. If f + 1 peers do, one of them is correct: the fault lies with the client or

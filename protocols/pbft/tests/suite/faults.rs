@@ -346,6 +346,27 @@ fn a_new_primary_proposes_no_request_of_a_bad_client_without_support() {
     assert!(sent.get() < 100, "doubts make replica 2 relay the request repeatedly");
 }
 
+/// One backup vouches, one doubts and one is down. The primary withholds the request, so the first backup must not wait for it.
+#[test]
+fn a_request_that_is_neither_vouched_for_nor_doubted_enough_costs_no_view() {
+    let mut world = World::new(config());
+    let stalling = partial(&mut world, 3, &[0]);
+    world.ask(0, stalling);
+    world.settle();
+    world.write_to_all(1);
+    world.run_until(10 * SECOND, |world| world.core(1).is_primary());
+    assert!(world.core(1).is_in_bad_standing(3));
+    world.pass(SECOND);
+
+    lose(&mut world, |from, to, _| from.0 == 0 || to.0 == 0);
+    for asked in [1, 2] {
+        let request = partial(&mut world, 3, &[1, 2]);
+        world.ask(asked, request);
+        world.pass(10 * SECOND);
+        assert_eq!(world.core(2).view(), Term(1), "asked at {asked}: {}", world.summary());
+    }
+}
+
 #[test]
 fn proofs_invalid_at_the_primary_cost_at_most_one_view() {
     let mut world = World::new(config());
