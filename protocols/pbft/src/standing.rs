@@ -11,7 +11,8 @@
 //!
 //! While a primary withholds a request, it answers each voucher with a doubt. A correct backup that finds the proof invalid doubts
 //! it, too. So either the correct backups are enough to vouch for the request, or the primary and those that doubt are f + 1, and no
-//! backup waits for it. This gives a Byzantine primary no new power: it could always send doubts.
+//! backup waits for it. A backup repeats a doubted request to all peers until one of both happens. Doubts count for one removal
+//! only: otherwise that of an earlier, correct primary would let a Byzantine one censor the request for ever.
 //!
 //! A Byzantine primary can corrupt the proof of a correct client. Such a client is cleared when the same request is executed.
 //!
@@ -51,7 +52,10 @@ struct Opinion {
     /// The request to propose once enough replicas have vouched for it, unless it is in the backlog.
     request: Option<ClientRequest>,
     vouchers: NodeSet,
+    /// The peers that have doubted the request since a backup last removed it for that reason.
     doubters: NodeSet,
+    /// Whether any peer has ever doubted it.
+    is_doubted: bool,
 }
 
 impl Default for Standing {
@@ -92,8 +96,11 @@ impl Standing {
     /// Whether a replica may doubt the request. Such a request gets an entry of its own. If several of them shared an entry, each
     /// replica could doubt a different one, and the entry would stall although enough replicas accept each request.
     pub(crate) fn is_contested(&self, request: &ClientRequest) -> bool {
-        let is_doubted = |opinion: &Opinion| !opinion.doubters.is_empty();
-        self.is_bad(request.client()) || self.opinions.get(request.digest()).is_some_and(is_doubted)
+        self.is_bad(request.client()) || self.is_doubted(request)
+    }
+
+    pub(crate) fn is_doubted(&self, request: &ClientRequest) -> bool {
+        self.opinions.get(request.digest()).is_some_and(|opinion| opinion.is_doubted)
     }
 
     fn is_vouched(&self, request: &Digest, enough: usize) -> bool {
@@ -149,7 +156,7 @@ impl Pbft {
     }
 
     /// Relays a request to all peers, so that they check its proof.
-    fn relay_to_all(&self, request: &ClientRequest, effects: &mut Effects<Self>) {
+    pub(crate) fn relay_to_all(&self, request: &ClientRequest, effects: &mut Effects<Self>) {
         for peer in self.seat.peers().iter() {
             // Early: the client made the request, and relaying it promises nothing.
             effects.send_early(peer, Message::Relay(request.clone()));
@@ -171,9 +178,13 @@ impl Pbft {
             self.take_as_primary(now, request, Some(from), effects);
         } else if !self.is_proved(&request) {
             effects.send_early(from, Message::Doubt { request: digest });
-        } else if self.backlog.add(now, request, &self.config) != Added::Full && self.active {
-            // Early, like the doubt above: an opinion about a request is no vote on an entry.
-            effects.send_early(self.quorum.primary(self.view), Message::Vouch { request: digest });
+        } else {
+            // The proof is valid even if there is no room for the request.
+            self.backlog.add(now, request, &self.config);
+            if self.active {
+                // Early, like the doubt above: an opinion about a request is no vote on an entry.
+                effects.send_early(self.quorum.primary(self.view), Message::Vouch { request: digest });
+            }
         }
     }
 
@@ -234,6 +245,7 @@ impl Pbft {
             self.relay_to_all(&request, effects);
         }
         let opinion = self.standing.opinion_on(&request, false);
+        opinion.is_doubted = true;
         opinion.doubters.insert(from);
         if opinion.doubters.len() < self.quorum.weak() {
             return;
@@ -244,6 +256,7 @@ impl Pbft {
                 self.withhold(effects);
             }
         } else {
+            self.standing.opinion_on(&request, false).doubters = NodeSet::EMPTY;
             self.backlog.remove(&digest);
         }
     }
@@ -347,8 +360,8 @@ mod tests {
         assert!(standing.is_vouched(contested.digest(), 1));
         assert!(standing.opinions.len() <= OPINIONS_BYTES_MAX / OPINION_BYTES);
         // Storing the request later keeps the earlier opinions.
-        standing.opinion_on(&request(3, 1), false).doubters.insert(NodeId(3));
-        assert_eq!(standing.opinion_on(&request(3, 1), true).doubters.len(), 1);
+        standing.opinion_on(&request(3, 1), false).is_doubted = true;
+        assert!(standing.opinion_on(&request(3, 1), true).is_doubted);
         assert!(standing.is_contested(&request(3, 1)));
     }
 }

@@ -192,8 +192,12 @@ impl Pbft {
         let primary = self.quorum.primary(self.view);
         let waits = self.config.status_interval;
         for request in self.backlog.waiting_since(now, waits).take(RELAYED_REQUESTS) {
-            // Early: the client made the request, and relaying it promises nothing.
-            effects.send_early(primary, Message::Relay(request.clone()));
+            if self.standing.is_doubted(request) {
+                self.relay_to_all(request, effects);
+            } else {
+                // Early: the client made the request, and relaying it promises nothing.
+                effects.send_early(primary, Message::Relay(request.clone()));
+            }
         }
     }
 

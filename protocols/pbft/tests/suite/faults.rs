@@ -368,6 +368,25 @@ fn a_request_that_is_neither_vouched_for_nor_doubted_enough_costs_no_view() {
 }
 
 #[test]
+fn doubts_remove_a_request_from_a_backup_only_once() {
+    let mut world = World::new(config());
+    // The primary ignores the request and doubts it. So does a late message of an earlier, correct primary.
+    lose(&mut world, |_, to, message| to.0 == 0 && matches!(message, Message::Relay(_)));
+    let request = world.write(1);
+    let doubt = Message::Doubt { request: qlab_pbft::keys::request_statement(&request.0) };
+    for doubters in [&[0, 3][..], &[0]] {
+        [1, 2].into_iter().for_each(|backup| world.ask(backup, request.clone()));
+        world.settle();
+        for (backup, from) in
+            [1, 2].into_iter().flat_map(|backup| doubters.iter().map(move |from| (backup, *from)))
+        {
+            world.receive(backup, from, doubt.clone());
+        }
+    }
+    world.run_until(10 * SECOND, |world| world.have_executed(1..4, 1));
+}
+
+#[test]
 fn proofs_invalid_at_the_primary_cost_at_most_one_view() {
     let mut world = World::new(config());
     for _ in 0..20 {
