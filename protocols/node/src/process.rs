@@ -32,7 +32,7 @@ use crate::{clock, keys, with_system};
 /// Bytes that may wait on a client's connection: requests at the client, and answers at the replica. A frame that finds the queue
 /// full is lost until the client retries.
 pub const CLIENT_QUEUE_BYTES: usize = 64 << 20;
-/// Commands that may wait at a replica whose peers are near. They fill several batches, and take far less time than a retry.
+/// Commands that may wait at a replica whose peers are near. Further requests stay in the clients' connections.
 const BACKLOG_MAX: usize = 2048;
 /// One more may wait for every so many microseconds of the round trip, so that the limit allows 200,000 commands per second.
 const BACKLOG_GAP_US: u64 = 5;

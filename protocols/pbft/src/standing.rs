@@ -9,10 +9,9 @@
 //! client only after f + 1 other replicas have vouched for it. A request that any replica doubts gets an entry of its own. The
 //! attack therefore costs at most one view for each primary.
 //!
-//! While a primary withholds a request, it answers each voucher with a doubt. A correct backup that finds the proof invalid doubts
-//! it, too. So either the correct backups are enough to vouch for the request, or the primary and those that doubt are f + 1, and no
-//! backup waits for it. A backup repeats a doubted request to all peers until one of both happens. Doubts count for one removal
-//! only: otherwise that of an earlier, correct primary would let a Byzantine one censor the request for ever.
+//! While a primary withholds a request, it answers each voucher with a doubt. A backup that holds a doubted request relays it to
+//! all peers at each retransmission, and they vouch or doubt. It removes the request at f + 1 doubts, the primary's included, and
+//! then forgets who doubted. Otherwise the doubt of an earlier, correct primary would let a Byzantine one censor the request for ever.
 //!
 //! A Byzantine primary can corrupt the proof of a correct client. Such a client is cleared when the same request is executed.
 //!

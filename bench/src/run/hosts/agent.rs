@@ -211,7 +211,7 @@ impl Connection {
         let mut command = Command::new(program);
         if std::env::var_os("SSH_ASKPASS").is_none() {
             // A launcher cannot read from the terminal. With these, SSH fails with its reason instead of waiting for an answer,
-            // also without BatchMode and on the way to a jump host.
+            // also without BatchMode.
             command.env("SSH_ASKPASS", "false").env("SSH_ASKPASS_REQUIRE", "force");
         }
         let mut launcher = command
