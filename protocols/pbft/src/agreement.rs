@@ -36,7 +36,7 @@ impl Pbft {
     pub(crate) fn propose(&mut self, now: Time, effects: &mut Effects<Self>) {
         let bytes_max = if self.config.batching { self.config.entry_bytes } else { 1 };
         while self.may_propose() && self.batch_deadline().is_none_or(|deadline| deadline <= now) {
-            let taken = self.backlog.take(bytes_max, |request| self.standing.is_contested(request));
+            let taken = self.backlog.take(bytes_max, |client| self.standing.is_bad(client));
             let requests = Requests::new(taken);
             let (view, seq) = (self.view, self.next);
             let signature = self.sign(&acceptance_statement(view, seq, requests.digest()));

@@ -27,9 +27,10 @@ impl Pbft {
                 answer_reads(&requests, effects);
             }
             for request in requests.iter() {
-                self.backlog.finish(now, request.digest());
+                self.backlog.remove(request.digest());
                 self.standing.clear(request);
             }
+            self.done.add_entry(now, requests.clone(), self.config.view_timeout);
             // The view makes progress, so the next one may not need a longer timeout.
             self.view_timer.on_execution(now, self.config.view_timeout);
             if self.checkpoints.is_due(&requests, &self.config) {

@@ -3,14 +3,11 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
-use qlab_kernel::Time;
+use qlab_kernel::{NodeId, NodeSet, Time};
 
 use crate::config::Config;
 use crate::keys::Digest;
 use crate::request::{ClientRequest, REQUESTS_MAX};
-
-/// Maximum number of executed requests that are remembered.
-const DONE_MAX: usize = 1 << 16;
 
 /// The result of adding a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +23,7 @@ pub(crate) enum Added {
 /// Requests that are not executed yet, with a limit in bytes for each client and in total.
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
-    /// Nothing may depend on the order of this map, or of `done_at`: it differs from run to run.
+    /// Nothing may depend on the order of this map: it differs from run to run.
     known: HashMap<Digest, Known>,
     /// Requests to propose, by client.
     queues: BTreeMap<u16, VecDeque<Digest>>,
@@ -36,9 +33,6 @@ pub(crate) struct Backlog {
     turn: u16,
     /// Oldest first. Executed requests may remain here, and are skipped.
     arrivals: VecDeque<(Time, Digest)>,
-    /// Recently executed requests, oldest first. If peers relay them late, they are ignored.
-    done: VecDeque<(Time, Digest)>,
-    done_at: HashMap<Digest, Time>,
 }
 
 #[derive(Debug)]
@@ -47,6 +41,10 @@ struct Known {
     at: Time,
     /// Whether it is in its client's queue, and not in a proposal.
     queued: bool,
+    /// Whether this replica has relayed it to all peers.
+    is_relayed: bool,
+    /// The peers that have doubted it.
+    doubters: NodeSet,
 }
 
 impl Backlog {
@@ -63,27 +61,26 @@ impl Backlog {
         self.bytes += bytes;
         self.arrivals.push_back((now, *request.digest()));
         self.queues.entry(request.client()).or_default().push_back(*request.digest());
-        self.known.insert(*request.digest(), Known { request, at: now, queued: true });
+        let known = Known { request, at: now, queued: true, is_relayed: false, doubters: NodeSet::EMPTY };
+        self.known.insert(*known.request.digest(), known);
         Added::New
     }
 
-    /// Removes an executed request and remembers it.
-    pub(crate) fn finish(&mut self, now: Time, digest: &Digest) {
-        self.remove(digest);
-        self.done.push_back((now, *digest));
-        self.done_at.insert(*digest, now);
-        while self.done.len() > DONE_MAX
-            && let Some((at, oldest)) = self.done.pop_front()
-        {
-            if self.done_at.get(&oldest) == Some(&at) {
-                self.done_at.remove(&oldest);
-            }
-        }
+    /// Notes that a request is relayed to all peers. Returns it unless it has been before.
+    pub(crate) fn relay_once(&mut self, digest: &Digest) -> Option<ClientRequest> {
+        let known = self.known.get_mut(digest)?;
+        (!std::mem::replace(&mut known.is_relayed, true)).then(|| known.request.clone())
     }
 
-    /// Whether the request was executed less than `memory` ago, so that it need not be executed again.
-    pub(crate) fn is_done(&self, now: Time, digest: &Digest, memory: Duration) -> bool {
-        self.done_at.get(digest).is_some_and(|at| now < *at + memory)
+    /// Notes a peer's doubt. Returns the request's client and the number of peers that doubt it; `None` if it is not here.
+    pub(crate) fn doubt(&mut self, digest: &Digest, peer: NodeId) -> Option<(u16, usize)> {
+        let known = self.known.get_mut(digest)?;
+        known.doubters.insert(peer);
+        Some((known.request.client(), known.doubters.len()))
+    }
+
+    pub(crate) fn is_doubted(&self, digest: &Digest) -> bool {
+        self.known.get(digest).is_some_and(|known| !known.doubters.is_empty())
     }
 
     /// Discards all requests: they were executed elsewhere, or their clients will retry.
@@ -112,18 +109,15 @@ impl Backlog {
     }
 
     /// The requests for the next entry, one from each client in turn: at least one, and as many as fit into `bytes_max`. A
-    /// request for which `needs_own_entry` is true shares its entry with no other.
-    pub(crate) fn take(
-        &mut self,
-        bytes_max: usize,
-        needs_own_entry: impl Fn(&ClientRequest) -> bool,
-    ) -> Vec<ClientRequest> {
+    /// request that a peer doubts, or whose client `is_bad`, gets an entry of its own. If several of them shared an entry, each replica
+    /// could doubt a different one, and the entry would stall although enough replicas accept each request.
+    pub(crate) fn take(&mut self, bytes_max: usize, is_bad: impl Fn(u16) -> bool) -> Vec<ClientRequest> {
         let (mut taken, mut bytes) = (Vec::new(), 0);
         while taken.len() < REQUESTS_MAX
             && let Some((client, digest)) = self.front()
         {
             let known = self.known.get_mut(&digest).expect("every queued request is known");
-            let is_alone = needs_own_entry(&known.request);
+            let is_alone = !known.doubters.is_empty() || is_bad(client);
             if !taken.is_empty() && (is_alone || bytes + known.request.len() > bytes_max) {
                 break;
             }
@@ -160,6 +154,10 @@ impl Backlog {
         let Some(known) = self.known.get_mut(digest).filter(|known| known.queued) else { return };
         known.queued = false;
         let client = known.request.client();
+        self.unqueue(client, digest);
+    }
+
+    fn unqueue(&mut self, client: u16, digest: &Digest) {
         if let Some(queue) = self.queues.get_mut(&client) {
             queue.retain(|waiting| waiting != digest);
             if queue.is_empty() {
@@ -170,9 +168,15 @@ impl Backlog {
 
     /// Removes a request that was executed, or will not be.
     pub(crate) fn remove(&mut self, digest: &Digest) {
-        self.proposed(digest);
-        let Some(Known { request, .. }) = self.known.remove(digest) else { return };
+        if self.known.is_empty() {
+            // A backup usually holds no request, and need not hash the digest.
+            return;
+        }
+        let Some(Known { request, queued, .. }) = self.known.remove(digest) else { return };
         let client = request.client();
+        if queued {
+            self.unqueue(client, digest);
+        }
         self.bytes -= request.len();
         if let Some(bytes) = self.client_bytes.get_mut(&client) {
             *bytes -= request.len();

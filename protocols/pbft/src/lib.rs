@@ -104,6 +104,7 @@
 //! | [`message`], [`record`] | messages between replicas, records of the journal |
 //! | `quorum` | the primary of a view, and quorum sizes |
 //! | `intake` | requests that wait for execution, with clients served in turn |
+//! | `lately` | requests that were executed or dismissed a short time ago |
 //! | `standing` | client authentication that involves several replicas |
 //! | `slots` | the state of each sequence number |
 //! | `agreement` | pre-prepare, prepare, commit: **when an entry is committed** |
@@ -146,6 +147,7 @@ pub mod execution;
 mod intake;
 mod invariant;
 pub mod keys;
+mod lately;
 pub mod message;
 pub mod new_view;
 mod quorum;
@@ -177,6 +179,7 @@ use agreement::Burst;
 use checkpoint::Checkpoints;
 use intake::Backlog;
 use keys::{Claim, Digest, Signature, Statement};
+use lately::Lately;
 use message::{NewView, StableCheckpoint, ViewChange};
 use quorum::Quorum;
 use recent::Recent;
@@ -232,6 +235,8 @@ pub struct Pbft {
     tentative: Option<(Index, Digest)>,
 
     backlog: Backlog,
+    /// Executed requests. If peers relay them late, they are ignored.
+    done: Lately,
     packer: Intake,
     standing: Standing,
     checkpoints: Checkpoints,
@@ -429,7 +434,7 @@ impl Pbft {
             Message::ViewChange(vote) => self.on_view_change(now, from, vote, effects),
             Message::NewView(new_view) => self.on_new_view(now, from, new_view, effects),
             Message::Relay(request) => self.on_relay(now, from, request, effects),
-            Message::Doubt { request } => self.on_doubt(from, request, effects),
+            Message::Doubt { request } => self.on_doubt(now, from, request, effects),
             Message::Vouch { request } => self.on_vouch(now, from, request, effects),
             other => self.on_transfer_message(now, from, other, effects),
         }

@@ -140,7 +140,7 @@ pub enum Message {
         /// Digest of the requests of each entry.
         digests: Vec<Digest>,
     },
-    /// The client's proof in a relayed or proposed request is invalid at the sender.
+    /// The client's proof in a relayed or proposed request is invalid at the sender, or the primary withholds the request.
     Doubt {
         /// Digest of the request.
         request: Digest,

@@ -18,6 +18,7 @@ use crate::agreement::Burst;
 use crate::checkpoint::Checkpoints;
 use crate::intake::Backlog;
 use crate::keys::Digest;
+use crate::lately::Lately;
 use crate::message::{NUMBERS_MAX, PrePrepare, StableCheckpoint, ViewChange};
 use crate::quorum::Quorum;
 use crate::recent::Recent;
@@ -81,6 +82,7 @@ pub(crate) fn recover(
         certified: VecDeque::new(),
         tentative: None,
         backlog: Backlog::default(),
+        done: Lately::default(),
         packer: Intake::default(),
         standing: Standing::default(),
         checkpoints: Checkpoints::default(),

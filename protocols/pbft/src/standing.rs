@@ -10,8 +10,12 @@
 //! attack therefore costs at most one view for each primary.
 //!
 //! While a primary withholds a request, it answers each voucher with a doubt. A backup that holds a doubted request relays it to
-//! all peers at each retransmission, and they vouch or doubt. It removes the request at f + 1 doubts, the primary's included, and
-//! then forgets who doubted. Otherwise the doubt of an earlier, correct primary would let a Byzantine one censor the request for ever.
+//! all peers, and they vouch or doubt. It dismisses the request at f + 1 doubts, the primary's included, and then forgets who
+//! doubted. Otherwise the doubt of an earlier, correct primary would let a Byzantine one censor the request for ever.
+//!
+//! These messages end when clients stop sending. A relay causes only a vouch or a doubt, and a vouch only a doubt. A doubt causes a
+//! relay only once while the request is in the backlog, and for one view timeout only its client can bring a dismissed request back.
+//! All other relays follow a timer or a view change. None of this depends on the table of withheld requests, which may overflow.
 //!
 //! A Byzantine primary can corrupt the proof of a correct client. Such a client is cleared when the same request is executed.
 //!
@@ -26,84 +30,75 @@ use qlab_parts::SharedTable;
 use crate::Pbft;
 use crate::intake::Added;
 use crate::keys::{Authentication, Claim, Digest, SIGNATURE_BYTES, Signature, Signer};
+use crate::lately::Lately;
 use crate::message::Message;
 use crate::request::{ClientRequest, Requests};
 
-/// Maximum bytes of requests with stored opinions. Beyond that, the client that uses the most space loses its oldest request.
-const OPINIONS_BYTES_MAX: usize = 16 << 20;
-/// Bytes that an opinion counts for in addition to its request. This limits the number of opinions to 1024.
-const OPINION_BYTES: usize = 16 << 10;
+/// Maximum bytes of withheld requests. Beyond that, the client that uses the most space loses its oldest request.
+const WITHHELD_BYTES_MAX: usize = 16 << 20;
+/// Bytes that a withheld request counts for in addition to its own. This limits their number to 1024.
+const WITHHELD_OVERHEAD_BYTES: usize = 16 << 10;
 /// Maximum bytes of requests that a backup relays to a new primary. Clients retry the rest.
 const HAND_OVER_BYTES: usize = 1 << 20;
 
-/// Standing of the clients, and the replicas' opinions about single requests.
+/// Standing of the clients, and of single requests.
 #[derive(Debug)]
 pub(crate) struct Standing {
     /// Clients in bad standing, each with a request whose proof was valid at one replica and invalid at another.
     bad: BTreeMap<u16, Digest>,
     /// Clients that were cleared. Each is cleared only once: otherwise a faulty client could stall another view each time.
     cleared: BTreeSet<u16>,
-    opinions: SharedTable<Digest, Opinion>,
+    withheld: SharedTable<Digest, Withheld>,
+    /// Requests that this replica, as a backup, has removed because f + 1 peers doubted them.
+    dismissed: Lately,
 }
 
-#[derive(Debug, Default)]
-struct Opinion {
-    /// The request to propose once enough replicas have vouched for it, unless it is in the backlog.
-    request: Option<ClientRequest>,
+/// A request that the primary proposes once enough replicas have vouched for it.
+#[derive(Debug)]
+struct Withheld {
+    request: ClientRequest,
     vouchers: NodeSet,
-    /// The peers that have doubted the request since a backup last removed it for that reason.
-    doubters: NodeSet,
-    /// Whether any peer has ever doubted it.
-    is_doubted: bool,
 }
 
 impl Default for Standing {
     fn default() -> Self {
-        let opinions = SharedTable::new(OPINIONS_BYTES_MAX);
-        Self { bad: BTreeMap::new(), cleared: BTreeSet::new(), opinions }
+        let withheld = SharedTable::new(WITHHELD_BYTES_MAX);
+        Self { bad: BTreeMap::new(), cleared: BTreeSet::new(), withheld, dismissed: Lately::default() }
     }
 }
 
 impl Standing {
-    /// The opinions about a request, added if missing. The request is stored with them if it `is_withheld` from the backlog.
-    fn opinion_on(&mut self, request: &ClientRequest, is_withheld: bool) -> &mut Opinion {
-        let digest = *request.digest();
-        let is_kept = self.opinions.get(&digest).map(|opinion| opinion.request.is_some());
-        if is_kept.is_none_or(|is_kept| is_withheld && !is_kept) {
-            let opinion = self.opinions.remove(&digest).unwrap_or_default();
-            let kept = is_withheld.then(|| request.clone());
-            let weight = OPINION_BYTES + kept.as_ref().map_or(0, ClientRequest::len);
-            while self.opinions.make_room(request.client(), weight).is_some() {}
-            self.opinions.insert(request.client(), digest, weight, Opinion { request: kept, ..opinion });
+    /// Withholds a request. Returns false if it is withheld already; then it keeps its vouchers.
+    fn withhold(&mut self, request: &ClientRequest) -> bool {
+        let (client, digest) = (request.client(), *request.digest());
+        if self.withheld.get(&digest).is_some() {
+            return false;
         }
-        self.opinions.get_mut(&digest).expect("the opinion was inserted above if it was missing")
+        let weight = WITHHELD_OVERHEAD_BYTES + request.len();
+        while self.withheld.make_room(client, weight).is_some() {}
+        let withheld = Withheld { request: request.clone(), vouchers: NodeSet::EMPTY };
+        self.withheld.insert(client, digest, weight, withheld);
+        true
     }
 
-    fn is_bad(&self, client: u16) -> bool {
+    pub(crate) fn is_bad(&self, client: u16) -> bool {
         self.bad.contains_key(&client)
     }
 
-    /// Clears the client if it is in bad standing because of this request. The request was executed, so enough replicas have
-    /// accepted it: a Byzantine primary may have corrupted the client's proof.
+    /// The request was executed, so enough replicas have accepted it. If its client is in bad standing because of it, the client is
+    /// cleared: a Byzantine primary may have corrupted its proof.
     pub(crate) fn clear(&mut self, request: &ClientRequest) {
         let (client, digest) = (request.client(), request.digest());
+        self.withheld.remove(digest);
         if self.bad.get(&client) == Some(digest) && self.cleared.insert(client) {
             self.bad.remove(&client);
         }
     }
 
-    /// Whether a replica may doubt the request. Such a request gets an entry of its own. If several of them shared an entry, each
-    /// replica could doubt a different one, and the entry would stall although enough replicas accept each request.
-    pub(crate) fn is_contested(&self, request: &ClientRequest) -> bool {
-        self.is_bad(request.client()) || self.is_doubted(request)
-    }
-
-    pub(crate) fn is_doubted(&self, request: &ClientRequest) -> bool {
-        self.opinions.get(request.digest()).is_some_and(|opinion| opinion.is_doubted)
-    }
-
-    fn is_vouched(&self, request: &Digest, enough: usize) -> bool {
-        self.opinions.get(request).is_some_and(|opinion| opinion.vouchers.len() >= enough)
+    /// The request, if it is withheld and `enough` replicas have vouched for it.
+    fn vouched(&self, digest: &Digest, enough: usize) -> Option<&ClientRequest> {
+        let withheld = self.withheld.get(digest)?;
+        (withheld.vouchers.len() >= enough).then_some(&withheld.request)
     }
 }
 
@@ -138,7 +133,7 @@ impl Pbft {
             return;
         }
         let primary = self.active.then(|| self.quorum.primary(self.view));
-        if self.backlog.is_done(now, request.digest(), self.config.view_timeout) {
+        if self.done.contains(now, request.digest(), self.config.view_timeout) {
             // The request was executed, and its reply was lost or is on its way. The client retries at the primary, which has it
             // executed again.
             effects.refuse(ticket, batch, Refusal::NotLeader(primary));
@@ -149,7 +144,8 @@ impl Pbft {
             effects.refuse(ticket, batch, Refusal::Busy);
             return;
         }
-        self.standing.opinion_on(&request, false);
+        // The client's copy is relayed each time: the proof of the one in the backlog may have been corrupted.
+        self.backlog.relay_once(request.digest());
         self.relay_to_all(&request, effects);
         effects.refuse(ticket, batch, Refusal::NotLeader(primary));
     }
@@ -170,7 +166,7 @@ impl Pbft {
         effects: &mut Effects<Self>,
     ) {
         let digest = *request.digest();
-        if self.backlog.is_done(now, &digest, self.config.view_timeout) {
+        if self.done.contains(now, &digest, self.config.view_timeout) {
             return;
         }
         if self.is_primary() {
@@ -178,8 +174,10 @@ impl Pbft {
         } else if !self.is_proved(&request) {
             effects.send_early(from, Message::Doubt { request: digest });
         } else {
-            // The proof is valid even if there is no room for the request.
-            self.backlog.add(now, request, &self.config);
+            // The proof is valid even if the request is not kept.
+            if !self.standing.dismissed.contains(now, &digest, self.config.view_timeout) {
+                self.backlog.add(now, request, &self.config);
+            }
             if self.active {
                 // Early, like the doubt above: an opinion about a request is no vote on an entry.
                 effects.send_early(self.quorum.primary(self.view), Message::Vouch { request: digest });
@@ -201,62 +199,48 @@ impl Pbft {
             return self.backlog.add(now, request, &self.config);
         }
         let digest = *request.digest();
-        let is_new = self.standing.opinions.get(&digest).is_none();
-        if is_proved && is_new {
-            self.relay_to_all(&request, effects);
-        }
-        self.standing.opinion_on(&request, true);
+        let is_new = self.standing.withhold(&request);
         match voucher {
             Some(voucher) => self.on_vouch(now, voucher, digest, effects),
-            None => self.take_if_vouched(now, &digest),
+            None if is_new => self.relay_to_all(&request, effects),
+            None => _ = self.take_if_vouched(now, &digest),
         }
         Added::Known
     }
 
-    fn take_if_vouched(&mut self, now: Time, digest: &Digest) {
-        if !self.standing.is_vouched(digest, self.quorum.weak()) {
-            return;
-        }
-        if let Some(request) = self.standing.opinions.get(digest).and_then(|opinion| opinion.request.clone())
-        {
-            self.backlog.add(now, request, &self.config);
-        }
+    /// Queues a withheld request if enough replicas have vouched for it, and returns whether they have.
+    fn take_if_vouched(&mut self, now: Time, digest: &Digest) -> bool {
+        let vouched = self.standing.vouched(digest, self.quorum.weak());
+        vouched.map(|request| self.backlog.add(now, request.clone(), &self.config)).is_some()
     }
 
     pub(crate) fn on_vouch(&mut self, now: Time, from: NodeId, digest: Digest, effects: &mut Effects<Self>) {
         if !self.is_primary() {
             return;
         }
-        let Some(opinion) = self.standing.opinions.get_mut(&digest) else { return };
-        opinion.vouchers.insert(from);
-        if opinion.request.is_some() && opinion.vouchers.len() < self.quorum.weak() {
+        let Some(withheld) = self.standing.withheld.get_mut(&digest) else { return };
+        withheld.vouchers.insert(from);
+        if !self.take_if_vouched(now, &digest) {
             // Early: an opinion about a request is no vote on an entry.
             effects.send_early(from, Message::Doubt { request: digest });
         }
-        self.take_if_vouched(now, &digest);
     }
 
     /// A peer finds the proof of a request invalid. If f + 1 peers do, one of them is correct: the fault lies with the client or
     /// with the replica that relayed the request.
-    pub(crate) fn on_doubt(&mut self, from: NodeId, digest: Digest, effects: &mut Effects<Self>) {
-        let Some(request) = self.backlog.get(&digest).cloned() else { return };
-        if !self.is_primary() && self.standing.opinions.get(&digest).is_none() {
-            self.relay_to_all(&request, effects);
-        }
-        let opinion = self.standing.opinion_on(&request, false);
-        opinion.is_doubted = true;
-        opinion.doubters.insert(from);
-        if opinion.doubters.len() < self.quorum.weak() {
-            return;
-        }
+    pub(crate) fn on_doubt(&mut self, now: Time, from: NodeId, digest: Digest, effects: &mut Effects<Self>) {
+        let Some((client, doubters)) = self.backlog.doubt(&digest, from) else { return };
+        let is_refuted = doubters >= self.quorum.weak();
         if self.is_primary() {
             // Only the first time: otherwise each further doubt would ask all peers again.
-            if self.standing.bad.insert(request.client(), digest).is_none() {
+            if is_refuted && self.standing.bad.insert(client, digest).is_none() {
                 self.withhold(effects);
             }
-        } else {
-            self.standing.opinion_on(&request, false).doubters = NodeSet::EMPTY;
+        } else if is_refuted {
             self.backlog.remove(&digest);
+            self.standing.dismissed.add(now, digest);
+        } else if let Some(request) = self.backlog.relay_once(&digest) {
+            self.relay_to_all(&request, effects);
         }
     }
 
@@ -264,11 +248,11 @@ impl Pbft {
     fn withhold(&mut self, effects: &mut Effects<Self>) {
         let (standing, enough) = (&self.standing, self.quorum.weak());
         let is_open = |request: &ClientRequest| {
-            standing.is_bad(request.client()) && !standing.is_vouched(request.digest(), enough)
+            standing.is_bad(request.client()) && standing.vouched(request.digest(), enough).is_none()
         };
         for request in self.backlog.withdraw(is_open) {
             self.relay_to_all(&request, effects);
-            self.standing.opinion_on(&request, true);
+            self.standing.withhold(&request);
         }
     }
 
@@ -349,18 +333,16 @@ mod tests {
     }
 
     #[test]
-    fn requests_of_one_client_do_not_displace_opinions_about_another() {
+    fn withheld_requests_of_one_client_do_not_displace_those_of_another() {
         let mut standing = Standing::default();
         let contested = request(1, 1);
-        standing.opinion_on(&contested, true).vouchers.insert(NodeId(2));
+        assert!(standing.withhold(&contested));
+        standing.withheld.get_mut(contested.digest()).unwrap().vouchers.insert(NodeId(2));
         for number in 0..2_000 {
-            standing.opinion_on(&request(2, number), number % 2 == 0);
+            standing.withhold(&request(2, number));
         }
-        assert!(standing.is_vouched(contested.digest(), 1));
-        assert!(standing.opinions.len() <= OPINIONS_BYTES_MAX / OPINION_BYTES);
-        // Storing the request later keeps the earlier opinions.
-        standing.opinion_on(&request(3, 1), false).is_doubted = true;
-        assert!(standing.opinion_on(&request(3, 1), true).is_doubted);
-        assert!(standing.is_contested(&request(3, 1)));
+        assert!(!standing.withhold(&contested));
+        assert_eq!(standing.vouched(contested.digest(), 1), Some(&contested));
+        assert!(standing.withheld.len() <= WITHHELD_BYTES_MAX / WITHHELD_OVERHEAD_BYTES);
     }
 }

@@ -192,7 +192,7 @@ impl Pbft {
         let primary = self.quorum.primary(self.view);
         let waits = self.config.status_interval;
         for request in self.backlog.waiting_since(now, waits).take(RELAYED_REQUESTS) {
-            if self.standing.is_doubted(request) {
+            if self.backlog.is_doubted(request.digest()) {
                 self.relay_to_all(request, effects);
             } else {
                 // Early: the client made the request, and relaying it promises nothing.

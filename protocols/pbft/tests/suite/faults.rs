@@ -367,6 +367,35 @@ fn a_request_that_is_neither_vouched_for_nor_doubted_enough_costs_no_view() {
     }
 }
 
+/// More requests wait for vouchers than the primary can withhold.
+#[test]
+fn relays_end_although_the_table_of_withheld_requests_overflows() {
+    let mut world = World::new(config());
+    let stalling = partial(&mut world, 3, &[0]);
+    world.ask(0, stalling);
+    world.settle();
+    world.write_to_all(1);
+    world.run_until(10 * SECOND, |world| world.core(1).is_primary());
+    world.pass(SECOND);
+
+    let requests = 1_500;
+    let relays = Rc::new(Cell::new(0));
+    let counted = Rc::clone(&relays);
+    lose(&mut world, move |from, to, message| {
+        counted.set(counted.get() + u32::from(matches!(message, Message::Relay(_))));
+        assert!(counted.get() <= 10 * requests, "relays cause relays");
+        from.0 == 0 || to.0 == 0
+    });
+    for _ in 0..requests {
+        let request = partial(&mut world, 3, &[1, 2]);
+        world.ask(1, request);
+    }
+    world.pass(10 * SECOND);
+    let before = relays.get();
+    world.pass(SECOND);
+    assert_eq!(relays.get(), before, "{}", world.summary());
+}
+
 #[test]
 fn doubts_remove_a_request_from_a_backup_only_once() {
     let mut world = World::new(config());

@@ -1,0 +1,59 @@
+//! Requests that have left the backlog a short time ago. Peers may still relay them.
+
+use std::collections::{HashMap, VecDeque};
+use std::time::Duration;
+
+use qlab_kernel::Time;
+
+use crate::keys::Digest;
+use crate::request::{ClientRequest, Requests};
+
+/// Maximum number of requests that are remembered, of those that are indexed and of the others.
+const REQUESTS_MAX: usize = 1 << 16;
+
+/// A set that forgets each request after some time.
+#[derive(Debug, Default)]
+pub(crate) struct Lately {
+    /// Whole entries, oldest first. Their requests are indexed when the set is first asked, which a backup rarely does while all is well.
+    entries: VecDeque<(Time, Requests)>,
+    requests_in_entries: usize,
+    /// The indexed requests, oldest first.
+    order: VecDeque<(Time, Digest)>,
+    /// Nothing may depend on the order of this map: it differs from run to run.
+    added_at: HashMap<Digest, Time>,
+}
+
+impl Lately {
+    /// Adds one request.
+    pub(crate) fn add(&mut self, now: Time, digest: Digest) {
+        self.order.push_back((now, digest));
+        self.added_at.insert(digest, now);
+        if self.order.len() > REQUESTS_MAX
+            && let Some((at, oldest)) = self.order.pop_front()
+            && self.added_at.get(&oldest) == Some(&at)
+        {
+            self.added_at.remove(&oldest);
+        }
+    }
+
+    /// Adds the requests of an entry, and forgets the entries that were added at least `memory` ago.
+    pub(crate) fn add_entry(&mut self, now: Time, requests: Requests, memory: Duration) {
+        self.requests_in_entries += requests.len();
+        self.entries.push_back((now, requests));
+        while let Some((_, oldest)) = self
+            .entries
+            .pop_front_if(|(at, _)| *at + memory <= now || self.requests_in_entries > REQUESTS_MAX)
+        {
+            self.requests_in_entries -= oldest.len();
+        }
+    }
+
+    /// Whether the request was added less than `memory` ago.
+    pub(crate) fn contains(&mut self, now: Time, digest: &Digest, memory: Duration) -> bool {
+        while let Some((at, requests)) = self.entries.pop_front() {
+            requests.iter().map(ClientRequest::digest).for_each(|digest| self.add(at, *digest));
+        }
+        self.requests_in_entries = 0;
+        self.added_at.get(digest).is_some_and(|at| now < *at + memory)
+    }
+}
