@@ -11,7 +11,7 @@ use crate::request::{ClientRequest, Requests};
 /// Maximum number of requests that are remembered, of those that are indexed and of the others.
 const REQUESTS_MAX: usize = 1 << 16;
 
-/// A set that forgets each request after some time.
+/// The latest requests of some kind, each with its time.
 #[derive(Debug, Default)]
 pub(crate) struct Lately {
     /// Whole entries, oldest first. Their requests are indexed when the set is first asked, which a backup rarely does while all is well.
@@ -46,6 +46,11 @@ impl Lately {
         {
             self.requests_in_entries -= oldest.len();
         }
+    }
+
+    /// Whether the request was added by itself, at any time, and has not been displaced by later ones.
+    pub(crate) fn remembers(&self, digest: &Digest) -> bool {
+        self.added_at.contains_key(digest)
     }
 
     /// Whether the request was added less than `memory` ago.

@@ -14,12 +14,15 @@
 //! doubted. Otherwise the doubt of an earlier, correct primary would let a Byzantine one censor the request for ever.
 //!
 //! These messages end when clients stop sending. A relay causes only a vouch or a doubt, and a vouch only a doubt. A doubt causes a
-//! relay only once while the request is in the backlog, and for one view timeout only its client can bring a dismissed request back.
-//! All other relays follow a timer or a view change. None of this depends on the table of withheld requests, which may overflow.
+//! relay only once while the request is in the backlog, and only its client can bring a dismissed request back. All other relays
+//! follow a timer or a view change. None of this depends on the table of withheld requests, which may overflow. A backup remembers
+//! the last 65,536 dismissed requests. It has authenticated them, so it doubts no proposal because of them.
 //!
 //! A Byzantine primary can corrupt the proof of a correct client. Such a client is cleared when the same request is executed.
 //!
-//! The disadvantage: a Byzantine replica that doubts every request prevents requests from sharing entries.
+//! Two attacks remain with MACs, and none with signatures. A Byzantine replica that doubts every request prevents requests from
+//! sharing entries. With f ≥ 2, Byzantine replicas can vouch for a request and then not support its entry, which costs a view each
+//! time. More vouchers would prevent that, but then a request could get neither enough vouchers nor enough doubts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,7 +52,8 @@ pub(crate) struct Standing {
     /// Clients that were cleared. Each is cleared only once: otherwise a faulty client could stall another view each time.
     cleared: BTreeSet<u16>,
     withheld: SharedTable<Digest, Withheld>,
-    /// Requests that this replica, as a backup, has removed because f + 1 peers doubted them.
+    /// Requests that this replica, as a backup, has authenticated and does not wait for: f + 1 peers doubted them, or
+    /// there was no room.
     dismissed: Lately,
 }
 
@@ -175,8 +179,10 @@ impl Pbft {
             effects.send_early(from, Message::Doubt { request: digest });
         } else {
             // The proof is valid even if the request is not kept.
-            if !self.standing.dismissed.contains(now, &digest, self.config.view_timeout) {
-                self.backlog.add(now, request, &self.config);
+            if !self.standing.dismissed.remembers(&digest)
+                && self.backlog.add(now, request, &self.config) == Added::Full
+            {
+                self.standing.dismissed.add(now, digest);
             }
             if self.active {
                 // Early, like the doubt above: an opinion about a request is no vote on an entry.
@@ -258,9 +264,12 @@ impl Pbft {
 
     /// The requests of a proposal whose proofs are invalid here.
     pub(crate) fn doubts(&self, requests: &Requests) -> Vec<Digest> {
-        // A request in the backlog is not checked again: its proof was valid here, or f + 1 replicas vouched for it. The proof in
-        // the proposal may have been corrupted since.
-        let is_unknown = |request: &&ClientRequest| self.backlog.get(request.digest()).is_none();
+        // A request that is in the backlog or dismissed is not checked again: its proof was valid here, or f + 1 replicas vouched for
+        // it. The proof in the proposal may have been corrupted since.
+        let is_unknown = |request: &&ClientRequest| {
+            self.backlog.get(request.digest()).is_none()
+                && !self.standing.dismissed.remembers(request.digest())
+        };
         let unknown: Vec<&ClientRequest> = requests.iter().filter(is_unknown).collect();
         let verdicts = match self.config.authentication {
             Authentication::Macs => unknown.iter().map(|request| self.is_proved(request)).collect(),

@@ -84,12 +84,12 @@ impl Pbft {
         }
         let asked = self.backlog.oldest().filter(|_| !self.is_primary());
         let accepted = self.slots.oldest_after(self.executed, self.view);
-        // Entries that this replica only knows of count from its last progress. Otherwise a Byzantine replica's vote would make it
-        // leave the view at the end of every long state transfer.
         let planned = self.planned.filter(|last| *last > self.executed).map(|_| Time::default());
         let known = planned.or_else(|| self.views.oldest_after(self.executed, self.view));
-        let known = known.map(|since| since.max(self.transfer.progress_at));
-        let oldest = asked.into_iter().chain(accepted).chain(known).min()?;
+        // Entries count from this replica's last progress. Otherwise one that it has learned of during a long state transfer would make
+        // it leave the view at the end. Requests do not: a primary could censor one while it has others executed.
+        let entries = accepted.into_iter().chain(known).map(|since| since.max(self.transfer.progress_at));
+        let oldest = entries.chain(asked).min()?;
         let waiting_since = oldest.max(self.view_timer.since.unwrap_or_default());
         Some(waiting_since + self.view_timer.current_timeout(self.config.view_timeout))
     }

@@ -381,19 +381,34 @@ fn relays_end_although_the_table_of_withheld_requests_overflows() {
     let requests = 1_500;
     let relays = Rc::new(Cell::new(0));
     let counted = Rc::clone(&relays);
-    lose(&mut world, move |from, to, message| {
+    lose(&mut world, move |from, _, message| {
         counted.set(counted.get() + u32::from(matches!(message, Message::Relay(_))));
-        assert!(counted.get() <= 10 * requests, "relays cause relays");
-        from.0 == 0 || to.0 == 0
+        assert!(counted.get() <= 6 * requests, "relays cause relays");
+        from.0 == 0 || from.0 == 3
     });
     for _ in 0..requests {
         let request = partial(&mut world, 3, &[1, 2]);
-        world.ask(1, request);
+        world.ask(2, request);
     }
-    world.pass(10 * SECOND);
-    let before = relays.get();
-    world.pass(SECOND);
-    assert_eq!(relays.get(), before, "{}", world.summary());
+    world.settle();
+    assert!(relays.get() >= 3 * requests, "{}", world.summary());
+}
+
+/// Replica 1 has vouched for the request, so the primary may count on its support.
+#[test]
+fn a_backup_accepts_a_dismissed_request_with_a_corrupted_proof() {
+    let mut world = World::new(config());
+    lose(&mut world, |from, to, _| from.0 >= 2 || to.0 >= 2 || from.0 == 1);
+    let (request, proof) = world.write(1);
+    let doubt = Message::Doubt { request: qlab_pbft::keys::request_statement(&request) };
+    world.ask(1, (request.clone(), proof.clone()));
+    world.settle();
+    [2, 3].into_iter().for_each(|from| world.receive(1, from, doubt.clone()));
+    let mut corrupted = proof.to_vec();
+    corrupted[qlab_pbft::keys::MAC_BYTES] ^= 1;
+    world.ask(0, (request, corrupted.into()));
+    world.settle();
+    assert!(world.core(1).accepted_at(qlab_kernel::Index(1)).is_some(), "{}", world.summary());
 }
 
 #[test]
