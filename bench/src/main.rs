@@ -36,7 +36,7 @@ use qlab_report::{
     layout::Layout,
     page::PAGE_FILE,
     ratio_table::{self, RatioTable},
-    side_by_side, table,
+    side_by_side, table, tail,
     validate::{self, Inventory},
 };
 
@@ -156,12 +156,12 @@ fn report(cells: &[Cell]) -> String {
     let ratios = ratio_table::of_run(cells).iter().map(RatioTable::layout).collect::<Vec<_>>();
     let tables = rows.into_iter().chain(ratios).chain(answers.into_iter().flatten());
     let text: String = tables.map(|layout| console::table(&layout) + "\n").collect();
-    match &doubts(&listed)[..] {
+    match &(tail::sentences(&listed) + &doubts(&listed))[..] {
         "" if listed.len() < cells.len() => {
             format!("{text}{}\n", capacity::verdicts_in_words(cells))
         }
         "" => text,
-        doubts => format!("{text}{doubts}\n"),
+        remarks => format!("{text}{remarks}\n"),
     }
 }
 

@@ -294,6 +294,7 @@ impl<'a> Runner<'a> {
             return Ok(());
         }
         self.writer.append_slices(&row::slices(cell, &measured.outcome.recorder))?;
+        row::course(cell, measured).map_or(Ok(()), |course| self.writer.append_course(&course))?;
         if cell.verdict == Verdict::Violated {
             self.keep_violation(cell, measured)?;
         }

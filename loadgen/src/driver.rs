@@ -47,6 +47,7 @@ use crate::recorder::{Recorder, Window};
 use crate::share::Share;
 use crate::sightings::{Contexts, Sightings};
 use crate::tape::Tape;
+use crate::trace::Trace;
 use crate::values::{ValueSizes, Values, stream_seed};
 use crate::workload::Workload;
 
@@ -361,6 +362,7 @@ impl Driver {
     /// If operations are outstanding.
     pub fn begin_load(&mut self, now_ns: u64, window: Window, slice_ns: u64) {
         self.results.recorder = Recorder::new(window, slice_ns);
+        self.results.trace = Trace::new(window);
         match self.load {
             Load::Closed { outstanding } => {
                 self.begin(Source::Closed);
@@ -494,6 +496,11 @@ impl Driver {
     /// The measurements so far.
     pub fn recorder(&mut self) -> &mut Recorder {
         &mut self.results.recorder
+    }
+
+    /// The trace so far.
+    pub const fn trace(&mut self) -> &mut Trace {
+        &mut self.results.trace
     }
 
     /// Operations in the history.

@@ -20,6 +20,7 @@
 //! | [`share`] | the part of a load that one of several generators offers |
 //! | [`driver`] | the pure core: sessions, sequence numbers, windows, retries, redirects |
 //! | [`recorder`] | response, service and lag histograms for each class; slices; mergeable |
+//! | [`trace`] | times of a sample of the commands, and waits for a processor |
 //! | [`answers`] | times of answers, and the longest time without one |
 //! | [`history`] | every operation, for the judges |
 //! | [`sightings`] | values found by each read, and the read that each write followed, for stores with several values per key |
@@ -54,5 +55,6 @@ pub mod sightings;
 pub mod tape;
 pub mod target;
 pub mod targets;
+pub mod trace;
 pub mod values;
 pub mod workload;

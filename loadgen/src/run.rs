@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::time::Duration;
 
+use qlab_trace::ProcessorWaits;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::Sender;
 use tokio::sync::watch;
@@ -22,6 +23,7 @@ use crate::recorder::{Progress, Recorder, Window};
 use crate::sightings::Sightings;
 use crate::tape::Tape;
 use crate::target::{Event, Target};
+use crate::trace::Trace;
 
 pub use self::spec::Spec;
 
@@ -128,6 +130,9 @@ pub struct Outcome {
     /// The number of calls that a foreign system answered with each error. [`run`] leaves it empty: the target knows them.
     #[serde(default)]
     pub errors: BTreeMap<String, u64>,
+    /// The trace of each generator.
+    #[serde(default)]
+    pub traces: Vec<Trace>,
 }
 
 impl Outcome {
@@ -147,6 +152,7 @@ impl Outcome {
             stopped: false,
             next_value_id: 0,
             errors: BTreeMap::new(),
+            traces: Vec::new(),
         }
     }
 
@@ -165,6 +171,7 @@ impl Outcome {
         self.verified &= other.verified;
         self.handed_over_ns = self.handed_over_ns.into_iter().chain(other.handed_over_ns).min();
         self.stopped |= other.stopped;
+        self.traces.extend(other.traces);
         self.next_value_id = self.next_value_id.max(other.next_value_id);
         other.errors.into_iter().for_each(|(error, calls)| *self.errors.entry(error).or_default() += calls);
     }
@@ -208,6 +215,7 @@ pub async fn run<T: Target>(
     let next_value_id = shell.driver.next_value_id();
     let sightings = shell.driver.take_sightings();
     let (handed_over_ns, counters_before) = (shell.handed_over_ns, shell.counters_before);
+    let trace = std::mem::replace(shell.driver.trace(), Trace::new(Window::NONE));
     let (recorder, history, counters) = shell.driver.into_results();
     Ok(Outcome {
         recorder,
@@ -222,6 +230,7 @@ pub async fn run<T: Target>(
         stopped,
         next_value_id,
         errors: BTreeMap::new(),
+        traces: vec![trace],
     })
 }
 
@@ -255,6 +264,7 @@ struct Shell<T> {
     driver: Driver,
     target: T,
     pacer: Pacer,
+    waits: ProcessorWaits,
     events: Vec<Event>,
     now_ns: u64,
     history_operations_max: usize,
@@ -293,6 +303,7 @@ impl<T: Target> Shell<T> {
             driver,
             target,
             pacer: Pacer::new()?,
+            waits: ProcessorWaits::of_this_thread(),
             events: Vec::new(),
             now_ns: monotonic_ns(),
             history_operations_max: spec.history_operations_max,
@@ -479,6 +490,7 @@ impl<T: Target> Shell<T> {
         // The clock is read after the frames have arrived: an operation must not seem to end before its effect can have been
         // seen.
         self.now_ns = monotonic_ns();
+        self.driver.trace().waited(self.waits.take_ns(self.now_ns), self.now_ns);
         for event in self.events.drain(..) {
             match event {
                 Event::Up { link } => self.driver.link_up(link),

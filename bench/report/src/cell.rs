@@ -8,7 +8,10 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Clock, FaultEffect, Gossip, Interference, Quantiles};
+use crate::{
+    Clock, FaultEffect, Gossip, Interference, Quantiles,
+    tail::{Cause, Tail},
+};
 
 /// One measurement of one system under one load. Field names carry their units and are a contract with readers of `--json` and of
 /// `cells.csv`. `None` (`null`, an empty CSV field) means that the value could not be measured; it is never written as 0.
@@ -135,6 +138,13 @@ pub struct Cell {
     /// How the replicas of an eventually consistent store became equal; empty for all other systems.
     #[serde(default)]
     pub convergence: Convergence,
+
+    /// What the slowest 1 % of the requests waited for most; `None` like the next field.
+    #[serde(default)]
+    pub tail_cause: Option<Cause>,
+    /// Where the time of requests went; `None` for other programs, for locks, and with too few requests for a 99th percentile.
+    #[serde(default)]
+    pub tail: Option<Tail>,
 
     /// What the kernels of the host machines did to the measurement.
     #[serde(default)]

@@ -7,17 +7,22 @@
 //! | [`staleness`] | stale reads over the time since the key's last write |
 //! | [`recovery`] | throughput and latency over time, with faults as shaded spans |
 //! | [`spectrum`] | latency over percentiles |
+//! | [`stages`] | the stages of the median request and of the slowest ones |
+//! | [`course`] | the slowest request over time, with syncs, snapshots and elections |
 //! | [`cost`] | processor time per operation, by role |
 //! | [`effects`] | ratios with their intervals |
 //! | [`spread`] | rounds that gossip needs, over the number of nodes |
 
+mod bars;
 pub mod cost;
+pub mod course;
 pub mod effects;
 mod lines;
 pub mod load;
 pub mod recovery;
 pub mod spectrum;
 pub mod spread;
+pub mod stages;
 pub mod staleness;
 pub mod sweep;
 

@@ -140,6 +140,22 @@ const LATER_SINGLE: &[(&str, Names, Form, &str)] = &[
     ("retries", &["retries"], Form::Count, "commands that clients sent again, from the start of the window on"),
     ("refusals", &["refusals"], Form::Count, "commands that a replica refused as busy"),
     ("redirects", &["redirects"], Form::Count, "times that a connection left its replica for another one"),
+    ("stolen_share", &["interference", "stolen_share"], Form::Real, "share of the processor time that a hypervisor withheld, 0 to 1, on the worst host machine"),
+    ("tail_cause", &["tail_cause"], Form::Text, "what the slowest 1 % of the requests waited for most"),
+    ("traced", &["tail", "traced"], Form::Count, "requests from which stages and causes are computed"),
+    ("slowest_mean_ns", &["tail", "slowest_mean_ns"], Form::Count, "ns, mean response time of the slowest 1 % of all operations"),
+];
+
+/// The fields of [`Stages`](crate::tail::Stages) and of [`Shares`](crate::tail::Shares).
+const STAGES: Names = &["generator", "network", "batch", "journal", "quorum", "execution"];
+const CAUSES: Names = &["disk", "network", "processor", "snapshot", "election", "retry", "backlog"];
+
+/// The columns that divide a latency: beginning of the names, path, parts, form and meaning.
+#[rustfmt::skip]
+const DIVISIONS: &[(&str, Names, Names, Form, &str)] = &[
+    ("median", &["tail", "median_ns"], STAGES, Form::Count, "ns that the median request spent in this stage"),
+    ("slowest", &["tail", "slowest_ns"], STAGES, Form::Count, "ns that the slowest 1 % spent in this stage on average"),
+    ("tail", &["tail", "shares"], CAUSES, Form::Real, "share of the time of the slowest 1 % that has this cause, 0 to 1"),
 ];
 
 /// Systems with their own columns, which appear only in runs that measure these systems.
@@ -150,7 +166,8 @@ const RETIRED: &str = "repeat";
 /// All columns except those of switches.
 fn columns() -> Vec<Column> {
     let first = single(SINGLE).chain(distributions(DISTRIBUTIONS));
-    first.chain(distributions(LATER_DISTRIBUTIONS)).chain(single(LATER_SINGLE)).collect()
+    let later = distributions(LATER_DISTRIBUTIONS).chain(single(LATER_SINGLE));
+    first.chain(later).chain(distributions(DIVISIONS)).collect()
 }
 
 fn single(table: &[(&str, Names, Form, &'static str)]) -> impl Iterator<Item = Column> {
@@ -167,6 +184,8 @@ fn distributions(table: &[(&str, Names, Names, Form, &'static str)]) -> impl Ite
         quantiles.iter().map(move |quantile| Column {
             name: if *quantile == "count" {
                 format!("{start}_count")
+            } else if quantiles == CAUSES {
+                format!("{start}_{quantile}_share")
             } else {
                 format!("{start}_{quantile}_ns")
             },
@@ -340,7 +359,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::testing::{any_cell, cell, own_figures, switch_names};
+    use crate::testing::{any_cell, cell, own_figures, switch_names, tail};
 
     fn write(cells: &[Cell], switches: &[String]) -> Result<Vec<u8>, ColumnsError> {
         let mut file = Vec::new();
@@ -362,7 +381,7 @@ mod tests {
             value.as_object().map_or(1, |object| object.values().map(leaves).sum())
         }
         let (gossip, clock) = own_figures();
-        let mut json = serde_json::to_value(Cell { gossip, clock, ..cell() }).unwrap();
+        let mut json = serde_json::to_value(Cell { gossip, clock, tail: Some(tail()), ..cell() }).unwrap();
         for other in ["switches", "faults"] {
             json.as_object_mut().unwrap().remove(other);
         }

@@ -9,6 +9,7 @@
 //! | [`cell`] | [`Cell`]: one row, its parameters, its measurements, its verdict and its validity |
 //! | [`faults`] | [`FaultEffect`]: the effect of one fault, and `faults.csv` |
 //! | [`slices`] | [`Slice`]: measurements of a short part of a window, and `slices.csv` |
+//! | [`tail`] | where the time of requests went, and `courses.jsonl` |
 //! | [`quantiles`] | quantiles of a histogram, absent if there are too few samples |
 //! | [`columns`] | the flat CSV form of a cell: stable columns with documented units |
 //! | [`hlog`] | latency histograms as an HdrHistogram interval log (V2) |
@@ -69,6 +70,7 @@ pub mod slices;
 pub mod statistics;
 mod summary;
 pub mod table;
+pub mod tail;
 #[cfg(test)]
 #[path = "../tests/common/mod.rs"]
 mod testing;

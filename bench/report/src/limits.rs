@@ -24,6 +24,8 @@ pub struct Limits {
 pub struct Interference {
     /// The share of processor time that other programs used, 0 to 1; the largest of all host machines.
     pub foreign_share: Option<f64>,
+    /// The share of processor time that a hypervisor withheld, 0 to 1; the largest of all host machines. It is part of the former.
+    pub stolen_share: Option<f64>,
     /// Time for which a quota of processor time stopped processes, in nanoseconds; the longest of all host machines.
     pub throttled_ns: Option<u64>,
     /// UDP datagrams that were dropped because a socket's buffer was full, on all host machines together.
@@ -36,6 +38,7 @@ impl Interference {
     pub fn and(self, other: Self) -> Self {
         Self {
             foreign_share: self.foreign_share.into_iter().chain(other.foreign_share).reduce(f64::max),
+            stolen_share: self.stolen_share.into_iter().chain(other.stolen_share).reduce(f64::max),
             throttled_ns: self.throttled_ns.max(other.throttled_ns),
             dropped_datagrams: self
                 .dropped_datagrams
@@ -54,6 +57,7 @@ mod tests {
     fn host_machines_add_their_dropped_datagrams_and_the_worst_one_gives_the_rest() {
         let of = |share, throttled_ns, dropped| Interference {
             foreign_share: Some(share),
+            stolen_share: Some(share),
             throttled_ns,
             dropped_datagrams: Some(dropped),
         };

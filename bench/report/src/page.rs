@@ -10,7 +10,7 @@ use std::{
 use qlab_checker::Escaped;
 
 use crate::{
-    Machine, Run, RunError, capacity,
+    Cell, Machine, Run, RunError, capacity,
     cell::doubts,
     charts::{self, ChartError, common_rate},
     fault_table, files,
@@ -18,11 +18,14 @@ use crate::{
     manifest::FLAGS,
     ratio_table::{self, RatioTable},
     ratios::Metric,
-    regions,
+    regions, tail,
 };
 
 /// File name of the page in a run's folder. It is derived from the other files, so it is neither hashed nor published.
 pub const PAGE_FILE: &str = "report.html";
+
+/// Most rows whose latency a page divides into stages. Beyond it, only those of one cell are shown.
+const EXPLAINED_ROWS_MAX: usize = 16;
 
 const STYLE: &str = "\
 :root{color-scheme:light dark;--ink:#1b1f24;--paper:#fff;--faint:#d0d7de;--quiet:#57606a}
@@ -106,6 +109,8 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         )
     };
     let comparisons = ratio_table::of_run(cells).iter().map(comparison).collect::<Result<String, _>>()?;
+    let explained = explained(cells);
+    let stages = charts::stages::draw(&explained)?;
     let figures = [
         (
             "Remarks",
@@ -115,6 +120,11 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         ("Median latency over load", over_load(Metric::P50)?),
         ("99th percentile over load", over_load(Metric::P99)?),
         ("99.9th percentile over load", over_load(Metric::P999)?),
+        (
+            "Where the time went",
+            stages.map(|bars| format!("{bars}<p>{}</p>", lines(&tail::sentences(&explained)))),
+        ),
+        ("The slowest request over time", charts::course::draw(&explained, &run.courses()?)?),
         ("Effect of a parameter", charts::sweep::draw(cells)?),
         ("Comparison", (!comparisons.is_empty()).then_some(comparisons)),
         ("Stale reads", charts::staleness::draw(cells)?),
@@ -133,6 +143,13 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         }
     }
     Ok(text)
+}
+
+/// The rows whose latency is explained: all, or those of the common rate or of the first cell if they are too many.
+fn explained(cells: &[Cell]) -> Vec<Cell> {
+    let is_few = tail::rounds(cells).len() <= EXPLAINED_ROWS_MAX;
+    let chosen = common_rate(cells).or(cells.first().map(|cell| &cell.cell[..]));
+    cells.iter().filter(|cell| is_few || Some(&cell.cell[..]) == chosen).cloned().collect()
 }
 
 fn lines(text: &str) -> String {

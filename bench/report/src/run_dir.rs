@@ -21,6 +21,7 @@ use crate::{
     hlog::{HlogError, HlogWriter, read_hlog},
     manifest::{Summary, to_sorted_json},
     slices::read_slices,
+    tail::{Course, read_courses, write_course},
     utc,
 };
 
@@ -38,6 +39,8 @@ pub const HLOG_FILE: &str = "latency.hlog";
 pub const SLICES_FILE: &str = "slices.csv";
 /// File name of the effects of faults. The file exists only if the run had faults.
 pub const FAULTS_FILE: &str = "faults.csv";
+/// File name of the courses of the measurements. The file exists only if a row has one.
+pub const COURSES_FILE: &str = "courses.jsonl";
 
 /// Why a run's folder could not be written or read.
 #[derive(Debug, thiserror::Error)]
@@ -138,6 +141,13 @@ impl RunWriter {
     /// Appends slices of a time series. The first slice creates the file.
     pub fn append_slices(&mut self, slices: &[Slice]) -> Result<(), RunError> {
         append_rows(&mut self.slices, &self.partial.join(SLICES_FILE), slices)
+    }
+
+    /// Appends the course of a measurement. The first one creates the file.
+    pub fn append_course(&mut self, course: &Course) -> Result<(), RunError> {
+        let path = self.partial.join(COURSES_FILE);
+        let file = File::options().append(true).create(true).open(&path);
+        file.and_then(|file| write_course(file, course)).map_err(at(&path))
     }
 
     /// Records the next measurement, in the order of execution.
@@ -258,6 +268,13 @@ impl Run {
         let path = self.dir.join(FAULTS_FILE);
         let file = open_if_exists(&path)?;
         file.map_or(Ok(Vec::new()), read_faults).map_err(csv_error(&path))
+    }
+
+    /// Reads the courses of the run's measurements; empty if it recorded none.
+    pub fn courses(&self) -> Result<Vec<Course>, RunError> {
+        let path = self.dir.join(COURSES_FILE);
+        let file = open_if_exists(&path)?.map(io::BufReader::new);
+        file.map_or(Ok(Vec::new()), read_courses).map_err(|reason| RunError::Json { path, reason })
     }
 
     /// Reads the run's histograms.

@@ -9,6 +9,7 @@ use crate::{
     ratios::FLOOR,
     rows::Spread,
     table::wrapped,
+    tail,
 };
 
 /// Width of the table, in characters.
@@ -44,14 +45,17 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     })
 }
 
-/// The measurements that the table marks with `?`, and what their reasons mean.
+/// The measurements that the table marks with `?`, what their reasons mean, and the causes of long tails.
 pub fn doubts(cells: &[Cell]) -> String {
     let describe = |cell: &Cell| {
         let reasons: Vec<&str> = cell.reasons.iter().map(|reason| reason.name()).collect();
         format!("? {} with {}: {}\n", cell.system, cell.load, reasons.join(", "))
     };
     let marked: String = cells.iter().filter(|cell| cell.validity != Validity::Valid).map(describe).collect();
-    (marked + &cell::doubts(cells)).lines().map(|line| wrapped(line, COLUMNS.into()) + "\n").collect()
+    (marked + &cell::doubts(cells) + &tail::sentences(cells))
+        .lines()
+        .map(|line| wrapped(line, COLUMNS.into()) + "\n")
+        .collect()
 }
 
 /// The rows of one system.

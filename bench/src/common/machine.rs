@@ -172,7 +172,7 @@ impl CpuTicks {
         Some(Self { total: ticks.iter().sum(), busy: user + nice + system + stolen, stolen })
     }
 
-    fn steal_fraction_since(self, start: Self) -> Option<f64> {
+    pub(crate) fn steal_fraction_since(self, start: Self) -> Option<f64> {
         let total = self.total.checked_sub(start.total).filter(|ticks| *ticks > 0)?;
         Some(self.stolen.saturating_sub(start.stolen) as f64 / total as f64)
     }

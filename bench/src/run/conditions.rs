@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn dropped_datagrams_have_a_remark_unless_a_fault_explains_them() {
         let interference =
-            Interference { dropped_datagrams: Some(2261), throttled_ns: Some(0), foreign_share: None };
+            Interference { dropped_datagrams: Some(2261), throttled_ns: Some(0), ..Interference::default() };
         let mut cell = Cell { interference, ..Cell::default() };
         assert!(of_row(&cell, Duration::ZERO).join("\n").contains("dropped 2261 datagrams"));
         cell.fault_schedule = Some("pause-leader@1s/1s".into());

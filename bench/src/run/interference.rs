@@ -28,11 +28,10 @@ impl KernelCounters {
     /// The interference since `start`.
     pub fn since(self, start: Self) -> Interference {
         let growth = |of: fn(Self) -> Option<u64>| Some(of(self)?.saturating_sub(of(start)?));
+        let processors = self.processors.zip(start.processors);
         Interference {
-            foreign_share: self
-                .processors
-                .zip(start.processors)
-                .and_then(|(now, start)| now.foreign_share_since(start)),
+            foreign_share: processors.and_then(|(now, start)| now.foreign_share_since(start)),
+            stolen_share: processors.and_then(|(now, start)| now.stolen_share_since(start)),
             throttled_ns: growth(|counters| counters.throttled_ns),
             dropped_datagrams: growth(|counters| counters.dropped_datagrams),
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::run::{Moment, Outcome, Spec};
 use qlab_node::systems::Eventual;
+use qlab_node::trace::Trace;
 use qlab_report::{Freshness, Interference, Verdict};
 use tokio::sync::watch;
 
@@ -19,8 +20,9 @@ use crate::run::service::eventual;
 use crate::run::service::generators::{Loaded, WATCH_INTERVAL, drive, idle};
 use crate::run::service::judge::{Judge, guarantee};
 use crate::run::service::nemesis::{self, Nemesis, Strike};
+use crate::run::service::tail::{Explained, Traced, Traces};
 use crate::run::service::verdict::{self, Judgement};
-use crate::run::surroundings::Surroundings;
+use crate::run::surroundings::{Conditions, Surroundings};
 use crate::run::trial::Trial;
 
 /// Longest time that replicas may take after the load to reach the same index.
@@ -36,6 +38,8 @@ pub struct Measurement {
     pub used: Vec<Used>,
     /// What the kernels of the host machines did to the window.
     pub interference: Interference,
+    /// Where the time of the requests went; `None` if the replicas are not the laboratory's own, or if there is no load.
+    pub explained: Option<Explained>,
     /// The course of each fault of the cell's schedule.
     pub strikes: Vec<Strike>,
     /// The verdict on correctness.
@@ -54,7 +58,7 @@ pub struct Measurement {
 pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::Result<Measurement> {
     let point = trial.point;
     let probe = probes::of(trial);
-    let surroundings = Surroundings::watch(trial, probe.is_some())?;
+    let surroundings = Surroundings::watch(trial)?;
     let mut cluster = Cluster::start(trial, &surroundings.clocks)?;
     let (settled, is_settled) = watch::channel(false);
     let mut watcher = Watcher::new(trial, probe, surroundings, settled);
@@ -91,6 +95,7 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
         }),
     );
     let used = watcher.used();
+    let traces = cluster.fleet().filter(|_| point.has_load()).map(Fleet::traces).transpose()?;
     let Watcher { nemesis, probe, surroundings, comparison, .. } = watcher;
     let conditions = surroundings.finish(at_generators)?;
     remarks.extend(cluster.stop().err().map(|error| format!("{error:#}")));
@@ -105,6 +110,7 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
     strikes.retain(|strike| point.faults.faults().contains(&strike.fault));
     remarks.extend((!judgement.explanation.is_empty()).then(|| judgement.explanation.clone()));
     Ok(Measurement {
+        explained: traces.map(|traces| explain(trial, &outcome, traces, &conditions)),
         outcome,
         clock_error_ns,
         used,
@@ -116,6 +122,34 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
         probed,
         remarks,
     })
+}
+
+fn explain(
+    trial: &Trial<'_>,
+    outcome: &Outcome,
+    traces: Vec<(usize, Trace)>,
+    conditions: &Conditions,
+) -> Explained {
+    let traced = |(node, trace): (usize, Trace)| {
+        let here_ns = conditions.here(trial.place(node), trace.since_ns).middle_ns();
+        Traced { node, ahead_ns: trace.since_ns.wrapping_sub(here_ns), trace }
+    };
+    let (replicas, is_byzantine) =
+        (trial.point.replicas as usize, trial.point.system.about().tolerates_byzantine);
+    let awaited_peers = match trial.point.system.about().quorum_round_trips {
+        0 => 0,
+        _ if is_byzantine => 2 * ((replicas - 1) / 3),
+        _ => replicas / 2,
+    };
+    let traces = Traces {
+        window: outcome.recorder.window(),
+        response_ns: &outcome.recorder.total().response,
+        generators: &outcome.traces,
+        replicas: &traces.into_iter().map(traced).collect::<Vec<_>>(),
+        awaited_peers,
+        are_answers_counted: is_byzantine,
+    };
+    traces.explain()
 }
 
 /// Everything that acts on the cluster or reads it while the load runs.
@@ -199,6 +233,7 @@ impl<'a> Watcher<'a> {
     ) -> anyhow::Result<()> {
         match moment {
             Moment::MeasureStart => {
+                cluster.fleet().map_or(Ok(()), |fleet| fleet.set_tracing(true))?;
                 self.surroundings.begin(cluster)?;
                 self.nemesis.begin(now_ns);
                 self.edges.push(cluster.used()?);
@@ -213,6 +248,7 @@ impl<'a> Watcher<'a> {
                 Ok(State { leader, faults: self.nemesis.lasting(&second) })
             })?,
             Moment::Drained => {
+                cluster.fleet().map_or(Ok(()), |fleet| fleet.set_tracing(false))?;
                 self.converging = self.eventual.map(|it| convergence::Wait::begin(&it, now_ns))
             }
             Moment::Connected | Moment::Preloaded | Moment::Ready | Moment::Verified => {}

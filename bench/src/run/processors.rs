@@ -34,6 +34,11 @@ impl ProcessorTime {
         Some(Self { machine, own: own.sum() })
     }
 
+    /// The share of all processor time since `start` that the hypervisor withheld.
+    pub fn stolen_share_since(self, start: Self) -> Option<f64> {
+        self.machine.steal_fraction_since(start.machine)
+    }
+
     /// The share of all processor time since `start` that other programs used, or the hypervisor. Time in interrupts is left out:
     /// some kernels count it for the interrupted process, and others do not.
     pub fn foreign_share_since(self, start: Self) -> Option<f64> {

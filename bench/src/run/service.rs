@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`generators`] | the load generators, here or on other host machines |
 //! | [`row`], [`validity`] | its row, and the doubts about it |
+//! | [`tail`] | where the time of its requests went |
 //! | [`expected`] | the latency that follows from the distances between sites |
 //! | [`nemesis`], [`effects`] | faults during a measurement, and their effects on clients |
 //! | [`judge`], [`verdict`], [`eventual`], [`convergence`] | verdicts on the correctness of runs |
@@ -16,6 +17,7 @@ pub mod generators;
 pub mod judge;
 pub mod nemesis;
 pub mod row;
+pub mod tail;
 pub mod validity;
 pub mod verdict;
 

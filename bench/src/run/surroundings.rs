@@ -11,7 +11,7 @@ use crate::run::trial::Trial;
 
 /// Watches the host machines of a measurement.
 pub struct Surroundings {
-    /// The clocks of the other host machines; of none if no probe needs them.
+    /// The clocks of the other host machines.
     pub clocks: ClockWatches,
     /// Whether replicas or load generators run on this host machine. If not, it may be busy.
     is_used_here: bool,
@@ -27,10 +27,10 @@ pub struct Conditions {
 }
 
 impl Surroundings {
-    /// Starts before the cluster does. Clocks are compared if a probe reads times of the replicas.
-    pub fn watch(trial: &Trial<'_>, compares_clocks: bool) -> anyhow::Result<Self> {
+    /// Starts before the cluster does.
+    pub fn watch(trial: &Trial<'_>) -> anyhow::Result<Self> {
         Ok(Self {
-            clocks: ClockWatches::start(if compares_clocks { trial.hosts } else { &[] })?,
+            clocks: ClockWatches::start(trial.hosts)?,
             is_used_here: trial.hosts.is_empty() || trial.point.has_load() && trial.generators().are_here(),
             at_start: None,
             interference: Interference::default(),

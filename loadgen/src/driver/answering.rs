@@ -4,6 +4,7 @@ use qlab_kernel::client::{Answer, AnswerBody};
 use qlab_kernel::command::TAKEN;
 use qlab_kernel::{Outcome, Refusal, Sequence};
 use qlab_machines::kv;
+use qlab_trace::CommandId;
 
 use super::Driver;
 use super::lane::Op;
@@ -83,7 +84,7 @@ impl Driver {
             }
             _ => {}
         }
-        let Some(op) = self.take(number, answer, sequence) else { return };
+        let Some(op) = self.take(number, answer, sequence, now_ns) else { return };
         if op.class == Class::Lock {
             return self.lock_answered(number, op, (outcome.status, outcome.number), now_ns);
         }
@@ -120,7 +121,7 @@ impl Driver {
         value: &[u8],
         now_ns: u64,
     ) {
-        let Some(op) = self.take(number, answer, sequence) else { return };
+        let Some(op) = self.take(number, answer, sequence, now_ns) else { return };
         if op.class == Class::Lock {
             let token = value.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
             return self.lock_answered(number, op, (status, token), now_ns);
@@ -161,7 +162,7 @@ impl Driver {
     }
 
     /// Takes the operation that an answer is for.
-    fn take(&mut self, number: usize, answer: &Answer<'_>, sequence: Sequence) -> Option<Op> {
+    fn take(&mut self, number: usize, answer: &Answer<'_>, sequence: Sequence, now_ns: u64) -> Option<Op> {
         let lane = self.sessions[number].lane(answer.session)?;
         let op = lane.take(sequence);
         let has_fresh = lane.has_fresh();
@@ -171,6 +172,7 @@ impl Driver {
                 let link = &mut self.links[self.sessions[number].link];
                 link.answered_ns = link.last_frame_ns;
                 link.answered_attempt_ns = link.answered_attempt_ns.max(op.attempt_ns);
+                self.results.trace(CommandId::of(answer.session, sequence), op, now_ns);
             }
         }
         if has_fresh {

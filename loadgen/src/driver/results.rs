@@ -1,6 +1,7 @@
 //! Enters the ends of operations into the recorder, the history and the counters.
 
 use qlab_kernel::eventual::KeyTag;
+use qlab_trace::CommandId;
 
 use super::Counters;
 use super::lane::Op;
@@ -9,11 +10,13 @@ use crate::history::{ABSENT, End, History, Kind, NEVER, Operation, Processes, ke
 use crate::mix::Class;
 use crate::recorder::{Recorder, Times, Window};
 use crate::share::Share;
+use crate::trace::Trace;
 
 /// The results of a run.
 #[derive(Debug)]
 pub(crate) struct Results {
     pub(crate) recorder: Recorder,
+    pub(crate) trace: Trace,
     pub(crate) history: History,
     pub(crate) counters: Counters,
     pub(crate) processes: Processes,
@@ -25,6 +28,7 @@ impl Results {
     pub(crate) fn new(share: Share) -> Self {
         Self {
             recorder: Recorder::new(Window::NONE, 1),
+            trace: Trace::new(Window::NONE),
             history: History::default(),
             counters: Counters::default(),
             processes: Processes::new(share),
@@ -37,6 +41,13 @@ impl Results {
         self.enter(op, value, end, now_ns);
         self.processes.give_back(op.process);
         self.count(op, end, now_ns);
+    }
+
+    /// An answer to the operation's present command has arrived. Operations of several commands are not traced.
+    pub(crate) fn trace(&mut self, command: CommandId, op: &Op, now_ns: u64) {
+        if matches!(op.class, Class::Read | Class::Write) {
+            self.trace.answered(command, times(op, now_ns), op.attempt_ns);
+        }
     }
 
     /// A write was acknowledged with this number in its outcome.

@@ -11,7 +11,7 @@ use std::vec::Drain;
 
 use qlab_kernel::eventual::Holding;
 use qlab_kernel::{
-    Commit, Effects, Event, Input, Lsn, Outgoing, Protocol, Refused, Reply, Seat, Time, WallTime,
+    Batch, Commit, Effects, Event, Input, Lsn, Outgoing, Protocol, Refused, Reply, Seat, Time, WallTime,
 };
 
 /// The core, which is the protocol's part of a replica, and its outputs.
@@ -169,6 +169,11 @@ impl<P: Protocol> Driver<P> {
     /// Events for observers.
     pub fn take_events(&mut self) -> Drain<'_, Event> {
         self.effects.take_events()
+    }
+
+    /// The commands that have entered an entry in this burst, for observers.
+    pub fn batched(&self) -> &[Batch] {
+        self.effects.batched()
     }
 
     /// The versions that an eventually consistent replica has stored, for observers.

@@ -137,12 +137,17 @@ impl<D: Disk> Journal<D> {
         Ok(self.durable)
     }
 
-    /// Second part of [`commit`](Self::commit): maintenance that no record waits for.
-    pub(crate) fn tidy(&mut self) -> Result<(), JournalError> {
-        if self.marks >= MARKED_COMMITS_MAX {
+    /// Second part of [`commit`](Self::commit): maintenance that no record waits for. Returns whether there was any.
+    pub(crate) fn tidy(&mut self) -> Result<bool, JournalError> {
+        let is_mark_due = self.marks >= MARKED_COMMITS_MAX;
+        if is_mark_due {
             self.sync_mark()?;
         }
-        self.remove_released_segment().inspect_err(|error| self.poison = Some(error.to_string()))
+        let has_spare = self.has_too_many_spare_segments();
+        if has_spare {
+            self.remove_oldest_segment().inspect_err(|error| self.poison = Some(error.to_string()))?;
+        }
+        Ok(is_mark_due || has_spare)
     }
 
     /// Releases all records below `lsn` with the next commit that writes something. After that commit no recovery returns them,
@@ -363,14 +368,14 @@ impl<D: Disk> Journal<D> {
         ends.take_while(|next| *next <= self.needed_from).count()
     }
 
-    /// Removes the oldest segment if there are too many spare ones. At most one is removed after each commit: a crash leaves no
-    /// gap, and no commit waits for several removals.
-    fn remove_released_segment(&mut self) -> Result<(), JournalError> {
+    fn has_too_many_spare_segments(&self) -> bool {
         let released = self.released();
         let used = self.sealed.len() + 1 - released;
-        if released <= SPARE_SEGMENTS_PER_USED * used {
-            return Ok(());
-        }
+        released > SPARE_SEGMENTS_PER_USED * used
+    }
+
+    /// At most one segment is removed after each commit: a crash leaves no gap, and no commit waits for several removals.
+    fn remove_oldest_segment(&mut self) -> Result<(), JournalError> {
         let oldest = self.sealed.pop_front().expect("released segments are sealed").number;
         self.disk.remove(oldest).map_err(JournalError::disk("removing", oldest))?;
         #[cfg(feature = "mutants")]

@@ -8,7 +8,7 @@
 //! nothing until the disk has answered, so it does this only while the disk is quick.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -146,6 +146,14 @@ impl JournalThread {
         self.counters.clone()
     }
 
+    /// Calls `observer` after each commit and each other sync, on the thread that has waited for the disk, with the time that it has
+    /// waited. Only the first observer of a journal is kept.
+    pub fn observe_syncs(&self, observer: impl Fn(Duration) + Send + Sync + 'static) {
+        if let Place::Thread { shared, .. } = &self.place {
+            shared.observer.get_or_init(|| Box::new(observer));
+        }
+    }
+
     /// Makes every commit from now on take longer by `delay`, as a slow disk would. For experiments.
     pub fn set_sync_delay(&self, delay: Duration) {
         if let Place::Thread { shared, .. } = &self.place {
@@ -183,6 +191,7 @@ struct Shared {
     room: Condvar,
     delay_ns: AtomicU64,
     counters: Arc<Counters>,
+    observer: OnceLock<Box<dyn Fn(Duration) + Send + Sync>>,
 }
 
 struct Queue {
@@ -225,7 +234,13 @@ impl Shared {
             marked_at: None,
             last_commit: Duration::ZERO,
         });
-        Self { queue, work: Condvar::new(), room: Condvar::new(), delay_ns: AtomicU64::new(0), counters }
+        let (work, room) = (Condvar::new(), Condvar::new());
+        Self { queue, work, room, delay_ns: AtomicU64::new(0), counters, observer: OnceLock::new() }
+    }
+
+    /// This thread has just waited for the disk.
+    fn synced(&self, took: Duration) {
+        self.observer.get().into_iter().for_each(|observer| observer(took));
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
@@ -365,7 +380,9 @@ where
 
     fn sync_mark(&mut self, shared: &Shared) -> bool {
         shared.lock().marked_at = None;
+        let start = clock();
         let outcome = self.journal.sync_mark();
+        shared.synced(clock() - start);
         self.conclude(outcome, shared)
     }
 }
@@ -390,7 +407,10 @@ impl<D: Disk, F: FnMut(Lsn), G: FnOnce(JournalError)> Writer<D, F, G> {
         let end = clock();
         shared.counters.note(end - start, &self.journal.statistics());
         (self.on_durable)(durable?);
-        self.journal.tidy()?;
+        shared.synced(end - start);
+        if self.journal.tidy()? {
+            shared.synced(clock() - end);
+        }
         let mut queue = shared.lock();
         queue.last_commit = end - start;
         let is_new = queue.marked_at.is_none();

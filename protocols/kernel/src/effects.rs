@@ -172,6 +172,7 @@ pub struct Effects<P: Protocol> {
     refusals: Vec<Refused>,
     events: Vec<Event>,
     holdings: Vec<Holding>,
+    batched: Vec<Batch>,
 }
 
 impl<P: Protocol> Effects<P> {
@@ -189,6 +190,7 @@ impl<P: Protocol> Effects<P> {
             refusals: Vec::new(),
             events: Vec::new(),
             holdings: Vec::new(),
+            batched: Vec::new(),
         }
     }
 
@@ -269,6 +271,17 @@ impl<P: Protocol> Effects<P> {
         self.holdings.push(holding);
     }
 
+    /// Reports to observers that these commands have left the queue of requests for an entry.
+    pub fn batches(&mut self, batch: &Batch) {
+        self.batched.push(batch.clone());
+    }
+
+    /// The commands that have entered an entry in this burst.
+    #[must_use]
+    pub fn batched(&self) -> &[Batch] {
+        &self.batched
+    }
+
     /// The records of this burst with their numbers, oldest first.
     pub fn records(&self) -> impl ExactSizeIterator<Item = (Lsn, &P::Record)> {
         let first = self.last.0 + 1 - self.records.len() as u64;
@@ -320,5 +333,6 @@ impl<P: Protocol> Effects<P> {
         self.refusals.clear();
         self.events.clear();
         self.holdings.clear();
+        self.batched.clear();
     }
 }

@@ -7,6 +7,8 @@ use std::net::SocketAddr;
 use qlab_transport::Counts;
 use serde::{Deserialize, Serialize};
 
+use crate::trace::Trace;
+
 /// An order to a replica, read from its standard input.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -25,6 +27,13 @@ pub enum Order {
         /// The sample of keys: see [`KeyTag::is_sampled`](qlab_kernel::eventual::KeyTag::is_sampled).
         one_in: u32,
     },
+    /// Begin or end the recording of a [`Trace`].
+    Tracing {
+        /// Whether it begins.
+        is_on: bool,
+    },
+    /// Report the trace.
+    Trace,
     /// Hand leadership over, to a given replica or to the one that is best placed.
     Yield {
         /// Number of the preferred successor.
@@ -76,6 +85,8 @@ pub enum Report {
         /// Number of further observations that were dropped, because too many were waiting.
         forgotten: u64,
     },
+    /// Answers [`Order::Trace`].
+    Trace(Box<Trace>),
     /// The replica failed and ends.
     Failed {
         /// The error message.

@@ -22,6 +22,7 @@ use crate::clock::{self, Oscillator};
 use crate::control::{ContentStatus, JournalStatus, Order, Report, Status, report};
 use crate::observed::Observations;
 use crate::tamper::Tamper;
+use crate::trace::Tracer;
 use crate::usage::usage;
 use crate::waker::Waker;
 
@@ -71,6 +72,7 @@ pub(crate) struct Host<P: Protocol, T> {
     pub(crate) pressure: Pressure,
     pub(crate) counts: Status,
     pub(crate) observations: Observations,
+    pub(crate) tracer: Tracer,
     /// Time for which the loop looks for news before it sleeps.
     pub(crate) spin: Duration,
     /// The [backlog](Protocol::backlog) from which no further requests are read.
@@ -95,20 +97,25 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             // The clock is read after the burst has been received: a lease that holds now covers every read in it.
             let host_now = clock::now();
             let now = self.oscillator.read(host_now);
+            let (durable, images) = (self.durability.lsn(), self.counts.images);
+            self.tracer.begin_burst(host_now, durable);
             self.collect(&mut arrivals, &mut burst)?;
             self.tamper.hear(now, &mut burst);
-            let (durable, tamper) = (self.durability.lsn(), &mut self.tamper);
+            let tamper = &mut self.tamper;
             let change_effects = |effects: &mut _| tamper.speak(now, effects);
             self.replica.burst((now, clock::wall()), durable, burst.drain(..), change_effects);
             self.counts.bursts += 1;
             self.carry_out(host_now)?;
+            self.tracer.end_burst(clock::now(), self.counts.images > images);
         }
     }
 
     /// Sends what the last burst has queued, then waits for an input, a deadline or an order. Returns the order, if there is one.
     fn wait(&mut self, arrivals: &mut Vec<Arrival>) -> Option<Order> {
         let began = clock::now();
-        self.endpoint.hold_clients(self.replica.driver().core().backlog() >= self.backlog_max);
+        let holds_clients = self.replica.driver().core().backlog() >= self.backlog_max;
+        self.endpoint.hold_clients(holds_clients);
+        self.tracer.hold_clients(holds_clients, began);
         loop {
             self.endpoint.flush();
             self.endpoint.receive(arrivals, BURST_INPUTS_MAX);
@@ -202,6 +209,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             return None;
         }
         self.clients.set_routes(from, batch);
+        self.tracer.arrived(&request);
         Some(Input::Request { ticket: Ticket(from.0), request, proof })
     }
 
@@ -215,11 +223,16 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             send::<P>(&mut self.endpoint, &mut self.counts, outgoing);
         }
         let awaited = driver.awaited();
+        driver.batched().iter().for_each(|batch| self.tracer.batched(batch));
+        self.tracer.wrote(awaited);
         self.observations.note_holdings(driver.take_holdings(), awaited);
         self.observations.note_durable(driver.durable(), now);
-        let (counts, observations) = (&mut self.counts, &mut self.observations);
+        let Self { counts, observations, tracer, .. } = self;
         let served = self.replica.serve(clock::now, &mut self.clients, |news, _| {
             count(counts, &news);
+            if let News::Event(Event::Campaigned(_) | Event::Elected(_)) = news {
+                tracer.election();
+            }
             if let News::Event(event) = news
                 && !observations.note(&event, now)
             {
@@ -227,7 +240,9 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             }
         });
         served.context("a snapshot cannot be restored")?;
+        let mut answered_at = None;
         for (client, frame) in self.clients.take_frames() {
+            self.tracer.answered(&frame, *answered_at.get_or_insert_with(clock::now));
             // If the client has disconnected or does not read, the answer is lost. The client then retries, here or at another
             // replica.
             let _ = self.endpoint.reply(client, |sink| sink.put_shared(&frame));
@@ -240,6 +255,9 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             Order::Status => report(&Report::Status(Box::new(self.status()))),
             Order::Observations => report(&self.observations.take()),
             Order::Track { one_in } => self.observations.track(one_in),
+            Order::Tracing { is_on: true } => self.tracer.start(clock::now()),
+            Order::Tracing { is_on: false } => self.tracer.stop(),
+            Order::Trace => report(&Report::Trace(Box::new(self.tracer.take()))),
             Order::Yield { to } => self.next.push(Input::Yield { to: to.map(NodeId) }),
             Order::SyncDelay { ms } => self.journal.set_sync_delay(Duration::from_millis(ms)),
             Order::Link { delay_ms, jitter_ms, loss } => {

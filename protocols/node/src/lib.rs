@@ -16,6 +16,7 @@
 //! | `tamper` | changes a correct replica into a Byzantine one |
 //! | [`clock`] | the only place that reads clocks, and clock errors for experiments |
 //! | `observed` | observations of a replica that wait to be requested |
+//! | [`trace`] | the way of sampled commands through the replica, and its stalls |
 //! | `usage` | processor time and memory |
 //! | `waker` | wakes the main loop from other threads |
 
@@ -31,6 +32,7 @@ mod observed;
 pub mod process;
 pub mod systems;
 mod tamper;
+pub mod trace;
 mod usage;
 mod waker;
 

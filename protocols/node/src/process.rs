@@ -26,6 +26,7 @@ use crate::host::{self, Host};
 use crate::observed::Observations;
 use crate::systems::{self, OptionsError, System};
 use crate::tamper::{Honest, Tamper};
+use crate::trace::{JournalTrace, Tracer};
 use crate::waker::Waker;
 use crate::{clock, keys, with_system};
 
@@ -104,6 +105,9 @@ fn serve<P: System>(
     let application = Application::new(machine(config)?, config.hash_key, SESSIONS_MAX);
     let replica = Replica::recover(seat, &options, application, now, records.into_iter(), last);
     let clients = Clients::new(P::EVERY_REPLICA_ANSWERS);
+    let journal_trace = JournalTrace::default();
+    let tracer = Tracer::new(journal_trace.clone());
+    thread.observe_syncs(move |took| journal_trace.synced(took));
     let mut host = Host {
         replica,
         tamper,
@@ -118,6 +122,7 @@ fn serve<P: System>(
         pressure: Pressure::Room,
         counts: Status::default(),
         observations: Observations::default(),
+        tracer,
         spin: Duration::from_micros(config.spin_us),
         backlog_max: BACKLOG_MAX + (config.round_trip_us / BACKLOG_GAP_US) as usize,
         oscillator: config.oscillator,

@@ -37,6 +37,7 @@ impl Pbft {
         let bytes_max = if self.config.batching { self.config.entry_bytes } else { 1 };
         while self.may_propose() && self.batch_deadline().is_none_or(|deadline| deadline <= now) {
             let taken = self.backlog.take(bytes_max, |client| self.standing.is_bad(client));
+            taken.iter().for_each(|request| effects.batches(request.batch()));
             let requests = Requests::new(taken);
             let (view, seq) = (self.view, self.next);
             let signature = self.sign(&acceptance_statement(view, seq, requests.digest()));

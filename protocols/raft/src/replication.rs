@@ -68,6 +68,7 @@ impl Raft {
             && self.log.undurable_bytes() < self.config.window_bytes
         {
             let batch = leader.requests.writes.pack(bytes_max).expect("a write is waiting");
+            effects.batches(&batch);
             append(&mut self.log, self.term, batch, effects);
         }
     }

@@ -4,17 +4,20 @@ use std::collections::BTreeMap;
 
 use crate::{
     Cell, CellKey, FaultEffect, OUTAGE, Run, RunError, Slice,
-    run_dir::{FAULTS_FILE, SLICES_FILE},
+    run_dir::{COURSES_FILE, FAULTS_FILE, SLICES_FILE},
 };
 
 /// Maximum relative difference between the slices and the row's throughput. There is one because slices have whole milliseconds.
 const THROUGHPUT_DIFFERENCE_MAX: f64 = 0.01;
 
-/// The problems of `slices.csv` and `faults.csv`.
+/// The problems of `slices.csv`, `faults.csv` and `courses.jsonl`.
 pub(super) fn problems(run: &Run) -> Result<Vec<String>, RunError> {
     let mut problems = slice_problems(&run.cells, &run.slices()?);
     problems.extend(fault_key_problems(run)?);
     problems.extend(run.cells.iter().flat_map(fault_problems));
+    let keys = run.courses()?.into_iter().map(|course| course.key());
+    let without_row = keys.filter(|key| run.cells.iter().all(|cell| cell.key() != *key));
+    problems.extend(without_row.map(|key| format!("{COURSES_FILE}: {key} has no row in cells.csv")));
     Ok(problems)
 }
 

@@ -17,6 +17,7 @@ use crate::{
     capacity::{OBJECTIVE, name_at},
     manifest::{FORMAT, Summary},
     ratios::FLOOR,
+    tail::{Cause, Shares, Stages, Tail},
 };
 
 /// A plain row of raft.
@@ -54,6 +55,8 @@ pub(crate) fn cell() -> Cell {
         service_ns: latency,
         visible_ns: Quantiles::default(),
         convergence: Convergence::default(),
+        tail_cause: None,
+        tail: None,
         interference: Interference::default(),
         lag_ns: Quantiles {
             p50: Some(0),
@@ -91,6 +94,14 @@ pub(crate) fn cell() -> Cell {
         reasons: vec![],
         faults: vec![],
     }
+}
+
+/// A tail that a slow disk has caused.
+pub(crate) fn tail() -> Tail {
+    let median_ns = Stages::of([10_000, 50_000, 0, 80_000, 40_000, 4_000]);
+    let slowest_ns = Stages { journal: 2_000_000, ..median_ns };
+    let shares = Shares::of([2_000, 90, 14, 0, 0, 0, 0]);
+    Tail { traced: 30_000, median_ns, slowest_ns, slowest_mean_ns: 2_100_000, shares }
 }
 
 /// The effect of a killed and restarted leader, as clients observed it.
@@ -229,7 +240,10 @@ pub(crate) fn any_cell() -> impl Strategy<Value = Cell> {
                 after_fault_ns: latency[4].max,
                 overwritten: rates.4,
             },
+            tail_cause: rates.0.map(|_| Cause::Disk),
+            tail: rates.0.map(|_| tail()),
             interference: Interference {
+                stolen_share: rates.4,
                 foreign_share: rates.3,
                 throttled_ns: latency[0].p90,
                 dropped_datagrams: latency[0].max,

@@ -15,6 +15,7 @@ use qlab_node::clock::Oscillator;
 use qlab_node::config::Config;
 use qlab_node::control::{Observation, Order, Report, Status};
 use qlab_node::keys::Credentials;
+use qlab_node::trace::Trace;
 use qlab_report::Interference;
 use qlab_transport::{Identity, Roster};
 
@@ -88,6 +89,8 @@ pub struct Fleet {
     interferences: Vec<Interference>,
     /// The replicas report the versions of one key in so many; of none if it is 0.
     tracked_one_in: u32,
+    /// Whether the replicas record traces.
+    is_tracing: bool,
     /// Number of replicas, the last ones, that clients are not told of.
     hidden: usize,
 }
@@ -165,13 +168,14 @@ impl Fleet {
             removals: Vec::new(),
             interferences: Vec::new(),
             tracked_one_in: 0,
+            is_tracing: false,
             hidden: 0,
         };
         for (node, identity) in identities.iter().enumerate() {
             fleet.spawn(node, Some(identity.to_pem()))?;
         }
         for node in 0..fleet.configs.len() {
-            let address = fleet.await_listening(node, interrupt)?;
+            let address = fleet.await_start(node, interrupt, listening)?;
             fleet.addresses.push(address);
         }
         for node in 0..fleet.configs.len() {
@@ -189,6 +193,20 @@ impl Fleet {
     pub fn track(&mut self, one_in: u32) -> anyhow::Result<()> {
         self.tracked_one_in = one_in;
         self.serving().into_iter().try_for_each(|node| self.order(node, &Order::Track { one_in }))
+    }
+
+    /// Every replica begins or ends its trace. One that restarts meanwhile begins a new one.
+    pub fn set_tracing(&mut self, is_on: bool) -> anyhow::Result<()> {
+        self.is_tracing = is_on;
+        self.serving().into_iter().try_for_each(|node| self.order(node, &Order::Tracing { is_on }))
+    }
+
+    /// The trace of every replica that serves, with its number.
+    pub fn traces(&mut self) -> anyhow::Result<Vec<(usize, Trace)>> {
+        self.ask_all(&Order::Trace, |node, report| match report {
+            Report::Trace(trace) => Some((node, *trace)),
+            _ => None,
+        })
     }
 
     /// What a client must know of the cluster.
@@ -226,20 +244,22 @@ impl Fleet {
 
     /// The present status of every replica that serves, in the order of their numbers.
     pub fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
-        let serving = self.serving();
-        for node in &serving {
-            self.order(*node, &Order::Status)?;
-        }
-        serving.into_iter().map(|node| self.await_status(node)).collect()
+        self.ask_all(&Order::Status, |_, report| match report {
+            Report::Status(status) => Some(*status),
+            _ => None,
+        })
     }
 
     /// The observations of every replica that serves, since the last call, in the order of the replicas' numbers.
     pub fn observations(&mut self) -> anyhow::Result<Vec<(usize, Vec<Observation>)>> {
-        let serving = self.serving();
-        for node in &serving {
-            self.order(*node, &Order::Observations)?;
-        }
-        serving.into_iter().map(|node| Ok((node, self.await_observations(node)?))).collect()
+        let answers = self.ask_all(&Order::Observations, |node, report| match report {
+            Report::Observations { observations, forgotten: 0 } => Some(Ok((node, observations))),
+            Report::Observations { forgotten, .. } => {
+                Some(Err(anyhow!("replica {node} dropped {forgotten} observations: request them more often")))
+            }
+            _ => None,
+        });
+        answers?.into_iter().collect()
     }
 
     /// The first replica that reports itself as the leader.
@@ -288,7 +308,7 @@ impl Fleet {
     /// Starts a killed replica again, with its journal, and waits until it serves.
     pub fn restart(&mut self, node: usize) -> anyhow::Result<()> {
         self.begin_restart(node)?;
-        self.await_listening(node, &Interrupt::default())?;
+        self.await_start(node, &Interrupt::default(), listening)?;
         self.await_ready(node, &Interrupt::default())
     }
 
@@ -303,12 +323,12 @@ impl Fleet {
     /// Advances the restart of a replica as far as possible without waiting; returns whether it serves.
     pub fn restarted(&mut self, node: usize) -> anyhow::Result<bool> {
         if self.replicas[node].condition == Condition::Started
-            && self.report_within(node, Duration::ZERO, is_listening)?.is_some()
+            && self.report_within(node, Duration::ZERO, listening)?.is_some()
         {
             self.send_addresses(node)?;
         }
         if self.replicas[node].condition == Condition::Recovering
-            && self.report_within(node, Duration::ZERO, is_ready)?.is_some()
+            && self.report_within(node, Duration::ZERO, ready)?.is_some()
         {
             self.replicas[node].condition = Condition::Serving;
         }
@@ -403,31 +423,24 @@ impl Fleet {
         self.carry_out(node, agent::Order::Start(Box::new(start)))
     }
 
-    fn await_listening(&mut self, node: usize, interrupt: &Interrupt) -> anyhow::Result<SocketAddr> {
-        match self.await_start(node, interrupt, is_listening)? {
-            Report::Listening { address } => Ok(address),
-            _ => unreachable!("no other report was accepted"),
-        }
-    }
-
     fn await_ready(&mut self, node: usize, interrupt: &Interrupt) -> anyhow::Result<()> {
         self.send_addresses(node)?;
-        self.await_start(node, interrupt, is_ready)?;
+        self.await_start(node, interrupt, ready)?;
         self.replicas[node].condition = Condition::Serving;
         Ok(())
     }
 
     /// Waits for a report of a replica that starts; fails if the user interrupts.
-    fn await_start(
+    fn await_start<T>(
         &mut self,
         node: usize,
         interrupt: &Interrupt,
-        wanted: impl Fn(&Report) -> bool,
-    ) -> anyhow::Result<Report> {
+        read: impl Fn(Report) -> Option<T>,
+    ) -> anyhow::Result<T> {
         let waited = Stopwatch::start();
         while waited.elapsed() < START_TIME_MAX {
             anyhow::ensure!(!interrupt.is_requested(), "interrupted while replica {node} started");
-            if let Some(report) = self.report_within(node, WATCH_INTERVAL, &wanted)? {
+            if let Some(report) = self.report_within(node, WATCH_INTERVAL, &read)? {
                 return Ok(report);
             }
         }
@@ -437,53 +450,42 @@ impl Fleet {
     fn send_addresses(&mut self, node: usize) -> anyhow::Result<()> {
         self.replicas[node].condition = Condition::Recovering;
         self.order(node, &Order::Start { addresses: self.addresses.clone() })?;
+        self.order(node, &Order::Tracing { is_on: self.is_tracing })?;
         self.order(node, &Order::Track { one_in: self.tracked_one_in })
     }
 
-    fn await_status(&mut self, node: usize) -> anyhow::Result<Status> {
-        match self.await_report(node, ANSWER_TIME_MAX, |report| matches!(report, Report::Status(_)))? {
-            Report::Status(status) => Ok(*status),
-            _ => unreachable!("no other report was accepted"),
-        }
+    /// Sends an order to every replica that serves, and waits for the first report of each that `read` takes as the answer. Replicas
+    /// answer in order, and receive one order at a time.
+    fn ask_all<T>(
+        &mut self,
+        order: &Order,
+        read: impl Fn(usize, Report) -> Option<T>,
+    ) -> anyhow::Result<Vec<T>> {
+        let serving = self.serving();
+        serving.iter().try_for_each(|node| self.order(*node, order))?;
+        let answer = |node| {
+            let answer = self.report_within(node, ANSWER_TIME_MAX, |report| read(node, report))?;
+            answer.ok_or_else(|| anyhow!("replica {node} has not answered for {ANSWER_TIME_MAX:?}"))
+        };
+        serving.into_iter().map(answer).collect()
     }
 
-    fn await_observations(&mut self, node: usize) -> anyhow::Result<Vec<Observation>> {
-        let is_wanted = |report: &Report| matches!(report, Report::Observations { .. });
-        match self.await_report(node, ANSWER_TIME_MAX, is_wanted)? {
-            Report::Observations { observations, forgotten: 0 } => Ok(observations),
-            Report::Observations { forgotten, .. } => {
-                Err(anyhow!("replica {node} dropped {forgotten} observations: request them more often"))
-            }
-            _ => unreachable!("no other report was accepted"),
-        }
-    }
-
-    /// Waits for a replica's next report that is `wanted`. Replicas answer in order, and receive one order at a time.
-    fn await_report(
+    /// A replica's next report that `read` takes; `None` if there is none within `timeout`. Earlier reports are dropped.
+    fn report_within<T>(
         &mut self,
         node: usize,
         timeout: Duration,
-        wanted: impl Fn(&Report) -> bool,
-    ) -> anyhow::Result<Report> {
-        let report = self.report_within(node, timeout, wanted)?;
-        report.ok_or_else(|| anyhow!("replica {node} has not answered for {timeout:?}"))
-    }
-
-    /// A replica's next report that is `wanted`; `None` if there is none within `timeout`. Earlier reports are dropped.
-    fn report_within(
-        &mut self,
-        node: usize,
-        timeout: Duration,
-        wanted: impl Fn(&Report) -> bool,
-    ) -> anyhow::Result<Option<Report>> {
+        read: impl Fn(Report) -> Option<T>,
+    ) -> anyhow::Result<Option<T>> {
         let waited = Stopwatch::start();
         self.receive(Duration::ZERO);
         loop {
             while let Some(report) = self.replicas[node].reports.pop_front() {
-                match report {
-                    report if wanted(&report) => return Ok(Some(report)),
-                    Report::Failed { reason } => bail!("replica {node} failed: {reason}"),
-                    _ => {}
+                if let Report::Failed { reason } = &report {
+                    bail!("replica {node} failed: {reason}");
+                }
+                if let Some(wanted) = read(report) {
+                    return Ok(Some(wanted));
                 }
             }
             if self.replicas[node].end.is_some() {
@@ -583,10 +585,10 @@ impl Host {
     }
 }
 
-fn is_listening(report: &Report) -> bool {
-    matches!(report, Report::Listening { .. })
+fn listening(report: Report) -> Option<SocketAddr> {
+    if let Report::Listening { address } = report { Some(address) } else { None }
 }
 
-fn is_ready(report: &Report) -> bool {
-    matches!(report, Report::Ready { .. })
+fn ready(report: Report) -> Option<()> {
+    matches!(report, Report::Ready { .. }).then_some(())
 }

@@ -6,6 +6,7 @@ use hdrhistogram::Histogram;
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Recorder;
 use qlab_report::quantiles::{is_known, samples};
+use qlab_report::tail::Course;
 use qlab_report::{Cell, CpuByRole, FaultEffect, Freshness, LatencyKind, LatencyRecord, Quantiles, Slice};
 
 use crate::run::cluster::used::Used;
@@ -68,6 +69,7 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let expected = expected_latency(trial.point, leader);
     let expected_cost = expected_cost(trial.point);
     let visibility = measured.probed.visibility.as_ref();
+    let tail = measured.explained.as_ref().and_then(|explained| explained.tail);
     // In a linearizable system, a write is visible when it is answered.
     let answered_writes = &measured.outcome.recorder.class(Class::Write).response;
     let freshness = Freshness {
@@ -84,6 +86,8 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         lag_ns: quantiles(LatencyKind::Lag, &total.lag),
         hand_off_ns: quantiles(LatencyKind::HandOff, &hand_overs.hand_off),
         freed_ns: quantiles(LatencyKind::Freed, &hand_overs.freed),
+        tail_cause: tail.map(|tail| tail.shares.ranked()[0].0),
+        tail,
         errors: total.errors + total.unsent,
         unknown: total.unknown,
         retries: Some(counters.retries - counters_before.retries),
@@ -150,6 +154,12 @@ pub fn latencies(cell: &Cell, measured: &Measurement, start: Duration) -> Vec<La
         histogram: kind.stored(histogram),
     };
     measured.map(record).collect()
+}
+
+/// What happened during a measurement; `None` unless its latency is explained.
+pub fn course(cell: &Cell, measured: &Measurement) -> Option<Course> {
+    let course = measured.explained.as_ref().filter(|explained| explained.tail.is_some())?.course.clone();
+    Some(Course { system: cell.system.clone(), cell: cell.cell.clone(), round: cell.round, ..course })
 }
 
 /// The time series behind a row.

@@ -112,6 +112,7 @@ impl MultiPaxos {
             && leader.writing_bytes < self.config.window_bytes
         {
             let Some(batch) = leader.next_value(&self.slots, bytes_max) else { return };
+            effects.batches(&batch);
             let (ballot, index) = (self.promised, leader.next);
             let lsn = effects.persist(Record::Accept { ballot, index, batch: batch.clone() });
             leader.writing_bytes += batch.len();

@@ -1,0 +1,234 @@
+//! Divides the time of a request among its causes.
+//!
+//! In each stage, the request depends on certain processes. Their stalls at that time explain as much of the stage as they cover,
+//! in a fixed order: a sync that lasts long because its thread has no processor counts for the processor. What no stall explains
+//! counts for the stage's own resource.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use qlab_loadgen::trace::Exchange;
+use qlab_node::trace::Passage;
+use qlab_report::tail::{Cause, Stages};
+use qlab_trace::{Stall, StallKind};
+
+/// Syncs of one replica that a request can wait for in one stage: the one in progress, and its own. A journal that syncs all the time
+/// is not the cause of a long wait for something else.
+const AWAITED_SYNCS: usize = 2;
+
+/// The stalls in which a replica's main thread does nothing for a request, in the order in which they explain a wait.
+const OF_MAIN_THREAD: &[StallKind] =
+    &[StallKind::Snapshot, StallKind::Processor, StallKind::Work, StallKind::BlockingSync];
+/// The same for a request that waits for the replica's journal.
+const OF_JOURNAL: &[StallKind] = &[
+    StallKind::Snapshot,
+    StallKind::Processor,
+    StallKind::JournalProcessor,
+    StallKind::Work,
+    StallKind::BlockingSync,
+    StallKind::Sync,
+];
+
+/// The times of a traced request, by this host machine's clock.
+#[derive(Clone, Debug)]
+pub(super) struct Way {
+    generator: usize,
+    /// Place of the replica that answered it.
+    replica: usize,
+    resent_ns: u64,
+    /// Intended start, first send, arrival, the ends of batch, journal, quorum and execution, and the answer's arrival.
+    at_ns: [u64; 8],
+}
+
+impl Way {
+    /// The arrival is moved so that the passage lies between the send and the answer. If a client has counted the answers of other
+    /// replicas first, the passage is cut off.
+    pub(super) fn new(generator: usize, exchange: &Exchange, replica: usize, passage: &Passage) -> Self {
+        let Exchange { intended_ns, sent_ns, resent_ns, completed_ns } = *exchange;
+        let lengths_ns = [passage.batch_ns, passage.journal_ns, passage.quorum_ns, passage.execution_ns];
+        let latest_ns = completed_ns.saturating_sub(lengths_ns.iter().sum());
+        let arrived_ns = passage.arrived_ns.min(latest_ns).max(sent_ns);
+        let mut at_ns = [intended_ns.min(sent_ns), sent_ns, arrived_ns, 0, 0, 0, 0, completed_ns];
+        for (stage, length_ns) in (3..).zip(lengths_ns) {
+            at_ns[stage] = completed_ns.min(at_ns[stage - 1] + length_ns);
+        }
+        Self { generator, replica, resent_ns, at_ns }
+    }
+
+    pub(super) const fn response_ns(&self) -> u64 {
+        self.at_ns[7] - self.at_ns[0]
+    }
+
+    pub(super) fn stages(&self) -> Stages {
+        let [generator, there, batch, journal, quorum, execution, back] =
+            self.spans().map(|it| it.end - it.start);
+        Stages { generator, network: there + back, batch, journal, quorum, execution }
+    }
+
+    fn spans(&self) -> [Range<u64>; 7] {
+        std::array::from_fn(|stage| self.at_ns[stage]..self.at_ns[stage + 1])
+    }
+}
+
+/// The stalls of one process by kind, each kind in the order of their ends.
+#[derive(Debug, Default)]
+pub(super) struct Timeline(BTreeMap<StallKind, Vec<Range<u64>>>);
+
+impl Timeline {
+    /// The stalls of a process whose clock is `ahead_ns` ahead.
+    pub(super) fn new<'a>(stalls: impl Iterator<Item = &'a Stall>, ahead_ns: u64) -> Self {
+        let mut timeline = Self::default();
+        for stall in stalls {
+            let end_ns = stall.end_ns.wrapping_sub(ahead_ns);
+            timeline.0.entry(stall.kind).or_default().push(end_ns.saturating_sub(stall.length_ns)..end_ns);
+        }
+        timeline
+    }
+
+    /// The time of `span` that stalls of this kind explain.
+    fn within(&self, kind: StallKind, span: &Range<u64>) -> u64 {
+        let all = self.0.get(&kind).map_or(&[][..], Vec::as_slice);
+        let from = &all[all.partition_point(|stall| stall.end <= span.start)..];
+        let overlapping = from.iter().take_while(|stall| stall.start < span.end);
+        let mut lengths_ns: Vec<u64> = overlapping
+            .map(|stall| stall.end.min(span.end).saturating_sub(stall.start.max(span.start)))
+            .collect();
+        if let StallKind::Sync | StallKind::BlockingSync = kind {
+            lengths_ns.sort_unstable_by(|a, b| b.cmp(a));
+            lengths_ns.truncate(AWAITED_SYNCS);
+        }
+        lengths_ns.iter().sum()
+    }
+}
+
+/// The stalls of all processes of a measurement.
+#[derive(Debug)]
+pub(super) struct Cluster {
+    pub(super) generators: Vec<Timeline>,
+    pub(super) replicas: Vec<Timeline>,
+    pub(super) elections_ns: Vec<u64>,
+    pub(super) awaited_peers: usize,
+    pub(super) are_answers_counted: bool,
+}
+
+impl Cluster {
+    /// Adds the time of a request to its causes, which are in the order of [`Cause::ALL`].
+    pub(super) fn blame(&self, way: &Way, times_ns: &mut [u64; Cause::ALL.len()]) {
+        let [late, there, batch, journal, quorum, execution, back] = way.spans();
+        let (client, own) = (&self.generators[way.generator], &self.replicas[way.replica]);
+        let has_election = self.elections_ns.iter().any(|at_ns| (late.start..back.end).contains(at_ns));
+        let unless_election = |cause| if has_election { Cause::Election } else { cause };
+        let mut divide = |span: &Range<u64>, suspects: &[(&Timeline, &[StallKind])], rest: Cause| {
+            let mut left_ns = span.end - span.start;
+            for (timeline, kind) in
+                suspects.iter().flat_map(|(it, kinds)| kinds.iter().map(move |k| (it, *k)))
+            {
+                let explained_ns = timeline.within(kind, span).min(left_ns);
+                times_ns[cause(kind) as usize] += explained_ns;
+                left_ns -= explained_ns;
+            }
+            times_ns[rest as usize] += left_ns;
+        };
+        let (held, waits) = ((own, &[StallKind::Backlog][..]), (client, &[StallKind::Processor][..]));
+        let network = unless_election(Cause::Network);
+        divide(&late, &[held, waits], unless_election(Cause::Backlog));
+        // If the replica has read an earlier copy, the later ones did not delay the answer.
+        let last_sent_ns =
+            if way.resent_ns < there.end { way.resent_ns.max(there.start) } else { there.start };
+        divide(&(there.start..last_sent_ns), &[], unless_election(Cause::Retry));
+        divide(&(last_sent_ns..there.end), &[held, (own, OF_MAIN_THREAD), waits], network);
+        // An entry waits for room in a window: for the quorum of earlier entries, or for the leader's own disk.
+        let peer = |span| (self.awaited_peer(way.replica, span).unwrap_or(own), OF_JOURNAL);
+        divide(&batch, &[(own, OF_MAIN_THREAD), peer(&batch), (own, &[StallKind::Sync])], network);
+        divide(&journal, &[(own, OF_JOURNAL)], Cause::Disk);
+        divide(&quorum, &[(own, OF_MAIN_THREAD), peer(&quorum), (own, &[StallKind::Sync])], network);
+        divide(&execution, &[(own, &[StallKind::Snapshot])], Cause::Processor);
+        let others = self.are_answers_counted.then(|| peer(&back));
+        divide(
+            &back,
+            &Vec::from_iter([waits, (own, &[StallKind::Processor][..])].into_iter().chain(others)),
+            network,
+        );
+    }
+
+    /// The peer that completes the quorum of a replica, if those with the least stalls in `span` answer first.
+    fn awaited_peer(&self, replica: usize, span: &Range<u64>) -> Option<&Timeline> {
+        let peers = self.replicas.iter().enumerate().filter(|(place, _)| *place != replica);
+        let mut peers: Vec<&Timeline> = peers.map(|(_, peer)| peer).collect();
+        peers.sort_by_cached_key(|peer| OF_JOURNAL.iter().map(|kind| peer.within(*kind, span)).sum::<u64>());
+        peers.into_iter().take(self.awaited_peers).next_back()
+    }
+}
+
+const fn cause(kind: StallKind) -> Cause {
+    match kind {
+        StallKind::Processor | StallKind::JournalProcessor | StallKind::Work => Cause::Processor,
+        StallKind::Sync | StallKind::BlockingSync => Cause::Disk,
+        StallKind::Snapshot => Cause::Snapshot,
+        StallKind::Backlog => Cause::Backlog,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The causes of a request that arrives at replica 0 at 10, waits for its quorum until 90, and is back at 100.
+    fn blamed(stalls: [&[(StallKind, u64, u64)]; 3], elections_ns: &[u64]) -> Vec<(Cause, u64)> {
+        let timeline = |stalls: &[(StallKind, u64, u64)]| {
+            let stall = |&(kind, start_ns, end_ns)| Stall { kind, end_ns, length_ns: end_ns - start_ns };
+            Timeline::new(stalls.iter().map(stall).collect::<Vec<_>>().iter(), 0)
+        };
+        let cluster = Cluster {
+            generators: vec![Timeline::default()],
+            replicas: stalls.map(timeline).into(),
+            elections_ns: elections_ns.to_vec(),
+            awaited_peers: 1,
+            are_answers_counted: false,
+        };
+        let exchange = Exchange { intended_ns: 0, sent_ns: 0, resent_ns: 0, completed_ns: 100 };
+        let way = Way::new(0, &exchange, 0, &Passage { arrived_ns: 10, quorum_ns: 80, ..Passage::default() });
+        let mut times_ns = [0; Cause::ALL.len()];
+        cluster.blame(&way, &mut times_ns);
+        Cause::ALL.iter().map(|(cause, _)| *cause).zip(times_ns).filter(|(_, ns)| *ns > 0).collect()
+    }
+
+    #[test]
+    fn a_slow_disk_is_the_cause_only_if_the_quorum_needs_it() {
+        let slow: &[_] = &[(StallKind::Sync, 20, 80)];
+        assert_eq!(blamed([&[], slow, &[]], &[]), [(Cause::Network, 100)]);
+        assert_eq!(blamed([&[], slow, slow], &[]), [(Cause::Disk, 60), (Cause::Network, 40)]);
+    }
+
+    #[test]
+    fn quick_syncs_all_the_time_do_not_explain_a_long_wait() {
+        let busy: Vec<_> = (0..50).map(|at| (StallKind::Sync, 2 * at, 2 * at + 2)).collect();
+        assert_eq!(blamed([&[], &busy, &busy], &[]), [(Cause::Disk, 4), (Cause::Network, 96)]);
+    }
+
+    #[test]
+    fn a_sync_without_a_processor_counts_for_the_processor() {
+        let starved: &[_] = &[(StallKind::Sync, 10, 90), (StallKind::JournalProcessor, 15, 90)];
+        let expected = [(Cause::Disk, 5), (Cause::Network, 20), (Cause::Processor, 75)];
+        assert_eq!(blamed([&[], starved, starved], &[]), expected);
+    }
+
+    #[test]
+    fn an_election_takes_what_no_stall_explains() {
+        let snapshot: &[_] = &[(StallKind::Snapshot, 0, 30)];
+        assert_eq!(blamed([snapshot, &[], &[]], &[50]), [(Cause::Snapshot, 30), (Cause::Election, 70)]);
+    }
+
+    #[test]
+    fn the_stages_add_up_although_the_clocks_differ() {
+        let exchange = Exchange { intended_ns: 0, sent_ns: 5, resent_ns: 5, completed_ns: 100 };
+        for (arrived_ns, journal_ns) in [(0, 50), (90, 50), (10, 500)] {
+            let way = Way::new(0, &exchange, 0, &Passage { arrived_ns, journal_ns, ..Passage::default() });
+            let journal = journal_ns.min(95);
+            assert_eq!(
+                way.stages(),
+                Stages { generator: 5, network: 95 - journal, journal, ..Stages::default() }
+            );
+        }
+    }
+}
