@@ -482,6 +482,7 @@ impl<T: Target> Shell<T> {
         // A target that always has events must not starve signals and timers.
         tokio::task::coop::consume_budget().await;
         let wake_ns = self.driver.deadline_ns().min(not_after_ns);
+        let due_ns = wake_ns.max(self.now_ns);
         tokio::select! {
             biased;
             () = self.target.receive(&mut self.events) => {}
@@ -490,7 +491,8 @@ impl<T: Target> Shell<T> {
         // The clock is read after the frames have arrived: an operation must not seem to end before its effect can have been
         // seen.
         self.now_ns = monotonic_ns();
-        self.driver.trace().waited(self.waits.take_ns(self.now_ns), self.now_ns);
+        let (late_ns, waited_ns) = (self.now_ns.saturating_sub(due_ns), self.waits.take_ns(self.now_ns));
+        self.driver.trace().woke(late_ns, waited_ns, self.now_ns);
         for event in self.events.drain(..) {
             match event {
                 Event::Up { link } => self.driver.link_up(link),

@@ -7,6 +7,8 @@ use crate::recorder::{Times, Window};
 
 /// Number of equal parts of a window whose slowest operations are kept.
 pub const PARTS: usize = 100;
+/// Least lateness, beyond the wait for a processor, that the generator's own work does not explain.
+const STOLEN_NS_MIN: u64 = 2_000_000;
 
 /// The record of one load generator, by its own clock.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -15,7 +17,7 @@ pub struct Trace {
     pub window: Window,
     /// Answered reads and writes with an intended start in the window.
     pub exchanges: Sample<Exchange>,
-    /// The generator's waits for a processor.
+    /// The generator's waits for a processor, and the times in which its host machine stood still.
     pub stalls: Stalls,
     /// For each part of the window, the longest response time of the answered reads and writes with an intended start in it.
     pub slowest_ns: Vec<u64>,
@@ -52,10 +54,14 @@ impl Trace {
         }
     }
 
-    /// The generator has waited for a processor until now.
-    pub(crate) fn waited(&mut self, length_ns: u64, now_ns: u64) {
-        if now_ns >= self.window.start_ns {
-            self.stalls.add(Stall { kind: StallKind::Processor, end_ns: now_ns, length_ns });
+    /// The generator has woken `late_ns` after its deadline, and has waited `waited_ns` for a processor.
+    pub(crate) fn woke(&mut self, late_ns: u64, waited_ns: u64, end_ns: u64) {
+        if end_ns < self.window.start_ns {
+            return;
+        }
+        self.stalls.add(Stall { kind: StallKind::Processor, end_ns, length_ns: waited_ns });
+        if late_ns >= waited_ns + STOLEN_NS_MIN {
+            self.stalls.add(Stall { kind: StallKind::Stolen, end_ns, length_ns: late_ns });
         }
     }
 }

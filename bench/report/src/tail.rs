@@ -9,13 +9,15 @@ use crate::{Cell, CellKey, numbers::nanoseconds, rows::order};
 
 /// A p99 of at least so many medians gets a sentence.
 const FAR_ABOVE: u64 = 4;
+/// Least share of stolen time that a sentence mentions.
+const STOLEN_SHARE_MIN: f64 = 0.01;
 
 /// The latency of a row, divided. It comes from a sample of the answered reads and writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Tail {
     /// Number of requests in the sample.
     pub traced: u64,
-    /// The mean stages of the requests from the 45th to the 55th percentile.
+    /// The mean stages of the requests from the 45th to the 55th percentile that are within 10 % of the median.
     pub median_ns: Stages,
     /// The mean stages of the requests from the 99th percentile on.
     pub slowest_ns: Stages,
@@ -72,7 +74,7 @@ pub enum Cause {
     Disk,
     /// Messages were on their way, or no stall explains the wait for them.
     Network,
-    /// A process waited for a processor, or computed.
+    /// A process waited for a processor or computed, or the load generator was late for no other reason.
     Processor,
     /// A replica made or restored a snapshot.
     Snapshot,
@@ -80,7 +82,7 @@ pub enum Cause {
     Election,
     /// The client had to send the request again, without an election.
     Retry,
-    /// A replica read no requests, or the load generator was late for no other reason.
+    /// A replica read no requests, because too many were in progress.
     Backlog,
 }
 
@@ -224,6 +226,11 @@ pub fn sentences(cells: &[Cell]) -> String {
         let percent = |(cause, share): (Cause, f64)| (100.0 * share, Cause::ALL[cause as usize].1);
         let [(first, what), (second, what_else)] = [ranked[0], ranked[1]].map(percent);
         let rest = if first < 60.0 { format!(", {second:.0} % {what_else}") } else { String::new() };
+        let is_withheld = |share: &f64| ranked[0].0 == Cause::Processor && *share >= STOLEN_SHARE_MIN;
+        let stolen = cell.interference.stolen_share.filter(is_withheld);
+        let stolen =
+            stolen.map(|share| format!("; the hypervisor withheld {:.0} % of the time", 100.0 * share));
+        let rest = rest + &stolen.unwrap_or_default();
         let (name, p99_text) = (format!("{} {}", cell.system, cell.cell), nanoseconds(p99 as f64));
         (p99 >= FAR_ABOVE * p50 && !cell.is_closed_loop())
             .then(|| format!("{name}: p99 {p99_text}: {first:.0} % of it {what}{rest}\n"))

@@ -148,6 +148,7 @@ fn explain(
         replicas: &traces.into_iter().map(traced).collect::<Vec<_>>(),
         awaited_peers,
         are_answers_counted: is_byzantine,
+        is_one_host: trial.hosts.is_empty(),
     };
     traces.explain()
 }

@@ -97,7 +97,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             // The clock is read after the burst has been received: a lease that holds now covers every read in it.
             let host_now = clock::now();
             let now = self.oscillator.read(host_now);
-            let (durable, images) = (self.durability.lsn(), self.counts.images);
+            let durable = self.durability.lsn();
             self.tracer.begin_burst(host_now, durable);
             self.collect(&mut arrivals, &mut burst)?;
             self.tamper.hear(now, &mut burst);
@@ -106,7 +106,6 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             self.replica.burst((now, clock::wall()), durable, burst.drain(..), change_effects);
             self.counts.bursts += 1;
             self.carry_out(host_now)?;
-            self.tracer.end_burst(clock::now(), self.counts.images > images);
         }
     }
 
@@ -119,6 +118,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
         loop {
             self.endpoint.flush();
             self.endpoint.receive(arrivals, BURST_INPUTS_MAX);
+            self.tracer.end_burst(clock::now);
             // Messages have left before the disk is awaited.
             self.journal.commit_due(arrivals.is_empty());
             let sleep = self.waker.announce_sleep();
@@ -230,9 +230,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
         let Self { counts, observations, tracer, .. } = self;
         let served = self.replica.serve(clock::now, &mut self.clients, |news, _| {
             count(counts, &news);
-            if let News::Event(Event::Campaigned(_) | Event::Elected(_)) = news {
-                tracer.election();
-            }
+            tracer.note(&news);
             if let News::Event(event) = news
                 && !observations.note(&event, now)
             {

@@ -4,8 +4,9 @@ mod journal;
 
 use std::collections::{HashMap, VecDeque};
 
+use qlab_driver::News;
 use qlab_kernel::client::{AnswerBody, answers};
-use qlab_kernel::{Batch, Lsn, Request, Sequence, SessionId, Time};
+use qlab_kernel::{Batch, Event, Lsn, Request, Sequence, SessionId, Time};
 use qlab_trace::{CommandId, ProcessorWaits, SAMPLES_MAX, Sample, Stall, StallKind, Stalls};
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +68,8 @@ pub(crate) struct Tracer {
     waits: ProcessorWaits,
     /// When the present burst began.
     burst: Time,
+    /// What it counts as if it is a stall; `None` between bursts, and while nothing is recorded.
+    burst_kind: Option<StallKind>,
     pending: HashMap<CommandId, Pending>,
     /// Commands that wait for the next record.
     unwritten: Vec<CommandId>,
@@ -86,6 +89,7 @@ impl Tracer {
             journal,
             waits: ProcessorWaits::of_this_thread(),
             burst: Time::default(),
+            burst_kind: None,
             pending: HashMap::new(),
             unwritten: Vec::new(),
             unsynced: VecDeque::new(),
@@ -121,7 +125,7 @@ impl Tracer {
         if !self.is_on {
             return;
         }
-        self.burst = now;
+        (self.burst, self.burst_kind) = (now, Some(StallKind::Work));
         let waited_ns = self.waits.take_ns(now.0);
         self.trace.processor_wait_ns = self.trace.processor_wait_ns.map(|ns| ns + waited_ns);
         self.stall(StallKind::Processor, now, waited_ns);
@@ -199,13 +203,13 @@ impl Tracer {
         }
     }
 
-    /// The burst ends. `has_snapshot` if it has made or restored one.
-    pub(crate) fn end_burst(&mut self, now: Time, has_snapshot: bool) {
+    /// The burst has ended: its messages are sent, and the next ones are received. Further calls have no effect.
+    pub(crate) fn end_burst(&mut self, clock: impl FnOnce() -> Time) {
+        let Some(kind) = self.burst_kind.take() else { return };
+        let now = clock();
         let length_ns = now.0 - self.burst.0;
-        if has_snapshot {
-            self.stall(StallKind::Snapshot, now, length_ns);
-        } else if length_ns >= WORK_NS_MIN {
-            self.stall(StallKind::Work, now, length_ns);
+        if kind == StallKind::Snapshot || length_ns >= WORK_NS_MIN {
+            self.stall(kind, now, length_ns);
         }
     }
 
@@ -218,10 +222,17 @@ impl Tracer {
         }
     }
 
-    /// The replica has become a candidate or the leader in this burst.
-    pub(crate) fn election(&mut self) {
-        if self.is_on && self.trace.elections_ns.len() < ELECTIONS_MAX {
-            self.trace.elections_ns.push(self.burst.0);
+    /// Records elections and snapshots.
+    pub(crate) fn note(&mut self, news: &News<'_>) {
+        match news {
+            _ if self.burst_kind.is_none() => {}
+            News::Captured(_) | News::Restored => self.burst_kind = Some(StallKind::Snapshot),
+            News::Event(Event::Campaigned(_) | Event::Elected(_))
+                if self.trace.elections_ns.len() < ELECTIONS_MAX =>
+            {
+                self.trace.elections_ns.push(self.burst.0);
+            }
+            _ => {}
         }
     }
 

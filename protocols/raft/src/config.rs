@@ -63,6 +63,9 @@ pub struct Config {
     pub waiting_reads_max: usize,
     /// See [`LeaderWrite`].
     pub leader_write: LeaderWrite,
+    /// Whether an entry first goes to just enough followers for a majority, and to the others with the next heartbeat. That saves
+    /// syncs and wake-ups. If one of the first followers stalls, writes wait for up to `heartbeat_interval`.
+    pub thrifty: bool,
     /// See [`Reads`].
     pub reads: Reads,
     /// Maximum drift between two clocks, in parts per million. Leases are shortened by it.
@@ -93,6 +96,7 @@ impl Default for Config {
             intake_bytes_max: 64 << 20,
             waiting_reads_max: 1 << 16,
             leader_write: LeaderWrite::Parallel,
+            thrifty: false,
             reads: Reads::ReadIndex,
             clock_drift_ppm: 10_000,
             snapshot_log_bytes: 64 << 20,

@@ -45,6 +45,8 @@
 //!    to date as its own (§5.4.1), so the new leader holds the entry (Leader Completeness). A leader never overwrites its own log.
 //! 7. A message leaves before the records that precede it are durable only if a crash cannot make it false. The comment at each
 //!    such send gives the reason.
+//! 8. No point depends on when an entry is sent. A follower from which a thrifty leader holds entries back is like one behind a slow
+//!    link: a heartbeat commits nothing there that it has not acknowledged.
 //!
 //! # Where things are
 //!

@@ -20,6 +20,8 @@ pub(crate) struct Peer {
     pub(crate) matched: Index,
     /// The next entry to send.
     next: Index,
+    /// The last entry that may be streamed. It is below the leader's last one only if sending is thrifty.
+    pub(crate) offered: Index,
     phase: Phase,
     pub(crate) window: Window,
     /// `round` of the last heartbeat sent before the last `Append`.
@@ -76,6 +78,7 @@ impl Peer {
                 next.previous()
             ),
             next,
+            offered: Index::ZERO,
             phase: Phase::Probe { is_sent: false },
             window: Window::new(now),
             sent_round: 0,
@@ -151,7 +154,7 @@ impl Peer {
             Phase::Snapshot(_) => false,
             Phase::Stream if self.probe_due => true,
             Phase::Stream => {
-                self.next <= view.log.last_index()
+                self.next <= self.offered
                     && self.window.has_room(view.config.window_entries, view.config.window_bytes)
             }
         }

@@ -1,5 +1,7 @@
 //! Log replication: appending, acknowledgements, and the commit rule (Raft §5.3, §5.4.2).
 
+use std::cmp::Reverse;
+
 use std::time::Duration;
 
 use qlab_kernel::{Batch, Effects, Event, Index, NodeId, NodeSet, Seat, Term, Time, mutant};
@@ -82,6 +84,8 @@ impl Raft {
         } else {
             0
         };
+        let is_thrifty = self.config.thrifty && !is_heartbeat_due && !leader.handover.is_active();
+        leader.offer(self.log.last_index(), is_thrifty);
         let view = View {
             now,
             term: self.term,
@@ -253,6 +257,19 @@ fn append(log: &mut Log, term: Term, batch: Batch, effects: &mut Effects<Raft>) 
 }
 
 impl Leader {
+    /// Lets the entries up to `last` go to all followers, or if `is_thrifty` to just enough for a majority: those that have
+    /// acknowledged the most.
+    fn offer(&mut self, last: Index, is_thrifty: bool) {
+        let enough = self.peers.len().div_ceil(2);
+        for place in 0..self.peers.len() {
+            let rank = |place: usize| (self.peers[place].matched, Reverse(place));
+            let better = (0..self.peers.len()).filter(|other| rank(*other) > rank(place));
+            if !is_thrifty || better.count() < enough {
+                self.peers[place].offered = last;
+            }
+        }
+    }
+
     pub(crate) fn new(now: Time, seat: Seat, last: Index) -> Self {
         Self {
             requests: Requests::default(),

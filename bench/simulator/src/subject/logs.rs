@@ -69,6 +69,7 @@ impl Subject for Raft {
             intake_bytes_max: pick(chance, &[BATCH_BYTES_MAX, 64 << 20]),
             waiting_reads_max: pick(chance, &[1, 8, 1 << 16]),
             leader_write: pick(chance, &[LeaderWrite::Parallel, LeaderWrite::Parallel, LeaderWrite::First]),
+            thrifty: pick(chance, &[false, false, true]),
             reads: pick(chance, &[Reads::ReadIndex, Reads::Lease]),
             clock_drift_ppm: pick(chance, &[0, 10_000, 300_000]),
             snapshot_log_bytes: pick(chance, &[300, 3_000, 1 << 20]),

@@ -47,6 +47,8 @@ pub struct Traces<'a> {
     pub awaited_peers: usize,
     /// Whether a client waits for the answers of several replicas.
     pub are_answers_counted: bool,
+    /// Whether all processes run on this host machine.
+    pub is_one_host: bool,
 }
 
 /// The explanation.
@@ -77,8 +79,12 @@ impl Traces<'_> {
         }
         let at = |quantile| self.response_ns.value_at_quantile(quantile);
         let from = |quantile| self.response_ns.lowest_equivalent(at(quantile));
-        let (middle, p99) = (from(0.45)..=at(0.55), from(0.99));
-        let median: Vec<&Way> = ways.iter().filter(|way| middle.contains(&way.response_ns())).collect();
+        let (p50, p99) = (at(0.5), from(0.99));
+        // Requests of other ranks or other lengths may differ in kind: half of them may be reads, or have met a fault.
+        let (ranks, lengths) = (from(0.45)..=at(0.55), p50 - p50 / 10..=p50 + p50 / 10);
+        let is_median =
+            |way: &&Way| ranks.contains(&way.response_ns()) && lengths.contains(&way.response_ns());
+        let median: Vec<&Way> = ways.iter().filter(is_median).collect();
         let slowest: Vec<&Way> = ways.iter().filter(|way| way.response_ns() >= p99).collect();
         let cluster = self.cluster();
         let mut times_ns = [0; Cause::ALL.len()];
@@ -140,6 +146,7 @@ impl Traces<'_> {
             elections_ns: self.replicas.iter().flat_map(elections_ns).collect(),
             awaited_peers: self.awaited_peers,
             are_answers_counted: self.are_answers_counted,
+            is_one_host: self.is_one_host,
         }
     }
 

@@ -109,6 +109,7 @@ pub(super) struct Cluster {
     pub(super) elections_ns: Vec<u64>,
     pub(super) awaited_peers: usize,
     pub(super) are_answers_counted: bool,
+    pub(super) is_one_host: bool,
 }
 
 impl Cluster {
@@ -119,7 +120,11 @@ impl Cluster {
         let has_election = self.elections_ns.iter().any(|at_ns| (late.start..back.end).contains(at_ns));
         let unless_election = |cause| if has_election { Cause::Election } else { cause };
         let mut divide = |span: &Range<u64>, suspects: &[(&Timeline, &[StallKind])], rest: Cause| {
-            let mut left_ns = span.end - span.start;
+            // On one host machine, a standstill that the load generator has noticed has stopped all processes.
+            let stolen_ns = if self.is_one_host { client.within(StallKind::Stolen, span) } else { 0 };
+            let stolen_ns = stolen_ns.min(span.end - span.start);
+            times_ns[Cause::Processor as usize] += stolen_ns;
+            let mut left_ns = span.end - span.start - stolen_ns;
             for (timeline, kind) in
                 suspects.iter().flat_map(|(it, kinds)| kinds.iter().map(move |k| (it, *k)))
             {
@@ -131,7 +136,7 @@ impl Cluster {
         };
         let (held, waits) = ((own, &[StallKind::Backlog][..]), (client, &[StallKind::Processor][..]));
         let network = unless_election(Cause::Network);
-        divide(&late, &[held, waits], unless_election(Cause::Backlog));
+        divide(&late, &[held, waits], unless_election(Cause::Processor));
         // If the replica has read an earlier copy, the later ones did not delay the answer.
         let last_sent_ns =
             if way.resent_ns < there.end { way.resent_ns.max(there.start) } else { there.start };
@@ -162,7 +167,9 @@ impl Cluster {
 
 const fn cause(kind: StallKind) -> Cause {
     match kind {
-        StallKind::Processor | StallKind::JournalProcessor | StallKind::Work => Cause::Processor,
+        StallKind::Processor | StallKind::JournalProcessor | StallKind::Stolen | StallKind::Work => {
+            Cause::Processor
+        }
         StallKind::Sync | StallKind::BlockingSync => Cause::Disk,
         StallKind::Snapshot => Cause::Snapshot,
         StallKind::Backlog => Cause::Backlog,
@@ -185,6 +192,7 @@ mod tests {
             elections_ns: elections_ns.to_vec(),
             awaited_peers: 1,
             are_answers_counted: false,
+            is_one_host: true,
         };
         let exchange = Exchange { intended_ns: 0, sent_ns: 0, resent_ns: 0, completed_ns: 100 };
         let way = Way::new(0, &exchange, 0, &Passage { arrived_ns: 10, quorum_ns: 80, ..Passage::default() });
