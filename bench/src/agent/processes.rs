@@ -25,6 +25,13 @@ use crate::common::clock::{Stopwatch, wait};
 use crate::common::folder;
 use crate::run::interference::KernelCounters;
 
+/// The variable that configures the GNU C library. A value that the user has set applies to replicas, too.
+const TUNABLES: &str = "GLIBC_TUNABLES";
+/// Makes the allocator keep freed memory, and take new memory in large pieces of huge pages. Otherwise a saturated replica spends a
+/// tenth of its time on fresh pages.
+const KEEP_MEMORY: &str = "glibc.malloc.hugetlb=1:glibc.malloc.top_pad=16777216:glibc.malloc.mmap_threshold=33554432:\
+                           glibc.malloc.trim_threshold=268435456";
+
 /// Longest time that a replica may take to end when ordered to.
 const STOP_TIME_MAX: Duration = Duration::from_secs(5);
 /// Lines of a replica's log that are reported when it ends.
@@ -113,6 +120,7 @@ impl Processes {
             .arg(if *is_byzantine { "byzantine-replica" } else { "replica" })
             .arg(path)
             .current_dir(dir)
+            .env(TUNABLES, std::env::var_os(TUNABLES).unwrap_or_else(|| KEEP_MEMORY.into()))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(log)

@@ -8,11 +8,12 @@ use std::sync::mpsc::{self, Sender};
 use std::thread;
 
 use bytes::Bytes;
-use rustix::fs::{FallocateFlags, FlockOperation};
+use rustix::fs::{FallocateFlags, FlockOperation, OFlags};
 use rustix::io::Errno;
 
 use crate::Disk;
-use crate::frame::{Frame, HEADER_BYTES};
+use crate::frame::{BLOCK_BYTES, Frame, HEADER_BYTES};
+use crate::mark::MARK_SEGMENT;
 
 const SUFFIX: &str = ".segment";
 /// Names of removed segments whose space is not free yet.
@@ -26,9 +27,30 @@ pub struct FileDisk {
     path: PathBuf,
     directory: File,
     /// The files used last: a journal writes to one segment and to the mark.
-    open: Vec<(u64, File)>,
+    open: Vec<Open>,
+    /// Memory for writes that bypass the system's cache, which must be aligned; `None` if none do.
+    direct: Option<Vec<u8>>,
     /// Takes removed files. `None` if the disk is only read.
     removed: Option<Sender<PathBuf>>,
+}
+
+/// An open segment.
+#[derive(Debug)]
+struct Open {
+    segment: u64,
+    file: File,
+    /// Whether the file has the flag `O_DIRECT`.
+    is_direct: bool,
+}
+
+impl Open {
+    fn write_at(&mut self, offset: u64, bytes: &[u8], is_direct: bool) -> io::Result<()> {
+        if self.is_direct != is_direct {
+            rustix::fs::fcntl_setfl(&self.file, if is_direct { OFlags::DIRECT } else { OFlags::empty() })?;
+            self.is_direct = is_direct;
+        }
+        self.file.write_all_at(bytes, offset)
+    }
 }
 
 impl FileDisk {
@@ -42,30 +64,43 @@ impl FileDisk {
         rustix::fs::flock(&directory, FlockOperation::NonBlockingLockExclusive)
             .map_err(|error| in_use(path, error))?;
         let removed = delete_removed(path)?;
-        Ok(Self { path: path.to_owned(), directory, open: Vec::new(), removed: Some(removed) })
+        Ok(Self { path: path.to_owned(), directory, open: Vec::new(), direct: None, removed: Some(removed) })
     }
 
     /// Opens an existing directory for reading, even while its owner writes. Every change fails.
     pub fn open_to_read(path: &Path) -> io::Result<Self> {
-        Ok(Self { path: path.to_owned(), directory: File::open(path)?, open: Vec::new(), removed: None })
+        Ok(Self {
+            path: path.to_owned(),
+            directory: File::open(path)?,
+            open: Vec::new(),
+            direct: None,
+            removed: None,
+        })
+    }
+
+    /// Writes frames past the system's cache (`O_DIRECT`) where the file system allows it. That is for journals that sync each frame
+    /// at once: the cache would only need a new page for each block. Marks still go to the cache.
+    #[must_use]
+    pub fn bypassing_cache(self) -> Self {
+        Self { direct: Some(Vec::new()), ..self }
     }
 
     fn name(&self, segment: u64) -> PathBuf {
         self.path.join(format!("{segment:020}{SUFFIX}"))
     }
 
-    fn file(&mut self, segment: u64) -> io::Result<&File> {
-        let place = match self.open.iter().position(|(open, _)| *open == segment) {
+    fn file(&mut self, segment: u64) -> io::Result<&mut Open> {
+        let place = match self.open.iter().position(|open| open.segment == segment) {
             Some(place) => place,
             None => {
                 let file =
                     OpenOptions::new().read(true).write(self.removed.is_some()).open(self.name(segment))?;
                 self.open.truncate(OPEN_MAX - 1);
-                self.open.insert(0, (segment, file));
+                self.open.insert(0, Open { segment, file, is_direct: false });
                 0
             }
         };
-        Ok(&self.open[place].1)
+        Ok(&mut self.open[place])
     }
 
     /// Prepares a change of names. Fails unless the disk was opened for writing. Closes the open files, because their names may
@@ -96,7 +131,7 @@ impl Disk for FileDisk {
             Err(Errno::OPNOTSUPP) => file.set_len(bytes.max(file.metadata()?.len()))?,
             outcome => outcome?,
         }
-        self.open.push((segment, file));
+        self.open.push(Open { segment, file, is_direct: false });
         Ok(())
     }
 
@@ -108,13 +143,24 @@ impl Disk for FileDisk {
     }
 
     fn write_at(&mut self, segment: u64, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.file(segment)?.write_all_at(bytes, offset)
+        let is_aligned = offset.is_multiple_of(BLOCK_BYTES as u64) && bytes.len().is_multiple_of(BLOCK_BYTES);
+        if let Some(mut memory) = self.direct.take_if(|_| is_aligned && segment != MARK_SEGMENT) {
+            match self.file(segment)?.write_at(offset, aligned_copy(&mut memory, bytes), true) {
+                // The file system refuses the flag or this alignment. All further writes go to the cache.
+                Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
+                written => {
+                    self.direct = Some(memory);
+                    return written;
+                }
+            }
+        }
+        self.file(segment)?.write_at(offset, bytes, false)
     }
 
     fn sync_data(&mut self, segment: u64) -> io::Result<()> {
         // In a loop that writes and syncs 4 KiB, files opened with O_DSYNC and writes with RWF_DSYNC took as long, and io_uring
         // took about a tenth longer.
-        Ok(rustix::fs::fdatasync(self.file(segment)?)?)
+        Ok(rustix::fs::fdatasync(&self.file(segment)?.file)?)
     }
 
     fn rename(&mut self, from: u64, to: u64) -> io::Result<()> {
@@ -134,6 +180,16 @@ impl Disk for FileDisk {
     fn sync_directory(&mut self) -> io::Result<()> {
         Ok(rustix::fs::fsync(&self.directory)?)
     }
+}
+
+/// Copies `bytes` to an address in `memory` that is a multiple of the size of a block.
+fn aligned_copy<'a>(memory: &'a mut Vec<u8>, bytes: &[u8]) -> &'a [u8] {
+    memory.clear();
+    memory.reserve(BLOCK_BYTES + bytes.len());
+    let start = memory.as_ptr().addr().next_multiple_of(BLOCK_BYTES) - memory.as_ptr().addr();
+    memory.resize(start, 0);
+    memory.extend_from_slice(bytes);
+    &memory[start..]
 }
 
 /// Deletes removed files on a thread of its own: a large file takes tens of milliseconds, and no commit should wait for it. Begins
@@ -200,6 +256,27 @@ mod tests {
         assert!(disk.write_at(7, 0, b"gone").is_err());
         disk.remove(9).unwrap();
         assert!(disk.list().unwrap().is_empty());
+    }
+
+    #[test]
+    fn writes_past_the_cache_and_through_it_can_be_mixed() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut disk = FileDisk::open(folder.path()).unwrap().bypassing_cache();
+        disk.reserve(1, 3 * 4096).unwrap();
+        disk.write_at(1, 0, &[1; 8192]).unwrap();
+        disk.write_at(1, 4090, &[2; 10]).unwrap();
+        disk.write_at(1, 8192, &[3; 4096]).unwrap();
+        assert_eq!(disk.read(1).unwrap(), [&[1; 4090][..], &[2; 10], &[1; 4092], &[3; 4096]].concat());
+    }
+
+    /// `/dev/null` refuses the flag, as some file systems do.
+    #[test]
+    fn a_refused_direct_write_goes_through_the_cache() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut disk = FileDisk::open(folder.path()).unwrap().bypassing_cache();
+        std::os::unix::fs::symlink("/dev/null", disk.name(1)).unwrap();
+        disk.write_at(1, 0, &[1; 4096]).unwrap();
+        assert!(disk.direct.is_none());
     }
 
     #[test]

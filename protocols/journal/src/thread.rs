@@ -24,8 +24,9 @@ const MARK_DELAY: Duration = Duration::from_millis(10);
 
 /// A replica commits a group itself only if the last commit took at most this time.
 const QUICK_COMMIT_MAX: Duration = Duration::from_millis(1);
-/// A replica commits a group itself only if it has at most this size.
-const SMALL_GROUP_BYTES_MAX: usize = 64 << 10;
+/// A replica commits a group itself only if it has at most this size. Larger groups come from a load under which further messages
+/// would wait for the sync.
+const SMALL_GROUP_BYTES_MAX: usize = 4 << 10;
 
 /// Whether the journal keeps up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -33,8 +33,9 @@ use crate::{clock, keys, with_system};
 /// Bytes that may wait on a client's connection: requests at the client, and answers at the replica. A frame that finds the queue
 /// full is lost until the client retries.
 pub const CLIENT_QUEUE_BYTES: usize = 64 << 20;
-/// Commands that may wait at a replica whose peers are near. Further requests stay in the clients' connections.
-const BACKLOG_MAX: usize = 2048;
+/// Commands that may wait at a replica whose peers are near. Further requests stay in the clients' connections. With
+/// 2,048, so many commands of CASPaxos compete for their keys that some never succeed.
+const BACKLOG_MAX: usize = 512;
 /// One more may wait for every so many microseconds of the round trip, so that the limit allows 200,000 commands per second.
 const BACKLOG_GAP_US: u64 = 5;
 /// Orders that may wait for the replica.
@@ -195,10 +196,12 @@ struct RecoveredJournal {
 
 /// Opens the journal of this replica, on disk or in memory.
 fn recover_journal(config: &Config, waker: &Arc<Waker>) -> anyhow::Result<RecoveredJournal> {
-    if config.durability.parse::<Durability>()? != Durability::Memory {
+    let durability: Durability = config.durability.parse()?;
+    if durability != Durability::Memory {
         check_start(config)?;
         let disk = FileDisk::open(&config.data)
             .with_context(|| format!("cannot open the journal in {}", config.data.display()))?;
+        let disk = if durability == Durability::Fdatasync { disk.bypassing_cache() } else { disk };
         return start_journal(config, disk, waker);
     }
     if !config.first_start {
