@@ -456,6 +456,13 @@ mod tests {
     }
 
     #[test]
+    fn cells_of_one_name_measure_no_system_twice() {
+        let points =
+            |command| plan(command).points.iter().filter(|it| it.cell == "rates/load=open:2000").count();
+        assert_eq!([points("qlab run overview"), points("qlab run overview --system pbft")], [9, 1]);
+    }
+
+    #[test]
     fn flags_replace_the_values_of_a_plan() {
         let plan = plan("qlab run floor --system raft --value-bytes 1024 --repeats 2 --measure 1s");
         assert!(plan.points.iter().all(|point| point.value_bytes == 1024 && point.system == System::DEFAULT));

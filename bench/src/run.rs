@@ -41,7 +41,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use indicatif::ProgressBar;
-use qlab_report::capacity::Objective;
+use qlab_report::capacity::REPEAT_PART;
 use qlab_report::manifest::{FORMAT, Host};
 use qlab_report::{Cell, Design, EchoCosts, Health, Manifest, Reason, RunWriter, Status, Verdict, utc};
 
@@ -126,8 +126,8 @@ struct Runner<'a> {
     /// Whether each second of a measurement is shown.
     is_live: bool,
     remarks: Vec<String>,
-    /// The last search for a capacity, by the point's place in the plan.
-    searches: BTreeMap<usize, Search>,
+    /// The search for a capacity in each round so far, by the point's place in the plan.
+    searches: BTreeMap<usize, Vec<Search>>,
     /// The sections of the page [`VIOLATION_PAGE`].
     violations: Vec<qlab_checker::Section>,
 }
@@ -200,7 +200,21 @@ impl<'a> Runner<'a> {
             self.run_slot(slot)?;
             self.progress.inc(1);
         }
+        for (place, rounds) in std::mem::take(&mut self.searches) {
+            let point = &self.plan.points[place];
+            let repeated = Point { cell: format!("{}/{REPEAT_PART}", point.cell), ..point.clone() };
+            for (round, mut search) in search::repeats(&rounds) {
+                let trial = self.trial(Slot { round: round as u32 + 1, point: place });
+                self.search(&Trial { point: &repeated, ..trial }, &mut search)?;
+            }
+        }
         Ok(())
+    }
+
+    fn trial(&self, slot: Slot) -> Trial<'a> {
+        let dir = self.work.path().join(format!("{}-{}", slot.round, slot.point));
+        let Self { plan, program, hosts, interrupt, .. } = *self;
+        Trial { plan, slot, point: &plan.points[slot.point], program, dir, hosts, interrupt }
     }
 
     fn run_slot(&mut self, slot: Slot) -> anyhow::Result<()> {
@@ -221,36 +235,42 @@ impl<'a> Runner<'a> {
             self.remark(format!("{} runs on one host machine only; its cells are left out", point.system));
             return Ok(());
         }
-        let dir = self.work.path().join(format!("{}-{}", slot.round, slot.point));
-        let (plan, program, hosts, interrupt) = (self.plan, self.program, self.hosts, self.interrupt);
-        let trial = Trial { plan, slot, point, program, dir, hosts, interrupt };
+        let trial = self.trial(slot);
         match (&point.subject, point.objective) {
             (Subject::Gossip(setup), _) if point.subject.is_simulated() => {
                 let row = worlds::measure(&trial, setup).with_context(|| step.clone())?;
                 self.writer.note_order(step);
                 Ok(self.writer.append(&row, &[])?)
             }
-            (_, Some(objective)) => self.search_capacity(&trial, objective),
+            (_, Some(_)) => self.search_capacity(&trial),
             _ => self.measure(&trial, step),
         }
     }
 
     /// Measures rates until the system's capacity is found, and in the first round also how it behaves when it is overloaded.
-    fn search_capacity(&mut self, trial: &Trial<'_>, objective: Objective) -> anyhow::Result<()> {
+    fn search_capacity(&mut self, trial: &Trial<'_>) -> anyhow::Result<()> {
         let place = trial.slot.point;
-        let mut search = self.searches.get(&place).map_or_else(Search::default, Search::next_round);
-        while let Some((rate_per_s, again)) = search.next().filter(|_| !self.interrupt.is_requested()) {
-            let measured = self.measure_variant(trial, &trial.point.at_rate(rate_per_s, again))?;
-            search.note(&measured, objective);
-        }
+        let last = self.searches.get(&place).and_then(|rounds| rounds.last());
+        let mut search = last.map_or_else(Search::default, Search::next_round);
+        self.search(trial, &mut search)?;
         let passed_per_s = search.passed_per_s();
-        self.searches.insert(place, search);
+        self.searches.entry(place).or_default().push(search);
         match passed_per_s.filter(|_| trial.slot.round == 1 && !self.interrupt.is_requested()) {
             Some(capacity_per_s) => {
                 self.measure_variant(trial, &trial.point.overloaded(capacity_per_s)).map(drop)
             }
             None => Ok(()),
         }
+    }
+
+    /// Measures the rates that a search asks for.
+    fn search(&mut self, trial: &Trial<'_>, search: &mut Search) -> anyhow::Result<()> {
+        let objective = trial.point.objective.context("the point has no objective")?;
+        while let Some((rate_per_s, again)) = search.next().filter(|_| !self.interrupt.is_requested()) {
+            let measured = self.measure_variant(trial, &trial.point.at_rate(rate_per_s, again))?;
+            search.note(&measured, objective);
+        }
+        Ok(())
     }
 
     /// Measures a point that the plan does not list, with a cluster of its own.

@@ -6,7 +6,7 @@
 //! | `capacity PLAN` | the capacities that the run found, with a chart |
 //! | `answer PLAN CELL` | a sentence: the throughput of each system in that cell, relative to the floor |
 //! | `table PLAN` | the most important columns of the newest usable run of the plan |
-//! | `rows PLAN` | all columns of that run |
+//! | `rows PLAN [CELL]` | all columns of that run, or the most important ones of the cells whose names begin with CELL |
 //! | `freshness PLAN` | the freshness of reads in that run, as a chart and as a table |
 //! | `ratios PLAN [SYSTEM]` | the plan's systems relative to SYSTEM, or to the unreplicated floor, paired by round |
 //! | `settings PLAN CELL` | the plan's systems in all other cells relative to themselves in CELL, paired by round; with a chart if CELL is `default` |
@@ -183,7 +183,7 @@ fn charts(dir: &Path, found: &Found) -> Result<BTreeMap<PathBuf, String>, BookEr
         let drawn = [
             (RECOVERY_SUFFIX, recovery),
             (SPREAD_SUFFIX, charts::spread::draw(&run.cells)),
-            (LOAD_SUFFIX, over_load(&run.cells)),
+            (LOAD_SUFFIX, over_load(run)?),
             (REGIONS_SUFFIX, regions::draw(&run.cells)),
             (EFFECTS_SUFFIX, effects(&run.cells)),
             (STALENESS_SUFFIX, charts::staleness::draw(&run.cells)),
@@ -200,8 +200,11 @@ fn charts(dir: &Path, found: &Found) -> Result<BTreeMap<PathBuf, String>, BookEr
 }
 
 /// The chart of a search for capacities.
-fn over_load(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    if capacity::capacities(cells).is_empty() { Ok(None) } else { charts::load::draw(cells, Metric::P99) }
+fn over_load(run: &Run) -> Result<Result<Option<String>, ChartError>, RunError> {
+    if capacity::capacities(&run.cells).is_empty() {
+        return Ok(Ok(None));
+    }
+    Ok(charts::load::draw_merged(&run.cells, &run.latencies()?, Metric::P99))
 }
 
 /// The chart of the settings relative to the cell `default`.
@@ -264,7 +267,7 @@ fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str)
     match name.split_whitespace().collect::<Vec<_>>()[..] {
         ["summary", plan] => {
             let run = newest(plan, runs)?;
-            let table = summary::table(&run.cells, tolerates)?;
+            let table = summary::table(&run.cells, &run.latencies().map_err(|error| error.to_string())?, tolerates)?;
             Ok(load_chart(plan, charts) + &markdown::table(&table) + &origin(run))
         }
         ["capacity", plan] => {
@@ -285,6 +288,9 @@ fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str)
             Ok(link + &table(plan, &|cells| Layout::of(cells).brief())?)
         }
         ["rows", plan] => table(plan, &Layout::of),
+        ["rows", plan, start] => table(plan, &|cells| {
+            Layout::of(&cells.iter().filter(|cell| cell.cell.starts_with(start)).cloned().collect::<Vec<_>>()).brief()
+        }),
         ["freshness", plan] => {
             let run = newest(plan, runs)?;
             let layout = Layout::freshness(&run.cells);
@@ -314,7 +320,7 @@ fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str)
             .map(|campaign| markdown::table(&campaign::coverage(campaign)))
             .ok_or_else(|| format!("no campaign of {system:?} is in results")),
         _ => Err(
-            "unknown block; choose \"summary PLAN\", \"capacity PLAN\", \"answer PLAN CELL\", \"ladder PLAN CELL\", \"table PLAN\", \"rows PLAN\", \"freshness PLAN\", \"ratios PLAN [SYSTEM]\", \"settings PLAN CELL\", \"regions PLAN\", \"faults\", \
+            "unknown block; choose \"summary PLAN\", \"capacity PLAN\", \"answer PLAN CELL\", \"ladder PLAN CELL\", \"table PLAN\", \"rows PLAN [CELL]\", \"freshness PLAN\", \"ratios PLAN [SYSTEM]\", \"settings PLAN CELL\", \"regions PLAN\", \"faults\", \
              \"runs\", \"campaigns\" or \"campaign SYSTEM\""
                 .to_owned(),
         ),

@@ -30,6 +30,8 @@ const LOAD_PART: &str = "load=";
 pub const SEARCH_PREFIX: &str = "capacity:";
 /// The part of a cell's name that marks a second measurement of the same rate.
 const AGAIN_PART: &str = "again";
+/// The part of a cell's name that marks the rows of a search that was repeated, because it ended far below those of other rounds.
+pub const REPEAT_PART: &str = "repeat";
 
 /// The 99th percentile of visibility, or the longest time if there were too few writes; `None` without writes.
 fn visible_p99_ns(cell: &Cell) -> Option<u64> {
@@ -48,8 +50,10 @@ pub(crate) fn series(cell: &Cell) -> Option<String> {
     let is_load =
         |part: &&str| part.strip_prefix(LOAD_PART).is_some_and(|load| !load.starts_with(SEARCH_PREFIX));
     cell.cell.split('/').any(|part| is_load(&part)).then(|| {
-        let others =
-            cell.cell.split('/').filter(|part| !is_load(part) && ![AGAIN_PART, OVERLOAD_KIND].contains(part));
+        let others = cell
+            .cell
+            .split('/')
+            .filter(|part| !is_load(part) && ![AGAIN_PART, REPEAT_PART, OVERLOAD_KIND].contains(part));
         others.collect::<Vec<_>>().join("/")
     })
 }

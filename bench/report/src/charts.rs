@@ -34,7 +34,7 @@ use plotters::{
     prelude::*,
 };
 
-use crate::Cell;
+use crate::{Cell, capacity::Objective};
 
 pub(crate) const FONT: &str = "sans-serif";
 /// The colours of all charts.
@@ -119,9 +119,12 @@ pub(crate) fn draw_legend<'a, 'b: 'a, C: CoordTranslate>(
 }
 
 /// The open-loop cell with the most systems, which compares them at one rate; the first one if several have as many.
+/// The steps of searches count only if there is no other.
 pub(crate) fn common_rate(cells: &[Cell]) -> Option<&str> {
     let mut systems: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for cell in cells.iter().filter(|cell| cell.offered_per_s.is_some()) {
+    let open = || cells.iter().filter(|cell| cell.offered_per_s.is_some());
+    let has_listed = open().any(|cell| Objective::of(cell).is_none());
+    for cell in open().filter(|cell| !has_listed || Objective::of(cell).is_none()) {
         systems.entry(&cell.cell).or_default().insert(&cell.system);
     }
     let most = systems.values().map(BTreeSet::len).max()?;

@@ -13,7 +13,7 @@ use hdrhistogram::{
     },
 };
 
-use crate::CellKey;
+use crate::{Cell, CellKey};
 
 /// The lines before the first histogram. Times are in seconds and maxima in milliseconds, as in the Java tools.
 const HEADER: &str = "#[Histogram log format version 1.3]\n\
@@ -197,6 +197,16 @@ fn read_tag(tag: &str) -> Option<(CellKey, String, LatencyKind)> {
     let kind = LatencyKind::ALL.into_iter().find(|known| known.name() == kind)?;
     let key = CellKey { cell: cell.to_owned(), system: system.to_owned(), round: round.parse().ok()? };
     Some((key, class.to_owned(), kind))
+}
+
+/// The response times of these rows together, of all classes; `None` if the records have none.
+pub(crate) fn merged_responses(records: &[LatencyRecord], cells: &[&Cell]) -> Option<Histogram<u64>> {
+    let keys: Vec<CellKey> = cells.iter().map(|cell| cell.key()).collect();
+    let mut own = records.iter().filter(|it| it.kind == LatencyKind::Response && keys.contains(&it.key));
+    let mut merged = own.next()?.histogram.clone();
+    merged.auto(true);
+    own.for_each(|record| merged.add(&record.histogram).expect("the histogram grows"));
+    Some(merged)
 }
 
 #[cfg(test)]

@@ -102,7 +102,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
     let spectrum = rate.map_or(Ok(None), |cell| charts::spectrum::draw(cell, &latencies))?;
     let costs = rate.or(cells.first().map(|cell| &cell.cell[..]));
     let costs = costs.map_or(Ok(None), |cell| charts::cost::draw(cell, cells))?;
-    let over_load = |quantile| charts::load::draw(cells, quantile);
+    let over_load = |quantile| charts::load::draw_merged(cells, &latencies, quantile);
     let comparison = |comparison: &RatioTable| {
         Ok::<_, ChartError>(
             charts::effects::draw(comparison)?.unwrap_or_default() + &table(&comparison.layout()),

@@ -1,55 +1,73 @@
-//! The summary of a run: one short row for each system, or one sentence. The latencies in the rows come from valid measurements only;
-//! the sentence marks the others.
+//! The summary of a run: one short row for each system, or one sentence. Both mark figures that come from suspect measurements.
+
+use std::cmp::Reverse;
 
 use crate::{
-    Cell, Validity, Verdict,
-    capacity::{Capacity, capacities, definition},
+    Cell, LatencyRecord, Quantiles, Validity, Verdict,
+    capacity::{Capacity, Objective, capacities, definition},
     charts::common_rate,
     layout::{Entry, Layout, number, shared_parameters, word},
     numbers::{nanoseconds, or_absent, ratio},
-    rows::{Row, Spread, rows},
+    rows::{Row, rows},
 };
 
 /// The table of a run that searched capacities: these, and the latency at a rate that all systems were measured at. `tolerates`
 /// describes the faults that a system tolerates.
-pub(crate) fn table(cells: &[Cell], tolerates: &dyn Fn(&str) -> String) -> Result<Layout, String> {
-    let capacities = capacities(cells);
-    let Some(rate_cell) = common_rate(cells).filter(|_| !capacities.is_empty()) else {
+pub(crate) fn table(
+    cells: &[Cell],
+    records: &[LatencyRecord],
+    tolerates: &dyn Fn(&str) -> String,
+) -> Result<Layout, String> {
+    let all = capacities(cells);
+    let Some(rate_cell) = common_rate(cells).filter(|_| !all.is_empty()) else {
         return Err("the run has no capacities".to_owned());
     };
-    let usable = usable(cells);
-    let at_rate: Vec<Row<'_>> = rows(&usable).into_iter().filter(|row| row.first.cell == rate_cell).collect();
-    let worst_verdict =
-        |system: &str| cells.iter().filter(|cell| cell.system == system).map(|cell| cell.verdict).max();
-    let entries = |capacity: &Capacity<'_>| {
-        let row = at_rate.iter().find(|row| row.first.system == capacity.system);
-        vec![
-            word(format!("`{}`", capacity.system)),
-            word(tolerates(capacity.system)),
-            word(worst_verdict(capacity.system).map_or("", Verdict::name)),
-            capacity.entry(),
-            row.map_or_else(Entry::default, |row| median(row.p50_ns, nanoseconds)),
-            number(row.and_then(|row| row.p50_over_floor).map_or_else(String::new, ratio)),
-            capacity.cpu_us_per_op(),
-        ]
+    let mut objectives: Vec<Objective> = all.iter().map(|capacity| capacity.objective).collect();
+    objectives.sort_by_key(|objective| Reverse(objective.limit_ns()));
+    objectives.dedup();
+    let loosest: Vec<Capacity<'_>> = all.iter().filter(|it| it.objective == objectives[0]).cloned().collect();
+    let of = |system: &str| cells.iter().filter(|cell| cell.system == system).collect::<Vec<_>>();
+    let at_rate =
+        |system: &str| of(system).into_iter().filter(|cell| cell.cell == rate_cell).collect::<Vec<_>>();
+    let entries = |Capacity { system, .. }: &Capacity<'_>| {
+        let verdict = of(system).iter().map(|cell| cell.verdict).max();
+        let names = [format!("`{system}`"), tolerates(system), verdict.map_or("", Verdict::name).to_owned()];
+        let capacity = |objective: &Objective| {
+            let own = all.iter().find(|it| it.system == *system && it.objective == *objective);
+            own.map_or_else(Entry::default, Capacity::entry)
+        };
+        let rounds = at_rate(system);
+        let merged = Quantiles::merged(records, &rounds).unwrap_or_default();
+        let doubt = if rounds.iter().all(|cell| cell.is_usable()) { "" } else { "?" };
+        let latency = |ns: Option<u64>| number(or_absent(ns.map(|ns| ns as f64), nanoseconds) + doubt);
+        let latencies = [merged.p50, merged.p99, merged.p999].map(latency);
+        names.map(word).into_iter().chain(objectives.iter().map(capacity)).chain(latencies).collect()
     };
-    let rate = at_rate.first().map_or("", |row| &row.first.load[..]);
     let failed = |capacity: &Capacity<'_>| {
-        let at_rate = cells.iter().filter(|cell| cell.system == capacity.system && cell.cell == rate_cell);
-        capacity.failed() + at_rate.map(Cell::failed).sum::<u64>()
+        let searched = all.iter().filter(|it| it.system == capacity.system).map(Capacity::failed);
+        searched.chain(at_rate(capacity.system).into_iter().map(Cell::failed)).sum::<u64>()
     };
+    let rounds: Vec<Cell> = cells.iter().filter(|cell| cell.cell == rate_cell).cloned().collect();
+    let doubts = if rounds.iter().all(Cell::is_usable) { "" } else { "; ?: a round is suspect" };
+    let capacity_heading = |objective: &Objective| format!("capacity /s, {}", objective.in_words());
+    let headings = ["system", "tolerates", "verdict"].map(String::from).into_iter();
     let layout = Layout {
-        headings: ["system", "tolerates", "verdict", "capacity /s", "p50", "× floor", "CPU µs/op"]
-            .map(String::from)
-            .into(),
-        rows: capacities.iter().map(entries).collect(),
+        headings: headings
+            .chain(objectives.iter().map(capacity_heading))
+            .chain(["p50", "p99", "p99.9", "CPU µs/op"].map(String::from))
+            .collect(),
+        rows: loosest
+            .iter()
+            .map(|capacity| [entries(capacity), vec![capacity.cpu_us_per_op()]].concat())
+            .collect(),
         caption: format!(
-            "{}. p50 with the load `{rate}`. Load: {}.",
-            definition(&capacities),
+            "{}. Latencies: of all rounds together, with the load `{}`{doubts}. Load: {}.",
+            definition(&loosest),
+            rounds[0].load,
             shared_parameters(cells)
         ),
     };
-    Ok(layout.with_failures(capacities.iter().map(failed)))
+    Ok(layout.with_failures(loosest.iter().map(failed)))
 }
 
 /// One sentence with the throughput of each system in a cell, relative to the floor.
@@ -74,8 +92,4 @@ pub(crate) fn answer(cells: &[Cell], cell: &str) -> Result<String, String> {
 /// The rows whose measurement is valid and whose verdict holds.
 pub(crate) fn usable(cells: &[Cell]) -> Vec<Cell> {
     cells.iter().filter(|cell| cell.is_usable()).cloned().collect()
-}
-
-fn median(spread: Option<Spread>, form: fn(f64) -> String) -> Entry {
-    number(or_absent(spread.map(|spread| spread.median), form))
 }

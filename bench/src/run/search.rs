@@ -3,6 +3,7 @@
 //!
 //! At a higher rate more operations share each disk sync, so the latency may be lower again. If only the latency of a rate is too
 //! high, the search therefore tries the doubled rate before it bisects. Later rounds begin at the capacity that the last one found.
+//! A round that ends far below the others was probably disturbed, and is searched once more at the end of the run.
 
 use qlab_report::Cell;
 use qlab_report::capacity::{Objective, Obstacle};
@@ -18,6 +19,18 @@ const FIRST: usize = 20;
 const LAST: usize = 100;
 /// Share of the offered operations below which a rate has clearly failed, and is not measured a second time.
 const CLEAR_FAILURE: f64 = 0.9;
+
+/// Steps below the median capacity from which a round is repeated: about 30 %.
+const FAR_BELOW: usize = 3;
+
+/// The rounds to repeat, by their places among the finished searches of a point, each with a search that begins at the median.
+pub fn repeats(rounds: &[Search]) -> Vec<(usize, Search)> {
+    let mut passed: Vec<Option<usize>> = rounds.iter().map(|search| search.passed).collect();
+    passed.sort_unstable();
+    let Some(&Some(median)) = passed.get(passed.len() / 2) else { return Vec::new() };
+    let is_far_below = |place: &usize| rounds[*place].passed.is_none_or(|step| step + FAR_BELOW <= median);
+    (0..rounds.len()).filter(is_far_below).map(|place| (place, Search::around(median))).collect()
+}
 
 /// A search for the highest rate that passes. A rate fails if two measurements fail, because disturbances only ever lower a result.
 #[derive(Clone, Debug)]
@@ -46,7 +59,11 @@ impl Search {
     /// The search of the next round.
     #[must_use]
     pub fn next_round(&self) -> Self {
-        self.passed.map_or_else(Self::default, |passed| Self { first: passed, stride: 1, ..Self::default() })
+        self.passed.map_or_else(Self::default, Self::around)
+    }
+
+    fn around(step: usize) -> Self {
+        Self { first: step, stride: 1, ..Self::default() }
     }
 
     /// The next rate to measure, and whether it has failed once; `None` if the capacity is found.
@@ -163,6 +180,18 @@ mod tests {
             search.note(&cell, Objective::default());
         }
         assert_eq!(search.passed_per_s(), Some(100_000.0));
+    }
+
+    #[test]
+    fn only_a_round_far_below_the_median_is_repeated_and_begins_there() {
+        let round = |capacity_per_s| {
+            let mut search = Search::default();
+            finish(&mut search, capacity_per_s);
+            search
+        };
+        let repeats = repeats(&[100e3, 63e3, 125e3, 80e3, 100e3].map(round));
+        let begins: Vec<_> = repeats.iter().map(|(place, search)| (*place, search.next())).collect();
+        assert_eq!(begins, [(1, Some((100e3, false)))]);
     }
 
     /// Searches to the end. Returns the number of measurements.

@@ -43,6 +43,8 @@ pub(super) struct Line<'a> {
     pub points: Vec<Point>,
     /// The measurement that shows the capacity, at which a larger dot is drawn.
     pub marked: Option<(f64, f64)>,
+    /// Whether the points are quantiles of merged histograms, and not medians.
+    pub is_merged: bool,
 }
 
 /// The lines of these rows. `place` gives the name of a row's cell without the parameter, and the parameter; `figure` is what is drawn.
@@ -67,6 +69,7 @@ pub(super) fn lines(
         cell,
         points: by_x.iter().filter_map(point).collect(),
         marked: None,
+        is_merged: false,
     });
     lines.filter(|line| line.points.len() >= POINTS_MIN).collect()
 }
@@ -152,7 +155,10 @@ fn draw_lines(
 fn key(lines: &[Line<'_>], limit: Option<f64>) -> String {
     let mut points = lines.iter().flat_map(|line| &line.points);
     let marks = [
-        Some("dot and bar: median and range of all measurements"),
+        Some(match lines.iter().any(|line| line.is_merged) {
+            true => "dot: all rounds merged; bar: range of the rounds",
+            false => "dot and bar: median and range of all measurements",
+        }),
         points.any(|point| !point.is_usable).then_some("hollow: one is suspect"),
         lines.iter().any(|line| line.marked.is_some()).then_some("large dot: capacity"),
         limit.map(|_| "grey line: objective"),

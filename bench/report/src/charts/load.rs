@@ -8,8 +8,8 @@ use super::{
     lines::{self, Axis, Line, Point, names},
 };
 use crate::{
-    Cell,
-    capacity::{Capacity, capacities, series},
+    Cell, LatencyRecord, Quantiles,
+    capacity::{Capacity, Objective, capacities, series},
     layout::{Entry, Layout, number},
     numbers::{ABSENT, count, nanoseconds},
     ratios::Metric,
@@ -49,21 +49,62 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
 
 /// The operations without a result in the measurements behind a point, in words; empty if there are none.
 fn failures(cells: &[Cell], line: &Line<'_>, rate: u64) -> String {
-    let is_behind = |cell: &&Cell| {
-        cell.system == line.system
-            && series(cell).as_ref() == Some(&line.cell)
-            && cell.fault_schedule.is_none()
-            && cell.offered_per_s.is_some_and(|offered| offered as u64 == rate)
-    };
-    match cells.iter().filter(is_behind).map(Cell::failed).sum::<u64>() {
+    match behind(cells, line, rate).into_iter().map(Cell::failed).sum::<u64>() {
         0 => String::new(),
         failed => format!("{} failed", count(failed as f64)),
     }
 }
 
-/// The chart of a latency of the systems whose rates vary, as SVG; `None` if there are none.
-pub fn draw(cells: &[Cell], quantile: Metric) -> Result<Option<String>, ChartError> {
+/// The measurements behind a point.
+fn behind<'a>(cells: &'a [Cell], line: &Line<'_>, rate: u64) -> Vec<&'a Cell> {
+    let is_behind = |cell: &&Cell| {
+        cell.system == line.system
+            && cell.offered_per_s.is_some_and(|offered| offered as u64 == rate)
+            && cell.fault_schedule.is_none()
+            && series(cell).as_ref() == Some(&line.cell)
+    };
+    cells.iter().filter(is_behind).collect()
+}
+
+/// The lines of a chart. Listed rates are preferred to those of searches, which differ from round to round. In a run of several
+/// rounds, a rate of a single one is left out.
+fn curves<'a>(cells: &'a [Cell], records: &[LatencyRecord], quantile: Metric) -> Vec<Line<'a>> {
+    let is_searched =
+        |line: &Line<'_>| Objective::of(behind(cells, line, line.points[0].x as u64)[0]).is_some();
     let mut lines = lines(cells, quantile);
+    if !lines.iter().all(is_searched) {
+        lines.retain(|line| !is_searched(line));
+    }
+    let has_rounds = cells.iter().any(|cell| cell.round != cells[0].round);
+    for line in &mut lines {
+        for mut point in std::mem::take(&mut line.points) {
+            let rows = behind(cells, line, point.x as u64);
+            let merged =
+                Quantiles::merged(records, &rows).map(|response_ns| Cell { response_ns, ..rows[0].clone() });
+            if let Some(ns) = merged.and_then(|merged| shown_ns(&merged, quantile)) {
+                (point.y.median, line.is_merged) = (ns, true);
+            }
+            if !has_rounds || rows.iter().any(|cell| cell.round != rows[0].round) {
+                line.points.push(point);
+            }
+        }
+    }
+    lines.retain(|line| line.points.len() >= lines::POINTS_MIN);
+    lines
+}
+
+/// The chart of a latency of the systems whose rates vary, as SVG, with the median of the rounds at each rate; `None` if there are none.
+pub fn draw(cells: &[Cell], quantile: Metric) -> Result<Option<String>, ChartError> {
+    draw_merged(cells, &[], quantile)
+}
+
+/// The same with the quantile of the merged histograms at each rate, where `records` has them.
+pub fn draw_merged(
+    cells: &[Cell],
+    records: &[LatencyRecord],
+    quantile: Metric,
+) -> Result<Option<String>, ChartError> {
+    let mut lines = curves(cells, records, quantile);
     if lines.is_empty() {
         return Ok(None);
     }
@@ -71,9 +112,11 @@ pub fn draw(cells: &[Cell], quantile: Metric) -> Result<Option<String>, ChartErr
     for line in &mut lines {
         let is_own = |capacity: &&Capacity<'_>| capacity.system == line.system && capacity.cell == line.cell;
         let passed = capacities.iter().find(is_own).and_then(Capacity::passed);
-        line.marked = passed.and_then(|cell| cell.offered_per_s.zip(shown_ns(cell, quantile)));
+        let point =
+            line.points.iter().find(|point| Some(point.x) == passed.and_then(|cell| cell.offered_per_s));
+        line.marked = point.map(|point| (point.x, point.y.median));
     }
-    let objective = capacities.first().map(|capacity| capacity.objective);
+    let objective = capacities.iter().find(|capacity| capacity.cell == lines[0].cell).map(|it| it.objective);
     let objective = objective.filter(|objective| objective.quantile() == quantile.name());
     let x = Axis { title: "operations offered per second".into(), form: count };
     let y = Axis { title: format!("{} response time", quantile.name()), form: nanoseconds };
@@ -92,7 +135,7 @@ fn shown_ns(cell: &Cell, quantile: Metric) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::cell_of;
+    use crate::testing::{cell_of, latencies};
 
     fn at(system: &str, rate_per_s: f64) -> Cell {
         let mut cell = cell_of(system, 1, rate_per_s);
@@ -112,6 +155,23 @@ mod tests {
         let table = layout(&cells).unwrap();
         assert_eq!(table.headings, ["offered\n/s", "pbft", "raft"]);
         assert_eq!(table.rows.iter().map(|row| &row[0].value[..]).collect::<Vec<_>>(), ["1k", "2k", "4k"]);
+    }
+
+    #[test]
+    fn a_point_has_the_merged_quantile_and_the_range_of_several_rounds() {
+        let round = |round, rate_per_s, ms: u64| {
+            let ns = Some(ms * 1_000_000);
+            let response_ns = Quantiles { p50: ns, p90: ns, p99: ns, p999: ns, max: ns, count: 10_000 };
+            Cell { round, response_ns, ..at("raft", rate_per_s) }
+        };
+        let rounds =
+            |rate_per_s| [round(1, rate_per_s, 2), round(2, rate_per_s, 40), round(3, rate_per_s, 1)];
+        let cells = [&rounds(1_000.0)[..], &rounds(2_000.0), &[round(1, 4_000.0, 3)]].concat();
+        let records: Vec<LatencyRecord> = cells.iter().flat_map(latencies).collect();
+        let points = &curves(&cells, &records, Metric::P99)[0].points;
+        assert_eq!(points.len(), 2, "the rate of a single round is left out");
+        let y = points[0].y;
+        assert_eq!([y.min, y.median, y.max].map(|ns| (ns / 1e6).round()), [1.0, 40.0, 40.0]);
     }
 
     #[test]

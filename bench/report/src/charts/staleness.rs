@@ -50,6 +50,7 @@ fn line<'a>(row: &Row<'a>) -> Line<'a> {
         cell: row.first.cell.clone(),
         points: FRESH.iter().filter_map(point).collect(),
         marked: None,
+        is_merged: false,
     }
 }
 

@@ -130,7 +130,8 @@ impl Draft {
         self.cells.iter().any(|cell| cell.systems().len() > 1)
     }
 
-    /// Removes the switches of systems that are no longer measured, after a change of systems, and the cells that had no others.
+    /// Removes the switches of systems that are no longer measured, after a change of systems, and the cells that had no others. Of
+    /// cells with one name, which now have the same systems, the first one stays.
     pub fn drop_foreign_switches(&mut self) -> Result<(), PlanError> {
         let is_switch = |key: &String| key.contains('.');
         self.cells.retain_mut(|cell| {
@@ -141,6 +142,8 @@ impl Draft {
             });
             !had_switches || cell.parameters.keys().any(is_switch)
         });
+        let mut names = BTreeSet::new();
+        self.cells.retain(|cell| names.insert(cell.name.clone()));
         if self.cells.is_empty() {
             let reason =
                 format!("{} has no cell for this system: choose another plan, or no system", self.file);

@@ -40,7 +40,10 @@ impl Reader<'_> {
         for value in array.iter() {
             let table = value.get_ref().as_table().ok_or_else(not_cells)?;
             let cell = self.cell(value.span().start, table)?;
-            if cells.iter().any(|other| other.name == cell.name) {
+            // Cells of one name may give different systems different values.
+            let shares_system =
+                |other: &DraftCell| other.systems().iter().any(|it| cell.systems().contains(it));
+            if cells.iter().any(|other| other.name == cell.name && shares_system(other)) {
                 return Err(
                     self.invalid(value, &format!("two cells have the name {:?}: rename one", cell.name))
                 );
