@@ -146,6 +146,8 @@ struct Search<'a> {
     overload: Option<(&'a Cell, &'a FaultEffect)>,
     /// The rows above the highest rate that passed, and that of the overload.
     beyond: Vec<&'a Cell>,
+    /// The highest rate that passed before the search was repeated; `None` if it was not.
+    before_repeat_per_s: Option<f64>,
 }
 
 impl<'a> Search<'a> {
@@ -169,7 +171,11 @@ impl<'a> Search<'a> {
             .copied()
             .filter(|cell| rate(cell) > reached || cell.fault_schedule.is_some())
             .collect();
-        Self { pass, fail, obstacle: fail.and_then(obstacle), overload, beyond }
+        let is_repeat = |cell: &Cell| cell.cell.split('/').any(|part| part == REPEAT_PART);
+        let first_passes = at_rates().filter(|cell| !is_repeat(cell) && obstacle(cell).is_none());
+        let before_repeat_per_s =
+            at_rates().any(is_repeat).then(|| first_passes.map(rate).fold(0.0, f64::max));
+        Self { pass, fail, obstacle: fail.and_then(obstacle), overload, beyond, before_repeat_per_s }
     }
 
     fn passed_per_s(&self) -> Option<f64> {
@@ -181,9 +187,9 @@ impl<'a> Search<'a> {
         self.fail.filter(|_| self.obstacle.is_some_and(Obstacle::is_of_system))?.offered_per_s
     }
 
-    /// The throughput during the overload, relative to the capacity.
+    /// The throughput during the overload, relative to the capacity that was known then.
     fn under_overload(&self) -> Option<f64> {
-        Some(answered_per_s(self.overload?.1)? / self.passed_per_s()?)
+        Some(answered_per_s(self.overload?.1)? / self.before_repeat_per_s.or(self.passed_per_s())?)
     }
 }
 
@@ -388,6 +394,11 @@ pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
     if let Some(eventual) = capacities.iter().find(|capacity| capacity.has_visibility()) {
         objective += &format!(" and visible p99 ≤ {}", nanoseconds(eventual.objective.visible_ns() as f64));
     }
+    let searches = capacities.iter().flat_map(|capacity| &capacity.searches);
+    let repeats = match searches.filter(|search| search.before_repeat_per_s.is_some()).count() {
+        0 => String::new(),
+        count => format!(" (searches that ended far below the median and were repeated: {count})"),
+    };
     match capacities.iter().map(|capacity| capacity.searches.len()).max() {
         None | Some(0 | 1) => {
             format!(
@@ -395,7 +406,7 @@ pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
             )
         }
         Some(rounds) => format!(
-            "capacity: highest rate with {objective}, the median of {rounds} rounds, and the interval that contains all of them; \
+            "capacity: highest rate with {objective}, the median of {rounds} rounds, and the interval that contains all of them{repeats}; \
              CPU: at that rate"
         ),
     }
@@ -408,6 +419,17 @@ mod tests {
         Quantiles,
         testing::{cell_of, fault, searched as at},
     };
+
+    #[test]
+    fn a_repeated_search_counts_with_its_better_result_and_the_caption_says_so() {
+        let in_round = |round, cell| Cell { round, ..cell };
+        let repeated =
+            Cell { cell: name_at(&format!("capacity/{REPEAT_PART}"), "open:2000", false), ..at(2_000.0, 1) };
+        let cells = [at(1_000.0, 1), at(2_000.0, 20), repeated, in_round(2, at(2_000.0, 1))];
+        let capacities = capacities(&cells);
+        assert_eq!((capacities.len(), capacities[0].passed_per_s()), (1, Some(2_000.0)));
+        assert!(definition(&capacities).contains("were repeated: 1"), "{}", definition(&capacities));
+    }
 
     #[test]
     fn an_objective_is_parsed_as_it_is_written() {

@@ -253,7 +253,7 @@ mod tests {
         let rounds = [row(90, [0, 1, 0, 0, 0, 0, 0]), row(35, [82, 8, 10, 0, 0, 0, 0]), row(2, [1; 7])];
         assert_eq!(
             sentences(&rounds),
-            "raft capacity/load=open:1000: p99 35.0 ms: 82 % of it in journal syncs\n"
+            "raft capacity/load=open:1000: p99 35 ms: 82 % of it in journal syncs\n"
         );
         let divided = sentences(&[row(35, [40, 0, 0, 50, 0, 0, 10])]);
         assert!(divided.ends_with("50 % of it in snapshots, 40 % in journal syncs\n"), "{divided}");

@@ -27,9 +27,14 @@ const FAR_BELOW: usize = 3;
 pub fn repeats(rounds: &[Search]) -> Vec<(usize, Search)> {
     let mut passed: Vec<Option<usize>> = rounds.iter().map(|search| search.passed).collect();
     passed.sort_unstable();
-    let Some(&Some(median)) = passed.get(passed.len() / 2) else { return Vec::new() };
+    let Some(&Some(median)) = passed.get(passed.len().saturating_sub(1) / 2) else { return Vec::new() };
     let is_far_below = |place: &usize| rounds[*place].passed.is_none_or(|step| step + FAR_BELOW <= median);
-    (0..rounds.len()).filter(is_far_below).map(|place| (place, Search::around(median))).collect()
+    let is_correct = |place: &usize| !rounds[*place].has_violation;
+    (0..rounds.len())
+        .filter(is_far_below)
+        .filter(is_correct)
+        .map(|place| (place, Search::around(median)))
+        .collect()
 }
 
 /// A search for the highest rate that passes. A rate fails if two measurements fail, because disturbances only ever lower a result.
@@ -47,11 +52,21 @@ pub struct Search {
     again: bool,
     /// The step beyond the failed one that is tried once.
     beyond: Option<usize>,
+    /// Whether a guarantee was violated at some rate. No disturbance explains that.
+    has_violation: bool,
 }
 
 impl Default for Search {
     fn default() -> Self {
-        Self { first: FIRST, stride: CLIMB, passed: None, failed: None, again: false, beyond: None }
+        Self {
+            first: FIRST,
+            stride: CLIMB,
+            passed: None,
+            failed: None,
+            again: false,
+            beyond: None,
+            has_violation: false,
+        }
     }
 }
 
@@ -81,6 +96,7 @@ impl Search {
         let Some(step) = self.step() else { return };
         let answered = cell.throughput_per_s.unwrap_or(0.0) / cell.offered_per_s.unwrap_or(1.0);
         let obstacle = Obstacle::of(cell, objective);
+        self.has_violation |= obstacle == Some(Obstacle::Verdict);
         if self.beyond.take().is_some() {
             if obstacle.is_none() {
                 (self.passed, self.failed) = (Some(step), None);

@@ -13,6 +13,7 @@ mod page;
 mod peers;
 mod run;
 mod sessions;
+mod tail;
 mod work;
 
 use std::fs;

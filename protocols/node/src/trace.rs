@@ -190,9 +190,10 @@ impl Tracer {
         for answer in answers(frame).flatten() {
             let is_result = matches!(answer.body, AnswerBody::Written(_) | AnswerBody::Values(_));
             for command in numbered(answer.session, answer.first, answer.count) {
-                if is_result
-                    && self.trace.passages.wants(command)
+                // A refused command begins anew when it is sent again.
+                if self.trace.passages.wants(command)
                     && let Some(Pending { mut passage, .. }) = self.pending.remove(&command)
+                    && is_result
                 {
                     let waited_ns = self.burst.0 - passage.arrived_ns;
                     passage.quorum_ns = waited_ns - passage.batch_ns - passage.journal_ns;

@@ -16,13 +16,13 @@
 //! These messages end when clients stop sending. A relay causes only a vouch or a doubt, and a vouch only a doubt. A doubt causes a
 //! relay only once while the request is in the backlog, and only its client can bring a dismissed request back. All other relays
 //! follow a timer or a view change. None of this depends on the table of withheld requests, which may overflow. A backup remembers
-//! the last 65,536 dismissed requests. It has authenticated them, so it doubts no proposal because of them.
+//! the last 65,536 dismissed requests. It has authenticated them, as those in its backlog, so it doubts no copy of either.
 //!
 //! A Byzantine primary can corrupt the proof of a correct client. Such a client is cleared when the same request is executed.
 //!
-//! Two attacks remain with MACs, and none with signatures. A Byzantine replica that doubts every request prevents requests from
-//! sharing entries. With f ≥ 2, Byzantine replicas can vouch for a request and then not support its entry, which costs a view each
-//! time. More vouchers would prevent that, but then a request could get neither enough vouchers nor enough doubts.
+//! Two attacks remain. A Byzantine replica that doubts every request prevents requests from sharing entries. With MACs and f ≥ 2,
+//! Byzantine replicas can vouch for a request and then not support its entry, which costs a view each time. More vouchers would
+//! prevent that, but then a request could get neither enough vouchers nor enough doubts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -175,7 +175,7 @@ impl Pbft {
         }
         if self.is_primary() {
             self.take_as_primary(now, request, Some(from), effects);
-        } else if !self.is_proved(&request) {
+        } else if !self.is_authenticated(&digest) && !self.is_proved(&request) {
             effects.send_early(from, Message::Doubt { request: digest });
         } else {
             // The proof is valid even if the request is not kept.
@@ -264,12 +264,7 @@ impl Pbft {
 
     /// The requests of a proposal whose proofs are invalid here.
     pub(crate) fn doubts(&self, requests: &Requests) -> Vec<Digest> {
-        // A request that is in the backlog or dismissed is not checked again: its proof was valid here, or f + 1 replicas vouched for
-        // it. The proof in the proposal may have been corrupted since.
-        let is_unknown = |request: &&ClientRequest| {
-            self.backlog.get(request.digest()).is_none()
-                && !self.standing.dismissed.remembers(request.digest())
-        };
+        let is_unknown = |request: &&ClientRequest| !self.is_authenticated(request.digest());
         let unknown: Vec<&ClientRequest> = requests.iter().filter(is_unknown).collect();
         let verdicts = match self.config.authentication {
             Authentication::Macs => unknown.iter().map(|request| self.is_proved(request)).collect(),
@@ -279,6 +274,12 @@ impl Pbft {
         };
         let doubted = unknown.into_iter().zip(verdicts).filter(|(_, good)| !good);
         doubted.map(|(request, _)| *request.digest()).collect()
+    }
+
+    /// Whether the request is in the backlog or dismissed. Then it is not checked again: its proof was valid here, or f + 1 replicas
+    /// vouched for it. The proof of another copy may have been corrupted since.
+    fn is_authenticated(&self, digest: &Digest) -> bool {
+        self.backlog.get(digest).is_some() || self.standing.dismissed.remembers(digest)
     }
 
     fn is_proved(&self, request: &ClientRequest) -> bool {

@@ -64,7 +64,7 @@ pub struct Config {
     /// See [`LeaderWrite`].
     pub leader_write: LeaderWrite,
     /// Whether an entry first goes to just enough followers for a majority, and to the others with the next heartbeat. That saves
-    /// syncs and wake-ups. If one of the first followers stalls, writes wait for up to `heartbeat_interval`.
+    /// syncs and wake-ups. If one of the first followers or the leader's disk stalls, writes wait for up to `heartbeat_interval`.
     pub thrifty: bool,
     /// See [`Reads`].
     pub reads: Reads,

@@ -45,7 +45,7 @@ mod tests {
             Cell { tail: Some(Tail { slowest_ns, ..tail() }), ..cell() }
         };
         let chart = draw(&[round(2_000_000), round(6_000_000)]).unwrap().unwrap();
-        assert!(chart.contains("5.00 ms") && chart.contains("waiting for a batch"), "{chart}");
+        assert!(chart.contains("\n5 ms\n") && chart.contains("waiting for a batch"), "{chart}");
         assert!(draw(&[cell()]).unwrap().is_none());
     }
 }

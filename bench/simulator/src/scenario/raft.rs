@@ -9,7 +9,7 @@ use super::clients::given_entry;
 use super::command::GivenLog;
 use super::protocol::{ReplicaState, ScenarioProtocol, kinds};
 
-const OPTIONS: &str = "reads (index, lease), snapshot_log_bytes, retained_log_bytes";
+const OPTIONS: &str = "reads (index, lease), thrifty, snapshot_log_bytes, retained_log_bytes";
 
 impl ScenarioProtocol for Raft {
     kinds! {
@@ -39,6 +39,7 @@ impl ScenarioProtocol for Raft {
         match (option, value) {
             ("reads", "index") => config.reads = Reads::ReadIndex,
             ("reads", "lease") => config.reads = Reads::Lease,
+            ("thrifty", _) => config.thrifty = value.parse().map_err(|_| unknown())?,
             ("snapshot_log_bytes", _) => config.snapshot_log_bytes = value.parse().map_err(|_| unknown())?,
             ("retained_log_bytes", _) => config.retained_log_bytes = value.parse().map_err(|_| unknown())?,
             _ => return Err(unknown()),

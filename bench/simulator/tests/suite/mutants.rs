@@ -1,6 +1,7 @@
 //! The kill matrix: every seeded bug breaks one of the laws in its list entry, within the number of seeds given there.
 //!
 //! `MUTANTS_TABLE=path` writes the table there; `MUTANTS=text,text` runs only mutants whose names contain one of the texts.
+//! For a table, each mutant is looked for in all ranges of seeds. Otherwise two ranges are enough if it breaks an expected law in them.
 
 use std::fmt::Write as _;
 use std::ops::Range;
@@ -14,6 +15,7 @@ use rayon::prelude::*;
 
 /// Disjoint ranges of seeds that each mutant is looked for in.
 const RANGES: u64 = 5;
+const FIRST_RANGES: u64 = 2;
 const RANGE_SEEDS: u64 = 1_000_000;
 
 /// The first seed of a range in which a mutant was found, and the law that it broke.
@@ -41,12 +43,15 @@ impl<P: Subject> Search<'_, P> {
         Setup { config: self.0.config.map(|config| config()), machine: self.0.machine, ..(self.0.setup)() }
     }
 
-    /// Searches all ranges. The mutant is active.
-    fn run(&self) -> Vec<Option<Kill>> {
-        let ranges = (0..RANGES).into_par_iter();
-        ranges
-            .map(|range| self.first_kill(range * RANGE_SEEDS..range * RANGE_SEEDS + self.0.seeds_max))
-            .collect()
+    /// Searches the first ranges, and the others if `needs_all` or if no expected law is broken. The mutant is active.
+    fn run(&self, needs_all: bool) -> Vec<Option<Kill>> {
+        let search =
+            |range: u64| self.first_kill(range * RANGE_SEEDS..range * RANGE_SEEDS + self.0.seeds_max);
+        let mut kills: Vec<Option<Kill>> = (0..FIRST_RANGES).into_par_iter().map(search).collect();
+        if needs_all || self.failure(&kills).is_some() {
+            kills.par_extend((FIRST_RANGES..RANGES).into_par_iter().map(search));
+        }
+        kills
     }
 
     fn first_kill(&self, mut seeds: Range<u64>) -> Option<Kill> {
@@ -103,7 +108,7 @@ impl Matrix {
         for mutant in mutants.iter().filter(wanted) {
             mutants::activate(Some(mutant.name));
             let search = Search(mutant);
-            let kills = search.run();
+            let kills = search.run(std::env::var_os("MUTANTS_TABLE").is_some());
             mutants::activate(None);
             let row = search.row(&kills);
             println!("{row}");

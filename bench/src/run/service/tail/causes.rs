@@ -1,9 +1,10 @@
 //! Divides the time of a request among its causes.
 //!
-//! In each stage, the request depends on certain processes. Their stalls at that time explain as much of the stage as they cover,
-//! in a fixed order: a sync that lasts long because its thread has no processor counts for the processor. What no stall explains
+//! In each stage, the request depends on certain processes. Their stalls at that time explain the part of the stage that they cover.
+//! Where stalls overlap, a fixed order decides: a sync that lasts long because its thread has no processor counts for the processor. What no stall explains
 //! counts for the stage's own resource.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -85,20 +86,30 @@ impl Timeline {
         timeline
     }
 
-    /// The time of `span` that stalls of this kind explain.
-    fn within(&self, kind: StallKind, span: &Range<u64>) -> u64 {
+    /// The parts of `span` that stalls of this kind explain.
+    fn within(&self, kind: StallKind, span: &Range<u64>) -> Vec<Range<u64>> {
         let all = self.0.get(&kind).map_or(&[][..], Vec::as_slice);
         let from = &all[all.partition_point(|stall| stall.end <= span.start)..];
         let overlapping = from.iter().take_while(|stall| stall.start < span.end);
-        let mut lengths_ns: Vec<u64> = overlapping
-            .map(|stall| stall.end.min(span.end).saturating_sub(stall.start.max(span.start)))
-            .collect();
+        let mut parts: Vec<_> =
+            overlapping.map(|stall| stall.start.max(span.start)..stall.end.min(span.end)).collect();
         if let StallKind::Sync | StallKind::BlockingSync = kind {
-            lengths_ns.sort_unstable_by(|a, b| b.cmp(a));
-            lengths_ns.truncate(AWAITED_SYNCS);
+            parts.sort_by_key(|part| Reverse(part.end - part.start));
+            parts.truncate(AWAITED_SYNCS);
         }
-        lengths_ns.iter().sum()
+        parts
     }
+}
+
+fn length_ns(parts: &[Range<u64>]) -> u64 {
+    parts.iter().map(|part| part.end - part.start).sum()
+}
+
+/// Takes the time of `stall` out of `parts`.
+fn cut_out(parts: &mut Vec<Range<u64>>, stall: &Range<u64>) {
+    let around =
+        |part: &Range<u64>| [part.start..part.end.min(stall.start), part.start.max(stall.end)..part.end];
+    *parts = parts.iter().flat_map(around).filter(|part| !part.is_empty()).collect();
 }
 
 /// The stalls of all processes of a measurement.
@@ -121,18 +132,15 @@ impl Cluster {
         let unless_election = |cause| if has_election { Cause::Election } else { cause };
         let mut divide = |span: &Range<u64>, suspects: &[(&Timeline, &[StallKind])], rest: Cause| {
             // On one host machine, a standstill that the load generator has noticed has stopped all processes.
-            let stolen_ns = if self.is_one_host { client.within(StallKind::Stolen, span) } else { 0 };
-            let stolen_ns = stolen_ns.min(span.end - span.start);
-            times_ns[Cause::Processor as usize] += stolen_ns;
-            let mut left_ns = span.end - span.start - stolen_ns;
-            for (timeline, kind) in
-                suspects.iter().flat_map(|(it, kinds)| kinds.iter().map(move |k| (it, *k)))
-            {
-                let explained_ns = timeline.within(kind, span).min(left_ns);
-                times_ns[cause(kind) as usize] += explained_ns;
-                left_ns -= explained_ns;
+            let stolen = self.is_one_host.then_some((client, StallKind::Stolen));
+            let suspects = suspects.iter().flat_map(|(it, kinds)| kinds.iter().map(move |kind| (*it, *kind)));
+            let mut left = vec![span.clone()];
+            for (timeline, kind) in stolen.into_iter().chain(suspects) {
+                let before_ns = length_ns(&left);
+                timeline.within(kind, span).iter().for_each(|stall| cut_out(&mut left, stall));
+                times_ns[cause(kind) as usize] += before_ns - length_ns(&left);
             }
-            times_ns[rest as usize] += left_ns;
+            times_ns[rest as usize] += length_ns(&left);
         };
         let (held, waits) = ((own, &[StallKind::Backlog][..]), (client, &[StallKind::Processor][..]));
         let network = unless_election(Cause::Network);
@@ -160,7 +168,9 @@ impl Cluster {
     fn awaited_peer(&self, replica: usize, span: &Range<u64>) -> Option<&Timeline> {
         let peers = self.replicas.iter().enumerate().filter(|(place, _)| *place != replica);
         let mut peers: Vec<&Timeline> = peers.map(|(_, peer)| peer).collect();
-        peers.sort_by_cached_key(|peer| OF_JOURNAL.iter().map(|kind| peer.within(*kind, span)).sum::<u64>());
+        peers.sort_by_cached_key(|peer| {
+            OF_JOURNAL.iter().map(|kind| length_ns(&peer.within(*kind, span))).sum::<u64>()
+        });
         peers.into_iter().take(self.awaited_peers).next_back()
     }
 }
@@ -216,8 +226,8 @@ mod tests {
 
     #[test]
     fn a_sync_without_a_processor_counts_for_the_processor() {
-        let starved: &[_] = &[(StallKind::Sync, 10, 90), (StallKind::JournalProcessor, 15, 90)];
-        let expected = [(Cause::Disk, 5), (Cause::Network, 20), (Cause::Processor, 75)];
+        let starved: &[_] = &[(StallKind::Sync, 10, 50), (StallKind::JournalProcessor, 15, 50)];
+        let expected = [(Cause::Disk, 5), (Cause::Network, 60), (Cause::Processor, 35)];
         assert_eq!(blamed([&[], starved, starved], &[]), expected);
     }
 
