@@ -27,6 +27,7 @@ pub mod staleness;
 pub mod sweep;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use plotters::{
     coord::{CoordTranslate, Shift},
@@ -97,6 +98,18 @@ pub(crate) fn is_chart(text: &str) -> bool {
     empty.is_some_and(|empty| text.starts_with(empty.trim_end().trim_end_matches("</svg>")))
 }
 
+/// The places of the labels of a logarithmic axis: powers of ten, and round numbers between them if there would be fewer than three.
+pub(crate) fn log_labels(range: &Range<f64>) -> Vec<f64> {
+    let labels = |factors: &[f64]| -> Vec<f64> {
+        let decades =
+            (range.start.log10().floor() as i32).max(-9)..=(range.end.log10().floor() as i32).min(18);
+        let all = decades.flat_map(|decade| factors.iter().map(move |factor| factor * 10_f64.powi(decade)));
+        all.filter(|label| range.contains(label)).collect()
+    };
+    let coarse = [&[1.0][..], &[1.0, 2.0, 5.0]].into_iter().map(labels).find(|labels| labels.len() >= 3);
+    coarse.unwrap_or_else(|| labels(&[1.0, 1.2, 1.5, 2.0, 2.5, 3.0, 4.0, 5.0, 6.0, 8.0]))
+}
+
 /// Draws a line that the legend names.
 pub(crate) fn draw_line<'a, 'b: 'a, C: CoordTranslate<From = (f64, f64)>>(
     chart: &mut ChartContext<'a, SVGBackend<'b>, C>,
@@ -134,6 +147,12 @@ pub(crate) fn common_rate(cells: &[Cell]) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_logarithmic_axis_has_labels_although_its_range_has_no_power_of_ten() {
+        assert_eq!(log_labels(&(0.5..200.0)), [1.0, 10.0, 100.0]);
+        assert_eq!(log_labels(&(12.8..41.0)), [15.0, 20.0, 25.0, 30.0, 40.0]);
+    }
 
     #[test]
     fn a_system_has_one_colour_whatever_else_a_chart_shows() {

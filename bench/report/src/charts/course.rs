@@ -2,7 +2,7 @@
 
 use plotters::{coord::Shift, prelude::*};
 
-use super::{COLOURS, ChartError, FONT, Failure, colours, svg};
+use super::{COLOURS, ChartError, FONT, Failure, colours, log_labels, svg};
 use crate::{
     Cell,
     numbers::nanoseconds,
@@ -53,9 +53,10 @@ fn draw_rounds(area: &DrawingArea<SVGBackend<'_>, Shift>, rounds: &Rounds<'_>) -
     let top = known.max().map_or(1.0, |us| *us as f64) * 1e3 * 2.0;
     let mut builder = ChartBuilder::on(area);
     builder.margin(8).margin_right(24).x_label_area_size(34).y_label_area_size(76);
-    let mut chart = builder
-        .caption(format!("{system} {cell}"), (FONT, 15))
-        .build_cartesian_2d(0.0..window_s * rounds.len() as f64, (bottom..top).log_scale())?;
+    let mut chart = builder.caption(format!("{system} {cell}"), (FONT, 15)).build_cartesian_2d(
+        0.0..window_s * rounds.len() as f64,
+        (bottom..top).log_scale().with_key_points(log_labels(&(bottom..top))),
+    )?;
     chart
         .configure_mesh()
         .disable_x_mesh()
@@ -63,7 +64,6 @@ fn draw_rounds(area: &DrawingArea<SVGBackend<'_>, Shift>, rounds: &Rounds<'_>) -
         .bold_line_style(BLACK.mix(0.12))
         .x_desc("seconds; a grey line begins each round")
         .y_desc("slowest request")
-        .y_labels(4)
         .y_label_formatter(&|ns| nanoseconds(*ns))
         .label_style((FONT, 13))
         .draw()?;

@@ -1,13 +1,13 @@
 //! Lines over a parameter, with the range of each point, on logarithmic scales. The same lines yield the same bytes.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use plotters::{
     coord::{CoordTranslate, Shift},
     prelude::*,
 };
 
-use super::{ChartError, FONT, Failure, colours, draw_legend, draw_line, svg};
+use super::{ChartError, FONT, Failure, colours, draw_legend, draw_line, log_labels, svg};
 use crate::{Cell, rows::Spread};
 
 const WIDTH: u32 = 960;
@@ -124,9 +124,10 @@ fn draw_lines(
         min * 0.8..max * 1.25
     };
     let (xs, ys) = (range(|point| point.x, |point| point.x), range(|point| point.y.min, |point| point.y.max));
+    let scale = |range: &Range<f64>| range.clone().log_scale().with_key_points(log_labels(range));
     let mut builder = ChartBuilder::on(root);
     builder.margin(10).margin_bottom(30).margin_right(24).x_label_area_size(40).y_label_area_size(76);
-    let mut chart = builder.build_cartesian_2d(xs.clone().log_scale(), ys.log_scale())?;
+    let mut chart = builder.build_cartesian_2d(scale(&xs), scale(&ys))?;
     chart
         .configure_mesh()
         .light_line_style(TRANSPARENT)
