@@ -31,8 +31,7 @@ impl Pbft {
                 self.standing.clear(request);
             }
             self.done.add_entry(now, requests.clone(), self.config.view_timeout);
-            // The view makes progress, so the next one may not need a longer timeout.
-            self.view_timer.on_execution(now, self.config.view_timeout);
+            self.note_progress(now);
             if self.checkpoints.is_due(&requests, &self.config) {
                 let reached = self.record_history(effects);
                 self.capture(effects);
