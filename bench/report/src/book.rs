@@ -2,7 +2,7 @@
 //!
 //! | block | content |
 //! |---|---|
-//! | `summary PLAN` | one short row for each system: its capacity, and its latency at a common rate; with a chart |
+//! | `summary PLAN` | one short row for each system: its capacities; with its latency and a chart if all rounds have a common rate |
 //! | `capacity PLAN` | the capacities that the run found, with a chart |
 //! | `answer PLAN CELL` | a sentence: the throughput of each system in that cell, relative to the floor |
 //! | `table PLAN` | the most important columns of the newest usable run of the plan |
@@ -268,7 +268,8 @@ fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str)
         ["summary", plan] => {
             let run = newest(plan, runs)?;
             let table = summary::table(&run.cells, &run.latencies().map_err(|error| error.to_string())?, tolerates)?;
-            Ok(load_chart(plan, charts) + &markdown::table(&table) + &origin(run))
+            let chart = summary::repeated_rate(&run.cells).map(|_| load_chart(plan, charts));
+            Ok(chart.unwrap_or_default() + &markdown::table(&table) + &origin(run))
         }
         ["capacity", plan] => {
             let run = newest(plan, runs)?;

@@ -11,7 +11,13 @@ use crate::{
     rows::{Row, rows},
 };
 
-/// The table of a run that searched capacities: these, and the latency at a rate that all systems were measured at. `tolerates`
+/// The cell whose rate the systems share, if every round has measured it. A search climbs through the low rates in its first round only.
+pub(crate) fn repeated_rate(cells: &[Cell]) -> Option<&str> {
+    let is_in_round = |name: &str, round| cells.iter().any(|cell| cell.cell == name && cell.round == round);
+    common_rate(cells).filter(|name| cells.iter().all(|cell| is_in_round(name, cell.round)))
+}
+
+/// The table of a run that searched capacities: these, and the latencies at its [`repeated_rate`] if it has one. `tolerates`
 /// describes the faults that a system tolerates.
 pub(crate) fn table(
     cells: &[Cell],
@@ -19,16 +25,18 @@ pub(crate) fn table(
     tolerates: &dyn Fn(&str) -> String,
 ) -> Result<Layout, String> {
     let all = capacities(cells);
-    let Some(rate_cell) = common_rate(cells).filter(|_| !all.is_empty()) else {
+    if all.is_empty() {
         return Err("the run has no capacities".to_owned());
-    };
+    }
+    let rate_cell = repeated_rate(cells);
     let mut objectives: Vec<Objective> = all.iter().map(|capacity| capacity.objective).collect();
     objectives.sort_by_key(|objective| Reverse(objective.limit_ns()));
     objectives.dedup();
     let loosest: Vec<Capacity<'_>> = all.iter().filter(|it| it.objective == objectives[0]).cloned().collect();
     let of = |system: &str| cells.iter().filter(|cell| cell.system == system).collect::<Vec<_>>();
-    let at_rate =
-        |system: &str| of(system).into_iter().filter(|cell| cell.cell == rate_cell).collect::<Vec<_>>();
+    let at_rate = |system: &str| {
+        of(system).into_iter().filter(|cell| Some(&cell.cell[..]) == rate_cell).collect::<Vec<_>>()
+    };
     let entries = |Capacity { system, .. }: &Capacity<'_>| {
         let verdict = of(system).iter().map(|cell| cell.verdict).max();
         let names = [format!("`{system}`"), tolerates(system), verdict.map_or("", Verdict::name).to_owned()];
@@ -40,32 +48,31 @@ pub(crate) fn table(
         let merged = Quantiles::merged(records, &rounds).unwrap_or_default();
         let doubt = if rounds.iter().all(|cell| cell.is_usable()) { "" } else { "?" };
         let latency = |ns: Option<u64>| number(or_absent(ns.map(|ns| ns as f64), nanoseconds) + doubt);
-        let latencies = [merged.p50, merged.p99, merged.p999].map(latency);
+        let latencies = rate_cell.iter().flat_map(|_| [merged.p50, merged.p99, merged.p999].map(latency));
         names.map(word).into_iter().chain(objectives.iter().map(capacity)).chain(latencies).collect()
     };
     let failed = |capacity: &Capacity<'_>| {
         let searched = all.iter().filter(|it| it.system == capacity.system).map(Capacity::failed);
         searched.chain(at_rate(capacity.system).into_iter().map(Cell::failed)).sum::<u64>()
     };
-    let rounds: Vec<Cell> = cells.iter().filter(|cell| cell.cell == rate_cell).cloned().collect();
-    let doubts = if rounds.iter().all(Cell::is_usable) { "" } else { "; ?: a round is suspect" };
+    let rounds = || cells.iter().filter(|cell| Some(&cell.cell[..]) == rate_cell);
+    let doubts = if rounds().all(Cell::is_usable) { "" } else { "; ?: a round is suspect" };
+    let latencies = rounds().next().map_or_else(String::new, |Cell { load, .. }| {
+        format!(" Latencies: of all rounds together, with the load `{load}`{doubts}.")
+    });
     let capacity_heading = |objective: &Objective| format!("capacity /s, {}", objective.in_words());
     let headings = ["system", "tolerates", "verdict"].map(String::from).into_iter();
     let layout = Layout {
         headings: headings
             .chain(objectives.iter().map(capacity_heading))
-            .chain(["p50", "p99", "p99.9", "CPU µs/op"].map(String::from))
+            .chain(rate_cell.iter().flat_map(|_| ["p50", "p99", "p99.9"].map(String::from)))
+            .chain(["CPU µs/op".to_owned()])
             .collect(),
         rows: loosest
             .iter()
             .map(|capacity| [entries(capacity), vec![capacity.cpu_us_per_op()]].concat())
             .collect(),
-        caption: format!(
-            "{}. Latencies: of all rounds together, with the load `{}`{doubts}. Load: {}.",
-            definition(&loosest),
-            rounds[0].load,
-            shared_parameters(cells)
-        ),
+        caption: format!("{}.{latencies} Load: {}.", definition(&loosest), shared_parameters(cells)),
     };
     Ok(layout.with_failures(loosest.iter().map(failed)))
 }

@@ -70,8 +70,8 @@ impl Pbft {
     }
 
     /// An entry was executed, so the next view may not need a longer timeout. A primary at which requests wait for longer than the
-    /// plain timeout keeps its longer one, as its backups do. Otherwise it would leave each later view long before them, and with f
-    /// replicas down, nothing would be executed until their timers expire.
+    /// plain timeout keeps its longer one, like backups that time out on such requests. Otherwise it would leave each later view
+    /// long before them, and with f replicas down, nothing would be executed until their timers expire.
     pub(crate) fn note_progress(&mut self, now: Time) {
         let is_overloaded = self.backlog.oldest().is_some_and(|at| at + self.config.view_timeout <= now);
         if !(self.is_primary() && is_overloaded) {

@@ -4,7 +4,8 @@
 //!
 //! Leader election with randomised timeouts, pre-vote (thesis §9.6) and check-quorum (§6.2); log replication, batched and
 //! pipelined; the leader's disk write in parallel with the followers' (§10.2.1); linearizable reads by batched ReadIndex (§6.4)
-//! or leader lease (§6.4.1); snapshots with chunked transfer (§7); leadership transfer (§3.10). Membership is fixed.
+//! or leader lease (§6.4.1); snapshots with chunked transfer (§7); leadership transfer (§3.10); as an option, sending
+//! to a majority first. Membership is fixed.
 //!
 //! # Example
 //!

@@ -28,6 +28,13 @@ fn swarm_of<S: Subject>(seeds: Range<u64>, setup: impl Fn() -> Setup<S> + Sync) 
     summary
 }
 
+/// In these worlds a Byzantine client floods PBFT while a replica is faulty. Relays must end, and the view timeouts of the correct
+/// replicas must stay close to each other.
+#[test]
+fn pbft_converges_after_a_flood_of_requests() {
+    [8_406_365, 8_432_151, 8_724_315].into_iter().for_each(|seed| drop(swarm::<Pbft>(seed..seed + 1)));
+}
+
 /// Events in the worlds of all systems whose replicas keep their state in a journal.
 const JOURNAL_EVENTS: &[&str] = &[
     "compacted its log",
