@@ -6,7 +6,7 @@
 //! | `capacity PLAN` | the capacities that the run found, with a chart |
 //! | `answer PLAN CELL` | a sentence: the throughput of each system in that cell, relative to the floor |
 //! | `table PLAN` | the most important columns of the newest usable run of the plan |
-//! | `rows PLAN [CELL]` | all columns of that run, or the most important ones of the cells whose names begin with CELL |
+//! | `rows PLAN` | all columns of that run |
 //! | `freshness PLAN` | the freshness of reads in that run, as a chart and as a table |
 //! | `ratios PLAN [SYSTEM]` | the plan's systems relative to SYSTEM, or to the unreplicated floor, paired by round |
 //! | `settings PLAN CELL` | the plan's systems in all other cells relative to themselves in CELL, paired by round; with a chart if CELL is `default` |
@@ -289,9 +289,6 @@ fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str)
             Ok(link + &table(plan, &|cells| Layout::of(cells).brief())?)
         }
         ["rows", plan] => table(plan, &Layout::of),
-        ["rows", plan, start] => table(plan, &|cells| {
-            Layout::of(&cells.iter().filter(|cell| cell.cell.starts_with(start)).cloned().collect::<Vec<_>>()).brief()
-        }),
         ["freshness", plan] => {
             let run = newest(plan, runs)?;
             let layout = Layout::freshness(&run.cells);
@@ -321,7 +318,7 @@ fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str)
             .map(|campaign| markdown::table(&campaign::coverage(campaign)))
             .ok_or_else(|| format!("no campaign of {system:?} is in results")),
         _ => Err(
-            "unknown block; choose \"summary PLAN\", \"capacity PLAN\", \"answer PLAN CELL\", \"ladder PLAN CELL\", \"table PLAN\", \"rows PLAN [CELL]\", \"freshness PLAN\", \"ratios PLAN [SYSTEM]\", \"settings PLAN CELL\", \"regions PLAN\", \"faults\", \
+            "unknown block; choose \"summary PLAN\", \"capacity PLAN\", \"answer PLAN CELL\", \"ladder PLAN CELL\", \"table PLAN\", \"rows PLAN\", \"freshness PLAN\", \"ratios PLAN [SYSTEM]\", \"settings PLAN CELL\", \"regions PLAN\", \"faults\", \
              \"runs\", \"campaigns\" or \"campaign SYSTEM\""
                 .to_owned(),
         ),
