@@ -76,7 +76,7 @@ pub(crate) const MUTANTS: &[Mutant<Raft>] = &[
     mutant("raft: the journal releases the latest vote", &["R8", "R11"]),
     mutant("raft: a leader ignores replies about snapshot chunks that it did not send", &["L"])
         .under("kill,partition,power-loss")
-        .within(10_000),
+        .within(2_500),
     // Leadership transfers.
     mutant("raft: a leader appends new writes while its successor is being elected", &["L"])
         .under("transfer"),
