@@ -24,7 +24,7 @@ pub struct Limits {
 pub struct Interference {
     /// The share of processor time that other programs used, 0 to 1; the largest of all host machines.
     pub foreign_share: Option<f64>,
-    /// The share of processor time that a hypervisor withheld, 0 to 1; the largest of all host machines. It is part of the former.
+    /// The share of processor time that a hypervisor withheld, 0 to 1; the largest of all host machines. `foreign_share` includes it.
     pub stolen_share: Option<f64>,
     /// Time for which a quota of processor time stopped processes, in nanoseconds; the longest of all host machines.
     pub throttled_ns: Option<u64>,

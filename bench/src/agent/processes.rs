@@ -27,8 +27,8 @@ use crate::run::interference::KernelCounters;
 
 /// The variable that configures the GNU C library. A value that the user has set applies to replicas, too.
 const TUNABLES: &str = "GLIBC_TUNABLES";
-/// Makes the allocator keep freed memory, and take new memory in large pieces of huge pages. Otherwise a saturated replica spends a
-/// tenth of its time on fresh pages.
+/// Makes the allocator keep freed memory, and take new memory in large pieces of huge pages. That saves page faults in a
+/// saturated replica.
 const KEEP_MEMORY: &str = "glibc.malloc.hugetlb=1:glibc.malloc.top_pad=16777216:glibc.malloc.mmap_threshold=33554432:\
                            glibc.malloc.trim_threshold=268435456";
 

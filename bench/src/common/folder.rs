@@ -1,7 +1,7 @@
 //! Removes the folders of a measurement without disturbing the next one.
 //!
 //! Some disks stall when space is freed (`mount -o discard`), and virtual ones may do so seconds later. One of these stalled all syncs
-//! for 60 to 130 ms, two seconds after each removal. So the files of a removed folder stay open, which keeps their space. Once there
+//! for 40 to 80 ms, two seconds after 150 MB were removed. So the files of a removed folder stay open, which keeps their space. Once there
 //! is much of it, all of it is freed, and the program pauses. The system frees the rest when the program ends, however it ends.
 
 use std::fs::{self, File};

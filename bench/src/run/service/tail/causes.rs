@@ -1,8 +1,8 @@
 //! Divides the time of a request among its causes.
 //!
 //! In each stage, the request depends on certain processes. Their stalls at that time explain the part of the stage that they cover.
-//! Where stalls overlap, a fixed order decides: a sync that lasts long because its thread has no processor counts for the processor. What no stall explains
-//! counts for the stage's own resource.
+//! Where stalls overlap, a fixed order decides: a sync that lasts long because its thread has no processor counts for the
+//! processor. What no stall explains counts for the stage's own resource.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
