@@ -29,6 +29,14 @@ pub enum InspectError {
     /// Nothing in the folder is a segment: give the folder that a replica keeps its journal in.
     #[error("{0}: found no journal; name a folder with files such as 00000000000000000001.segment")]
     NoJournal(PathBuf),
+    /// A later version of the program wrote the journal.
+    #[error("{path}: {source}; use the version of qlab that wrote it")]
+    Format {
+        /// The folder.
+        path: PathBuf,
+        /// The segment and its format.
+        source: JournalError,
+    },
     /// A segment cannot be read. A running replica may have released it meanwhile: try again.
     #[error("{path}: {reason}")]
     Read {
@@ -132,6 +140,9 @@ pub fn inspect(dir: &Path, with_frames: bool) -> Result<Inspection, InspectError
     };
     match qlab_journal::inspect(&mut disk) {
         Ok(found) if found.segments.is_empty() && found.verdict.is_ok() => Err(InspectError::NoJournal(path)),
+        Ok(qlab_journal::Inspection { verdict: Err(source @ JournalError::Version { .. }), .. }) => {
+            Err(InspectError::Format { path, source })
+        }
         Ok(found) => Ok(Inspection::of(&found, with_frames)),
         Err(error) => Err(InspectError::Read { path, reason: in_words(error) }),
     }
@@ -237,9 +248,7 @@ impl Finding {
             JournalError::Damaged { segment, offset, flaw } => {
                 return Self { segment: *segment, byte: *offset, flaw: flaw.to_string() };
             }
-            JournalError::WrongIdentity { segment, .. } | JournalError::Version { segment, .. } => {
-                (*segment, 0)
-            }
+            JournalError::WrongIdentity { segment, .. } => (*segment, 0),
             _ => (0, 0),
         };
         Self { segment, byte, flaw: error.to_string() }

@@ -84,13 +84,13 @@ pub enum JournalError {
         wanted: Identity,
     },
     /// The journal has a format that this program does not support. Use the program that wrote it.
-    #[error("segment {segment} is in format {found}; this program reads format {supported}")]
+    #[error("segment {segment} is in format {found}; this program reads formats up to {supported}")]
     Version {
         /// Number of the segment.
         segment: u64,
         /// Format version of the segment.
         found: u16,
-        /// The only format version that this program reads.
+        /// The newest format version that this program reads.
         supported: u16,
     },
 }

@@ -8,8 +8,10 @@ use qlab_kernel::{Lsn, NodeId};
 
 /// Frames begin and end at multiples of this, so that no write touches a block of an earlier frame.
 pub const BLOCK_BYTES: usize = 4096;
-/// The format this crate writes, and the only one it reads.
+/// The format this crate writes. It also reads format 1.
 pub const FORMAT_VERSION: u16 = 2;
+/// The format without marks. Its frames have zero in place of `segment_bytes`.
+const UNMARKED_VERSION: u16 = 1;
 
 pub(crate) const HEADER_BYTES: usize = 80;
 /// Bytes of the length field before each record.
@@ -124,14 +126,20 @@ impl Frame {
             return Err(Flaw::NoHeader);
         }
         let version = fields.u16();
-        if version != FORMAT_VERSION {
+        if !(UNMARKED_VERSION..=FORMAT_VERSION).contains(&version) {
             return Err(Flaw::Version(version));
         }
         let frame = Self::read_fields(&mut fields);
-        if frame.counts().iter().any(|count| *count > COUNT_MAX) {
+        // Records count from 1.
+        if frame.first == Lsn::ZERO || frame.counts().iter().any(|count| *count > COUNT_MAX) {
             return Err(Flaw::NoHeader);
         }
         Ok((frame, digest(checksum, frame.payload_checksum)))
+    }
+
+    /// Whether the valid header at the start of `bytes` is in the format without marks.
+    pub(crate) fn is_unmarked(bytes: &[u8]) -> bool {
+        Fields(&bytes[size_of_val(&MAGIC)..]).u16() == UNMARKED_VERSION
     }
 
     /// The header at `offset` of a segment and the frame's digest. Fails if the header names another position.
@@ -321,6 +329,12 @@ mod tests {
         }
         let whole = sealed(sample(), &[4, 0, 0, 0, 1, 2, 3, 4]);
         assert_eq!(Frame::read(&whole[..BLOCK_BYTES - 1], 4, 0), Err(Flaw::CutOff));
+    }
+
+    #[test]
+    fn a_header_whose_records_count_from_zero_is_refused() {
+        let bytes = sealed(Frame { first: Lsn::ZERO, records: 0, payload_bytes: 0, ..sample() }, &[]);
+        assert_eq!(Frame::read(&bytes, 4, 0), Err(Flaw::NoHeader));
     }
 
     proptest! {

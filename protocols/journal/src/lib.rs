@@ -47,6 +47,9 @@
 //! write was lost or went to the wrong place, the digest in the next intact frame does not match. Zeros are not a valid frame.
 //! Reused space contains old frames; they are invalid because they name another segment.
 //!
+//! Format 1 has no marks, and zero in place of `segment_bytes`. Opening such a journal adds the marks and continues in format 2; its
+//! old segments stay as they are. Until then, damage to its last frame looks like a torn write.
+//!
 //! # Recovery
 //!
 //! A commit is synced before the next one is written, so a crash can tear only the last frame of the last segment. Recovery drops

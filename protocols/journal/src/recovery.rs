@@ -134,6 +134,8 @@ pub(crate) struct Recovery {
     oldest: u64,
     /// Every record below this one was synced, according to the mark. An error if there is no valid mark.
     synced_below: Result<Lsn, Flaw>,
+    /// Whether the newest valid header of a segment is in format 1, which has no marks.
+    is_unmarked: bool,
     /// Every record below this one was released, according to the mark. Spare segments may hold many of them.
     released_below: Lsn,
     end: End,
@@ -164,6 +166,7 @@ impl Recovery {
             chain: (oldest == FIRST_SEGMENT).then_some(Chain::START),
             oldest,
             synced_below: Ok(Lsn::ZERO),
+            is_unmarked: false,
             released_below: Lsn::ZERO,
             end: End::default(),
             stopped_at: None,
@@ -196,11 +199,18 @@ impl Recovery {
             Err(Flaw::Version(found)) => {
                 return Err(JournalError::Version { segment: number, found, supported: FORMAT_VERSION });
             }
-            Ok((header, _)) => self.check_writer(number, &header)?,
+            Ok((header, _)) => {
+                self.check_writer(number, &header)?;
+                self.is_unmarked = Frame::is_unmarked(bytes);
+            }
             Err(_) => {}
         }
-        // The first mark is durable before the first segment is created.
-        let synced_below = self.synced_below.clone().map_err(|flaw| damaged(MARK_SEGMENT, 0, flaw))?;
+        // The first mark is durable before the first segment of format 2 is created.
+        let synced_below = match &self.synced_below {
+            Ok(synced_below) => *synced_below,
+            Err(_) if self.is_unmarked => Lsn::ZERO,
+            Err(flaw) => return Err(damaged(MARK_SEGMENT, 0, flaw.clone())),
+        };
         let (header, digest) = match Frame::read(bytes, number, 0) {
             Ok(header) => header,
             Err(flaw) => {
