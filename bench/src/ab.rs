@@ -26,7 +26,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::{fs, thread};
 
 use anyhow::{Context, bail, ensure};
-use clap::{Args, builder::PossibleValuesParser};
+use clap::Args;
 use indicatif::ProgressBar;
 use qlab_report::ratios::{FLOOR, Metric};
 use qlab_report::rows::Spread;
@@ -41,10 +41,10 @@ use self::decision::Decision;
 use self::figure::{Answer, Figure};
 use self::programs::Version;
 use self::round::{Round, Rounds};
-use crate::common::console;
 use crate::common::cores::Cores;
 use crate::common::interrupt::Interrupt;
-use crate::run::plan::System;
+use crate::common::{console, flags};
+use crate::run::plan::{Load, System};
 
 const VERSIONS: &[Arm] = &[Arm::Old, Arm::OldAgain, Arm::New];
 /// An operation ends before the next one begins, so they share no messages and syncs.
@@ -92,16 +92,16 @@ pub struct AbArgs {
     /// The new version [default: this program].
     pub new: Option<String>,
     /// System under test.
-    #[arg(long, value_name = "NAME", default_value = "raft", value_parser = PossibleValuesParser::new(System::names()))]
+    #[arg(long, value_name = "NAME", default_value = "raft", value_parser = flags::names(System::names()))]
     pub system: String,
     /// The load of a version that runs alone, for its latency: an open loop below the capacity.
-    #[arg(long, default_value = "open:1000/constant")]
+    #[arg(long, default_value = "open:1000/constant", value_parser = plain_load)]
     pub load: String,
     /// Number of rounds, 6 to 20. Each takes about 12 seconds. Up to two more replace rounds in which a version did not keep up.
-    #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u64).range(6..=DIFFERENCES_MAX as u64))]
+    #[arg(long, value_name = "N", default_value_t = 8, value_parser = flags::count_in(6..=DIFFERENCES_MAX as u64))]
     pub rounds: u64,
     /// Duration of each measurement with --load.
-    #[arg(long, value_name = "TIME", default_value = "1s")]
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = plain_time)]
     pub measure: String,
     /// Print one JSON object with the rows of all rounds instead of the table.
     #[arg(long)]
@@ -109,6 +109,16 @@ pub struct AbArgs {
     /// Further flags of qlab run, for both versions.
     #[arg(last = true, value_name = "FLAGS")]
     pub flags: Vec<String>,
+}
+
+/// A load in the form that every version reads.
+fn plain_load(text: &str) -> Result<String, String> {
+    text.parse().map(|load: Load| load.to_string())
+}
+
+/// A time in the form that every version reads.
+fn plain_time(text: &str) -> Result<String, qlab_input::ValueError> {
+    qlab_input::duration(text).map(qlab_input::written_duration)
 }
 
 /// What is measured in a round.

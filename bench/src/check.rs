@@ -11,16 +11,13 @@ use std::{
     str::FromStr,
 };
 
-use clap::{
-    Args,
-    builder::{PossibleValuesParser, TypedValueParser},
-};
+use clap::{Args, builder::TypedValueParser};
 use qlab_checker::{
     Alias, Dialect, FailedCas, Finding, HistoryError, Model, Options, Section, Unsupported, Value, Verdict,
 };
 use qlab_report::files;
 
-use crate::common::console;
+use crate::common::{console, flags};
 
 /// The path that means standard input.
 const STANDARD_INPUT: &str = "-";
@@ -30,7 +27,7 @@ const PAGE_TITLE: &str = "Is this history linearizable?";
 const MIB: usize = 1 << 20;
 
 const FORMATS: &str = "\
-Formats, detected automatically:
+Formats, detected automatically, in UTF-8 or UTF-16, plain or with gzip:
   JSON lines, or a JSON array
     {\"process\":3, \"type\":\"invoke\", \"f\":\"put\", \"key\":\"k\", \"value\":1, \"time\":17}
   EDN, as Jepsen writes it
@@ -63,7 +60,7 @@ a verdict is unknown.";
 #[command(after_help = FORMATS)]
 pub struct CheckArgs {
     /// Histories, each checked separately, in one of the formats below; - is standard input.
-    #[arg(required = true, value_name = "FILE")]
+    #[arg(required = true, value_name = "FILE", value_parser = flags::path())]
     pub files: Vec<PathBuf>,
     /// Data type behind each key: kv, register, cas-register, append, set, mutex or write-once.
     #[arg(long, default_value_t = Model::Kv)]
@@ -84,24 +81,32 @@ pub struct CheckArgs {
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub ignore_field: Vec<String>,
     /// Number of operations that the search may try for one key; beyond it, the verdict is unknown.
-    #[arg(long, value_name = "STEPS", default_value_t = Options::default().search_steps_per_key_max)]
+    #[arg(long, value_name = "STEPS", default_value_t = Options::default().search_steps_per_key_max, value_parser = qlab_input::count)]
     pub budget: u64,
-    /// Memory that the search may use beside the history, in MiB; with less memory it may need a larger budget.
-    #[arg(long, value_name = "MIB", default_value_t = Options::default().search_memory_bytes_max / MIB)]
+    /// Memory that the search may use beside the history, in MiB or with a unit; with less memory it may need a larger budget.
+    #[arg(long, value_name = "MIB", default_value_t = Options::default().search_memory_bytes_max / MIB, value_parser = mebibytes)]
     pub memory: usize,
     /// Print one JSON object for each history: verdict, operations, witness.
     #[arg(long)]
     pub json: bool,
     /// Also write an HTML page with drawings of the contradictions; it replaces only an earlier page or an empty file.
-    #[arg(long, value_name = "OUT.html")]
+    #[arg(long, value_name = "OUT.html", value_parser = flags::path())]
     pub html: Option<PathBuf>,
 }
 
 const DIFFERED: &str = "differed";
 
 fn failed_cas() -> impl TypedValueParser<Value = FailedCas> {
-    PossibleValuesParser::new([DIFFERED, "not-done"])
+    flags::names([DIFFERED, "not-done"])
         .map(|name| if name == DIFFERED { FailedCas::Differed } else { FailedCas::NotDone })
+}
+
+/// Reads a number of MiB, or a size with its unit, which is rounded up.
+fn mebibytes(text: &str) -> Result<usize, qlab_input::ValueError> {
+    let has_unit = text.trim().ends_with(char::is_alphabetic);
+    let mebibytes =
+        if has_unit { qlab_input::size(text)?.div_ceil(MIB as u64) } else { qlab_input::count(text)? };
+    Ok(mebibytes.try_into().unwrap_or(usize::MAX))
 }
 
 /// The outcome of all checks, the worst last.

@@ -4,7 +4,7 @@ mod help;
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand, builder::PossibleValuesParser};
+use clap::{Args, Parser, Subcommand};
 use qlab_machines::MachineKind;
 use qlab_report::Durability;
 use qlab_report::capacity::Objective;
@@ -13,7 +13,10 @@ use self::help::{CAPACITY_EXAMPLES, EXAMPLES, RUN_EXAMPLES};
 use crate::ab::AbArgs;
 use crate::check::CheckArgs;
 use crate::common::cores::Cores;
+use crate::common::flags::{names, path};
 use crate::run::plan::{Draft, MAIN_JOB, Plan, PlanError, Scalar, System};
+use crate::sim::SimArgs;
+use crate::study::StudyArgs;
 
 /// The default folder of results. It is not the folder of published runs, so that a run changes no published table.
 pub const OUT: &str = "qlab-results";
@@ -21,7 +24,7 @@ pub const OUT: &str = "qlab-results";
 /// The default durations and rounds of a search for a capacity. Several short rounds show how much the speed of the host machine varies.
 const SEARCH_WARMUP: &str = "1s";
 const SEARCH_MEASURE: &str = "2s";
-const SEARCH_ROUNDS: i64 = 4;
+const SEARCH_ROUNDS: &str = "4";
 /// The default rounds of flags that name several systems: with one round, a ratio has no range.
 const COMPARED_ROUNDS: i64 = 3;
 
@@ -46,10 +49,25 @@ pub enum Verb {
     /// Compare two finished runs of the same plan.
     Compare {
         /// Folder of the first run.
+        #[arg(value_parser = path())]
         before: PathBuf,
         /// Folder of the second run.
+        #[arg(value_parser = path())]
         after: PathBuf,
     },
+    /// Print the tables of a stored run and make its page, or print a stored study.
+    Report {
+        /// Folder of the run, or file of the study.
+        #[arg(value_name = "RUN", value_parser = path())]
+        stored: PathBuf,
+        /// Show the page in a browser.
+        #[arg(long)]
+        open: bool,
+    },
+    /// Test a system in simulated worlds with random faults; each world is reproducible by its seed.
+    Sim(SimArgs),
+    /// Test logical clocks, replicated data types or the spread of gossip against what is known to be true.
+    Study(StudyArgs),
     /// Check whether a recorded history is linearizable.
     Check(CheckArgs),
     /// Inspect a replica's journal.
@@ -100,11 +118,11 @@ pub enum Verb {
 pub struct RunArgs {
     /// A plan's name, or the path of a .toml file.
     pub plan: Option<String>,
-    /// System under test; may be given several times.
-    #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(System::names()))]
+    /// Systems under test; may be given several times.
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = names(System::names()))]
     pub system: Vec<String>,
     /// How requests arrive; several loads, separated by commas, make a row each; see below [default: closed:64].
-    #[arg(long, value_delimiter = ',')]
+    #[arg(long)]
     pub load: Vec<String>,
     /// Faults to inject during the measurement, such as kill-leader@2s,partition@5s/500ms; see below.
     #[arg(long, value_name = "FAULTS")]
@@ -126,9 +144,9 @@ pub struct RunArgs {
 #[command(after_help = CAPACITY_EXAMPLES)]
 pub struct CapacityArgs {
     /// Systems under test [default: unreplicated raft].
-    #[arg(value_name = "SYSTEM", value_parser = PossibleValuesParser::new(System::names()))]
+    #[arg(value_name = "SYSTEM", value_delimiter = ',', value_parser = names(System::names()))]
     pub systems: Vec<String>,
-    /// The latency objective: a quantile (p50, p90, p99 or p99.9) and its longest time. Append +visible=TIME to change the bound
+    /// The latency objective: a quantile, such as p50, p95 or p99.9, and its longest time. Append +visible=TIME to change the bound
     /// of the p99 of visibility, which is 1s.
     #[arg(long, value_name = "QUANTILE=TIME", default_value_t = Objective::default())]
     pub slo: Objective,
@@ -146,7 +164,7 @@ impl CapacityArgs {
         let mut measurement = self.measurement;
         measurement.warmup.get_or_insert_with(|| SEARCH_WARMUP.to_owned());
         measurement.measure.get_or_insert_with(|| SEARCH_MEASURE.to_owned());
-        measurement.repeats.get_or_insert(SEARCH_ROUNDS);
+        measurement.repeats.get_or_insert_with(|| SEARCH_ROUNDS.to_owned());
         let load = vec![format!("capacity:{}", self.slo)];
         RunArgs { system: self.systems, load, cell: self.cell, measurement, ..RunArgs::default() }
     }
@@ -157,40 +175,40 @@ impl CapacityArgs {
 pub struct CellArgs {
     /// State machine that is replicated: a key-value store, or locks, where each operation acquires and releases one [default:
     /// kv].
-    #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(MachineKind::ALL.map(MachineKind::name)))]
+    #[arg(long, value_name = "NAME", value_parser = names(MachineKind::ALL.map(MachineKind::name)))]
     pub machine: Option<String>,
     /// Number of replicas, 1 to 63 [default: 3, for pbft 4]; the unreplicated server always has one.
-    #[arg(long, value_name = "N,…", value_delimiter = ',')]
-    pub replicas: Vec<i64>,
+    #[arg(long, value_name = "N,…")]
+    pub replicas: Vec<String>,
     /// Durability of an acknowledged write: with fdatasync it survives a power failure, with buffered the end of the process,
     /// with memory neither [default: fdatasync].
-    #[arg(long, value_parser = PossibleValuesParser::new(Durability::ALL.map(Durability::name)))]
+    #[arg(long, value_parser = names(Durability::ALL.map(Durability::name)))]
     pub durability: Option<String>,
     /// Size of a value in bytes, 8 to 131072; larger values allow fewer keys and fewer outstanding requests [default: 256].
-    #[arg(long, value_name = "BYTES,…", value_delimiter = ',')]
-    pub value_bytes: Vec<i64>,
+    #[arg(long, value_name = "BYTES,…")]
+    pub value_bytes: Vec<String>,
     /// Share of reads, 0 to 1 [default: 0].
     #[arg(long, value_name = "SHARE")]
-    pub read_fraction: Option<f64>,
+    pub read_fraction: Option<String>,
     /// Number of keys that the load uses [default: 10000].
     #[arg(long, value_name = "N")]
-    pub keys: Option<i64>,
+    pub keys: Option<String>,
     /// How keys are chosen: uniform, latest, fresh or zipf:S [default: uniform; fresh for paxos, whose registers are written
     /// once].
     #[arg(long, value_name = "HOW")]
     pub key_distribution: Option<String>,
     /// Number of client connections [default: 16].
-    #[arg(long, value_name = "N,…", value_delimiter = ',')]
-    pub connections: Vec<i64>,
+    #[arg(long, value_name = "N,…")]
+    pub connections: Vec<String>,
     /// Most operations in one request: clients pack what waits [default: 1].
     #[arg(long, value_name = "N")]
-    pub pack: Option<i64>,
+    pub pack: Option<String>,
     /// Time for which idle replicas look for news before they sleep; each needs a processor of its own [default: 0].
     #[arg(long, value_name = "MICROSECONDS")]
-    pub spin_us: Option<i64>,
+    pub spin_us: Option<String>,
     /// Number of load generators that share the load [default: 1].
     #[arg(long, value_name = "N")]
-    pub generators: Option<i64>,
+    pub generators: Option<String>,
     /// Sites of the replicas, in turn, such as virginia+ireland+tokyo; see below [default: all at one place].
     #[arg(long, value_name = "SITES")]
     pub sites: Option<String>,
@@ -212,12 +230,12 @@ pub struct MeasurementArgs {
     #[arg(long, value_name = "TIME")]
     pub measure: Option<String>,
     /// Number of rounds, each of which measures every cell once [default: 1; for several systems 3; qlab capacity: 4].
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..))]
-    pub repeats: Option<i64>,
+    #[arg(long, value_name = "N")]
+    pub repeats: Option<String>,
     /// Seed of the order of cells and of the load [default: 7].
     #[arg(long)]
-    pub seed: Option<i64>,
-    /// Host machines: names separated by commas, or a .toml file. Each replica needs one, but clocks and the plan gossip share them.
+    pub seed: Option<String>,
+    /// Host machines: names separated by commas, a file with one in each line, or a .toml file. Each replica needs one, but clocks and the plan gossip share them.
     /// Load generators run on those after the replicas', or on this one if there are none [default: everything runs on this one].
     #[arg(long, value_name = "NAMES|FILE")]
     pub hosts: Option<String>,
@@ -225,7 +243,7 @@ pub struct MeasurementArgs {
     #[arg(long, value_name = "COMMAND", requires = "hosts")]
     pub launcher: Option<String>,
     /// Folder for the results. The repository's folder results holds the published runs, from which qlab book makes its tables.
-    #[arg(long, value_name = "DIR", default_value = OUT)]
+    #[arg(long, value_name = "DIR", default_value = OUT, value_parser = path())]
     pub out: PathBuf,
     /// Show throughput, latency, leader and faults of each second of a measurement: as a chart on a terminal, as lines elsewhere.
     #[arg(long)]
@@ -236,6 +254,9 @@ pub struct MeasurementArgs {
     /// Print one JSON object instead of the table.
     #[arg(long)]
     pub json: bool,
+    /// Check everything, print the cells, the placement and the expected duration, and start nothing.
+    #[arg(long)]
+    pub dry_run: bool,
 }
 
 /// The verbs of `journal`.
@@ -249,6 +270,7 @@ pub enum JournalVerb {
 #[derive(Args, Clone, Debug)]
 pub struct InspectArgs {
     /// Folder of the journal; its replica may be running.
+    #[arg(value_parser = path())]
     pub dir: PathBuf,
     /// Also list every frame.
     #[arg(long)]
@@ -271,7 +293,7 @@ pub struct DoctorArgs {
     #[arg(long)]
     pub json: bool,
     /// Folder for the journals of replicas; the test writes a file there.
-    #[arg(long, value_name = "DIR", default_value = ".")]
+    #[arg(long, value_name = "DIR", default_value = ".", value_parser = path())]
     pub data_dir: PathBuf,
 }
 
@@ -286,11 +308,11 @@ pub struct BookArgs {
 /// The verbs of `results`.
 #[derive(Debug, Subcommand)]
 pub enum ResultsVerb {
-    /// Check every run: file formats, hashes, increasing quantiles, and agreement of histograms and rows.
+    /// Check every run, campaign and study: file formats, hashes, increasing quantiles, and agreement of histograms and rows.
     Validate {
-        /// The folder of results.
-        #[arg(default_value = "results")]
-        dir: PathBuf,
+        /// A folder of results, or any folder within it, such as that of one run [default: results and qlab-results].
+        #[arg(value_parser = path())]
+        dir: Option<PathBuf>,
     },
 }
 
@@ -308,72 +330,78 @@ impl RunArgs {
 
     /// The plan that these flags describe.
     pub fn plan(&self) -> Result<Plan, PlanError> {
-        let cell = self.cell_flags();
-        let describes_cell = self.plan.is_none() && !(cell.is_empty() && self.option.is_empty());
+        let (lists, singles) = (self.list_flags(), self.cell_flags());
+        let has_cell_flags = !(lists.is_empty() && singles.is_empty() && self.option.is_empty());
+        let describes_cell = self.plan.is_none() && has_cell_flags;
         let mut draft = match &self.plan {
             Some(plan) => Plan::draft(plan)?,
             None if describes_cell => one_cell(self.faults.is_some()),
             None => Plan::draft("quick")?,
         };
-        for (key, values) in cell.into_iter().chain(self.plan_flags()) {
-            draft.set(key, values);
+        lists.into_iter().try_for_each(|(key, lists)| draft.set_lists(key, lists))?;
+        for (key, text) in singles.into_iter().chain(self.plan_flags()) {
+            draft.set(key, vec![Scalar::Text(text.clone())]);
         }
         if !self.system.is_empty() {
             draft.drop_foreign_switches()?;
         }
         if describes_cell && draft.compares_systems() && self.measurement.repeats.is_none() {
-            draft.set("rounds", vec![Scalar::Integer(COMPARED_ROUNDS)]);
+            draft.assume("rounds", vec![Scalar::Integer(COMPARED_ROUNDS)]);
         }
         self.option.iter().try_for_each(|option| draft.set_option(option))?;
         draft.finish()
     }
 
-    /// The flags that describe a cell, by the plan's keys.
-    fn cell_flags(&self) -> Vec<(&'static str, Vec<Scalar>)> {
+    /// The given flags that describe a cell with a list, by the plan's keys.
+    fn list_flags(&self) -> Vec<(&'static str, &Vec<String>)> {
         let cell = &self.cell;
-        let texts = |key, values: &[String]| (key, values.iter().cloned().map(Scalar::Text).collect());
-        let numbers = |key, values: &[i64]| (key, values.iter().copied().map(Scalar::Integer).collect());
-        let one = |key, value: Option<Scalar>| (key, Vec::from_iter(value));
         let flags = [
-            texts("system", &self.system),
-            one("machine", cell.machine.clone().map(Scalar::Text)),
-            numbers("replicas", &cell.replicas),
-            one("durability", cell.durability.clone().map(Scalar::Text)),
-            numbers("value_bytes", &cell.value_bytes),
-            one("read_fraction", cell.read_fraction.map(Scalar::Real)),
-            one("keys", cell.keys.map(Scalar::Integer)),
-            one("key_distribution", cell.key_distribution.clone().map(Scalar::Text)),
-            texts("load", &self.load),
-            numbers("connections", &cell.connections),
-            one("pack", cell.pack.map(Scalar::Integer)),
-            one("spin_us", cell.spin_us.map(Scalar::Integer)),
-            one("generators", cell.generators.map(Scalar::Integer)),
-            one("sites", cell.sites.clone().map(Scalar::Text)),
-            texts("client_site", &cell.client_site),
-            one("distances", cell.distances.clone().map(Scalar::Text)),
-            one("faults", self.faults.clone().map(Scalar::Text)),
+            ("system", &self.system),
+            ("replicas", &cell.replicas),
+            ("value_bytes", &cell.value_bytes),
+            ("load", &self.load),
+            ("connections", &cell.connections),
+            ("client_site", &cell.client_site),
         ];
-        flags.into_iter().filter(|(_, values)| !values.is_empty()).collect()
+        flags.into_iter().filter(|(_, lists)| !lists.is_empty()).collect()
     }
 
-    /// The flags that describe the whole plan, by the plan's keys.
-    fn plan_flags(&self) -> impl Iterator<Item = (&'static str, Vec<Scalar>)> {
-        let measurement = &self.measurement;
-        let flags = [
-            ("warmup", measurement.warmup.clone().map(Scalar::Text)),
-            ("measure", measurement.measure.clone().map(Scalar::Text)),
-            ("rounds", measurement.repeats.map(Scalar::Integer)),
-            ("seed", measurement.seed.map(Scalar::Integer)),
-        ];
-        flags.into_iter().filter_map(|(key, value)| Some((key, vec![value?])))
+    /// The given flags that describe a cell with one value.
+    fn cell_flags(&self) -> Vec<(&'static str, &String)> {
+        let cell = &self.cell;
+        given([
+            ("machine", &cell.machine),
+            ("durability", &cell.durability),
+            ("read_fraction", &cell.read_fraction),
+            ("keys", &cell.keys),
+            ("key_distribution", &cell.key_distribution),
+            ("pack", &cell.pack),
+            ("spin_us", &cell.spin_us),
+            ("generators", &cell.generators),
+            ("sites", &cell.sites),
+            ("distances", &cell.distances),
+            ("faults", &self.faults),
+        ])
     }
+
+    /// The given flags that describe the whole plan.
+    fn plan_flags(&self) -> Vec<(&'static str, &String)> {
+        let MeasurementArgs { warmup, measure, repeats, seed, .. } = &self.measurement;
+        given([("warmup", warmup), ("measure", measure), ("rounds", repeats), ("seed", seed)])
+    }
+}
+
+fn given<'a>(
+    flags: impl IntoIterator<Item = (&'static str, &'a Option<String>)>,
+) -> Vec<(&'static str, &'a String)> {
+    flags.into_iter().filter_map(|(key, text)| Some((key, text.as_ref()?))).collect()
 }
 
 /// A plan made of flags measures Raft, and without faults also the unreplicated server, unless the flags name systems.
 fn one_cell(has_faults: bool) -> Draft {
     let mut draft = Draft::one_cell();
     let systems: &[System] = if has_faults { &[System::DEFAULT] } else { &[System::FLOOR, System::DEFAULT] };
-    draft.set("system", systems.iter().map(|system| Scalar::Text(system.name().to_owned())).collect());
+    draft.assume("system", systems.iter().map(|system| Scalar::Text(system.name().to_owned())).collect());
     draft
 }
 
@@ -513,10 +541,7 @@ mod tests {
                 "--faults kill@2s",
                 "--faults: fault 1 of 1: \"kill@2s\": unknown fault \"kill\"; choose one of",
             ),
-            (
-                "--faults loss@2s --measure 2s",
-                "cell \"cell\": faults: loss@2s/1s lasts until 3s, but only 2s",
-            ),
+            ("--faults loss@2s --measure 2s", "--faults: faults: loss@2s/1s lasts until 3s, but only 2s"),
             ("--faults loss@2s --system unreplicated", "no meaning for unreplicated"),
             (
                 "--faults kill-leader@2s,loss@4s --system etcd",

@@ -7,6 +7,7 @@
 //! | [`cgroups`] | the limits that control groups set |
 //! | [`cores`] | the processors that a host machine's programs may use |
 //! | [`folder`] | removal of a measurement's folders |
+//! | [`flags`], [`exit`] | the values of flags, and exit codes |
 //! | [`console`] | output at the terminal |
 //! | [`echo`] | the cost of a request and its answer without any protocol |
 //! | [`interrupt`] | signals that end a command |
@@ -17,6 +18,8 @@ pub mod code;
 pub mod console;
 pub mod cores;
 pub mod echo;
+pub mod exit;
+pub mod flags;
 pub mod folder;
 pub mod interrupt;
 pub mod machine;

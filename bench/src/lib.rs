@@ -5,15 +5,19 @@
 //! | [`cli`] | the command line: verbs, flags, help |
 //! | [`run`] | `qlab run`: plans, clusters, measurements, verdicts |
 //! | [`ab`] | `qlab ab`: whether a version is slower than another |
+//! | [`results`] | `qlab report`, `compare`, `results validate`: stored runs |
+//! | [`sim`] | `qlab sim`: simulated worlds with faults |
+//! | [`study`] | `qlab study`: logical clocks, replicated data types and the spread of gossip, without processes |
 //! | [`check`] | `qlab check`: verdicts on history files |
 //! | [`journal`] | `qlab journal inspect`: the contents of a replica's journal, and whether it would open |
 //! | [`doctor`] | `qlab doctor`: whether this host machine is suitable for measurements, and what to change |
 //! | [`agent`] | runs replicas and load generators, here and on other host machines |
 //! | [`replica`] | replica processes |
+//! | `earlier` | spellings of earlier releases |
 //! | [`common`] | what several commands use |
 //!
 //! The program `qlab` is a dispatcher over these modules; they form a library so that tests and benchmarks can use them. `qlab book`
-//! and `qlab results` are in the crate `qlab-report`. The program of `cargo sim` is in `bench/sim`.
+//! is in the crate `qlab-report`.
 
 #![forbid(unsafe_code)]
 
@@ -23,6 +27,10 @@ pub mod check;
 pub mod cli;
 pub mod common;
 pub mod doctor;
+mod earlier;
 pub mod journal;
 pub mod replica;
+pub mod results;
 pub mod run;
+pub mod sim;
+pub mod study;

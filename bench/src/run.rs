@@ -3,6 +3,7 @@
 //! | module | what it holds |
 //! |---|---|
 //! | [`plan`] | experiments as data, and their expansion |
+//! | [`preview`] | what a run would do, for `--dry-run` |
 //! | [`trial`] | what is measured, where and how long |
 //! | [`live`] | what is shown of a measurement while it runs |
 //! | [`search`] | the rates at which a capacity is searched |
@@ -24,6 +25,7 @@ pub mod interference;
 pub mod live;
 pub mod measure;
 pub mod plan;
+pub mod preview;
 pub mod probes;
 pub mod processors;
 pub mod room;
@@ -80,15 +82,6 @@ pub struct Summary {
     pub interrupted: bool,
 }
 
-/// Checks every point's protocol options before anything starts.
-pub fn check_options(plan: &Plan) -> anyhow::Result<()> {
-    for point in plan.points.iter().filter(|point| point.system != System::ETCD) {
-        qlab_node::systems::check(point.system.name(), &point.options(), point.replicas as usize)
-            .with_context(|| format!("cell {:?}", point.cell))?;
-    }
-    Ok(())
-}
-
 /// Runs `plan` with replicas of `program`, each on one of `hosts` or all on this host machine, and writes the results under `out`.
 /// `is_live` shows the figures of each second.
 pub fn run(
@@ -99,14 +92,10 @@ pub fn run(
     is_live: bool,
     interrupt: &Interrupt,
 ) -> anyhow::Result<Summary> {
-    check_options(plan)?;
     let work = WorkDir::create(out)?;
     room::check(plan, hosts, work.path())?;
-    if let Some(duration) = plan.duration().filter(|duration| *duration >= LONG) {
-        console::note(match duration.as_secs().div_ceil(60) {
-            1 => "this takes about a minute".to_owned(),
-            minutes => format!("this takes about {minutes} minutes"),
-        });
+    if plan.duration() >= LONG {
+        console::note(format!("this takes about {}", preview::in_words(plan.duration())));
     }
     let mut runner = Runner::new(plan, program, hosts, out, work, is_live, interrupt)?;
     let outcome = runner.run_all();
@@ -225,14 +214,8 @@ impl<'a> Runner<'a> {
             let (done, all) = (self.progress.position(), self.progress.length().unwrap_or_default());
             console::note(format!("{} of {all}: {} {}", done + 1, point.system, point.load));
         }
-        if point.system == System::ETCD && etcd::version().is_none() {
-            self.remark(
-                "etcd is not installed (Debian: apt install etcd-server); its cells are left out".into(),
-            );
-            return Ok(());
-        }
-        if !self.hosts.is_empty() && !point.can_use_hosts() {
-            self.remark(format!("{} runs on one host machine only; its cells are left out", point.system));
+        if let Some(reason) = preview::left_out(point, !self.hosts.is_empty()) {
+            self.remark(reason);
             return Ok(());
         }
         let trial = self.trial(slot);
@@ -243,8 +226,23 @@ impl<'a> Runner<'a> {
                 Ok(self.writer.append(&row, &[])?)
             }
             (_, Some(_)) => self.search_capacity(&trial),
+            _ if point.percent_of.is_some() => self.measure_relative(&trial, step),
             _ => self.measure(&trial, step),
         }
+    }
+
+    /// Measures a load that is a share of the lowest throughput in another cell of the same round.
+    fn measure_relative(&mut self, trial: &Trial<'_>, step: String) -> anyhow::Result<()> {
+        let is_reference =
+            |row: &&Cell| row.round == trial.slot.round && trial.point.percent_of.as_ref() == Some(&row.cell);
+        let throughputs =
+            self.writer.cells().iter().filter(is_reference).filter_map(|row| row.throughput_per_s);
+        let Some(lowest_per_s) = throughputs.min_by(f64::total_cmp) else {
+            self.remark(format!("{step}: left out, because the cell of percent_of has no throughput"));
+            return Ok(());
+        };
+        let point = Point { load: trial.point.load.relative_to(lowest_per_s), ..trial.point.clone() };
+        self.measure(&Trial { point: &point, dir: trial.dir.clone(), ..*trial }, step)
     }
 
     /// Measures rates until the system's capacity is found, and in the first round also how it behaves when it is overloaded.

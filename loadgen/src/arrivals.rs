@@ -3,10 +3,13 @@
 use std::fmt;
 use std::str::FromStr;
 
+use qlab_input::{count, name, rate, written_number};
 use serde::{Deserialize, Serialize};
 
 /// Most operations outstanding in a closed loop, over all sessions.
 pub const OUTSTANDING_MAX: u32 = 1 << 20;
+/// Lowest rate of an open loop, in arrivals per second.
+pub const RATE_PER_S_MIN: f64 = 0.001;
 /// Highest rate of an open loop, in arrivals per second.
 pub const RATE_PER_S_MAX: f64 = 50e6;
 
@@ -22,7 +25,7 @@ pub enum Load {
     },
     /// Operations arrive by a clock, however slow the system is; latency counts from the intended start.
     Open {
-        /// Mean arrivals per second, above 0 up to [`RATE_PER_S_MAX`].
+        /// Mean arrivals per second, [`RATE_PER_S_MIN`] to [`RATE_PER_S_MAX`].
         rate_per_s: f64,
         /// How the gaps between arrivals are drawn.
         spacing: Spacing,
@@ -65,46 +68,70 @@ impl Surge {
 /// A load that cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "load `{text}` is not one of closed:N (N outstanding, 1 to {OUTSTANDING_MAX}), open:RATE (Poisson, per second, up to {RATE_PER_S_MAX}), open:RATE/constant"
+    "load `{text}`: {reason}; the forms are closed:N (N outstanding), open:RATE (Poisson, per second), open:RATE/constant"
 )]
 pub struct LoadError {
     text: String,
+    reason: String,
 }
 
 impl FromStr for Load {
     type Err = LoadError;
 
     fn from_str(text: &str) -> Result<Self, LoadError> {
-        let load = match text.split_once(':') {
-            Some(("closed", outstanding)) => closed(outstanding),
-            Some(("open", rate)) => open(rate),
-            _ => None,
-        };
-        load.ok_or_else(|| LoadError { text: text.to_owned() })
+        type Read = fn(&str) -> Result<Load, String>;
+        let error = |reason| LoadError { text: text.to_owned(), reason };
+        let kinds: [(&str, Read); 2] = [("closed", closed), ("open", open)];
+        let known =
+            text.split_once(':').and_then(|(kind, rest)| Some((name(kind, kinds, |it| it.0)?.1, rest)));
+        let (read, rest) = known.ok_or_else(|| error("unknown form".to_owned()))?;
+        read(rest).map_err(error)
     }
 }
 
-fn closed(outstanding: &str) -> Option<Load> {
-    let outstanding = outstanding.parse().ok()?;
-    (1..=OUTSTANDING_MAX).contains(&outstanding).then_some(Load::Closed { outstanding })
+fn closed(text: &str) -> Result<Load, String> {
+    match u32::try_from(count(text)?) {
+        Ok(outstanding @ 1..=OUTSTANDING_MAX) => Ok(Load::Closed { outstanding }),
+        _ => Err(format!("1 to {OUTSTANDING_MAX} operations can be outstanding")),
+    }
 }
 
-fn open(text: &str) -> Option<Load> {
-    let (rate, spacing) = match text.split_once('/') {
-        None => (text, Spacing::Poisson),
-        Some((rate, "constant")) => (rate, Spacing::Constant),
-        Some(_) => return None,
-    };
-    let rate_per_s: f64 = rate.parse().ok()?;
-    (rate_per_s > 0.0 && rate_per_s <= RATE_PER_S_MAX).then_some(Load::Open { rate_per_s, spacing })
+fn open(text: &str) -> Result<Load, String> {
+    let (number, spacing) = Spacing::split(text);
+    let rate_per_s = rate(number)?;
+    if !(RATE_PER_S_MIN..=RATE_PER_S_MAX).contains(&rate_per_s) {
+        return Err(format!("the rate must be {RATE_PER_S_MIN} to {RATE_PER_S_MAX} per second"));
+    }
+    Ok(Load::Open { rate_per_s, spacing })
+}
+
+impl Spacing {
+    /// What follows the rate in the text of a load.
+    #[must_use]
+    pub const fn suffix(self) -> &'static str {
+        match self {
+            Self::Poisson => "",
+            Self::Constant => "/constant",
+        }
+    }
+
+    /// Splits the text after `open:` into the rate and the spacing.
+    #[must_use]
+    pub fn split(text: &str) -> (&str, Self) {
+        let known = [("constant", Self::Constant), ("poisson", Self::Poisson)];
+        let named =
+            text.rsplit_once('/').and_then(|(rate, word)| Some((rate, name(word, known, |it| it.0)?.1)));
+        named.unwrap_or((text, Self::Poisson))
+    }
 }
 
 impl fmt::Display for Load {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Closed { outstanding } => write!(f, "closed:{outstanding}"),
-            Self::Open { rate_per_s, spacing: Spacing::Poisson } => write!(f, "open:{rate_per_s}"),
-            Self::Open { rate_per_s, spacing: Spacing::Constant } => write!(f, "open:{rate_per_s}/constant"),
+            Self::Open { rate_per_s, spacing } => {
+                write!(f, "open:{}{}", written_number(*rate_per_s), spacing.suffix())
+            }
         }
     }
 }

@@ -159,8 +159,7 @@ const QUOTED_BYTES_MAX: u64 = 40;
 /// In UTF-16 without a byte order mark, one of the first two bytes is zero.
 const TEXT_PROBE_BYTES: usize = 2;
 
-const NOT_TEXT: &str =
-    "the file is not text in UTF-8, or in UTF-16 with a byte order mark; unpack it, or save it as UTF-8";
+const NOT_TEXT: &str = "the file is not text in UTF-8 or UTF-16; unpack it, or save it as UTF-8";
 
 fn newlines(bytes: &[u8]) -> u64 {
     bytes.iter().filter(|byte| **byte == b'\n').count() as u64

@@ -1,8 +1,6 @@
 //! Reads a history file in any of its formats and encodings.
 
-use std::io::{BufRead, BufReader};
-
-use encoding_rs_io::DecodeReaderBytesBuilder;
+use std::io::BufRead;
 
 use crate::cutter::Cutter;
 use crate::dialect::Dialect;
@@ -31,14 +29,15 @@ pub fn read_history(reader: impl BufRead, failed_cas: FailedCas) -> Result<Histo
     read_recording(reader, &Dialect::default()).map(|recording| recording.into_history(failed_cas))
 }
 
-/// Reads a history file to its end: JSON, EDN or Jepsen's `history.txt`, in UTF-8 or in UTF-16 with a byte order mark.
+/// Reads a history file to its end: JSON, EDN or Jepsen's `history.txt`, in any form that [`qlab_input::text`] decodes.
 ///
 /// # Errors
 ///
 /// If an event cannot be read or contradicts earlier events.
 pub fn read_recording(reader: impl BufRead, dialect: &Dialect) -> Result<Recording, HistoryError> {
-    let decoded = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(reader);
-    let (mut cutter, mut events) = (Cutter::new(BufReader::new(decoded)), Events::new(dialect));
+    let decoded = qlab_input::text::decoded(reader);
+    let decoded = decoded.map_err(|error| HistoryError { line: 1, reason: error.to_string() })?;
+    let (mut cutter, mut events) = (Cutter::new(decoded), Events::new(dialect));
     match read_events(&mut cutter, &mut events, dialect) {
         Ok(()) => Ok(events.finish()),
         Err(reason) => Err(HistoryError { line: cutter.line(), reason }),

@@ -123,7 +123,7 @@ impl FromStr for Model {
     type Err = UnknownModel;
 
     fn from_str(text: &str) -> Result<Self, UnknownModel> {
-        let named = NAMES.iter().find(|(_, name)| *name == text);
+        let named = qlab_input::name(text, &NAMES, |(_, name)| *name);
         named.map(|(model, _)| *model).ok_or_else(|| UnknownModel(text.to_owned()))
     }
 }

@@ -89,3 +89,23 @@ pub fn expected_rounds(exchange: Exchange, nodes: usize, fanout: usize) -> f64 {
         Exchange::PushPull => n.ln() / (1.0 + 2.0 * k).ln() + n.ln().ln() / (1.0 + k).ln(),
     }
 }
+
+/// The rounds until fewer than half a node is expected to lack an update, if each round has exactly its expected effect. Unlike
+/// [`expected_rounds`], this leaves out no constant.
+#[must_use]
+pub fn mean_field_rounds(exchange: Exchange, nodes: usize, fanout: usize) -> u32 {
+    let (n, k) = (nodes as f64, fanout as f64);
+    let (mut ignorant, mut rounds) = (n - 1.0, 0);
+    while ignorant >= 0.5 {
+        let none_pushes = (1.0 - k / (n - 1.0)).powf(n - ignorant);
+        let pull_fails = |call| (ignorant - 1.0 - call as f64).max(0.0) / (n - 1.0 - call as f64);
+        let all_pulls_fail: f64 = (0..fanout).map(pull_fails).product();
+        ignorant *= match exchange {
+            Exchange::Push => none_pushes,
+            Exchange::Pull => all_pulls_fail,
+            Exchange::PushPull => none_pushes * all_pulls_fail,
+        };
+        rounds += 1;
+    }
+    rounds
+}

@@ -2,8 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::{self, File},
-    io::{ErrorKind, Write},
     path::{Path, PathBuf},
 };
 
@@ -13,7 +11,7 @@ use crate::{
     Code, Machine, RunError,
     layout::{Entry, Layout, number, word},
     numbers::count,
-    run_dir::{at, entries_of, read_json},
+    run_dir::{entries_of, read_json, write_new},
     utc,
 };
 
@@ -87,29 +85,11 @@ impl Campaign {
     /// Writes the campaign to a new file under `results`, and returns its path. Campaigns that began in the same second get
     /// different files.
     pub fn write(&self, results: &Path) -> Result<PathBuf, RunError> {
-        let dir = results.join(CAMPAIGNS).join(&self.system);
-        fs::create_dir_all(&dir).map_err(at(&dir))?;
-        let commit = self.commit();
-        let name = |more: String| dir.join(format!("{}-{commit}{more}.json", self.began));
-        let (mut path, mut number) = (name(String::new()), 1);
-        let mut file = loop {
-            match File::create_new(&path) {
-                Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-                    number += 1;
-                    path = name(format!("-{number}"));
-                }
-                created => break created.map_err(at(&path))?,
-            }
-        };
-        let text =
-            serde_json::to_string_pretty(self).expect("a campaign can always be written as JSON") + "\n";
-        let written = file.write_all(text.as_bytes());
-        if written.is_err() {
-            // A partial file would make the whole folder unreadable.
-            let _ = fs::remove_file(&path);
-        }
-        written.map_err(at(&path))?;
-        Ok(path)
+        write_new(
+            &results.join(CAMPAIGNS).join(&self.system),
+            &format!("{}-{}", self.began, self.commit()),
+            self,
+        )
     }
 
     /// Every campaign under `results`, oldest first for each system.
@@ -241,7 +221,7 @@ mod tests {
         let results = tempfile::tempdir().unwrap();
         let write = || campaign("raft", "20260101T000000Z").write(results.path());
         let taken = write().unwrap();
-        fs::remove_file(&taken).unwrap();
+        std::fs::remove_file(&taken).unwrap();
         // Like the file of another campaign that appears at this moment, the link does not "exist" and yet prevents creation.
         std::os::unix::fs::symlink("nowhere", &taken).unwrap();
         let written = write();

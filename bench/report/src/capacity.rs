@@ -390,7 +390,12 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
 
 /// What the column `capacity` shows.
 pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
-    let mut objective = capacities.first().map_or_else(String::new, |first| first.objective.in_words());
+    let mut objective = match capacities {
+        [first, others @ ..] if others.iter().all(|it| it.objective == first.objective) => {
+            first.objective.in_words()
+        }
+        _ => "a latency within the objective".to_owned(),
+    };
     if let Some(eventual) = capacities.iter().find(|capacity| capacity.has_visibility()) {
         objective += &format!(" and visible p99 ≤ {}", nanoseconds(eventual.objective.visible_ns() as f64));
     }
@@ -439,10 +444,10 @@ mod tests {
         for text in [
             "",
             "p99",
-            "p98=1ms",
+            "q98=1ms",
             "p99=ms",
             "p99=0ms",
-            "p99=1h",
+            "p99=1d",
             "p99=1s+visible=",
             "p99=99999999999999999999s",
         ] {

@@ -86,6 +86,9 @@ pub struct Cell {
     /// Times that a connection left its replica for another one in that time.
     #[serde(default)]
     pub redirects: Option<u64>,
+    /// In a search for a capacity, the quantile of the response time that the objective limits; `None` if there are too few samples.
+    #[serde(default)]
+    pub objective_ns: Option<u64>,
 
     /// Processor time of all processes per operation, in microseconds.
     pub cpu_us_per_op: Option<f64>,

@@ -1,7 +1,7 @@
 //! The CSV form of a cell: one row. The names of the columns are stable, and each has a unit and a meaning.
 //!
 //! A column refers to a field of the cell's JSON form, so the two forms cannot diverge. The plan's protocol switches follow the
-//! fixed columns as `switch.NAME`.
+//! columns of format 1 as `switch.NAME`. A new column goes to the end, and raises [`FORMAT`](crate::manifest::FORMAT).
 
 use std::io;
 
@@ -158,6 +158,12 @@ const DIVISIONS: &[(&str, Names, Names, Form, &str)] = &[
     ("tail", &["tail", "shares"], CAUSES, Form::Real, "share of the time of the slowest 1 % that has this cause, 0 to 1"),
 ];
 
+/// The columns that format 3 adds.
+#[rustfmt::skip]
+const FORMAT_3: &[(&str, Names, Form, &str)] = &[
+    ("objective_ns", &["objective_ns"], Form::Count, "ns, the quantile of the response time that a search for a capacity limits"),
+];
+
 /// Systems with their own columns, which appear only in runs that measure these systems.
 const WITH_OWN_COLUMNS: [&str; 2] = ["gossip", "clock"];
 /// A column of earlier versions, which was always 1.
@@ -165,9 +171,19 @@ const RETIRED: &str = "repeat";
 
 /// All columns except those of switches.
 fn columns() -> Vec<Column> {
-    let first = single(SINGLE).chain(distributions(DISTRIBUTIONS));
-    let later = distributions(LATER_DISTRIBUTIONS).chain(single(LATER_SINGLE));
-    first.chain(later).chain(distributions(DIVISIONS)).collect()
+    first_columns().chain(later_columns()).collect()
+}
+
+/// The columns before the switches.
+fn first_columns() -> impl Iterator<Item = Column> {
+    single(SINGLE).chain(distributions(DISTRIBUTIONS))
+}
+
+/// The columns after the switches.
+fn later_columns() -> impl Iterator<Item = Column> {
+    let format_2 =
+        distributions(LATER_DISTRIBUTIONS).chain(single(LATER_SINGLE)).chain(distributions(DIVISIONS));
+    format_2.chain(single(FORMAT_3))
 }
 
 fn single(table: &[(&str, Names, Form, &'static str)]) -> impl Iterator<Item = Column> {
@@ -238,7 +254,7 @@ pub enum ColumnsError {
 /// Writes cells as CSV, and flushes each row.
 pub struct CellsWriter<W: io::Write> {
     csv: csv::Writer<W>,
-    columns: Vec<Column>,
+    heading: Vec<Heading>,
     switch_names: Vec<String>,
 }
 
@@ -246,14 +262,16 @@ impl<W: io::Write> CellsWriter<W> {
     /// Writes the heading. `systems` are the systems of all later cells, and `switch_names` the switches that any of them sets.
     pub fn new(output: W, systems: &[&str], switch_names: &[String]) -> Result<Self, ColumnsError> {
         let mut csv = csv::Writer::from_writer(output);
-        let mut columns = columns();
-        columns.retain(|column| {
+        let is_used = |column: &Column| {
             !WITH_OWN_COLUMNS.contains(&column.path[0]) || systems.contains(&column.path[0])
-        });
-        let switches = switch_names.iter().map(|name| format!("{SWITCH_PREFIX}{name}"));
-        csv.write_record(columns.iter().map(|column| column.name.clone()).chain(switches))?;
+        };
+        let first = first_columns().filter(is_used).map(Heading::Column);
+        let switches = switch_names.iter().cloned().map(Heading::Switch);
+        let heading: Vec<Heading> =
+            first.chain(switches).chain(later_columns().map(Heading::Column)).collect();
+        csv.write_record(heading.iter().map(Heading::name))?;
         csv.flush().map_err(csv::Error::from)?;
-        Ok(Self { csv, columns, switch_names: switch_names.to_vec() })
+        Ok(Self { csv, heading, switch_names: switch_names.to_vec() })
     }
 
     /// Writes one row and flushes it to the kernel.
@@ -262,10 +280,11 @@ impl<W: io::Write> CellsWriter<W> {
             return Err(ColumnsError::UnknownSwitch { name: name.clone(), known: self.switch_names.clone() });
         }
         let json = serde_json::to_value(cell).expect("a cell can always be written as JSON");
-        let fixed = self.columns.iter().map(|column| column.write(&json));
-        let switches =
-            self.switch_names.iter().map(|name| cell.switches.get(name).cloned().unwrap_or_default());
-        self.csv.write_record(fixed.chain(switches))?;
+        self.csv.write_record(self.heading.iter().map(|heading| match heading {
+            Heading::Column(column) => column.write(&json),
+            Heading::Switch(name) => cell.switches.get(name).cloned().unwrap_or_default(),
+            Heading::Retired => String::new(),
+        }))?;
         self.csv.flush().map_err(csv::Error::from)?;
         Ok(())
     }
@@ -286,6 +305,14 @@ enum Heading {
 }
 
 impl Heading {
+    fn name(&self) -> String {
+        match self {
+            Self::Column(column) => column.name.clone(),
+            Self::Switch(name) => format!("{SWITCH_PREFIX}{name}"),
+            Self::Retired => RETIRED.to_owned(),
+        }
+    }
+
     fn read(name: &str) -> Result<Self, ColumnsError> {
         if let Some(switch) = name.strip_prefix(SWITCH_PREFIX) {
             return Ok(Self::Switch(switch.to_owned()));
@@ -403,7 +430,7 @@ mod tests {
         let older = older.replacen("raft,saturated,1,", "raft,saturated,1,1,", 1);
         assert_ne!(older, text);
         assert_eq!(read_cells(older.as_bytes()).unwrap(), [cell()]);
-        let fewer = CellsWriter::new(Vec::new(), &[], &[]).unwrap().columns;
+        let fewer = CellsWriter::new(Vec::new(), &[], &[]).unwrap().heading;
         assert!(fewer.len() < columns().len(), "some columns exist only for gossip and clocks");
     }
 

@@ -3,7 +3,7 @@
 use crate::{
     Cell, Gossip, Quartet, Reason, Validity, Verdict,
     capacity::OBJECTIVE,
-    numbers::{ABSENT, bytes, count, nanoseconds, or_absent, percent, range, ratio, wilson},
+    numbers::{ABSENT, Z_95, bytes, count, nanoseconds, or_absent, percent, range, ratio, wilson},
     rows::{Row, Spread, rows},
 };
 
@@ -28,9 +28,6 @@ pub struct Entry {
     /// Whether the value is a number, which is aligned to the right.
     pub is_number: bool,
 }
-
-/// Two-sided normal quantile of 95 %.
-const Z_95: f64 = 1.96;
 
 /// Reads the entry of one column from a row.
 type Read = fn(&Row<'_>) -> Entry;

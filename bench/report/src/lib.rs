@@ -33,6 +33,7 @@
 //! | `regions` | latency by the site of clients, as a table and as a chart |
 //! | [`book`] | the generated blocks in README files and the charts, and whether they are stale |
 //! | [`campaign`] | campaigns of simulated worlds: their files and tables |
+//! | [`study`] | the findings of `qlab study`: their files and tables |
 //! | [`files`] | writes that lose no file of the user |
 //! | [`validate`] | whether a run's folder is complete and consistent |
 //!
@@ -68,6 +69,7 @@ pub mod run_dir;
 pub mod side_by_side;
 pub mod slices;
 pub mod statistics;
+pub mod study;
 mod summary;
 pub mod table;
 pub mod tail;
@@ -90,3 +92,4 @@ pub use manifest::{Code, Design, EchoCosts, Health, Machine, Manifest, Status};
 pub use quantiles::Quantiles;
 pub use run_dir::{Run, RunError, RunWriter};
 pub use slices::Slice;
+pub use study::Study;

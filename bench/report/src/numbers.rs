@@ -3,6 +3,9 @@
 /// Stands for a number that could not be measured.
 pub const ABSENT: &str = "–";
 
+/// Two-sided normal quantile of 95 %.
+pub const Z_95: f64 = 1.96;
+
 /// Suffixes for powers of a thousand.
 const THOUSANDS: [&str; 5] = ["", "k", "M", "G", "T"];
 /// Units of time, from nanoseconds up, in steps of a thousand. Longer times stay in seconds.
@@ -90,7 +93,22 @@ fn three_digits(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+
+    proptest! {
+        #[test]
+        fn every_printed_number_can_be_typed_back(digits in 0..10_000_u64, power in 0..10_u32, share in 0.0..=1.0_f64) {
+            let value = (digits * 10_u64.pow(power)) as f64;
+            let is_near = |read: f64, value: f64| (read - value).abs() <= (value * 0.005).max(0.000_501);
+            prop_assert!(is_near(qlab_input::count(&count(value))? as f64, value));
+            prop_assert!(is_near(qlab_input::rate(&count(value * share))?, value * share));
+            prop_assert!(is_near(qlab_input::size(&bytes(value))? as f64, value));
+            prop_assert!(is_near(qlab_input::duration(&nanoseconds(value))?.as_nanos() as f64, value));
+            prop_assert!(is_near(qlab_input::share(&percent(share))?, share));
+        }
+    }
 
     #[test]
     fn numbers_have_three_digits_and_a_unit() {

@@ -19,7 +19,7 @@ use crate::{
     columns::{CellsWriter, ColumnsError, read_cells},
     faults::{FaultRow, attach, correct_backlogs, count_failures, read_faults},
     hlog::{HlogError, HlogWriter, read_hlog},
-    manifest::{Summary, to_sorted_json},
+    manifest::{FORMAT, Summary, to_sorted_json},
     slices::read_slices,
     tail::{Course, read_courses, write_course},
     utc,
@@ -84,6 +84,16 @@ pub enum RunError {
         dir: PathBuf,
         /// The cause.
         reason: HlogError,
+    },
+    /// A later version of the program wrote the run.
+    #[error(
+        "{dir}: this run has format {found}, and this program reads formats up to {FORMAT}; use a newer qlab"
+    )]
+    Format {
+        /// The run's folder.
+        dir: PathBuf,
+        /// Its format.
+        found: u32,
     },
     /// The run was never finished: delete its folder, or inspect it by hand.
     #[error("{0}: this run was not finished; delete the folder, or inspect it by hand")]
@@ -212,6 +222,12 @@ fn run_name(manifest: &Manifest) -> String {
     format!("{}-{commit}-{id:06x}", utc::compact(manifest.started))
 }
 
+/// What the manifests of all formats have.
+#[derive(serde::Deserialize)]
+struct Versioned {
+    format: u32,
+}
+
 /// One finished run, in memory.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Run {
@@ -228,6 +244,10 @@ impl Run {
     pub fn read(dir: &Path) -> Result<Self, RunError> {
         if is_partial(dir) {
             return Err(RunError::Partial(dir.to_owned()));
+        }
+        let Versioned { format } = read_json(&dir.join(MANIFEST_FILE))?;
+        if format > FORMAT {
+            return Err(RunError::Format { dir: dir.to_owned(), found: format });
         }
         let manifest = read_json(&dir.join(MANIFEST_FILE))?;
         let path = dir.join(CELLS_FILE);
@@ -298,7 +318,7 @@ pub fn run_dirs(results: &Path) -> Result<Vec<PathBuf>, RunError> {
     Ok(level)
 }
 
-fn is_partial(dir: &Path) -> bool {
+pub(crate) fn is_partial(dir: &Path) -> bool {
     file_name(dir).ends_with(PARTIAL_SUFFIX)
 }
 
@@ -311,10 +331,15 @@ pub(crate) fn files_of(dir: &Path) -> Result<Vec<PathBuf>, RunError> {
     Ok(entries_of(dir)?.into_iter().filter(|path| path.is_file()).collect())
 }
 
+/// What a folder contains, sorted by name, without the files that file managers and editors leave behind.
 pub(crate) fn entries_of(dir: &Path) -> Result<Vec<PathBuf>, RunError> {
     let entries = fs::read_dir(dir).map_err(at(dir))?;
     let mut paths: Vec<PathBuf> =
         entries.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>().map_err(at(dir))?;
+    paths.retain(|path| {
+        let name = file_name(path);
+        !name.starts_with('.') && !["Thumbs.db", "desktop.ini", "__MACOSX"].contains(&&name[..])
+    });
     paths.sort();
     Ok(paths)
 }
@@ -323,6 +348,29 @@ pub(crate) fn entries_of(dir: &Path) -> Result<Vec<PathBuf>, RunError> {
 pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, RunError> {
     let text = fs::read(path).map_err(at(path))?;
     serde_json::from_slice(&text).map_err(|reason| RunError::Json { path: path.to_owned(), reason })
+}
+
+/// Writes a JSON file in `dir` that does not exist yet, and returns its path. Its name gets a number if `stem` is taken.
+pub(crate) fn write_new(dir: &Path, stem: &str, content: &impl Serialize) -> Result<PathBuf, RunError> {
+    fs::create_dir_all(dir).map_err(at(dir))?;
+    let (mut path, mut number) = (dir.join(format!("{stem}.json")), 1);
+    let mut file = loop {
+        match File::create_new(&path) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                number += 1;
+                path = dir.join(format!("{stem}-{number}.json"));
+            }
+            created => break created.map_err(at(&path))?,
+        }
+    };
+    let text = serde_json::to_string_pretty(content).expect("results can always be written as JSON") + "\n";
+    let written = file.write_all(text.as_bytes());
+    if written.is_err() {
+        // A partial file would make the whole folder unreadable.
+        let _ = fs::remove_file(&path);
+    }
+    written.map_err(at(&path))?;
+    Ok(path)
 }
 
 /// BLAKE3 of a file, in hexadecimal.

@@ -11,13 +11,21 @@ use std::{
 use hdrhistogram::Histogram;
 
 use crate::{
-    Campaign, Cell, CellKey, Freshness, LatencyKind, Quantiles, Run, RunError, Validity, Verdict,
+    Campaign, Cell, CellKey, Freshness, LatencyKind, Quantiles, Run, RunError, Study, Validity, Verdict,
     campaign::CAMPAIGNS,
     manifest::{FORMAT, Summary},
     page::PAGE_FILE,
     quantiles::samples,
-    run_dir::{CELLS_FILE, HLOG_FILE, MANIFEST_FILE, PLAN_FILE, file_name, files_of, hash_file, run_dirs},
+    run_dir::{
+        CELLS_FILE, HLOG_FILE, MANIFEST_FILE, PLAN_FILE, entries_of, file_name, files_of, hash_file,
+        is_partial, read_json,
+    },
+    study::STUDIES,
+    utc,
 };
+
+/// Most levels of folders that are searched. It ends the search in a circle of symbolic links.
+const DEPTH_MAX: usize = 16;
 
 /// A problem with a run's folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,21 +49,79 @@ pub struct Inventory {
     pub runs: usize,
     /// Number of campaigns.
     pub campaigns: usize,
+    /// Number of studies.
+    pub studies: usize,
+    /// The folders of runs that are in progress or were killed. They are not checked.
+    pub unfinished: Vec<PathBuf>,
     /// All problems found.
     pub problems: Vec<Problem>,
 }
 
-/// Checks every finished run and every campaign under `results`.
-pub fn validate_all(results: &Path) -> Result<Inventory, RunError> {
-    let dirs = run_dirs(results)?;
-    let campaigns = Campaign::read_all(results)?;
-    let mut problems: Vec<Problem> = dirs.iter().flat_map(|dir| validate(dir)).collect();
-    for campaign in &campaigns {
-        let dir = results.join(CAMPAIGNS).join(&campaign.system);
-        let wrong = |what: String| Problem { dir: dir.clone(), what: format!("{}: {what}", campaign.began) };
-        problems.extend(campaign.problems().into_iter().map(wrong));
+impl Inventory {
+    /// Adds the contents of another folder.
+    pub fn add(&mut self, other: Self) {
+        self.runs += other.runs;
+        self.campaigns += other.campaigns;
+        self.studies += other.studies;
+        self.unfinished.extend(other.unfinished);
+        self.problems.extend(other.problems);
     }
-    Ok(Inventory { runs: dirs.len(), campaigns: campaigns.len(), problems })
+
+    /// Checks what is at `path` or below it. `depth` counts the levels below the folder in which the search began.
+    fn visit(&mut self, path: &Path, depth: usize) -> Result<(), RunError> {
+        let above = names_upwards(path);
+        let is_dated = above[0].split('-').next().is_some_and(utc::is_compact);
+        // Folders above the one that the user named may have any name.
+        let is_in =
+            |folder: &str| (is_dated || depth >= 2) && above.get(2).is_some_and(|name| name == folder);
+        let problems = if path.is_dir() {
+            if is_partial(path) {
+                self.unfinished.push(path.to_owned());
+            } else if [MANIFEST_FILE, HLOG_FILE].iter().any(|file| path.join(file).exists())
+                || (is_dated && above.get(3).is_some_and(|name| name == "runs"))
+            {
+                self.runs += 1;
+                self.problems.extend(validate(path));
+            } else if depth == DEPTH_MAX {
+                self.problems
+                    .push(Problem { dir: path.to_owned(), what: "too deep to be searched".to_owned() });
+            } else {
+                entries_of(path)?.iter().try_for_each(|entry| self.visit(entry, depth + 1))?;
+            }
+            return Ok(());
+        } else if is_in(CAMPAIGNS) {
+            self.campaigns += 1;
+            read_json(path).map(|campaign: Campaign| campaign.problems())
+        } else if is_in(STUDIES) {
+            self.studies += 1;
+            Study::read(path).map(|study| study.problems())
+        } else {
+            return Ok(());
+        };
+        let problems = problems.unwrap_or_else(|error| match error {
+            RunError::Json { reason, .. } => vec![format!("cannot be read: {reason}")],
+            other => vec![other.to_string()],
+        });
+        self.problems.extend(problems.into_iter().map(|what| Problem { dir: path.to_owned(), what }));
+        Ok(())
+    }
+}
+
+/// Checks every finished run, every campaign and every study under `results`, which may also be a folder further down, or one run.
+/// A file that cannot be read is a problem.
+pub fn validate_all(results: &Path) -> Result<Inventory, RunError> {
+    let mut inventory = Inventory::default();
+    if results.exists() {
+        inventory.visit(results, 0)?;
+    }
+    Ok(inventory)
+}
+
+/// The name of a file or folder, and those of the folders above it, however the path is written.
+fn names_upwards(path: &Path) -> Vec<String> {
+    let is_named = path.file_name().is_some();
+    let whole = if is_named { std::path::absolute(path) } else { path.canonicalize() };
+    whole.as_deref().unwrap_or(path).ancestors().map(file_name).collect()
 }
 
 /// Checks one run: its format, its hashes, its rows, and its histograms against its rows.
@@ -79,12 +145,15 @@ fn problems(run: &Run) -> Result<Vec<String>, RunError> {
 
 fn manifest_problems(run: &Run) -> Vec<String> {
     let manifest = &run.manifest;
-    let up = |levels: usize| run.dir.ancestors().nth(levels).map(file_name).unwrap_or_default();
+    let above = names_upwards(&run.dir);
+    // A run that was copied out of its folder of results may have any name.
+    let is_named =
+        |level: usize, name: &str| above.get(3).is_none_or(|top| top != "runs") || above[level] == name;
     let checks = [
         ((1..=FORMAT).contains(&manifest.format), "format is not a version that this program reads"),
-        (manifest.run == up(0), "run is not the folder's name"),
-        (manifest.machine_key == up(1), "machine_key is not the name of the folder above"),
-        (manifest.plan == up(2), "plan is not the name of the folder two above"),
+        (is_named(0, &manifest.run), "run is not the folder's name"),
+        (is_named(1, &manifest.machine_key), "machine_key is not the name of the folder above"),
+        (is_named(2, &manifest.plan), "plan is not the name of the folder two above"),
         (manifest.machine_key == manifest.machine.key(), "machine_key does not match the machine"),
         (manifest.started <= manifest.finished, "finished is before started"),
         (manifest.summary == Summary::of(&run.cells), "summary does not match the rows of cells.csv"),
@@ -97,23 +166,32 @@ fn manifest_problems(run: &Run) -> Vec<String> {
 }
 
 fn file_problems(run: &Run) -> Result<Vec<String>, RunError> {
-    let paths = files_of(&run.dir)?;
-    let existing: BTreeSet<String> = paths.iter().map(|path| file_name(path)).collect();
-    let mut problems = Vec::new();
-    for path in paths.iter().filter(|path| ![MANIFEST_FILE, PAGE_FILE].contains(&&file_name(path)[..])) {
-        match run.manifest.files.get(&file_name(path)) {
-            None => problems.push(format!("{}: not in the manifest", file_name(path))),
-            Some(hash) if *hash != hash_file(path)? => {
-                problems.push(format!("{}: changed since the run: its hash differs", file_name(path)));
+    let is_known = |name: &String| {
+        run.manifest.files.contains_key(name) || [MANIFEST_FILE, PAGE_FILE].contains(&&name[..])
+    };
+    let unknown = files_of(&run.dir)?.into_iter().map(|path| file_name(&path)).filter(|name| !is_known(name));
+    Ok(unknown.map(|name| format!("{name}: not in the manifest")).chain(changed_files(run)?).collect())
+}
+
+/// The files that are missing or differ from what the run wrote, each in a sentence.
+pub fn changed_files(run: &Run) -> Result<Vec<String>, RunError> {
+    let needed = [CELLS_FILE, PLAN_FILE, HLOG_FILE].into_iter();
+    let names: BTreeSet<&str> = needed.chain(run.manifest.files.keys().map(String::as_str)).collect();
+    let mut changed = Vec::new();
+    for name in names {
+        let path = run.dir.join(name);
+        match run.manifest.files.get(name) {
+            _ if !path.is_file() => changed.push(format!("{name}: missing")),
+            Some(hash) if *hash != hash_file(&path)? => {
+                let unix = std::fs::read_to_string(&path).unwrap_or_default().replace("\r\n", "\n");
+                let is_converted = blake3::hash(unix.as_bytes()).to_hex().as_str() == hash;
+                let cause = if is_converted { ", because its line ends were converted to CRLF" } else { "" };
+                changed.push(format!("{name}: changed since the run: its hash differs{cause}"));
             }
-            Some(_) => {}
+            _ => {}
         }
     }
-    let needed = [CELLS_FILE, PLAN_FILE, HLOG_FILE].map(str::to_owned).into_iter();
-    let missing: BTreeSet<String> =
-        needed.chain(run.manifest.files.keys().cloned()).filter(|name| !existing.contains(name)).collect();
-    problems.extend(missing.into_iter().map(|name| format!("{name}: missing")));
-    Ok(problems)
+    Ok(changed)
 }
 
 fn key_problems(run: &Run) -> Vec<String> {
@@ -260,17 +338,66 @@ mod tests {
     }
 
     #[test]
-    fn the_stored_sample_of_format_2_opens_whole() {
-        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("samples");
-        let Inventory { runs, problems, .. } = validate_all(&samples).unwrap();
-        assert_eq!((runs, problems), (1, vec![]));
-        let run = Run::read(&samples.join("runs/command-line/ae4ed6939ce2/20261225T204950Z-unknown-4d3e66"))
-            .unwrap();
-        let gossip = run.cells.iter().find(|cell| cell.system == "gossip").unwrap();
-        assert_eq!((run.manifest.format, run.cells.len(), gossip.faults.len()), (2, 3, 1));
+    fn what_cannot_be_read_is_reported_and_the_rest_is_checked() {
+        let results = tempfile::tempdir().unwrap();
+        let run = write_run(results.path(), "floor", &[measured_cell()]);
+        for folder in [
+            "campaigns/raft",
+            "studies/payloads",
+            "runs/floor/a/b.partial",
+            "runs/floor/a/20260101T000000Z-empty",
+        ] {
+            fs::create_dir_all(results.path().join(folder)).unwrap();
+        }
+        for file in [
+            "campaigns/raft/a.json",
+            "studies/payloads/a.json",
+            "campaigns/.DS_Store",
+            "campaigns/raft/.DS_Store",
+        ] {
+            fs::write(results.path().join(file), "garbage").unwrap();
+        }
+        fs::write(run.join(".DS_Store"), "").unwrap();
+        let Inventory { runs, campaigns, studies, unfinished, problems } =
+            validate_all(results.path()).unwrap();
+        assert_eq!((runs, campaigns, studies, unfinished.len()), (2, 1, 1, 1));
+        let places: Vec<_> = problems.iter().map(|it| it.dir.strip_prefix(results.path()).unwrap()).collect();
         assert_eq!(
-            (gossip.visible_ns.p50, gossip.convergence.after_fault_ns),
-            (Some(79_298_559), Some(61_266_251))
+            places,
+            ["campaigns/raft/a.json", "runs/floor/a/20260101T000000Z-empty", "studies/payloads/a.json"]
+                .map(Path::new)
+        );
+    }
+
+    #[test]
+    fn one_run_is_checked_wherever_it_is() {
+        let results = tempfile::tempdir().unwrap();
+        let (run, copy) =
+            (write_run(results.path(), "floor", &[measured_cell()]), results.path().join("mine"));
+        let sound = Inventory { runs: 1, ..Inventory::default() };
+        assert_eq!(validate_all(&run).unwrap(), sound);
+        assert_eq!(validate_all(run.parent().unwrap()).unwrap(), sound);
+        let nested = tempfile::tempdir().unwrap();
+        let out = nested.path().join("runs/studies/mine");
+        write_run(&out, "floor", &[measured_cell()]);
+        fs::write(out.join("notes.txt"), "").unwrap();
+        assert_eq!(validate_all(&out).unwrap(), sound);
+        assert_eq!(validate_all(&nested.path().join("runs")).unwrap().runs, 1);
+        fs::rename(run, &copy).unwrap();
+        assert_eq!(validate_all(&copy).unwrap(), sound);
+    }
+
+    #[test]
+    fn converted_line_ends_and_later_formats_are_named() {
+        let edit = |file: &'static str, from: String, to: &'static str| {
+            problems_of(&[measured_cell()], move |dir| {
+                fs::write(dir.join(file), fs::read_to_string(dir.join(file)).unwrap().replace(&from, to))
+                    .unwrap();
+            })
+        };
+        assert!(edit(CELLS_FILE, "\n".into(), "\r\n").contains("its line ends were converted"));
+        assert!(
+            edit(MANIFEST_FILE, format!("\"format\": {FORMAT}"), "\"format\": 99").contains("has format 99")
         );
     }
 

@@ -200,16 +200,16 @@ impl FromStr for Choice {
     type Err = UnknownFault;
 
     fn from_str(text: &str) -> Result<Self, UnknownFault> {
-        match text {
-            "swarm" => Ok(Self::Swarm),
-            "none" => Ok(Self::Only(FaultSet::default())),
-            list => list.split(',').map(fault).collect::<Result<_, _>>().map(Self::Only),
+        let whole = [("swarm", Self::Swarm), ("none", Self::Only(FaultSet::default()))];
+        match qlab_input::name(text, whole, |(name, _)| *name) {
+            Some((_, choice)) => Ok(choice),
+            None => text.split(',').map(fault).collect::<Result<_, _>>().map(Self::Only),
         }
     }
 }
 
 fn fault(name: &str) -> Result<Fault, UnknownFault> {
-    let known = Fault::ALL.into_iter().find(|fault| fault.name() == name.trim());
+    let known = qlab_input::name(name, Fault::ALL, |fault| fault.name());
     known.ok_or_else(|| UnknownFault(name.trim().to_owned()))
 }
 

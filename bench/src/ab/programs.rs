@@ -27,7 +27,7 @@ pub enum Version {
 impl Version {
     /// Looks for a program or a git revision of this name.
     pub fn find(name: &str) -> anyhow::Result<Self> {
-        let path = Path::new(name);
+        let path = qlab_input::path(name)?;
         if path.is_file() {
             return Ok(Self::Program(path.canonicalize().with_context(|| name.to_owned())?));
         }

@@ -14,6 +14,8 @@ Examples:
   qlab capacity raft pbft               the highest rate with p99 within 50 ms
   qlab ab v1 HEAD                       is the newer revision slower?
   qlab compare RUN RUN                  do two finished runs differ?
+  qlab report RUN                       the tables and the page of a stored run
+  qlab sim raft                         1,000 simulated runs with random faults
   qlab check history.jsonl --model kv   check a recorded history
   qlab doctor                           test this host machine
 
@@ -42,6 +44,9 @@ pub(super) const RUN_EXAMPLES: &str = "\
 Without PLAN, flags that describe a cell define a plan with one cell for each
 system. Without such flags, the plan quick runs. With PLAN, flags replace the
 plan's values in every cell.
+
+Values may be typed as tables show them: 10k, 4KiB, 1.2 kB, 50%, 1.5s, 500µs,
+1m30s. Case does not count in names.
 
 Loads:
   closed:64             64 requests are outstanding; a reply releases the next
@@ -93,6 +98,7 @@ Examples:
   qlab run
   qlab run floor --out /data/results
   qlab run my-plan.toml --json
+  qlab run overview --dry-run
   qlab run --machine locks --keys 8
   qlab run --system raft --read-fraction 0.95 --key-distribution zipf:0.99
   qlab run --load open:10000/constant --faults kill-leader@2s,loss@5s/500ms

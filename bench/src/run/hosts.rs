@@ -17,7 +17,7 @@ use anyhow::{Context, bail, ensure};
 
 pub use self::agent::Agent;
 use crate::common::cores::Cores;
-use crate::run::plan::{Plan, Point};
+use crate::run::plan::{Plan, Point, is_file};
 
 /// Starts a command on another machine unless the user names another launcher. It never asks for a password, and ends within eight
 /// seconds when the host machine no longer answers.
@@ -46,10 +46,24 @@ pub struct Host {
     pub name: String,
     /// The address at which the others reach it; by default that of the interface with the default route.
     pub address: Option<std::net::Ipv4Addr>,
-    /// Folder for journals and for copies of this program; by default one under `/var/tmp`.
+    /// Folder for journals and for copies of this program; by default one under `/var/tmp`. `~` is the home folder
+    /// on that host machine.
     pub data: Option<PathBuf>,
     /// The processors that its replicas and load generators may use; by default all.
     pub cores: Option<Cores>,
+}
+
+impl Host {
+    /// The host machine with this name, and with all defaults.
+    fn named(name: &str) -> anyhow::Result<Self> {
+        let name = name.trim();
+        let is_allowed = |c: char| c.is_alphanumeric() || (c.is_ascii_graphic() && !"\"';=".contains(c));
+        ensure!(
+            !name.is_empty() && !name.starts_with('-') && name.chars().all(is_allowed),
+            "{name:?} is no name of a host machine"
+        );
+        Ok(Self { name: name.to_owned(), address: None, data: None, cores: None })
+    }
 }
 
 fn default_launcher() -> String {
@@ -63,18 +77,22 @@ fn words(launcher: &str) -> anyhow::Result<Vec<String>> {
 }
 
 impl Hosts {
-    /// The host machines that `--hosts` names: a list of names, or a file that ends with `.toml`.
+    /// The host machines that `--hosts` names: a list of names, or a file.
     pub fn parse(hosts: &str, launcher: Option<&str>) -> anyhow::Result<Self> {
-        let mut hosts =
-            if hosts.ends_with(".toml") { file::read(hosts.as_ref())? } else { Self::named(hosts) };
+        // Names may contain a slash, as in pod/a.
+        let is_file = hosts.starts_with(['/', '.', '~']) || is_file(hosts);
+        let mut hosts = if is_file {
+            file::read(hosts)?
+        } else {
+            Self::named(hosts.split(',').map(Host::named).collect::<anyhow::Result<_>>().context("--hosts")?)
+        };
         hosts.launcher = launcher.map_or(hosts.launcher, str::to_owned);
         hosts.check()?;
         Ok(hosts)
     }
 
-    fn named(names: &str) -> Self {
-        let host = |name: &str| Host { name: name.trim().to_owned(), address: None, data: None, cores: None };
-        Self { launcher: default_launcher(), host: names.split(',').map(host).collect() }
+    fn named(host: Vec<Host>) -> Self {
+        Self { launcher: default_launcher(), host }
     }
 
     fn check(&self) -> anyhow::Result<()> {
@@ -84,13 +102,13 @@ impl Hosts {
             self.launcher
         );
         words(&self.launcher)?;
-        ensure!(!self.host.is_empty(), "the hosts file names no host machine: add a table [[host]]");
+        ensure!(
+            !self.host.is_empty(),
+            "the hosts file names no host machine: write one in each line, or a table [[host]]"
+        );
         for (place, host) in self.host.iter().enumerate() {
             let name = &host.name;
-            ensure!(
-                !name.is_empty() && !name.starts_with('-') && !name.contains(char::is_whitespace),
-                "{name:?} is no name of a host machine"
-            );
+            ensure!(Host::named(name)?.name == *name, "the name {name:?} has blanks around it");
             ensure!(
                 self.host[..place].iter().all(|earlier| earlier.name != *name),
                 "host machine {name} is named twice: each replica needs one of its own"
@@ -190,6 +208,6 @@ mod tests {
         assert!(refusal("a,-oProxyCommand=x", None).contains("is no name"));
         assert!(refusal("a,b", Some("ssh")).contains("does not contain {host}"));
         assert!(refusal("a,b", Some("ssh -o 'A=b {host}")).contains("ends within quotes"));
-        assert!(refusal("missing.toml", None).contains("cannot read missing.toml"));
+        assert!(refusal("missing.toml", None).starts_with("missing.toml: No such file"));
     }
 }

@@ -5,18 +5,17 @@
 //! | `draft` | the text of a plan, read with line numbers, and written again after changes |
 //! | `scalar` | one value, and its conversions within bounds |
 //! | `point` | one cell after expansion: one system under one load, and the checks of every parameter |
+//! | `system` | the systems that a plan can name |
 //! | `size` | whether a cell fits into stores, queues and windows |
 //! | `load` | `closed:64`, `open:20000/constant`, `capacity:p99=10ms` |
 //! | `machine` | the replicated state machine: a store or locks |
 //! | `sites`, `distances` | the sites of replicas and clients, and the round-trip times between them |
 //! | `gossip`, `clocks` | the tables `[cell.gossip]` and `[cell.clock]` |
 //! | `faults` | `kill-leader@2s/1s,pause-follower@4s` |
-//! | `duration` | `500ms`, `2s`, `1m` |
 
 mod clocks;
 mod distances;
 mod draft;
-mod duration;
 mod faults;
 mod gossip;
 mod load;
@@ -25,22 +24,28 @@ mod point;
 mod scalar;
 mod sites;
 mod size;
+mod system;
 
-use std::{collections::BTreeSet, fs, path::Path, time::Duration};
+use std::{collections::BTreeSet, path::Path, time::Duration};
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 
 pub use clocks::ClockSetup;
 pub use distances::Distances;
+pub(crate) use draft::Setting;
 pub use draft::{Draft, PlanError};
 pub use faults::{Fault, Kind, OVERLOAD, Role, Schedule};
 pub use gossip::GossipSetup;
 pub use load::Load;
 pub use machine::Machine;
-pub use point::{KeyDistribution, Point, Subject, System};
-pub use scalar::{Scalar, in_range, option_value};
+pub use point::{KeyDistribution, Point, Subject};
+pub(crate) use scalar::SERIES_SEPARATOR;
+pub use scalar::{Scalar, in_range};
 pub use sites::{Placement, Sites};
+pub use system::System;
+
+use crate::earlier;
 
 /// The plan of the program without arguments.
 pub const MAIN_JOB: &str = "comparison";
@@ -69,6 +74,8 @@ const EMBEDDED: [(&str, &str); 20] = [
     ("clock-quick", include_str!("../../plans/clock-quick.toml")),
 ];
 
+/// The longest warm-up and the longest measurement.
+const TIME_MAX: Duration = Duration::from_secs(3600);
 /// About how many measurements a search for a capacity takes in the first round.
 const SEARCH_FIRST: u32 = 14;
 /// About how many it takes in each later round.
@@ -97,6 +104,8 @@ pub struct Plan {
     pub points: Vec<Point>,
     /// The plan as TOML, exactly as it runs.
     pub source: String,
+    /// What the user should know about how it was read.
+    pub notes: Vec<String>,
 }
 
 /// One planned measurement.
@@ -109,19 +118,21 @@ pub struct Slot {
 }
 
 impl Plan {
-    /// Reads a plan by name, or from a path: a text that contains a `/` or ends in `.toml`.
+    /// Reads a plan by name, or from a file.
     pub fn draft(name_or_path: &str) -> Result<Draft, PlanError> {
-        if name_or_path.contains('/') || name_or_path.ends_with(".toml") {
-            let read = fs::read_to_string(Path::new(name_or_path));
-            let text = read.map_err(|reason| PlanError::Io { path: name_or_path.to_owned(), reason })?;
-            return Draft::parse(name_or_path, &text);
+        if let Some((name, text)) = qlab_input::name(name_or_path, EMBEDDED, |(name, _)| *name) {
+            return Draft::parse(&format!("plans/{name}.toml"), text);
         }
-        let known = EMBEDDED.iter().find(|(name, _)| *name == name_or_path);
-        let (name, text) = known.ok_or_else(|| PlanError::UnknownPlan {
-            name: name_or_path.to_owned(),
-            known: EMBEDDED.map(|(name, _)| name).join(", "),
-        })?;
-        Draft::parse(&format!("plans/{name}.toml"), text)
+        match earlier::plan(name_or_path) {
+            Some(draft) => draft,
+            None if is_path(name_or_path) => {
+                Draft::parse(name_or_path, &read_file(name_or_path).map_err(PlanError::File)?)
+            }
+            None => Err(PlanError::UnknownPlan {
+                name: name_or_path.to_owned(),
+                known: EMBEDDED.map(|(name, _)| name).join(", "),
+            }),
+        }
     }
 
     /// The names of all switches that any point sets: the switch columns of `cells.csv`.
@@ -165,13 +176,13 @@ impl Plan {
         names.into_iter().collect()
     }
 
-    /// About how long the plan takes; `None` if it also has studies of gossip, or clocks.
-    pub fn duration(&self) -> Option<Duration> {
+    /// About how long the plan takes, without simulated worlds.
+    pub fn duration(&self) -> Duration {
         let searched = SEARCH_FIRST + SEARCH_LATER * (self.rounds - 1);
         let measurements = |point: &Point| if point.objective.is_some() { searched } else { self.rounds };
-        let is_known = self.services().count() == self.points.len();
-        let all: u32 = self.services().map(measurements).sum();
-        is_known.then(|| (self.warmup + self.measure + BETWEEN_MEASUREMENTS) * all)
+        let all: u32 =
+            self.points.iter().filter(|point| !point.subject.is_simulated()).map(measurements).sum();
+        (self.warmup + self.measure + BETWEEN_MEASUREMENTS) * all
     }
 
     /// All measurements in order, round by round. The plan's seed shuffles each round if the plan wants that.
@@ -185,8 +196,25 @@ impl Plan {
         if self.shuffle {
             shuffle(&mut order, chance);
         }
+        // A load in percent needs the throughput of another cell.
+        order.sort_by_key(|point| self.points[*point].percent_of.is_some());
         order.into_iter().map(|point| Slot { round, point }).collect()
     }
+}
+
+/// Whether a text that could also be a name is that of an existing file, or ends like one.
+pub(crate) fn is_file(text: &str) -> bool {
+    [".toml", ".txt", ".csv"].iter().any(|end| text.ends_with(end)) || Path::new(text).is_file()
+}
+
+/// Whether the text that names a plan or a matrix means a file.
+fn is_path(text: &str) -> bool {
+    text.contains('/') || is_file(text)
+}
+
+/// The text of a file that the user names. The error begins with that name.
+pub(crate) fn read_file(typed: &str) -> Result<String, String> {
+    qlab_input::text::read(&qlab_input::path(typed)?).map_err(|reason| format!("{typed}: {reason}"))
 }
 
 /// The Fisher-Yates shuffle, implemented here so that a seed gives the same order with every version of every library.

@@ -75,6 +75,8 @@ impl Trial<'_> {
         let Self { plan, point, .. } = self;
         let number = |key, value| if point.has(key) { value } else { 0 };
         let text = |key, value| if point.has(key) { value } else { String::new() };
+        // The rounds of a load in percent have different rates, and are one row.
+        let load = if point.percent_of.is_some() { plan.points[self.slot.point].load } else { point.load };
         Cell {
             system: point.system.name().into(),
             cell: point.cell.clone(),
@@ -85,7 +87,7 @@ impl Trial<'_> {
             read_fraction: point.read_fraction,
             keys: number("keys", point.keys.into()),
             key_distribution: text("key_distribution", point.key_distribution.to_string()),
-            load: text("load", point.load.to_string()),
+            load: text("load", load.to_string()),
             connections: number("connections", point.connections.into()) as u32,
             warmup_ms: milliseconds(plan.warmup),
             measure_ms: milliseconds(self.measure()),

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use crate::text;
 
 /// A record of some bytes.
-struct Blob([u8; 100]);
+pub(crate) struct Blob(pub(crate) [u8; 100]);
 
 impl Wire for Blob {
     fn encode(&self, sink: &mut impl Sink) {

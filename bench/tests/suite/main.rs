@@ -11,14 +11,16 @@ mod locks;
 mod netns;
 mod page;
 mod peers;
+mod releases;
 mod run;
 mod sessions;
 mod tail;
+mod typed;
 mod work;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::{Condvar, Mutex};
 use std::time::Duration;
 
@@ -79,6 +81,24 @@ fn qlab(arguments: &str, out: &Path) -> Command {
     command.args(arguments.split_whitespace()).arg("--out").arg(out);
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     command
+}
+
+/// Executes the program in a folder. Its arguments are split as a shell splits them.
+fn qlab_in(dir: &Path, arguments: &str) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_qlab"));
+    command
+        .args(shlex::split(arguments).unwrap())
+        .current_dir(dir)
+        .env("HOME", dir.join("home"))
+        .output()
+        .unwrap()
+}
+
+/// What the program prints in a folder, where it must succeed.
+fn printed_in(dir: &Path, arguments: &str) -> String {
+    let output = qlab_in(dir, arguments);
+    assert!(output.status.success(), "qlab {arguments}: {}{}", text(&output.stdout), text(&output.stderr));
+    text(&output.stdout).to_owned()
 }
 
 /// What the program printed.

@@ -62,6 +62,7 @@
 //! | [`roster`] | the members of the cluster, and random selection among them |
 //! | [`key`], [`store`], [`digest`] | entries, a node's knowledge of them, and its compact summary |
 //! | [`crdt`], [`objects`] | the data types, and their mapping to entries |
+//! | [`history`] | random histories of an object, and the value that its specification demands |
 //! | [`membership`] | SWIM |
 //! | [`message`], [`record`] | messages between nodes, and the durable record |
 //! | [`node`] | one node of a cluster of any size |
@@ -82,6 +83,7 @@ pub mod config;
 pub mod crdt;
 pub mod digest;
 mod events;
+pub mod history;
 pub mod identity;
 pub mod key;
 pub mod kv;

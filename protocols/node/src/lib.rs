@@ -9,6 +9,7 @@
 //! | [`control`] | the orders and reports between a replica and its parent process |
 //! | [`config`] | the configuration of a replica |
 //! | [`systems`] | every protocol by name, and its options |
+//! | [`earlier`] | whether a replica can continue a journal of format 1 |
 //! | [`keys`] | the keys of Byzantine systems, derived from identities |
 //! | [`process`] | a replica process from start to end |
 //! | `host` | the main loop: wait for inputs, step the replica, carry out its effects |
@@ -26,6 +27,7 @@ mod clients;
 pub mod clock;
 pub mod config;
 pub mod control;
+pub mod earlier;
 mod host;
 pub mod keys;
 mod observed;

@@ -28,7 +28,7 @@ use crate::systems::{self, OptionsError, System};
 use crate::tamper::{Honest, Tamper};
 use crate::trace::{JournalTrace, Tracer};
 use crate::waker::Waker;
-use crate::{clock, keys, with_system};
+use crate::{clock, earlier, keys, with_system};
 
 /// Bytes that may wait on a client's connection: requests at the client, and answers at the replica. A frame that finds the queue
 /// full is lost until the client retries.
@@ -98,13 +98,17 @@ fn serve<P: System>(
 ) -> anyhow::Result<()> {
     let options = options::<P>(config)?;
     let Some(Connected { endpoint, link, orders, waker }) = connect(config, takes)? else { return Ok(()) };
-    let RecoveredJournal { records, last, thread, durability } = recover_journal(config, &waker)?;
     let seat =
         Seat { me: NodeId(config.node), members: NodeSet::first(config.replicas.len()), seed: config.seed };
+    let machine = machine(config)?;
+    let application = || Application::new(machine, config.hash_key, SESSIONS_MAX);
+    if !config.first_start && config.data.is_dir() {
+        earlier::check_journal::<P>(&config.data, seat, &options, application())?;
+    }
+    let RecoveredJournal { records, last, thread, durability } = recover_journal(config, &waker)?;
     let records = decode::<P>(records)?;
     let now = config.oscillator.read(clock::now());
-    let application = Application::new(machine(config)?, config.hash_key, SESSIONS_MAX);
-    let replica = Replica::recover(seat, &options, application, now, records.into_iter(), last);
+    let replica = Replica::recover(seat, &options, application(), now, records.into_iter(), last);
     let clients = Clients::new(P::EVERY_REPLICA_ANSWERS);
     let journal_trace = JournalTrace::default();
     let tracer = Tracer::new(journal_trace.clone());
@@ -266,7 +270,7 @@ fn emulated_link(config: &Config, addresses: &[SocketAddr]) -> LinkControl {
     link
 }
 
-fn decode<P: Protocol>(records: Vec<(Lsn, Bytes)>) -> anyhow::Result<Vec<(Lsn, P::Record)>> {
+pub(crate) fn decode<P: Protocol>(records: Vec<(Lsn, Bytes)>) -> anyhow::Result<Vec<(Lsn, P::Record)>> {
     let decoded = records.into_iter().map(|(lsn, bytes)| {
         let record = P::Record::decode_all(bytes);
         record

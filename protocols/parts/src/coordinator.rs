@@ -11,13 +11,15 @@ use crate::ConfigError;
 use crate::config::in_range;
 use crate::own_sessions::Client;
 
-/// Limits of a replica. Users cannot set any of them.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Limits of a replica.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
+#[serde(default, deny_unknown_fields, expecting = "a limit by its name, such as limits.commands_max")]
 pub struct Limits {
     /// Maximum number of commands in progress. Beyond it, the replica refuses requests as busy.
     pub commands_max: usize,
     /// Sessions that a replica remembers, 1 to [`SESSIONS_MAX`]. When there are more, the client with the most sessions loses one.
     /// Single-decree Paxos needs no sessions.
+    #[serde(skip)]
     pub sessions_max: usize,
     /// Maximum memory for all keys and values, in bytes. Beyond it, the replica refuses writes.
     pub store_bytes_max: usize,

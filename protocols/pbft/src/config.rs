@@ -40,19 +40,15 @@ pub struct Config {
     /// 2f + 1 equal answers from the same state. If it gets none, because of concurrent writes, it has the read ordered.
     pub unordered_reads: bool,
     /// Bytes at which an entry takes no further request, 1 to [`BATCH_BYTES_MAX`].
-    #[serde(skip)]
     pub entry_bytes: usize,
     /// Entries that a primary may propose beyond the last one it has executed; 1 turns pipelining off.
     pub window_entries: usize,
     /// Entries between the low and the high watermark: the paper's *L*. A vote with a certificate for each must fit one frame, so
     /// clusters of 13 or more replicas use a smaller window than the default.
-    #[serde(skip)]
     pub log_window: usize,
     /// Entries between two checkpoints, at most half of `log_window`: the paper's *K*.
-    #[serde(skip)]
     pub checkpoint_entries: usize,
     /// Bytes of executed requests after which a checkpoint is made even before `checkpoint_entries` is reached.
-    #[serde(skip)]
     pub checkpoint_bytes: usize,
     /// Minimum bytes of executed entries before a snapshot replaces them in the journal.
     pub snapshot_log_bytes: usize,

@@ -45,14 +45,12 @@ pub struct Config {
     /// Whether writes that wait at the same time share an entry. Otherwise each request gets its own.
     pub batching: bool,
     /// Maximum bytes of an entry that holds several requests, 1 to [`BATCH_BYTES_MAX`]. A longer request gets its own entry.
-    #[serde(skip)]
     pub entry_bytes: usize,
     /// Maximum number of entries in flight to a follower. The leader also adds no entry while this many are uncommitted. 1 turns
     /// pipelining off.
     pub window_entries: usize,
     /// Once this many bytes are in flight to a follower, it is sent no further entry. The leader also adds no entry while this
     /// many bytes are not durable on its own disk.
-    #[serde(skip)]
     pub window_bytes: usize,
     /// Maximum bytes of writes that wait to be added to the log, and separately of reads that wait for confirmation. Beyond it,
     /// the leader refuses requests as busy.

@@ -157,8 +157,7 @@ fn byte_order_marks_select_the_encoding() {
         {
             assert_eq!(judge_with(&file, &Dialect::default()), Ok(verdict));
         }
-        let error = judge_with(&utf16(&text, u16::to_le_bytes), &Dialect::default()).unwrap_err();
-        assert!(error.reason.contains("save it as UTF-8"), "{error}");
+        assert_eq!(judge_with(&utf16(&text, u16::to_le_bytes), &Dialect::default()), Ok(verdict));
     }
 }
 
@@ -166,7 +165,8 @@ fn byte_order_marks_select_the_encoding() {
 fn a_file_of_another_kind_is_refused_with_its_beginning_or_as_binary() {
     let reason = |file: &[u8]| judge_with(file, &Dialect::default()).unwrap_err().reason;
     assert!(reason(b"process,type,f\r\n").starts_with("\"process,type,f\" is not an event"));
-    assert!(reason(b"\x1f\x8b\x08\x00").contains("unpack it"));
+    assert!(reason(b"\x1f\x8b\x08\x00").contains("damaged or cut off"));
+    assert!(reason(b"\0\0\0\0").contains("unpack it"));
 }
 
 #[test]

@@ -336,7 +336,7 @@ fn assert_read_or_refused(file: &[u8]) {
             assert_eq!(in_words(&history_again), in_words(&history));
         }
         Err(error) => {
-            let lines = file.split(|byte| *byte == b'\n').count() as u64;
+            let lines = file.split(|byte| b"\r\n".contains(byte)).count() as u64;
             assert!((1..=lines).contains(&error.line), "{error} of {lines}");
             assert!(!error.reason.is_empty());
         }

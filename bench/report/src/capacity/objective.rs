@@ -1,26 +1,29 @@
 //! The latency that a rate must keep.
 
-use std::{fmt, str::FromStr};
+use std::{fmt, str::FromStr, time::Duration};
+
+use hdrhistogram::Histogram;
+use qlab_input::{duration, share, written_duration};
 
 use super::OBJECTIVE;
-use crate::{Cell, numbers::nanoseconds};
+use crate::{Cell, numbers::nanoseconds, quantiles::SAMPLES_BEYOND_MIN};
 
-/// The quantiles that an objective can name, with their shares in thousandths.
-const QUANTILES: [(&str, u64); 4] = [("p50", 500), ("p90", 900), ("p99", 990), ("p99.9", 999)];
-/// Units of time, with their nanoseconds.
-const UNITS: [(&str, u64); 3] = [("us", 1_000), ("ms", 1_000_000), ("s", 1_000_000_000)];
+/// Quantiles are counted in millionths.
+const MILLION: u64 = 1_000_000;
+/// What may stand between a quantile and its time.
+const RELATIONS: [char; 3] = ['=', '<', '≤'];
 
 /// Longest 99th percentile of the time until a write is visible, unless the objective names one or allows a longer response.
 const VISIBLE_NS_DEFAULT: u64 = 1_000_000_000;
-/// Stands between the objective of the response time and that of visibility.
-const VISIBLE_PART: &str = "+visible=";
+/// The name of the objective of visibility.
+const VISIBLE: &str = "visible";
 
 /// The longest response time that a quantile may have, written `p99=10ms`, and the longest 99th percentile of the time until a write
 /// is visible: `p99=10ms+visible=200ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Objective {
-    /// The quantile, in thousandths.
-    per_mille: u64,
+    /// The quantile, in millionths.
+    per_million: u64,
     limit_ns: u64,
     /// `None` for the default.
     visible_ns: Option<u64>,
@@ -29,7 +32,7 @@ pub struct Objective {
 impl Default for Objective {
     /// `p99=50ms`. Small virtual machines often pause for 10 to 20 ms, which says nothing about a system.
     fn default() -> Self {
-        Self { per_mille: 990, limit_ns: 50_000_000, visible_ns: None }
+        Self { per_million: 990_000, limit_ns: 50_000_000, visible_ns: None }
     }
 }
 
@@ -54,18 +57,23 @@ impl Objective {
         format!("{} ≤ {}", self.quantile(), nanoseconds(self.limit_ns as f64))
     }
 
+    /// The quantile that the objective limits, of response times that count as `samples`; `None` if they are too few.
+    pub fn quantile_of(self, responses: &Histogram<u64>, samples: u64) -> Option<u64> {
+        let is_known = samples.saturating_mul(MILLION - self.per_million) >= SAMPLES_BEYOND_MIN * MILLION;
+        is_known.then(|| responses.value_at_quantile(self.per_million as f64 / MILLION as f64))
+    }
+
     /// The response time that the objective limits. If there were too few operations for the quantile, it is the longest one: no quantile
     /// is longer. `None` without operations.
     pub(super) fn measured_ns(self, cell: &Cell) -> Option<u64> {
         let quantiles = cell.response_ns.with_shares();
-        let measured =
-            quantiles.into_iter().find(|(share, _)| *share == self.per_mille).and_then(|(_, ns)| ns);
-        measured.or(cell.response_ns.max)
+        let usual = quantiles.into_iter().find(|(per_mille, _)| per_mille * 1_000 == self.per_million);
+        usual.map_or(cell.objective_ns, |(_, ns)| ns).or(cell.response_ns.max)
     }
 
     /// The name of the quantile: `p99`.
-    pub(crate) fn quantile(self) -> &'static str {
-        QUANTILES.iter().find(|(_, share)| *share == self.per_mille).map_or("", |(name, _)| name)
+    pub(crate) fn quantile(self) -> String {
+        format!("p{}", self.per_million as f64 / 10_000.0)
     }
 }
 
@@ -73,18 +81,10 @@ impl FromStr for Objective {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let parse = || {
-            let (response, visible) =
-                text.split_once(VISIBLE_PART).map_or((text, None), |(a, b)| (a, Some(b)));
-            let (quantile, time) = response.split_once('=')?;
-            let (_, per_mille) = QUANTILES.iter().find(|(name, _)| *name == quantile)?;
-            let visible_ns = visible.map_or(Some(None), |time| read_time_ns(time).map(Some))?;
-            Some(Self { per_mille: *per_mille, limit_ns: read_time_ns(time)?, visible_ns })
-        };
-        parse().ok_or_else(|| {
+        read(&text.to_lowercase()).map_err(|reason| {
             format!(
-                "invalid objective {text:?}: write a quantile and a time, such as p99=10ms or p99.9=500us; p99=10ms+visible=200ms also \
-                 bounds the time until a write is visible"
+                "invalid objective {text:?}: {reason}; write a quantile and a time, such as p99=10ms or p99.9=500us; \
+                 p99=10ms+visible=200ms also bounds the time until a write is visible"
             )
         })
     }
@@ -92,20 +92,77 @@ impl FromStr for Objective {
 
 impl fmt::Display for Objective {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}", self.quantile(), written_time(self.limit_ns))?;
-        self.visible_ns.map_or(Ok(()), |visible_ns| write!(f, "{VISIBLE_PART}{}", written_time(visible_ns)))
+        let time = |ns| written_duration(Duration::from_nanos(ns));
+        write!(f, "{}={}", self.quantile(), time(self.limit_ns))?;
+        self.visible_ns.map_or(Ok(()), |visible_ns| write!(f, "+{VISIBLE}={}", time(visible_ns)))
     }
 }
 
-/// Reads a time above zero, such as `10ms`.
-fn read_time_ns(time: &str) -> Option<u64> {
-    let digits = time.find(|c: char| !c.is_ascii_digit())?;
-    let (_, unit_ns) = UNITS.iter().find(|(name, _)| *name == &time[digits..])?;
-    time[..digits].parse::<u64>().ok()?.checked_mul(*unit_ns).filter(|time_ns| *time_ns > 0)
+fn read(text: &str) -> Result<Objective, String> {
+    let (response, visible) = text.split_once('+').map_or((text, None), |(a, b)| (a, Some(b)));
+    let (quantile, limit_ns) = bound(response)?;
+    let visible_ns = match visible.map(bound).transpose()? {
+        Some((name, _)) if name != VISIBLE => {
+            return Err(format!("only {VISIBLE} can follow the +, not {name:?}"));
+        }
+        visible => visible.map(|(_, limit_ns)| limit_ns),
+    };
+    Ok(Objective { per_million: per_million(quantile)?, limit_ns, visible_ns })
 }
 
-fn written_time(time_ns: u64) -> String {
-    let (unit, unit_ns) =
-        UNITS.iter().rev().find(|(_, unit_ns)| time_ns.is_multiple_of(*unit_ns)).unwrap_or(&UNITS[0]);
-    format!("{}{unit}", time_ns / unit_ns)
+/// Reads `NAME=TIME`, with a time above zero.
+fn bound(text: &str) -> Result<(&str, u64), String> {
+    let (name, time) = text.split_once(RELATIONS).ok_or("it has no = or <")?;
+    match duration(time.trim_start_matches('='))?.as_nanos() as u64 {
+        0 => Err("the time must be above zero".to_owned()),
+        limit_ns => Ok((name.trim(), limit_ns)),
+    }
+}
+
+/// Reads the name of a quantile. `p999` is `p99.9`, as in the columns of `cells.csv`.
+fn per_million(name: &str) -> Result<u64, String> {
+    let percent = match name.strip_prefix('p') {
+        Some(nines @ ("999" | "9999")) => format!("99.{}%", &nines[2..]),
+        Some(number) => format!("{number}%"),
+        None => String::new(),
+    };
+    let per_million = share(&percent).ok().map(|share| (share * MILLION as f64).round() as u64);
+    let per_million = per_million.filter(|per_million| (1..MILLION).contains(per_million));
+    per_million.ok_or_else(|| format!("{name:?} is not a quantile above p0 and below p100"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::cell;
+
+    #[test]
+    fn objectives_are_read_as_tables_print_them() {
+        for (typed, written) in [
+            ("P99 < 2.5ms", "p99=2500us"),
+            ("p75<=1s + visible ≤ 1m", "p75=1s+visible=60s"),
+            ("p999=20ms", "p99.9=20ms"),
+            ("p99.99=20ms", "p99.99=20ms"),
+        ] {
+            let objective: Objective = typed.parse().unwrap();
+            assert_eq!(objective.to_string(), written);
+            assert_eq!(written.parse(), Ok(objective));
+            assert_eq!(objective.in_words().parse::<Objective>().unwrap().limit_ns, objective.limit_ns);
+        }
+        for (typed, cause) in
+            [("p99=10", "needs a unit"), ("p100=1s", "below p100"), ("p99=0s", "above zero")]
+        {
+            assert!(typed.parse::<Objective>().unwrap_err().contains(cause), "{typed}");
+        }
+    }
+
+    #[test]
+    fn a_quantile_without_a_column_of_its_own_is_measured_too() {
+        let objective: Objective = "p95=1ms".parse().unwrap();
+        let mut responses = Histogram::new(3).unwrap();
+        (1..=200).for_each(|ns| responses.record(ns).unwrap());
+        assert_eq!([200, 199].map(|samples| objective.quantile_of(&responses, samples)), [Some(190), None]);
+        assert_eq!(objective.measured_ns(&Cell { objective_ns: Some(190), ..cell() }), Some(190));
+        assert_eq!(objective.measured_ns(&Cell { objective_ns: None, ..cell() }), cell().response_ns.max);
+    }
 }

@@ -52,6 +52,11 @@ pub fn version() -> Option<String> {
     text.lines().find_map(|line| line.strip_prefix("etcd Version: ")).map(|version| version.trim().to_owned())
 }
 
+/// Whether the program `etcd` is on the `PATH`.
+pub fn is_installed() -> bool {
+    std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join("etcd").is_file())
+}
+
 impl EtcdCluster {
     /// Starts `members` members with etcd's default settings but for its quota, each with its data under `dir`. `program` is this one; its verb
     /// `die-with-parent` makes the members end when this process does.

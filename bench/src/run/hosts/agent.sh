@@ -4,6 +4,9 @@
 {
     set -e
     umask 077
+    case $folder in
+        '~' | '~/'*) folder=${HOME:?is not set, so ~ has no meaning}${folder#?} ;;
+    esac
     if [ -z "$folder" ]; then
         folder=/var/tmp/qlab-$(id -u)
         mkdir -p "$folder"

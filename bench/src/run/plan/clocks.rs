@@ -4,11 +4,36 @@ use qlab_node::clock::Oscillator;
 use qlab_node::control::Order;
 use serde::Deserialize;
 
+use super::scalar::SERIES_SEPARATOR;
 use super::{Kind, Point, in_range};
 
-/// The oscillators of the clocks that follow references, in turn: how far ahead they start in milliseconds, and how much too fast
-/// they are in parts per million.
-const OSCILLATORS: [(i64, i64); 3] = [(250, 100), (-40, -300), (1_000, 20)];
+/// Most microseconds by which an oscillator can be off: a day.
+const AHEAD_US_MAX: f64 = 86_400e6;
+
+/// Numbers that replicas take in turn, written `250000:-40000`.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(try_from = "toml::Value")]
+struct Series(Vec<i64>);
+
+impl TryFrom<toml::Value> for Series {
+    type Error = String;
+
+    fn try_from(value: toml::Value) -> Result<Self, String> {
+        let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let numbers: Result<_, _> = text.split(SERIES_SEPARATOR).map(str::parse).collect();
+        numbers.map(Self).map_err(|_| format!("{text:?} is not a series of whole numbers such as 100:-300"))
+    }
+}
+
+impl Series {
+    fn check(&self, key: &str, max: f64) -> Result<(), String> {
+        self.0.iter().try_for_each(|number| in_range(key, *number as f64, (-max, max)))
+    }
+
+    fn in_turn(&self) -> impl Iterator<Item = i64> {
+        self.0.iter().copied().cycle()
+    }
+}
 
 /// The table `[cell.clock]` of a plan.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -20,6 +45,14 @@ pub struct ClockSetup {
     false_references: u32,
     /// How far the first false reference is ahead, in microseconds. The second one is behind by twice that, and so on.
     false_by_us: u32,
+    /// How far each of the first references is ahead, in microseconds, in place of the two options above.
+    references_ahead_us: Option<Series>,
+    /// How far the oscillators of the clocks that follow references are ahead at the start, in microseconds.
+    ahead_us: Series,
+    /// How much too fast these oscillators are, in parts per million.
+    fast_ppm: Series,
+    /// The most that the protocol assumes for that.
+    frequency_error_ppm_max: u32,
     /// Time between two requests to a reference.
     pub poll_interval_ms: u64,
     /// Delay of every datagram.
@@ -40,6 +73,10 @@ impl Default for ClockSetup {
             references: 1,
             false_references: 0,
             false_by_us: 50_000,
+            references_ahead_us: None,
+            ahead_us: Series(vec![250_000, -40_000, 1_000_000]),
+            fast_ppm: Series(vec![100, -300, 20]),
+            frequency_error_ppm_max: qlab_clocks::sync::Config::default().frequency_error_ppm_max,
             poll_interval_ms: 100,
             delay_ms: 0,
             jitter_ms: 0,
@@ -56,6 +93,7 @@ impl ClockSetup {
         toml::Table::from_iter([
             ("references".to_owned(), i64::from(self.references).into()),
             ("poll_interval_ms".to_owned(), self.poll_interval_ms.cast_signed().into()),
+            ("frequency_error_ppm_max".to_owned(), i64::from(self.frequency_error_ppm_max).into()),
         ])
     }
 
@@ -63,6 +101,17 @@ impl ClockSetup {
     pub(super) fn check(&self, point: &Point) -> Result<(), String> {
         in_range("references", self.references.into(), (1.0, f64::from(point.replicas) - 1.0))?;
         in_range("false_references", self.false_references.into(), (0.0, self.references.into()))?;
+        if let Some(series) = &self.references_ahead_us {
+            in_range(
+                "the length of references_ahead_us",
+                series.0.len() as f64,
+                (1.0, self.references.into()),
+            )?;
+            series.check("references_ahead_us", AHEAD_US_MAX)?;
+        }
+        self.ahead_us.check("ahead_us", AHEAD_US_MAX)?;
+        // A worse oscillator voids every bound.
+        self.fast_ppm.check("fast_ppm", self.frequency_error_ppm_max.into())?;
         in_range("loss_percent", self.loss_percent.into(), (0.0, 90.0))?;
         in_range("busy_threads", self.busy_threads.into(), (0.0, 64.0))
     }
@@ -85,18 +134,21 @@ impl ClockSetup {
         let off_by_ns = i64::from(self.false_by_us) * 1_000;
         let reference = |number: u32| Oscillator {
             ahead_ns: match number {
+                _ if let Some(Series(ahead_us)) = &self.references_ahead_us => {
+                    ahead_us.get(number as usize).map_or(0, |ahead_us| ahead_us * 1_000)
+                }
                 _ if number >= self.false_references => 0,
                 even if even % 2 == 0 => off_by_ns * i64::from(number + 1),
                 _ => -off_by_ns * i64::from(number + 1),
             },
             ..Oscillator::default()
         };
-        let follower = |(number, (ahead_ms, fast_ppm))| Oscillator {
-            ahead_ns: ahead_ms * 1_000_000,
+        let follower = |(number, (ahead_us, fast_ppm))| Oscillator {
+            ahead_ns: ahead_us * 1_000,
             fast_ppb: fast_ppm * 1_000,
             since_ns: now_ns(number),
         };
-        let followers = (self.references..replicas).zip(OSCILLATORS.into_iter().cycle());
+        let followers = (self.references..replicas).zip(self.ahead_us.in_turn().zip(self.fast_ppm.in_turn()));
         (0..self.references).map(reference).chain(followers.map(follower)).collect()
     }
 }

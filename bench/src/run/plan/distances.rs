@@ -6,11 +6,18 @@
 //! paris = { berlin = 20, madrid = 25 }
 //! berlin = { madrid = 40 }
 //! ```
+//!
+//! A square matrix is accepted if it is symmetric and has zeros from each site to itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use qlab_input::text;
 use serde::{Deserialize, Serialize};
+use toml::de::{DeTable, DeValue};
+
+use super::scalar::plain_name;
+use super::{is_path, read_file};
 
 /// The matrices inside the program, by name.
 const EMBEDDED: [(&str, &str); 3] = [
@@ -20,6 +27,8 @@ const EMBEDDED: [(&str, &str); 3] = [
 ];
 /// The longest round-trip time between two sites, in milliseconds.
 const ROUND_TRIP_MS_MAX: f64 = 1000.0;
+const FORM: &str =
+    "a matrix is a TOML file with a line for each site, such as paris = { berlin = 20, madrid = 25 }";
 
 /// The round-trip times between all sites of a matrix.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -33,54 +42,70 @@ impl Distances {
     /// The matrix of a cell that names none.
     pub const DEFAULT: &str = EMBEDDED[0].0;
 
-    /// Reads a matrix by name, or from a path: a text that contains a `/` or ends in `.toml`.
-    pub fn read(name_or_path: &str) -> Result<Self, String> {
-        if name_or_path.contains('/') || name_or_path.ends_with(".toml") {
-            let text = std::fs::read_to_string(name_or_path);
-            let text = text.map_err(|reason| format!("{name_or_path}: {reason}"))?;
-            return Self::parse(&text).map_err(|reason| format!("{name_or_path}: {reason}"));
-        }
-        let known = EMBEDDED.iter().find(|(name, _)| *name == name_or_path);
-        let (_, text) = known.ok_or_else(|| {
-            let names = EMBEDDED.map(|(name, _)| name).join(", ");
-            format!(
-                "unknown distances {name_or_path:?}; choose one of {names}, or give the path of a .toml file"
-            )
-        })?;
-        Self::parse(text)
+    /// The name of a matrix inside the program, however it was typed.
+    pub(super) fn name(text: &str) -> Option<&'static str> {
+        qlab_input::name(text, EMBEDDED.map(|(name, _)| name), |name| *name)
     }
 
-    fn parse(text: &str) -> Result<Self, String> {
-        let file: BTreeMap<String, BTreeMap<String, f64>> =
-            toml::from_str(text).map_err(|error| error.to_string())?;
-        let mut distances = Self { sites: BTreeSet::new(), round_trips: BTreeMap::new() };
-        for (site, others) in &file {
-            for (other, ms) in others {
-                distances.add(site, other, *ms)?;
+    /// Reads a matrix by name, or from a file.
+    pub fn read(name_or_path: &str) -> Result<Self, String> {
+        match EMBEDDED.iter().find(|(name, _)| *name == name_or_path) {
+            Some((name, text)) => Self::parse(name, text),
+            None if is_path(name_or_path) => Self::parse(name_or_path, &read_file(name_or_path)?),
+            None => {
+                let names = EMBEDDED.map(|(name, _)| name).join(", ");
+                Err(format!(
+                    "unknown distances {name_or_path:?}; choose one of {names}, or give the path of a .toml file"
+                ))
             }
         }
-        distances.check_complete()?;
+    }
+
+    fn parse(file: &str, text: &str) -> Result<Self, String> {
+        let at = |start: usize, reason: &str| format!("{file}:{}: {reason}", text::line_at(text, start));
+        let tree = DeTable::parse(text).map_err(|error| {
+            at(error.span().map_or(0, |span| span.start), &format!("{}; {FORM}", error.message()))
+        })?;
+        let mut distances = Self { sites: BTreeSet::new(), round_trips: BTreeMap::new() };
+        for (site, others) in tree.get_ref() {
+            for (other, time) in others.get_ref().as_table().ok_or_else(|| at(site.span().start, FORM))? {
+                let (site, other) = (plain_name(site.get_ref()), plain_name(other.get_ref()));
+                let added = milliseconds(time.get_ref()).and_then(|ms| distances.add(&site, &other, ms));
+                added.map_err(|reason| at(time.span().start, &format!("{site} to {other}: {reason}")))?;
+            }
+        }
+        if distances.sites.is_empty() {
+            return Err(format!("{file}: it names no site; {FORM}"));
+        }
+        distances.check_complete().map_err(|reason| format!("{file}: {reason}"))?;
         Ok(distances)
     }
 
     fn add(&mut self, site: &str, other: &str, ms: f64) -> Result<(), String> {
-        let bad = |why: &str| Err(format!("{site} to {other}: {why}"));
         if !(0.0..=ROUND_TRIP_MS_MAX).contains(&ms) {
-            return bad(&format!("the time must be 0 to {ROUND_TRIP_MS_MAX} ms, not {ms}"));
+            return Err(format!("the time must be 0 to {ROUND_TRIP_MS_MAX} ms, not {ms}"));
         }
         for site in [site, other] {
             // Names of sites are part of the names of cells.
-            let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-            if site.is_empty() || !site.chars().all(allowed) {
-                return bad("names of sites may contain lower-case letters, digits and dashes only");
+            if site.is_empty() || !site.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
+                return Err("names of sites may contain the letters a to z, digits and dashes only".into());
             }
             self.sites.insert(site.to_owned());
         }
         let round_trip = Duration::from_secs_f64(ms / 1000.0);
-        if site == other || self.round_trips.insert(pair(site, other), round_trip).is_some() {
-            return bad("write one time for each pair of different sites");
+        if site == other {
+            return if round_trip.is_zero() {
+                Ok(())
+            } else {
+                Err("the time within a site must be 0".into())
+            };
         }
-        Ok(())
+        match self.round_trips.insert(pair(site, other), round_trip) {
+            Some(back) if back != round_trip => {
+                Err(format!("it is {round_trip:?}, but {back:?} the other way: a round trip takes one time"))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn check_complete(&self) -> Result<(), String> {
@@ -109,6 +134,20 @@ impl Distances {
     }
 }
 
+/// A number of milliseconds, or a time with its unit.
+fn milliseconds(time: &DeValue<'_>) -> Result<f64, String> {
+    let number = |text: &str| text.parse().map_err(|_| format!("{text} is not a decimal number"));
+    match time {
+        DeValue::Integer(ms) if ms.radix() == 10 => number(ms.as_str()),
+        DeValue::Float(ms) => number(ms.as_str()),
+        DeValue::String(text) if text.ends_with(char::is_alphabetic) => {
+            Ok(qlab_input::duration(text)?.as_nanos() as f64 / 1e6)
+        }
+        DeValue::String(text) => Ok(qlab_input::number(text)?),
+        _ => Err("expected a number of milliseconds".into()),
+    }
+}
+
 /// The names of two sites in alphabetical order. Names contain no space.
 fn pair(site: &str, other: &str) -> String {
     format!("{} {}", site.min(other), site.max(other))
@@ -134,17 +173,25 @@ mod tests {
     }
 
     #[test]
+    fn a_symmetric_square_is_the_same_matrix_as_its_half() {
+        let half = Distances::parse("half", "new-york = { oslo = 90.5 }").unwrap();
+        let square = "New_York = { New_York = 0, Oslo = 90.5 }\nOslo = { New_York = \"90.5 ms\", Oslo = 0 }";
+        assert_eq!(Distances::parse("square", square), Ok(half));
+    }
+
+    #[test]
     fn errors_in_a_matrix_name_the_sites() {
         for (text, reason) in [
             ("a = { b = 1, c = 2 }", "the time from b to c is missing"),
-            ("a = { b = 1 }\nb = { a = 2 }", "b to a: write one time for each pair"),
-            ("a = { a = 1 }", "a to a: write one time for each pair"),
+            ("a = { b = 1 }\nb = { a = 2 }", "m.toml:2: b to a: it is 2ms, but 1ms the other way"),
+            ("a = { a = 1 }", "a to a: the time within a site must be 0"),
             ("a = { b = -1 }", "a to b: the time must be 0 to 1000 ms, not -1"),
             ("a = { b = nan }", "a to b: the time must be 0 to 1000 ms"),
             ("a = { \"b+c\" = 1 }", "names of sites may contain"),
-            ("a = 1", "invalid type"),
+            ("a = 1", "m.toml:1: a matrix is a TOML file"),
+            (",a,b\na,0,1\nb,1,0", "a matrix is a TOML file"),
         ] {
-            let error = Distances::parse(text).expect_err(text);
+            let error = Distances::parse("m.toml", text).expect_err(text);
             assert!(error.contains(reason), "{text}: {error}");
         }
     }

@@ -4,25 +4,26 @@ mod reader;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io,
     time::Duration,
 };
 
 use qlab_report::manifest::FLAGS;
 
 use self::reader::Reader;
-use super::{Plan, Point, Scalar, Subject, System, duration::parse_duration, option_value};
+use super::point::option_table;
+use super::{Plan, Point, Scalar, Subject, System, TIME_MAX};
+use crate::earlier;
 
 /// Highest number of rounds of a plan.
 const ROUNDS_MAX: i64 = 100;
-/// The longest warm-up and the longest measurement.
-const TIME_MAX: Duration = Duration::from_secs(3600);
 /// Default duration of a measurement; longer where faults last longer.
 const MEASURE_DEFAULT: Duration = Duration::from_secs(5);
 /// The shortest measurement.
 const MEASURE_MIN: Duration = Duration::from_millis(100);
 /// Highest number of points of a plan after expansion.
 const POINTS_MAX: usize = 1000;
+/// Stands for the file of a plan that flags describe.
+const COMMAND_LINE: &str = "command line";
 /// The keys of a plan.
 const PLAN_KEYS: [&str; 8] =
     ["name", "description", "rounds", "warmup", "measure", "seed", "shuffle", "cell"];
@@ -38,14 +39,9 @@ pub enum PlanError {
         /// The existing names.
         known: String,
     },
-    /// The file cannot be read.
-    #[error("{path}: {reason}")]
-    Io {
-        /// The file.
-        path: String,
-        /// The error of the operating system.
-        reason: io::Error,
-    },
+    /// The file cannot be read: its name, and why.
+    #[error("{0}")]
+    File(String),
     /// Something in the plan is wrong.
     #[error("{place}: {reason}")]
     Invalid {
@@ -64,6 +60,7 @@ pub struct Draft {
     source: Option<String>,
     header: BTreeMap<&'static str, Setting>,
     cells: Vec<DraftCell>,
+    notes: Vec<String>,
 }
 
 /// A cell before it is expanded.
@@ -77,17 +74,25 @@ struct DraftCell {
 
 /// One or several values and where they were written.
 #[derive(Clone, Debug)]
-struct Setting {
-    values: Vec<Scalar>,
+pub(crate) struct Setting {
+    pub(crate) values: Vec<Scalar>,
     /// `FILE:LINE`, or the flag.
-    place: String,
+    pub(crate) place: String,
 }
 
 impl Setting {
     /// Says what is wrong with a value. A flag already names its parameter.
-    fn invalid(&self, key: &str, reason: &str) -> PlanError {
-        let parameter = if self.place.starts_with("--") { String::new() } else { format!("{key}: ") };
+    pub(crate) fn invalid(&self, key: &str, reason: &str) -> PlanError {
+        let is_named = self.place.starts_with("--") && !key.contains('.');
+        let parameter = if is_named { String::new() } else { format!("{key}: ") };
         invalid(self.place.clone(), &format!("{parameter}{reason}"))
+    }
+
+    /// Gives its values the form that results have.
+    fn normalise(&mut self, key: &str) -> Result<(), PlanError> {
+        let values: Result<_, _> = self.values.iter().map(|value| Point::normal(key, value)).collect();
+        self.values = values.map_err(|reason| self.invalid(key, &reason))?;
+        Ok(())
     }
 
     /// Refuses values that are written alike: they would name the same cell twice.
@@ -107,20 +112,54 @@ impl Draft {
     /// A plan of one cell without any parameter, for the command line to fill.
     pub fn one_cell() -> Self {
         let text = format!("name = \"{FLAGS}\"\n[[cell]]\nname = \"cell\"\n");
-        let mut draft = Self::parse("command line", &text).expect("the text is a valid plan");
+        let mut draft = Self::parse(COMMAND_LINE, &text).expect("the text is a valid plan");
         draft.source = None;
         draft
     }
 
+    /// Adds a remark on how the plan was read.
+    pub fn note(&mut self, note: String) {
+        if !self.notes.contains(&note) {
+            self.notes.push(note);
+        }
+    }
+
     /// Sets a parameter of every cell, or one of the plan itself, to the values of a flag.
     pub fn set(&mut self, key: &'static str, values: Vec<Scalar>) {
+        self.put(key, Setting { values, place: flag(key) });
+    }
+
+    /// Sets a parameter to values that the user has not typed.
+    pub fn assume(&mut self, key: &'static str, values: Vec<Scalar>) {
+        self.put(key, Setting { values, place: self.file.clone() });
+    }
+
+    /// Sets a parameter to the values of a flag that takes lists, and may be given several times.
+    pub fn set_lists(&mut self, key: &'static str, lists: &[String]) -> Result<(), PlanError> {
+        let values: Result<Vec<_>, _> = lists.iter().map(|list| self.list(&flag(key), list)).collect();
+        self.set(key, values?.concat());
+        Ok(())
+    }
+
+    fn list(&mut self, flag: &str, text: &str) -> Result<Vec<Scalar>, PlanError> {
+        let values =
+            qlab_input::list(text).map_err(|reason| invalid(flag.to_owned(), &reason.to_string()))?;
+        if let Some(number) = qlab_input::grouped_number(text) {
+            self.note(format!("{flag}: {text} is read as a list; for one number, write {number}"));
+        }
+        Ok(values.into_iter().map(|value| Scalar::Text(value.to_owned())).collect())
+    }
+
+    fn put(&mut self, key: &'static str, given: Setting) {
         self.source = None;
-        let given = Setting { values, place: format!("--{}", key.replace('_', "-")) };
         if PLAN_KEYS.contains(&key) {
             self.header.insert(key, given);
             return;
         }
         for cell in &mut self.cells {
+            if key == "load" && !given.values.iter().any(|load| load.to_string().contains('%')) {
+                cell.parameters.remove("percent_of");
+            }
             cell.parameters.insert(key.to_owned(), given.clone());
         }
     }
@@ -155,14 +194,14 @@ impl Draft {
     /// Sets an option of a protocol, written `raft.batching=true,false`, in every cell that measures it.
     pub fn set_option(&mut self, text: &str) -> Result<(), PlanError> {
         let place = "--option".to_owned();
-        let parts =
-            text.split_once('=').and_then(|(key, values)| Some((key, key.split_once('.')?.0, values)));
-        let Some((key, system, values)) = parts else {
+        let parts = text.split_once('=').and_then(|(key, values)| Some((key.split_once('.')?, values)));
+        let Some(((system, name), values)) = parts else {
             let reason = format!("{text:?} is no option: write one like raft.batching=true,false");
             return Err(invalid(place, &reason));
         };
-        system.parse::<System>().map_err(|reason| invalid(place.clone(), &reason))?;
-        let given = Setting { values: values.split(',').map(Scalar::read).collect(), place };
+        let system = system.parse::<System>().map_err(|reason| invalid(place.clone(), &reason))?.name();
+        let key = option_key(system, name);
+        let given = Setting { values: self.list(&place, values)?, place };
         let mut measuring: Vec<_> =
             self.cells.iter_mut().filter(|cell| cell.systems().iter().any(|name| name == system)).collect();
         if measuring.is_empty() {
@@ -170,18 +209,40 @@ impl Draft {
             return Err(invalid(given.place, &reason));
         }
         for cell in &mut measuring {
-            cell.parameters.insert(key.to_owned(), given.clone());
+            cell.parameters.insert(key.clone(), given.clone());
         }
         self.source = None;
         Ok(())
     }
 
-    /// Checks and expands the plan.
+    /// Checks and expands the plan. An error has the notes so far, because one of them may explain it.
     pub fn finish(self) -> Result<Plan, PlanError> {
+        let notes: String = self.notes.iter().map(|note| format!("\n{note}")).collect();
+        self.checked().map_err(|error| match error {
+            PlanError::Invalid { place, reason } => invalid(place, &(reason + &notes)),
+            other => other,
+        })
+    }
+
+    fn checked(mut self) -> Result<Plan, PlanError> {
+        for (key, given) in self.cells.iter_mut().flat_map(|cell| &mut cell.parameters) {
+            given.normalise(key)?;
+        }
+        for (key, given) in
+            self.header.iter_mut().filter(|(key, _)| ["rounds", "seed", "shuffle"].contains(key))
+        {
+            given.normalise(key)?;
+        }
+        let keys = self.cells.iter().flat_map(|cell| cell.parameters.keys());
+        let renamed: BTreeSet<String> = keys.filter_map(|key| earlier::note_on_option(key)).collect();
+        self.notes.extend(renamed);
         let mut points = Vec::new();
+        // The cell of each point.
+        let mut cells = Vec::new();
         for cell in &self.cells {
             cell.check_parameters()?;
             cell.expand(&self.file, &mut points)?;
+            cells.resize(points.len(), cell);
         }
         let file = || self.file.clone();
         if points.is_empty() {
@@ -190,7 +251,10 @@ impl Draft {
         let time = |key, fallback, min| self.header(key, fallback, |value| duration(value, min));
         let faults_need = points.iter().map(|point| point.faults.window()).max().unwrap_or_default();
         let measure = time("measure", MEASURE_DEFAULT.max(faults_need), MEASURE_MIN)?;
-        self.check_faults(&points, measure)?;
+        for (point, cell) in points.iter().zip(cells) {
+            let checked = point.faults.check_window(measure).and_then(|()| check_reference(point, &points));
+            checked.map_err(|reason| cell.invalid(&self.file, &reason))?;
+        }
         Ok(Plan {
             name: self.header("name", String::new(), plan_name)?,
             description: self.header("description", String::new(), Scalar::word)?,
@@ -201,6 +265,7 @@ impl Draft {
             shuffle: self.header("shuffle", true, Scalar::boolean)?,
             points,
             source: self.source.clone().unwrap_or_else(|| self.to_toml()),
+            notes: self.notes,
         })
     }
 
@@ -217,14 +282,6 @@ impl Draft {
             None => Ok(fallback),
             Some(given) => read(&given.values[0]).map_err(|reason| given.invalid(key, &reason)),
         }
-    }
-
-    /// Checks that every fault ends within the measured window.
-    fn check_faults(&self, points: &[Point], measure: Duration) -> Result<(), PlanError> {
-        points.iter().try_for_each(|point| {
-            let checked = point.faults.check_window(measure);
-            checked.map_err(|reason| invalid(self.file.clone(), &format!("cell {:?}: {reason}", point.cell)))
-        })
     }
 
     /// The plan as TOML, after changes.
@@ -260,9 +317,11 @@ impl DraftCell {
                 }
                 continue;
             };
+            if let Some(other) = self.parameters.keys().find(|other| earlier::is_renamed(key, other)) {
+                return Err(given.invalid(key, &format!("{other} is the same option: remove one")));
+            }
             for value in &given.values {
-                let switch = (switch.to_owned(), option_value(&value.to_string()));
-                Subject::of(system, toml::Table::from_iter([switch]))
+                Subject::of(system, option_table(system, [(switch, &value.to_string()[..])]))
                     .map_err(|reason| invalid(given.place.clone(), &reason))?;
             }
         }
@@ -270,22 +329,37 @@ impl DraftCell {
     }
 
     fn systems(&self) -> Vec<String> {
-        let system = |given: &Setting| given.values.iter().map(Scalar::to_string).collect();
-        self.parameters.get("system").map_or_else(|| vec![System::DEFAULT.name().to_owned()], system)
+        let name = |value| Point::normal("system", value).as_ref().unwrap_or(value).to_string();
+        match self.parameters.get("system") {
+            Some(given) => given.values.iter().map(name).collect(),
+            None => vec![System::DEFAULT.name().to_owned()],
+        }
+    }
+
+    /// Says that parameters do not fit together. The error names the cell's line, and the flags that have changed the cell.
+    fn invalid(&self, file: &str, reason: &str) -> PlanError {
+        let places = self.parameters.values().map(|given| &given.place[..]);
+        let flags: BTreeSet<&str> = places.filter(|place| place.starts_with("--")).collect();
+        let flags = Vec::from_iter(flags).join(", ");
+        let reason =
+            if file == COMMAND_LINE { reason.to_owned() } else { format!("cell {:?}: {reason}", self.name) };
+        match &flags[..] {
+            "" => invalid(format!("{file}:{}", self.line), &reason),
+            _ if file == COMMAND_LINE => invalid(flags, &reason),
+            _ => invalid(format!("{file}:{} with {flags}", self.line), &reason),
+        }
     }
 
     /// Adds the cross product of all lists to `points`. The name of each point contains the values that vary, except the system.
     fn expand(&self, file: &str, points: &mut Vec<Point>) -> Result<(), PlanError> {
-        let place = || format!("{file}:{}", self.line);
         // Counted before any point is made, because the product can be huge.
         let lists = self.parameters.values().map(|given| given.values.len());
         let count = lists.fold(1, usize::saturating_mul);
         if points.len().saturating_add(count) > POINTS_MAX {
             let reason = format!(
-                "the lists of the cell {:?} multiply to {count} points; a plan has at most {POINTS_MAX}: shorten the lists",
-                self.name
+                "the lists multiply to {count} points; a plan has at most {POINTS_MAX}: shorten the lists"
             );
-            return Err(invalid(place(), &reason));
+            return Err(self.invalid(file, &reason));
         }
         let mut expanded = vec![Point::new(self.name.clone())];
         for (key, given) in &self.parameters {
@@ -307,13 +381,34 @@ impl DraftCell {
         }
         for point in &mut expanded {
             point.choose_defaults(|key| self.parameters.contains_key(key), &self.systems());
-            point
-                .complete()
-                .map_err(|reason| invalid(place(), &format!("cell {:?}: {reason}", self.name)))?;
+            point.complete().map_err(|reason| self.invalid(file, &reason))?;
         }
         points.append(&mut expanded);
         Ok(())
     }
+}
+
+/// The flag that sets a key.
+fn flag(key: &str) -> String {
+    if key == "rounds" { "--repeats".to_owned() } else { format!("--{}", key.replace('_', "-")) }
+}
+
+/// The key of an option of a system, however its name was typed.
+fn option_key(system: &str, name: &str) -> String {
+    format!("{system}.{}", name.trim().to_lowercase().replace('-', "_"))
+}
+
+/// Checks that a load in percent refers to a cell with one load of its own.
+fn check_reference(point: &Point, points: &[Point]) -> Result<(), String> {
+    let Some(name) = &point.percent_of else { return Ok(()) };
+    let is_reference =
+        |other: &Point| other.cell == *name && other.percent_of.is_none() && other.objective.is_none();
+    if points.iter().any(is_reference) {
+        return Ok(());
+    }
+    Err(format!(
+        "percent_of: {name:?} is not a cell that has a fixed load and no list but that of its systems"
+    ))
 }
 
 fn invalid(place: String, reason: &str) -> PlanError {
@@ -331,12 +426,11 @@ fn plan_name(value: &Scalar) -> Result<String, String> {
 }
 
 fn duration(value: &Scalar, min: Duration) -> Result<Duration, String> {
-    let text: String = value.word()?;
-    parse_duration(&text).filter(|time| *time >= min && *time <= TIME_MAX).ok_or_else(|| {
-        format!(
-            "invalid time {text:?}: write a whole number and ms, s or m, such as \"2s\", from {min:?} to {TIME_MAX:?}"
-        )
-    })
+    let text = value.to_string();
+    match qlab_input::duration(&text)? {
+        time if (min..=TIME_MAX).contains(&time) => Ok(time),
+        _ => Err(format!("{text:?} is not a time from {} to 1h", qlab_input::written_duration(min))),
+    }
 }
 
 #[cfg(test)]
@@ -368,6 +462,26 @@ mod tests {
     }
 
     #[test]
+    fn the_spelling_of_values_changes_neither_the_points_nor_their_names() {
+        let plain = "system = \"multi-paxos\"\nkeys = [2000, 3000]\nvalue_bytes = 2048\nread_fraction = 0.25\n\
+                     load = [\"open:1500/constant\", \"closed:8\"]\nsites = \"virginia+sao-paulo\"\ndurability = \"memory\"\n\
+                     multi-paxos = { batching = false, heartbeat_interval_ms = 20, snapshot_log_bytes = 1048576 }";
+        let typed = "system = \"Multi_Paxos\"\nkeys = [2e3, \"3k\"]\nvalue_bytes = \"2 KiB\"\nread_fraction = \"25 %\"\n\
+                     load = [\"Open: 1.5k/s/Constant\", \"closed: 8\"]\nsites = \"Virginia, Sao Paulo\"\ndurability = \"Memory\"\n\
+                     MultiPaxos = { batching = \"off\", heartbeat-interval-ms = \"0.02s\", snapshot_log_bytes = \"1MiB\" }";
+        assert_eq!(plan(typed).unwrap().points, plan(plain).unwrap().points);
+    }
+
+    #[test]
+    fn a_load_in_percent_is_measured_after_the_cell_that_it_refers_to() {
+        let relative = "load = \"open:10%\"\npercent_of = \"b\"";
+        let plan = plan(&format!("{relative}\n[[cell]]\nname = \"b\"")).unwrap();
+        assert_eq!(plan.schedule().iter().map(|slot| slot.point).collect::<Vec<_>>(), [1, 0]);
+        assert!(error(relative).starts_with("plans/x.toml:3: cell \"a\": percent_of: \"b\" is not a cell"));
+        assert!(error("load = \"open:10%\"").contains("need each other"));
+    }
+
+    #[test]
     fn a_switch_applies_only_to_its_own_system() {
         let plan =
             plan("system = [\"unreplicated\", \"raft\"]\n[cell.raft]\nreads = [\"lease\", \"read-index\"]")
@@ -382,7 +496,7 @@ mod tests {
         assert_eq!(
             error("replcas = 3"),
             "plans/x.toml:5: unknown key \"replcas\"; valid keys: name, system, replicas, durability, value_bytes, \
-             read_fraction, keys, key_distribution, load, connections, pack, spin_us, generators, faults, expected, machine, lease_ms, \
+             read_fraction, keys, key_distribution, load, percent_of, connections, pack, spin_us, generators, faults, expected, machine, lease_ms, \
              holder_dies_every, sites, client_site, distances, "
                 .to_owned()
                 + &System::names().join(", ")
@@ -400,16 +514,23 @@ mod tests {
             ("system = \"rafft\"", "system: unknown system \"rafft\"; choose one of unreplicated, raft"),
             ("replicas = 0", "replicas: 0 is not a whole number from 1 to 63"),
             ("replicas = 64", "replicas: 64 is not a whole number from 1 to 63"),
-            ("replicas = \"3\"", "replicas: 3 is not a whole number from 1 to 63"),
+            ("replicas = \"three\"", "replicas: three is not a whole number from 1 to 63"),
+            ("raft.heartbeat_interval_ms = \"1M\"", "raft.heartbeat_interval_ms: \"1M\" is ambiguous"),
+            ("keys = 10.000", "keys: \"10.000\" is ambiguous"),
+            ("keys = [1000, \"1k\"]", "keys: 1000 is listed twice"),
+            (
+                "raft.heartbeat_interval_ms = \"1.5ms\"",
+                "raft.heartbeat_interval_ms: \"1.5ms\" is not a multiple of 1ms",
+            ),
             ("value_bytes = 7", "value_bytes: 7 is not a whole number from 8 to 131072"),
             ("read_fraction = 1.5", "read_fraction: 1.5 is not a number from 0 to 1"),
-            ("read_fraction = nan", "read_fraction: NaN is not a number from 0 to 1"),
+            ("read_fraction = nan", "read_fraction: nan is not a number from 0 to 1"),
             (
                 "durability = \"fsync\"",
                 "durability: unknown durability \"fsync\"; choose one of fdatasync, buffered, memory",
             ),
             ("key_distribution = \"zipf\"", "key_distribution: invalid key distribution \"zipf\""),
-            ("load = \"closed\"", "load: load `closed` is not one of"),
+            ("load = \"closed\"", "load: load `closed`: unknown form"),
             ("keys = []", "the list is empty"),
             ("keys = [1, 1]", "keys: 1 is listed twice"),
             ("read_fraction = [0, 0.0]", "read_fraction: 0 is listed twice"),
@@ -422,6 +543,10 @@ mod tests {
 
     #[test]
     fn contradictory_parameters_are_refused() {
+        assert!(
+            error("system = \"abd\"\nabd = { commands_max = 1, limits.commands_max = 2 }")
+                .contains("the same option")
+        );
         assert!(error("[[cell]]\nname = \"a\"").contains("two cells have the name \"a\""));
         assert!(
             error("system = \"unreplicated\"\n[cell.raft]\nreads = \"lease\"")
@@ -460,7 +585,7 @@ mod tests {
         assert!(error("name = \"../x\"\n[[cell]]\nname = \"a\"\n").contains("invalid name"));
         assert!(
             error("name = \"x\"\nmeasure = \"5\"\n[[cell]]\nname = \"a\"\n")
-                .contains("x:2: measure: invalid time \"5\"")
+                .contains("x:2: measure: \"5\" needs a unit")
         );
         assert!(error("name = \"x\"\nmeasure = \"99ms\"\n[[cell]]\nname = \"a\"\n").contains("100ms"));
         assert!(error("name = x\n").starts_with("x:1: "));

@@ -3,9 +3,10 @@
 
 use std::{fmt, str::FromStr, time::Duration};
 
+use qlab_input::written_duration as written;
 use qlab_report::{OVERLOAD_KIND, TRANSFER_LEADER};
 
-use super::duration::{parse_duration, written};
+use super::TIME_MAX;
 use crate::replica::byzantine::Behaviour;
 
 /// Default duration of a fault.
@@ -146,11 +147,10 @@ impl FromStr for Fault {
     fn from_str(text: &str) -> Result<Self, String> {
         let bad = |why: String| format!("{text:?}: {why}");
         let time = |time: &str, what: &str| {
-            let read = parse_duration(time);
-            read.ok_or_else(|| bad(format!("invalid {what} {time:?}: write 500ms, 2s or 1m")))
+            qlab_input::duration(time).map_err(|reason| bad(format!("invalid {what} {reason}")))
         };
         let (name, when) = text.split_once('@').unwrap_or((text, ""));
-        let kind = Kind::NAMES.iter().find(|(known, _)| *known == name).map(|(_, kind)| *kind);
+        let kind = qlab_input::name(name, Kind::NAMES, |(name, _)| *name).map(|(_, kind)| kind);
         let kind = kind.ok_or_else(|| {
             let names = Kind::NAMES.map(|(name, _)| name).join(", ");
             bad(format!("unknown fault {name:?}; choose one of {names}"))
@@ -161,6 +161,9 @@ impl FromStr for Fault {
         };
         if duration < DURATION_MIN {
             return Err(bad(format!("the duration must be at least {DURATION_MIN:?}")));
+        }
+        if start + duration > TIME_MAX {
+            return Err(bad("it must end within 1h, the longest measurement".to_owned()));
         }
         Ok(Self { kind, start, duration })
     }
@@ -231,7 +234,7 @@ impl Schedule {
 
     /// The default length of the measured window: enough to show the effects of all faults.
     pub fn window(&self) -> Duration {
-        self.faults.last().map_or(Duration::ZERO, |last| last.end() + RECOVERY_TIME)
+        self.faults.last().map_or(Duration::ZERO, |last| TIME_MAX.min(last.end() + RECOVERY_TIME))
     }
 
     /// Checks that every fault is over when a window of this length ends.
@@ -342,7 +345,8 @@ mod tests {
         assert!(refusal("").starts_with("fault 1 of 1: \"\": unknown fault \"\""));
         assert!(refusal("loss@1s,").starts_with("fault 2 of 2: "));
         for (text, reason) in [
-            ("loss", "\"loss\": invalid start time \"\": write 500ms, 2s or 1m"),
+            ("loss", "\"loss\": invalid start time \"\" is not a time such as 500ms"),
+            ("loss@59m/61s", "it must end within 1h"),
             ("loss@", "invalid start time \"\""),
             ("loss@2", "invalid start time \"2\""),
             ("loss@2s/", "invalid duration \"\""),

@@ -2,8 +2,11 @@
 
 use std::{fmt, str::FromStr};
 
-use qlab_loadgen::arrivals::Load as Offered;
+use qlab_loadgen::arrivals::{Load as Offered, Spacing};
 use qlab_report::capacity::Objective;
+
+/// Highest share of another cell's throughput that can be offered, in percent.
+const PERCENT_MAX: f64 = 200.0;
 
 /// How requests arrive.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -12,9 +15,23 @@ pub enum Load {
     Offered(Offered),
     /// Open loops at several rates, until the highest one that keeps this objective is found: `capacity:p99=10ms`.
     Capacity(Objective),
+    /// An open loop at a share of the lowest throughput in the cell that `percent_of` names, in the same round: `open:10%`.
+    Relative {
+        /// The share, in percent.
+        percent: f64,
+        /// The gaps between arrivals.
+        spacing: Spacing,
+    },
 }
 
 impl Load {
+    /// The load to offer if the cell of `percent_of` had this throughput; at least one operation per second.
+    #[must_use]
+    pub fn relative_to(self, throughput_per_s: f64) -> Self {
+        let Self::Relative { percent, spacing } = self else { return self };
+        Self::Offered(Offered::Open { rate_per_s: (throughput_per_s * percent / 100.0).max(1.0), spacing })
+    }
+
     /// Operations per second of an open loop.
     pub fn rate_per_s(self) -> Option<f64> {
         match self {
@@ -28,9 +45,15 @@ impl FromStr for Load {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match text.strip_prefix("capacity:") {
-            Some(objective) => objective.parse().map(Self::Capacity),
-            None => text.parse().map(Self::Offered).map_err(|error| {
+        let (kind, rest) = text.split_once(':').unwrap_or((text, ""));
+        let (rate, spacing) = Spacing::split(rest);
+        match (qlab_input::name(kind, ["open", "capacity"], |name| *name), rate.trim().strip_suffix('%')) {
+            (Some("capacity"), _) => rest.parse().map(Self::Capacity),
+            (Some("open"), Some(percent)) => match qlab_input::number(percent)? {
+                percent if percent > 0.0 && percent <= PERCENT_MAX => Ok(Self::Relative { percent, spacing }),
+                _ => Err(format!("load `{text}`: the share must be above 0 and at most {PERCENT_MAX} %")),
+            },
+            _ => text.parse().map(Self::Offered).map_err(|error| {
                 format!("{error}, or capacity:p99=TIME (the highest rate within that time)")
             }),
         }
@@ -42,6 +65,7 @@ impl fmt::Display for Load {
         match self {
             Self::Offered(load) => load.fmt(f),
             Self::Capacity(objective) => write!(f, "capacity:{objective}"),
+            Self::Relative { percent, spacing } => write!(f, "open:{percent}%{}", spacing.suffix()),
         }
     }
 }
@@ -52,7 +76,9 @@ mod tests {
 
     #[test]
     fn a_written_load_is_the_text_from_which_it_was_parsed() {
-        for text in ["closed:64", "open:20000", "open:0.5/constant", "capacity:p99=10ms"] {
+        for text in
+            ["closed:64", "open:20000", "open:0.5/constant", "capacity:p99=10ms", "open:12.5%/constant"]
+        {
             assert_eq!(text.parse::<Load>().unwrap().to_string(), text);
         }
     }
@@ -64,5 +90,7 @@ mod tests {
             reason("poisson:3").contains("closed:N") && reason("poisson:3").contains("capacity:p99=TIME")
         );
         assert!(reason("capacity:10ms").contains("such as p99=10ms"));
+        assert!(reason("open:1e-9").contains("must be 0.001 to 50000000 per second"));
+        assert!(reason("open:20.000").contains("is ambiguous"));
     }
 }

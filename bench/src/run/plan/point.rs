@@ -2,22 +2,21 @@
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
-use qlab_checker::Model;
 use qlab_loadgen::arrivals::{Load as Offered, Spacing};
 use qlab_report::capacity::{OBJECTIVE, Objective, name_at};
 use qlab_report::{Durability, OVERLOAD_KIND, Verdict};
 
 use qlab_machines::MachineKind;
 use qlab_node::control::Order;
-use qlab_node::systems::{self, About, Eventual, GossipStore, Keys, Leader, Raft, Unreplicated};
+use qlab_node::systems::{self, Eventual, Leader};
 
-use super::gossip::{STUDY_KEYS, STUDY_LOAD, UPDATE_BYTES, suits_a_study};
+use super::gossip::{STUDY_LOAD, UPDATE_BYTES, suits_a_study};
+use super::scalar::{option_value, plain_name};
 use super::{
-    ClockSetup, Fault, GossipSetup, Kind, Load, Machine, Placement, Scalar, Schedule, Sites, option_value,
+    ClockSetup, Fault, GossipSetup, Kind, Load, Machine, Placement, Scalar, Schedule, Sites, System,
 };
+use crate::earlier;
 
-/// The parameters that every system has.
-const COMMON_KEYS: [&str; 4] = ["system", "replicas", "durability", "expected"];
 /// Highest number of replicas of one system.
 const REPLICAS_MAX: i64 = 63;
 /// Stands for the system's default number of replicas until the point is complete.
@@ -66,6 +65,8 @@ pub struct Point {
     pub key_distribution: KeyDistribution,
     /// How requests arrive.
     pub load: Load,
+    /// The cell to whose throughput a load in percent refers.
+    pub percent_of: Option<String>,
     /// The objective of the search to which this load belongs; `None` if no capacity is searched.
     pub objective: Option<Objective>,
     /// Client connections.
@@ -126,103 +127,6 @@ impl Subject {
     }
 }
 
-/// A system that can be measured: one of the laboratory's, or the program `etcd`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct System(&'static About);
-
-const ETCD: About = About {
-    name: "etcd",
-    tolerates: "crashes of fewer than half",
-    replicas: 3,
-    leader: Leader::Elected,
-    quorum_round_trips: 1,
-    keys: Keys::Registers,
-    tolerates_byzantine: false,
-    no_locks: Some("it has locks of its own, which are not measured"),
-};
-
-impl System {
-    /// The program `etcd`, if it is installed.
-    pub const ETCD: Self = Self(&ETCD);
-    /// The system of a plan that names none.
-    pub const DEFAULT: Self = Self(&<Raft as systems::System>::ABOUT);
-    /// The unreplicated server, with which replication is compared.
-    pub const FLOOR: Self = Self(&<Unreplicated as systems::System>::ABOUT);
-    /// The store that gossips.
-    pub const GOSSIP: Self = Self(&<GossipStore as systems::System>::ABOUT);
-
-    /// The faults that the system with this name tolerates, in words; empty for an unknown system.
-    pub fn tolerates(name: &str) -> String {
-        name.parse().map_or_else(|_| String::new(), |Self(about)| about.tolerates.to_owned())
-    }
-
-    /// All systems.
-    pub fn all() -> impl Iterator<Item = Self> {
-        let own = systems::NAMES
-            .iter()
-            .map(|name| Self(systems::about(name).expect("every system has a description")));
-        own.chain([Self::ETCD])
-    }
-
-    /// The names of all systems.
-    pub fn names() -> Vec<&'static str> {
-        Self::all().map(Self::name).collect()
-    }
-
-    /// The name on the command line, in plans and in tables.
-    pub const fn name(self) -> &'static str {
-        self.0.name
-    }
-
-    /// The properties that distinguish it.
-    pub const fn about(self) -> &'static About {
-        self.0
-    }
-
-    /// The data type behind each key.
-    pub fn model(self) -> Model {
-        if self.writes_once() { Model::WriteOnce } else { Model::Kv }
-    }
-
-    /// Whether a key can be written only once.
-    pub fn writes_once(self) -> bool {
-        self.0.keys == Keys::WriteOnce
-    }
-
-    /// Whether writes carry the context of an earlier read, and reads return several values. Such a system is not linearizable.
-    pub fn has_contexts(self) -> bool {
-        self.0.keys == Keys::Siblings
-    }
-
-    /// Whether a parameter of a cell has a meaning for it, in a study of gossip or elsewhere.
-    pub(super) fn has(self, key: &str, is_study: bool) -> bool {
-        match self.0.keys {
-            Keys::Nothing => COMMON_KEYS.contains(&key),
-            _ => !is_study || STUDY_KEYS.contains(&key) || COMMON_KEYS.contains(&key),
-        }
-    }
-
-    /// Whether one of its replicas leads the others.
-    pub fn has_leader(self) -> bool {
-        self.0.leader != Leader::None
-    }
-}
-
-impl FromStr for System {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let known = Self::all().find(|system| system.name() == text);
-        known.ok_or_else(|| format!("unknown system {text:?}; choose one of {}", Self::names().join(", ")))
-    }
-}
-
-impl fmt::Display for System {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
 /// How keys are chosen.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum KeyDistribution {
@@ -243,9 +147,11 @@ impl FromStr for KeyDistribution {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let skew =
-            || text.strip_prefix("zipf:")?.parse().ok().filter(|skew| *skew > 0.0 && *skew <= SKEW_MAX);
-        match text {
+        let skew = || {
+            let skew = qlab_input::number(text.to_lowercase().strip_prefix("zipf:")?);
+            skew.ok().filter(|skew| *skew > 0.0 && *skew <= SKEW_MAX)
+        };
+        match &plain_name(text)[..] {
             "uniform" => Ok(Self::Uniform),
             "latest" => Ok(Self::Latest),
             "fresh" => Ok(Self::Fresh),
@@ -321,7 +227,7 @@ impl Point {
     }
 
     /// The keys of a cell besides its name and the tables of switches.
-    pub(super) const KEYS: [&'static str; 20] = [
+    pub(super) const KEYS: [&'static str; 21] = [
         "system",
         "replicas",
         "durability",
@@ -330,6 +236,7 @@ impl Point {
         "keys",
         "key_distribution",
         "load",
+        "percent_of",
         "connections",
         "pack",
         "spin_us",
@@ -356,6 +263,7 @@ impl Point {
             keys: 10_000,
             key_distribution: KeyDistribution::Uniform,
             load: Load::Offered(Offered::Closed { outstanding: 64 }),
+            percent_of: None,
             objective: None,
             connections: 16,
             pack: 1,
@@ -371,6 +279,20 @@ impl Point {
         }
     }
 
+    /// The form in which the names of cells and the results have a parameter's value, however it was typed.
+    pub(super) fn normal(key: &str, value: &Scalar) -> Result<Scalar, String> {
+        let Scalar::Text(text) = value else { return Ok(value.clone()) };
+        Ok(Scalar::Text(match key {
+            "system" => text.parse::<System>()?.to_string(),
+            "load" => text.parse::<Load>()?.to_string(),
+            "key_distribution" => text.parse::<KeyDistribution>()?.to_string(),
+            "faults" => text.split_whitespace().collect(),
+            "expected" | "percent_of" => text.clone(),
+            key if Sites::KEYS.contains(&key) => Sites::normal(key, text),
+            key => return Scalar::typed(key, text),
+        }))
+    }
+
     /// Sets one parameter; the error names the valid values.
     pub(super) fn set(&mut self, key: &str, value: &Scalar) -> Result<(), String> {
         match key {
@@ -382,6 +304,7 @@ impl Point {
             "keys" => self.keys = value.whole((1, KEYS_MAX))?,
             "key_distribution" => self.key_distribution = value.word()?,
             "load" => self.load = value.word()?,
+            "percent_of" => self.percent_of = Some(value.word()?),
             "connections" => self.connections = value.whole((1, CONNECTIONS_MAX))?,
             "pack" => self.pack = value.whole((1, PACK_MAX))?,
             "spin_us" => self.spin_us = value.whole((0, SPIN_US_MAX))?,
@@ -452,7 +375,7 @@ impl Point {
     fn own_switches(&self) -> toml::Table {
         let prefix = format!("{}.", self.system);
         let own = self.switches.iter().filter_map(|(name, value)| Some((name.strip_prefix(&prefix)?, value)));
-        own.map(|(name, value)| (name.to_owned(), option_value(value))).collect()
+        option_table(self.system.name(), own.map(|(name, value)| (name, &value[..])))
     }
 
     /// The point that offers `rate_per_s`, in the search for this one's capacity.
@@ -529,10 +452,20 @@ impl Point {
         if self.objective.is_some() && !self.faults.is_empty() {
             return Err(format!("faults have no meaning with load {}: choose one rate", self.load));
         }
+        if matches!(self.load, Load::Relative { .. }) != self.percent_of.is_some() {
+            return Err(
+                "a load such as open:10% and the key percent_of, which names a cell, need each other".into(),
+            );
+        }
         self.check_generators()?;
         self.check_faults()?;
         self.machine.check(self)?;
-        self.check_size()
+        self.check_size()?;
+        if self.system == System::ETCD {
+            return Ok(());
+        }
+        systems::check(self.system.name(), &self.options(), self.replicas as usize)
+            .map_err(|error| error.to_string())
     }
 
     /// Checks that the load can be divided among several generators.
@@ -575,7 +508,10 @@ impl Point {
     /// Checks that the faults are possible: they need replicas that can be disturbed and can restart.
     fn check_faults(&self) -> Result<(), String> {
         let reason = match self.system {
-            _ if self.faults.overload().is_some() && self.load.rate_per_s().is_none() => {
+            _ if self.faults.overload().is_some()
+                && self.load.rate_per_s().is_none()
+                && self.percent_of.is_none() =>
+            {
                 "an overload needs an open loop, whose rate grows"
             }
             _ if self.faults.is_overload_only() => return Ok(()),
@@ -610,7 +546,7 @@ impl Point {
 
 fn durability(value: &Scalar) -> Result<Durability, String> {
     let name: String = value.word()?;
-    let known = Durability::ALL.into_iter().find(|class| class.name() == name);
+    let known = qlab_input::name(&name, Durability::ALL, |class| class.name());
     known.ok_or_else(|| {
         format!(
             "unknown durability {name:?}; choose one of {}",
@@ -622,8 +558,27 @@ fn durability(value: &Scalar) -> Result<Durability, String> {
 /// The verdict of a control. All others mean that a guarantee holds, or that nothing is known.
 fn expected(value: &Scalar) -> Result<Verdict, String> {
     let name: String = value.word()?;
-    let known = [Verdict::Refused, Verdict::Violated].into_iter().find(|verdict| verdict.name() == name);
+    let known = qlab_input::name(&name, [Verdict::Refused, Verdict::Violated], |verdict| verdict.name());
     known.ok_or_else(|| format!("unknown verdict of a control {name:?}; choose refused or VIOLATED"))
+}
+
+/// The switches of a system as its configuration reads them: `limits.commands_max` is a key of the table `limits`.
+pub(super) fn option_table<'a>(
+    system: &str,
+    switches: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> toml::Table {
+    let mut options = toml::Table::new();
+    for (name, value) in switches {
+        let (name, value) = (earlier::option(system, name).unwrap_or(name), option_value(value));
+        let Some((outer, name)) = name.split_once('.') else {
+            options.insert(name.to_owned(), value);
+            continue;
+        };
+        if let toml::Value::Table(inner) = options.entry(outer).or_insert_with(|| toml::Table::new().into()) {
+            inner.insert(name.to_owned(), value);
+        }
+    }
+    options
 }
 
 /// The value of a switch, which becomes part of the names of cells.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use qlab_node::{config, systems};
 use serde::{Deserialize, Serialize};
 
+use super::scalar::plain_name;
 use super::{Distances, Scalar, System};
 
 /// Separates the sites of replicas.
@@ -23,6 +24,16 @@ pub struct Sites {
 impl Sites {
     /// The parameters of a cell that describe its sites.
     pub(super) const KEYS: [&'static str; 3] = ["sites", "client_site", "distances"];
+
+    /// The form in which results have the value of one of these parameters.
+    pub(super) fn normal(key: &str, text: &str) -> String {
+        match key {
+            "distances" => Distances::name(text).unwrap_or(text).to_owned(),
+            _ => {
+                text.split([SEPARATOR, ',']).map(plain_name).collect::<Vec<_>>().join(&SEPARATOR.to_string())
+            }
+        }
+    }
 
     pub(super) fn set(&mut self, key: &str, value: &Scalar) -> Result<(), String> {
         let text: String = value.word()?;
@@ -165,8 +176,7 @@ mod tests {
         let has_clients = |name: &&&str| systems::about(name).unwrap().keys != systems::Keys::Nothing;
         let systems: Vec<_> = systems::NAMES.iter().filter(has_clients).collect();
         for sites in ["london+ireland", "sao-paulo+singapore+tokyo"] {
-            let plan = plan(&format!("system = {systems:?}\nsites = \"{sites}\"")).unwrap();
-            crate::run::check_options(&plan).unwrap();
+            plan(&format!("system = {systems:?}\nsites = \"{sites}\"")).unwrap();
         }
     }
 

@@ -82,6 +82,9 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         leader_site: leader.and_then(site_of),
         expected_p50_ns: expected.map(|latency| latency.as_nanos() as u64),
         response_ns: quantiles(LatencyKind::Response, &total.response),
+        objective_ns: trial.point.objective.and_then(|objective| {
+            objective.quantile_of(&total.response, samples(total.response.len(), operations_per_request))
+        }),
         service_ns: quantiles(LatencyKind::Service, &total.service),
         lag_ns: quantiles(LatencyKind::Lag, &total.lag),
         hand_off_ns: quantiles(LatencyKind::HandOff, &hand_overs.hand_off),

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::test_runner::{Config as Cases, TestRng, TestRunner};
 use qlab_epidemic::{Network, World};
+use qlab_gossip::history::{Delivery, History, KINDS, Step, Value, value};
 use qlab_gossip::key::{Key, Kind};
 use qlab_gossip::membership::Health;
 use qlab_gossip::store::{Delta, Store};
@@ -13,8 +14,6 @@ use qlab_gossip::{Actor, Config, Exchange, Life, Object, Operation};
 use qlab_kernel::NodeId;
 use rand::RngExt;
 use rand_pcg::Pcg32;
-
-use crate::history::{Delivery, History, KINDS, Step, Value, value};
 
 /// Runs the test on random values, which the seed determines. Shrinks a value for which the test fails.
 fn for_all<S: Strategy>(seed: u64, cases: u32, strategy: &S, test: impl Fn(S::Value)) {

@@ -1,7 +1,6 @@
 //! Gossip in simulated clusters, and its objects in random histories. Each law is a function of a seed that panics if the law is
 //! broken, so that tests with seeded bugs can use it, too.
 
-mod history;
 mod laws;
 mod messages;
 #[cfg(feature = "mutants")]

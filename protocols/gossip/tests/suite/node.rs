@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use qlab_driver::Driver;
 use qlab_epidemic::{Network, World};
+use qlab_gossip::history::{Value, value};
 use qlab_gossip::key::Kind;
 use qlab_gossip::{Config, Gossip, Life, Operation, Record, WriteError};
 use qlab_kernel::command::{STORED, TOO_LARGE};
@@ -12,8 +13,6 @@ use qlab_kernel::{
     Batch, Command, Event, Input, Lsn, NodeId, NodeSet, Outcome, Protocol, ReplyBody, Request, Seat,
     Sequence, SessionId, Ticket, Time, WallTime,
 };
-
-use crate::history::{Value, value};
 
 fn seat(node: u16) -> Seat {
     Seat { me: NodeId(node), members: NodeSet::first(3), seed: 1 }

@@ -44,13 +44,11 @@ pub struct Config {
     /// Whether writes that wait at the same time share a slot. Otherwise each request gets its own.
     pub batching: bool,
     /// Maximum bytes of a slot that holds several requests, 1 to [`BATCH_BYTES_MAX`]. A longer request gets its own slot.
-    #[serde(skip)]
     pub entry_bytes: usize,
     /// Maximum number of proposed slots that are not chosen, and of slots in flight to an acceptor. 1 turns pipelining off.
     pub window_entries: usize,
     /// Once this many bytes are in flight to an acceptor, it is sent no further value. The leader also proposes nothing while
     /// this many bytes are not durable on its own disk.
-    #[serde(skip)]
     pub window_bytes: usize,
     /// Maximum bytes of writes that wait for a slot, and separately of reads that wait for confirmation. Beyond it, the leader
     /// refuses requests as busy.

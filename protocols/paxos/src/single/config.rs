@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use qlab_parts::config::{TIMEOUTS, in_range, millis};
+use qlab_parts::config::{TIMEOUTS, in_range, micros, millis};
 use qlab_parts::{ConfigError, Configuration, Limits};
 use serde::Deserialize;
 
@@ -28,13 +28,12 @@ pub struct Config {
     pub retry_interval: Duration,
     /// After a rejection, a proposer waits for a random time up to this. The limit doubles with each further rejection, up to 64
     /// times `retry_interval`.
-    #[serde(skip)]
+    #[serde(rename = "back_off_us", deserialize_with = "micros")]
     pub back_off: Duration,
     /// Longest time that a decision waits before it is sent to the other replicas, together with others.
-    #[serde(skip)]
+    #[serde(rename = "decision_interval_ms", deserialize_with = "millis")]
     pub decision_interval: Duration,
     /// Limits of each replica.
-    #[serde(skip)]
     pub limits: Limits,
 }
 

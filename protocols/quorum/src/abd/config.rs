@@ -20,7 +20,6 @@ pub struct Config {
     #[serde(rename = "retry_interval_ms", deserialize_with = "millis")]
     pub retry_interval: Duration,
     /// Limits of each replica.
-    #[serde(skip)]
     pub limits: Limits,
 }
 

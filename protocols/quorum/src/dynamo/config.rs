@@ -23,10 +23,9 @@ pub struct Config {
     /// answer in time. A coordinator that is not a home counts at once.
     pub sloppy: bool,
     /// Whether a read compares all homes of the key and updates the stale ones.
-    #[serde(skip)]
     pub read_repair: bool,
     /// Delay before keys that were read from their coordinator alone are compared with the other homes, all in one go.
-    #[serde(skip)]
+    #[serde(rename = "read_repair_interval_ms", deserialize_with = "millis")]
     pub read_repair_interval: Duration,
     /// Treatment of concurrent values.
     pub conflicts: Conflicts,
@@ -34,13 +33,12 @@ pub struct Config {
     #[serde(rename = "retry_interval_ms", deserialize_with = "millis")]
     pub retry_interval: Duration,
     /// Time between two comparisons by a replica, each of one range with one other home.
-    #[serde(skip)]
+    #[serde(rename = "anti_entropy_interval_ms", deserialize_with = "millis")]
     pub anti_entropy_interval: Duration,
     /// Minimum lifetime of a tombstone. A message that was in transit for longer may bring back a deleted value.
-    #[serde(skip)]
+    #[serde(rename = "tombstone_grace_ms", deserialize_with = "millis")]
     pub tombstone_grace: Duration,
     /// Limits of each replica.
-    #[serde(skip)]
     pub limits: Limits,
 }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use toml::de::{DeTable, DeValue};
 
-use super::{Draft, DraftCell, PLAN_KEYS, PlanError, Setting, invalid, plan_name};
+use super::{Draft, DraftCell, PLAN_KEYS, PlanError, Setting, invalid, option_key, plan_name};
+use crate::earlier::{STUDY, Study};
 use crate::run::plan::{Point, Scalar, System};
 
 /// Reads the text of a plan.
@@ -23,23 +24,29 @@ impl Reader<'_> {
         })?;
         let mut header = BTreeMap::new();
         let mut cells = Vec::new();
-        for (key, value) in tree.get_ref() {
+        let study = tree.get_ref().get(STUDY).map(|kind| Study::of(&self.single(kind)?)).transpose()?;
+        for (key, value) in tree.get_ref().iter().filter(|(key, _)| key.get_ref() != STUDY) {
             let known = PLAN_KEYS.into_iter().find(|known| known == key.get_ref());
             match known.ok_or_else(|| self.unknown(key, &PLAN_KEYS))? {
-                "cell" => cells = self.cells(value)?,
+                "cell" => cells = self.cells(value, study)?,
                 known => _ = header.insert(known, self.single(value)?),
             }
         }
-        Ok(Draft { file: self.file.to_owned(), source: Some(self.text.to_owned()), header, cells })
+        let (file, source) = (self.file.to_owned(), Some(self.text.to_owned()));
+        let mut draft = Draft { file, source, header, cells, notes: Vec::new() };
+        if let Some(study) = study {
+            study.complete(self.file, &mut draft);
+        }
+        Ok(draft)
     }
 
-    fn cells(&self, value: &Spanned<DeValue<'_>>) -> Result<Vec<DraftCell>, PlanError> {
+    fn cells(&self, value: &Spanned<DeValue<'_>>, study: Option<Study>) -> Result<Vec<DraftCell>, PlanError> {
         let not_cells = || self.invalid(value, "begin each cell with [[cell]]");
         let array = value.get_ref().as_array().ok_or_else(not_cells)?;
         let mut cells: Vec<DraftCell> = Vec::new();
         for value in array.iter() {
             let table = value.get_ref().as_table().ok_or_else(not_cells)?;
-            let cell = self.cell(value.span().start, table)?;
+            let cell = self.cell(value.span().start, table, study)?;
             // Cells of one name may give different systems different values.
             let shares_system =
                 |other: &DraftCell| other.systems().iter().any(|it| cell.systems().contains(it));
@@ -53,7 +60,7 @@ impl Reader<'_> {
         Ok(cells)
     }
 
-    fn cell(&self, start: usize, table: &DeTable<'_>) -> Result<DraftCell, PlanError> {
+    fn cell(&self, start: usize, table: &DeTable<'_>, study: Option<Study>) -> Result<DraftCell, PlanError> {
         let mut cell = DraftCell { name: String::new(), line: self.line(start), parameters: BTreeMap::new() };
         for (key, value) in table {
             match (&key.get_ref()[..], value.get_ref()) {
@@ -62,11 +69,12 @@ impl Reader<'_> {
                     cell.name =
                         plan_name(&given.values[0]).map_err(|reason| invalid(given.place, &reason))?;
                 }
-                (system, DeValue::Table(switches)) if system.parse::<System>().is_ok() => {
-                    for (name, value) in switches {
-                        let switch = format!("{system}.{}", name.get_ref());
-                        cell.parameters.insert(switch, self.setting(value)?);
-                    }
+                ("false_by_us", DeValue::Array(none)) if study.is_some() && none.is_empty() => {}
+                (key, _) if study.is_some() => {
+                    _ = cell.parameters.insert(key.to_owned(), self.setting(value)?)
+                }
+                (system, DeValue::Table(switches)) if let Ok(system) = system.parse::<System>() => {
+                    self.switches(system.name(), switches, &mut cell)?;
                 }
                 (known, _) if Point::KEYS.contains(&known) => {
                     cell.parameters.insert(known.to_owned(), self.setting(value)?);
@@ -78,7 +86,23 @@ impl Reader<'_> {
                 }
             }
         }
+        if let Some(study) = study {
+            cell.parameters = study.parameters(cell.parameters, &self.place(start))?;
+        }
         self.check_cell(start, cell)
+    }
+
+    /// Adds the switches of a table whose own key is `outer`.
+    fn switches(&self, outer: &str, table: &DeTable<'_>, cell: &mut DraftCell) -> Result<(), PlanError> {
+        for (name, value) in table {
+            let key = option_key(outer, name.get_ref());
+            if let DeValue::Table(inner) = value.get_ref() {
+                self.switches(&key, inner, cell)?;
+            } else if cell.parameters.insert(key.clone(), self.setting(value)?).is_some() {
+                return Err(self.invalid(value, &format!("{key} is set twice: remove one")));
+            }
+        }
+        Ok(())
     }
 
     fn check_cell(&self, start: usize, cell: DraftCell) -> Result<DraftCell, PlanError> {
@@ -125,7 +149,8 @@ impl Reader<'_> {
             DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix())
                 .map(Scalar::Integer)
                 .map_err(|_| out_of_range()),
-            DeValue::Float(number) => number.as_str().parse().map(Scalar::Real).map_err(|_| out_of_range()),
+            // Its digits show whether it is ambiguous, as in 10.000.
+            DeValue::Float(number) => Ok(Scalar::Text(number.as_str().to_owned())),
             _ => Err(self.invalid(value, "expected a text, a number, true or false")),
         }
     }
@@ -144,6 +169,6 @@ impl Reader<'_> {
     }
 
     fn line(&self, start: usize) -> usize {
-        self.text.as_bytes()[..start.min(self.text.len())].iter().filter(|byte| **byte == b'\n').count() + 1
+        qlab_input::text::line_at(self.text, start)
     }
 }

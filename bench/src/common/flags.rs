@@ -1,0 +1,45 @@
+//! The readers of [`qlab_input`] for flags that are not parameters of a plan.
+
+use std::ffi::OsStr;
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+
+use clap::builder::{PathBufValueParser, PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::{Arg, Command};
+
+/// Reads a path.
+pub fn path() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().try_map(qlab_input::path)
+}
+
+/// Reads a count within a range.
+pub fn count_in(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, String> + Clone {
+    move |text| match qlab_input::count(text)? {
+        count if range.contains(&count) => Ok(count),
+        _ => Err(format!("it must be {} to {}", range.start(), range.end())),
+    }
+}
+
+/// Reads one of these names, which the help and the errors list.
+#[derive(Clone, Debug)]
+pub struct Names(Vec<&'static str>);
+
+/// Reads one of these names.
+pub fn names(known: impl IntoIterator<Item = &'static str>) -> Names {
+    Names(known.into_iter().collect())
+}
+
+impl TypedValueParser for Names {
+    type Value = String;
+
+    fn parse_ref(&self, command: &Command, flag: Option<&Arg>, value: &OsStr) -> Result<String, clap::Error> {
+        match qlab_input::name(&value.to_string_lossy(), &self.0, |name| **name) {
+            Some(name) => Ok((*name).to_owned()),
+            None => PossibleValuesParser::new(self.0.iter().copied()).parse_ref(command, flag, value),
+        }
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        Some(Box::new(self.0.iter().copied().map(PossibleValue::new)))
+    }
+}

@@ -1,0 +1,170 @@
+//! What a run would do, for `--dry-run`. Nothing is started, contacted or written.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use qlab_report::layout::{Layout, number, word};
+use qlab_report::numbers::{bytes, count};
+use rustix::fs::{Access, access};
+use serde_json::json;
+
+use crate::common::console;
+use crate::run::cluster::etcd;
+use crate::run::hosts::Hosts;
+use crate::run::plan::{Plan, Point, System};
+use crate::run::room;
+
+/// A plan, and where it would run.
+#[derive(Clone, Copy, Debug)]
+pub struct Preview<'a> {
+    /// The plan.
+    pub plan: &'a Plan,
+    /// The other host machines, if any.
+    pub hosts: Option<&'a Hosts>,
+    /// The folder for the results.
+    pub out: &'a Path,
+}
+
+impl Preview<'_> {
+    /// Checks that the results could be written, and that this host machine has room for the replicas that it would run.
+    pub fn check(&self) -> anyhow::Result<()> {
+        let out = std::path::absolute(self.out)?;
+        let existing = out.ancestors().find(|dir| dir.exists()).context("the root folder does not exist")?;
+        let refusal = || format!("cannot write to {}", self.out.display());
+        ensure!(existing.is_dir(), "{}: {} is not a folder", refusal(), existing.display());
+        access(existing, Access::WRITE_OK | Access::EXEC_OK).with_context(refusal)?;
+        if self.hosts.is_none() { room::check(self.plan, &[], existing) } else { Ok(()) }
+    }
+
+    /// The cells, the placement and the duration, for people.
+    pub fn text(&self) -> String {
+        let Plan { name, rounds, warmup, measure, .. } = self.plan;
+        let headings =
+            ["cell", "system", "replicas", "durability", "load", "values", "reads", "keys", "other"];
+        let layout = Layout {
+            headings: headings.map(String::from).into(),
+            rows: self.plan.points.iter().map(row).collect(),
+            caption: format!("plan {name}, rounds: {rounds}, warm-up: {warmup:?}, measured: {measure:?}"),
+        };
+        let simulated = self.plan.points.iter().any(|point| point.subject.is_simulated());
+        let duration = format!(
+            "this would take about {}{}, and write to {}",
+            in_words(self.plan.duration()),
+            if simulated { " besides the simulated worlds" } else { "" },
+            self.out.display()
+        );
+        let lines = self.placement().into_iter().chain(self.left_out()).chain([duration]);
+        console::table(&layout) + "\n" + &lines.map(|line| line + "\n").collect::<String>()
+    }
+
+    /// The same as one line for programs.
+    pub fn json(&self) -> String {
+        let cell = |point: &Point| {
+            json!({
+                "cell": point.cell,
+                "system": point.system.name(),
+                "replicas": point.replicas,
+                "durability": point.durability,
+                "load": point.has_load().then(|| point.load.to_string()),
+                "value_bytes": point.has("value_bytes").then_some(point.value_bytes),
+                "read_fraction": point.has("read_fraction").then_some(point.read_fraction),
+                "keys": point.has("keys").then_some(point.keys),
+                "key_distribution": point.has("key_distribution").then(|| point.key_distribution.to_string()),
+                "connections": point.has("connections").then_some(point.connections),
+                "fault_schedule": (!point.faults.is_empty()).then(|| point.faults.to_string()),
+                "switches": point.all_switches(),
+            })
+        };
+        let preview = json!({
+            "plan": self.plan.name,
+            "rounds": self.plan.rounds,
+            "warmup_ms": self.plan.warmup.as_millis() as u64,
+            "measure_ms": self.plan.measure.as_millis() as u64,
+            "expected_s": self.plan.duration().as_secs(),
+            "placement": self.placement(),
+            "left_out": self.left_out(),
+            "cells": self.plan.points.iter().map(cell).collect::<Vec<_>>(),
+        });
+        format!("{preview}\n")
+    }
+
+    fn placement(&self) -> Vec<String> {
+        match self.hosts {
+            Some(hosts) => {
+                placement(self.plan, &hosts.host.iter().map(|host| host.name.clone()).collect::<Vec<_>>())
+            }
+            None => vec!["everything runs on this host machine".to_owned()],
+        }
+    }
+
+    fn left_out(&self) -> Vec<String> {
+        let reason = |point| left_out(point, self.hosts.is_some());
+        let mut reasons: Vec<String> = self.plan.points.iter().filter_map(reason).collect();
+        reasons.sort();
+        reasons.dedup();
+        reasons
+    }
+}
+
+/// What runs on each of these host machines, in sentences.
+pub fn placement(plan: &Plan, hosts: &[String]) -> Vec<String> {
+    let (replicas, generators) = (plan.replicas_max() as usize, plan.generators_max() as usize);
+    let sentence = |(place, host): (usize, &String)| {
+        let generator = place.checked_sub(replicas).filter(|number| *number < generators);
+        let placed = plan.replicas_at(place, hosts.len());
+        let what = match (placed.first(), placed.len(), generator) {
+            (Some(replica), 1, _) => format!("replica {replica} runs"),
+            (Some(_), count, _) => format!("{count} replicas run"),
+            (None, _, Some(number)) => format!("load generator {number} runs"),
+            (None, _, None) => "nothing runs".to_owned(),
+        };
+        format!("{what} on host machine {host}")
+    };
+    let here = "the load generators run on this host machine, because --hosts names none for them";
+    hosts
+        .iter()
+        .enumerate()
+        .map(sentence)
+        .chain(plan.loads_from_here(hosts.len()).then(|| here.to_owned()))
+        .collect()
+}
+
+/// Why a point is not measured, if it is not.
+pub(super) fn left_out(point: &Point, has_hosts: bool) -> Option<String> {
+    let reason = match point.system {
+        system if system == System::ETCD && !etcd::is_installed() => {
+            "is not installed (Debian: apt install etcd-server)"
+        }
+        _ if has_hosts && !point.can_use_hosts() => "runs on one host machine only",
+        _ => return None,
+    };
+    Some(format!("{} {reason}; its cells are left out", point.system))
+}
+
+/// A long time as seconds or as whole minutes.
+pub(super) fn in_words(time: Duration) -> String {
+    match time.as_secs() {
+        seconds @ 0..60 => format!("{seconds} s"),
+        60 => "a minute".to_owned(),
+        seconds => format!("{} minutes", seconds.div_ceil(60)),
+    }
+}
+
+fn row(point: &Point) -> Vec<qlab_report::layout::Entry> {
+    let shown = |key, text: String| if point.has(key) { text } else { String::new() };
+    let switches = point.all_switches().into_iter().map(|(name, value)| format!("{name}={value}"));
+    let faults = (!point.faults.is_empty()).then(|| point.faults.to_string());
+    let connections = point.has("connections").then(|| format!("connections={}", point.connections));
+    vec![
+        word(&point.cell),
+        word(point.system.name()),
+        number(point.replicas.to_string()),
+        word(point.durability.name()),
+        word(shown("load", point.load.to_string())),
+        number(shown("value_bytes", bytes(point.value_bytes.into()))),
+        number(shown("read_fraction", format!("{} %", count(100.0 * point.read_fraction)))),
+        word(shown("keys", format!("{} {}", count(point.keys.into()), point.key_distribution))),
+        word(connections.into_iter().chain(switches).chain(faults).collect::<Vec<_>>().join(" ")),
+    ]
+}

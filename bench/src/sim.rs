@@ -1,0 +1,380 @@
+//! `qlab sim`: a campaign of many seeds, one seed with its trace, or a scripted scenario.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use clap::Args;
+use indicatif::ProgressBar;
+use qlab_machines::MachineKind;
+use qlab_node::systems;
+use qlab_report::{Campaign, Code, campaign, numbers, utc};
+use qlab_simulator::scenario::{self, ScenarioError};
+use qlab_simulator::{Choice, Outcome, Schedule, Summary, Worlds, cut_down};
+
+use crate::common::clock::{Stopwatch, milliseconds};
+use crate::common::interrupt::Interrupt;
+use crate::common::{code, console, exit, flags, machine};
+
+/// Lines of a failing world's trace that a campaign prints.
+const TRACE_LINES_MAX: usize = 40;
+
+const EXAMPLES: &str = "\
+Examples:
+  qlab sim                           simulate 1,000 worlds of each system
+  qlab sim raft                      simulate 1,000 worlds of Raft
+  qlab sim raft --machine locks      test the lock service
+  qlab sim raft --faults loss,partition,power-loss
+  qlab sim raft --seeds 0..100000 --out results
+                                     save the summary of 100,000 worlds
+  qlab sim raft --seed 42 --trace    print the trace of one world
+  qlab sim raft --seed 42 --shrink --trace
+                                     print the trace of the smallest world found
+                                     that breaks the same law
+  qlab sim --scenario bench/simulator/scenarios/raft/figure-8-overwritten.txt
+
+Faults: loss duplicate replay reorder delay partition one-way partial kill
+power-loss blackout pause slow-node disk-stall disk-full sync-error read-error
+bit-flip wipe clock-drift clock-jump clock-strobe transfer; swarm: a random
+subset in each world.
+
+In the repository, cargo sim builds and starts qlab sim.
+
+Exit code: 0 when every law holds in every world, 1 when one is broken.";
+
+/// Flags of `sim`.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = EXAMPLES)]
+pub struct SimArgs {
+    /// System under test. Without it, all systems are tested, one after the other.
+    #[arg(value_parser = flags::names(systems::NAMES.iter().copied()))]
+    system: Option<String>,
+    /// State machine that is replicated: a key-value store, or locks (raft, multi-paxos and unreplicated only).
+    #[arg(long, value_name = "NAME", default_value_t = MachineKind::Kv, value_parser = machine_kind)]
+    machine: MachineKind,
+    /// Seeds of the simulated worlds, FROM included and TO excluded.
+    #[arg(long, value_name = "FROM..TO", default_value = "0..1000", value_parser = seeds)]
+    seeds: Range<u64>,
+    /// Run only the world of this seed.
+    #[arg(long, conflicts_with = "seeds", requires = "system", value_parser = qlab_input::count)]
+    seed: Option<u64>,
+    /// Faults to inject: swarm, none, or kinds separated by commas; see below.
+    #[arg(long, value_name = "KINDS", default_value = "swarm")]
+    faults: String,
+    /// Print a trace of the world of --seed.
+    #[arg(long, requires = "seed")]
+    trace: bool,
+    /// If the world of --seed breaks a law, search for a smaller one that breaks it, too.
+    #[arg(long, requires = "seed")]
+    shrink: bool,
+    /// Run a scripted scenario instead: a file with the events and the expected results.
+    #[arg(long, value_name = "FILE", value_parser = flags::path(), conflicts_with_all = ["system", "machine", "seeds", "seed", "faults", "out", "json"])]
+    scenario: Option<PathBuf>,
+    /// Write the actual output of the scenario into its file, where the two differ.
+    #[arg(long, requires = "scenario")]
+    rewrite: bool,
+    /// Keep the summary in this folder of results.
+    #[arg(long, value_name = "DIR", value_parser = flags::path(), conflicts_with = "seed")]
+    out: Option<PathBuf>,
+    /// Print a JSON object for each system instead of text.
+    #[arg(long)]
+    json: bool,
+}
+
+/// Why there is no result.
+#[derive(Debug, thiserror::Error)]
+enum SimError {
+    /// The command line is wrong: correct it.
+    #[error("{0}")]
+    Usage(String),
+    /// Something else went wrong.
+    #[error(transparent)]
+    Failed(#[from] anyhow::Error),
+}
+
+/// What to print, and whether every law held.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Report {
+    /// For standard output.
+    text: String,
+    /// Whether every law held in every world.
+    holds: bool,
+}
+
+/// Runs the simulation, and prints its report.
+pub fn run(args: &SimArgs) -> anyhow::Result<ExitCode> {
+    match simulate(args, &Interrupt::listen()?) {
+        Ok(report) => {
+            console::print(&report.text)?;
+            Ok(exit::of(report.holds))
+        }
+        Err(SimError::Usage(error)) => Ok(exit::usage(error)),
+        Err(SimError::Failed(error)) => Err(error),
+    }
+}
+
+fn seeds(text: &str) -> Result<Range<u64>, String> {
+    const FORM: &str =
+        "expected two numbers, the first below the second, such as 0..1000; the second is excluded";
+    let (from, to) = text.split_once("..").ok_or(FORM)?;
+    let range = qlab_input::count(from)?..qlab_input::count(to)?;
+    if range.is_empty() { Err(FORM.to_owned()) } else { Ok(range) }
+}
+
+fn machine_kind(text: &str) -> Result<MachineKind, String> {
+    let known = qlab_input::name(text, MachineKind::ALL, |kind| kind.name());
+    known.map_or_else(|| text.parse().map_err(|error| format!("{error}")), Ok)
+}
+
+/// Runs the simulation that the flags describe.
+fn simulate(args: &SimArgs, interrupt: &Interrupt) -> Result<Report, SimError> {
+    if let Some(path) = &args.scenario {
+        return run_scenario(path, args.rewrite);
+    }
+    let choice: Choice = args.faults.parse().map_err(|error| SimError::Usage(format!("{error}")))?;
+    let usage = |error: systems::OptionsError| SimError::Usage(error.to_string());
+    let supported = |system: &&str| systems::check_machine(system, args.machine).is_ok();
+    let chosen: Vec<&str> = match &args.system {
+        Some(system) => {
+            systems::check_machine(system, args.machine).map_err(usage)?;
+            vec![system]
+        }
+        None => systems::NAMES.iter().copied().filter(supported).collect(),
+    };
+    let mut all = Report { text: String::new(), holds: true };
+    for system in chosen {
+        let report = simulate_system(system, choice, args, interrupt)?;
+        all = Report { text: all.text + &report.text, holds: all.holds && report.holds };
+        if interrupt.is_requested() {
+            break;
+        }
+    }
+    Ok(all)
+}
+
+fn simulate_system(
+    system: &str,
+    choice: Choice,
+    args: &SimArgs,
+    interrupt: &Interrupt,
+) -> Result<Report, SimError> {
+    let worlds = Worlds::of(system, args.machine, choice)
+        .ok_or_else(|| SimError::Usage(format!("unknown system {system:?}")))?;
+    let Some(seed) = args.seed else { return simulate_campaign(system, worlds, args, interrupt) };
+    let owned_args = args.clone();
+    let report = interrupt.run_interruptible(move || simulate_world(worlds, seed, &owned_args));
+    Ok(report.unwrap_or_else(|| {
+        console::note("interrupted");
+        Report { text: String::new(), holds: false }
+    }))
+}
+
+/// Runs a scenario. It holds if every law and every expectation holds, and if its output is the one in its file.
+fn run_scenario(path: &Path, rewrite: bool) -> Result<Report, SimError> {
+    let named = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
+    let text = qlab_input::text::read(path).map_err(|error| SimError::Usage(named(&error)))?;
+    let performance = match scenario::run(&text) {
+        Ok(performance) => performance,
+        Err(error @ ScenarioError::Unreadable { .. }) => {
+            return Err(SimError::Usage(format!("{}:{error}", path.display())));
+        }
+        Err(error) => return Ok(Report { text: format!("{}:{error}\n", path.display()), holds: false }),
+    };
+    let report = |text: &str, holds| Ok(Report { text: format!("{}: {text}\n", path.display()), holds });
+    match performance.difference {
+        None => report("every law and every expectation holds", true),
+        Some(_) if rewrite => {
+            qlab_report::files::rewrite(path, &performance.rewritten)
+                .map_err(|error| anyhow::anyhow!(named(&error)))?;
+            report("rewritten", true)
+        }
+        Some(difference) => report(&difference.to_string(), false),
+    }
+}
+
+/// The system's name, followed by its state machine's unless that is the default.
+fn name_with_machine(system: &str, machine: MachineKind) -> String {
+    match machine {
+        MachineKind::Kv => system.to_owned(),
+        MachineKind::Locks => format!("{system}-{machine}"),
+    }
+}
+
+fn simulate_world(worlds: Worlds, seed: u64, args: &SimArgs) -> Report {
+    let run = |schedule: &Schedule| if args.trace { worlds.trace(schedule) } else { worlds.run(schedule) };
+    let mut schedule = worlds.schedule(seed);
+    let mut outcome = run(&schedule);
+    if args.shrink
+        && outcome.violation.is_some()
+        && let Some(smaller) = cut_down(&schedule, &run)
+    {
+        (schedule, outcome) = smaller;
+    }
+    let holds = outcome.violation.is_none();
+    let text = if args.json { world_as_json(seed, &outcome) } else { world_as_text(&schedule, &outcome) };
+    Report { text, holds }
+}
+
+fn world_as_json(seed: u64, outcome: &Outcome) -> String {
+    let violation = outcome.violation.as_ref().map(|v| serde_json::json!({ "law": v.law, "what": v.what }));
+    let report = serde_json::json!({
+        "seed": seed,
+        "events": outcome.events,
+        "messages": outcome.messages,
+        "operations": outcome.operations,
+        "simulated_ms": milliseconds(outcome.simulated),
+        "digest": format!("{:016x}", outcome.digest),
+        "violation": violation,
+        "story": outcome.trace,
+    });
+    report.to_string() + "\n"
+}
+
+fn world_as_text(schedule: &Schedule, outcome: &Outcome) -> String {
+    let mut text = String::new();
+    if !outcome.trace.is_empty() {
+        writeln!(text, "{}", schedule.in_words()).expect("writing to a string cannot fail");
+    }
+    for line in &outcome.trace {
+        writeln!(text, "{line}").expect("writing to a string cannot fail");
+    }
+    let verdict = match &outcome.violation {
+        None => "every law holds".to_owned(),
+        Some(violation) => format!("BROKEN {}: {}", violation.law, violation.what),
+    };
+    let (events, simulated) = (outcome.events, outcome.simulated);
+    writeln!(
+        text,
+        "seed {}: {verdict}; {events} events in {simulated:.1?} of simulated time, digest {:016x}",
+        schedule.seed, outcome.digest
+    )
+    .expect("writing to a string cannot fail");
+    text
+}
+
+fn simulate_campaign(
+    system: &str,
+    worlds: Worlds,
+    args: &SimArgs,
+    interrupt: &Interrupt,
+) -> Result<Report, SimError> {
+    if let Some(out) = &args.out {
+        // Checked first: a campaign can take minutes, and its result could not be kept.
+        fs::create_dir_all(out)
+            .map_err(|error| anyhow::anyhow!("cannot write to {}: {error}", out.display()))?;
+    }
+    // Read first: the checkout may change during the campaign.
+    let (began, code) = (utc::compact(utc::now()), code::code());
+    let worlds_max = args.seeds.end - args.seeds.start;
+    let bar = console::progress(worlds_max, &format!("worlds of {system}, {{per_sec}}, {{eta}} left"));
+    let watch = Stopwatch::start();
+    let summary = run_all(worlds, args.seeds.clone(), &bar, interrupt);
+    bar.finish_and_clear();
+    let campaign = record(system, args, began, code, &summary, watch.elapsed());
+    let mut text = if args.json {
+        serde_json::to_string(&campaign).map_err(anyhow::Error::from)? + "\n"
+    } else {
+        as_text(&campaign) + &failures_as_text(system, worlds, &campaign, interrupt)
+    };
+    if interrupt.is_requested() {
+        console::note("interrupted: nothing is kept");
+    } else if let Some(out) = &args.out {
+        let path = campaign.write(out).map_err(anyhow::Error::from)?;
+        if !args.json {
+            writeln!(text, "{}", path.display()).expect("writing to a string cannot fail");
+        }
+    }
+    let holds = campaign.failures.is_empty() && !interrupt.is_requested();
+    Ok(Report { text, holds })
+}
+
+/// Runs all worlds. After an interrupt, it returns the results of those that have ended: a single world can take seconds.
+fn run_all(worlds: Worlds, seeds: Range<u64>, bar: &ProgressBar, interrupt: &Interrupt) -> Summary {
+    let so_far = Arc::new(Mutex::new(Summary::default()));
+    let (shared, bar) = (Arc::clone(&so_far), bar.clone());
+    let all = interrupt.run_interruptible(move || {
+        let count = |world: &Summary| {
+            bar.inc(1);
+            let mut so_far = shared.lock().expect("no thread panics while it holds the lock");
+            *so_far = std::mem::take(&mut *so_far).merge(world.clone());
+        };
+        qlab_simulator::campaign(seeds, &|seed| worlds.run(&worlds.schedule(seed)), &count)
+    });
+    all.unwrap_or_else(|| so_far.lock().expect("no thread panics while it holds the lock").clone())
+}
+
+fn record(
+    system: &str,
+    args: &SimArgs,
+    began: String,
+    code: Code,
+    summary: &Summary,
+    elapsed: Duration,
+) -> Campaign {
+    let owned = |(name, times): (&str, u64)| (name.to_owned(), times);
+    let failure = |failure: &qlab_simulator::Failure| campaign::Failure {
+        seed: failure.seed,
+        law: failure.law.clone(),
+        what: failure.what.clone(),
+    };
+    Campaign {
+        format: campaign::FORMAT,
+        system: name_with_machine(system, args.machine),
+        began,
+        seed_from: args.seeds.start,
+        seed_to: args.seeds.end,
+        faults: args.faults.clone(),
+        worlds: summary.seeds,
+        events: summary.events,
+        messages: summary.messages,
+        operations: summary.operations,
+        simulated_ms: milliseconds(summary.simulated),
+        elapsed_ms: milliseconds(elapsed),
+        faults_effective: summary.faults().into_iter().map(owned).collect(),
+        marks: summary.marks.iter().map(owned).collect(),
+        failures: summary.failures.iter().map(failure).collect(),
+        code,
+        machine: machine::machine(Path::new(".")),
+    }
+}
+
+fn as_text(campaign: &Campaign) -> String {
+    let per_s = |of: u64| numbers::count(of as f64 * 1_000.0 / campaign.elapsed_ms.max(1) as f64);
+    let tables = [campaign::coverage(campaign), campaign::overview(&[campaign])];
+    let tables = tables.map(|layout| console::table(&layout)).join("\n");
+    let hours = campaign.simulated_hours() * 3_600_000.0 / campaign.elapsed_ms.max(1) as f64;
+    format!(
+        "{tables}\n{} events and {} messages per second, {hours:.1} simulated hours per hour\n",
+        per_s(campaign.events),
+        per_s(campaign.messages),
+    )
+}
+
+/// All failures. For the first one, a smaller world unless there is an interrupt, and the command that repeats it.
+fn failures_as_text(system: &str, worlds: Worlds, campaign: &Campaign, interrupt: &Interrupt) -> String {
+    let Some(first) = campaign.failures.first() else { return String::new() };
+    let mut text = String::new();
+    for failure in &campaign.failures {
+        text += &format!("seed {}: BROKEN {}: {}\n", failure.seed, failure.law, failure.what);
+    }
+    let seed = first.seed;
+    let smallest = interrupt.run_interruptible(move || {
+        cut_down(&worlds.schedule(seed), &|schedule: &Schedule| worlds.trace(schedule))
+    });
+    if let Some((smallest, outcome)) = smallest.flatten() {
+        let lines = &outcome.trace[outcome.trace.len().saturating_sub(TRACE_LINES_MAX)..];
+        text += &format!(
+            "\nThe smallest world found: {}\nThe end of its trace:\n{}\n",
+            smallest.in_words(),
+            lines.join("\n")
+        );
+    }
+    let (machine, faults) = (worlds.machine, &campaign.faults);
+    text + &format!(
+        "\nTo print its whole trace: qlab sim {system} --machine {machine} --seed {seed} --faults {faults} --shrink --trace\n"
+    )
+}

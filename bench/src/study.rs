@@ -1,0 +1,105 @@
+//! `qlab study`: tests that need no process, each with a table and verdicts.
+//!
+//! | module | its question |
+//! |---|---|
+//! | `spread` | How fast does gossip spread among thousands of nodes, and how often do they suspect each other wrongly? |
+//! | `causality` | Do logical clocks show what happened before what, and at what cost? |
+//! | `payloads`, `payload_costs` | Do replicated data types converge in any order of delivery, and at what cost? |
+
+mod causality;
+mod payload_costs;
+mod payloads;
+mod spread;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::Context;
+use clap::Args;
+use qlab_report::study::{FORMAT, Findings};
+use qlab_report::{Study, Verdict, utc};
+use serde_json::Value;
+
+use crate::common::clock::{Stopwatch, milliseconds};
+use crate::common::interrupt::Interrupt;
+use crate::common::{code, console, exit, flags, machine};
+
+/// Computes the rows of a study from the number of worlds.
+type Rows = fn(u64) -> Vec<Value>;
+
+/// Each name on the command line, and the studies that it stands for.
+const STUDIES: [(&str, &[(&str, Rows)]); 3] = [
+    (
+        "spread",
+        &[
+            ("gossip-rounds", spread::rounds),
+            ("gossip-errors", spread::errors),
+            ("gossip-scale", spread::scale),
+        ],
+    ),
+    ("causality", &[("causality", causality::rows)]),
+    ("payloads", &[("payloads", payloads::rows), ("payload-costs", payload_costs::rows)]),
+];
+
+const EXAMPLES: &str = "\
+Examples:
+  qlab study causality   do vector, Lamport and hybrid clocks respect causality?
+  qlab study payloads    do replicated data types converge; what do deltas save?
+  qlab study spread      rounds until up to 10,000 simulated nodes know an
+                         update; qlab run gossip-worlds also has parameters
+  qlab study causality --worlds 5 --json
+
+Exit code: 0 when every verdict is the expected one, 1 when one is not.";
+
+/// Flags of `study`.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = EXAMPLES)]
+pub struct StudyArgs {
+    /// What to study.
+    #[arg(value_parser = flags::names(STUDIES.map(|(name, _)| name)))]
+    pub name: String,
+    /// Number of worlds of each size, with seeds from 0. For payloads, a world has ten histories of each type.
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = flags::count_in(1..=10_000))]
+    pub worlds: u64,
+    /// Keep the findings in this folder of results.
+    #[arg(long, value_name = "DIR", value_parser = flags::path())]
+    pub out: Option<PathBuf>,
+    /// Print one JSON object for each table instead.
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Runs the studies of a name, and prints each one when it ends.
+pub fn run(args: &StudyArgs) -> anyhow::Result<ExitCode> {
+    if let Some(out) = &args.out {
+        fs::create_dir_all(out).with_context(|| format!("cannot write to {}", out.display()))?;
+    }
+    let (interrupt, worlds, mut holds) = (Interrupt::listen()?, args.worlds, true);
+    for &(name, rows) in
+        STUDIES.iter().filter(|(name, _)| *name == args.name).flat_map(|(_, studies)| *studies)
+    {
+        let (began, watch) = (utc::compact(utc::now()), Stopwatch::start());
+        let rows = interrupt.run_interruptible(move || rows(worlds)).context("interrupted")?;
+        let study = Study {
+            format: FORMAT,
+            began,
+            elapsed_ms: milliseconds(watch.elapsed()),
+            findings: Findings { study: name.to_owned(), rows },
+            code: code::code(),
+            machine: machine::machine(Path::new(".")),
+        };
+        let text = if args.json { serde_json::to_string(&study)? } else { console::table(&study.layout()) };
+        console::print(&(text + "\n"))?;
+        let kept = args.out.as_ref().map(|out| study.write(out)).transpose()?;
+        if let Some(path) = kept.filter(|_| !args.json) {
+            console::print(&format!("{}\n", path.display()))?;
+        }
+        holds &= study.holds();
+    }
+    Ok(exit::of(holds))
+}
+
+const fn converged(holds: bool) -> Verdict {
+    if holds { Verdict::Converged } else { Verdict::Violated }
+}

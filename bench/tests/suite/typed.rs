@@ -1,0 +1,157 @@
+//! Values and files as people type and save them, from outside. `--dry-run` shows how they were understood.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use crate::{ClusterDir, printed_in, qlab_in, text};
+
+fn preview(dir: &Path, arguments: &str) -> Value {
+    serde_json::from_str(&printed_in(dir, &format!("{arguments} --dry-run --json"))).unwrap()
+}
+
+/// The message with which a command line is refused.
+fn refusal(dir: &Path, arguments: &str) -> String {
+    let output = qlab_in(dir, arguments);
+    assert_eq!(output.status.code(), Some(2), "{arguments}");
+    text(&output.stderr).to_owned()
+}
+
+#[test]
+fn flags_take_the_forms_that_tables_have() {
+    let dir = tempfile::tempdir().unwrap();
+    for (typed, plain) in [
+        (
+            "run --system 'Raft, Multi_Paxos' --durability MEMORY",
+            "run --system raft --system multi-paxos --durability memory",
+        ),
+        (
+            "run --keys 2.5k --value-bytes '2KiB, 300 B'",
+            "run --keys 2500 --value-bytes 2048 --value-bytes 300",
+        ),
+        (
+            "run --read-fraction 95% --load 'open:1.5k, closed:1_0'",
+            "run --read-fraction 0.95 --load open:1500,closed:10",
+        ),
+        (
+            "run --warmup 0.25s --measure 2m30s --repeats 1e1",
+            "run --warmup 250ms --measure 150s --repeats 10",
+        ),
+        ("run --faults 'Kill-Leader@1.5s/0.5s'", "run --faults kill-leader@1500ms/500ms"),
+        ("run --option Raft.snapshot-log-bytes=8MiB", "run --option raft.snapshot_log_bytes=8388608"),
+        ("run --spin-us 0.2ms", "run --spin-us 200"),
+        ("run Gossip_Quick", "run gossip-quick"),
+        ("capacity PBFT,abd --slo 'p95 < 2.5 ms'", "capacity pbft abd --slo p95=2500us"),
+    ] {
+        assert_eq!(preview(dir.path(), typed), preview(dir.path(), plain), "{typed}");
+    }
+    let cell = &preview(dir.path(), "run --system raft --keys 2.5k --value-bytes 2KiB")["cells"][0];
+    assert_eq!([&cell["keys"], &cell["value_bytes"]], [&json!(2500), &json!(2048)]);
+}
+
+#[test]
+fn a_refusal_names_the_flag_and_the_cause() {
+    let dir = tempfile::tempdir().unwrap();
+    for (flags, message) in [
+        ("--value-bytes 32,768", "--value-bytes: \"32,768\" is ambiguous: write 32768"),
+        ("--load open:5.000", "--load: load `open:5.000`: \"5.000\" is ambiguous: write 5000"),
+        ("--option raft.window_entries=2,048", "--option: \"2,048\" is ambiguous"),
+        ("--option raft.window_entries=0", "--option: options of raft: window_entries is 0"),
+        ("--load open:2,500", "--load: open:2,500 is read as a list; for one number, write 2500"),
+        ("--repeats 101", "--repeats: 101 is not a whole number from 1 to 100"),
+        ("--measure 61m", "--measure: \"61m\" is not a time from 100ms to 1h"),
+        ("--faults loss@2h", "--faults: fault 1 of 1: \"loss@2h\": it must end within 1h"),
+        ("--sites atlantis", "--sites: unknown site \"atlantis\""),
+        (
+            "floor --replicas 5 --system pbft",
+            "with --replicas, --system: cell \"clients\": pbft needs 3f + 1",
+        ),
+    ] {
+        let refusal = refusal(dir.path(), &format!("run {flags}"));
+        assert!(refusal.contains(message), "{flags}: {refusal}");
+    }
+    let list = qlab_in(dir.path(), "run --connections 16,128 --dry-run");
+    assert!(list.status.success() && text(&list.stderr).contains("16,128 is read as a list"));
+}
+
+#[test]
+fn plans_hosts_and_matrices_are_read_as_windows_saves_them_and_only_up_to_a_limit() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = [
+        (
+            "p.toml",
+            "name = \"p\"\n[[cell]]\nname = \"c\"\nreplicas = 2\nsites = \"a+b\"\ndistances = \"m.toml\"\n",
+        ),
+        ("m.toml", "a = { b = 10 }\n"),
+        ("h.txt", "left\nright\n"),
+    ];
+    let command = "run p.toml --hosts h.txt";
+    files.iter().for_each(|(name, text)| fs::write(dir.path().join(name), text).unwrap());
+    let clean = preview(dir.path(), command);
+    assert_eq!(clean["placement"][1], "replica 1 runs on host machine right");
+    for (name, text) in files {
+        let huge = fs::File::create(dir.path().join(name)).unwrap();
+        huge.set_len(1 << 40).unwrap();
+        assert!(
+            refusal(dir.path(), command)
+                .contains(&format!("{name}: the file is larger than the limit of 1 MiB"))
+        );
+        let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        fs::write(
+            dir.path().join(name),
+            windows.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>(),
+        )
+        .unwrap();
+        assert_eq!(preview(dir.path(), command), clean);
+    }
+}
+
+#[test]
+fn a_dry_run_starts_no_launcher_and_finds_a_folder_that_cannot_be_written() {
+    let dir = tempfile::tempdir().unwrap();
+    let printed =
+        printed_in(dir.path(), "run --system raft --hosts a,b,c,d --launcher 'touch {host}' --dry-run");
+    assert!(
+        printed.contains("load generator 0 runs on host machine d") && printed.contains("about 8 s"),
+        "{printed}"
+    );
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+    fs::write(dir.path().join("file"), "").unwrap();
+    let output = qlab_in(dir.path(), "run --dry-run --out file/results");
+    assert!(!output.status.success() && text(&output.stderr).contains("is not a folder"));
+}
+
+#[test]
+fn results_are_found_where_a_run_put_them_and_an_edited_run_is_not_compared() {
+    const RUN: &str = "run --system unreplicated --keys 10 --load closed:1 --warmup 0 --measure 0.2s";
+    let dir = ClusterDir::new();
+    let page =
+        |flags: &str| printed_in(dir.path(), &format!("{RUN} {flags}")).lines().last().unwrap().to_owned();
+    let (first, second) = (page(""), page("--out=~/runs"));
+    assert!(Path::new(&second).starts_with(dir.path().join("home/runs")), "{second}");
+    assert_eq!(printed_in(dir.path(), "results validate"), "1 runs, 0 campaigns, 0 problems\n");
+    assert!(printed_in(dir.path(), &format!("report {first}")).ends_with(&format!("{first}\n")));
+    let [first, second] = [&first, &second].map(|page| page.strip_suffix("/report.html").unwrap());
+    let cells = Path::new(second).join("cells.csv");
+    fs::write(&cells, fs::read_to_string(&cells).unwrap().replace("closed:1", "closed:2")).unwrap();
+    let compared = qlab_in(dir.path(), &format!("compare {first} {second}"));
+    assert_eq!(compared.status.code(), Some(3));
+    assert!(text(&compared.stderr).contains("cells.csv: changed since the run: its hash differs"));
+}
+
+#[test]
+fn a_tilde_in_a_hosts_file_is_the_home_folder_of_that_host_machine() {
+    let dir = ClusterDir::new();
+    let home = dir.path().join("other-home");
+    let launcher = format!("env HOME={} NAME={{host}}", home.display());
+    let hosts = format!(
+        "launcher = {launcher:?}\n[[host]]\nname = \"a\"\naddress = \"127.0.0.1\"\ndata = \"~/data\"\n"
+    );
+    fs::write(dir.path().join("hosts.toml"), hosts).unwrap();
+    printed_in(
+        dir.path(),
+        "run --system unreplicated --keys 10 --load closed:1 --warmup 0 --measure 0.2s --hosts hosts.toml",
+    );
+    assert!(home.join("data").is_dir() && !dir.path().join("~").exists());
+}
