@@ -2,11 +2,11 @@
 //!
 //! | block | content |
 //! |---|---|
-//! | `summary PLAN` | one short row for each system: its capacities; with its latency and a chart if all rounds have a common rate |
-//! | `capacity PLAN` | the capacities that the run found, with a chart |
+//! | `summary PLAN` | one short row for each system: its capacities; with its latency if all rounds have a common rate, and a chart if they are at least five |
+//! | `capacity PLAN` | the capacities that the run found, with that chart |
 //! | `answer PLAN CELL` | a sentence: the throughput of each system in that cell, relative to the floor |
 //! | `table PLAN` | the most important columns of the newest usable run of the plan |
-//! | `rows PLAN` | all columns of that run |
+//! | `rows PLAN [CELL]` | all columns of that run, or of one of its cells |
 //! | `freshness PLAN` | the freshness of reads in that run, as a chart and as a table |
 //! | `ratios PLAN [SYSTEM]` | the plan's systems relative to SYSTEM, or to the unreplicated floor, paired by round |
 //! | `settings PLAN CELL` | the plan's systems in all other cells relative to themselves in CELL, paired by round; with a chart if CELL is `default` |
@@ -54,6 +54,8 @@ const STALENESS_SUFFIX: &str = "-staleness.svg";
 const LOAD_SUFFIX: &str = "-load.svg";
 const SUFFIXES: [&str; 6] =
     [RECOVERY_SUFFIX, SPREAD_SUFFIX, REGIONS_SUFFIX, EFFECTS_SUFFIX, STALENESS_SUFFIX, LOAD_SUFFIX];
+/// Fewest rounds behind each point of a published curve of latency.
+const CURVE_ROUNDS_MIN: u32 = 5;
 /// Name of a chart in the list of stale blocks.
 const CHART: &str = "chart";
 
@@ -180,13 +182,19 @@ fn charts(dir: &Path, found: &Found) -> Result<BTreeMap<PathBuf, String>, BookEr
     for run in newest_runs(&found.runs) {
         let recovery =
             if has_faults(run) { charts::recovery::draw(&run.cells, &run.slices()?) } else { Ok(None) };
+        let over_load = if has_curves(run) {
+            charts::load::draw_merged(&run.cells, &run.latencies()?, Metric::P99)
+        } else {
+            Ok(None)
+        };
         let drawn = [
             (RECOVERY_SUFFIX, recovery),
             (SPREAD_SUFFIX, charts::spread::draw(&run.cells)),
-            (LOAD_SUFFIX, over_load(run)?),
+            (LOAD_SUFFIX, over_load),
             (REGIONS_SUFFIX, regions::draw(&run.cells)),
             (EFFECTS_SUFFIX, effects(&run.cells)),
-            (STALENESS_SUFFIX, charts::staleness::draw(&run.cells)),
+            // The rates of curves would make a line each.
+            (STALENESS_SUFFIX, if has_curves(run) { Ok(None) } else { charts::staleness::draw(&run.cells) }),
         ];
         for (suffix, svg) in drawn {
             let path = dir.join(run.manifest.plan.clone() + suffix);
@@ -199,12 +207,11 @@ fn charts(dir: &Path, found: &Found) -> Result<BTreeMap<PathBuf, String>, BookEr
     Ok(charts)
 }
 
-/// The chart of a search for capacities.
-fn over_load(run: &Run) -> Result<Result<Option<String>, ChartError>, RunError> {
-    if capacity::capacities(&run.cells).is_empty() {
-        return Ok(Ok(None));
-    }
-    Ok(charts::load::draw_merged(&run.cells, &run.latencies()?, Metric::P99))
+/// Whether a search for capacities has also measured common rates, in enough rounds to publish their curves.
+fn has_curves(run: &Run) -> bool {
+    run.cells.iter().any(|cell| cell.round >= CURVE_ROUNDS_MIN)
+        && !capacity::capacities(&run.cells).is_empty()
+        && summary::repeated_rate(&run.cells).is_some()
 }
 
 /// The chart of the settings relative to the cell `default`.
@@ -268,13 +275,12 @@ fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str)
         ["summary", plan] => {
             let run = newest(plan, runs)?;
             let table = summary::table(&run.cells, &run.latencies().map_err(|error| error.to_string())?, tolerates)?;
-            let chart = summary::repeated_rate(&run.cells).map(|_| load_chart(plan, charts));
-            Ok(chart.unwrap_or_default() + &markdown::table(&table) + &origin(run))
+            Ok(load_chart(run, charts) + &markdown::table(&table) + &origin(run))
         }
         ["capacity", plan] => {
             let run = newest(plan, runs)?;
             let table = capacity::layout(&run.cells).ok_or("the run has no capacities")?;
-            Ok(load_chart(plan, charts) + &markdown::table(&table) + &origin(run))
+            Ok(load_chart(run, charts) + &markdown::table(&table) + &origin(run))
         }
         ["ladder", plan, cell] => {
             let run = newest(plan, runs)?;
@@ -289,6 +295,11 @@ fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str)
             Ok(link + &table(plan, &|cells| Layout::of(cells).brief())?)
         }
         ["rows", plan] => table(plan, &Layout::of),
+        ["rows", plan, name] => {
+            let is_named = |cell: &&Cell| cell.cell.split('/').next() == Some(name);
+            let cells: Vec<Cell> = newest(plan, runs)?.cells.iter().filter(is_named).cloned().collect();
+            (!cells.is_empty()).then(|| markdown::table(&Layout::of(&cells))).ok_or("the run has no such cell".into())
+        }
         ["freshness", plan] => {
             let run = newest(plan, runs)?;
             let layout = Layout::freshness(&run.cells);
@@ -318,7 +329,7 @@ fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str)
             .map(|campaign| markdown::table(&campaign::coverage(campaign)))
             .ok_or_else(|| format!("no campaign of {system:?} is in results")),
         _ => Err(
-            "unknown block; choose \"summary PLAN\", \"capacity PLAN\", \"answer PLAN CELL\", \"ladder PLAN CELL\", \"table PLAN\", \"rows PLAN\", \"freshness PLAN\", \"ratios PLAN [SYSTEM]\", \"settings PLAN CELL\", \"regions PLAN\", \"faults\", \
+            "unknown block; choose \"summary PLAN\", \"capacity PLAN\", \"answer PLAN CELL\", \"ladder PLAN CELL\", \"table PLAN\", \"rows PLAN [CELL]\", \"freshness PLAN\", \"ratios PLAN [SYSTEM]\", \"settings PLAN CELL\", \"regions PLAN\", \"faults\", \
              \"runs\", \"campaigns\" or \"campaign SYSTEM\""
                 .to_owned(),
         ),
@@ -378,9 +389,11 @@ fn details(layout: &Layout) -> String {
     format!("\n<details><summary>All columns</summary>\n\n{}\n</details>\n", markdown::table(layout))
 }
 
-/// The chart of latency over load.
-fn load_chart(plan: &str, charts: &str) -> String {
-    format!("![{plan}: latency over offered load]({charts}/{plan}{LOAD_SUFFIX})\n\n")
+/// The chart of latency over load; empty if the run has none.
+fn load_chart(run: &Run, charts: &str) -> String {
+    let plan = &run.manifest.plan;
+    let link = || format!("![{plan}: latency over offered load]({charts}/{plan}{LOAD_SUFFIX})\n\n");
+    has_curves(run).then(link).unwrap_or_default()
 }
 
 /// A chart of a run as Markdown; empty if the run has no such chart.
@@ -548,22 +561,27 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_has_a_chart_and_one_row_for_each_system() {
+    fn the_summary_has_one_row_for_each_system_and_from_five_rounds_on_a_chart() {
         let root = book(&marked("summary overview"));
-        let at = |system: &str, rate_per_s: f64| Cell {
+        let at = |system: &str, round, rate_per_s: f64| Cell {
             cell: capacity::name_at("load", &format!("open:{rate_per_s}"), false),
             load: format!("open:{rate_per_s}"),
             offered_per_s: Some(rate_per_s),
             switches: [(capacity::OBJECTIVE.to_owned(), "p99=10ms".to_owned())].into(),
-            ..cell_of(system, 1, rate_per_s)
+            ..cell_of(system, round, rate_per_s)
         };
-        let rates = |system| [1_000.0, 2_000.0, 4_000.0].map(|rate| at(system, rate));
-        write_run(&root.path().join(RESULTS), "overview", &["unreplicated", "raft"].map(rates).concat());
-        refresh(root.path(), Mode::Write, tolerates).unwrap();
-        let text = fs::read_to_string(root.path().join("README.md")).unwrap();
+        let with_rounds = |root: &Path, rounds: u32| {
+            let rates = |round, system| [1_000.0, 2_000.0, 4_000.0].map(|rate| at(system, round, rate));
+            let round = |round| ["unreplicated", "raft"].map(|system| rates(round, system)).concat();
+            write_run(&root.join(RESULTS), "overview", &(1..=rounds).flat_map(round).collect::<Vec<_>>());
+            refresh(root, Mode::Write, tolerates).unwrap();
+            fs::read_to_string(root.join("README.md")).unwrap()
+        };
+        assert!(!with_rounds(book(&marked("summary overview")).path(), 4).contains(".svg"));
+        let text = with_rounds(root.path(), 5);
         for system in ["unreplicated", "raft"] {
             assert_eq!(
-                text.matches(&format!("| `{system}` | faults of {system} | linearizable | ≥ 4k |")).count(),
+                text.matches(&format!("| `{system}` | faults of {system} | linearizable | ≥ 4k")).count(),
                 1,
                 "{text}"
             );

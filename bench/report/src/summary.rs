@@ -7,8 +7,8 @@ use crate::{
     capacity::{Capacity, Objective, capacities, definition},
     charts::common_rate,
     layout::{Entry, Layout, number, shared_parameters, word},
-    numbers::{nanoseconds, or_absent, ratio},
-    rows::{Row, rows},
+    numbers::{nanoseconds, or_absent, range, ratio},
+    rows::{Row, Spread, rows},
 };
 
 /// The cell whose rate the systems share, if every round has measured it. A search climbs through the low rates in its first round only.
@@ -47,8 +47,16 @@ pub(crate) fn table(
         let rounds = at_rate(system);
         let merged = Quantiles::merged(records, &rounds).unwrap_or_default();
         let doubt = if rounds.iter().all(|cell| cell.is_usable()) { "" } else { "?" };
-        let latency = |ns: Option<u64>| number(or_absent(ns.map(|ns| ns as f64), nanoseconds) + doubt);
-        let latencies = rate_cell.iter().flat_map(|_| [merged.p50, merged.p99, merged.p999].map(latency));
+        let latency = |of: fn(&Quantiles) -> Option<u64>| {
+            let in_rounds = Spread::of(rounds.iter().filter_map(|cell| Some(of(&cell.response_ns)? as f64)));
+            Entry {
+                detail: in_rounds.map(|it| range(it.min, it.max, nanoseconds)).unwrap_or_default(),
+                ..number(or_absent(of(&merged).map(|ns| ns as f64), nanoseconds) + doubt)
+            }
+        };
+        let latencies = rate_cell
+            .iter()
+            .flat_map(|_| [latency(|it| it.p50), latency(|it| it.p99), latency(|it| it.p999)]);
         names.map(word).into_iter().chain(objectives.iter().map(capacity)).chain(latencies).collect()
     };
     let failed = |capacity: &Capacity<'_>| {
@@ -58,7 +66,7 @@ pub(crate) fn table(
     let rounds = || cells.iter().filter(|cell| Some(&cell.cell[..]) == rate_cell);
     let doubts = if rounds().all(Cell::is_usable) { "" } else { "; ?: a round is suspect" };
     let latencies = rounds().next().map_or_else(String::new, |Cell { load, .. }| {
-        format!(" Latencies: of all rounds together, with the load `{load}`{doubts}.")
+        format!(" Latencies: of all rounds together, above the range of the rounds, with the load `{load}`{doubts}.")
     });
     let capacity_heading = |objective: &Objective| format!("capacity /s, {}", objective.in_words());
     let headings = ["system", "tolerates", "verdict"].map(String::from).into_iter();
@@ -72,7 +80,7 @@ pub(crate) fn table(
             .iter()
             .map(|capacity| [entries(capacity), vec![capacity.cpu_us_per_op()]].concat())
             .collect(),
-        caption: format!("{}.{latencies} Load: {}.", definition(&loosest), shared_parameters(cells)),
+        caption: format!("{}.{latencies} Load: {}.", definition(&all), shared_parameters(cells)),
     };
     Ok(layout.with_failures(loosest.iter().map(failed)))
 }

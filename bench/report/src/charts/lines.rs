@@ -7,11 +7,13 @@ use plotters::{
     prelude::*,
 };
 
-use super::{ChartError, FONT, Failure, colours, draw_legend, draw_line, log_labels, svg};
+use super::{ChartError, FONT, Failure, colours, log_labels, svg};
 use crate::{Cell, rows::Spread};
 
 const WIDTH: u32 = 960;
 const HEIGHT: u32 = 500;
+/// Room for a letter of a name, in pixels.
+const LETTER_WIDTH: u32 = 6;
 
 /// Fewest points of a line.
 pub(super) const POINTS_MIN: usize = 2;
@@ -91,22 +93,15 @@ pub(super) struct Axis {
 
 /// Draws lines that rise as SVG, and a limit of the figure if there is one.
 pub(super) fn draw(lines: &[Line<'_>], x: &Axis, y: &Axis, limit: Option<f64>) -> Result<String, ChartError> {
-    svg((WIDTH, HEIGHT), |root| draw_lines(root, lines, x, y, limit, SeriesLabelPosition::UpperLeft))
+    svg((WIDTH, HEIGHT), |root| draw_lines(root, lines, x, y, limit))
 }
 
 /// Draws several figures over the same parameter as one SVG, one above the other.
 pub(super) fn draw_stacked(figures: &[(Vec<Line<'_>>, Axis)], x: &Axis) -> Result<String, ChartError> {
     svg((WIDTH, HEIGHT * figures.len() as u32), |root| {
         let areas = root.split_evenly((figures.len(), 1));
-        figures.iter().zip(&areas).try_for_each(|((lines, y), area)| {
-            draw_lines(area, lines, x, y, None, SeriesLabelPosition::UpperLeft)
-        })
+        figures.iter().zip(&areas).try_for_each(|((lines, y), area)| draw_lines(area, lines, x, y, None))
     })
-}
-
-/// Draws lines that sink as SVG.
-pub(super) fn draw_sinking(lines: &[Line<'_>], x: &Axis, y: &Axis) -> Result<String, ChartError> {
-    svg((WIDTH, HEIGHT), |root| draw_lines(root, lines, x, y, None, SeriesLabelPosition::MiddleRight))
 }
 
 fn draw_lines(
@@ -115,7 +110,6 @@ fn draw_lines(
     x: &Axis,
     y: &Axis,
     limit: Option<f64>,
-    names_at: SeriesLabelPosition,
 ) -> Result<(), Failure> {
     let points = || lines.iter().flat_map(|line| &line.points);
     let range = |low: fn(&Point) -> f64, high: fn(&Point) -> f64| {
@@ -125,8 +119,17 @@ fn draw_lines(
     };
     let (xs, ys) = (range(|point| point.x, |point| point.x), range(|point| point.y.min, |point| point.y.max));
     let scale = |range: &Range<f64>| range.clone().log_scale().with_key_points(log_labels(range));
+    // The names stand beside the chart, where they hide no point.
+    let names = names(lines);
+    let letters = names.iter().map(|name| name.chars().count() as u32).max().unwrap_or_default();
+    let names_width = (48 + LETTER_WIDTH * letters).min(WIDTH / 2);
     let mut builder = ChartBuilder::on(root);
-    builder.margin(10).margin_bottom(30).margin_right(24).x_label_area_size(40).y_label_area_size(76);
+    builder
+        .margin(10)
+        .margin_bottom(30)
+        .margin_right(names_width)
+        .x_label_area_size(40)
+        .y_label_area_size(76);
     let mut chart = builder.build_cartesian_2d(scale(&xs), scale(&ys))?;
     chart
         .configure_mesh()
@@ -141,15 +144,18 @@ fn draw_lines(
     if let Some(limit) = limit {
         chart.draw_series([PathElement::new([(xs.start, limit), (xs.end, limit)], BLACK.mix(0.5))])?;
     }
-    for ((line, name), colour) in
-        lines.iter().zip(names(lines)).zip(colours(lines.iter().map(|line| line.system)))
-    {
-        let medians = line.points.iter().map(Point::place).collect();
-        draw_line(&mut chart, &name, medians, colour.stroke_width(2))?;
+    let colours = colours(lines.iter().map(|line| line.system));
+    for (((line, name), colour), row) in lines.iter().zip(names).zip(colours).zip(1..) {
+        let (style, left, top) = (colour.stroke_width(2), (WIDTH - names_width + 16) as i32, 18 * row);
+        chart.draw_series([PathElement::new(
+            line.points.iter().map(Point::place).collect::<Vec<_>>(),
+            style,
+        )])?;
         draw_points(&mut chart, line, colour)?;
+        root.draw(&PathElement::new([(left, top + 4), (left + 16, top + 4)], style))?;
+        root.draw(&Text::new(name, (left + 24, top), (FONT, 13)))?;
     }
-    root.draw(&Text::new(key(lines, limit), (86, HEIGHT as i32 - 20), (FONT, 13)))?;
-    draw_legend(&mut chart, names_at)
+    root.draw(&Text::new(key(lines, limit), (86, HEIGHT as i32 - 20), (FONT, 13)))
 }
 
 /// The meaning of the marks that the chart has.

@@ -37,7 +37,7 @@ pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
     let time = |ms: f64| if ms > 50.0 { "later".to_owned() } else { format!("{ms:.0} ms") };
     let x = Axis { title: "time since the last write of the key was answered, at most".into(), form: time };
     let y = Axis { title: "stale reads".into(), form: percent };
-    if lines.is_empty() { Ok(None) } else { lines::draw_sinking(&lines, &x, &y).map(Some) }
+    if lines.is_empty() { Ok(None) } else { lines::draw(&lines, &x, &y, None).map(Some) }
 }
 
 fn line<'a>(row: &Row<'a>) -> Line<'a> {
