@@ -3,6 +3,7 @@
 //! | module | what it holds |
 //! |---|---|
 //! | [`plan`] | experiments as data, and their expansion |
+//! | `files` | how plans, matrices and hosts files are found and read |
 //! | [`preview`] | what a run would do, for `--dry-run` |
 //! | [`trial`] | what is measured, where and how long |
 //! | [`live`] | what is shown of a measurement while it runs |
@@ -20,6 +21,7 @@
 
 pub mod cluster;
 pub mod conditions;
+mod files;
 pub mod hosts;
 pub mod interference;
 pub mod live;

@@ -1,7 +1,8 @@
 //! Compares the number of rounds that an update takes to reach all nodes, and the error rate of SWIM, with the literature.
 
 use qlab_epidemic::{
-    Errors, Network, Spread, World, errors, expected_rounds, expected_unanswered, spread, without_probes,
+    Errors, Network, Spread, World, errors, expected_rounds, expected_unanswered, mean_field_rounds, spread,
+    without_probes,
 };
 use qlab_gossip::Exchange;
 use qlab_report::numbers::wilson;
@@ -9,28 +10,6 @@ use qlab_report::numbers::wilson;
 /// Two-sided normal quantile of 99.9 %.
 const Z_999: f64 = 3.29;
 const EXCHANGES: [Exchange; 3] = [Exchange::Push, Exchange::Pull, Exchange::PushPull];
-
-/// Rounds until fewer than half a node is expected to be ignorant, if every round has exactly its expected result. This is a
-/// recurrence without a closed form, but it includes all constants.
-fn mean_field_rounds(exchange: Exchange, nodes: usize, fanout: usize) -> u32 {
-    let (n, k) = (nodes as f64, fanout as f64);
-    let mut ignorant = n - 1.0;
-    let mut rounds = 0;
-    while ignorant >= 0.5 {
-        let informed = n - ignorant;
-        let none_pushes = (1.0 - k / (n - 1.0)).powf(informed);
-        let none_pulls = (0..fanout)
-            .map(|call| (ignorant - 1.0 - call as f64).max(0.0) / (n - 1.0 - call as f64))
-            .product::<f64>();
-        ignorant *= match exchange {
-            Exchange::Push => none_pushes,
-            Exchange::Pull => none_pulls,
-            Exchange::PushPull => none_pushes * none_pulls,
-        };
-        rounds += 1;
-    }
-    rounds
-}
 
 /// The median number of rounds until all nodes know the update.
 fn median_rounds(exchange: Exchange, nodes: usize) -> f64 {

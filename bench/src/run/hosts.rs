@@ -17,7 +17,8 @@ use anyhow::{Context, bail, ensure};
 
 pub use self::agent::Agent;
 use crate::common::cores::Cores;
-use crate::run::plan::{Plan, Point, is_file};
+use crate::run::files::is_file;
+use crate::run::plan::{Plan, Point};
 
 /// Starts a command on another machine unless the user names another launcher. It never asks for a password, and ends within eight
 /// seconds when the host machine no longer answers.

@@ -26,7 +26,7 @@ mod sites;
 mod size;
 mod system;
 
-use std::{collections::BTreeSet, path::Path, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
@@ -45,6 +45,7 @@ pub use scalar::{Scalar, in_range};
 pub use sites::{Placement, Sites};
 pub use system::System;
 
+use super::files::{is_path, read_file};
 use crate::earlier;
 
 /// The plan of the program without arguments.
@@ -200,21 +201,6 @@ impl Plan {
         order.sort_by_key(|point| self.points[*point].percent_of.is_some());
         order.into_iter().map(|point| Slot { round, point }).collect()
     }
-}
-
-/// Whether a text that could also be a name is that of an existing file, or ends like one.
-pub(crate) fn is_file(text: &str) -> bool {
-    [".toml", ".txt", ".csv"].iter().any(|end| text.ends_with(end)) || Path::new(text).is_file()
-}
-
-/// Whether the text that names a plan or a matrix means a file.
-fn is_path(text: &str) -> bool {
-    text.contains('/') || is_file(text)
-}
-
-/// The text of a file that the user names. The error begins with that name.
-pub(crate) fn read_file(typed: &str) -> Result<String, String> {
-    qlab_input::text::read(&qlab_input::path(typed)?).map_err(|reason| format!("{typed}: {reason}"))
 }
 
 /// The Fisher-Yates shuffle, implemented here so that a seed gives the same order with every version of every library.

@@ -3,7 +3,7 @@
 use anyhow::{Context, anyhow, ensure};
 
 use super::{Host, Hosts};
-use crate::run::plan::read_file;
+use crate::run::files::{read_file, toml_fault};
 
 /// What a spreadsheet may have above the names.
 const HEADINGS: [&str; 5] = ["host", "hosts", "hostname", "hostnames", "name"];
@@ -12,7 +12,10 @@ const HEADINGS: [&str; 5] = ["host", "hosts", "hostname", "hostnames", "name"];
 pub(super) fn read(path: &str) -> anyhow::Result<Hosts> {
     let text = read_file(path).map_err(|error| anyhow!(error))?;
     if path.ends_with(".toml") || text.contains("[[host]]") {
-        return toml::from_str(&text).with_context(|| format!("in {path}"));
+        return toml::from_str(&text).map_err(|error| {
+            let (place, reason) = toml_fault(path, &text, &error);
+            anyhow!("{place}: {reason}")
+        });
     }
     let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim()).zip(1..);
     let lines: Vec<(&str, u32)> = lines.filter(|(line, _)| !line.is_empty()).collect();

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use toml::de::{DeTable, DeValue};
 
 use super::scalar::plain_name;
-use super::{is_path, read_file};
+use crate::run::files::{is_path, read_file, toml_fault};
 
 /// The matrices inside the program, by name.
 const EMBEDDED: [(&str, &str); 3] = [
@@ -64,7 +64,8 @@ impl Distances {
     fn parse(file: &str, text: &str) -> Result<Self, String> {
         let at = |start: usize, reason: &str| format!("{file}:{}: {reason}", text::line_at(text, start));
         let tree = DeTable::parse(text).map_err(|error| {
-            at(error.span().map_or(0, |span| span.start), &format!("{}; {FORM}", error.message()))
+            let (place, reason) = toml_fault(file, text, &error);
+            format!("{place}: {reason}; {FORM}")
         })?;
         let mut distances = Self { sites: BTreeSet::new(), round_trips: BTreeMap::new() };
         for (site, others) in tree.get_ref() {

@@ -6,6 +6,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::{Draft, DraftCell, PLAN_KEYS, PlanError, Setting, invalid, option_key, plan_name};
 use crate::earlier::{STUDY, Study};
+use crate::run::files::toml_fault;
 use crate::run::plan::{Point, Scalar, System};
 
 /// Reads the text of a plan.
@@ -20,7 +21,8 @@ type Spanned<T> = toml::Spanned<T>;
 impl Reader<'_> {
     pub(super) fn read(&self) -> Result<Draft, PlanError> {
         let tree = DeTable::parse(self.text).map_err(|error| {
-            invalid(self.place(error.span().map_or(0, |span| span.start)), error.message())
+            let (place, reason) = toml_fault(self.file, self.text, &error);
+            invalid(place, &reason)
         })?;
         let mut header = BTreeMap::new();
         let mut cells = Vec::new();
