@@ -62,7 +62,7 @@ fn a_refusal_names_the_flag_and_the_cause() {
         ("--repeats 101", "--repeats: 101 is not a whole number from 1 to 100"),
         ("--measure 61m", "--measure: \"61m\" is not a time from 100ms to 1h"),
         ("--faults loss@2h", "--faults: fault 1 of 1: \"loss@2h\": it must end within 1h"),
-        ("--sites atlantis", "--sites: unknown site \"atlantis\""),
+        ("--sites atlantis --keys 5", "qlab: --sites: unknown site \"atlantis\""),
         (
             "floor --replicas 5 --system pbft",
             "with --replicas, --system: cell \"clients\": pbft needs 3f + 1",

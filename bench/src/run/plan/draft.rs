@@ -11,7 +11,7 @@ use qlab_report::manifest::FLAGS;
 
 use self::reader::Reader;
 use super::point::option_table;
-use super::{Plan, Point, Scalar, Subject, System, TIME_MAX};
+use super::{Plan, Point, Scalar, Sites, Subject, System, TIME_MAX};
 use crate::earlier;
 
 /// Highest number of rounds of a plan.
@@ -338,7 +338,13 @@ impl DraftCell {
 
     /// Says that parameters do not fit together. The error names the cell's line, and the flags that have changed the cell.
     fn invalid(&self, file: &str, reason: &str) -> PlanError {
-        let places = self.parameters.values().map(|given| &given.place[..]);
+        self.invalid_among(file, |_| true, reason)
+    }
+
+    /// The same if only some of the parameters can be the cause.
+    fn invalid_among(&self, file: &str, is_cause: impl Fn(&str) -> bool, reason: &str) -> PlanError {
+        let places =
+            self.parameters.iter().filter(|(key, _)| is_cause(key)).map(|(_, given)| &given.place[..]);
         let flags: BTreeSet<&str> = places.filter(|place| place.starts_with("--")).collect();
         let flags = Vec::from_iter(flags).join(", ");
         let reason =
@@ -381,6 +387,8 @@ impl DraftCell {
         }
         for point in &mut expanded {
             point.choose_defaults(|key| self.parameters.contains_key(key), &self.systems());
+            let is_of_sites = |key: &str| Sites::KEYS.contains(&key);
+            point.sites.place(1).map_err(|reason| self.invalid_among(file, is_of_sites, &reason))?;
             point.complete().map_err(|reason| self.invalid(file, &reason))?;
         }
         points.append(&mut expanded);
