@@ -3,6 +3,7 @@
 //! | module | what it holds |
 //! |---|---|
 //! | [`plan`] | experiments as data, and their expansion |
+//! | `disk_rest` | the pause between heavy writing and a measurement of latency |
 //! | `files` | how plans, matrices and hosts files are found and read |
 //! | [`preview`] | what a run would do, for `--dry-run` |
 //! | [`trial`] | what is measured, where and how long |
@@ -21,6 +22,7 @@
 
 pub mod cluster;
 pub mod conditions;
+mod disk_rest;
 mod files;
 pub mod hosts;
 pub mod interference;
@@ -50,6 +52,7 @@ use qlab_report::manifest::{FORMAT, Host};
 use qlab_report::{Cell, Design, EchoCosts, Health, Manifest, Reason, RunWriter, Status, Verdict, utc};
 
 use self::cluster::etcd;
+use self::disk_rest::DiskRest;
 use self::hosts::Agent;
 use self::live::Live;
 use self::measure::Measurement;
@@ -58,13 +61,15 @@ use self::search::Search;
 use self::service::{judge, row, validity, verdict};
 use self::trial::Trial;
 use self::work::WorkDir;
-use crate::common::clock::{Stopwatch, milliseconds};
+use crate::common::clock::{Stopwatch, milliseconds, wait};
 use crate::common::interrupt::Interrupt;
 use crate::common::machine::{self, HealthProbe};
 use crate::common::{code, console, echo};
 
 /// A run that takes this long says so when it begins.
 const LONG: Duration = Duration::from_secs(60);
+/// Longest time for which a pause ignores an interrupt.
+const INTERRUPT_CHECK: Duration = Duration::from_millis(50);
 /// Share of the processor time that a hypervisor may withhold without a remark.
 const WITHHELD_SHARE_MAX: f64 = 0.01;
 
@@ -113,6 +118,7 @@ struct Runner<'a> {
     writer: RunWriter,
     health: HealthProbe,
     since: Stopwatch,
+    disk_rest: DiskRest,
     progress: ProgressBar,
     /// Whether each second of a measurement is shown.
     is_live: bool,
@@ -159,6 +165,7 @@ impl<'a> Runner<'a> {
             writer,
             health,
             since: Stopwatch::start(),
+            disk_rest: DiskRest::default(),
             progress,
             remarks: Vec::new(),
             searches: BTreeMap::new(),
@@ -287,10 +294,16 @@ impl<'a> Runner<'a> {
         judge::warning(trial.point, &spec, &trial.generators())
             .into_iter()
             .for_each(|warning| self.remark(warning));
+        while !self.interrupt.is_requested()
+            && !self.disk_rest.left_for(trial.point, self.since.elapsed()).is_zero()
+        {
+            wait(INTERRUPT_CHECK);
+        }
         let started = self.since.elapsed();
         let mut live = Live::new(&self.progress, &step, self.is_live, trial.point.generators);
         let measured = measure::measure(trial, &spec, &mut live).with_context(|| step.clone())?;
         let cell = row::cell(trial, &measured);
+        self.disk_rest.note(&cell, self.since.elapsed());
         self.writer.note_order(step.clone());
         self.keep(&cell, &measured, started)?;
         if cell.reasons.contains(&Reason::MachineBusy) {

@@ -2,7 +2,7 @@
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
-  qlab                                  compare seven systems, within a minute
+  qlab                                  compare seven systems, in a minute
   qlab run floor                        measure the cost of replication
   qlab run floor --value-bytes 1024     run a plan with a changed value
   qlab run --load closed:256            measure one cell, described by flags
