@@ -34,8 +34,10 @@ fn gossip_and_raft_get_the_same_load_and_differ_in_visibility() {
 
 #[test]
 fn clients_of_gossip_are_answered_on_both_sides_of_a_partition() {
+    // In memory: a sync that another test delays by 250 ms would make clients leave their replica, too.
     let [gossip] = rows(
-        "--system gossip --replicas 3 --load open:1000/constant --measure 3s --faults partition-follower@500ms/2s",
+        "--system gossip --replicas 3 --durability memory --load open:1000/constant --measure 3s \
+         --faults partition-follower@500ms/2s",
     );
     assert_eq!((gossip.verdict, gossip.errors, gossip.unknown), (Verdict::Converged, 0, 0));
     // A third of the clients would wait 250 ms if their replica did not answer.
