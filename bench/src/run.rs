@@ -3,7 +3,7 @@
 //! | module | what it holds |
 //! |---|---|
 //! | [`plan`] | experiments as data, and their expansion |
-//! | `disk_rest` | the pause between heavy writing and a measurement of latency |
+//! | `rest` | the pause between a heavy measurement and one of latency |
 //! | `files` | how plans, matrices and hosts files are found and read |
 //! | [`preview`] | what a run would do, for `--dry-run` |
 //! | [`trial`] | what is measured, where and how long |
@@ -22,7 +22,6 @@
 
 pub mod cluster;
 pub mod conditions;
-mod disk_rest;
 mod files;
 pub mod hosts;
 pub mod interference;
@@ -32,6 +31,7 @@ pub mod plan;
 pub mod preview;
 pub mod probes;
 pub mod processors;
+mod rest;
 pub mod room;
 pub mod search;
 pub mod service;
@@ -52,11 +52,11 @@ use qlab_report::manifest::{FORMAT, Host};
 use qlab_report::{Cell, Design, EchoCosts, Health, Manifest, Reason, RunWriter, Status, Verdict, utc};
 
 use self::cluster::etcd;
-use self::disk_rest::DiskRest;
 use self::hosts::Agent;
 use self::live::Live;
 use self::measure::Measurement;
 use self::plan::{MAIN_JOB, Plan, Point, Slot, Subject, System};
+use self::rest::Rest;
 use self::search::Search;
 use self::service::{judge, row, validity, verdict};
 use self::trial::Trial;
@@ -118,7 +118,7 @@ struct Runner<'a> {
     writer: RunWriter,
     health: HealthProbe,
     since: Stopwatch,
-    disk_rest: DiskRest,
+    rest: Rest,
     progress: ProgressBar,
     /// Whether each second of a measurement is shown.
     is_live: bool,
@@ -165,7 +165,7 @@ impl<'a> Runner<'a> {
             writer,
             health,
             since: Stopwatch::start(),
-            disk_rest: DiskRest::default(),
+            rest: Rest::default(),
             progress,
             remarks: Vec::new(),
             searches: BTreeMap::new(),
@@ -274,6 +274,9 @@ impl<'a> Runner<'a> {
     fn search(&mut self, trial: &Trial<'_>, search: &mut Search) -> anyhow::Result<()> {
         let objective = trial.point.objective.context("the point has no objective")?;
         while let Some((rate_per_s, again)) = search.next().filter(|_| !self.interrupt.is_requested()) {
+            if again {
+                self.wait_for_rest();
+            }
             let measured = self.measure_variant(trial, &trial.point.at_rate(rate_per_s, again))?;
             search.note(&measured, objective);
         }
@@ -294,16 +297,14 @@ impl<'a> Runner<'a> {
         judge::warning(trial.point, &spec, &trial.generators())
             .into_iter()
             .for_each(|warning| self.remark(warning));
-        while !self.interrupt.is_requested()
-            && !self.disk_rest.left_for(trial.point, self.since.elapsed()).is_zero()
-        {
-            wait(INTERRUPT_CHECK);
+        if trial.point.load.rate_per_s().is_some() && trial.point.objective.is_none() {
+            self.wait_for_rest();
         }
         let started = self.since.elapsed();
         let mut live = Live::new(&self.progress, &step, self.is_live, trial.point.generators);
         let measured = measure::measure(trial, &spec, &mut live).with_context(|| step.clone())?;
         let cell = row::cell(trial, &measured);
-        self.disk_rest.note(&cell, self.since.elapsed());
+        self.rest.note(&cell, self.since.elapsed());
         self.writer.note_order(step.clone());
         self.keep(&cell, &measured, started)?;
         if cell.reasons.contains(&Reason::MachineBusy) {
@@ -318,6 +319,12 @@ impl<'a> Runner<'a> {
             self.remark(format!("{step}: {remark}"));
         }
         Ok(())
+    }
+
+    fn wait_for_rest(&self) {
+        while !self.interrupt.is_requested() && !self.rest.is_over(self.since.elapsed()) {
+            wait(INTERRUPT_CHECK);
+        }
     }
 
     fn keep(&mut self, cell: &Cell, measured: &Measurement, started: Duration) -> anyhow::Result<()> {

@@ -183,7 +183,9 @@ impl Plan {
         let measurements = |point: &Point| if point.objective.is_some() { searched } else { self.rounds };
         let all: u32 =
             self.points.iter().filter(|point| !point.subject.is_simulated()).map(measurements).sum();
-        (self.warmup + self.measure + BETWEEN_MEASUREMENTS) * all
+        // A search rests about once in each round.
+        let rests = self.points.iter().filter(|point| point.objective.is_some()).count() as u32 * self.rounds;
+        (self.warmup + self.measure + BETWEEN_MEASUREMENTS) * all + super::rest::REST * rests
     }
 
     /// All measurements in order, round by round. The plan's seed shuffles each round if the plan wants that.
