@@ -9,7 +9,9 @@ use rustix::process::{Pid, Signal, kill_process};
 
 #[test]
 fn an_interrupted_campaign_ends_at_once_and_prints_its_results() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_qlab-sim"));
+    // A background job of a shell inherits that SIGINT is ignored.
+    let mut command = Command::new("env");
+    command.args(["--default-signal=INT", env!("CARGO_BIN_EXE_qlab-sim")]);
     let mut child = command.args(["pbft", "--seeds", "0..10000000"]).stdout(Stdio::piped()).spawn().unwrap();
     let status = format!("/proc/{}/status", child.id());
     let handles_sigint = || {
@@ -21,7 +23,7 @@ fn an_interrupted_campaign_ends_at_once_and_prints_its_results() {
     while !handles_sigint() {
         if since_start.elapsed() > Duration::from_secs(20) {
             child.kill().and_then(|()| child.wait()).unwrap();
-            panic!("the program does not handle SIGINT; a shell's background job ignores it");
+            panic!("the program does not handle SIGINT");
         }
         std::thread::park_timeout(Duration::from_millis(20));
     }

@@ -17,6 +17,10 @@ fn isolated(script: &str) -> Command {
 fn the_script_removes_only_the_namespaces_and_the_bridge_that_it_made() {
     let probe = isolated("ip netns add probe; ip link add probe type bridge").output();
     if !probe.is_ok_and(|output| output.status.success()) {
+        assert!(
+            std::env::var_os("CI").is_none(),
+            "network namespaces need the programs ip and unshare, and the right to use them"
+        );
         eprintln!("skipped: this user cannot make network namespaces");
         return;
     }

@@ -36,7 +36,9 @@ fn render(page: &str, width_px: u32, is_dark: bool) -> Value {
     fs::write(&path, frame).unwrap();
     let scheme = format!("--blink-settings=preferredColorScheme={}", if is_dark { 0 } else { 1 });
     let output = Command::new("chromium")
-        .args(["--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run"])
+        // As root, it starts only without its sandbox.
+        .args(rustix::process::geteuid().is_root().then_some("--no-sandbox"))
+        .args(["--headless", "--disable-gpu", "--disable-quic", "--no-first-run"])
         .args(["--disable-background-networking", "--dump-dom", "--window-size=1400,1000", &scheme])
         .arg(format!("--user-data-dir={}", dir.path().join("profile").display()))
         .arg(format!("file://{}", path.display()))

@@ -12,11 +12,21 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{ClusterDir, processes_of, qlab, run, text, wait_until};
 
+/// A program inherits ignored signals, and the tests may run under `nohup` or in the background of a shell.
+const DEFAULT_SIGNALS: &str = "--default-signal=HUP,INT,TERM";
+
+/// Starts a command through `env`, with this option about signals.
+fn start_under(option: &str, run: &Command) -> Child {
+    let mut command = Command::new("env");
+    command.arg(option).arg(run.get_program()).args(run.get_args());
+    command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+}
+
 /// Starts a run of many short rounds. Returns when its first row is written and the replicas of a later round are running.
 fn long_run(out: &Path) -> Child {
     let arguments =
         "run --system raft --durability memory --load closed:16 --warmup 100ms --measure 300ms --repeats 100";
-    let child = qlab(arguments, out).spawn().unwrap();
+    let child = start_under(DEFAULT_SIGNALS, &qlab(arguments, out));
     wait_until("the first row", || rows(out) > 0);
     // One process more than the replicas: the command line of the laboratory also contains the folder.
     wait_until("all replicas of a round", || processes_of(out) > 3);
@@ -204,7 +214,7 @@ fn remaining_files(out: &Path) -> Vec<PathBuf> {
 
 /// Starts a run that needs seconds for its first row. Returns when the folder of its replicas exists.
 fn starting_run(out: &Path) -> Child {
-    let child = qlab("run --system raft --keys 200000 --measure 1s", out).spawn().unwrap();
+    let child = start_under(DEFAULT_SIGNALS, &qlab("run --system raft --keys 200000 --measure 1s", out));
     wait_until("the folder of the replicas", || fs::read_dir(out).is_ok_and(|entries| entries.count() > 0));
     child
 }
@@ -243,14 +253,7 @@ fn a_run_that_ignores_sighup_continues_after_it() {
     let out = ClusterDir::new();
     let arguments =
         "run --system unreplicated --durability memory --keys 100 --warmup 100ms --measure 300ms --repeats 3";
-    let run = qlab(arguments, out.path());
-    // Like nohup, ignores SIGHUP.
-    let mut without_hangup = Command::new("sh");
-    without_hangup
-        .args(["-c", "trap '' HUP; exec \"$0\" \"$@\""])
-        .arg(run.get_program())
-        .args(run.get_args());
-    let child = without_hangup.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let child = start_under("--ignore-signal=HUP", &qlab(arguments, out.path()));
     wait_until("the first row", || rows(out.path()) > 0);
     signal(&child, Signal::HUP);
     child.wait_with_output().unwrap();
