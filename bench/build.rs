@@ -1,6 +1,6 @@
 //! Tells the program what it was built from and with: results name the commit, the compiler and the profile.
 
-use std::{env, path::Path, process::Command};
+use std::{env, fs, path::Path, process::Command};
 
 /// The parts of the repository that the program is made of.
 const SOURCES: [&str; 5] = ["Cargo.toml", "Cargo.lock", "bench", "loadgen", "protocols"];
@@ -12,23 +12,32 @@ fn main() {
     println!("cargo::rustc-env=QLAB_PROFILE={}", env::var("PROFILE").unwrap_or_default());
     println!("cargo::rerun-if-changed=build.rs");
 
-    // Sources that are unpacked within another repository have no commit.
-    let is_checkout = git(&["rev-parse", "--show-prefix"]).is_some_and(|prefix| prefix.is_empty());
-    let commit = git(&["rev-parse", "HEAD"]).filter(|_| is_checkout);
-    let changes = git(&[&["status", "--porcelain", "--untracked-files=no", "--"][..], &SOURCES].concat());
-    let is_dirty = commit.is_none() || changes.is_none_or(|changes| !changes.is_empty());
+    let (commit, is_dirty) = of_package().or_else(of_checkout).unwrap_or((String::new(), true));
+    println!("cargo::rustc-env=QLAB_COMMIT={commit}");
     println!("cargo::rustc-env=QLAB_DIRTY={is_dirty}");
-    if commit.is_some() {
-        let branch = git(&["symbolic-ref", "HEAD"]);
-        let heads = ["HEAD", "logs/HEAD"].into_iter().chain(branch.as_deref());
-        let heads = heads.filter_map(|name| git(&["rev-parse", "--git-path", name]));
-        let paths = heads.chain(SOURCES.map(String::from)).map(|path| Path::new("..").join(path));
-        // A path that does not exist would start this script for every build.
-        paths
-            .filter(|path| path.exists())
-            .for_each(|path| println!("cargo::rerun-if-changed={}", path.display()));
-    }
-    println!("cargo::rustc-env=QLAB_COMMIT={}", commit.unwrap_or_default());
+}
+
+/// The commit that `cargo package` has recorded, and whether the sources differed from it.
+fn of_package() -> Option<(String, bool)> {
+    let record = fs::read_to_string(".cargo_vcs_info.json").ok()?;
+    let commit = record.split('"').skip_while(|word| *word != "sha1").nth(2)?;
+    Some((commit.to_owned(), record.contains("\"dirty\": true")))
+}
+
+/// The same for a checkout. Sources that are unpacked within another repository have no commit.
+fn of_checkout() -> Option<(String, bool)> {
+    git(&["rev-parse", "--show-prefix"]).filter(String::is_empty)?;
+    let commit = git(&["rev-parse", "HEAD"])?;
+    let branch = git(&["symbolic-ref", "HEAD"]);
+    let heads = ["HEAD", "logs/HEAD"].into_iter().chain(branch.as_deref());
+    let heads = heads.filter_map(|name| git(&["rev-parse", "--git-path", name]));
+    let paths = heads.chain(SOURCES.map(String::from)).map(|path| Path::new("..").join(path));
+    // A path that does not exist would start this script for every build.
+    paths
+        .filter(|path| path.exists())
+        .for_each(|path| println!("cargo::rerun-if-changed={}", path.display()));
+    let changes = git(&[&["status", "--porcelain", "--untracked-files=no", "--"][..], &SOURCES].concat());
+    Some((commit, changes.is_none_or(|changes| !changes.is_empty())))
 }
 
 /// Runs git in the root of the workspace.

@@ -1,10 +1,12 @@
 //! The command line.
 
 mod help;
+pub mod manual;
 
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
+use clap_complete::Shell;
 use qlab_machines::MachineKind;
 use qlab_report::Durability;
 use qlab_report::capacity::Objective;
@@ -80,6 +82,13 @@ pub enum Verb {
     /// Work with folders of results.
     #[command(subcommand)]
     Results(ResultsVerb),
+    /// Print the script that completes commands in a shell.
+    Completions {
+        /// The shell.
+        shell: Shell,
+    },
+    /// Print the manual page.
+    Man,
     /// Run replicas and load generators on this host machine, on orders from standard input; the laboratory starts these processes
     /// itself.
     #[command(hide = true)]

@@ -2,7 +2,7 @@
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | [`cli`] | the command line: verbs, flags, help |
+//! | [`cli`] | the command line: verbs, flags, help, completions, the manual page |
 //! | [`run`] | `qlab run`: plans, clusters, measurements, verdicts |
 //! | [`ab`] | `qlab ab`: whether a version is slower than another |
 //! | [`results`] | `qlab report`, `compare`, `results validate`: stored runs |

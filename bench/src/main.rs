@@ -14,7 +14,7 @@ use laboratory::ab;
 use laboratory::agent;
 use laboratory::check::{self, CheckArgs};
 use laboratory::cli::{
-    BookArgs, Cli, DoctorArgs, InspectArgs, JournalVerb, MeasurementArgs, ResultsVerb, RunArgs, Verb,
+    BookArgs, Cli, DoctorArgs, InspectArgs, JournalVerb, MeasurementArgs, ResultsVerb, RunArgs, Verb, manual,
 };
 use laboratory::common::console::{self, print};
 use laboratory::common::exit::{self, FAILED, UNKNOWN, USAGE};
@@ -65,6 +65,10 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         Some(Verb::Results(ResultsVerb::Validate { dir })) => results::validate(dir),
         Some(Verb::Check(args)) => check_history(&args),
         Some(Verb::Journal(JournalVerb::Inspect(args))) => inspect_journal(&args),
+        Some(Verb::Completions { shell }) => {
+            Ok(print(&manual::completions(shell)).map(|()| ExitCode::SUCCESS)?)
+        }
+        Some(Verb::Man) => Ok(print(&manual::page()?).map(|()| ExitCode::SUCCESS)?),
     }
 }
 

@@ -5,7 +5,7 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 use qlab_report::Code;
 
-/// These facts of this program. If it was not built from a checkout, the commit is empty and counts as changed.
+/// These facts of this program. If it was built neither from a checkout nor from a package, the commit is empty and counts as changed.
 pub fn code() -> Code {
     Code {
         git_dirty: env!("QLAB_DIRTY") == "true",
