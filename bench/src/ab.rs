@@ -106,6 +106,9 @@ pub struct AbArgs {
     /// Print one JSON object with the rows of all rounds instead of the table.
     #[arg(long)]
     pub json: bool,
+    /// Check the versions and the flags, and build and measure nothing.
+    #[arg(long)]
+    pub dry_run: bool,
     /// Further flags of qlab run, for both versions.
     #[arg(last = true, value_name = "FLAGS")]
     pub flags: Vec<String>,
@@ -145,7 +148,6 @@ struct Stage<'a> {
 pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
     let old = Version::find(&args.old)?;
     let new = args.new.as_deref().map_or_else(|| Ok(Version::running()), Version::find)?;
-    let interrupt = Interrupt::listen()?;
     let what = format!(
         "{}, {} rounds: {} (old) against {} (new)",
         args.system,
@@ -153,6 +155,17 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
         old.in_words(),
         new.in_words()
     );
+    if args.dry_run {
+        check_flags(args)?;
+        let json = serde_json::json!({ "what": what });
+        console::print(&if args.json {
+            format!("{json}\n")
+        } else {
+            format!("this would compare {what}\n")
+        })?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let interrupt = Interrupt::listen()?;
     console::note(&what);
     let comparison = Comparison {
         args,
@@ -170,6 +183,16 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
         console::note(format!("the run with the violation is in {}", comparison.results.keep().display()));
     }
     Ok(ExitCode::from(decision.answer.code()))
+}
+
+/// Fails if this program would refuse the flags for `qlab run`.
+fn check_flags(args: &AbArgs) -> anyhow::Result<()> {
+    let mut command = Command::new(Version::running().program()?);
+    command.args(["run", "--dry-run", "--system", &args.system, "--load", &args.load]).args(&args.flags);
+    let output = command.output().context("cannot start this program")?;
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{}", error.trim().trim_start_matches("qlab: "));
+    Ok(())
 }
 
 /// The table, if the answer needs one, and the answer.
@@ -294,7 +317,7 @@ impl Comparison<'_> {
         command.args(["--measure", stage.measure, "--seed", &seed.to_string(), "--json", "--out"]);
         command.arg(self.results.path()).args(&self.args.flags);
         if !self.args.flags.iter().any(|flag| flag.starts_with("--connections")) {
-            // Earlier versions have another default.
+            // Release 1c894132 has another default.
             command.args(["--connections", "16"]);
         }
         let output = command.stdin(Stdio::null()).output();

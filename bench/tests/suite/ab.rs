@@ -104,3 +104,18 @@ fn a_revision_is_built_from_its_own_sources_with_the_compiled_dependencies_of_th
     assert!(log.contains("printed no results: the revision"), "{log}");
     assert_eq!(text(&output.stdout), "the working tree");
 }
+
+#[test]
+fn a_dry_run_checks_versions_and_flags() {
+    let dir = tempfile::tempdir().unwrap();
+    let dry_run = |rest: &str| crate::qlab_in(dir.path(), &format!("ab --dry-run {rest}"));
+    let program = env!("CARGO_BIN_EXE_qlab");
+    let accepted = dry_run(&format!("'{program}' -- --value-bytes 4096"));
+    assert!(text(&accepted.stdout).starts_with("this would compare raft, 8 rounds"), "{accepted:?}");
+    for (rest, named) in
+        [("nothing", "\"nothing\""), (&format!("'{program}' -- --value-bytes 1")[..], "--value-bytes")]
+    {
+        let refused = dry_run(rest);
+        assert!(refused.status.code() == Some(2) && text(&refused.stderr).contains(named), "{refused:?}");
+    }
+}
