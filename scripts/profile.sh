@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints where the processor time goes under two loads, as the table of results/single.md.
+# Prints where the processor time goes under two loads, as a table.
 # Needs perf, the right to sample all processors, and a host machine without other work.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -1,42 +1,26 @@
 //! The generated blocks of the README files and the charts, derived from the committed runs, and whether they are stale.
 //!
-//! | block | content |
-//! |---|---|
-//! | `summary PLAN` | one short row for each system: its capacities; with its latency if all rounds have a common rate, and a chart if they are at least five |
-//! | `capacity PLAN` | the capacities that the run found, with that chart |
-//! | `answer PLAN CELL` | a sentence: the throughput of each system in that cell, relative to the floor |
-//! | `table PLAN` | the most important columns of the newest usable run of the plan |
-//! | `rows PLAN [CELL]` | all columns of that run, or of one of its cells |
-//! | `freshness PLAN` | the freshness of reads in that run, as a chart and as a table |
-//! | `ratios PLAN [SYSTEM]` | the plan's systems relative to SYSTEM, or to the unreplicated floor, paired by round |
-//! | `settings PLAN CELL` | the plan's systems in all other cells relative to themselves in CELL, paired by round; with a chart if CELL is `default` |
-//! | `regions PLAN` | latencies by site of the clients, as a table and as a chart |
-//! | `faults` | the effects of faults in the newest usable run of every plan with faults, as a table and as a chart |
-//! | `runs` | all runs |
-//! | `campaigns` | the newest campaign of simulated worlds of each system |
-//! | `campaign SYSTEM` | the faults and events in the newest campaign of SYSTEM |
-//!
-//! A chart is a file of its own: `results/book/charts/PLAN-KIND.svg`. Other files in that folder are neither replaced nor removed.
+//! `blocks` lists the kinds of blocks. A chart is a file of its own: `results/book/charts/PLAN-KIND.svg`. Other files in that folder are neither replaced nor removed.
+
+mod blocks;
+mod drawings;
+mod trials;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     fs, io,
     path::{Path, PathBuf},
 };
 
+use self::blocks::Document;
+use self::drawings::Drawings;
 use crate::{
-    Cell, Machine, Run, RunError, Status,
-    campaign::{self, Campaign},
-    capacity::{self, Objective},
-    charts::{self, ChartError},
-    fault_table, files, ladder,
-    layout::{Layout, word},
-    markdown::{self, BlockError, Blocks},
-    page, ratio_table,
-    ratios::{FLOOR, Metric},
-    regions,
-    run_dir::file_name,
-    summary,
+    Run, RunError,
+    campaign::Campaign,
+    charts::ChartError,
+    files,
+    markdown::{BlockError, Blocks},
+    page,
 };
 
 /// The front page, relative to the repository's root. It has generated blocks, like all `.md` files in the folder of results.
@@ -45,20 +29,6 @@ const README: &str = "README.md";
 pub const RESULTS: &str = "results";
 /// The folder of charts, relative to the folder of results.
 pub const CHARTS: &str = "book/charts";
-/// Suffixes of the names of a run's charts, after the plan's name.
-const RECOVERY_SUFFIX: &str = "-recovery.svg";
-const SPREAD_SUFFIX: &str = "-spread.svg";
-const REGIONS_SUFFIX: &str = "-regions.svg";
-const EFFECTS_SUFFIX: &str = "-effects.svg";
-const STALENESS_SUFFIX: &str = "-staleness.svg";
-const LOAD_SUFFIX: &str = "-load.svg";
-const SUFFIXES: [&str; 6] =
-    [RECOVERY_SUFFIX, SPREAD_SUFFIX, REGIONS_SUFFIX, EFFECTS_SUFFIX, STALENESS_SUFFIX, LOAD_SUFFIX];
-/// Fewest rounds behind each point of a published curve of latency.
-const CURVE_ROUNDS_MIN: u32 = 5;
-/// Name of a chart in the list of stale blocks.
-const CHART: &str = "chart";
-
 /// Why blocks or charts could not be derived.
 #[derive(Debug, thiserror::Error)]
 pub enum BookError {
@@ -127,12 +97,14 @@ pub enum Mode {
 /// the faults that a system tolerates.
 pub fn refresh(root: &Path, mode: Mode, tolerates: fn(&str) -> String) -> Result<Vec<Stale>, BookError> {
     let results = root.join(RESULTS);
-    let found = Found { runs: Run::read_all(&results)?, campaigns: Campaign::read_all(&results)?, tolerates };
+    let (runs, campaigns) = (Run::read_all(&results)?, Campaign::read_all(&results)?);
+    let found = Found { dir: results.clone(), runs, campaigns, tolerates };
+    let mut drawings = Drawings::of_runs(&found)?;
     let mut stale = Vec::new();
     for path in documents(root, &results)? {
-        stale.extend(refresh_file(&path, &found, mode)?);
+        stale.extend(refresh_file(&path, &found, &mut drawings, mode)?);
     }
-    stale.extend(refresh_charts(&results, &found, mode)?);
+    stale.extend(drawings.refresh(&results, mode)?);
     if mode == Mode::Write {
         let sections: String = newest_runs(&found.runs).map(page::section).collect::<Result<_, _>>()?;
         let path = results.join(page::PAGE_FILE);
@@ -150,99 +122,35 @@ fn documents(root: &Path, results: &Path) -> Result<BTreeSet<PathBuf>, BookError
     Ok(paths.chain(Some(root.join(README)).filter(|path| path.exists())).collect())
 }
 
-/// Writes the charts, and removes those whose run no longer exists.
-fn refresh_charts(results: &Path, found: &Found, mode: Mode) -> Result<Vec<Stale>, BookError> {
-    let dir = &results.join(CHARTS);
-    let io = |path: &Path, reason| BookError::Io { path: path.to_owned(), reason };
-    let charts = charts(dir, found)?;
-    let is_new = |(path, svg): &(&PathBuf, &String)| fs::read_to_string(path).ok().as_ref() != Some(svg);
-    let changed: Vec<(&PathBuf, &String)> = charts.iter().filter(is_new).collect();
-    let is_obsolete =
-        |path: &PathBuf| !charts.contains_key(path) && files::is_removable(path, charts::is_chart);
-    let obsolete: BTreeSet<PathBuf> = chart_paths(results).filter(is_obsolete).collect();
-    if mode == Mode::Write {
-        for (path, svg) in &changed {
-            fs::create_dir_all(dir).map_err(|reason| io(dir, reason))?;
-            files::replace(path, svg, charts::is_chart).map_err(|reason| io(path, reason))?;
-        }
-        obsolete.iter().try_for_each(|path| fs::remove_file(path).map_err(|reason| io(path, reason)))?;
-    }
-    let stale = changed.iter().map(|(path, _)| *path).chain(&obsolete);
-    Ok(stale.map(|path| Stale { path: path.clone(), name: CHART.to_owned() }).collect())
-}
-
-/// Every path at which a chart may have been written, for each plan that has a folder of runs.
-fn chart_paths(results: &Path) -> impl Iterator<Item = PathBuf> {
-    let plans = fs::read_dir(results.join("runs")).into_iter().flatten().flatten();
-    plans.flat_map(|plan| SUFFIXES.map(|suffix| results.join(CHARTS).join(file_name(&plan.path()) + suffix)))
-}
-
-fn charts(dir: &Path, found: &Found) -> Result<BTreeMap<PathBuf, String>, BookError> {
-    let mut charts = BTreeMap::new();
-    for run in newest_runs(&found.runs) {
-        let recovery =
-            if has_faults(run) { charts::recovery::draw(&run.cells, &run.slices()?) } else { Ok(None) };
-        let over_load = if has_curves(run) {
-            charts::load::draw_merged(&run.cells, &run.latencies()?, Metric::P99)
-        } else {
-            Ok(None)
-        };
-        let drawn = [
-            (RECOVERY_SUFFIX, recovery),
-            (SPREAD_SUFFIX, charts::spread::draw(&run.cells)),
-            (LOAD_SUFFIX, over_load),
-            (REGIONS_SUFFIX, regions::draw(&run.cells)),
-            (EFFECTS_SUFFIX, effects(&run.cells)),
-            // The rates of curves would make a line each.
-            (STALENESS_SUFFIX, if has_curves(run) { Ok(None) } else { charts::staleness::draw(&run.cells) }),
-        ];
-        for (suffix, svg) in drawn {
-            let path = dir.join(run.manifest.plan.clone() + suffix);
-            match svg {
-                Ok(svg) => charts.extend(svg.map(|svg| (path, svg))),
-                Err(reason) => return Err(BookError::Chart { path, reason }),
-            }
-        }
-    }
-    Ok(charts)
-}
-
-/// Whether a search for capacities has also measured common rates, in enough rounds to publish their curves.
-fn has_curves(run: &Run) -> bool {
-    run.cells.iter().any(|cell| cell.round >= CURVE_ROUNDS_MIN)
-        && !capacity::capacities(&run.cells).is_empty()
-        && summary::repeated_rate(&run.cells).is_some()
-}
-
-/// The chart of the settings relative to the cell `default`.
-fn effects(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    ratio_table::of_default(cells).map_or(Ok(None), |comparison| charts::effects::draw(&comparison))
-}
-
 /// The newest usable run of every plan.
 fn newest_runs(runs: &[Run]) -> impl Iterator<Item = &Run> {
     let plans: BTreeSet<&str> = runs.iter().map(|run| &run.manifest.plan[..]).collect();
     plans.into_iter().filter_map(|plan| newest(plan, runs).ok())
 }
 
-fn has_faults(run: &Run) -> bool {
-    run.cells.iter().any(|cell| cell.fault_schedule.is_some() && Objective::of(cell).is_none())
-}
-
 /// All committed results.
 struct Found {
+    dir: PathBuf,
     runs: Vec<Run>,
     campaigns: Vec<Campaign>,
     tolerates: fn(&str) -> String,
 }
 
-fn refresh_file(path: &Path, found: &Found, mode: Mode) -> Result<Vec<Stale>, BookError> {
+fn refresh_file(
+    path: &Path,
+    found: &Found,
+    drawings: &mut Drawings,
+    mode: Mode,
+) -> Result<Vec<Stale>, BookError> {
     let io = |reason| BookError::Io { path: path.to_owned(), reason };
     let text = fs::read_to_string(path).map_err(io)?;
     let blocks =
         Blocks::parse(&text).map_err(|reason| BookError::Markers { path: path.to_owned(), reason })?;
-    let derive = |name: &str| {
-        block(name, found, &charts_from(path)).map_err(|reason| BookError::Block {
+    let is_in_results = path.parent() == Some(found.dir.as_path());
+    let results = if is_in_results { String::new() } else { format!("{RESULTS}/") };
+    let mut document = Document { found, results, drawings };
+    let mut derive = |name: &str| {
+        document.block(name).map_err(|reason| BookError::Block {
             path: path.to_owned(),
             name: name.to_owned(),
             reason,
@@ -257,83 +165,6 @@ fn refresh_file(path: &Path, found: &Found, mode: Mode) -> Result<Vec<Stale>, Bo
         files::rewrite(path, &blocks.render(|_| bodies.next().unwrap_or_default())).map_err(io)?;
     }
     Ok(stale)
-}
-
-/// Path from a file to the charts.
-fn charts_from(path: &Path) -> String {
-    let is_in_results = path.parent().is_some_and(|dir| dir.ends_with(RESULTS));
-    if is_in_results { CHARTS.to_owned() } else { format!("{RESULTS}/{CHARTS}") }
-}
-
-/// The text of one block.
-fn block(name: &str, Found { runs, campaigns, tolerates }: &Found, charts: &str) -> Result<String, String> {
-    let newest_campaigns = campaign::newest(campaigns);
-    let table = |plan, layout: &dyn Fn(&[Cell]) -> Layout| {
-        newest(plan, runs).map(|run| markdown::table(&layout(&run.cells)) + &origin(run))
-    };
-    match name.split_whitespace().collect::<Vec<_>>()[..] {
-        ["summary", plan] => {
-            let run = newest(plan, runs)?;
-            let table = summary::table(&run.cells, &run.latencies().map_err(|error| error.to_string())?, tolerates)?;
-            Ok(load_chart(run, charts) + &markdown::table(&table) + &origin(run))
-        }
-        ["capacity", plan] => {
-            let run = newest(plan, runs)?;
-            let table = capacity::layout(&run.cells).ok_or("the run has no capacities")?;
-            Ok(load_chart(run, charts) + &markdown::table(&table) + &origin(run))
-        }
-        ["ladder", plan, cell] => {
-            let run = newest(plan, runs)?;
-            Ok(markdown::table(&ladder::layout(&run.manifest, &run.cells, cell)?) + &origin(run))
-        }
-        ["answer", plan, cell] => summary::answer(&newest(plan, runs)?.cells, cell),
-        ["table", plan] => {
-            let run = newest(plan, runs)?;
-            let path = format!("{charts}/{plan}{SPREAD_SUFFIX}");
-            let link =
-                link_if_drawn(charts::spread::draw(&run.cells), run, "rounds over the number of nodes", &path);
-            Ok(link + &table(plan, &|cells| Layout::of(cells).brief())?)
-        }
-        ["rows", plan] => table(plan, &Layout::of),
-        ["rows", plan, name] => {
-            let is_named = |cell: &&Cell| cell.cell.split('/').next() == Some(name);
-            let cells: Vec<Cell> = newest(plan, runs)?.cells.iter().filter(is_named).cloned().collect();
-            (!cells.is_empty()).then(|| markdown::table(&Layout::of(&cells))).ok_or("the run has no such cell".into())
-        }
-        ["freshness", plan] => {
-            let run = newest(plan, runs)?;
-            let layout = Layout::freshness(&run.cells);
-            let alt = "stale reads over the time since the last write";
-            let drawn = charts::staleness::draw(&run.cells);
-            Ok(link_if_drawn(drawn, run, alt, &format!("{charts}/{plan}{STALENESS_SUFFIX}")) + &markdown::table(&layout.brief()) + &details(&layout))
-        }
-        ["ratios", plan] => table(plan, &|cells| ratio_table::systems(cells, FLOOR).layout()),
-        ["ratios", plan, base] => table(plan, &|cells| ratio_table::systems(cells, base).layout()),
-        ["settings", plan, base] => {
-            let run = newest(plan, runs)?;
-            let drawn = if base == ratio_table::DEFAULT { effects(&run.cells) } else { Ok(None) };
-            let path = format!("{charts}/{plan}{EFFECTS_SUFFIX}");
-            Ok(link_if_drawn(drawn, run, "effect of each setting", &path) + &table(plan, &|cells| ratio_table::settings(cells, base).layout())?)
-        }
-        ["regions", plan] => {
-            let run = newest(plan, runs)?;
-            let chart = format!("![{plan}: median latency by site of the clients]({charts}/{plan}{REGIONS_SUFFIX})\n\n");
-            Ok(chart + &markdown::table(&regions::table(&run.cells)) + &origin(run))
-        }
-        ["faults"] => Ok(faults(newest_runs(runs).filter(|run| has_faults(run)), charts)),
-        ["runs"] => Ok(markdown::table(&list(runs))),
-        ["campaigns"] => Ok(markdown::table(&campaign::overview(&newest_campaigns))),
-        ["campaign", system] => newest_campaigns
-            .iter()
-            .find(|campaign| campaign.system == system)
-            .map(|campaign| markdown::table(&campaign::coverage(campaign)))
-            .ok_or_else(|| format!("no campaign of {system:?} is in results")),
-        _ => Err(
-            "unknown block; choose \"summary PLAN\", \"capacity PLAN\", \"answer PLAN CELL\", \"ladder PLAN CELL\", \"table PLAN\", \"rows PLAN [CELL]\", \"freshness PLAN\", \"ratios PLAN [SYSTEM]\", \"settings PLAN CELL\", \"regions PLAN\", \"faults\", \
-             \"runs\", \"campaigns\" or \"campaign SYSTEM\""
-                .to_owned(),
-        ),
-    }
 }
 
 /// The newest run of a plan that may appear in a table: complete, and neither withdrawn nor superseded.
@@ -358,72 +189,11 @@ fn latest<'a, T, B: Ord>(
     items.filter(|item| 2 * length(item) >= longest).max_by_key(|item| began(item))
 }
 
-/// The origin of a table's numbers.
-fn origin(run: &Run) -> String {
-    let manifest = &run.manifest;
-    format!(
-        "\n`{}` run `{}` on {}. {}.\n",
-        manifest.plan,
-        manifest.run,
-        manifest.conditions(Machine::processors),
-        capacity::verdicts_in_words(&run.cells)
-    )
-}
-
-/// The effects of faults in these runs: for each run a chart, a table and its origin.
-fn faults<'a>(runs: impl Iterator<Item = &'a Run>, charts: &str) -> String {
-    let part = |run: &Run| {
-        let plan = &run.manifest.plan;
-        let table = fault_table::layout(&run.cells)
-            .map(|layout| markdown::table(&layout.brief()) + &details(&layout))
-            .unwrap_or_default();
-        let alt = format!("{plan}: throughput and latency over time, faults shaded");
-        format!("![{alt}]({charts}/{plan}{RECOVERY_SUFFIX})\n\n{table}{}", origin(run))
-    };
-    let parts: Vec<String> = runs.map(part).collect();
-    if parts.is_empty() { "No run with faults is committed.\n".to_owned() } else { parts.join("\n") }
-}
-
-/// A table that is shown on demand.
-fn details(layout: &Layout) -> String {
-    format!("\n<details><summary>All columns</summary>\n\n{}\n</details>\n", markdown::table(layout))
-}
-
-/// The chart of latency over load; empty if the run has none.
-fn load_chart(run: &Run, charts: &str) -> String {
-    let plan = &run.manifest.plan;
-    let link = || format!("![{plan}: latency over offered load]({charts}/{plan}{LOAD_SUFFIX})\n\n");
-    has_curves(run).then(link).unwrap_or_default()
-}
-
-/// A chart of a run as Markdown; empty if the run has no such chart.
-fn link_if_drawn(drawn: Result<Option<String>, ChartError>, run: &Run, alt: &str, path: &str) -> String {
-    match drawn {
-        Ok(Some(_)) => format!("![{}: {alt}]({path})\n\n", run.manifest.plan),
-        _ => String::new(),
-    }
-}
-
-fn list(runs: &[Run]) -> Layout {
-    let rows = runs.iter().map(|run| {
-        let manifest = &run.manifest;
-        let status = match (&manifest.withdrawn, manifest.status) {
-            (Some(reason), _) => format!("withdrawn: {reason}"),
-            (None, Status::Complete) => "complete".to_owned(),
-            (None, Status::Interrupted) => "interrupted".to_owned(),
-        };
-        let machine = format!("`{}` {}", manifest.machine_key, manifest.machine.cpu_model);
-        let names = [manifest.plan.clone(), format!("`{}`", manifest.run), machine];
-        names.into_iter().chain([status, capacity::verdicts_in_words(&run.cells)]).map(word).collect()
-    });
-    let headings = ["plan", "run", "machine", "status", "verdicts and validity"].map(String::from).into();
-    Layout { headings, rows: rows.collect(), caption: String::new() }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::testing::{cell_of, fault_run, sample_run, spread_cell, write_run, write_run_with_slices};
+    use crate::{Cell, capacity};
 
     fn book(readme: &str) -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();
@@ -599,11 +369,25 @@ mod tests {
     }
 
     #[test]
+    fn a_block_shows_the_chosen_cells_and_links_to_all_rows() {
+        let root = book(&["table floor in saturated", "throughput floor in saturated"].map(marked).concat());
+        refresh(root.path(), Mode::Write, tolerates).unwrap();
+        let text = fs::read_to_string(root.path().join("README.md")).unwrap();
+        assert!(text.contains("raft") && !text.contains("| latency |"), "{text}");
+        let links: Vec<&str> = text.split("](").skip(1).filter_map(|rest| rest.split(')').next()).collect();
+        assert!(links[0].ends_with("/cells.csv") && links[1].ends_with("/floor-throughput.svg"), "{text}");
+        assert!(links.iter().all(|link| root.path().join(link).exists()), "{text}");
+        let other = book(&marked("table floor in satur"));
+        let error = refresh(other.path(), Mode::Check, tolerates).unwrap_err().to_string();
+        assert!(error.contains("the run has no cell \"satur\""), "{error}");
+    }
+
+    #[test]
     fn errors_name_the_reason_why_a_block_cannot_be_derived() {
         let error =
             |name| refresh(book(&marked(name)).path(), Mode::Check, tolerates).unwrap_err().to_string();
         assert!(error("table quick").contains("no complete run of the plan \"quick\""));
-        assert!(error("chart floor").contains("unknown block; choose"));
+        assert!(error("drawing floor").contains("unknown block; choose"));
     }
 
     #[test]

@@ -355,11 +355,12 @@ impl Verdict {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Validity {
-    /// A valid measurement.
+    /// A valid measurement: no reason for doubt applies.
     Valid,
-    /// Possibly no valid measurement: shown, never ranked.
+    /// A reason for doubt applies. The row is shown, and never ranked.
     Suspect,
-    /// No valid measurement: shown, never ranked.
+    /// No valid measurement: it is `UNCHECKED` or `STOPPED`, or more than 1 % of the operations failed. The row is shown, and never
+    /// ranked.
     #[default]
     Invalid,
 }
@@ -379,31 +380,37 @@ impl Validity {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum Reason {
-    /// The load generator was the bottleneck.
+    /// The load generator was the bottleneck: its thread used more than 90 % of a processor.
     GeneratorBound,
-    /// Requests were sent later than scheduled.
+    /// Requests of an open loop were sent later than they were due: the p99 of the lag is above half of that of the response time.
     LateSend,
-    /// Throughput changed during the measurement or did not keep up with the load, or latency grew.
+    /// The answers in the first and the last third of the window differ by more than 20 %, beyond any difference of the operations due.
+    /// Or an open loop got fewer answers than 98 % of the operations due, of which three may be in progress. Or its median response
+    /// time more than doubled from the first third to the last, and grew by more than 20 ms.
     NotSteady,
-    /// Too many operations failed.
+    /// More than 0.1 % of the operations were refused, never sent or given up.
     Errors,
-    /// Too few operations for the requested quantiles.
+    /// Fewer than 1,000 of the requests that were due in the window were answered: too few for a p99.
     LowSamples,
-    /// Other work used the host machine.
+    /// Other programs and the hypervisor took more than 5 % of the time of the processors that the run may use, on any host machine.
+    /// The kernel threads that write the replicas' data count as other programs.
     MachineBusy,
-    /// The clock was not accurate enough.
+    /// The clocks of several host machines are uncertain by more than a tenth of the median latency. In studies, it is a tenth of the
+    /// median time to reach half of the nodes, or of the median bound of a clock.
     Clock,
-    /// A scheduled fault took effect late or not at all.
+    /// A fault struck more than 100 ms late, or not at all.
     FaultMissed,
-    /// There is no verdict.
+    /// There is no verdict: the history was not checked, or the checker's budget was spent.
     Unchecked,
-    /// No operation was answered for some time.
+    /// No answer arrived for 100 ms, and for 30 times the mean time between answers; in an open loop, only if an operation waited for
+    /// 100 ms. With fewer than 30 answers, 100 ms are enough if there was none at all, or if 1,000 operations were due.
     Silence,
-    /// The load ended before the window did.
+    /// The load ended before the window did: the run was interrupted, or there was no memory for more operations.
     Stopped,
-    /// The checker ran during the measurement.
+    /// The checker began before the end of the window, because the operations did not fit into memory.
     JudgeBusy,
-    /// The time until writes were visible grew.
+    /// The median time until writes were visible more than doubled from the first third to the last, and grew by more than 100 ms and
+    /// two rounds of gossip.
     FallsBehind,
 }
 

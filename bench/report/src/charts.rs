@@ -12,6 +12,7 @@
 //! | [`cost`] | processor time per operation, by role |
 //! | [`effects`] | ratios with their intervals |
 //! | [`spread`] | rounds that gossip needs, over the number of nodes |
+//! | `totals` | one bar for each row of a table |
 
 mod bars;
 pub mod cost;
@@ -25,6 +26,7 @@ pub mod spread;
 pub mod stages;
 pub mod staleness;
 pub mod sweep;
+pub(crate) mod totals;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -44,28 +44,28 @@ const SINGLE: &[(&str, Names, Form, &str)] = &[
     ("cell", &["cell"], Form::Text, "the plan's cell; systems are compared within it"),
     ("round", &["round"], Form::Count, "round, from 1"),
     ("replicas", &["replicas"], Form::Count, "replica processes"),
-    ("durability", &["durability"], Form::Text, "fdatasync, buffered or memory"),
+    ("durability", &["durability"], Form::Text, "what an acknowledged write survives: with fdatasync a loss of power, with buffered the end of the process, with memory neither"),
     ("value_bytes", &["value_bytes"], Form::Count, "bytes of one value"),
     ("read_fraction", &["read_fraction"], Form::Real, "share of reads, 0 to 1"),
     ("keys", &["keys"], Form::Count, "number of keys that the load uses"),
     ("key_distribution", &["key_distribution"], Form::Text, "how keys are chosen"),
-    ("load", &["load"], Form::Text, "closed:N or open:RATE"),
+    ("load", &["load"], Form::Text, "closed:N keeps N operations outstanding; open:RATE sends RATE operations per second"),
     ("connections", &["connections"], Form::Count, "client connections"),
     ("warmup_ms", &["warmup_ms"], Form::Count, "milliseconds of load before the measurement"),
     ("measure_ms", &["measure_ms"], Form::Count, "milliseconds measured"),
     ("seed", &["seed"], Form::Count, "seed of the load"),
     ("offered_per_s", &["offered_per_s"], Form::Real, "operations due per second; empty for a closed loop"),
     ("throughput_per_s", &["throughput_per_s"], Form::Real, "operations answered per second"),
-    ("errors", &["errors"], Form::Count, "operations that were refused or certainly failed"),
-    ("unknown", &["unknown"], Form::Count, "operations of unknown outcome"),
+    ("errors", &["errors"], Form::Count, "operations that were refused, certainly failed, or were due and never sent"),
+    ("unknown", &["unknown"], Form::Count, "operations that were given up, so that their outcome is unknown"),
     ("cpu_us_per_op", &["cpu_us_per_op"], Form::Real, "µs of processor per operation, all processes"),
-    ("client_cpu_us_per_op", &["cpu_us_per_op_by_role", "client"], Form::Real, "µs, all load generators"),
-    ("leader_cpu_us_per_op", &["cpu_us_per_op_by_role", "leader"], Form::Real, "µs, the leader"),
-    ("follower_cpu_us_per_op", &["cpu_us_per_op_by_role", "follower"], Form::Real, "µs, mean of the followers"),
+    ("client_cpu_us_per_op", &["cpu_us_per_op_by_role", "client"], Form::Real, "µs of processor per operation, all load generators"),
+    ("leader_cpu_us_per_op", &["cpu_us_per_op_by_role", "leader"], Form::Real, "µs of processor per operation, the leader"),
+    ("follower_cpu_us_per_op", &["cpu_us_per_op_by_role", "follower"], Form::Real, "µs of processor per operation, mean of the followers"),
     ("operations_per_request", &["operations_per_request"], Form::Real, "operations that a request carried on average"),
     ("fsyncs_per_op", &["fsyncs_per_op"], Form::Real, "disk syncs per operation, all replicas"),
-    ("messages_per_op", &["messages_per_op"], Form::Real, "messages per operation"),
-    ("bytes_per_op", &["bytes_per_op"], Form::Real, "message bytes per operation"),
+    ("messages_per_op", &["messages_per_op"], Form::Real, "messages per operation, between replicas and with clients"),
+    ("bytes_per_op", &["bytes_per_op"], Form::Real, "bytes of these messages per operation"),
     ("signatures_per_op", &["signatures_per_op"], Form::Real, "signatures made and verified per operation, all replicas; empty for systems without signatures"),
     ("verdict", &["verdict"], Form::Text, "whether the guarantee held"),
     ("judged_ops", &["judged_ops"], Form::Count, "operations on which the verdict is based"),
@@ -81,23 +81,23 @@ const SINGLE: &[(&str, Names, Form, &str)] = &[
     ("missed_writes", &["freshness", "missed_writes"], Form::Real, "mean number of writes that a stale read missed"),
     ("values_per_read", &["freshness", "values_per_read"], Form::Real, "mean number of concurrent values that a read returned"),
     ("repairs_per_op", &["freshness", "repairs_per_op"], Form::Real, "states sent to repair copies per operation"),
-    ("fresh_below_1ms", &["freshness", "below_1ms"], Form::Real, "share of fresh reads, by time since the last write was acknowledged"),
-    ("fresh_below_2ms", &["freshness", "below_2ms"], Form::Real, "share of fresh reads, by time since the last write was acknowledged"),
-    ("fresh_below_5ms", &["freshness", "below_5ms"], Form::Real, "share of fresh reads, by time since the last write was acknowledged"),
-    ("fresh_below_10ms", &["freshness", "below_10ms"], Form::Real, "share of fresh reads, by time since the last write was acknowledged"),
-    ("fresh_below_50ms", &["freshness", "below_50ms"], Form::Real, "share of fresh reads, by time since the last write was acknowledged"),
-    ("fresh_later", &["freshness", "later"], Form::Real, "share of fresh reads, by time since the last write was acknowledged"),
+    ("fresh_below_1ms", &["freshness", "below_1ms"], Form::Real, "share of fresh reads among those sent less than 1 ms after the key's last write was acknowledged"),
+    ("fresh_below_2ms", &["freshness", "below_2ms"], Form::Real, "share of fresh reads among those sent 1 to 2 ms after the key's last write was acknowledged"),
+    ("fresh_below_5ms", &["freshness", "below_5ms"], Form::Real, "share of fresh reads among those sent 2 to 5 ms after the key's last write was acknowledged"),
+    ("fresh_below_10ms", &["freshness", "below_10ms"], Form::Real, "share of fresh reads among those sent 5 to 10 ms after the key's last write was acknowledged"),
+    ("fresh_below_50ms", &["freshness", "below_50ms"], Form::Real, "share of fresh reads among those sent 10 to 50 ms after the key's last write was acknowledged"),
+    ("fresh_later", &["freshness", "later"], Form::Real, "share of fresh reads among those sent 50 ms or more after the key's last write was acknowledged"),
     ("expected", &["expected"], Form::Text, "verdict that a control must have; empty where a guarantee must hold"),
     ("leader_site", &["leader_site"], Form::Text, "site of the leader; empty without sites or without a leader"),
     ("expected_p50_ns", &["expected_p50_ns"], Form::Count, "ns, median response that follows from the distances between sites alone"),
     ("gossip_round_ms", &["gossip", "round_ms"], Form::Count, "ms between a node's rounds"),
     ("gossip_expected_rounds", &["gossip", "expected_rounds"], Form::Real, "rounds until all nodes know an update, by the literature"),
-    ("gossip_bytes_per_node", &["gossip", "bytes_per_node"], Form::Real, "message bytes that a node sent per update"),
+    ("gossip_bytes_per_node", &["gossip", "bytes_per_node"], Form::Real, "message bytes that a surviving node sent per update, digests and membership included"),
     ("gossip_probes", &["gossip", "probes"], Form::Count, "probes among the members"),
     ("gossip_unanswered", &["gossip", "unanswered"], Form::Count, "probes without an answer; empty if nodes were killed"),
     ("gossip_unanswered_expected", &["gossip", "unanswered_expected"], Form::Real, "share of unanswered probes that SWIM's analysis expects"),
     ("gossip_false_deaths", &["gossip", "false_deaths"], Form::Count, "times that a live node was declared dead"),
-    ("clock_outside", &["clock", "outside"], Form::Count, "claims whose interval did not contain the true time"),
+    ("clock_outside", &["clock", "outside"], Form::Count, "claims whose interval did not contain the true time; a claim is a reading with an interval"),
     ("clock_steps", &["clock", "steps"], Form::Count, "readings after which a clock was set"),
     ("clock_out_voted_max", &["clock", "out_voted_max"], Form::Count, "references considered false at the same time, at most"),
 ];
@@ -110,11 +110,11 @@ const QUARTET: Names = &["p05", "p50", "p95", "max"];
 /// The columns of distributions in nanoseconds: beginning of the names, path, quantiles, form and meaning.
 #[rustfmt::skip]
 const DISTRIBUTIONS: &[(&str, Names, Names, Form, &str)] = &[
-    ("response", &["response_ns"], QUANTILES, Form::Count, "ns, intended start to reply"),
-    ("service", &["service_ns"], QUANTILES, Form::Count, "ns, sent to reply"),
-    ("lag", &["lag_ns"], QUANTILES, Form::Count, "ns, intended start to sent"),
-    ("hand_off", &["hand_off_ns"], QUANTILES, Form::Count, "ns, a lock's release to the next holder's grant"),
-    ("freed", &["freed_ns"], QUANTILES, Form::Count, "ns, a lock's holder's death to the next one's grant"),
+    ("response", &["response_ns"], QUANTILES, Form::Count, "ns, from the intended start of an operation to its answer"),
+    ("service", &["service_ns"], QUANTILES, Form::Count, "ns, from the first send to the answer"),
+    ("lag", &["lag_ns"], QUANTILES, Form::Count, "ns, from the intended start to the first send: the delay that the load generator added"),
+    ("hand_off", &["hand_off_ns"], QUANTILES, Form::Count, "ns, from the sending of a lock's release until the next holder received its grant"),
+    ("freed", &["freed_ns"], QUANTILES, Form::Count, "ns, from the death of a lock's holder until the next holder received its grant"),
     ("gossip_half", &["gossip", "half_ns"], QUARTET, Form::Real, "ns, an update was due until half of the nodes knew it"),
     ("gossip_most", &["gossip", "most_ns"], QUARTET, Form::Real, "ns, an update was due until 99 % of the nodes knew it"),
     ("gossip_all", &["gossip", "all_ns"], QUARTET, Form::Real, "ns, an update was due until all nodes knew it"),
@@ -130,13 +130,13 @@ const LATER_DISTRIBUTIONS: &[(&str, Names, Names, Form, &str)] = &[
 ];
 #[rustfmt::skip]
 const LATER_SINGLE: &[(&str, Names, Form, &str)] = &[
-    ("copies_at_acknowledgement", &["convergence", "copies_at_acknowledgement"], Form::Real, "mean number of replicas that had synced a write when it was acknowledged; empty for linearizable systems"),
-    ("converged_after_load_ns", &["convergence", "after_load_ns"], Form::Count, "ns, end of the load until the replicas were equal"),
+    ("copies_at_acknowledgement", &["convergence", "copies_at_acknowledgement"], Form::Real, "mean number of replicas that had synced a write, or a later one, when it was acknowledged; 0 without fdatasync; empty for linearizable systems"),
+    ("converged_after_load_ns", &["convergence", "after_load_ns"], Form::Count, "ns, from the last answer until the replicas reported equal content; they are asked every 5 ms, or every twentieth of the time that has passed"),
     ("converged_after_fault_ns", &["convergence", "after_fault_ns"], Form::Count, "ns, end of a partition, pause or restart until all replicas held the earlier writes"),
-    ("overwritten_writes", &["convergence", "overwritten"], Form::Real, "share of writes that were overwritten at a replica that had never held them, 0 to 1"),
+    ("overwritten_writes", &["convergence", "overwritten"], Form::Real, "share of writes that lost to a concurrent one, 0 to 1: the replica that accepted the next write of the key had never held them; for gossip only"),
     ("foreign_share", &["interference", "foreign_share"], Form::Real, "share of the processor time that other programs used, 0 to 1, on the busiest host machine"),
     ("throttled_ns", &["interference", "throttled_ns"], Form::Count, "ns for which a quota of processor time stopped processes"),
-    ("dropped_datagrams", &["interference", "dropped_datagrams"], Form::Count, "UDP datagrams that the kernels dropped because a socket's buffer was full"),
+    ("dropped_datagrams", &["interference", "dropped_datagrams"], Form::Count, "UDP datagrams that the kernels dropped because a socket's buffer was full, of all programs in the network namespace"),
     ("retries", &["retries"], Form::Count, "commands that clients sent again, from the start of the window on"),
     ("refusals", &["refusals"], Form::Count, "commands that a replica refused as busy"),
     ("redirects", &["redirects"], Form::Count, "times that a connection left its replica for another one"),
@@ -166,8 +166,26 @@ const FORMAT_3: &[(&str, Names, Form, &str)] = &[
 
 /// Systems with their own columns, which appear only in runs that measure these systems.
 const WITH_OWN_COLUMNS: [&str; 2] = ["gossip", "clock"];
-/// A column of earlier versions, which was always 1.
+/// A column of release 1c894132, which is always 1.
 const RETIRED: &str = "repeat";
+
+/// A column of `cells.csv`, for people.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Description {
+    /// Name in the heading.
+    pub name: String,
+    /// The key of the same value in the JSON form of a cell, such as `response_ns.p99`.
+    pub json_key: String,
+    /// Unit and meaning.
+    pub meaning: &'static str,
+}
+
+/// The descriptions of all columns except those of switches, in the order of the file.
+pub fn descriptions() -> Vec<Description> {
+    let describe =
+        |Column { name, path, meaning, .. }| Description { name, json_key: path.join("."), meaning };
+    columns().into_iter().map(describe).collect()
+}
 
 /// All columns except those of switches.
 fn columns() -> Vec<Column> {
@@ -290,7 +308,7 @@ impl<W: io::Write> CellsWriter<W> {
     }
 }
 
-/// Reads what [`CellsWriter`] wrote, in this version or an earlier one. Fields without a column are absent.
+/// Reads what [`CellsWriter`] wrote, in any format. Fields without a column are absent.
 pub fn read_cells(input: impl io::Read) -> Result<Vec<Cell>, ColumnsError> {
     let mut csv = csv::Reader::from_reader(input);
     let heading = csv.headers()?.iter().map(Heading::read).collect::<Result<Vec<_>, _>>()?;

@@ -30,7 +30,7 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
         if repeats == 1 { String::new() } else { format!(", median and min–max of {repeats} repeats") };
     let mut headings =
         vec!["cell", "system", "fault", "at", "replica", "unavailable", "below half", "recovered"];
-    // Runs of earlier versions did not record this.
+    // Runs of format 1 may lack this.
     let has_rate = faults.values().flatten().any(|fault| fault.answered.is_some());
     headings.extend(has_rate.then_some(MEANWHILE));
     let transfers = if faults.values().flatten().any(|fault| fault.kind == TRANSFER_LEADER) {

@@ -31,17 +31,19 @@ pub struct FaultEffect {
     pub at_ns: Option<u64>,
     /// When the fault was over; for a killed replica, when it served again.
     pub until_ns: Option<u64>,
-    /// Operations answered from `at_ns` to `until_ns`; also `None` in files of earlier versions.
+    /// Operations answered from `at_ns` to `until_ns`; `None` if the file lacks the column.
     #[serde(default)]
     pub answered: Option<u64>,
-    /// The longest time without an answer between the fault and the next fault or the end of the window.
+    /// The longest time without an answer between the fault and the next fault or the end of the window. Answers are counted per
+    /// millisecond.
     pub unavailable_ns: Option<u64>,
-    /// Total time of the slices in that span with less than half the throughput before the first fault.
+    /// Total time of the whole slices of 100 ms in that span with less than half the throughput before the first fault.
     pub degraded_ns: Option<u64>,
     /// Time from the fault to the first of three consecutive slices with 95 % of the throughput before the first fault, after
-    /// which no slice has less than half of it. For an [`OVERLOAD_KIND`], the time until its backlog was answered or given up.
+    /// which no slice has less than half of it; 0 if the fault struck in the first of them. For an [`OVERLOAD_KIND`], the time until its backlog was answered or given up.
     pub recovered_ns: Option<u64>,
-    /// Operations without a result that are due to this fault. `faults.csv` does not have it: see [`count_failures`].
+    /// Operations without a result that are due to this fault: it is the last one that struck by the end of the slice after their first
+    /// send. Those that were never sent count for the last fault. `faults.csv` does not have it: see [`count_failures`].
     #[serde(default)]
     pub failed: u64,
 }

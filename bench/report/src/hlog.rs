@@ -190,7 +190,7 @@ fn read_entry(
 
 fn read_tag(tag: &str) -> Option<(CellKey, String, LatencyKind)> {
     let parts: Vec<&str> = tag.split('|').collect();
-    // Tags of earlier versions have another number after the round, which was always 1.
+    // Tags of release 1c894132 have another number after the round, which is always 1.
     let ([cell, system, round, class, kind] | [cell, system, round, "1", class, kind]) = parts[..] else {
         return None;
     };

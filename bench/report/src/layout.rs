@@ -104,7 +104,7 @@ const COLUMNS: &[(&str, Read)] = &[
 ];
 
 /// The heading of the operations without a result. Every table has this column if one of its rows has such an operation.
-const FAILED: &str = "failed";
+pub(crate) const FAILED: &str = "failed";
 
 /// The heading of visibility. Without an eventually consistent store, the column would repeat the response time.
 const VISIBLE: &str = "visible\np99";
@@ -244,16 +244,23 @@ impl Layout {
         let mut columns: Vec<usize> = BRIEF.iter().filter_map(place).take(BRIEF_COLUMNS_MAX).collect();
         columns.extend(self.headings.iter().position(|heading| heading == FAILED));
         columns.sort_unstable();
-        let entry = |entry: &Entry| Entry { detail: String::new(), ..entry.clone() };
+        self.keeping(|column, _| columns.contains(&column)).without_details()
+    }
+
+    /// The columns for whose place and heading `is_kept` holds.
+    pub(crate) fn keeping(&self, is_kept: impl Fn(usize, &str) -> bool) -> Self {
+        let columns = || (0..self.headings.len()).filter(|column| is_kept(*column, &self.headings[*column]));
         Self {
-            headings: columns.iter().map(|column| self.headings[*column].clone()).collect(),
-            rows: self
-                .rows
-                .iter()
-                .map(|row| columns.iter().map(|column| entry(&row[*column])).collect())
-                .collect(),
+            headings: columns().map(|column| self.headings[column].clone()).collect(),
+            rows: self.rows.iter().map(|row| columns().map(|column| row[column].clone()).collect()).collect(),
             caption: self.caption.clone(),
         }
+    }
+
+    /// The same table with the main value of each entry alone.
+    pub(crate) fn without_details(mut self) -> Self {
+        self.rows.iter_mut().flatten().for_each(|entry| entry.detail.clear());
+        Self { caption: self.caption.replace("median and min–max", "median"), ..self }
     }
 
     fn with(rows: &[Row<'_>], columns: &[&(&'static str, Read)]) -> Self {
@@ -286,6 +293,13 @@ impl Layout {
         }
         self
     }
+}
+
+/// The headings of all figures and parameters.
+#[cfg(test)]
+pub(crate) fn headings() -> impl Iterator<Item = &'static str> {
+    let figures = COLUMNS.iter().chain(FRESHNESS).map(|(heading, _)| *heading);
+    figures.chain(PARAMETERS.iter().map(|parameter| parameter.heading))
 }
 
 fn two_decimals(share: f64) -> String {

@@ -23,6 +23,7 @@
 //! | [`comparison`], [`statistics`] | whether two runs differ by more than chance and noise explain |
 //! | [`rows`] | cells to table rows: median and min–max over repeats, and ranks where the data supports them |
 //! | [`layout`] | rows to text, shared by terminal and Markdown |
+//! | [`headings`] | what the headings of tables mean |
 //! | [`side_by_side`] | one short row for each system, from a saturating load and a common rate |
 //! | `summary` | the overview of all systems: one row for each |
 //! | [`table`], [`markdown`] | a layout as terminal text and as Markdown |
@@ -52,6 +53,7 @@ pub mod fault_table;
 pub mod faults;
 pub mod files;
 pub mod gossip;
+pub mod headings;
 pub mod hlog;
 mod ladder;
 pub mod layout;

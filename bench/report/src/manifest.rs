@@ -15,13 +15,13 @@ pub const FLAGS: &str = "command-line";
 /// All data of a run except its rows.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// [`FORMAT`].
+    /// Number of the format of the folder.
     pub format: u32,
     /// Name of the run and of its folder.
     pub run: String,
     /// The plan's name.
     pub plan: String,
-    /// The command that started the run; empty in files of earlier versions.
+    /// The command that started the run; may be empty in format 1.
     #[serde(default)]
     pub command: String,
     /// How the run ended.
@@ -32,10 +32,10 @@ pub struct Manifest {
     pub finished: Timestamp,
     /// The code that was run.
     pub code: Code,
-    /// Version of the installed etcd; `None` if the plan does not measure it, and in files of earlier versions.
+    /// Version of the installed etcd; `None` if the plan does not measure it. Format 1 may lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_version: Option<String>,
-    /// [`Machine::key`] of `machine`.
+    /// A hash of the architecture, the processors and the memory nodes of `machine`, which identifies a class of host machines.
     pub machine_key: String,
     /// The host machine on which `qlab` was started.
     pub machine: Machine,

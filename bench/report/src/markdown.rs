@@ -2,6 +2,7 @@
 //!
 //! A block is the text between `<!-- qlab:begin NAME -->` and `<!-- qlab:end NAME -->`, each on a line of its own.
 
+use crate::headings::on_one_line;
 use crate::layout::{Entry, Layout};
 
 const BEGIN: &str = "<!-- qlab:begin ";
@@ -33,7 +34,7 @@ fn entry(entry: &Entry) -> String {
 
 /// Escapes text for a table. Line breaks in headings are only for terminals and are removed.
 fn escape(text: &str) -> String {
-    text.replace("\n/", "/").replace(['\n', '\r'], " ").replace('|', "\\|")
+    on_one_line(text).replace('|', "\\|")
 }
 
 /// Why the blocks of a file could not be found.

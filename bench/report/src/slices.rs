@@ -26,7 +26,7 @@ pub struct Slice {
     pub response_p50_ns: Option<u64>,
     /// 99th percentile of the response times, in nanoseconds.
     pub response_p99_ns: Option<u64>,
-    /// Maximum response time, in nanoseconds. Files of earlier versions lack this field and all that follow.
+    /// Maximum response time, in nanoseconds. Format 1 may lack this column and all that follow.
     #[serde(default)]
     pub response_max_ns: Option<u64>,
     /// Operations first sent in the slice that were refused or certainly failed.

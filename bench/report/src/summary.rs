@@ -7,7 +7,7 @@ use crate::{
     capacity::{Capacity, Objective, capacities, definition},
     charts::common_rate,
     layout::{Entry, Layout, number, shared_parameters, word},
-    numbers::{nanoseconds, or_absent, range, ratio},
+    numbers::{count, nanoseconds, or_absent, range, ratio},
     rows::{Row, Spread, rows},
 };
 
@@ -83,6 +83,22 @@ pub(crate) fn table(
         caption: format!("{}.{latencies} Load: {}.", definition(&all), shared_parameters(cells)),
     };
     Ok(layout.with_failures(loosest.iter().map(failed)))
+}
+
+/// The same table without ranges, for a front page.
+pub(crate) fn headline(table: Layout, cells: &[Cell]) -> Layout {
+    let rounds = cells.iter().map(|cell| cell.round).max().unwrap_or_default();
+    let at_rate = repeated_rate(cells).and_then(|name| cells.iter().find(|cell| cell.cell == name));
+    let rate = at_rate.and_then(|cell| cell.offered_per_s);
+    let latencies = rate.map(|rate| format!(" Latencies at {} operations per second.", count(rate)));
+    let is_suspect = table.rows.iter().flatten().any(|entry| entry.value.ends_with('?'));
+    let caption = format!(
+        "Capacity: the highest rate within the objective, median of {rounds} rounds.{}{} Load: {}.",
+        latencies.unwrap_or_default(),
+        if is_suspect { " ?: a round is suspect." } else { "" },
+        shared_parameters(cells)
+    );
+    Layout { caption, ..table.without_details() }
 }
 
 /// One sentence with the throughput of each system in a cell, relative to the floor.

@@ -32,13 +32,13 @@ pub struct Tail {
 pub struct Stages {
     /// From the intended start to the first send.
     pub generator: u64,
-    /// From there until the replica that answers has read the request, and the way back.
+    /// From there until the replica that answers has read the request, and the way back. Socket queues and retries count here.
     pub network: u64,
-    /// Until the request is in an entry.
+    /// Until the leader has put the request into an entry; 0 without a log, and for reads that need no entry.
     pub batch: u64,
-    /// Until the replica's own record is durable.
+    /// Until the replica's own record is durable; 0 if the answer did not wait for that.
     pub journal: u64,
-    /// The other time until the replica can answer.
+    /// Until the replica begins the burst in which it answers. A second sync of its own, as in CASPaxos, counts here.
     pub quorum: u64,
     /// Until the answer is queued.
     pub execution: u64,
@@ -70,15 +70,15 @@ impl Stages {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Cause {
-    /// A replica synced its journal.
+    /// A replica synced its journal. What no stall explains of the stage `journal` counts here, too.
     Disk,
     /// Messages were on their way, or no stall explains the wait for them.
     Network,
-    /// A process waited for a processor or computed, or the load generator was late for no other reason.
+    /// A process waited for a processor or computed, or the host machine stood still, or the load generator was late for no other reason.
     Processor,
-    /// A replica made or restored a snapshot.
+    /// A replica made or restored a snapshot. Writing it counts as `disk`.
     Snapshot,
-    /// Replicas elected a leader.
+    /// No stall explains the wait, and replicas elected a leader before the answer.
     Election,
     /// The client had to send the request again, without an election.
     Retry,
@@ -163,9 +163,9 @@ pub struct ReplicaTimes {
     pub replica: u16,
     /// The median time of a sync, in nanoseconds.
     pub sync_p50_ns: Option<u64>,
-    /// Its 99th percentile.
+    /// The 99th percentile of that time.
     pub sync_p99_ns: Option<u64>,
-    /// Its maximum.
+    /// The longest time of a sync.
     pub sync_max_ns: Option<u64>,
     /// Time for which its main thread was ready and had no processor, in nanoseconds.
     pub processor_wait_ns: Option<u64>,

@@ -285,7 +285,7 @@ fn histogram_problems(run: &Run) -> Result<Vec<String>, RunError> {
         ];
         for (kind, row) in LatencyKind::ALL.into_iter().zip(rows) {
             let quantiles = |histogram: Histogram<u64>| {
-                // Earlier versions counted every operation as a sample.
+                // Runs of format 1 may count every operation as a sample.
                 let counts_operations = row.count == histogram.len();
                 let per_request = cell.operations_per_request.filter(|_| !counts_operations);
                 Quantiles::of_samples(&histogram, samples(histogram.len(), per_request))

@@ -30,11 +30,12 @@ const ORDER: &str = "lie ";
 pub enum Behaviour {
     /// As primary, it proposes nothing and begins no view; its votes are correct.
     Silent,
-    /// It delays every request nearly as long as the view timeout of the other replicas.
+    /// It delays every request by the view timeout minus one status interval.
     Slow,
-    /// As primary, it proposes different requests to different replicas, and it votes for every proposal.
+    /// As primary, it sends one proposal to half of the other replicas and another to the rest, both with valid signatures. It votes for
+    /// every proposal.
     Equivocating,
-    /// It ignores the requests of one session.
+    /// It ignores the first session from which it receives a request, even if other replicas relay the requests.
     Censoring,
     /// Half of its signatures are invalid, and half of the requests that it passes on have a corrupted client proof.
     Forging,

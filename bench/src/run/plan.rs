@@ -34,7 +34,7 @@ use rand_pcg::Pcg64;
 pub use clocks::ClockSetup;
 pub use distances::Distances;
 pub(crate) use draft::Setting;
-pub use draft::{Draft, PlanError};
+pub use draft::{Draft, PLAN_KEYS, PlanError, flag};
 pub use faults::{Fault, Kind, OVERLOAD, Role, Schedule};
 pub use gossip::GossipSetup;
 pub use load::Load;
@@ -87,7 +87,7 @@ const BETWEEN_MEASUREMENTS: Duration = Duration::from_secs(1);
 /// An experiment, checked and expanded.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Names the folder of its runs: lower-case letters, digits and dashes.
+    /// Names the folder of its runs: lower-case letters, digits and dashes. Required.
     pub name: String,
     /// Purpose of the plan, in one sentence.
     pub description: String,
@@ -99,7 +99,7 @@ pub struct Plan {
     pub measure: Duration,
     /// Seed of the order of measurements and of the tapes.
     pub seed: u64,
-    /// Whether each round has its own order.
+    /// Whether each round has its own order; by default it has.
     pub shuffle: bool,
     /// The points to measure in each round.
     pub points: Vec<Point>,
@@ -119,6 +119,11 @@ pub struct Slot {
 }
 
 impl Plan {
+    /// The names of the plans inside the program.
+    pub fn names() -> impl Iterator<Item = &'static str> {
+        EMBEDDED.into_iter().map(|(name, _)| name)
+    }
+
     /// Reads a plan by name, or from a file.
     pub fn draft(name_or_path: &str) -> Result<Draft, PlanError> {
         if let Some((name, text)) = qlab_input::name(name_or_path, EMBEDDED, |(name, _)| *name) {
@@ -131,7 +136,7 @@ impl Plan {
             }
             None => Err(PlanError::UnknownPlan {
                 name: name_or_path.to_owned(),
-                known: EMBEDDED.map(|(name, _)| name).join(", "),
+                known: Vec::from_iter(Self::names()).join(", "),
             }),
         }
     }

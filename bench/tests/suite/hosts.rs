@@ -21,7 +21,7 @@ fn launcher(dir: &Path, script: &str) -> PathBuf {
 }
 
 /// A file with three host machines. The launcher gets the name of one and a command.
-fn hosts(dir: &Path, script: &str) -> String {
+pub(crate) fn hosts(dir: &Path, script: &str) -> String {
     some_hosts(3, dir, script)
 }
 
@@ -40,7 +40,7 @@ fn some_hosts(count: usize, dir: &Path, script: &str) -> String {
 }
 
 /// Greets in Latin-1, as a login script may.
-const LOGIN: &str = "shift; printf 'Gr\\374\\337e\\nprompt> '; exec \"$@\"";
+pub(crate) const LOGIN: &str = "shift; printf 'Gr\\374\\337e\\nprompt> '; exec \"$@\"";
 
 /// Names of the files of a host machine.
 fn files(data: &Path) -> Vec<String> {

@@ -1,8 +1,10 @@
 //! The program from outside, and real replicas under load.
 
 mod ab;
+mod answers;
 mod book;
 mod check;
+mod documents;
 mod eventual;
 mod faults;
 mod hosts;
@@ -11,6 +13,7 @@ mod locks;
 mod netns;
 mod page;
 mod peers;
+mod reference;
 mod releases;
 mod run;
 mod sessions;
@@ -31,10 +34,10 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 /// Number of tests that may still start replicas.
-static FREE: Mutex<u32> = Mutex::new(2);
+static FREE: Mutex<u32> = Mutex::new(3);
 static FREED: Condvar = Condvar::new();
 
-/// A folder for the replicas of a test. Only two tests have one at a time, because replicas compete for processors and the disk.
+/// A folder for the replicas of a test. Only three tests have one at a time, because replicas compete for processors and the disk.
 struct ClusterDir(TempDir);
 
 impl ClusterDir {
@@ -99,6 +102,11 @@ fn printed_in(dir: &Path, arguments: &str) -> String {
     let output = qlab_in(dir, arguments);
     assert!(output.status.success(), "qlab {arguments}: {}{}", text(&output.stdout), text(&output.stderr));
     text(&output.stdout).to_owned()
+}
+
+/// A path in the repository.
+fn in_repository(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
 }
 
 /// What the program printed.

@@ -52,7 +52,7 @@ fn series_problem(cell: &Cell, slices: &[&Slice]) -> Option<&'static str> {
 fn adds_up(cell: &Cell, slices: &[&Slice]) -> bool {
     let Some(throughput_per_s) = cell.throughput_per_s else { return true };
     let operations: u64 = slices.iter().map(|slice| slice.operations).sum();
-    // In earlier versions the last slice had the length of all others. An interrupted window is shorter than planned.
+    // In format 1 the last slice may have the length of all others. An interrupted window is shorter than planned.
     let sliced_ms: u64 = slices.iter().map(|slice| slice.length_ms).sum();
     let expected = throughput_per_s * sliced_ms.min(cell.measure_ms) as f64 / 1000.0;
     (operations as f64 - expected).abs() <= THROUGHPUT_DIFFERENCE_MAX * expected

@@ -51,7 +51,7 @@ pub struct ClockSetup {
     ahead_us: Series,
     /// How much too fast these oscillators are, in parts per million.
     fast_ppm: Series,
-    /// The most that the protocol assumes for that.
+    /// The largest error of an oscillator's frequency that the protocol assumes, in parts per million.
     frequency_error_ppm_max: u32,
     /// Time between two requests to a reference.
     pub poll_interval_ms: u64,

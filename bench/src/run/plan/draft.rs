@@ -25,7 +25,7 @@ const POINTS_MAX: usize = 1000;
 /// Stands for the file of a plan that flags describe.
 const COMMAND_LINE: &str = "command line";
 /// The keys of a plan.
-const PLAN_KEYS: [&str; 8] =
+pub const PLAN_KEYS: [&str; 8] =
     ["name", "description", "rounds", "warmup", "measure", "seed", "shuffle", "cell"];
 
 /// Why a plan cannot run.
@@ -397,7 +397,7 @@ impl DraftCell {
 }
 
 /// The flag that sets a key.
-fn flag(key: &str) -> String {
+pub fn flag(key: &str) -> String {
     if key == "rounds" { "--repeats".to_owned() } else { format!("--{}", key.replace('_', "-")) }
 }
 

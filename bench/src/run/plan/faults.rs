@@ -26,21 +26,23 @@ pub const OVERLOAD: f64 = 2.0;
 /// What a fault does, and which replica it strikes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A replica's process is killed, and started again with its journal when the fault ends.
+    /// A replica's process is killed with SIGKILL, and started again with its journal. The fault is over when it serves.
     Kill(Role),
     /// A replica's process is stopped with SIGSTOP, and continued with SIGCONT when the fault ends.
     Pause(Role),
-    /// A replica is cut off from the other replicas; clients reach all of them.
+    /// A replica is cut off from the other replicas; clients reach all of them. `partition` strikes the leader.
     Partition(Role),
-    /// Every commit of a replica's journal takes longer.
+    /// Every commit of a replica's journal takes 50 ms longer. An idle replica commits on its own thread while its disk is quick, so the
+    /// first such commit can stop it. `slow-disk` strikes the leader.
     SlowDisk(Role),
-    /// The leader is ordered to transfer leadership. The fault ends when another replica leads, at its planned end at the latest.
+    /// The leader of `raft` or `multi-paxos` is ordered to transfer leadership (Raft thesis §3.10). The fault ends when another replica
+    /// leads, at its planned end at the latest. The transfer has failed unless the first election after it chooses another leader.
     Transfer,
-    /// Datagrams that any replica sends are lost at random, those to clients among them.
+    /// Of the datagrams that any replica sends, 5 % are lost at random, those to clients among them.
     Loss,
-    /// Datagrams that any replica sends take longer, those to clients among them.
+    /// Datagrams that any replica sends take 10 ms longer, those to clients among them.
     Delay,
-    /// The load grows to [`OVERLOAD`] times its rate.
+    /// An open loop offers twice its rate.
     Overload,
     /// The leader becomes Byzantine, and remains so if it loses leadership. The messages that it has sent stay effective after
     /// the fault, so it counts as faulty for the rest of the run.

@@ -36,6 +36,7 @@ pub struct GossipSetup {
     pub round_interval_ms: u64,
     /// Time between a node's probes.
     pub probe_interval_ms: u64,
+    /// Time to wait for the answer to a probe before other nodes are asked to probe.
     probe_timeout_ms: u64,
     /// Number of nodes that are killed after a third of the time.
     kills: u32,

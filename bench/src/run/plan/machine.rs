@@ -22,9 +22,9 @@ const DIES_EVERY: (i64, i64) = (1, i64::MAX);
 pub struct Machine {
     /// The kind of state machine.
     pub kind: MachineKind,
-    /// Lease of a lock owner in milliseconds; `None` for the default.
+    /// Lease of a lock owner in milliseconds, 50 to 3,600,000; ten seconds if `None`. A living owner renews it after a third of that.
     lease_ms: Option<u64>,
-    /// Every n-th holder dies while it holds its lock; `None` for no deaths.
+    /// Every n-th holder dies when it is granted its lock: it neither releases the lock nor renews its lease. No deaths if `None`.
     holder_dies_every: Option<NonZeroU64>,
 }
 

@@ -65,7 +65,8 @@ pub struct Point {
     pub key_distribution: KeyDistribution,
     /// How requests arrive.
     pub load: Load,
-    /// The cell to whose throughput a load in percent refers.
+    /// The cell to which a load such as `open:10%` refers: it offers that share of the lowest throughput there, in the same round. It is
+    /// measured last in its round.
     pub percent_of: Option<String>,
     /// The objective of the search to which this load belongs; `None` if no capacity is searched.
     pub objective: Option<Objective>,
@@ -87,7 +88,7 @@ pub struct Point {
     pub faults: Schedule,
     /// The system's switches, such as `raft.reads`.
     pub switches: BTreeMap<String, String>,
-    /// The verdict that a control must have; `None` if a guarantee must hold.
+    /// The verdict that a control must have, such as `VIOLATED`; `None` if a guarantee must hold.
     pub expected: Option<Verdict>,
     /// What is measured.
     pub subject: Subject,
@@ -227,7 +228,7 @@ impl Point {
     }
 
     /// The keys of a cell besides its name and the tables of switches.
-    pub(super) const KEYS: [&'static str; 21] = [
+    pub const KEYS: [&'static str; 21] = [
         "system",
         "replicas",
         "durability",

@@ -1,7 +1,6 @@
 //! Effects of each fault on clients: the time without answers, the time with low throughput, and the time until recovery.
 //!
-//! The effects of a fault are counted from its strike to the next strike, or to the end of the window. The definitions, with
-//! their formulas, are in `results/METHODOLOGY.md`.
+//! The effects of a fault are counted from its strike to the next strike, or to the end of the window. [`FaultEffect`] defines them.
 
 use qlab_loadgen::answers::Answers;
 use qlab_loadgen::recorder::{Recorder, Window};

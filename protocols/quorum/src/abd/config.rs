@@ -12,9 +12,9 @@ use crate::quorums::Quorums;
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// R. If only one of R and W is given, the other is the smallest that intersects it; without any, both are majorities.
+    /// R: the replicas that a read asks. If only one of R and W is given, the other is the smallest that intersects it; without any, both are majorities.
     pub quorum_read: Option<usize>,
-    /// W.
+    /// W: the replicas that must store a value.
     pub quorum_write: Option<usize>,
     /// Time after which a request is sent again if no quorum has answered it: above zero, at most a minute.
     #[serde(rename = "retry_interval_ms", deserialize_with = "millis")]

@@ -15,9 +15,9 @@ use crate::quorums::Quorums;
 pub struct Config {
     /// N: number of replicas that store each key; all if `None`.
     pub copies: Option<usize>,
-    /// R, out of N. Read and write quorums need not intersect.
+    /// R: the copies that a read waits for, out of N. Read and write quorums need not intersect.
     pub quorum_read: usize,
-    /// W, out of N.
+    /// W: the copies that a write waits for, out of N.
     pub quorum_write: usize,
     /// Whether replicas that are not homes of a key count for its quorums (sloppy quorum). Stand-ins are asked when homes do not
     /// answer in time. A coordinator that is not a home counts at once.

@@ -1,0 +1,206 @@
+//! The text of each generated block.
+//!
+//! `PLAN` stands for the newest usable run of that plan. With `in CELL,…` at its end, a block uses only those cells.
+//!
+//! | block | content |
+//! |---|---|
+//! | `summary PLAN` | one row for each system: its capacities, and its latency if all rounds have a common rate; with `chart PLAN` |
+//! | `headline PLAN` | that table without ranges |
+//! | `chart PLAN` | latency over load, if the run has five rounds |
+//! | `capacity PLAN` | the capacities that the run found, with that chart |
+//! | `overload PLAN` | what the systems did under more than their capacity |
+//! | `answer PLAN CELL` | a sentence: the throughput of each system in that cell, relative to the floor |
+//! | `table PLAN`, `rows PLAN [CELL]` | the most important columns; all columns |
+//! | `ladder PLAN CELL` | the processor time that each layer adds |
+//! | `cost PLAN CELL`, `throughput PLAN`, `errors PLAN` | a chart: processor time by role; throughput; the errors of clocks |
+//! | `freshness PLAN` | the freshness of reads, as a chart and as a table |
+//! | `ratios PLAN [SYSTEM]` | the plan's systems relative to SYSTEM, or to the unreplicated floor, paired by round |
+//! | `settings PLAN CELL` | the systems in all other cells relative to themselves in CELL, paired by round; with a chart if CELL is `default` |
+//! | `regions PLAN` | latencies by site of the clients, as a chart and as a table |
+//! | `faults [PLAN]` | the effects of faults as a chart and as a table, in one plan or in all |
+//! | `runs` | all runs |
+//! | `campaigns`, `campaign SYSTEM` | the newest campaign of each system; the faults and events in one |
+//! | `trials` | the trials of `qlab ab` |
+
+use std::collections::BTreeSet;
+
+use super::drawings::{self, Drawings, has_faults};
+use super::{CHARTS, Found, newest, newest_runs, trials};
+use crate::{
+    Cell, Machine, Run, Status, campaign, capacity,
+    charts::{self, ChartError, totals},
+    fault_table, ladder,
+    layout::{FAILED, Layout, word},
+    markdown, ratio_table,
+    ratios::FLOOR,
+    regions,
+    run_dir::CELLS_FILE,
+    summary,
+};
+
+const UNKNOWN: &str = "unknown block; choose summary, headline, chart, capacity, overload, table, rows, throughput, errors, freshness, \
+                       ratios, regions or faults with a PLAN; answer, ladder, cost or settings with a PLAN and a CELL; \
+                       campaign with a SYSTEM; or runs, campaigns or trials";
+
+/// A file with blocks.
+pub(super) struct Document<'a> {
+    pub found: &'a Found,
+    /// The beginning of its links into the folder of results.
+    pub results: String,
+    /// Blocks add the charts that only they need.
+    pub drawings: &'a mut Drawings,
+}
+
+impl Document<'_> {
+    /// The text of one block.
+    pub(super) fn block(&mut self, name: &str) -> Result<String, String> {
+        let found = self.found;
+        let campaigns = campaign::newest(&found.campaigns);
+        match name.split_whitespace().collect::<Vec<_>>()[..] {
+            ["runs"] => Ok(markdown::table(&list(&found.runs))),
+            ["campaigns"] => {
+                let chart = self.add("campaigns.svg", totals::faults(&campaigns))?;
+                Ok(chart + &markdown::table(&campaign::overview(&campaigns)))
+            }
+            ["campaign", system] => campaigns
+                .iter()
+                .find(|campaign| campaign.system == system)
+                .map(|campaign| markdown::table(&campaign::coverage(campaign)))
+                .ok_or_else(|| format!("no campaign of {system:?} is in results")),
+            ["trials"] => {
+                let kinds = trials::read(&found.dir)?;
+                Ok(self.add("trials.svg", trials::draw(&kinds))? + &markdown::table(&trials::layout(&kinds)))
+            }
+            ["faults"] => {
+                let runs = newest_runs(&found.runs).filter(|run| has_faults(run));
+                let parts = runs.map(|run| self.of_run(&["faults"], run, &run.cells));
+                let text = parts.collect::<Result<Vec<_>, _>>()?.join("\n");
+                Ok(if text.is_empty() { "No run with faults is committed.\n".to_owned() } else { text })
+            }
+            [kind, plan, ref rest @ ..] => {
+                let run = newest(plan, &found.runs)?;
+                let (arguments, cells) = match (kind, rest) {
+                    (_, [arguments @ .., "in", names]) => (arguments, select(&run.cells, names)?),
+                    ("rows", [name]) => (&[][..], select(&run.cells, name)?),
+                    _ => (rest, run.cells.clone()),
+                };
+                self.of_run(&[&[kind][..], arguments].concat(), run, &cells)
+            }
+            _ => Err(UNKNOWN.to_owned()),
+        }
+    }
+
+    /// A block about these cells of a run. `words` are its name without the plan.
+    fn of_run(&mut self, words: &[&str], run: &Run, cells: &[Cell]) -> Result<String, String> {
+        let name = |kind| drawings::name(&run.manifest.plan, kind);
+        let tolerates = self.found.tolerates;
+        let summary =
+            || summary::table(cells, &run.latencies().map_err(|error| error.to_string())?, &tolerates);
+        let capacities = || capacity::layout(cells).ok_or("the run has no capacities");
+        let (chart, table) = match *words {
+            ["answer", cell] => return summary::answer(cells, cell),
+            ["chart"] => return Ok(self.link(&name("load")).trim_end().to_owned() + "\n"),
+            ["cost", cell] => return self.add(&name("cost"), charts::cost::draw(cell, cells)),
+            ["throughput"] => return self.add(&name("throughput"), totals::throughput(cells)),
+            ["errors"] => return self.add(&name("errors"), totals::clock_errors(cells)),
+            ["headline"] => return Ok(markdown::table(&summary::headline(summary()?, cells))),
+            ["summary"] => (Some("load"), summary()?),
+            ["capacity"] => (Some("load"), capacities()?),
+            ["overload"] => (None, overload(&capacities()?)),
+            ["ladder", cell] => (None, ladder::layout(&run.manifest, cells, cell)?),
+            ["table"] => (Some("spread"), Layout::of(cells).brief()),
+            ["rows"] => (None, Layout::of(cells)),
+            ["freshness"] => (Some("staleness"), Layout::freshness(cells).brief()),
+            ["ratios"] => (None, ratio_table::systems(cells, FLOOR).layout()),
+            ["ratios", base] => (None, ratio_table::systems(cells, base).layout()),
+            ["settings", base] => (
+                (base == ratio_table::DEFAULT).then_some("effects"),
+                ratio_table::settings(cells, base).layout(),
+            ),
+            ["regions"] => (Some("regions"), regions::table(cells)),
+            ["faults"] => {
+                (Some("recovery"), faults(&fault_table::layout(cells).ok_or("the run has no faults")?))
+            }
+            _ => return Err(UNKNOWN.to_owned()),
+        };
+        let chart = chart.map(|kind| self.link(&name(kind))).unwrap_or_default();
+        Ok(chart + &markdown::table(&table) + &self.origin(run, cells))
+    }
+
+    /// Keeps a chart, and links to it.
+    fn add(&mut self, name: &str, drawn: Result<Option<String>, ChartError>) -> Result<String, String> {
+        let svg = drawn.map_err(|error| error.to_string())?;
+        self.drawings.0.extend(svg.map(|svg| (name.to_owned(), svg)));
+        Ok(self.link(name))
+    }
+
+    /// The chart in this file, as a paragraph; empty if there is no such chart.
+    fn link(&self, name: &str) -> String {
+        if !self.drawings.0.contains_key(name) {
+            return String::new();
+        }
+        let kind = name.trim_end_matches(".svg").rsplit('-').next();
+        let shown =
+            drawings::KINDS.iter().find(|(own, _)| Some(*own) == kind).map_or("chart", |(_, shown)| shown);
+        format!("![{shown}]({}{CHARTS}/{name})\n\n", self.results)
+    }
+
+    /// Where the figures of these cells come from, with a link to all rows.
+    fn origin(&self, run: &Run, cells: &[Cell]) -> String {
+        let dir = run.dir.strip_prefix(&self.found.dir).unwrap_or(&run.dir);
+        format!(
+            "\n[All rows of `{}`]({}{}/{CELLS_FILE}): {}. These figures come from {}.\n",
+            run.manifest.plan,
+            self.results,
+            dir.display(),
+            run.manifest.conditions(Machine::processors),
+            capacity::verdicts_in_words(cells)
+        )
+    }
+}
+
+/// The rows of the cells with these names, which commas separate. A name may leave out its last parts.
+fn select(cells: &[Cell], names: &str) -> Result<Vec<Cell>, String> {
+    let is_named = |cell: &Cell, name: &str| {
+        cell.cell.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    };
+    if let Some(name) = names.split(',').find(|name| !cells.iter().any(|cell| is_named(cell, name))) {
+        return Err(format!("the run has no cell {name:?}"));
+    }
+    Ok(cells.iter().filter(|cell| names.split(',').any(|name| is_named(cell, name))).cloned().collect())
+}
+
+/// The columns of a table of capacities that describe the overload.
+fn overload(capacities: &Layout) -> Layout {
+    let kept = ["cell", "system", "over-\nload", "drained\nafter", FAILED];
+    Layout {
+        caption: "overload: the throughput while clients offer 1.5 times the capacity for two seconds, relative to the capacity. drained \
+                  after: the time until the backlog was answered or given up. One measurement."
+            .to_owned(),
+        ..capacities.keeping(|_, heading| kept.contains(&heading))
+    }
+}
+
+/// The brief table of faults. It has no names of cells if system and fault identify each row.
+fn faults(all: &Layout) -> Layout {
+    let names: BTreeSet<_> = all.rows.iter().map(|row| (&row[1].value, &row[2].value)).collect();
+    let brief = all.keeping(|column, _| column > 0 || names.len() < all.rows.len()).brief();
+    let caption = brief.caption.find("unavailable:").map_or("", |at| &brief.caption[at..]).to_owned();
+    Layout { caption, ..brief }
+}
+
+fn list(runs: &[Run]) -> Layout {
+    let rows = runs.iter().map(|run| {
+        let manifest = &run.manifest;
+        let status = match (&manifest.withdrawn, manifest.status) {
+            (Some(reason), _) => format!("withdrawn: {reason}"),
+            (None, Status::Complete) => "complete".to_owned(),
+            (None, Status::Interrupted) => "interrupted".to_owned(),
+        };
+        let machine = format!("`{}` {}", manifest.machine_key, manifest.machine.cpu_model);
+        let names = [manifest.plan.clone(), format!("`{}`", manifest.run), machine];
+        names.into_iter().chain([status, capacity::verdicts_in_words(&run.cells)]).map(word).collect()
+    });
+    let headings = ["plan", "run", "machine", "status", "verdicts and validity"].map(String::from).into();
+    Layout { headings, rows: rows.collect(), caption: String::new() }
+}

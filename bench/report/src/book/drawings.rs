@@ -1,0 +1,118 @@
+//! The charts of the book: those that every run of its kind has, and those that a block has asked for.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::{Path, PathBuf},
+};
+
+use super::{BookError, CHARTS, Found, Mode, Stale, newest_runs};
+use crate::{
+    Run,
+    capacity::{self, Objective},
+    charts, files, ratio_table,
+    ratios::Metric,
+    regions,
+    run_dir::file_name,
+    summary,
+};
+
+/// The kinds of charts, with which the names of their files end, and what each shows.
+pub(super) const KINDS: [(&str, &str); 11] = [
+    ("recovery", "throughput and latency over time, faults shaded"),
+    ("spread", "rounds over the number of nodes"),
+    ("regions", "median latency by site of the clients"),
+    ("effects", "effect of each setting"),
+    ("staleness", "stale reads over the time since the last write"),
+    ("load", "latency over offered load"),
+    ("cost", "processor time by role"),
+    ("throughput", "throughput of each system"),
+    ("errors", "errors of clocks within their bounds"),
+    ("campaigns", "faults in each campaign"),
+    ("trials", "trials by their answer"),
+];
+/// Fewest rounds behind each point of a published curve of latency.
+const CURVE_ROUNDS_MIN: u32 = 5;
+/// Name of a chart in the list of stale blocks.
+const CHART: &str = "chart";
+
+/// The SVG of each chart, by the name of its file.
+pub(super) struct Drawings(pub(super) BTreeMap<String, String>);
+
+/// The name of the file with a chart of a plan.
+pub(super) fn name(plan: &str, kind: &str) -> String {
+    format!("{plan}-{kind}.svg")
+}
+
+impl Drawings {
+    /// The charts of the newest run of every plan.
+    pub(super) fn of_runs(found: &Found) -> Result<Self, BookError> {
+        let mut all = BTreeMap::new();
+        for run in newest_runs(&found.runs) {
+            let recovery =
+                if has_faults(run) { charts::recovery::draw(&run.cells, &run.slices()?) } else { Ok(None) };
+            let (over_load, staleness) = if has_curves(run) {
+                // In the chart of staleness, each rate would make a line.
+                (charts::load::draw_merged(&run.cells, &run.latencies()?, Metric::P99), Ok(None))
+            } else {
+                (Ok(None), charts::staleness::draw(&run.cells))
+            };
+            let effects = ratio_table::of_default(&run.cells);
+            let drawn = [
+                ("recovery", recovery),
+                ("spread", charts::spread::draw(&run.cells)),
+                ("load", over_load),
+                ("regions", regions::draw(&run.cells)),
+                ("effects", effects.map_or(Ok(None), |effects| charts::effects::draw(&effects))),
+                ("staleness", staleness),
+            ];
+            for (kind, svg) in drawn {
+                let name = name(&run.manifest.plan, kind);
+                let path = found.dir.join(CHARTS).join(&name);
+                all.extend(svg.map_err(|reason| BookError::Chart { path, reason })?.map(|svg| (name, svg)));
+            }
+        }
+        Ok(Self(all))
+    }
+
+    /// Writes the charts, and removes those whose run no longer exists. Returns those that were stale.
+    pub(super) fn refresh(self, results: &Path, mode: Mode) -> Result<Vec<Stale>, BookError> {
+        let dir = &results.join(CHARTS);
+        let io = |path: &Path, reason| BookError::Io { path: path.to_owned(), reason };
+        let charts: BTreeMap<PathBuf, String> =
+            self.0.into_iter().map(|(name, svg)| (dir.join(name), svg)).collect();
+        let is_new = |(path, svg): &(&PathBuf, &String)| fs::read_to_string(path).ok().as_ref() != Some(svg);
+        let changed: Vec<(&PathBuf, &String)> = charts.iter().filter(is_new).collect();
+        let is_obsolete =
+            |path: &PathBuf| !charts.contains_key(path) && files::is_removable(path, charts::is_chart);
+        let obsolete: BTreeSet<PathBuf> = chart_paths(results).filter(is_obsolete).collect();
+        if mode == Mode::Write {
+            for (path, svg) in &changed {
+                fs::create_dir_all(dir).map_err(|reason| io(dir, reason))?;
+                files::replace(path, svg, charts::is_chart).map_err(|reason| io(path, reason))?;
+            }
+            obsolete.iter().try_for_each(|path| fs::remove_file(path).map_err(|reason| io(path, reason)))?;
+        }
+        let stale = changed.iter().map(|(path, _)| *path).chain(&obsolete);
+        Ok(stale.map(|path| Stale { path: path.clone(), name: CHART.to_owned() }).collect())
+    }
+}
+
+/// Every path at which a chart may have been written, for each plan that has a folder of runs.
+fn chart_paths(results: &Path) -> impl Iterator<Item = PathBuf> {
+    let plans = fs::read_dir(results.join("runs")).into_iter().flatten().flatten();
+    plans.flat_map(|plan| {
+        KINDS.map(|(kind, _)| results.join(CHARTS).join(name(&file_name(&plan.path()), kind)))
+    })
+}
+
+/// Whether a search for capacities has also measured common rates, in enough rounds to publish their curves.
+fn has_curves(run: &Run) -> bool {
+    run.cells.iter().any(|cell| cell.round >= CURVE_ROUNDS_MIN)
+        && !capacity::capacities(&run.cells).is_empty()
+        && summary::repeated_rate(&run.cells).is_some()
+}
+
+pub(super) fn has_faults(run: &Run) -> bool {
+    run.cells.iter().any(|cell| cell.fault_schedule.is_some() && Objective::of(cell).is_none())
+}

@@ -1,0 +1,91 @@
+//! The trials of `qlab ab` with known regressions, which `scripts/ab-trials.sh` prints.
+
+use std::{collections::BTreeMap, path::Path};
+
+use serde::Deserialize;
+
+use crate::{
+    charts::{ChartError, totals},
+    layout::{Entry, Layout, number, word},
+    numbers::range,
+    rows::Spread,
+};
+
+const FILE: &str = "ab-trials.csv";
+const ANSWERS: [&str; 4] = ["SAME", "SLOWER", "FASTER", "CANNOT TELL"];
+
+/// A line of the file.
+#[derive(Deserialize)]
+pub(super) struct Trial {
+    /// `same` or `patched`.
+    new: String,
+    extra_steps: u32,
+    answer: String,
+    change_percent: f64,
+    noise_percent: f64,
+}
+
+/// Trials by their new version, in words; those with the fewest additional steps first.
+pub(super) type Kinds = Vec<(String, Vec<Trial>)>;
+
+pub(super) fn read(results: &Path) -> Result<Kinds, String> {
+    let reason = |error: csv::Error| format!("{FILE}: {error}");
+    let mut kinds: BTreeMap<(bool, u32), Vec<Trial>> = BTreeMap::new();
+    for trial in csv::Reader::from_path(results.join(FILE)).map_err(reason)?.into_deserialize() {
+        let trial: Trial = trial.map_err(reason)?;
+        kinds.entry((trial.new != "same", trial.extra_steps)).or_default().push(trial);
+    }
+    let name = |(is_patched, steps): (bool, u32)| {
+        if is_patched { format!("{steps} more steps") } else { "the same program".to_owned() }
+    };
+    Ok(kinds.into_iter().map(|(kind, trials)| (name(kind), trials)).collect())
+}
+
+fn answers(trials: &[Trial]) -> [usize; ANSWERS.len()] {
+    ANSWERS.map(|answer| trials.iter().filter(|trial| trial.answer == answer).count())
+}
+
+pub(super) fn layout(kinds: &Kinds) -> Layout {
+    let percent: fn(f64) -> String = |value| format!("{value:.1} %");
+    let row = |(name, trials): &(String, Vec<Trial>)| {
+        let figure = |of: fn(&Trial) -> f64| {
+            let entry =
+                |it: Spread| Entry { detail: range(it.min, it.max, percent), ..number(percent(it.median)) };
+            Spread::of(trials.iter().map(of)).map(entry).unwrap_or_default()
+        };
+        let counts = answers(trials).map(|count| number(count.to_string()));
+        let figures = [figure(|trial| trial.change_percent), figure(|trial| trial.noise_percent)];
+        [word(name)].into_iter().chain(counts).chain(figures).collect()
+    };
+    let headings = ["new version"].into_iter().chain(ANSWERS).chain(["change", "noise"]);
+    Layout {
+        headings: headings.map(String::from).collect(),
+        rows: kinds.iter().map(row).collect(),
+        caption: "Trials by their answer. change: of the processor time of an operation, median and min–max."
+            .to_owned(),
+    }
+}
+
+pub(super) fn draw(kinds: &Kinds) -> Result<Option<String>, ChartError> {
+    let bar = |(name, trials): &(String, Vec<Trial>)| {
+        (name.clone(), Vec::from(answers(trials).map(|count| count as f64)))
+    };
+    totals::draw("trials by their answer", &ANSWERS, kinds.iter().map(bar).collect(), crate::numbers::count)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn trials_are_counted_by_their_version_and_their_answer() {
+        let dir = tempfile::tempdir().unwrap();
+        let lines = "new,extra_steps,answer,change_percent,noise_percent\n\
+                     patched,370,SLOWER,10,2\nsame,0,SAME,0.5,1\npatched,370,SLOWER,12,2\npatched,370,SAME,2,3\n";
+        std::fs::write(dir.path().join(FILE), lines).unwrap();
+        let rows = layout(&read(dir.path()).unwrap()).rows;
+        let values = |row: usize| rows[row].iter().map(|entry| &entry.value[..]).collect::<Vec<_>>();
+        assert_eq!(values(0), ["the same program", "1", "0", "0", "0", "0.5 %", "1.0 %"]);
+        assert_eq!(values(1), ["370 more steps", "1", "2", "0", "0", "10.0 %", "2.0 %"]);
+    }
+}

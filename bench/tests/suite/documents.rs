@@ -1,0 +1,134 @@
+//! The commands in the documents work, and their links lead somewhere.
+//!
+//! A code block whose first line ends with `file=NAME` becomes that file for the commands after it. A command must succeed unless its
+//! comment has `exit code N`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::{hosts, in_repository, text};
+
+/// Makes the folder in which the commands of a document run: a repository with two revisions, the pair of published runs, and the
+/// scenarios. `$0` is the root of this repository.
+const SET_UP: &str = "git init -q -b main .
+    for revision in 1 2; do git -c user.name=test -c user.email=test@example.org commit -q --no-gpg-sign --allow-empty -m $revision; done
+    mkdir -p results/runs bench/simulator
+    cp -R \"$0\"/results/runs/requests results/runs
+    cp -R \"$0\"/bench/simulator/scenarios bench/simulator";
+
+/// The Markdown files of the repository, each with its text.
+fn documents() -> Vec<(PathBuf, String)> {
+    let dirs = [
+        "",
+        "docs",
+        "docs/how-to",
+        "docs/method",
+        "docs/reference",
+        "results",
+        "scripts",
+        "protocols",
+        "bench/checker",
+    ];
+    let files = dirs.into_iter().flat_map(|dir| fs::read_dir(in_repository(dir)).unwrap());
+    let paths =
+        files.map(|entry| entry.unwrap().path()).filter(|path| path.extension() == Some("md".as_ref()));
+    paths.map(|path| (path.clone(), fs::read_to_string(path).unwrap())).collect()
+}
+
+/// The command for a shell, with which a line of a document is tried; `None` if the line does not start `qlab`. Measurements become dry
+/// runs, simulations have one world, and other host machines are addresses of this one.
+fn trial(line: &str, dir: &Path) -> Option<String> {
+    let line = line.split(" # ").next()?.replace("cargo sim", "qlab sim");
+    let line = line.replace("cargo run --release --", "qlab").replace("cargo run --release", "qlab");
+    let mut words: Vec<String> = line.split_whitespace().map(String::from).collect();
+    let mut replace = |flag: &str, value: &dyn Fn() -> String| {
+        words.iter().position(|word| word == flag).map(|at| words[at + 1] = value()).is_some()
+    };
+    let has_seeds =
+        replace("--seeds", &|| "0..1".into()) || line.contains("--seed ") || line.contains("--scenario ");
+    if line.starts_with("qlab doctor") {
+        replace("--hosts", &|| hosts::hosts(dir, hosts::LOGIN));
+    }
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let (verb, added, rest) = match words[..] {
+        ["mkdir", ..] => return Some(words.join(" ")),
+        ["qlab"] => ("run", "comparison --dry-run", &[][..]),
+        ["qlab", verb @ ("run" | "capacity" | "ab"), ref rest @ ..] if !rest.contains(&"--dry-run") => {
+            (verb, "--dry-run", rest)
+        }
+        ["qlab", "sim", ref rest @ ..] if !has_seeds => ("sim", "--seeds 0..1", rest),
+        ["qlab", "study", ref rest @ ..] => ("study", "--worlds 1", rest),
+        ["qlab", verb, ref rest @ ..] => (verb, "", rest),
+        _ => return None,
+    };
+    Some(format!("\"$0\" {verb} {added} {}", rest.join(" ")))
+}
+
+fn shell(script: &str, zeroth: &Path, dir: &Path) -> std::process::Output {
+    Command::new("sh").args(["-ec", script]).arg(zeroth).current_dir(dir).env("HOME", dir).output().unwrap()
+}
+
+#[test]
+fn the_commands_in_the_documents_work() {
+    let mut tried = 0;
+    for (path, document) in documents().into_iter().filter(|(_, document)| document.contains("```sh")) {
+        let dir = tempfile::tempdir().unwrap();
+        let made = shell(SET_UP, &in_repository(""), dir.path());
+        assert!(made.status.success(), "{}", text(&made.stderr));
+        for (kind, content) in
+            document.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'))
+        {
+            if let Some((_, name)) = kind.split_once("file=") {
+                fs::write(dir.path().join(name), content).unwrap();
+            }
+            for line in content.lines().filter(|_| kind == "sh") {
+                let Some(command) = trial(line, dir.path()) else { continue };
+                let output = shell(&command, Path::new(env!("CARGO_BIN_EXE_qlab")), dir.path());
+                let expected =
+                    line.split_once("exit code ").map_or(0, |(_, code)| code[..1].parse().unwrap());
+                assert_eq!(
+                    output.status.code(),
+                    Some(expected),
+                    "{}: {line}\n{}",
+                    path.display(),
+                    text(&output.stderr)
+                );
+                tried += 1;
+            }
+        }
+    }
+    assert!(tried > 50, "only {tried} commands were found");
+}
+
+/// The name by which a link refers to a heading.
+fn anchor(heading: &str) -> String {
+    let is_kept = |character: &char| character.is_alphanumeric() || " -_".contains(*character);
+    heading
+        .trim_start_matches('#')
+        .trim()
+        .to_lowercase()
+        .chars()
+        .filter(is_kept)
+        .collect::<String>()
+        .replace(' ', "-")
+}
+
+#[test]
+fn links_lead_to_files_and_headings() {
+    let mut broken = Vec::new();
+    for (path, document) in documents() {
+        let links = document.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.starts_with("https://")) {
+            let (file, heading) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { path.clone() } else { path.with_file_name(file) };
+            let has_heading =
+                |text: String| text.lines().any(|line| line.starts_with('#') && anchor(line) == heading);
+            if !(target.exists() && (heading.is_empty() || fs::read_to_string(target).is_ok_and(has_heading)))
+            {
+                broken.push(format!("{}: {link}", path.display()));
+            }
+        }
+    }
+    assert_eq!(broken, [""; 0]);
+}

@@ -1,0 +1,165 @@
+//! The generated blocks in `docs/reference` agree with the code. With `QLAB_GOLDEN=write` in the environment, the test writes them.
+
+mod options;
+mod source;
+
+use std::fs;
+
+use laboratory::cli::manual;
+use laboratory::run::plan::{Draft, Kind, PLAN_KEYS, Plan, Point, System, flag};
+use qlab_report::markdown::Blocks;
+use qlab_report::{columns, headings};
+
+use self::source::Source;
+use crate::in_repository;
+
+#[test]
+fn the_references_agree_with_the_code() {
+    let pages = fs::read_dir(in_repository("docs/reference")).unwrap().map(|entry| entry.unwrap().path());
+    for path in pages {
+        let text = fs::read_to_string(&path).unwrap();
+        let generated = Blocks::parse(&text).unwrap().render(block);
+        if std::env::var("QLAB_GOLDEN").is_ok_and(|mode| mode == "write") {
+            fs::write(&path, generated).unwrap();
+        } else {
+            let advice = "QLAB_GOLDEN=write cargo test --workspace --test suite reference::";
+            assert!(text == generated, "{} is stale; update it with {advice}", path.display());
+        }
+    }
+}
+
+fn block(name: &str) -> String {
+    let results = || {
+        let files = ["cell", "faults", "limits", "manifest", "slices", "tail"];
+        Source::read(&files.map(|file| format!("bench/report/src/{file}.rs")), "empty")
+    };
+    match name.split(' ').collect::<Vec<_>>()[..] {
+        ["commands"] => commands(),
+        ["systems"] => systems(),
+        ["plans"] => plans(),
+        ["plan-keys"] => keys(&PLAN_KEYS),
+        ["cell-keys"] => keys(&Point::KEYS),
+        ["options"] => options::all(),
+        ["faults"] => faults(),
+        ["headings"] => table(
+            &["heading", "meaning"],
+            headings::MEANINGS.iter().map(|(names, text)| [code(*names), (*text).into()]),
+        ),
+        ["columns"] => cell_columns(),
+        ["fields", of] => table(
+            &["name", "meaning"],
+            results().fields(of).into_iter().map(|field| [code([field.name]), field.doc]),
+        ),
+        ["values", of] => table(
+            &["value", "meaning"],
+            results().values(of).into_iter().map(|(value, doc)| [code([value]), doc]),
+        ),
+        _ => panic!("unknown block {name:?}"),
+    }
+}
+
+/// A table in Markdown. Every row needs its last entry, which is the meaning.
+fn table<const N: usize>(headings: &[&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
+    let line = |entries: [String; N]| {
+        assert!(!entries[N - 1].is_empty(), "{} has no description", entries[0]);
+        format!("| {} |\n", entries.map(|entry| entry.replace('|', "\\|")).join(" | "))
+    };
+    [headings.map(String::from), [(); N].map(|()| "---".to_owned())]
+        .into_iter()
+        .chain(rows)
+        .map(line)
+        .collect()
+}
+
+fn code(names: impl IntoIterator<Item: std::fmt::Display>) -> String {
+    names.into_iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
+}
+
+fn commands() -> String {
+    let section = |command: clap::Command| {
+        let name = command.get_bin_name().unwrap_or(command.get_name()).to_owned();
+        let help = command.term_width(100).render_help().to_string();
+        let lines: Vec<&str> = help.trim_end().lines().map(str::trim_end).collect();
+        format!("## {name}\n\n```text\n{}\n```\n", lines.join("\n"))
+    };
+    manual::commands().into_iter().map(section).collect::<Vec<_>>().join("\n")
+}
+
+fn systems() -> String {
+    let row = |system: System| {
+        let leader = if system.has_leader() { "yes" } else { "no" };
+        [code([system]), system.about().replicas.to_string(), leader.into(), system.about().tolerates.into()]
+    };
+    table(&["system", "replicas by default", "leader", "tolerates"], System::all().map(row))
+}
+
+fn plans() -> String {
+    let row = |name: &str| {
+        let plan = Plan::draft(name).and_then(Draft::finish).unwrap();
+        [format!("[`{name}`](../../bench/plans/{name}.toml)"), plan.description]
+    };
+    table(&["plan", "measures"], Plan::names().map(row))
+}
+
+/// A key means what the flag of `qlab run` does that sets it. A key without a flag has the documentation of its field.
+fn keys(keys: &[&str]) -> String {
+    let files = ["plan.rs", "plan/point.rs", "plan/machine.rs"].map(|file| format!("bench/src/run/{file}"));
+    let source = Source::read(&files, "not set");
+    let run = manual::commands().into_iter().find(|command| command.get_name() == "run").unwrap();
+    let row = |key: &&str| {
+        let flag = flag(key);
+        match run.get_arguments().find(|argument| argument.get_long() == flag.strip_prefix("--")) {
+            Some(argument) => {
+                let help = argument.get_help().unwrap().to_string();
+                let words = [
+                    "; see below",
+                    "; may be given several times, for one row each",
+                    "; may be given several times",
+                ];
+                [
+                    code([key]),
+                    code([flag]),
+                    words.iter().fold(help, |help, words| help.replace(words, "")) + ".",
+                ]
+            }
+            None => {
+                let doc = ["Plan", "Point", "Machine"].iter().find_map(|of| source.field_doc(of, key));
+                [code([key]), String::new(), doc.unwrap_or_default()]
+            }
+        }
+    };
+    table(&["key", "flag", "meaning"], keys.iter().filter(|key| **key != "cell").map(row))
+}
+
+fn faults() -> String {
+    let files = ["bench/src/run/plan/faults.rs", "bench/src/replica/byzantine.rs"].map(String::from);
+    let source = Source::read(&files, "not set");
+    let doc = |kind: Kind| match kind {
+        Kind::Byzantine(behaviour) => {
+            format!(
+                "The leader becomes Byzantine. {}",
+                source.variant_doc("Behaviour", &format!("{behaviour:?}"))
+            )
+        }
+        _ => source.variant_doc("Kind", format!("{kind:?}").split('(').next().unwrap()),
+    };
+    let kinds = Kind::NAMES.map(|(name, kind)| (name, doc(kind)));
+    let row = |same: &[(&str, String)]| [code(same.iter().map(|(name, _)| name)), same[0].1.clone()];
+    table(&["fault", "effect"], kinds.chunk_by(|a, b| a.1 == b.1).map(row))
+}
+
+/// Neighbours with one meaning, such as the quantiles of a time, share a row.
+fn cell_columns() -> String {
+    let row = |same: &[columns::Description]| {
+        let key = match same {
+            [one] => one.json_key.clone(),
+            _ => format!("{}.…", same[0].json_key.rsplit_once('.').unwrap().0),
+        };
+        [code(same.iter().map(|column| &column.name)), code([key]), same[0].meaning.to_owned()]
+    };
+    let all = columns::descriptions();
+    table(
+        &["column", "key in `--json`", "unit and meaning"],
+        all.chunk_by(|a, b| a.meaning == b.meaning).map(row),
+    )
+}
