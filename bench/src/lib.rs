@@ -2,6 +2,8 @@
 //!
 //! | module | what it holds |
 //! |---|---|
+//! | `program` | [`main`]: runs the verb of the command line |
+//! | `registry` | the systems of the program |
 //! | [`cli`] | the command line: verbs, flags, help, completions, the manual page |
 //! | [`run`] | `qlab run`: plans, clusters, measurements, verdicts |
 //! | [`ab`] | `qlab ab`: whether a version is slower than another |
@@ -16,8 +18,8 @@
 //! | `earlier` | spellings of earlier releases |
 //! | [`common`] | what several commands use |
 //!
-//! The program `qlab` is a dispatcher over these modules; they form a library so that tests and benchmarks can use them. `qlab book`
-//! is in the crate `qlab-report`.
+//! A program with a protocol of its own needs [`main`], [`builtin`] and [`Registry::with`]. The modules are public for tests and
+//! benchmarks, and may change in any release. `qlab book` is in the crate `qlab-report`.
 
 #![forbid(unsafe_code)]
 
@@ -29,8 +31,13 @@ pub mod common;
 pub mod doctor;
 mod earlier;
 pub mod journal;
+mod program;
+mod registry;
 pub mod replica;
 pub mod results;
 pub mod run;
 pub mod sim;
 pub mod study;
+
+pub use program::main;
+pub use registry::{Registry, builtin};

@@ -11,7 +11,6 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::ProgressBar;
 use qlab_machines::MachineKind;
-use qlab_node::systems;
 use qlab_report::{Campaign, Code, campaign, numbers, utc};
 use qlab_simulator::scenario::{self, ScenarioError};
 use qlab_simulator::{Choice, Outcome, Schedule, Summary, Worlds, cut_down};
@@ -19,6 +18,7 @@ use qlab_simulator::{Choice, Outcome, Schedule, Summary, Worlds, cut_down};
 use crate::common::clock::{Stopwatch, milliseconds};
 use crate::common::interrupt::Interrupt;
 use crate::common::{code, console, exit, flags, machine};
+use crate::registry::Registry;
 
 /// Lines of a failing world's trace that a campaign prints.
 const TRACE_LINES_MAX: usize = 40;
@@ -51,7 +51,7 @@ Exit code: 0 when every law holds in every world, 1 when one is broken.";
 #[command(after_help = EXAMPLES)]
 pub struct SimArgs {
     /// System under test. Without it, all systems are tested, one after the other.
-    #[arg(value_parser = flags::names(systems::NAMES.iter().copied()))]
+    #[arg(value_parser = flags::names(Registry::installed().entries().iter().map(|entry| entry.about.name)))]
     system: Option<String>,
     /// State machine that is replicated: a key-value store, or locks (raft, multi-paxos and unreplicated only).
     #[arg(long, value_name = "NAME", default_value_t = MachineKind::Kv, value_parser = machine_kind)]
@@ -136,15 +136,15 @@ fn simulate(args: &SimArgs, interrupt: &Interrupt) -> Result<Report, SimError> {
         return run_scenario(path, args.rewrite);
     }
     let choice: Choice = args.faults.parse().map_err(|error| SimError::Usage(format!("{error}")))?;
-    let usage = |error: systems::OptionsError| SimError::Usage(error.to_string());
-    let supported = |system: &&str| systems::check_machine(system, args.machine).is_ok();
-    let chosen: Vec<&str> = match &args.system {
-        Some(system) => {
-            systems::check_machine(system, args.machine).map_err(usage)?;
-            vec![system]
+    let mut chosen = Vec::new();
+    for about in Registry::installed().entries().iter().map(|entry| entry.about) {
+        match (args.system.as_deref(), about.check_machine(args.machine)) {
+            (Some(system), _) if system != about.name => {}
+            (_, Ok(())) => chosen.push(about.name),
+            (Some(_), Err(error)) => return Err(SimError::Usage(error.to_string())),
+            (None, Err(_)) => {}
         }
-        None => systems::NAMES.iter().copied().filter(supported).collect(),
-    };
+    }
     let mut all = Report { text: String::new(), holds: true };
     for system in chosen {
         let report = simulate_system(system, choice, args, interrupt)?;
@@ -162,7 +162,8 @@ fn simulate_system(
     args: &SimArgs,
     interrupt: &Interrupt,
 ) -> Result<Report, SimError> {
-    let worlds = Worlds::of(system, args.machine, choice)
+    let worlds = Registry::installed()
+        .worlds(system, args.machine, choice)
         .ok_or_else(|| SimError::Usage(format!("unknown system {system:?}")))?;
     let Some(seed) = args.seed else { return simulate_campaign(system, worlds, args, interrupt) };
     let owned_args = args.clone();

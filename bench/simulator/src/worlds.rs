@@ -6,6 +6,7 @@ use qlab_node::with_system;
 use crate::campaign::{attempt, schedule};
 use crate::faults::Choice;
 use crate::schedule::Schedule;
+use crate::subject::Subject;
 use crate::world::{Outcome, Setup};
 
 /// The worlds of one system with one state machine.
@@ -20,17 +21,23 @@ pub struct Worlds {
 }
 
 impl Worlds {
-    /// `None` if no system has this name. `inline`, so that only programs that call it compile the simulators of all systems.
-    #[inline]
-    pub fn of(system: &str, machine: MachineKind, choice: Choice) -> Option<Self> {
-        with_system!(system, S => Self {
+    /// The worlds of a system.
+    #[must_use]
+    pub fn new<S: Subject>(machine: MachineKind, choice: Choice) -> Self {
+        Self {
             machine,
             choice,
             schedule: schedule::<S>,
             run: |schedule, machine, records_trace| {
                 attempt::<S>(schedule, &Setup { machine, records_trace, ..Setup::default() })
             },
-        })
+        }
+    }
+
+    /// `None` if no built-in system has this name. `inline`, so that only programs that call it compile the simulators of all systems.
+    #[inline]
+    pub fn of(system: &str, machine: MachineKind, choice: Choice) -> Option<Self> {
+        with_system!(system, S => Self::new::<S>(machine, choice))
     }
 
     /// What the seed decides before its world begins.

@@ -134,20 +134,14 @@ fn explain(
         let here_ns = conditions.here(trial.place(node), trace.since_ns).middle_ns();
         Traced { node, ahead_ns: trace.since_ns.wrapping_sub(here_ns), trace }
     };
-    let (replicas, is_byzantine) =
-        (trial.point.replicas as usize, trial.point.system.about().tolerates_byzantine);
-    let awaited_peers = match trial.point.system.about().quorum_round_trips {
-        0 => 0,
-        _ if is_byzantine => 2 * ((replicas - 1) / 3),
-        _ => replicas / 2,
-    };
+    let (system, replicas) = (trial.point.system, trial.point.replicas as usize);
     let traces = Traces {
         window: outcome.recorder.window(),
         response_ns: &outcome.recorder.total().response,
         generators: &outcome.traces,
         replicas: &traces.into_iter().map(traced).collect::<Vec<_>>(),
-        awaited_peers,
-        are_answers_counted: is_byzantine,
+        awaited_peers: (system.formulas().awaited_peers)(system.about(), replicas),
+        are_answers_counted: system.about().tolerates_byzantine,
         is_one_host: trial.hosts.is_empty(),
     };
     traces.explain()

@@ -82,7 +82,8 @@ fn the_commands_in_the_documents_work() {
             if let Some((_, name)) = kind.split_once("file=") {
                 fs::write(dir.path().join(name), content).unwrap();
             }
-            for line in content.lines().filter(|_| kind == "sh") {
+            // A block that changes the folder is about the example, which `.ci/run` builds.
+            for line in content.lines().filter(|_| kind == "sh" && !content.starts_with("cd ")) {
                 let Some(command) = trial(line, dir.path()) else { continue };
                 let output = shell(&command, Path::new(env!("CARGO_BIN_EXE_qlab")), dir.path());
                 let expected =

@@ -1,37 +1,20 @@
-//! The keys of Byzantine systems. Each is derived from its owner's identity, so that a process has only one secret to keep.
+//! The keys of PBFT's replicas and clients, derived from their identities.
 
 use std::fmt;
-use std::str::FromStr;
 
+use qlab_host::keys::signing_secret;
+pub use qlab_host::keys::{PublicKey, PublicKeyError};
 use qlab_kernel::{NodeId, Protocol};
 use qlab_parts::Votes;
 use qlab_pbft::Pbft;
-use qlab_pbft::keys::{Authentication, ClientKeys, KeyError, Keyring, Prover, public_key};
+use qlab_pbft::keys::{Authentication, ClientKeys, KeyError, Keyring, Prover};
 use qlab_transport::{Fingerprint, Identity};
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use crate::config::Config;
 use crate::systems::{self, OptionsError};
 
-const SIGNING: &str = "quorumlab 2026-11 signing secret of a replica or client";
 const CODES: &str = "quorumlab 2026-11 secret behind the codes of a replica's clients";
-
-/// A public signing key; 64 hexadecimal digits as text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PublicKey([u8; 32]);
-
-/// The text is not a public key.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("invalid public key {0:?}: expected 64 hexadecimal digits")]
-pub struct PublicKeyError(String);
-
-impl PublicKey {
-    /// The public key that verifies an identity's signatures.
-    #[must_use]
-    pub fn of(identity: &Identity) -> Self {
-        Self(public_key(&identity.derive(SIGNING)))
-    }
-}
 
 /// The credentials of a client of a Byzantine system, in which neither the client nor any single replica is trusted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -90,50 +73,24 @@ pub fn credentials(
     let config = systems::read::<Pbft>(options)?;
     let secrets = match config.authentication {
         Authentication::Macs => Secrets::Macs(codes()),
-        Authentication::Signatures => Secrets::Signing(client.derive(SIGNING)),
+        Authentication::Signatures => Secrets::Signing(signing_secret(client)),
     };
     Ok(Some(Credentials { secrets, replicas: replicas.len(), unordered_reads: config.unordered_reads }))
 }
 
 /// A replica's keys, from its identity and from the public keys in its configuration.
 pub(crate) fn keyring(config: &Config, identity: &Identity) -> Result<Keyring, KeyError> {
-    let replicas: Vec<[u8; 32]> = config.replica_keys.iter().map(|key| key.0).collect();
+    let replicas: Vec<[u8; 32]> = config.replica_keys.iter().map(|key| key.to_bytes()).collect();
     let clients = config.clients.iter().zip(&config.client_keys);
-    let clients: Vec<ClientKeys> =
-        clients.map(|(client, key)| ClientKeys { public: key.0, mac: code_key(identity, *client) }).collect();
-    Keyring::new(NodeId(config.node), &identity.derive(SIGNING), &replicas, &clients)
+    let clients: Vec<ClientKeys> = clients
+        .map(|(client, key)| ClientKeys { public: key.to_bytes(), mac: code_key(identity, *client) })
+        .collect();
+    Keyring::new(NodeId(config.node), &signing_secret(identity), &replicas, &clients)
 }
 
 /// The key that a replica shares with a client. The replica derives it by itself; the client must be given it.
 fn code_key(replica: &Identity, client: Fingerprint) -> [u8; 32] {
     blake3::keyed_hash(&replica.derive(CODES), client.to_string().as_bytes()).into()
-}
-
-impl FromStr for PublicKey {
-    type Err = PublicKeyError;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bytes = blake3::Hash::from_hex(text).map_err(|_| PublicKeyError(text.to_owned()))?;
-        Ok(Self(bytes.into()))
-    }
-}
-
-impl fmt::Display for PublicKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-    }
-}
-
-impl Serialize for PublicKey {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
-
-impl<'de> Deserialize<'de> for PublicKey {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
-    }
 }
 
 #[cfg(test)]

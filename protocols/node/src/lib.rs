@@ -1,41 +1,19 @@
-//! The host: one replica process around a pure core.
-//!
-//! One thread runs the replica and its QUIC endpoint, another one the journal. The parent process controls the replica with lines
-//! of JSON on its standard input, and reads reports in the same form from its standard output. When standard input closes, the
-//! replica ends, so that no replica outlives the laboratory.
+//! The built-in systems, and what the laboratory must know of any system. Their replicas run in [`qlab_host`].
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`control`] | the orders and reports between a replica and its parent process |
-//! | [`config`] | the configuration of a replica |
-//! | [`systems`] | every protocol by name, and its options |
-//! | [`earlier`] | whether a replica can continue a journal of format 1 |
-//! | [`keys`] | the keys of Byzantine systems, derived from identities |
-//! | [`process`] | a replica process from start to end |
-//! | `host` | the main loop: wait for inputs, step the replica, carry out its effects |
-//! | `clients` | the connections of clients, their sessions, and answers to be sent |
-//! | `tamper` | changes a correct replica into a Byzantine one |
-//! | [`clock`] | the only place that reads clocks, and clock errors for experiments |
-//! | `observed` | observations of a replica that wait to be requested |
-//! | [`trace`] | the way of sampled commands through the replica, and its stalls |
-//! | `usage` | processor time and memory |
-//! | `waker` | wakes the main loop from other threads |
+//! | [`systems`] | the trait that describes a protocol, and the description of each built-in one |
+//! | [`entry`] | such a description as a value |
+//! | [`formulas`] | what a write costs by a protocol's own formula |
+//! | [`keys`] | the keys of PBFT, derived from identities |
+//! | [`process`] | the replica process of a system |
 
 #![forbid(unsafe_code)]
 
-mod clients;
-pub mod clock;
-pub mod config;
-pub mod control;
-pub mod earlier;
-mod host;
+pub mod entry;
+pub mod formulas;
 pub mod keys;
-mod observed;
 pub mod process;
 pub mod systems;
-mod tamper;
-pub mod trace;
-mod usage;
-mod waker;
 
-pub use tamper::Tamper;
+pub use qlab_host::{Tamper, clock, config, control, earlier, trace};

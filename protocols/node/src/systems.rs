@@ -1,7 +1,7 @@
-//! The registry of protocols: what the laboratory must know of a protocol beside its code.
+//! What the laboratory must know of a protocol beside its code, and these facts of the built-in systems.
 //!
-//! The command line, plans and processes choose systems here. To add a protocol, re-export its type, implement
-//! [`System`], list the type in [`with_system!`](crate::with_system), and implement the simulator's `Subject`.
+//! To add a built-in system, re-export its type, implement [`System`], list the type in [`with_system!`](crate::with_system), and
+//! implement the simulator's `Subject`. The functions that take a name know only the built-in systems.
 //!
 //! Options come as a table, from a plan or a configuration file; an unknown key is an error that lists the valid ones.
 
@@ -13,6 +13,9 @@ use qlab_machines::MachineKind;
 use qlab_parts::Configuration;
 use qlab_pbft::Keyring;
 use qlab_quorum::dynamo::{Guarantee, envelope};
+
+use crate::entry::{self, Entry};
+use crate::formulas::Formulas;
 
 pub use qlab_clocks::sync::Clock;
 pub use qlab_gossip::{Gossip, GossipStore};
@@ -45,13 +48,16 @@ macro_rules! with_system {
     };
 }
 
-/// Every system's name.
+/// The names of the built-in systems.
 pub const NAMES: &[&str] = &with_system!(names);
 
 /// A protocol that can be chosen by name. The options that a plan may set are the fields of its configuration.
 pub trait System: Protocol<Config: Configuration> {
     /// The properties of the system.
     const ABOUT: About;
+
+    /// What a write takes by its own formulas.
+    const FORMULAS: Formulas = Formulas::NONE;
 
     /// Gives a replica its keys. Only systems that tolerate Byzantine replicas have keys.
     fn set_keys(_config: &mut Self::Config, _keys: Keyring) {}
@@ -160,6 +166,7 @@ impl System for Unreplicated {
         tolerates_byzantine: false,
         no_locks: None,
     };
+    const FORMULAS: Formulas = Formulas::MAJORITY;
 }
 
 impl System for Raft {
@@ -173,6 +180,7 @@ impl System for Raft {
         tolerates_byzantine: false,
         no_locks: None,
     };
+    const FORMULAS: Formulas = Formulas::MAJORITY;
 
     fn options_for_distance(round_trip: Duration) -> toml::Table {
         elections(round_trip)
@@ -190,6 +198,7 @@ impl System for MultiPaxos {
         tolerates_byzantine: false,
         no_locks: None,
     };
+    const FORMULAS: Formulas = Formulas::MAJORITY;
 
     fn options_for_distance(round_trip: Duration) -> toml::Table {
         elections(round_trip)
@@ -207,6 +216,7 @@ impl System for Paxos {
         tolerates_byzantine: false,
         no_locks: Some("it decides registers one by one, and locks need one log"),
     };
+    const FORMULAS: Formulas = Formulas::MAJORITY;
 
     fn options_for_distance(round_trip: Duration) -> toml::Table {
         millis(&[("retry_interval_ms", 4 * round_trip)])
@@ -224,6 +234,7 @@ impl System for CasPaxos {
         tolerates_byzantine: false,
         no_locks: Some("it keeps registers, and locks need a log"),
     };
+    const FORMULAS: Formulas = Formulas::MAJORITY;
 
     fn options_for_distance(round_trip: Duration) -> toml::Table {
         millis(&[("retry_interval_ms", 4 * round_trip)])
@@ -241,6 +252,7 @@ impl System for Pbft {
         tolerates_byzantine: true,
         no_locks: Some("leases depend on the leader's clock, and a Byzantine leader can report a false time"),
     };
+    const FORMULAS: Formulas = Formulas::PBFT;
 
     fn set_keys(config: &mut Self::Config, keys: Keyring) {
         config.keys = keys;
@@ -263,6 +275,7 @@ impl System for Abd {
         tolerates_byzantine: false,
         no_locks: Some("it keeps registers, and locks need a log"),
     };
+    const FORMULAS: Formulas = Formulas::MAJORITY;
 
     fn options_for_distance(round_trip: Duration) -> toml::Table {
         millis(&[("retry_interval_ms", 4 * round_trip)])
@@ -280,6 +293,7 @@ impl System for Dynamo {
         tolerates_byzantine: false,
         no_locks: Some("it keeps registers, and locks need a log"),
     };
+    const FORMULAS: Formulas = Formulas::EVENTUAL;
 
     fn options_for_distance(round_trip: Duration) -> toml::Table {
         millis(&[("retry_interval_ms", 4 * round_trip)])
@@ -312,6 +326,7 @@ impl System for GossipStore {
         tolerates_byzantine: false,
         no_locks: Some("it has no log, and locks need one"),
     };
+    const FORMULAS: Formulas = Formulas::EVENTUAL;
 
     fn options_for_distance(round_trip: Duration) -> toml::Table {
         let usual = qlab_gossip::Config::default();
@@ -394,20 +409,23 @@ pub enum OptionsError {
     },
 }
 
+fn builtin(system: &str) -> Result<Entry, OptionsError> {
+    entry::find(&entry::builtin(), system)
+}
+
 /// The properties of the system with this name.
 pub fn about(system: &str) -> Result<&'static About, OptionsError> {
-    with_system!(system, S => &S::ABOUT).ok_or_else(|| OptionsError::UnknownSystem(system.into()))
+    Ok(builtin(system)?.about)
 }
 
 /// Checks a system's name and its options for a cluster of `replicas` replicas, without starting anything.
 pub fn check(system: &str, options: &toml::Table, replicas: usize) -> Result<(), OptionsError> {
-    let checked = with_system!(system, S => configure::<S>(options, replicas).map(drop));
-    checked.unwrap_or_else(|| Err(OptionsError::UnknownSystem(system.into())))
+    eventual(system, options, replicas).map(drop)
 }
 
 /// Options of a system that suit places with this longest round-trip time.
 pub fn options_for_distance(system: &str, round_trip: Duration) -> toml::Table {
-    with_system!(system, S => S::options_for_distance(round_trip)).unwrap_or_default()
+    builtin(system).map(|entry| (entry.options_for_distance)(round_trip)).unwrap_or_default()
 }
 
 /// Checks that a system supports a state machine.
@@ -418,9 +436,7 @@ pub fn check_machine(system: &str, machine: MachineKind) -> Result<(), OptionsEr
 /// Checks that a system has an option and that the value is of the right type. [`check`] also checks that the options are
 /// compatible.
 pub fn check_option(system: &str, key: &str, value: toml::Value) -> Result<(), OptionsError> {
-    let options = toml::Table::from_iter([(key.to_owned(), value)]);
-    let checked = with_system!(system, S => read::<S>(&options).map(drop));
-    checked.unwrap_or_else(|| Err(OptionsError::UnknownSystem(system.into())))
+    (builtin(system)?.check_types)(&toml::Table::from_iter([(key.to_owned(), value)]))
 }
 
 /// The consistency guarantee of Dynamo with these options. Reports must state it beside every figure.
@@ -434,9 +450,7 @@ pub fn eventual(
     options: &toml::Table,
     replicas: usize,
 ) -> Result<Option<Eventual>, OptionsError> {
-    let found =
-        with_system!(system, S => configure::<S>(options, replicas).map(|it| S::eventual(&it, replicas)));
-    found.unwrap_or_else(|| Err(OptionsError::UnknownSystem(system.into())))
+    (builtin(system)?.configure)(options, replicas)
 }
 
 /// Creates the configuration from a table of options.

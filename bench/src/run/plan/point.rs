@@ -8,7 +8,7 @@ use qlab_report::{Durability, OVERLOAD_KIND, Verdict};
 
 use qlab_machines::MachineKind;
 use qlab_node::control::Order;
-use qlab_node::systems::{self, Eventual, Leader};
+use qlab_node::systems::{Eventual, Leader};
 
 use super::gossip::{STUDY_LOAD, UPDATE_BYTES, suits_a_study};
 use super::scalar::{option_value, plain_name};
@@ -119,8 +119,10 @@ impl Subject {
             "gossip" => switches.try_into().map(Self::Gossip).map_err(reason),
             "clock" => switches.try_into().map(Self::Clocks).map_err(reason),
             _ => {
-                for (name, value) in switches {
-                    systems::check_option(system, &name, value).map_err(|error| error.to_string())?;
+                match system.parse::<System>()?.entry() {
+                    Some(entry) => (entry.check_types)(&switches).map_err(|error| error.to_string())?,
+                    None if switches.is_empty() => {}
+                    None => return Err(format!("{system} has no options: remove them")),
                 }
                 Ok(Self::Service)
             }
@@ -197,7 +199,7 @@ impl Point {
 
     /// The promise of its store, if that is eventually consistent and its options are valid.
     pub fn eventual(&self) -> Option<Eventual> {
-        systems::eventual(self.system.name(), &self.options(), self.replicas as usize).ok().flatten()
+        (self.system.entry()?.configure)(&self.options(), self.replicas as usize).ok().flatten()
     }
 
     /// The order that gives the links their condition outside faults; `None` if they are undisturbed then.
@@ -462,10 +464,9 @@ impl Point {
         self.check_faults()?;
         self.machine.check(self)?;
         self.check_size()?;
-        if self.system == System::ETCD {
-            return Ok(());
-        }
-        systems::check(self.system.name(), &self.options(), self.replicas as usize)
+        let Some(entry) = self.system.entry() else { return Ok(()) };
+        (entry.configure)(&self.options(), self.replicas as usize)
+            .map(drop)
             .map_err(|error| error.to_string())
     }
 
@@ -530,7 +531,7 @@ impl Point {
                 "a Byzantine fault cannot be combined with other faults: its replica counts as faulty until the end"
             }
             system if self.faults.transfers() && system.about().leader != Leader::Transferable => {
-                "transfer-leader works with raft and multi-paxos only"
+                "transfer-leader works with raft and multi-paxos, but this system cannot transfer leadership"
             }
             system if self.faults.strikes_leaders() && !system.has_leader() => {
                 "this system has no leader: choose kill-follower, pause-follower, partition-follower or slow-disk-follower"

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use qlab_node::{config, systems};
+use qlab_node::config;
+use qlab_node::formulas::Places;
 use serde::{Deserialize, Serialize};
 
 use super::scalar::plain_name;
@@ -93,6 +94,15 @@ impl Placement {
         self.distances.round_trip(&self.clients, &self.replicas[replica])
     }
 
+    /// All round-trip times, for the formulas of a protocol.
+    pub fn places(&self) -> Places {
+        let replicas = || 0..self.replicas.len();
+        Places {
+            between: replicas().map(|from| replicas().map(|to| self.between(from, to)).collect()).collect(),
+            from_clients: replicas().map(|replica| self.from_clients(replica)).collect(),
+        }
+    }
+
     /// The numbers of the replicas, the nearest to the clients first.
     pub fn by_distance(&self) -> Vec<usize> {
         let mut replicas: Vec<usize> = (0..self.replicas.len()).collect();
@@ -126,7 +136,8 @@ impl Placement {
 
     /// Options of a system that suit the distances.
     pub(super) fn options(&self, system: System) -> toml::Table {
-        systems::options_for_distance(system.name(), self.longest_round_trip().max(ROUND_TRIP_MIN))
+        let round_trip = self.longest_round_trip().max(ROUND_TRIP_MIN);
+        system.entry().map(|entry| (entry.options_for_distance)(round_trip)).unwrap_or_default()
     }
 }
 

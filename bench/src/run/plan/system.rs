@@ -3,9 +3,12 @@
 use std::{fmt, str::FromStr};
 
 use qlab_checker::Model;
+use qlab_node::entry::Entry;
+use qlab_node::formulas::Formulas;
 use qlab_node::systems::{self, About, GossipStore, Keys, Leader, Raft, Unreplicated};
 
 use super::gossip::STUDY_KEYS;
+use crate::registry::{self, Registry};
 
 /// The parameters that every system has.
 const COMMON_KEYS: [&str; 4] = ["system", "replicas", "durability", "expected"];
@@ -15,7 +18,7 @@ const COMMON_KEYS: [&str; 4] = ["system", "replicas", "durability", "expected"];
 pub struct System(&'static About);
 
 const ETCD: About = About {
-    name: "etcd",
+    name: registry::ETCD,
     tolerates: "crashes of fewer than half",
     replicas: 3,
     leader: Leader::Elected,
@@ -42,10 +45,7 @@ impl System {
 
     /// All systems.
     pub fn all() -> impl Iterator<Item = Self> {
-        let own = systems::NAMES
-            .iter()
-            .map(|name| Self(systems::about(name).expect("every system has a description")));
-        own.chain([Self::ETCD])
+        Registry::installed().entries().iter().map(|entry| Self(entry.about)).chain([Self::ETCD])
     }
 
     /// The names of all systems.
@@ -61,6 +61,16 @@ impl System {
     /// The properties that distinguish it.
     pub const fn about(self) -> &'static About {
         self.0
+    }
+
+    /// Its entry in the registry; `None` for etcd.
+    pub fn entry(self) -> Option<&'static Entry> {
+        Registry::installed().entry(self.name())
+    }
+
+    /// What a write takes by its own formulas.
+    pub fn formulas(self) -> Formulas {
+        self.entry().map_or(Formulas::NONE, |entry| entry.formulas)
     }
 
     /// The data type behind each key.

@@ -1,61 +1,25 @@
-//! What a write takes by the protocol's own formula: its latency between sites, without disks, processors and queues, and its cost.
-//!
-//! | system | a write takes |
-//! |---|---|
-//! | `unreplicated` | clients ⇄ server |
-//! | `raft`, `multi-paxos` | clients ⇄ leader, leader ⇄ nearest majority |
-//! | `pbft` | clients → primary, then three steps among all replicas, and the answers of f + 1 replicas |
-//! | `caspaxos` | clients ⇄ nearest replica, that replica ⇄ nearest majority |
-//! | `abd`, `paxos` | clients ⇄ nearest replica, that replica ⇄ nearest majority, twice |
-//! | `dynamo`, `gossip` | clients ⇄ nearest replica |
-//!
-//! ⇄ is a round trip, and → half of one. CASPaxos needs a second round trip to a majority if another replica changed the register
-//! last. With all clients at one site, that does not happen.
-//!
-//! A round trip to a quorum takes 2 (n − 1) messages, because every replica is asked. Every replica syncs once.
-//! In `pbft`, every replica also signs once, and verifies the 2f other signatures of its certificate.
+//! Where the [formulas](qlab_node::formulas) of a protocol apply to a point, and what they give.
 
 use std::time::Duration;
 
 use qlab_machines::MachineKind;
-use qlab_node::systems::Leader;
+use qlab_node::formulas::Cost;
 use qlab_report::Durability;
 
-use crate::run::plan::{Placement, Point, System};
+use crate::run::plan::Point;
 
 /// Highest rate, in operations per second, at which operations hardly ever share messages and syncs.
 const IDLE_PER_S_MAX: f64 = 250.0;
 
-/// The cost of a write.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Cost {
-    /// Messages among the replicas and with the client.
-    pub messages: f64,
-    /// Disk syncs of all replicas.
-    pub syncs: f64,
-    /// Signatures that all replicas make and verify; `None` for systems without signatures.
-    pub signatures: Option<f64>,
-}
-
 /// The cost of each operation of a point. `None` if operations share messages, if not all are writes, and where options or faults may
 /// change the number of steps.
 pub fn expected_cost(point: &Point) -> Option<Cost> {
-    let about = point.system.about();
-    let has_formula = point.system != System::ETCD && point.eventual().is_none() && point.has_load();
     let is_idle = point.load.rate_per_s().is_some_and(|rate_per_s| rate_per_s <= IDLE_PER_S_MAX);
     let is_durable = point.durability == Durability::Fdatasync;
-    if !(is_plain(point) && has_formula && is_idle && is_durable && point.read_fraction == 0.0) {
+    if !(is_plain(point) && is_idle && is_durable && point.read_fraction == 0.0) {
         return None;
     }
-    let (replicas, peers) = (f64::from(point.replicas), f64::from(point.replicas - 1));
-    let messages = if about.tolerates_byzantine {
-        // Request; pre-prepare, prepare and commit; an answer of every replica.
-        1.0 + peers + peers * peers + replicas * peers + replicas
-    } else {
-        2.0 + 2.0 * peers * f64::from(about.quorum_round_trips)
-    };
-    let signatures = replicas * f64::from(2 * ((point.replicas - 1) / 3) + 1);
-    Some(Cost { messages, syncs: replicas, signatures: about.tolerates_byzantine.then_some(signatures) })
+    (point.system.formulas().cost)(point.system.about(), point.replicas)
 }
 
 /// Whether no option, fault or state machine changes the steps of a write.
@@ -69,44 +33,7 @@ pub fn expected_latency(point: &Point, leader: Option<usize>) -> Option<Duration
     if !is_plain(point) || point.read_fraction >= 0.5 {
         return None;
     }
-    let placement = point.placement.as_ref()?;
-    let about = point.system.about();
-    if about.tolerates_byzantine {
-        return Some(byzantine_agreement(placement, leader?));
-    }
-    let coordinator = if about.leader == Leader::None { placement.by_distance()[0] } else { leader? };
-    let to_quorum = about.quorum_round_trips * to_majority(placement, coordinator);
-    Some(placement.from_clients(coordinator) + to_quorum)
-}
-
-/// The round trip from a replica to the most distant member of its nearest majority, of which it is a member itself.
-fn to_majority(placement: &Placement, from: usize) -> Duration {
-    let replicas = placement.replicas.len();
-    nth_smallest((0..replicas).map(|to| placement.between(from, to)), replicas / 2 + 1)
-}
-
-/// Pre-prepare, prepare and commit (OSDI '99 §4.2). A replica waits for the votes of 2f + 1 replicas, and the client for f + 1
-/// answers. The primary's pre-prepare counts as its vote to prepare.
-fn byzantine_agreement(placement: &Placement, primary: usize) -> Duration {
-    let replicas = placement.replicas.len();
-    let faulty = (replicas - 1) / 3;
-    let one_way = |from, to| placement.between(from, to) / 2;
-    let requested = placement.from_clients(primary) / 2;
-    let pre_prepared: Vec<Duration> = (0..replicas).map(|to| requested + one_way(primary, to)).collect();
-    // When each replica has the votes of enough replicas, which send them at the times `sent`.
-    let voted = |sent: &[Duration]| -> Vec<Duration> {
-        let arrivals = |to| (0..replicas).map(move |from| sent[from] + one_way(from, to));
-        (0..replicas).map(|to| nth_smallest(arrivals(to), 2 * faulty + 1).max(sent[to])).collect()
-    };
-    let committed = voted(&voted(&pre_prepared));
-    let answers = (0..replicas).map(|from| committed[from] + placement.from_clients(from) / 2);
-    nth_smallest(answers, faulty + 1)
-}
-
-fn nth_smallest(times: impl Iterator<Item = Duration>, n: usize) -> Duration {
-    let mut times: Vec<Duration> = times.collect();
-    times.sort_unstable();
-    times[n - 1]
+    (point.system.formulas().latency)(point.system.about(), &point.placement.as_ref()?.places(), leader)
 }
 
 #[cfg(test)]

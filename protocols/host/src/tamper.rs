@@ -18,6 +18,6 @@ pub trait Tamper<P: Protocol> {
 
 /// Changes nothing: the replica is correct.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Honest;
+pub struct Honest;
 
 impl<P: Protocol> Tamper<P> for Honest {}

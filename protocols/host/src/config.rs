@@ -17,7 +17,7 @@ pub struct Config {
     pub cluster: String,
     /// Number of this replica, from 0.
     pub node: u16,
-    /// The protocol, by its name in [`systems`](crate::systems).
+    /// The name of the protocol.
     pub system: String,
     /// The protocol's options, as in a plan. They must be equal on all replicas.
     #[serde(default)]

@@ -1,0 +1,225 @@
+//! Runs the verb of the command line, and prints its result.
+
+use std::{
+    os::unix::process::CommandExt,
+    path::Path,
+    process::{Command, ExitCode},
+};
+
+use anyhow::{Context, bail};
+use clap::Parser;
+use qlab_report::book::{self, Mode};
+use qlab_report::page::PAGE_FILE;
+use qlab_report::{Output, Verdict, side_by_side, table};
+
+use crate::ab;
+use crate::agent;
+use crate::check::{self, CheckArgs};
+use crate::cli::{
+    BookArgs, Cli, DoctorArgs, InspectArgs, JournalVerb, MeasurementArgs, ResultsVerb, RunArgs, Verb, manual,
+};
+use crate::common::console::{self, print};
+use crate::common::exit::{self, FAILED, UNKNOWN, USAGE};
+use crate::common::interrupt::Interrupt;
+use crate::doctor::{self, Diagnosis};
+use crate::journal;
+use crate::registry::Registry;
+use crate::replica::byzantine;
+use crate::replica::log;
+use crate::run::hosts::{Hosts, reach};
+use crate::run::plan::{MAIN_JOB, System};
+use crate::run::preview::{self, Preview};
+use crate::run::{self, Summary};
+use crate::{results, sim, study};
+
+/// Runs the command line of this process with these systems. Replicas are further processes of the same program, so call this at once in
+/// `main`.
+pub fn main(registry: Registry) -> ExitCode {
+    registry.install();
+    match dispatch(Cli::parse()) {
+        Ok(code) => code,
+        Err(error) => {
+            console::fail(&error);
+            ExitCode::from(FAILED)
+        }
+    }
+}
+
+fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
+    match cli.verb {
+        None => run(&RunArgs::main_job()),
+        Some(Verb::Run(args)) => run(&args),
+        Some(Verb::Capacity(args)) => run(&args.into_run()),
+        Some(Verb::Ab(args)) => Ok(ab::run(&args).unwrap_or_else(|error| {
+            console::fail(&error);
+            // Not 1, which means that the new version is slower.
+            ExitCode::from(USAGE)
+        })),
+        Some(Verb::Compare { before, after }) => results::compare(&before, &after),
+        Some(Verb::Report { stored, open }) => results::report(&stored, open),
+        Some(Verb::Sim(args)) => sim::run(&args),
+        Some(Verb::Study(args)) => study::run(&args),
+        Some(Verb::Agent { data, cores }) => replica(|| agent::serve(&data, cores.as_ref())),
+        Some(Verb::Replica { config }) => {
+            replica(|| qlab_node::process::run_among(Registry::installed().entries(), &config))
+        }
+        Some(Verb::ByzantineReplica { config }) => replica(|| byzantine::run(&config)),
+        Some(Verb::DieWithParent { command }) => die_with_parent(&command),
+        Some(Verb::Doctor(args)) => examine(&args),
+        Some(Verb::Book(args)) => derive_book(&args),
+        Some(Verb::Results(ResultsVerb::Validate { dir })) => results::validate(dir),
+        Some(Verb::Check(args)) => check_history(&args),
+        Some(Verb::Journal(JournalVerb::Inspect(args))) => inspect_journal(&args),
+        Some(Verb::Completions { shell }) => {
+            Ok(print(&manual::completions(shell)).map(|()| ExitCode::SUCCESS)?)
+        }
+        Some(Verb::Man) => Ok(print(&manual::page()?).map(|()| ExitCode::SUCCESS)?),
+    }
+}
+
+fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
+    let plan = match args.plan() {
+        Ok(plan) => plan,
+        Err(error) => return Ok(exit::usage(error)),
+    };
+    plan.notes.iter().for_each(console::note);
+    let MeasurementArgs { hosts, launcher, out, live, open, json, dry_run, .. } = &args.measurement;
+    let hosts = match hosts.as_deref().map(|hosts| Hosts::parse(hosts, launcher.as_deref())) {
+        None => None,
+        Some(hosts) => match hosts.and_then(|hosts| hosts.check_plan(&plan).map(|()| hosts)) {
+            Ok(hosts) => Some(hosts),
+            Err(error) => return Ok(exit::usage(format!("{error:#}"))),
+        },
+    };
+    if *dry_run {
+        let preview = Preview { plan: &plan, hosts: hosts.as_ref(), out };
+        preview.check()?;
+        print(&if *json { preview.json() } else { preview.text() })?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let interrupt = Interrupt::listen()?;
+    let agents = hosts.map_or(Ok(Vec::new()), |hosts| hosts.connect())?;
+    reach::check(&agents)?;
+    let places: Vec<String> =
+        agents.iter().map(|agent| format!("{} at {}", agent.name, agent.address)).collect();
+    preview::placement(&plan, &places).iter().for_each(console::note);
+    // The running program, even if its file has been replaced meanwhile.
+    let summary = run::run(&plan, Path::new("/proc/self/exe"), &agents, out, *live, &interrupt)?;
+    let page = summary.run_dir.join(PAGE_FILE);
+    let text = if *json {
+        let output = Output { run_dir: Some(summary.run_dir.clone()), cells: summary.cells.clone() };
+        serde_json::to_string(&output)? + "\n"
+    } else {
+        let comparison = side_by_side::layout(&summary.cells).filter(|_| plan.name == MAIN_JOB);
+        let tables = comparison.map_or_else(
+            || results::tables(&summary.cells),
+            |layout| {
+                table::render(&layout, Some(side_by_side::COLUMNS)) + &side_by_side::doubts(&summary.cells)
+            },
+        );
+        format!("{tables}{}\n", page.display())
+    };
+    print(&text)?;
+    if *open {
+        results::show(&page);
+    }
+    if summary.interrupted {
+        console::note(match summary.cells.last() {
+            Some(last) => format!(
+                "interrupted: the figures end in round {} of {}, which may be incomplete",
+                last.round, plan.rounds
+            ),
+            None => "interrupted: nothing was measured".to_owned(),
+        });
+    }
+    Ok(verdict_code(&summary))
+}
+
+/// 0 only when every verdict holds, and every control has the verdict that it must have.
+fn verdict_code(summary: &Summary) -> ExitCode {
+    let unexpected: Vec<_> = summary.cells.iter().filter(|cell| !cell.is_as_expected()).collect();
+    let has_failed =
+        unexpected.iter().any(|cell| cell.verdict == Verdict::Violated || cell.expected.is_some());
+    if has_failed || summary.interrupted {
+        ExitCode::from(FAILED)
+    } else if summary.cells.is_empty() || !unexpected.is_empty() {
+        ExitCode::from(UNKNOWN)
+    } else {
+        ExitCode::SUCCESS
+    }
+}
+
+fn replica(run: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<ExitCode> {
+    log::start();
+    run()?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Replaces this process by another program, which is killed when its parent process ends.
+fn die_with_parent(command: &[String]) -> anyhow::Result<ExitCode> {
+    let [program, arguments @ ..] = command else {
+        bail!("die-with-parent: no program is given; name the program to start")
+    };
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
+    Err(Command::new(program).args(arguments).exec()).with_context(|| format!("cannot start {program}"))
+}
+
+fn examine(args: &DoctorArgs) -> anyhow::Result<ExitCode> {
+    let Some(hosts) = &args.hosts else {
+        let diagnosis = doctor::examine(&args.data_dir);
+        let text = if args.json {
+            serde_json::to_string(&diagnosis)? + "\n"
+        } else {
+            console::table(&diagnosis.layout())
+        };
+        print(&text)?;
+        return Ok(ExitCode::SUCCESS);
+    };
+    let found = reach::examine(&Hosts::parse(hosts, args.launcher.as_deref())?.connect()?)?;
+    let text = if args.json {
+        serde_json::to_string(&found)? + "\n"
+    } else {
+        let table = |(host, diagnosis): &(String, Diagnosis)| {
+            format!("{host}\n{}\n", console::table(&diagnosis.layout()))
+        };
+        found.iter().map(table).collect()
+    };
+    print(&text)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn derive_book(args: &BookArgs) -> anyhow::Result<ExitCode> {
+    if !Path::new(book::RESULTS).is_dir() {
+        return Ok(exit::usage(format!(
+            "cannot find the folder {}: run qlab book in the root of the repository",
+            book::RESULTS
+        )));
+    }
+    let mode = if args.check { Mode::Check } else { Mode::Write };
+    let stale = book::refresh(Path::new("."), mode, System::tolerates).context("book")?;
+    let state = if args.check { "stale" } else { "updated" };
+    for block in &stale {
+        print(&format!("{}: {state}: {}\n", block.path.display(), block.name))?;
+    }
+    if args.check && !stale.is_empty() {
+        print("these blocks do not match the committed runs: update them with qlab book\n")?;
+    }
+    Ok(if args.check && !stale.is_empty() { ExitCode::from(FAILED) } else { ExitCode::SUCCESS })
+}
+
+fn check_history(args: &CheckArgs) -> anyhow::Result<ExitCode> {
+    match check::check(args) {
+        Ok(ending) => Ok(ExitCode::from(ending.code())),
+        // Not 1, which means that a history is invalid.
+        Err(error) => Ok(exit::usage(error)),
+    }
+}
+
+fn inspect_journal(args: &InspectArgs) -> anyhow::Result<ExitCode> {
+    let found = match journal::inspect(&args.dir, args.frames) {
+        Ok(found) => found,
+        Err(error) => return Ok(exit::usage(error)),
+    };
+    print(&if args.json { serde_json::to_string(&found)? + "\n" } else { found.text() })?;
+    Ok(if found.sound { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
+}

@@ -1,0 +1,276 @@
+//! A replica process from start to end.
+
+use std::io::{BufRead, ErrorKind};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, sync_channel};
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use bytes::Bytes;
+use qlab_driver::Replica;
+use qlab_journal::{
+    Disk, Durability, FileDisk, Journal, JournalOptions, JournalThread, MemoryDisk, Pressure,
+};
+use qlab_kernel::limits::SESSIONS_MAX;
+use qlab_kernel::{Lsn, NodeId, NodeSet, Protocol, Seat, Wire};
+use qlab_machines::{Application, MachineKind};
+use qlab_transport::{Endpoint, Identity, LinkControl, Options, ReplicaEntry, Roster, Socket};
+
+use crate::clients::Clients;
+use crate::config::{Config, Distances};
+use crate::control::{Order, Report, Status, report};
+use crate::host::{self, Host};
+use crate::observed::Observations;
+use crate::tamper::Tamper;
+use crate::trace::{JournalTrace, Tracer};
+use crate::waker::Waker;
+use crate::{clock, earlier};
+
+/// Bytes that may wait on a client's connection: requests at the client, and answers at the replica. A frame that finds the queue
+/// full is lost until the client retries.
+pub const CLIENT_QUEUE_BYTES: usize = 64 << 20;
+/// Commands that may wait at a replica whose peers are near. Further requests stay in the clients' connections. With
+/// 2,048, so many commands of CASPaxos compete for their keys that some never succeed.
+const BACKLOG_MAX: usize = 512;
+/// One more may wait for every so many microseconds of the round trip, so that the limit allows 200,000 commands per second.
+const BACKLOG_GAP_US: u64 = 5;
+/// Orders that may wait for the replica.
+const ORDERS_MAX: usize = 64;
+
+/// Reads a replica's configuration, and passes it to `serve`. An error is also reported on standard output.
+pub fn run(config: &Path, serve: impl FnOnce(&Config) -> anyhow::Result<()>) -> anyhow::Result<()> {
+    let outcome = read(config).and_then(|config| serve(&config));
+    if let Err(error) = &outcome {
+        report(&Report::Failed { reason: format!("{error:#}") });
+    }
+    outcome
+}
+
+fn read(path: &Path) -> anyhow::Result<Config> {
+    let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+    serde_json::from_str(&text).with_context(|| format!("in {}", path.display()))
+}
+
+/// Runs a replica until it is ordered to stop or its standard input closes. Lines of standard input that `takes` accepts do not reach
+/// the host.
+pub fn serve<P: Protocol>(
+    config: &Config,
+    options: &P::Config,
+    tamper: impl Tamper<P>,
+    takes: impl FnMut(&str) -> bool + Send + 'static,
+) -> anyhow::Result<()> {
+    let Some(Connected { endpoint, link, orders, waker }) = connect(config, takes)? else { return Ok(()) };
+    let seat =
+        Seat { me: NodeId(config.node), members: NodeSet::first(config.replicas.len()), seed: config.seed };
+    let machine: MachineKind = config.machine.parse()?;
+    let application = || Application::new(machine, config.hash_key, SESSIONS_MAX);
+    if !config.first_start && config.data.is_dir() {
+        earlier::check_journal::<P>(&config.data, seat, options, application())?;
+    }
+    let RecoveredJournal { records, last, thread, durability } = recover_journal(config, &waker)?;
+    let records = decode::<P>(records)?;
+    let now = config.oscillator.read(clock::now());
+    let replica = Replica::recover(seat, options, application(), now, records.into_iter(), last);
+    let clients = Clients::new(P::EVERY_REPLICA_ANSWERS);
+    let journal_trace = JournalTrace::default();
+    let tracer = Tracer::new(journal_trace.clone());
+    thread.observe_syncs(move |took| journal_trace.synced(took));
+    let mut host = Host {
+        replica,
+        tamper,
+        clients,
+        endpoint,
+        journal_counters: thread.counters(),
+        journal: thread,
+        durability,
+        link,
+        orders,
+        waker,
+        pressure: Pressure::Room,
+        counts: Status::default(),
+        observations: Observations::default(),
+        tracer,
+        spin: Duration::from_micros(config.spin_us),
+        backlog_max: BACKLOG_MAX + (config.round_trip_us / BACKLOG_GAP_US) as usize,
+        oscillator: config.oscillator,
+        next: Vec::new(),
+    };
+    // Restores the state machine.
+    host.carry_out(clock::now())?;
+    report(&Report::Ready { recovered_index: host.replica.application().chain().index.0 });
+    host.run()
+}
+
+/// The connections of a replica that was ordered to start.
+struct Connected {
+    endpoint: Endpoint,
+    link: Option<LinkControl>,
+    orders: Receiver<Order>,
+    waker: Arc<Waker>,
+}
+
+/// Reports the replica's address, waits for the order to start, and connects to the other replicas. `None` if the orders end first.
+fn connect(
+    config: &Config,
+    takes: impl FnMut(&str) -> bool + Send + 'static,
+) -> anyhow::Result<Option<Connected>> {
+    // However the parent process ends, the kernel then kills this replica.
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
+        .context("cannot request a signal for the end of the parent process")?;
+    let socket = Socket::bind(config.listen)
+        .with_context(|| format!("cannot listen on {}: is the port in use?", config.listen))?;
+    report(&Report::Listening { address: socket.local_address() });
+    let waker = Arc::new(Waker::new().context("cannot create an event: too few file descriptors?")?);
+    let orders = read_orders(takes, Arc::clone(&waker))?;
+    let addresses = match orders.recv() {
+        Ok(Order::Start { addresses }) => addresses,
+        Ok(other) => bail!("the first order must be start, not {other:?}"),
+        Err(_) => return Ok(None),
+    };
+    let link = config.emulated_link.then(|| emulated_link(config, &addresses));
+    let options =
+        Options { client_queue_bytes_max: CLIENT_QUEUE_BYTES, link: link.clone(), ..Options::default() };
+    let identity = Identity::load(&config.identity)?;
+    let endpoint = Endpoint::start(socket, identity, roster(config, &addresses)?, options)?;
+    Ok(Some(Connected { endpoint, link, orders, waker }))
+}
+
+fn roster(config: &Config, addresses: &[SocketAddr]) -> anyhow::Result<Roster> {
+    if addresses.len() != config.replicas.len() {
+        bail!("the order to start has {} addresses for {} replicas", addresses.len(), config.replicas.len());
+    }
+    let replicas = (0..).zip(config.replicas.iter().zip(addresses)).map(|(node, (fingerprint, address))| {
+        ReplicaEntry { node: NodeId(node), fingerprint: *fingerprint, address: *address }
+    });
+    Ok(Roster::new(config.cluster.clone(), replicas.collect(), config.clients.clone())?)
+}
+
+/// The content of a journal after a start, and the thread that writes to it.
+struct RecoveredJournal {
+    records: Vec<(Lsn, Bytes)>,
+    last: Lsn,
+    thread: JournalThread,
+    durability: Arc<host::Durability>,
+}
+
+/// Opens the journal of this replica, on disk or in memory.
+fn recover_journal(config: &Config, waker: &Arc<Waker>) -> anyhow::Result<RecoveredJournal> {
+    let durability: Durability = config.durability.parse()?;
+    if durability != Durability::Memory {
+        check_start(config)?;
+        let disk = FileDisk::open(&config.data)
+            .with_context(|| format!("cannot open the journal in {}", config.data.display()))?;
+        let disk = if durability == Durability::Fdatasync { disk.bypassing_cache() } else { disk };
+        return start_journal(config, disk, waker);
+    }
+    if !config.first_start {
+        bail!(
+            "a replica with durability memory cannot restart, because its state is lost: start a new cluster"
+        );
+    }
+    start_journal(config, MemoryDisk::default(), waker)
+}
+
+fn start_journal<D: Disk + Send + 'static>(
+    config: &Config,
+    disk: D,
+    waker: &Arc<Waker>,
+) -> anyhow::Result<RecoveredJournal> {
+    let identity =
+        qlab_journal::Identity { cluster: cluster_number(&config.cluster), node: NodeId(config.node) };
+    let options = JournalOptions { durability: config.durability.parse()?, ..JournalOptions::new(identity) };
+    let (journal, records) = Journal::open(disk, options).context("cannot recover the journal")?;
+    let last = journal.durable();
+    let durability = Arc::new(host::Durability::new(last, Arc::clone(waker)));
+    let (ours, theirs) = (Arc::clone(&durability), Arc::clone(&durability));
+    let thread = JournalThread::spawn(
+        journal,
+        move |lsn| ours.durable(lsn),
+        move |error| theirs.failed(format!("{:#}", anyhow::Error::new(error))),
+    );
+    let thread = thread.context("cannot start the journal's thread")?;
+    Ok(RecoveredJournal { records, last, thread, durability })
+}
+
+/// Refuses to restart a replica without its journal, because it no longer knows the promises that it made under this identity.
+/// Every start leaves a segment, so an empty folder means that the journal is lost, or that the folder is not this replica's. A
+/// first start needs an empty folder.
+fn check_start(config: &Config) -> anyhow::Result<()> {
+    let data = config.data.display();
+    let empty = match std::fs::read_dir(&config.data) {
+        Ok(mut entries) => entries.next().is_none(),
+        Err(error) if error.kind() == ErrorKind::NotFound => true,
+        Err(error) => return Err(error).with_context(|| format!("cannot read {data}")),
+    };
+    if empty && !config.first_start {
+        bail!(
+            "{data} contains no journal, although replica {} has run before: restore the journal, or start \
+             the replica under a new identity",
+            config.node
+        );
+    }
+    if !empty && config.first_start {
+        bail!(
+            "{data} is not empty, but first_start is true: name an empty folder, or set first_start to false"
+        );
+    }
+    Ok(())
+}
+
+fn emulated_link(config: &Config, addresses: &[SocketAddr]) -> LinkControl {
+    let Distances { replicas_us, clients_us } = &config.distances;
+    let link = LinkControl::new(config.seed);
+    let distances = addresses.iter().copied().zip(replicas_us.iter().copied().map(Duration::from_micros));
+    link.set_distances(distances.collect(), Duration::from_micros(*clients_us));
+    link
+}
+
+pub(crate) fn decode<P: Protocol>(records: Vec<(Lsn, Bytes)>) -> anyhow::Result<Vec<(Lsn, P::Record)>> {
+    let decoded = records.into_iter().map(|(lsn, bytes)| {
+        let record = P::Record::decode_all(bytes);
+        record
+            .map(|record| (lsn, record))
+            .with_context(|| format!("journal record {lsn} is not a valid record of {}", P::NAME))
+    });
+    decoded.collect()
+}
+
+/// Reads orders on a thread of its own: standard input blocks.
+fn read_orders(
+    mut takes: impl FnMut(&str) -> bool + Send + 'static,
+    waker: Arc<Waker>,
+) -> anyhow::Result<Receiver<Order>> {
+    let (sender, receiver) = sync_channel(ORDERS_MAX);
+    let read = move || {
+        for line in std::io::stdin().lock().lines().map_while(Result::ok) {
+            if takes(&line) {
+                continue;
+            }
+            match serde_json::from_str(&line) {
+                Ok(order) => {
+                    if sender.send(order).is_err() {
+                        return;
+                    }
+                    waker.wake();
+                }
+                Err(error) => tracing::error!(%error, line, "ignored an order that cannot be decoded"),
+            }
+        }
+        // The host notices that the channel is closed.
+        drop(sender);
+        waker.wake();
+    };
+    std::thread::Builder::new()
+        .name("orders".into())
+        .spawn(read)
+        .context("cannot start the thread that reads orders")?;
+    Ok(receiver)
+}
+
+/// A cluster's name as a number, for the journal's headers.
+fn cluster_number(name: &str) -> u64 {
+    let hash = blake3::hash(name.as_bytes());
+    u64::from_le_bytes(hash.as_bytes()[..8].try_into().expect("a hash has 32 bytes"))
+}
