@@ -23,10 +23,12 @@ fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
+tar -xzf "$packages/qlab-$version.crate"
 patches=()
-for package in "$packages"/*-"$version".crate; do
-    tar -xzf "$package"
-    name=$(basename "$package" "-$version.crate")
-    [[ $name == qlab ]] || patches+=(--config "patch.crates-io.$name.path='$work/$name-$version'")
-done
-cargo install --path "qlab-$version" --root "$root" "${patches[@]}"
+while read -r name; do
+    tar -xzf "$packages/$name-$version.crate"
+    patches+=(--config "patch.crates-io.$name.path='$work/$name-$version'")
+done < <(sed -n 's/^name = "\(qlab-.*\)"$/\1/p' "qlab-$version/Cargo.lock")
+# Points the lock file of the package to these folders. The versions of all other crates stay.
+cargo fetch --manifest-path "qlab-$version/Cargo.toml" "${patches[@]}"
+cargo install --locked --path "qlab-$version" --root "$root" "${patches[@]}"
