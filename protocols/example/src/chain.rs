@@ -36,7 +36,7 @@ const WAITING_BYTES_MAX: usize = 64 << 20;
 pub struct Config {
     /// Entries that the head may have in flight.
     pub window_entries: usize,
-    /// Time without an acknowledgement after which a replica sends its entries again.
+    /// Time without an acknowledgement after which a replica sends its entries and its own acknowledgement again.
     #[serde(rename = "retry_interval_ms", deserialize_with = "qlab_parts::config::millis")]
     pub retry_interval: Duration,
 }
@@ -89,8 +89,8 @@ pub struct Chain {
     /// The entries after `executed`.
     pending: VecDeque<Entry>,
     executed: Index,
-    /// When the pending entries are sent again.
-    retry_at: Option<Time>,
+    /// When the pending entries and the last acknowledgement are sent again.
+    retry_at: Time,
 }
 
 impl Protocol for Chain {
@@ -116,7 +116,7 @@ impl Protocol for Chain {
             pending: records.map(|(_, entry)| entry).collect(),
             executed: Index::ZERO,
             // The successor's answer says how much of the journal is acknowledged.
-            retry_at: Some(now),
+            retry_at: now,
         };
         if replica.is_tail() {
             replica.execute(replica.last(), effects);
@@ -124,17 +124,19 @@ impl Protocol for Chain {
         replica
     }
 
-    fn step(&mut self, _: Time, input: Input<Message>, effects: &mut Effects<Self>) {
+    fn step(&mut self, now: Time, input: Input<Message>, effects: &mut Effects<Self>) {
         match input {
             Input::Request { ticket, request, .. } => self.on_request(ticket, request, effects),
             Input::Message { message: Message::Submit(batch), .. } => self.enqueue(Ticket(0), batch),
             Input::Message { message: Message::Pass(entry), .. } => self.on_entry(entry, effects),
             Input::Message { message: Message::Acknowledge(index), .. } => {
-                self.on_acknowledged(index, effects)
+                self.on_acknowledged(now, index, effects)
             }
-            Input::Durable(lsn) if self.is_tail() => self.on_acknowledged(Index(lsn.0), effects),
+            Input::Durable(lsn) if self.is_tail() => self.on_acknowledged(now, Index(lsn.0), effects),
             Input::Timeout => {
-                self.retry_at = None;
+                self.retry_at = now + self.config.retry_interval;
+                // Also a heartbeat, with which the transport notices that the predecessor has restarted.
+                self.acknowledge(effects);
                 for entry in self.pending.iter().take(self.config.window_entries) {
                     self.pass(entry, effects);
                 }
@@ -143,10 +145,11 @@ impl Protocol for Chain {
         }
     }
 
-    fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
+    fn flush(&mut self, _: Time, effects: &mut Effects<Self>) {
         if self.predecessor.is_some() {
             while let Some(batch) = self.waiting.pack(ENTRY_BYTES) {
-                effects.send(self.head, Message::Submit(batch));
+                // Safe before any sync: a submission promises nothing.
+                effects.send_early(self.head, Message::Submit(batch));
             }
         }
         while self.pending.len() < self.config.window_entries
@@ -154,12 +157,10 @@ impl Protocol for Chain {
         {
             self.append(Entry { index: self.last().next(), batch }, effects);
         }
-        let awaits_successor = !self.is_tail() && !self.pending.is_empty();
-        self.retry_at = awaits_successor.then(|| self.retry_at.unwrap_or(now + self.config.retry_interval));
     }
 
     fn deadline(&self) -> Option<Time> {
-        self.retry_at
+        Some(self.retry_at)
     }
 
     fn leader(&self) -> Option<NodeId> {
@@ -228,11 +229,11 @@ impl Chain {
         );
     }
 
-    fn on_acknowledged(&mut self, index: Index, effects: &mut Effects<Self>) {
+    fn on_acknowledged(&mut self, now: Time, index: Index, effects: &mut Effects<Self>) {
         if index > self.executed {
             self.execute(index, effects);
             self.acknowledge(effects);
-            self.retry_at = None;
+            self.retry_at = now + self.config.retry_interval;
         }
     }
 
