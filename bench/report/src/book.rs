@@ -383,6 +383,18 @@ mod tests {
     }
 
     #[test]
+    fn a_brief_table_marks_a_suspect_row_and_two_blocks_cannot_share_a_chart() {
+        let root = book(&marked("table floor"));
+        refresh(root.path(), Mode::Write, tolerates).unwrap();
+        assert!(fs::read_to_string(root.path().join("README.md")).unwrap().contains("| SUSPECT |"));
+        let twice = book(&["throughput two", "throughput two in saturated"].map(marked).concat());
+        let cells = [cell_of("raft", 1, 9.0), Cell { cell: "other".into(), ..cell_of("abd", 1, 5.0) }];
+        write_run(&twice.path().join(RESULTS), "two", &cells);
+        let error = refresh(twice.path(), Mode::Check, tolerates).unwrap_err().to_string();
+        assert!(error.contains("another block has drawn two-throughput.svg"), "{error}");
+    }
+
+    #[test]
     fn errors_name_the_reason_why_a_block_cannot_be_derived() {
         let error =
             |name| refresh(book(&marked(name)).path(), Mode::Check, tolerates).unwrap_err().to_string();

@@ -104,7 +104,7 @@ const COLUMNS: &[(&str, Read)] = &[
 ];
 
 /// The heading of the operations without a result. Every table has this column if one of its rows has such an operation.
-pub(crate) const FAILED: &str = "failed";
+const FAILED: &str = "failed";
 
 /// The heading of visibility. Without an eventually consistent store, the column would repeat the response time.
 const VISIBLE: &str = "visible\np99";

@@ -93,7 +93,7 @@ pub(crate) fn headline(table: Layout, cells: &[Cell]) -> Layout {
     let latencies = rate.map(|rate| format!(" Latencies at {} operations per second.", count(rate)));
     let is_suspect = table.rows.iter().flatten().any(|entry| entry.value.ends_with('?'));
     let caption = format!(
-        "Capacity: the highest rate within the objective, median of {rounds} rounds.{}{} Load: {}.",
+        "Capacity: the highest rate within the objective, median of {rounds} rounds; CPU: at that rate.{}{} Load: {}.",
         latencies.unwrap_or_default(),
         if is_suspect { " ?: a round is suspect." } else { "" },
         shared_parameters(cells)

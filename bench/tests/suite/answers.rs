@@ -104,7 +104,8 @@ fn single_requests() {
     let ratio = |cell, systems| page.figure(&[cell, systems], "throughput");
     page.says("about twice as long", (0.4..0.6).contains(&ratio("one-client", "raft ÷ unreplicated")));
     page.says("about five times", (0.17..0.23).contains(&ratio("one-client", "pbft ÷ unreplicated")));
-    let gains = |systems| ratio("64-clients", systems) > ratio("one-client", systems);
+    let cost = |cell, systems| page.figure(&[cell, systems], "CPU/op");
+    let gains = |systems| cost("64-clients", systems) < cost("one-client", systems);
     page.says("Many clients share", gains("raft ÷ unreplicated") && gains("pbft ÷ unreplicated"));
 }
 

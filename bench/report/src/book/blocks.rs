@@ -1,6 +1,7 @@
 //! The text of each generated block.
 //!
-//! `PLAN` stands for the newest usable run of that plan. With `in CELL,…` at its end, a block uses only those cells.
+//! `PLAN` stands for the newest usable run of that plan. With `in CELL,…` at its end, a block uses only those cells, but a chart
+//! above a table still shows the whole run.
 //!
 //! | block | content |
 //! |---|---|
@@ -27,10 +28,10 @@ use std::collections::BTreeSet;
 use super::drawings::{self, Drawings, has_faults};
 use super::{CHARTS, Found, newest, newest_runs, trials};
 use crate::{
-    Cell, Machine, Run, Status, campaign, capacity,
+    Cell, Machine, Run, Status, Validity, campaign, capacity,
     charts::{self, ChartError, totals},
     fault_table, ladder,
-    layout::{FAILED, Layout, word},
+    layout::{Entry, Layout, word},
     markdown, ratio_table,
     ratios::FLOOR,
     regions,
@@ -59,7 +60,7 @@ impl Document<'_> {
         match name.split_whitespace().collect::<Vec<_>>()[..] {
             ["runs"] => Ok(markdown::table(&list(&found.runs))),
             ["campaigns"] => {
-                let chart = self.add("campaigns.svg", totals::faults(&campaigns))?;
+                let chart = self.add(drawings::CAMPAIGNS, totals::faults(&campaigns))?;
                 Ok(chart + &markdown::table(&campaign::overview(&campaigns)))
             }
             ["campaign", system] => campaigns
@@ -69,7 +70,8 @@ impl Document<'_> {
                 .ok_or_else(|| format!("no campaign of {system:?} is in results")),
             ["trials"] => {
                 let kinds = trials::read(&found.dir)?;
-                Ok(self.add("trials.svg", trials::draw(&kinds))? + &markdown::table(&trials::layout(&kinds)))
+                Ok(self.add(drawings::TRIALS, trials::draw(&kinds))?
+                    + &markdown::table(&trials::layout(&kinds)))
             }
             ["faults"] => {
                 let runs = newest_runs(&found.runs).filter(|run| has_faults(run));
@@ -96,7 +98,7 @@ impl Document<'_> {
         let tolerates = self.found.tolerates;
         let summary =
             || summary::table(cells, &run.latencies().map_err(|error| error.to_string())?, &tolerates);
-        let capacities = || capacity::layout(cells).ok_or("the run has no capacities");
+        let brief = |all: Layout| with_doubts(all.brief(), &all, cells);
         let (chart, table) = match *words {
             ["answer", cell] => return summary::answer(cells, cell),
             ["chart"] => return Ok(self.link(&name("load")).trim_end().to_owned() + "\n"),
@@ -105,12 +107,12 @@ impl Document<'_> {
             ["errors"] => return self.add(&name("errors"), totals::clock_errors(cells)),
             ["headline"] => return Ok(markdown::table(&summary::headline(summary()?, cells))),
             ["summary"] => (Some("load"), summary()?),
-            ["capacity"] => (Some("load"), capacities()?),
-            ["overload"] => (None, overload(&capacities()?)),
+            ["capacity"] => (Some("load"), capacity::layout(cells).ok_or("the run has no capacities")?),
+            ["overload"] => (None, capacity::overload::layout(cells)),
             ["ladder", cell] => (None, ladder::layout(&run.manifest, cells, cell)?),
-            ["table"] => (Some("spread"), Layout::of(cells).brief()),
+            ["table"] => (Some("spread"), brief(Layout::of(cells))),
             ["rows"] => (None, Layout::of(cells)),
-            ["freshness"] => (Some("staleness"), Layout::freshness(cells).brief()),
+            ["freshness"] => (Some("staleness"), brief(Layout::freshness(cells))),
             ["ratios"] => (None, ratio_table::systems(cells, FLOOR).layout()),
             ["ratios", base] => (None, ratio_table::systems(cells, base).layout()),
             ["settings", base] => (
@@ -119,7 +121,8 @@ impl Document<'_> {
             ),
             ["regions"] => (Some("regions"), regions::table(cells)),
             ["faults"] => {
-                (Some("recovery"), faults(&fault_table::layout(cells).ok_or("the run has no faults")?))
+                let all = fault_table::layout(cells).ok_or("the run has no faults")?;
+                (Some("recovery"), with_doubts(faults(&all), &all, cells))
             }
             _ => return Err(UNKNOWN.to_owned()),
         };
@@ -129,8 +132,13 @@ impl Document<'_> {
 
     /// Keeps a chart, and links to it.
     fn add(&mut self, name: &str, drawn: Result<Option<String>, ChartError>) -> Result<String, String> {
-        let svg = drawn.map_err(|error| error.to_string())?;
-        self.drawings.0.extend(svg.map(|svg| (name.to_owned(), svg)));
+        if let Some(svg) = drawn.map_err(|error| error.to_string())?
+            && *self.drawings.0.entry(name.to_owned()).or_insert_with(|| svg.clone()) != svg
+        {
+            return Err(format!(
+                "another block has drawn {name} differently: a plan has one chart of each kind"
+            ));
+        }
         Ok(self.link(name))
     }
 
@@ -170,15 +178,18 @@ fn select(cells: &[Cell], names: &str) -> Result<Vec<Cell>, String> {
     Ok(cells.iter().filter(|cell| names.split(',').any(|name| is_named(cell, name))).cloned().collect())
 }
 
-/// The columns of a table of capacities that describe the overload.
-fn overload(capacities: &Layout) -> Layout {
-    let kept = ["cell", "system", "over-\nload", "drained\nafter", FAILED];
-    Layout {
-        caption: "overload: the throughput while clients offer 1.5 times the capacity for two seconds, relative to the capacity. drained \
-                  after: the time until the backlog was answered or given up. One measurement."
-            .to_owned(),
-        ..capacities.keeping(|_, heading| kept.contains(&heading))
+/// `brief`, which has the rows of `all`, with a column for their validity unless all are valid. `all` begins with cell and system.
+fn with_doubts(mut brief: Layout, all: &Layout, cells: &[Cell]) -> Layout {
+    let worst = |row: &Vec<Entry>| {
+        let rounds = cells.iter().filter(|cell| cell.cell == row[0].value && cell.system == row[1].value);
+        rounds.map(|cell| cell.validity).max().unwrap_or_default()
+    };
+    let validities: Vec<Validity> = all.rows.iter().map(worst).collect();
+    if validities.iter().any(|validity| *validity != Validity::Valid) {
+        brief.headings.push("validity".to_owned());
+        brief.rows.iter_mut().zip(validities).for_each(|(row, validity)| row.push(word(validity.name())));
     }
+    brief
 }
 
 /// The brief table of faults. It has no names of cells if system and fault identify each row.

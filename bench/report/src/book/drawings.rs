@@ -31,6 +31,9 @@ pub(super) const KINDS: [(&str, &str); 11] = [
     ("campaigns", "faults in each campaign"),
     ("trials", "trials by their answer"),
 ];
+/// The charts that belong to no plan.
+pub(super) const CAMPAIGNS: &str = "campaigns.svg";
+pub(super) const TRIALS: &str = "trials.svg";
 /// Fewest rounds behind each point of a published curve of latency.
 const CURVE_ROUNDS_MIN: u32 = 5;
 /// Name of a chart in the list of stale blocks.
@@ -101,9 +104,8 @@ impl Drawings {
 /// Every path at which a chart may have been written, for each plan that has a folder of runs.
 fn chart_paths(results: &Path) -> impl Iterator<Item = PathBuf> {
     let plans = fs::read_dir(results.join("runs")).into_iter().flatten().flatten();
-    plans.flat_map(|plan| {
-        KINDS.map(|(kind, _)| results.join(CHARTS).join(name(&file_name(&plan.path()), kind)))
-    })
+    let of_plans = plans.flat_map(|plan| KINDS.map(|(kind, _)| name(&file_name(&plan.path()), kind)));
+    of_plans.chain([CAMPAIGNS, TRIALS].map(String::from)).map(|name| results.join(CHARTS).join(name))
 }
 
 /// Whether a search for capacities has also measured common rates, in enough rounds to publish their curves.
