@@ -1,7 +1,7 @@
 //! Keeps the after-effects of one measurement out of the latencies of the next.
 //!
 //! A virtual machine may stall all syncs for about 100 ms, two seconds after processes have freed much memory, and for about 20 ms
-//! after two more. (Linux reports free pages to a hypervisor at these times.) One such stall sets the 99th percentile of a short
+//! after two more. The likely cause is that Linux then reports free pages. One such stall sets the 99th percentile of a short
 //! measurement. So an open loop waits until the host machine has rested. In a search, only the second attempt at a rate waits.
 
 use std::time::Duration;
