@@ -6,17 +6,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
+use qlab_causality::context::Update;
+use qlab_engine::Pump;
 use qlab_gossip::kv::GossipStore;
 use qlab_kernel::{
     Batch, BatchBuilder, Command, Input, NodeId, Protocol, Request, Sequence, SessionId, Ticket,
 };
+use qlab_keys::{Authentication, Keyring};
 use qlab_paxos::single::{self, FirstBallot};
 use qlab_paxos::{CasPaxos, MultiPaxos, Paxos, multi};
-use qlab_pbft::{Authentication, Keyring, Pbft};
-use qlab_quorum::dynamo::envelope::Update;
+use qlab_pbft::Pbft;
 use qlab_quorum::{Abd, Dynamo, dynamo};
 use qlab_raft::Raft;
-use qlab_simulator::Pump;
 
 const COMMAND_BYTES: usize = 64;
 const BURSTS: [u64; 5] = [1, 16, 256, 1024, 4096];

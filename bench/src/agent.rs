@@ -17,10 +17,10 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use qlab_host::config::Config;
+use qlab_host::control;
 use qlab_loadgen::history::Operation;
 use qlab_loadgen::run::{Moment, Outcome};
-use qlab_node::config::Config;
-use qlab_node::control;
 use qlab_report::{Interference, Machine};
 use serde::{Deserialize, Serialize};
 

@@ -66,7 +66,7 @@ pub enum Verb {
         #[arg(long)]
         open: bool,
     },
-    /// Test a system in simulated worlds with random faults; each world is reproducible by its seed.
+    /// Test a system in simulations with random faults; each is reproducible by its seed.
     Sim(SimArgs),
     /// Test logical clocks, replicated data types or the spread of gossip against what is known to be true.
     Study(StudyArgs),

@@ -9,6 +9,7 @@
 //! | [`folder`] | removal of a measurement's folders |
 //! | [`flags`], [`exit`] | the values of flags, and exit codes |
 //! | [`console`] | output at the terminal |
+//! | [`log`] | the log of a replica or an agent |
 //! | [`echo`] | the cost of a request and its answer without any protocol |
 //! | [`interrupt`] | signals that end a command |
 
@@ -22,4 +23,5 @@ pub mod exit;
 pub mod flags;
 pub mod folder;
 pub mod interrupt;
+pub mod log;
 pub mod machine;

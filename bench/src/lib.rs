@@ -8,13 +8,12 @@
 //! | [`run`] | `qlab run`: plans, clusters, measurements, verdicts |
 //! | [`ab`] | `qlab ab`: whether a version is slower than another |
 //! | [`results`] | `qlab report`, `compare`, `results validate`: stored runs |
-//! | [`sim`] | `qlab sim`: simulated worlds with faults |
+//! | [`sim`] | `qlab sim`: simulations with faults |
 //! | [`study`] | `qlab study`: logical clocks, replicated data types and the spread of gossip, without processes |
 //! | [`check`] | `qlab check`: verdicts on history files |
 //! | [`journal`] | `qlab journal inspect`: the contents of a replica's journal, and whether it would open |
 //! | [`doctor`] | `qlab doctor`: whether this host machine is suitable for measurements, and what to change |
 //! | [`agent`] | runs replicas and load generators, here and on other host machines |
-//! | [`replica`] | replica processes |
 //! | `earlier` | spellings of earlier releases |
 //! | [`common`] | what several commands use |
 //!
@@ -33,7 +32,6 @@ mod earlier;
 pub mod journal;
 mod program;
 mod registry;
-pub mod replica;
 pub mod results;
 pub mod run;
 pub mod sim;

@@ -8,12 +8,12 @@ use std::{
 
 use anyhow::{Context, bail};
 use clap::Parser;
+use qlab_host::config::Config;
+use qlab_node::entry::{self, Entry};
 use qlab_report::book::{self, Mode};
 use qlab_report::page::PAGE_FILE;
 use qlab_report::{Output, Verdict, side_by_side, table};
 
-use crate::ab;
-use crate::agent;
 use crate::check::{self, CheckArgs};
 use crate::cli::{
     BookArgs, Cli, DoctorArgs, InspectArgs, JournalVerb, MeasurementArgs, ResultsVerb, RunArgs, Verb, manual,
@@ -21,16 +21,14 @@ use crate::cli::{
 use crate::common::console::{self, print};
 use crate::common::exit::{self, FAILED, UNKNOWN, USAGE};
 use crate::common::interrupt::Interrupt;
+use crate::common::log;
 use crate::doctor::{self, Diagnosis};
-use crate::journal;
 use crate::registry::Registry;
-use crate::replica::byzantine;
-use crate::replica::log;
 use crate::run::hosts::{Hosts, reach};
 use crate::run::plan::{MAIN_JOB, System};
 use crate::run::preview::{self, Preview};
 use crate::run::{self, Summary};
-use crate::{results, sim, study};
+use crate::{ab, agent, journal, results, sim, study};
 
 /// Runs the command line of this process with these systems. Replicas are further processes of the same program, so call this at once in
 /// `main`.
@@ -59,11 +57,9 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         Some(Verb::Report { stored, open }) => results::report(&stored, open),
         Some(Verb::Sim(args)) => sim::run(&args),
         Some(Verb::Study(args)) => study::run(&args),
-        Some(Verb::Agent { data, cores }) => replica(|| agent::serve(&data, cores.as_ref())),
-        Some(Verb::Replica { config }) => {
-            replica(|| qlab_node::process::run_among(Registry::installed().entries(), &config))
-        }
-        Some(Verb::ByzantineReplica { config }) => replica(|| byzantine::run(&config)),
+        Some(Verb::Agent { data, cores }) => child(|| agent::serve(&data, cores.as_ref())),
+        Some(Verb::Replica { config }) => replica(&config, |entry| entry.serve),
+        Some(Verb::ByzantineReplica { config }) => replica(&config, |entry| entry.serve_byzantine),
         Some(Verb::DieWithParent { command }) => die_with_parent(&command),
         Some(Verb::Doctor(args)) => examine(&args),
         Some(Verb::Book(args)) => derive_book(&args),
@@ -149,7 +145,14 @@ fn verdict_code(summary: &Summary) -> ExitCode {
     }
 }
 
-fn replica(run: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<ExitCode> {
+/// Runs the replica that a file describes, with the function of its system that `serve` selects.
+fn replica(path: &Path, serve: fn(Entry) -> fn(&Config) -> anyhow::Result<()>) -> anyhow::Result<ExitCode> {
+    let systems = Registry::installed().entries();
+    child(|| qlab_host::process::run(path, |config| serve(entry::find(systems, &config.system)?)(config)))
+}
+
+/// Runs a process that the laboratory has started.
+fn child(run: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<ExitCode> {
     log::start();
     run()?;
     Ok(ExitCode::SUCCESS)

@@ -2,11 +2,10 @@
 
 use std::sync::OnceLock;
 
-use qlab_machines::MachineKind;
+use qlab_engine::Subject;
+use qlab_engine::subject::contradiction;
 use qlab_node::entry::{self, Entry};
-use qlab_node::systems::{About, System};
-use qlab_node::with_system;
-use qlab_simulator::{Choice, Subject, Worlds};
+use qlab_system::{About, Counter, System};
 
 /// The flags of the command line list the systems, and clap makes their parsers without any argument. So a process has one registry.
 static INSTALLED: OnceLock<Registry> = OnceLock::new();
@@ -16,46 +15,38 @@ pub(crate) const ETCD: &str = "etcd";
 
 /// The systems that a program can measure and simulate.
 #[derive(Clone, Debug)]
-pub struct Registry {
-    entries: Vec<Entry>,
-    /// The worlds of each entry.
-    worlds: Vec<fn(MachineKind, Choice) -> Worlds>,
-}
+pub struct Registry(Vec<Entry>);
 
 /// The built-in systems.
 pub fn builtin() -> Registry {
-    let entries = entry::builtin();
-    let worlds = |entry: &Entry| with_system!(entry.about.name, S => Worlds::new::<S> as fn(_, _) -> _);
-    Registry { worlds: entries.iter().filter_map(worlds).collect(), entries }
+    Registry(entry::builtin())
 }
 
 impl Registry {
     /// Adds a protocol.
     ///
     /// # Panics
-    /// If the laboratory cannot measure it: see the message.
+    /// If its name is taken, or its description contradicts itself: see the message.
     #[must_use]
     pub fn with<S: System + Subject>(mut self) -> Self {
-        if let Some(reason) = self.obstacle(&S::ABOUT) {
+        if let Some(reason) = self.obstacle(&S::ABOUT, S::COUNTERS).or_else(contradiction::<S>) {
             panic!("cannot add the system {:?}: {reason}", S::ABOUT.name);
         }
-        self.entries.push(Entry::of::<S>());
-        self.worlds.push(Worlds::new::<S>);
+        self.0.push(Entry::of::<S>());
         self
     }
 
-    fn obstacle(&self, about: &About) -> Option<&'static str> {
-        let is_plain = |character: char| {
-            character.is_ascii_lowercase() || character.is_ascii_digit() || character == '-'
+    fn obstacle(&self, about: &About, counters: &[Counter]) -> Option<&'static str> {
+        let is_plain = |name: &str, joint: char| {
+            !name.is_empty()
+                && name.chars().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == joint)
         };
         if about.name == ETCD || self.entry(about.name).is_some() {
             Some("another system has this name; choose a new one")
-        } else if about.name.is_empty() || !about.name.chars().all(is_plain) {
+        } else if !is_plain(about.name, '-') {
             Some("its name must consist of lower-case letters, digits and dashes")
-        } else if about.tolerates_byzantine {
-            Some(
-                "only the clients of pbft can authenticate themselves and count answers; set tolerates_byzantine to false",
-            )
+        } else if !counters.iter().all(|counter| is_plain(counter.name, '_')) {
+            Some("the names of its counters must consist of lower-case letters, digits and underscores")
         } else {
             None
         }
@@ -72,35 +63,38 @@ impl Registry {
     }
 
     pub(crate) fn entries(&self) -> &[Entry] {
-        &self.entries
+        &self.0
     }
 
     pub(crate) fn entry(&self, name: &str) -> Option<&Entry> {
-        self.entries.iter().find(|entry| entry.about.name == name)
-    }
-
-    pub(crate) fn worlds(&self, name: &str, machine: MachineKind, choice: Choice) -> Option<Worlds> {
-        let place = self.entries.iter().position(|entry| entry.about.name == name)?;
-        Some(self.worlds[place](machine, choice))
+        self.0.iter().find(|entry| entry.about.name == name)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use qlab_node::systems::{Pbft, Raft};
+    use qlab_node::systems::{NAMES, Raft};
+    use qlab_node::with_system;
 
     use super::*;
 
     #[test]
-    fn a_system_needs_a_new_and_plain_name_and_trusted_replicas() {
-        let obstacle = |name, about: About| builtin().obstacle(&About { name, ..about }).unwrap_or_default();
-        assert_eq!(obstacle("raft-2", Raft::ABOUT), "");
-        assert!(
-            ["raft", "etcd"].iter().all(|name| obstacle(name, Raft::ABOUT).starts_with("another system"))
-        );
-        assert!(
-            ["", "My Raft", "a.b"].iter().all(|name| obstacle(name, Raft::ABOUT).starts_with("its name"))
-        );
-        assert!(obstacle("hotstuff", Pbft::ABOUT).contains("tolerates_byzantine"));
+    fn a_system_and_its_counters_need_new_and_plain_names() {
+        let obstacle = |name, counter| {
+            let counters = [Counter { name: counter, meaning: "" }];
+            builtin().obstacle(&About { name, ..Raft::ABOUT }, &counters).unwrap_or_default()
+        };
+        assert_eq!(obstacle("raft-2", "sent_again"), "");
+        assert!(["raft", "etcd"].iter().all(|name| obstacle(name, "x").starts_with("another system")));
+        assert!(["", "My Raft", "a.b"].iter().all(|name| obstacle(name, "x").starts_with("its name")));
+        assert!(obstacle("raft-2", "a,b").contains("its counters"));
+    }
+
+    #[test]
+    fn every_built_in_system_could_be_added_from_outside() {
+        for name in NAMES {
+            let added = with_system!(*name, S => Registry(Vec::new()).obstacle(&S::ABOUT, S::COUNTERS).or_else(contradiction::<S>));
+            assert_eq!(added, Some(None), "{name}");
+        }
     }
 }

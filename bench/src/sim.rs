@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use clap::Args;
 use indicatif::ProgressBar;
+use qlab_engine::scenario::{self, ScenarioError};
+use qlab_engine::{Choice, Outcome, Schedule, Summary, Worlds, cut_down};
 use qlab_machines::MachineKind;
+use qlab_node::entry::Entry;
 use qlab_report::{Campaign, Code, campaign, numbers, utc};
-use qlab_simulator::scenario::{self, ScenarioError};
-use qlab_simulator::{Choice, Outcome, Schedule, Summary, Worlds, cut_down};
 
 use crate::common::clock::{Stopwatch, milliseconds};
 use crate::common::interrupt::Interrupt;
@@ -25,26 +26,26 @@ const TRACE_LINES_MAX: usize = 40;
 
 const EXAMPLES: &str = "\
 Examples:
-  qlab sim                           simulate 1,000 worlds of each system
-  qlab sim raft                      simulate 1,000 worlds of Raft
+  qlab sim                           1,000 simulations of each system
+  qlab sim raft                      1,000 simulations of Raft
   qlab sim raft --machine locks      test the lock service
   qlab sim raft --faults loss,partition,power-loss
   qlab sim raft --seeds 0..100000 --out results
-                                     save the summary of 100,000 worlds
-  qlab sim raft --seed 42 --trace    print the trace of one world
+                                     save the summary of 100,000 simulations
+  qlab sim raft --seed 42 --trace    print the trace of one simulation
   qlab sim raft --seed 42 --shrink --trace
-                                     print the trace of the smallest world found
-                                     that breaks the same law
+                                     print the trace of the smallest simulation
+                                     found that breaks the same invariant
   qlab sim --scenario bench/simulator/scenarios/raft/figure-8-overwritten.txt
 
 Faults: loss duplicate replay reorder delay partition one-way partial kill
 power-loss blackout pause slow-node disk-stall disk-full sync-error read-error
 bit-flip wipe clock-drift clock-jump clock-strobe transfer; swarm: a random
-subset in each world.
+subset in each simulation.
 
 In the repository, cargo sim builds and starts qlab sim.
 
-Exit code: 0 when every law holds in every world, 1 when one is broken.";
+Exit code: 0 when every invariant always holds, 1 when one is broken.";
 
 /// Flags of `sim`.
 #[derive(Args, Clone, Debug)]
@@ -56,19 +57,19 @@ pub struct SimArgs {
     /// State machine that is replicated: a key-value store, or locks (raft, multi-paxos and unreplicated only).
     #[arg(long, value_name = "NAME", default_value_t = MachineKind::Kv, value_parser = machine_kind)]
     machine: MachineKind,
-    /// Seeds of the simulated worlds, FROM included and TO excluded.
+    /// Seeds of the simulations, FROM included and TO excluded.
     #[arg(long, value_name = "FROM..TO", default_value = "0..1000", value_parser = seeds)]
     seeds: Range<u64>,
-    /// Run only the world of this seed.
+    /// Run only the simulation of this seed.
     #[arg(long, conflicts_with = "seeds", requires = "system", value_parser = qlab_input::count)]
     seed: Option<u64>,
     /// Faults to inject: swarm, none, or kinds separated by commas; see below.
     #[arg(long, value_name = "KINDS", default_value = "swarm")]
     faults: String,
-    /// Print a trace of the world of --seed.
+    /// Print a trace of the simulation of --seed.
     #[arg(long, requires = "seed")]
     trace: bool,
-    /// If the world of --seed breaks a law, search for a smaller one that breaks it, too.
+    /// If the simulation of --seed breaks an invariant, search for a smaller one that breaks it, too.
     #[arg(long, requires = "seed")]
     shrink: bool,
     /// Run a scripted scenario instead: a file with the events and the expected results.
@@ -137,10 +138,10 @@ fn simulate(args: &SimArgs, interrupt: &Interrupt) -> Result<Report, SimError> {
     }
     let choice: Choice = args.faults.parse().map_err(|error| SimError::Usage(format!("{error}")))?;
     let mut chosen = Vec::new();
-    for about in Registry::installed().entries().iter().map(|entry| entry.about) {
+    for entry @ Entry { about, .. } in Registry::installed().entries() {
         match (args.system.as_deref(), about.check_machine(args.machine)) {
             (Some(system), _) if system != about.name => {}
-            (_, Ok(())) => chosen.push(about.name),
+            (_, Ok(())) => chosen.push(entry),
             (Some(_), Err(error)) => return Err(SimError::Usage(error.to_string())),
             (None, Err(_)) => {}
         }
@@ -157,14 +158,12 @@ fn simulate(args: &SimArgs, interrupt: &Interrupt) -> Result<Report, SimError> {
 }
 
 fn simulate_system(
-    system: &str,
+    entry: &Entry,
     choice: Choice,
     args: &SimArgs,
     interrupt: &Interrupt,
 ) -> Result<Report, SimError> {
-    let worlds = Registry::installed()
-        .worlds(system, args.machine, choice)
-        .ok_or_else(|| SimError::Usage(format!("unknown system {system:?}")))?;
+    let (system, worlds) = (entry.about.name, (entry.worlds)(args.machine, choice));
     let Some(seed) = args.seed else { return simulate_campaign(system, worlds, args, interrupt) };
     let owned_args = args.clone();
     let report = interrupt.run_interruptible(move || simulate_world(worlds, seed, &owned_args));
@@ -174,11 +173,13 @@ fn simulate_system(
     }))
 }
 
-/// Runs a scenario. It holds if every law and every expectation holds, and if its output is the one in its file.
+/// Runs a scenario. It holds if every invariant and every expectation holds, and if its output is the one in its file.
 fn run_scenario(path: &Path, rewrite: bool) -> Result<Report, SimError> {
     let named = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let text = qlab_input::text::read(path).map_err(|error| SimError::Usage(named(&error)))?;
-    let performance = match scenario::run(&text) {
+    let systems: Vec<_> =
+        Registry::installed().entries().iter().filter_map(|entry| entry.scenarios).collect();
+    let performance = match scenario::run(&systems, &text) {
         Ok(performance) => performance,
         Err(error @ ScenarioError::Unreadable { .. }) => {
             return Err(SimError::Usage(format!("{}:{error}", path.display())));
@@ -187,7 +188,7 @@ fn run_scenario(path: &Path, rewrite: bool) -> Result<Report, SimError> {
     };
     let report = |text: &str, holds| Ok(Report { text: format!("{}: {text}\n", path.display()), holds });
     match performance.difference {
-        None => report("every law and every expectation holds", true),
+        None => report("every invariant and every expectation holds", true),
         Some(_) if rewrite => {
             qlab_report::files::rewrite(path, &performance.rewritten)
                 .map_err(|error| anyhow::anyhow!(named(&error)))?;
@@ -244,7 +245,7 @@ fn world_as_text(schedule: &Schedule, outcome: &Outcome) -> String {
         writeln!(text, "{line}").expect("writing to a string cannot fail");
     }
     let verdict = match &outcome.violation {
-        None => "every law holds".to_owned(),
+        None => "every invariant holds".to_owned(),
         Some(violation) => format!("BROKEN {}: {}", violation.law, violation.what),
     };
     let (events, simulated) = (outcome.events, outcome.simulated);
@@ -271,7 +272,7 @@ fn simulate_campaign(
     // Read first: the checkout may change during the campaign.
     let (began, code) = (utc::compact(utc::now()), code::code());
     let worlds_max = args.seeds.end - args.seeds.start;
-    let bar = console::progress(worlds_max, &format!("worlds of {system}, {{per_sec}}, {{eta}} left"));
+    let bar = console::progress(worlds_max, &format!("simulations of {system}, {{per_sec}}, {{eta}} left"));
     let watch = Stopwatch::start();
     let summary = run_all(worlds, args.seeds.clone(), &bar, interrupt);
     bar.finish_and_clear();
@@ -303,7 +304,7 @@ fn run_all(worlds: Worlds, seeds: Range<u64>, bar: &ProgressBar, interrupt: &Int
             let mut so_far = shared.lock().expect("no thread panics while it holds the lock");
             *so_far = std::mem::take(&mut *so_far).merge(world.clone());
         };
-        qlab_simulator::campaign(seeds, &|seed| worlds.run(&worlds.schedule(seed)), &count)
+        qlab_engine::campaign(seeds, &|seed| worlds.run(&worlds.schedule(seed)), &count)
     });
     all.unwrap_or_else(|| so_far.lock().expect("no thread panics while it holds the lock").clone())
 }
@@ -317,7 +318,7 @@ fn record(
     elapsed: Duration,
 ) -> Campaign {
     let owned = |(name, times): (&str, u64)| (name.to_owned(), times);
-    let failure = |failure: &qlab_simulator::Failure| campaign::Failure {
+    let failure = |failure: &qlab_engine::Failure| campaign::Failure {
         seed: failure.seed,
         law: failure.law.clone(),
         what: failure.what.clone(),
@@ -369,7 +370,7 @@ fn failures_as_text(system: &str, worlds: Worlds, campaign: &Campaign, interrupt
     if let Some((smallest, outcome)) = smallest.flatten() {
         let lines = &outcome.trace[outcome.trace.len().saturating_sub(TRACE_LINES_MAX)..];
         text += &format!(
-            "\nThe smallest world found: {}\nThe end of its trace:\n{}\n",
+            "\nThe smallest simulation found: {}\nThe end of its trace:\n{}\n",
             smallest.in_words(),
             lines.join("\n")
         );

@@ -25,7 +25,7 @@ use crate::common::clock::{Stopwatch, milliseconds};
 use crate::common::interrupt::Interrupt;
 use crate::common::{code, console, exit, flags, machine};
 
-/// Computes the rows of a study from the number of worlds.
+/// Computes the rows of a study from the number of simulations.
 type Rows = fn(u64) -> Vec<Value>;
 
 /// Each name on the command line, and the studies that it stands for.
@@ -59,7 +59,7 @@ pub struct StudyArgs {
     /// What to study.
     #[arg(value_parser = flags::names(STUDIES.map(|(name, _)| name)))]
     pub name: String,
-    /// Number of worlds of each size, with seeds from 0. For payloads, a world has ten histories of each type.
+    /// Number of simulations of each size, with seeds from 0. For payloads, a simulation has ten histories of each type.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = flags::count_in(1..=10_000))]
     pub worlds: u64,
     /// Keep the findings in this folder of results.

@@ -1,13 +1,13 @@
 //! Values found by each read, and the values that each write replaced, for the judges of stores that are not linearizable.
 //!
 //! Such stores return several values of a key side by side. A write carries a context, which covers the values that it replaces
-//! ([`envelope`](qlab_quorum::dynamo::envelope)). A generator acts as one application: its context of a key covers what all its
+//! ([`qlab_causality::context`]). A generator acts as one application: its context of a key covers what all its
 //! sessions have read and written.
 
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use qlab_quorum::dynamo::envelope::{ClientContext, Reading, put_update};
+use qlab_causality::context::{ClientContext, Reading, put_update};
 use serde::{Deserialize, Serialize};
 
 use crate::history::FOREIGN;
@@ -147,8 +147,8 @@ fn cover(current: &mut Vec<Current>, id: u64, now_ns: u64) {
 mod tests {
     use super::*;
     use crate::values::ValueSizes;
+    use qlab_causality::context::Update;
     use qlab_kernel::NodeId;
-    use qlab_quorum::dynamo::envelope::Update;
 
     fn values() -> Values {
         Values::new(ValueSizes::fixed(16).unwrap(), 7)

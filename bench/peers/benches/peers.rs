@@ -5,12 +5,12 @@ use std::cell::RefCell;
 
 use criterion::measurement::WallTime;
 use criterion::{BatchSize, BenchmarkGroup, Criterion, Throughput, criterion_group, criterion_main};
+use qlab_engine::Pump;
 use qlab_paxos::MultiPaxos;
 use qlab_peers::Cluster;
 #[cfg(feature = "peers")]
 use qlab_peers::{omnipaxos::OmniPaxos, openraft::Openraft, raft_rs::RaftRs};
 use qlab_raft::Raft;
-use qlab_simulator::Pump;
 
 /// After this many commands, a new cluster replaces the old one, so that its log stays in memory without compaction.
 const COMMANDS_MAX: u64 = 1 << 18;

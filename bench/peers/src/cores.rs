@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use qlab_engine::Pump;
 use qlab_kernel::batch::BURST_HEADER_BYTES;
 use qlab_kernel::{BatchBuilder, Input, Protocol, Request, Sequence, SessionId, Ticket};
-use qlab_simulator::Pump;
 
 use crate::{COMMAND_BYTES, Cluster};
 

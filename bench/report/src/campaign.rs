@@ -109,7 +109,7 @@ impl Campaign {
             (self.format == FORMAT, "format is not the version that this program reads"),
             (utc::is_compact(&self.began), "began is not a time like 20261122T120902Z"),
             (self.seed_from < self.seed_to, "seed_from is not below seed_to"),
-            (self.worlds <= self.seed_to.saturating_sub(self.seed_from), "more worlds than seeds"),
+            (self.worlds <= self.seed_to.saturating_sub(self.seed_from), "more simulations than seeds"),
             (self.messages <= self.events, "more messages than events"),
             (
                 self.failures.iter().all(|failure| (self.seed_from..self.seed_to).contains(&failure.seed)),
@@ -145,10 +145,17 @@ pub fn overview(campaigns: &[&Campaign]) -> Layout {
             word(campaign.commit()),
         ]
     };
-    let headings =
-        ["system", "worlds", "simulated\nhours", "faults", "operations\njudged", "laws\nbroken", "commit"]
-            .map(String::from)
-            .into();
+    let headings = [
+        "system",
+        "simulations",
+        "simulated\nhours",
+        "faults",
+        "operations\njudged",
+        "invariants\nbroken",
+        "commit",
+    ]
+    .map(String::from)
+    .into();
     Layout { headings, rows: campaigns.iter().map(row).collect(), caption: String::new() }
 }
 

@@ -50,7 +50,7 @@ pub const MEANINGS: &[(&[&str], &str)] = &[
     (&["bound p50", "bound p99", "error p50", "error p99", "error max"], "the largest error that a claim allows, and the actual one"),
     (&["outside the bound", "steps"], "the share of false claims; how often a clock was set instead of corrected gradually"),
     (&["out-voted"], "the most references that a clock considered false at once"),
-    (&["worlds", "simulated hours", "operations judged", "laws broken"], "of a campaign: its worlds, their time, the operations of clients that were checked, and the worlds that failed; its `faults` are those that took effect"),
+    (&["simulations", "simulated hours", "operations judged", "invariants broken"], "of a campaign: its simulations, their time, the operations of clients that were checked, and those that failed; its `faults` are those that took effect"),
     (&["change", "noise"], "of `qlab ab`: the new version relative to the old one; the largest difference of the old version from itself"),
 ];
 

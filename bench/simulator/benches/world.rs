@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
+use qlab_engine::campaign::schedule;
+use qlab_engine::faults::FaultSet;
+use qlab_engine::schedule::{Conditions, Traffic};
+use qlab_engine::{Choice, Schedule, Setup, attempt};
 use qlab_kernel::limits::SESSIONS_MAX;
 use qlab_raft::{Config, Raft};
-use qlab_simulator::campaign::schedule;
-use qlab_simulator::faults::FaultSet;
-use qlab_simulator::schedule::{Conditions, Traffic};
-use qlab_simulator::{Choice, Schedule, Setup, attempt};
 
 /// A world without faults, in which clients send the next request as soon as the last one is answered.
 fn calm() -> Schedule {

@@ -1,66 +1,7 @@
-//! Deterministic simulation: replicas of a cluster run in one thread without sockets, and one seed decides everything.
+//! The simulator with all built-in systems. The tests of this package run their campaigns, scenarios and seeded bugs.
 //!
-//! Replicas and journal are the code that runs over QUIC. Everything around them is simulated in virtual time. One simulated run
-//! is called a world; the same seed gives the same world, byte for byte. Messages are lost, duplicated, delayed and reordered.
-//! Disks lose unsynced data, tear writes, fail and fill up. Clocks drift and jump. Processes are killed, paused and restarted.
-//! Laws are invariants across replicas that no replica can check by itself; they are checked after each burst. The clients'
-//! history is checked at the end.
-//!
-//! | module | holds |
-//! |---|---|
-//! | [`subject`] | what can be simulated: a protocol, its configurations, its own laws |
-//! | [`faults`] | the kinds of faults, by name |
-//! | [`schedule`] | what a seed decides before its world begins, as data |
-//! | [`world`] | virtual time, processes, messages, clients; two phases: faults, then healing |
-//! | [`laws`] | the invariants, one file for each, named after their numbers |
-//! | [`worlds`] | the worlds of a system that was chosen by name |
-//! | [`mod@campaign`] | many seeds in parallel; failing worlds are reduced |
-//! | `mutants` | seeded bugs that the laws must find; compiled only with the feature `mutants` |
-//! | [`marks`] | counts notable events: whether a campaign reached the states it was meant to reach |
-//! | [`scenario`] | scripted runs: text files, in which nothing happens without a command |
-//! | [`pump`] | a cluster without faults or latencies, to measure the cores alone |
-//! | `nemesis` | injects the scheduled faults |
-//! | `view_partitions` | partitions that change with the view; they separate twins and make replicas lag |
-//! | `byzantine_client` | clients that violate the protocol |
-//! | `lock_clients` | clients of the lock service, where that is the replicated state machine |
-//! | `event_queue`, `network`, `clock`, `process`, `client_answers`, `clients` | the parts of a world |
-//! | `shrink`, `trace`, `panics` | reduce a failing world, log its events, catch panics |
-//!
-//! Trade-offs. Frames are not encrypted and connections do not break: a message is lost or not. Bursts of a process and syncs of
-//! its disk are separate events that never overlap. States are small, so that a world of seconds takes milliseconds.
+//! The library has the paths of earlier releases. New code uses [`qlab_engine`], and finds the invariants of a protocol in its crate.
 
-#![forbid(unsafe_code)]
+mod compat;
 
-mod byzantine_client;
-pub mod campaign;
-mod client_answers;
-mod clients;
-mod clock;
-mod event_queue;
-pub mod faults;
-pub mod laws;
-mod lock_clients;
-pub mod marks;
-#[cfg(feature = "mutants")]
-pub mod mutants;
-mod nemesis;
-mod network;
-mod panics;
-pub mod process;
-pub mod pump;
-pub mod scenario;
-pub mod schedule;
-mod shrink;
-pub mod subject;
-mod trace;
-mod view_partitions;
-pub mod world;
-pub mod worlds;
-
-pub use campaign::{Failure, Summary, attempt, campaign, cut_down};
-pub use faults::{Choice, Fault};
-pub use pump::Pump;
-pub use schedule::Schedule;
-pub use subject::Subject;
-pub use world::{Outcome, Setup};
-pub use worlds::Worlds;
+pub use compat::*;

@@ -5,6 +5,7 @@ use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use qlab_host::process::CLIENT_QUEUE_BYTES;
 use qlab_kernel::{NodeId, Request};
 use qlab_loadgen::history::Operation;
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec, run};
@@ -13,7 +14,6 @@ use qlab_loadgen::targets::etcd::Etcd;
 use qlab_loadgen::targets::quic::Quic;
 use qlab_loadgen::targets::voting::Voting;
 use qlab_node::keys::Credentials;
-use qlab_node::process::CLIENT_QUEUE_BYTES;
 use qlab_transport::{
     ClientEndpoint, Fingerprint, Identity, LinkControl, Options, ReplicaEntry, Roster, RosterError, Socket,
 };

@@ -15,7 +15,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::Context;
-use qlab_node::control;
+use qlab_host::control;
 use qlab_transport::Identity;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use qlab_node::control::{Order, Status};
-use qlab_node::systems::Leader;
+use qlab_host::control::{Order, Status};
+use qlab_system::Leader;
 
 use crate::agent::generator::Target;
 use crate::common::interrupt::Interrupt;
@@ -152,27 +152,19 @@ fn spec(trial: &Trial<'_>, clocks: &ClockWatches) -> anyhow::Result<FleetSpec> {
     })
 }
 
-/// Counters of repairs in replicas that converge eventually: read repair, hinted handoff, and anti-entropy.
-const REPAIRS: [&str; 3] = ["repairs", "handoffs", "exchanged"];
-/// Counters of signatures made and verified.
-const SIGNATURES: [&str; 2] = ["signatures", "verifications"];
-
 fn used(status: &Status) -> Used {
-    let transport = &status.transport;
-    let sum = |names: &[&str]| {
-        names.iter().filter_map(|name| status.counters.get(*name).copied()).reduce(u64::wrapping_add)
-    };
+    let (transport, readings) = (&status.transport, &status.readings);
     Used {
         cpu_us: status.cpu_us,
         leads: Some(status.leader == Some(status.node)),
         syncs: Some(status.journal.syncs),
         slowest_write_ns: Some(status.journal.commit_ns_max),
         messages: Some(transport.peer_frames_out + transport.client_frames_in + transport.client_frames_out),
-        signatures: sum(&SIGNATURES),
-        repairs: sum(&REPAIRS),
-        decisions: status.counters.get("decisions").copied(),
+        signatures: readings.signatures,
+        repairs: readings.repairs,
+        decisions: readings.decisions.map(|decisions| decisions.values),
+        round_trips: readings.decisions.map(|decisions| decisions.round_trips),
         replies: status.replies,
-        round_trips: status.counters.get("round_trips").copied(),
         bytes: Some(transport.peer_bytes_out + transport.client_bytes_in + transport.client_bytes_out),
     }
 }

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use qlab_host::trace::Trace;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::run::{Moment, Outcome, Spec};
-use qlab_node::systems::Eventual;
-use qlab_node::trace::Trace;
 use qlab_report::{Freshness, Interference, Verdict};
+use qlab_system::Eventual;
 use tokio::sync::watch;
 
 use crate::common::clock::{Stopwatch, wait};

@@ -51,7 +51,7 @@ impl Preview<'_> {
         let duration = format!(
             "this would take about {}{}, and write to {}",
             in_words(self.plan.duration()),
-            if simulated { " besides the simulated worlds" } else { "" },
+            if simulated { " besides the simulations" } else { "" },
             self.out.display()
         );
         let lines = self.placement().into_iter().chain(self.left_out()).chain([duration]);

@@ -5,7 +5,7 @@ mod execution;
 
 use std::hint::black_box;
 
-use qlab_clocks::{Order, VectorClock};
+use qlab_causality::{Order, VectorClock};
 use qlab_kernel::Wire;
 use qlab_report::{Quartet, Verdict};
 use rand::{RngExt, SeedableRng};

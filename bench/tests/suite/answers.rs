@@ -198,7 +198,10 @@ fn clocks() {
 #[test]
 fn simulations() {
     let page = Page::read("simulations");
-    page.says("no world broke a law", page.entries(&[], "laws broken").iter().all(|laws| *laws == "0"));
+    page.says(
+        "no simulation broke an invariant",
+        page.entries(&[], "invariants broken").iter().all(|laws| *laws == "0"),
+    );
 }
 
 #[test]

@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use laboratory::common::interrupt::Interrupt;
-use laboratory::replica::byzantine::Behaviour;
 use laboratory::run::cluster::Cluster;
 use laboratory::run::cluster::fleet::{Fleet, FleetSpec};
 use laboratory::run::service::generators::{Generators, WATCH_INTERVAL, drive};
 use laboratory::run::service::judge::{Guarantee, Judge};
 use laboratory::run::service::nemesis::Nemesis;
 use laboratory::run::service::verdict;
+use qlab_host::control::{Order, Status};
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::mix::Mix;
 use qlab_loadgen::run::{Moment, Outcome, Spec};
 use qlab_loadgen::values::ValueSizes;
-use qlab_node::control::{Order, Status};
 use qlab_report::Verdict;
+use qlab_system::Behaviour;
 
 use crate::{ClusterDir, cluster};
 

@@ -132,7 +132,7 @@ fn keys(keys: &[&str]) -> String {
 }
 
 fn faults() -> String {
-    let files = ["bench/src/run/plan/faults.rs", "bench/src/replica/byzantine.rs"].map(String::from);
+    let files = ["bench/src/run/plan/faults.rs", "protocols/system/src/byzantine.rs"].map(String::from);
     let source = Source::read(&files, "not set");
     let doc = |kind: Kind| match kind {
         Kind::Byzantine(behaviour) => {

@@ -18,10 +18,11 @@ use std::process::Command;
 
 use clap::Parser;
 use laboratory::cli::Cli;
+use qlab_host::earlier::check_journal;
 use qlab_journal::{BLOCK_BYTES, FileDisk, Identity, Journal, JournalError, JournalOptions};
 use qlab_kernel::{Lsn, NodeId, NodeSet, Seat};
 use qlab_machines::{Application, MachineKind};
-use qlab_node::{earlier::check_journal, systems, with_system};
+use qlab_node::{systems, with_system};
 use qlab_report::manifest::FORMAT;
 use qlab_report::{Run, Study};
 use serde_json::Value;

@@ -296,7 +296,7 @@ fn errors_name_the_invalid_argument_and_the_valid_values() {
         ("run nonsense".to_owned(), &["nonsense", "quick", "floor"][..]),
         ("run --faults kill@2s".to_owned(), &["\"kill@2s\"", "kill-leader", "slow-disk", "delay"][..]),
         ("run --system dynamo --faults kill-leader@1s".to_owned(), &["leader", "kill-follower"][..]),
-        ("run --system pbft --replicas 5".to_owned(), &["3f + 1", "4, 7, 10", "not 5"][..]),
+        ("run --system pbft --replicas 5".to_owned(), &["5 replicas are not 3f + 1", "4, 7, 10"][..]),
         ("run --load open:fast".to_owned(), &["open:fast", "per second"][..]),
         (format!("run {path}"), &["p.toml:7", "`read`", "election_timeout_min_ms", "`reads`"][..]),
     ];

@@ -65,7 +65,7 @@ fn a_refusal_names_the_flag_and_the_cause() {
         ("--sites atlantis --keys 5", "qlab: --sites: unknown site \"atlantis\""),
         (
             "floor --replicas 5 --system pbft",
-            "with --replicas, --system: cell \"clients\": pbft needs 3f + 1",
+            "with --replicas, --system: cell \"clients\": options of pbft: 5 replicas are not 3f + 1",
         ),
     ] {
         let refusal = refusal(dir.path(), &format!("run {flags}"));

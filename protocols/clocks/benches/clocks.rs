@@ -4,8 +4,8 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
+use qlab_causality::{HybridClock, HybridTime, VectorClock};
 use qlab_clocks::sync::{Interval, select};
-use qlab_clocks::{HybridClock, HybridTime, VectorClock};
 use qlab_kernel::{NodeId, Wire};
 
 const PROCESSES: [u16; 4] = [3, 10, 100, 1000];

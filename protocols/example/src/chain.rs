@@ -91,6 +91,8 @@ pub struct Chain {
     executed: Index,
     /// When the pending entries and the last acknowledgement are sent again.
     retry_at: Time,
+    /// Entries sent to the successor since the start.
+    passed: u64,
 }
 
 impl Protocol for Chain {
@@ -117,6 +119,7 @@ impl Protocol for Chain {
             executed: Index::ZERO,
             // The successor's answer says how much of the journal is acknowledged.
             retry_at: now,
+            passed: 0,
         };
         if replica.is_tail() {
             replica.execute(replica.last(), effects);
@@ -137,8 +140,8 @@ impl Protocol for Chain {
                 self.retry_at = now + self.config.retry_interval;
                 // Also a heartbeat, with which the transport notices that the predecessor has restarted.
                 self.acknowledge(effects);
-                for entry in self.pending.iter().take(self.config.window_entries) {
-                    self.pass(entry, effects);
+                for place in 0..self.pending.len().min(self.config.window_entries) {
+                    self.pass(self.pending[place].clone(), effects);
                 }
             }
             Input::Durable(_) | Input::Captured { .. } | Input::Yield { .. } => {}
@@ -165,6 +168,10 @@ impl Protocol for Chain {
 
     fn leader(&self) -> Option<NodeId> {
         Some(TAIL)
+    }
+
+    fn counters(&self, _: Time) -> Vec<(&'static str, u64)> {
+        vec![("passed", self.passed)]
     }
 
     fn check(&self) {
@@ -214,14 +221,15 @@ impl Chain {
     fn append(&mut self, entry: Entry, effects: &mut Effects<Self>) {
         let lsn = effects.persist(entry.clone());
         assert_eq!(lsn.0, entry.index.0, "entries are the only records");
-        self.pass(&entry, effects);
+        self.pass(entry.clone(), effects);
         self.pending.push_back(entry);
     }
 
     /// `send` holds the message back until the entry is durable.
-    fn pass(&self, entry: &Entry, effects: &mut Effects<Self>) {
+    fn pass(&mut self, entry: Entry, effects: &mut Effects<Self>) {
         let Some(successor) = self.successor else { return };
-        let message = Message::Pass(entry.clone());
+        self.passed += 1;
+        let message = Message::Pass(entry);
         mutant!(
             effects.send(successor, message),
             "chain: an entry is passed on before it is durable",

@@ -1,10 +1,9 @@
 //! What the laboratory must know to measure the protocol.
 
 use qlab_kernel::Protocol;
-use qlab_node::formulas::Formulas;
-use qlab_node::systems::{About, Keys, Leader, System};
 use qlab_parts::config::{TIMEOUTS, in_range};
 use qlab_parts::{ConfigError, Configuration};
+use qlab_system::{About, Counter, Formulas, Keys, Leader, System};
 
 use crate::chain::{Chain, Config};
 
@@ -30,4 +29,7 @@ impl System for Chain {
 
     // A stall of any replica delays a write.
     const FORMULAS: Formulas = Formulas { awaited_peers: |_, replicas| replicas - 1, ..Formulas::NONE };
+
+    const COUNTERS: &'static [Counter] =
+        &[Counter { name: "passed", meaning: "entries sent to a successor, repeats included" }];
 }

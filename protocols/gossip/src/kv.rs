@@ -70,9 +70,11 @@ pub mod write;
 
 use std::collections::VecDeque;
 
-use qlab_clocks::{HybridClock, VectorClock};
+use qlab_causality::{HybridClock, VectorClock};
 use qlab_kernel::eventual::Content;
-use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, Outcome, Protocol, ReplyBody, Seat, Time, WallTime};
+use qlab_kernel::{
+    Effects, Event, Input, Lsn, NodeId, Outcome, Protocol, Readings, ReplyBody, Seat, Time, WallTime,
+};
 use qlab_parts::OwnSessions;
 use qlab_parts::own_sessions::Client;
 
@@ -204,6 +206,10 @@ impl Protocol for GossipStore {
             ("content", self.registers.content()),
         ]);
         counters
+    }
+
+    fn readings(&self, _: Time) -> Readings {
+        Readings { repairs: Some(self.counts.exchanged), ..self.node.readings() }
     }
 
     fn content(&self) -> Option<Content> {

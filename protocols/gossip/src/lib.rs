@@ -67,6 +67,8 @@
 //! | [`message`], [`record`] | messages between nodes, and the durable record |
 //! | [`node`] | one node of a cluster of any size |
 //! | `events`, `service` | events for observers, and client requests |
+//! | `system` | what the laboratory must know for a measurement |
+//! | [`simulation`] | configurations, invariants across replicas, and seeded bugs for the simulator |
 //!
 //! # Trade-offs
 //!
@@ -94,9 +96,11 @@ pub mod objects;
 pub mod record;
 pub mod roster;
 mod service;
+pub mod simulation;
 pub mod store;
+mod system;
 
-use qlab_kernel::{Effects, Event, Input, Lsn, Protocol, Refusal, ReplyBody, Request, Seat, Time};
+use qlab_kernel::{Effects, Event, Input, Lsn, Protocol, Readings, Refusal, ReplyBody, Request, Seat, Time};
 use qlab_parts::Configuration;
 
 pub use config::{Config, Exchange};
@@ -192,6 +196,10 @@ impl Protocol for Gossip {
         let mut counters = self.node.counters();
         counters.push(("content", self.node.content()));
         counters
+    }
+
+    fn readings(&self, _: Time) -> Readings {
+        self.node.readings()
     }
 
     fn check(&self) {

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
+use qlab_kernel::readings::{Probes, Readings};
 use qlab_kernel::{NodeId, Seat, Sink, Time};
 use rand::RngExt;
 use rand_pcg::Pcg32;
@@ -89,6 +90,11 @@ impl Node {
         let mut chance = Pcg32::new(seat.seed, u64::from(seat.me.0));
         let wait = Duration::from_nanos(chance.random_range(0..=interval_ns));
         Self::new(seat.me, life, Roster::new(seat.members.iter()), config, chance.random(), now + wait)
+    }
+
+    pub(crate) fn readings(&self) -> Readings {
+        let Counters { probes: sent, unanswered, .. } = self.membership.counters();
+        Readings { probes: Some(Probes { sent, unanswered }), ..Readings::default() }
     }
 
     /// Rounds and probes since the start, by name.

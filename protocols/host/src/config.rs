@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use qlab_kernel::{NodeId, NodeSet, Seat};
 use qlab_transport::Fingerprint;
 use serde::{Deserialize, Serialize};
 
@@ -66,6 +67,14 @@ pub struct Config {
     /// The clock that the replica reads: by default the host's, without an error.
     #[serde(default)]
     pub oscillator: Oscillator,
+}
+
+impl Config {
+    /// The replica's identity in its cluster.
+    #[must_use]
+    pub fn seat(&self) -> Seat {
+        Seat { me: NodeId(self.node), members: NodeSet::first(self.replicas.len()), seed: self.seed }
+    }
 }
 
 /// Times that the datagrams of a replica take to their destinations, in one direction, in microseconds.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::SocketAddr;
 
+use qlab_kernel::Readings;
 use qlab_transport::Counts;
 use serde::{Deserialize, Serialize};
 
@@ -181,6 +182,9 @@ pub struct Status {
     pub bursts: u64,
     /// Counters and values that only this protocol has, by name.
     pub counters: BTreeMap<String, u64>,
+    /// Values of the protocol on which figures and verdicts rest.
+    #[serde(default)]
+    pub readings: Readings,
     /// Counters of the journal.
     pub journal: JournalStatus,
     /// Counters of the transport.

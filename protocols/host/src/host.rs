@@ -297,6 +297,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             memory_peak_kib: usage.memory_peak_kib,
             journal: journal_status(&self.journal_counters),
             transport: self.endpoint.counts(),
+            readings: core.readings(self.oscillator.read(now)),
             counters: core
                 .counters(self.oscillator.read(now))
                 .into_iter()

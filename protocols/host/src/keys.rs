@@ -3,7 +3,6 @@
 use std::fmt;
 use std::str::FromStr;
 
-use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use qlab_transport::Identity;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -28,7 +27,7 @@ impl PublicKey {
     /// The public key that verifies an identity's signatures.
     #[must_use]
     pub fn of(identity: &Identity) -> Self {
-        Self(VerificationKeyBytes::from(&SigningKey::from_bytes(&signing_secret(identity))).into())
+        Self(qlab_keys::public_key(&signing_secret(identity)))
     }
 
     /// Its encoding.

@@ -14,7 +14,7 @@ use qlab_journal::{
     Disk, Durability, FileDisk, Journal, JournalOptions, JournalThread, MemoryDisk, Pressure,
 };
 use qlab_kernel::limits::SESSIONS_MAX;
-use qlab_kernel::{Lsn, NodeId, NodeSet, Protocol, Seat, Wire};
+use qlab_kernel::{Lsn, NodeId, Protocol, Wire};
 use qlab_machines::{Application, MachineKind};
 use qlab_transport::{Endpoint, Identity, LinkControl, Options, ReplicaEntry, Roster, Socket};
 
@@ -62,8 +62,7 @@ pub fn serve<P: Protocol>(
     takes: impl FnMut(&str) -> bool + Send + 'static,
 ) -> anyhow::Result<()> {
     let Some(Connected { endpoint, link, orders, waker }) = connect(config, takes)? else { return Ok(()) };
-    let seat =
-        Seat { me: NodeId(config.node), members: NodeSet::first(config.replicas.len()), seed: config.seed };
+    let seat = config.seat();
     let machine: MachineKind = config.machine.parse()?;
     let application = || Application::new(machine, config.hash_key, SESSIONS_MAX);
     if !config.first_start && config.data.is_dir() {

@@ -22,6 +22,7 @@
 //! | [`image`] | the serialised state machine in a snapshot |
 //! | [`chain`] | a running hash of all applied entries |
 //! | [`eventual`] | what a replica of an eventually consistent store tells its observers |
+//! | [`readings`] | values of a replica on which figures and verdicts rest |
 //! | [`limits`] | limits that all protocols share, by name and unit |
 //! | [`mutants`] | seeded bugs, activated by name; compiled only with the feature `mutants` |
 
@@ -42,6 +43,7 @@ pub mod mutants;
 pub mod node_set;
 pub mod outcome;
 pub mod protocol;
+pub mod readings;
 pub mod sections;
 pub mod wire;
 
@@ -55,5 +57,6 @@ pub use image::Image;
 pub use node_set::NodeSet;
 pub use outcome::Outcome;
 pub use protocol::{Input, Message, Protocol, Request, Seat};
+pub use readings::Readings;
 pub use sections::{Section, Sections};
 pub use wire::{Reader, Sink, Wire, WireError};

@@ -20,10 +20,21 @@ mod switch {
     pub fn active(mutant: &str) -> bool {
         *ACTIVE.read().expect("no thread panics while it holds this lock") == Some(mutant)
     }
+
+    /// Asserts that `check` passes without a mutant, and that each of `mutants` makes it panic for a seed below `seeds_max`.
+    pub fn assert_found(check: fn(u64), mutants: &[&'static str], seeds_max: u64) {
+        check(0);
+        for mutant in mutants {
+            activate(Some(mutant));
+            let is_found = (0..seeds_max).any(|seed| std::panic::catch_unwind(|| check(seed)).is_err());
+            activate(None);
+            assert!(is_found, "{mutant}: not found within {seeds_max} seeds");
+        }
+    }
 }
 
 #[cfg(feature = "mutants")]
-pub use switch::{activate, active};
+pub use switch::{activate, active, assert_found};
 
 /// Inserts a seeded bug, in one of three forms:
 ///

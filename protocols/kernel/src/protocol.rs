@@ -6,7 +6,9 @@ use std::fmt::Debug;
 use bytes::Bytes;
 
 use crate::eventual::Content;
-use crate::{Batch, Effects, Image, Index, Lane, Lsn, NodeId, NodeSet, Ticket, Time, WallTime, Wire};
+use crate::{
+    Batch, Effects, Image, Index, Lane, Lsn, NodeId, NodeSet, Readings, Ticket, Time, WallTime, Wire,
+};
 
 /// A replica of a distributed protocol. It does no I/O, reads no clock, and draws no random number except from its seed.
 ///
@@ -63,10 +65,15 @@ pub trait Protocol: Sized {
         None
     }
 
-    /// Counters since the start and current values that only this protocol has, by name. They are for reports; no other code uses
-    /// them.
+    /// Counters since the start and current values that only this protocol has, by name. Results show those that the protocol's
+    /// description declares. No verdict depends on them.
     fn counters(&self, _now: Time) -> Vec<(&'static str, u64)> {
         Vec::new()
+    }
+
+    /// Values on which figures and verdicts rest.
+    fn readings(&self, _now: Time) -> Readings {
+        Readings::default()
     }
 
     /// What an eventually consistent replica stores, for the comparison with its peers; `None` in other protocols.

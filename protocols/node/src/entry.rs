@@ -2,10 +2,17 @@
 
 use std::time::Duration;
 
-use crate::config::Config;
-use crate::formulas::Formulas;
-use crate::systems::{self, About, Eventual, NAMES, OptionsError, System};
-use crate::{process, with_system};
+use qlab_engine::scenario::Scenarios;
+use qlab_engine::{Choice, Subject, Worlds};
+use qlab_host::config::Config;
+use qlab_kernel::{NodeId, NodeSet, Seat};
+use qlab_machines::MachineKind;
+use qlab_system::{
+    About, Behaviour, ClientRules, Counter, Eventual, Formulas, Options, OptionsError, System,
+};
+
+use crate::systems::NAMES;
+use crate::{options, process, with_system};
 
 /// A [`System`] without its type. Its replicas still run code that is compiled for that type.
 #[derive(Clone, Copy, Debug)]
@@ -14,30 +21,73 @@ pub struct Entry {
     pub about: &'static About,
     /// Its formulas.
     pub formulas: Formulas,
+    /// Its own counters.
+    pub counters: &'static [Counter],
     /// Checks that it has these options and that their values have the right types, but not that they fit together.
-    pub check_types: fn(&toml::Table) -> Result<(), OptionsError>,
-    /// Checks its options for this many replicas. Returns what it promises with them, if it is an eventually consistent store.
-    pub configure: fn(&toml::Table, usize) -> Result<Option<Eventual>, OptionsError>,
+    pub check_types: fn(&Options) -> Result<(), OptionsError>,
+    /// Checks its options for this many replicas.
+    pub configure: fn(&Options, usize) -> Result<Configured, OptionsError>,
     /// Options that suit places with this longest round-trip time.
-    pub options_for_distance: fn(Duration) -> toml::Table,
-    pub(crate) serve: fn(&Config) -> anyhow::Result<()>,
+    pub options_for_distance: fn(Duration) -> Options,
+    /// Runs a replica until it is ordered to stop or its standard input closes.
+    pub serve: fn(&Config) -> anyhow::Result<()>,
+    /// The same for a replica that becomes Byzantine [on order](crate::byzantine::order).
+    pub serve_byzantine: fn(&Config) -> anyhow::Result<()>,
+    /// Its simulations.
+    pub worlds: fn(MachineKind, Choice) -> Worlds,
+    /// Runs its scripted scenarios, if it has any.
+    pub scenarios: Option<Scenarios>,
+}
+
+/// What follows from the options of a system.
+#[derive(Clone, Debug, Default)]
+pub struct Configured {
+    /// What it promises, if it is an eventually consistent store.
+    pub eventual: Option<Eventual>,
+    /// What its clients must do, if it tolerates Byzantine replicas.
+    pub client_rules: Option<ClientRules>,
+    /// What a Byzantine replica can do in a measured run.
+    pub behaviours: Vec<Behaviour>,
 }
 
 impl Entry {
     /// The entry of a system.
     #[must_use]
-    pub fn of<S: System>() -> Self {
+    pub fn of<S: System + Subject>() -> Self {
         Self {
             about: const { &S::ABOUT },
             formulas: S::FORMULAS,
-            check_types: |options| systems::read::<S>(options).map(drop),
-            configure: |options, replicas| {
-                Ok(S::eventual(&systems::configure::<S>(options, replicas)?, replicas))
-            },
+            counters: S::COUNTERS,
+            check_types: |options| options::read::<S>(options).map(drop),
+            configure: configure::<S>,
             options_for_distance: S::options_for_distance,
             serve: process::serve::<S>,
+            serve_byzantine: process::serve_byzantine::<S>,
+            worlds: Worlds::new::<S>,
+            scenarios: S::SCENARIOS,
         }
     }
+}
+
+fn configure<S: System>(options: &Options, replicas: usize) -> Result<Configured, OptionsError> {
+    let config = options::configure::<S>(options, replicas)?;
+    let client_rules = S::client_rules(&config, replicas);
+    if client_rules.is_some() != S::ABOUT.tolerates_byzantine {
+        return Err(options::invalid::<S>(
+            "a system must have client_rules exactly if it tolerates Byzantine replicas".into(),
+        ));
+    }
+    if client_rules.is_some_and(|rules| rules.matching > 1) && !S::EVERY_REPLICA_ANSWERS {
+        return Err(options::invalid::<S>(
+            "its clients wait for several answers, so EVERY_REPLICA_ANSWERS must be true".into(),
+        ));
+    }
+    let has = |behaviour: &Behaviour| {
+        let seat = || Seat { me: NodeId(0), members: NodeSet::first(replicas), seed: 0 };
+        S::ABOUT.tolerates_byzantine && S::misbehave(*behaviour, seat(), &config).is_some()
+    };
+    let behaviours = Behaviour::ALL.into_iter().filter(has).collect();
+    Ok(Configured { eventual: S::eventual(&config, replicas), client_rules, behaviours })
 }
 
 /// The built-in systems.

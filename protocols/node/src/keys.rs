@@ -1,18 +1,17 @@
-//! The keys of PBFT's replicas and clients, derived from their identities.
+//! The keys of the replicas and clients of a system that tolerates Byzantine replicas, derived from their identities.
 
 use std::fmt;
 
+use qlab_host::config::Config;
 use qlab_host::keys::signing_secret;
-pub use qlab_host::keys::{PublicKey, PublicKeyError};
-use qlab_kernel::{NodeId, Protocol};
+use qlab_kernel::NodeId;
+use qlab_keys::{Authentication, ClientKeys, KeyError, Keyring, Prover};
 use qlab_parts::Votes;
-use qlab_pbft::Pbft;
-use qlab_pbft::keys::{Authentication, ClientKeys, KeyError, Keyring, Prover};
+use qlab_system::ClientRules;
 use qlab_transport::{Fingerprint, Identity};
 use serde::{Deserialize, Serialize};
 
-use crate::config::Config;
-use crate::systems::{self, OptionsError};
+pub use crate::compat::keys::*;
 
 const CODES: &str = "quorumlab 2026-11 secret behind the codes of a replica's clients";
 
@@ -21,6 +20,8 @@ const CODES: &str = "quorumlab 2026-11 secret behind the codes of a replica's cl
 pub struct Credentials {
     secrets: Secrets,
     replicas: usize,
+    /// Replicas that must give the same answer.
+    matching: usize,
     /// Whether replicas answer reads without ordering them.
     unordered_reads: bool,
 }
@@ -35,11 +36,23 @@ enum Secrets {
 }
 
 impl Credentials {
-    /// Decides which answers count: those that f + 1 of 3f + 1 replicas gave.
+    /// The credentials of `client` for these replicas.
+    #[must_use]
+    pub fn new(rules: ClientRules, replicas: &[Identity], client: &Identity) -> Self {
+        let ClientRules { authentication, matching, unordered_reads } = rules;
+        let secrets = match authentication {
+            Authentication::Macs => Secrets::Macs(
+                replicas.iter().map(|replica| code_key(replica, client.fingerprint())).collect(),
+            ),
+            Authentication::Signatures => Secrets::Signing(signing_secret(client)),
+        };
+        Self { secrets, replicas: replicas.len(), matching, unordered_reads }
+    }
+
+    /// Decides which answers count: those that enough replicas gave.
     #[must_use]
     pub fn votes(&self) -> Votes {
-        let matching = self.replicas.saturating_sub(1) / 3 + 1;
-        Votes::new(self.replicas, matching).with_unordered_reads(self.unordered_reads)
+        Votes::new(self.replicas, self.matching).with_unordered_reads(self.unordered_reads)
     }
 
     /// Authenticates the client's requests.
@@ -57,25 +70,6 @@ impl fmt::Debug for Secrets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secrets")
     }
-}
-
-/// The credentials of `client` for these replicas; `None` if the system does not tolerate Byzantine replicas.
-pub fn credentials(
-    system: &str,
-    options: &toml::Table,
-    replicas: &[Identity],
-    client: &Identity,
-) -> Result<Option<Credentials>, OptionsError> {
-    if system != Pbft::NAME {
-        return Ok(None);
-    }
-    let codes = || replicas.iter().map(|replica| code_key(replica, client.fingerprint())).collect();
-    let config = systems::read::<Pbft>(options)?;
-    let secrets = match config.authentication {
-        Authentication::Macs => Secrets::Macs(codes()),
-        Authentication::Signatures => Secrets::Signing(signing_secret(client)),
-    };
-    Ok(Some(Credentials { secrets, replicas: replicas.len(), unordered_reads: config.unordered_reads }))
 }
 
 /// A replica's keys, from its identity and from the public keys in its configuration.
@@ -96,8 +90,9 @@ fn code_key(replica: &Identity, client: Fingerprint) -> [u8; 32] {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use qlab_kernel::{Batch, Request, Sequence, SessionId};
-    use qlab_pbft::keys::request_statement;
+    use qlab_kernel::{Batch, Protocol, Request, Sequence, SessionId};
+    use qlab_keys::request_statement;
+    use qlab_pbft::Pbft;
 
     use super::*;
 

@@ -1,19 +1,22 @@
-//! The built-in systems, and what the laboratory must know of any system. Their replicas run in [`qlab_host`].
+//! Joins the description of a system with the host and the simulator's engine, and lists the built-in systems.
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`systems`] | the trait that describes a protocol, and the description of each built-in one |
-//! | [`entry`] | such a description as a value |
-//! | [`formulas`] | what a write costs by a protocol's own formula |
-//! | [`keys`] | the keys of PBFT, derived from identities |
+//! | [`systems`] | the list of built-in systems |
+//! | [`entry`] | a system as a value |
+//! | `options` | reads the options of a system |
 //! | [`process`] | the replica process of a system |
+//! | [`byzantine`] | a replica process that violates the protocol on order |
+//! | [`keys`] | the keys of replicas and clients, derived from identities |
 
 #![forbid(unsafe_code)]
 
+pub mod byzantine;
+mod compat;
 pub mod entry;
-pub mod formulas;
 pub mod keys;
+mod options;
 pub mod process;
 pub mod systems;
 
-pub use qlab_host::{Tamper, clock, config, control, earlier, trace};
+pub use compat::{Tamper, clock, config, control};

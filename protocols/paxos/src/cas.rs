@@ -73,7 +73,7 @@ pub mod record;
 pub mod requests;
 pub mod state;
 
-use qlab_kernel::{Effects, Input, Lsn, Protocol, Seat, Time};
+use qlab_kernel::{Effects, Input, Lsn, Protocol, Readings, Seat, Time};
 use qlab_parts::OwnSessions;
 
 use crate::instances::{Instances, RegisterProtocol};
@@ -152,6 +152,10 @@ impl Protocol for CasPaxos {
 
     fn counters(&self, _: Time) -> Vec<(&'static str, u64)> {
         self.instances.counters()
+    }
+
+    fn readings(&self, _: Time) -> Readings {
+        self.instances.readings()
     }
 
     fn backlog(&self) -> usize {

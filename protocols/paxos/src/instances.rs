@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use qlab_kernel::readings::{Decisions, Readings};
 use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, Protocol, Seat, Time};
 use qlab_parts::{Coordinator, Outbox};
 use rand::RngExt;
@@ -188,6 +189,11 @@ impl<V: Stored, C> Instances<V, C> {
     /// Panics if an invariant is violated.
     pub(crate) fn check(&self) {
         self.own.check(self.journal.durable());
+    }
+
+    pub(crate) fn readings(&self) -> Readings {
+        let decisions = Decisions { values: self.decisions, round_trips: self.round_trips };
+        Readings { decisions: Some(decisions), ..Readings::default() }
     }
 
     pub(crate) fn counters(&self) -> Vec<(&'static str, u64)> {

@@ -39,6 +39,8 @@
 //! | `instances` | what replicas of registers have in common: who is asked what, again when, and who has answered |
 //! | `attempts`, `back_off` | registers with commands that wait, and how long proposers wait |
 //! | `own` | replies to the own proposer |
+//! | `system` | what the laboratory must know for a measurement |
+//! | [`simulation`] | configurations, invariants across replicas, and seeded bugs for the simulator |
 
 #![forbid(unsafe_code)]
 
@@ -53,7 +55,9 @@ pub mod multi;
 mod own;
 pub mod record;
 mod registers;
+pub mod simulation;
 pub mod single;
+mod system;
 
 pub use ballot::Ballot;
 pub use cas::CasPaxos;

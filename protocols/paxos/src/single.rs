@@ -61,7 +61,7 @@ pub mod value;
 use std::hash::{Hash, Hasher};
 
 use bytes::Bytes;
-use qlab_kernel::{Effects, Input, Lsn, NodeId, Protocol, Seat, Term, Time};
+use qlab_kernel::{Effects, Input, Lsn, NodeId, Protocol, Readings, Seat, Term, Time};
 
 use crate::attempts::Phase;
 use crate::instances::{Instances, RegisterProtocol};
@@ -147,6 +147,10 @@ impl Protocol for Paxos {
 
     fn counters(&self, _: Time) -> Vec<(&'static str, u64)> {
         self.instances.counters()
+    }
+
+    fn readings(&self, _: Time) -> Readings {
+        self.instances.readings()
     }
 
     fn backlog(&self) -> usize {

@@ -9,7 +9,7 @@ use qlab_kernel::{
     BatchBuilder, Commit, Image, Input, Lsn, NodeId, NodeSet, Request, Seat, Sequence, SessionId, Ticket,
     Time, WallTime,
 };
-use qlab_pbft::keys::{ClientKeys, public_key};
+use qlab_keys::{ClientKeys, public_key};
 use qlab_pbft::{Authentication, Config, Keyring, Message, Pbft, Prover};
 
 const REPLICAS: u16 = 4;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use qlab_kernel::{Effects, Event, Index, NodeId, Time, mutant};
+use qlab_keys::{Digest, Signature};
 
 use crate::Pbft;
-use crate::keys::{Digest, Signature};
 use crate::message::{Message, PrePrepare, acceptance_statement};
 use crate::record::Record;
 use crate::request::Requests;

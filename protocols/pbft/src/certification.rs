@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 
 use qlab_kernel::{Effects, Event, Index, NodeId, mutant};
+use qlab_keys::Claim;
 
 use crate::Pbft;
-use crate::keys::Claim;
 use crate::message::{Prepared, acceptance_statement, claim};
 use crate::record::Record;
 use crate::slots::{Acceptance, Validity};

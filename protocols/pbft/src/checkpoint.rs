@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use qlab_kernel::{Effects, Event, Index, Lsn, NodeId, Time, mutant};
+use qlab_keys::{Digest, Signature};
 use qlab_parts::Snapshot;
 
 use crate::Pbft;
 use crate::config::Config;
-use crate::keys::{Digest, Signature};
 use crate::message::{Message, Signed, StableCheckpoint, checkpoint_statement};
 use crate::record::Record;
 use crate::request::Requests;

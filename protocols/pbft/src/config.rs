@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use qlab_kernel::limits::{BATCH_BYTES_MAX, FRAME_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};
+use qlab_keys::{Authentication, Keyring};
 use qlab_parts::config::{in_range, millis, require};
 use qlab_parts::{ConfigError, Configuration};
 use serde::Deserialize;
 
-use crate::keys::{Authentication, Keyring};
 use crate::message::{ENTRIES_MAX, ViewChange};
 
 /// Timeouts, window sizes, switches and keys.

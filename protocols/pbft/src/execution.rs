@@ -5,10 +5,10 @@
 //! is committed in its place after a view change, the state machine undoes the first one.
 
 use qlab_kernel::{Batch, Commit, Effects, Index, Refusal, Ticket, Time, mutant};
+use qlab_keys::{Digest, Hasher};
 use qlab_parts::Intake;
 
 use crate::Pbft;
-use crate::keys::{Digest, Hasher};
 use crate::request::Requests;
 
 /// Hash of the history up to `seq`, computed from the hash before it and the digest of its requests. Equal histories lead to

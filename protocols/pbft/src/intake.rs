@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
 use qlab_kernel::{NodeId, NodeSet, Time};
+use qlab_keys::Digest;
 
 use crate::config::Config;
-use crate::keys::Digest;
 use crate::request::{ClientRequest, REQUESTS_MAX};
 
 /// The result of adding a request.

@@ -4,8 +4,8 @@ use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
 use qlab_kernel::Time;
+use qlab_keys::Digest;
 
-use crate::keys::Digest;
 use crate::request::{ClientRequest, Requests};
 
 /// Maximum number of requests that are remembered, of those that are indexed and of the others.

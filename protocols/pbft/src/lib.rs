@@ -99,7 +99,6 @@
 //! | module | holds |
 //! |---|---|
 //! | [`config`] | timeouts, window sizes, switches |
-//! | [`keys`] | authentication: the keyring of a replica, the prover of a client |
 //! | [`request`] | client requests, and bodies of entries |
 //! | [`message`], [`record`] | messages between replicas, records of the journal |
 //! | `quorum` | the primary of a view, and quorum sizes |
@@ -120,6 +119,9 @@
 //! | `recent` | the last executed entries |
 //! | `recovery` | restart from the journal |
 //! | `invariant` | assertions that hold after every burst |
+//! | `system` | what the laboratory must know for a measurement |
+//! | [`simulation`] | configurations, invariants across replicas, and seeded bugs for the simulator |
+//! | [`byzantine`] | replicas that violate the protocol |
 //!
 //! # Trade-offs
 //!
@@ -139,14 +141,15 @@
 #![forbid(unsafe_code)]
 
 mod agreement;
+pub mod byzantine;
 mod certification;
 mod checkpoint;
 mod compaction;
+mod compat;
 pub mod config;
 pub mod execution;
 mod intake;
 mod invariant;
-pub mod keys;
 mod lately;
 pub mod message;
 pub mod new_view;
@@ -155,9 +158,11 @@ mod recent;
 pub mod record;
 mod recovery;
 pub mod request;
+pub mod simulation;
 mod slots;
 mod standing;
 mod state_transfer;
+mod system;
 mod timers;
 mod transfer;
 mod view_change;
@@ -167,11 +172,11 @@ use std::cell::Cell;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use qlab_kernel::{Effects, Event, Index, Input, Lsn, NodeId, Protocol, Seat, Term, Time};
+use qlab_kernel::{Effects, Event, Index, Input, Lsn, NodeId, Protocol, Readings, Seat, Term, Time};
 use qlab_parts::{Images, Intake};
 
+pub use compat::*;
 pub use config::Config;
-pub use keys::{Authentication, Keyring, Prover};
 pub use message::Message;
 pub use record::Record;
 
@@ -338,6 +343,10 @@ impl Protocol for Pbft {
             ("verifications", self.work.verified()),
             ("proofs", self.work.proofs()),
         ]
+    }
+
+    fn readings(&self, _: Time) -> Readings {
+        Readings { signatures: Some(self.work.signed() + self.work.verified()), ..Readings::default() }
     }
 
     fn backlog(&self) -> usize {

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use qlab_kernel::fields::List;
 use qlab_kernel::{Index, Lane, NodeId, Term, wire};
+use qlab_keys::{Digest, Hasher, Signature, Statement};
 use qlab_parts::snapshot::Chunk;
 
-use crate::keys::{Digest, Hasher, Signature, Statement};
 use crate::request::{ClientRequest, Requests};
 
 pub(crate) use certificate::claim;

@@ -4,9 +4,9 @@ use std::borrow::Borrow;
 use std::sync::Arc;
 
 use qlab_kernel::{Effects, Event, Index, Lsn, NodeId, Term, Time, mutant};
+use qlab_keys::{Digest, SIGNATURE_BYTES, Signature};
 
 use crate::Pbft;
-use crate::keys::{Digest, SIGNATURE_BYTES, Signature};
 use crate::message::{
     Message, NewView, PrePrepare, Proposal, StableCheckpoint, ViewChange, acceptance_statement,
 };

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use qlab_kernel::fields::List;
 use qlab_kernel::{Index, Term, wire};
+use qlab_keys::Digest;
 use qlab_parts::snapshot::Chunk;
 
-use crate::keys::Digest;
 use crate::message::{ENTRIES_MAX, PrePrepare, Prepared, StableCheckpoint, ViewChange};
 use crate::request::Requests;
 

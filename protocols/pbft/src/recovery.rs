@@ -11,13 +11,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use qlab_kernel::{Commit, Effects, Index, Lsn, Seat, Term, Time, mutant};
+use qlab_keys::Digest;
 use qlab_parts::snapshot::Assembly;
 use qlab_parts::{Images, Intake, Snapshot};
 
 use crate::agreement::Burst;
 use crate::checkpoint::Checkpoints;
 use crate::intake::Backlog;
-use crate::keys::Digest;
 use crate::lately::Lately;
 use crate::message::{NUMBERS_MAX, PrePrepare, StableCheckpoint, ViewChange};
 use crate::quorum::Quorum;

@@ -6,8 +6,7 @@ use bytes::Bytes;
 use qlab_kernel::limits::{BATCH_BYTES_MAX, PROOF_BYTES_MAX};
 use qlab_kernel::wire::put_bytes;
 use qlab_kernel::{Batch, Reader, Request, Sink, Wire, WireError};
-
-use crate::keys::{Digest, Hasher, request_statement};
+use qlab_keys::{Digest, Hasher, request_statement};
 
 /// Maximum number of requests in one entry.
 pub const REQUESTS_MAX: usize = 4096;

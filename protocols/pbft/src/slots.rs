@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use qlab_kernel::{Index, Lsn, NodeId, Term, Time, mutant};
+use qlab_keys::{Digest, Signature};
 
-use crate::keys::{Digest, Signature};
 use crate::message::{PrePrepare, Prepared};
 use crate::request::Requests;
 

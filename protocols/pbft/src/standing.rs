@@ -28,11 +28,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use qlab_kernel::{Effects, NodeId, NodeSet, Refusal, Request, Ticket, Time};
+use qlab_keys::{Authentication, Claim, Digest, SIGNATURE_BYTES, Signature, Signer};
 use qlab_parts::SharedTable;
 
 use crate::Pbft;
 use crate::intake::Added;
-use crate::keys::{Authentication, Claim, Digest, SIGNATURE_BYTES, Signature, Signer};
 use crate::lately::Lately;
 use crate::message::Message;
 use crate::request::{ClientRequest, Requests};

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use qlab_kernel::{Effects, Event, Index, NodeId, Term, Time, mutant};
+use qlab_keys::{Digest, Hasher};
 use qlab_parts::Snapshot;
 use qlab_parts::images::Received;
 use qlab_parts::snapshot::Chunk;
 
 use crate::Pbft;
-use crate::keys::{Digest, Hasher};
 use crate::message::{Message, StableCheckpoint};
 use crate::record::Record;
 

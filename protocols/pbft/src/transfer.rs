@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use qlab_kernel::{Effects, Index, NodeId, Term, Time};
+use qlab_keys::Digest;
 
 use crate::Pbft;
-use crate::keys::Digest;
 use crate::message::Message;
 use crate::record::Record;
 use crate::request::Requests;

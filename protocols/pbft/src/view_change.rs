@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use qlab_kernel::{Effects, Event, Index, NodeId, Term, Time, mutant};
+use qlab_keys::{Digest, SIGNATURE_BYTES, Signature};
 
 use crate::Pbft;
-use crate::keys::{Digest, SIGNATURE_BYTES, Signature};
 use crate::message::{Message, NewView, Prepared, ViewChange};
 use crate::record::Record;
 use crate::vote_choice::Collected;

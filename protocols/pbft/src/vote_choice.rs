@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use qlab_kernel::{Effects, Index, NodeSet, mutant};
+use qlab_keys::Digest;
 
 use crate::Pbft;
-use crate::keys::Digest;
 use crate::message::{Message, Prepared, ViewChange};
 use crate::request::Requests;
 

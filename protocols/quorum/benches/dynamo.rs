@@ -4,7 +4,7 @@ use std::hint::black_box;
 
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
-use qlab_clocks::{HybridTime, VectorClock};
+use qlab_causality::{HybridTime, VectorClock};
 use qlab_kernel::{NodeId, Wire};
 use qlab_quorum::dynamo::envelope::put_update;
 use qlab_quorum::dynamo::{Content, Digest, State};

@@ -77,7 +77,7 @@
 //!
 //! Replicas send whole states, siblings included. States are short if clients read before they write, or if each key has one
 //! client and every replica is a home. They grow with every blind write, up to
-//! [`SIBLINGS_MAX`](qlab_clocks::dotted::SIBLINGS_MAX) values or [`SIBLINGS_BYTES_MAX`] bytes; then writes are answered `FULL`
+//! [`SIBLINGS_MAX`](qlab_causality::dotted::SIBLINGS_MAX) values or [`SIBLINGS_BYTES_MAX`] bytes; then writes are answered `FULL`
 //! until a client writes with the context of a new read. A client that forges a context can remove values only from the keys that
 //! it writes.
 
@@ -105,7 +105,7 @@ mod writing;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
 use bytes::Bytes;
-use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, NodeSet, Protocol, Seat, Time, WallTime};
+use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, NodeSet, Protocol, Readings, Seat, Time, WallTime};
 
 pub use config::{Config, Conflicts, Guarantee};
 pub use content::{Content, State};
@@ -257,6 +257,11 @@ impl Protocol for Dynamo {
             counters.push(("content", content));
         }
         counters
+    }
+
+    fn readings(&self, _: Time) -> Readings {
+        let Counts { repairs, handoffs, exchanged, .. } = self.counts;
+        Readings { repairs: Some(repairs + handoffs + exchanged), ..Readings::default() }
     }
 
     fn content(&self) -> Option<qlab_kernel::eventual::Content> {

@@ -22,12 +22,17 @@
 //! | [`abd`] | linearizable registers: read and write quorums intersect, and reads write back what they return |
 //! | [`dynamo`] | highly available, eventually consistent values: quorums need not intersect, concurrent writes become siblings |
 //! | [`quorums`] | quorum sizes and their checks |
+//! | `system` | what the laboratory must know for a measurement |
+//! | [`simulation`] | configurations, invariants across replicas, and seeded bugs for the simulator |
 
 #![forbid(unsafe_code)]
 
 pub mod abd;
+mod compat;
 pub mod dynamo;
 pub mod quorums;
+pub mod simulation;
+mod system;
 
 pub use abd::Abd;
 pub use dynamo::Dynamo;

@@ -63,6 +63,8 @@
 //! | `snapshot` | log compaction and snapshot transfer |
 //! | `recovery` | restart from the journal |
 //! | `invariant` | invariants of one replica, checked after every flush |
+//! | `system` | what the laboratory must know for a measurement |
+//! | [`simulation`] | configurations, invariants across replicas, and seeded bugs for the simulator |
 //!
 //! # Trade-offs
 //!
@@ -82,7 +84,9 @@ pub mod read;
 pub mod record;
 mod recovery;
 pub mod replication;
+pub mod simulation;
 mod snapshot;
+mod system;
 
 use qlab_kernel::{
     Commit, Effects, Event, Index, Input, Lsn, NodeId, NodeSet, Protocol, Refusal, Request, Seat, Term,

@@ -27,6 +27,8 @@
 //! | [`record`] | records in the journal |
 //! | `log` | entries that wait to be packed or to become durable |
 //! | `recovery` | restart from the journal |
+//! | `system` | what the laboratory must know for a measurement |
+//! | `simulation` | configurations and seeded bugs for the simulator |
 //!
 //! Why it is safe:
 //!
@@ -45,6 +47,8 @@ pub mod config;
 mod log;
 pub mod record;
 mod recovery;
+mod simulation;
+mod system;
 
 use std::convert::Infallible;
 

@@ -49,5 +49,5 @@ pub(crate) fn faults(campaigns: &[&Campaign]) -> Result<Option<String>, ChartErr
     let bar = |campaign: &&Campaign| {
         (campaign.system.clone(), vec![campaign.faults_effective.values().sum::<u64>() as f64])
     };
-    draw("faults that took effect in simulated worlds", &[], campaigns.iter().map(bar).collect(), count)
+    draw("faults that took effect in simulations", &[], campaigns.iter().map(bar).collect(), count)
 }

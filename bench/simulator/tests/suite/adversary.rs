@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use qlab_byzantine::pbft::draw_adversary;
+use qlab_engine::campaign::schedule;
+use qlab_engine::schedule::Traffic;
+use qlab_engine::{Outcome, Schedule, Setup, Subject, attempt, campaign};
+use qlab_pbft::byzantine::draw_adversary;
 use qlab_pbft::{Config, Pbft};
-use qlab_simulator::campaign::schedule;
-use qlab_simulator::schedule::Traffic;
-use qlab_simulator::{Outcome, Schedule, Setup, Subject, attempt, campaign};
 use rand::SeedableRng;
 use rand_pcg::Pcg32;
 

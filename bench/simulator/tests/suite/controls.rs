@@ -4,16 +4,16 @@
 
 use std::time::Duration;
 
-use qlab_byzantine::clock::FalseTime;
-use qlab_byzantine::pbft::{Equivocating, Forger};
-use qlab_byzantine::{Byzantine, SendsBeforeSync};
+use qlab_clocks::byzantine::FalseTime;
 use qlab_clocks::sync::{self, Clock};
+use qlab_engine::campaign::schedule;
+use qlab_engine::{Schedule, Setup, Subject, attempt};
 use qlab_gossip::Gossip;
 use qlab_kernel::{NodeId, NodeSet};
 use qlab_pbft::Pbft;
+use qlab_pbft::byzantine::{Equivocating, Forger};
 use qlab_raft::{Config, Raft, Reads};
-use qlab_simulator::campaign::schedule;
-use qlab_simulator::{Schedule, Setup, Subject, attempt};
+use qlab_system::{Byzantine, SendsBeforeSync};
 use rayon::prelude::*;
 
 /// A defect that must break a law.

@@ -5,6 +5,7 @@ mod controls;
 mod laws_document;
 #[cfg(feature = "mutants")]
 mod mutants;
+mod pump;
 mod scenarios;
 mod script;
 mod swarm;

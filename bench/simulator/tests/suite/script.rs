@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use proptest::prelude::*;
+use qlab_engine::scenario::command::{Action, Answered, Command, Crash, Expectation, GivenLog, Links, Shown};
 use qlab_kernel::NodeId;
-use qlab_simulator::scenario::command::{
-    Action, Answered, Command, Crash, Expectation, GivenLog, Links, Shown,
-};
 use qlab_simulator::scenario::{ScenarioError, reader, run};
 
 fn node(nodes: u16) -> impl Strategy<Value = NodeId> {
@@ -244,7 +242,7 @@ fn scenario_errors_name_the_line_and_the_reason() {
     );
     assert_eq!(
         error_of("system raft\nstart 3\nexpect broken R4\n"),
-        "3: expected law R4 to be broken; found every law holds"
+        "3: expected invariant R4 to be broken; found every invariant holds"
     );
 }
 

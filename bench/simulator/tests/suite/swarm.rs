@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use qlab_clocks::sync::Clock;
+use qlab_engine::campaign::schedule;
+use qlab_engine::{Choice, Fault, Setup, Subject, Summary, attempt, campaign};
 use qlab_gossip::GossipStore;
 use qlab_kernel::Protocol;
 use qlab_machines::MachineKind;
@@ -12,8 +14,6 @@ use qlab_node::with_system;
 use qlab_paxos::MultiPaxos;
 use qlab_pbft::Pbft;
 use qlab_raft::Raft;
-use qlab_simulator::campaign::schedule;
-use qlab_simulator::{Choice, Fault, Setup, Subject, Summary, attempt, campaign};
 use qlab_unreplicated::Unreplicated;
 use rand_pcg::Pcg32;
 
@@ -216,7 +216,7 @@ fn no_fault_occurs_and_no_leader_steps_down_in_worlds_without_faults() {
 }
 
 fn check_without_faults<S: Subject>() {
-    let no_faults = Choice::Only(qlab_simulator::faults::FaultSet::default());
+    let no_faults = Choice::Only(qlab_engine::faults::FaultSet::default());
     let world = |seed| attempt::<S>(&schedule::<S>(seed, no_faults), &Setup::default());
     let summary = campaign(0..20, &world, &|_| ());
     assert!(summary.failures.is_empty(), "{:#?}", summary.failures);

@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use qlab_node::control::Status;
+use qlab_host::control::Status;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 

@@ -10,13 +10,15 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
+use qlab_host::clock::Oscillator;
+use qlab_host::config::Config;
+use qlab_host::control::{Observation, Order, Report, Status};
+use qlab_host::trace::Trace;
 use qlab_machines::MachineKind;
-use qlab_node::clock::Oscillator;
-use qlab_node::config::Config;
-use qlab_node::control::{Observation, Order, Report, Status};
+use qlab_node::byzantine;
 use qlab_node::keys::Credentials;
-use qlab_node::trace::Trace;
 use qlab_report::Interference;
+use qlab_system::Behaviour;
 use qlab_transport::{Identity, Roster};
 
 use self::configurations::configurations;
@@ -25,7 +27,6 @@ use crate::agent::processes::Processes;
 use crate::agent::{self, Signal, Start};
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::interrupt::Interrupt;
-use crate::replica::byzantine::{self, Behaviour};
 use crate::run::hosts::Agent;
 use crate::run::plan::Placement;
 

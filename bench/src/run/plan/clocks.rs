@@ -1,7 +1,7 @@
 //! The parameters of clocks in a plan, besides those of all cells.
 
-use qlab_node::clock::Oscillator;
-use qlab_node::control::Order;
+use qlab_host::clock::Oscillator;
+use qlab_host::control::Order;
 use serde::Deserialize;
 
 use super::scalar::SERIES_SEPARATOR;

@@ -5,9 +5,9 @@ use std::{fmt, str::FromStr, time::Duration};
 
 use qlab_input::written_duration as written;
 use qlab_report::{OVERLOAD_KIND, TRANSFER_LEADER};
+use qlab_system::Behaviour;
 
 use super::TIME_MAX;
-use crate::replica::byzantine::Behaviour;
 
 /// Default duration of a fault.
 const DURATION_DEFAULT: Duration = Duration::from_secs(1);
@@ -201,7 +201,14 @@ impl Schedule {
 
     /// Whether a replica becomes Byzantine.
     pub fn has_byzantine(&self) -> bool {
-        self.faults.iter().any(|fault| matches!(fault.kind, Kind::Byzantine(_)))
+        self.behaviours().next().is_some()
+    }
+
+    /// What the Byzantine replicas do.
+    pub fn behaviours(&self) -> impl Iterator<Item = Behaviour> {
+        self.faults.iter().filter_map(|fault| {
+            if let Kind::Byzantine(behaviour) = fault.kind { Some(behaviour) } else { None }
+        })
     }
 
     /// Whether a leader is ordered to transfer leadership.

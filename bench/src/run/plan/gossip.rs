@@ -7,8 +7,8 @@
 use std::ops::Range;
 
 use qlab_gossip::Exchange;
+use qlab_host::control::Order;
 use qlab_loadgen::arrivals::{Load as Offered, Spacing};
-use qlab_node::control::Order;
 use serde::Deserialize;
 
 use super::{Kind, Load, Point, in_range};
@@ -44,7 +44,7 @@ pub struct GossipSetup {
     partition: bool,
     /// Percentage of datagrams that are lost.
     pub loss_percent: u32,
-    /// Number of nodes in simulated worlds, which then replace the processes; 0 for processes.
+    /// Number of simulated nodes, which then replace the processes; 0 for processes.
     pub simulated_nodes: u32,
     /// Number of periods in which simulated nodes probe each other, to count false suspicions.
     pub simulated_periods: u32,

@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
+use qlab_host::control::Order;
 use qlab_loadgen::arrivals::{Load as Offered, Spacing};
+use qlab_machines::MachineKind;
+use qlab_node::entry::{Configured, Entry};
 use qlab_report::capacity::{OBJECTIVE, Objective, name_at};
 use qlab_report::{Durability, OVERLOAD_KIND, Verdict};
-
-use qlab_machines::MachineKind;
-use qlab_node::control::Order;
-use qlab_node::systems::{Eventual, Leader};
+use qlab_system::{Eventual, Leader, OptionsError};
 
 use super::gossip::{STUDY_LOAD, UPDATE_BYTES, suits_a_study};
 use super::scalar::{option_value, plain_name};
@@ -199,7 +199,13 @@ impl Point {
 
     /// The promise of its store, if that is eventually consistent and its options are valid.
     pub fn eventual(&self) -> Option<Eventual> {
-        (self.system.entry()?.configure)(&self.options(), self.replicas as usize).ok().flatten()
+        self.configured().ok()?.eventual
+    }
+
+    /// What follows from the options of the system.
+    pub fn configured(&self) -> Result<Configured, OptionsError> {
+        let configure = |entry: &Entry| (entry.configure)(&self.options(), self.replicas as usize);
+        self.system.entry().map_or_else(|| Ok(Configured::default()), configure)
     }
 
     /// The order that gives the links their condition outside faults; `None` if they are undisturbed then.
@@ -419,9 +425,6 @@ impl Point {
         if self.system == System::FLOOR || self.replicas == REPLICAS_UNSET {
             self.replicas = self.system.about().replicas;
         }
-        if self.system.about().tolerates_byzantine && (self.replicas < 4 || self.replicas % 3 != 1) {
-            return Err(format!("{} needs 3f + 1 replicas: 4, 7, 10, …, not {}", self.system, self.replicas));
-        }
         let own = format!("{}.", self.system);
         self.switches.retain(|name, _| name.starts_with(&own));
         let is_study = self.is_study();
@@ -464,10 +467,7 @@ impl Point {
         self.check_faults()?;
         self.machine.check(self)?;
         self.check_size()?;
-        let Some(entry) = self.system.entry() else { return Ok(()) };
-        (entry.configure)(&self.options(), self.replicas as usize)
-            .map(drop)
-            .map_err(|error| error.to_string())
+        self.configured().map(drop).map_err(|error| error.to_string())
     }
 
     /// Checks that the load can be divided among several generators.
@@ -526,6 +526,13 @@ impl Point {
             }
             system if self.faults.has_byzantine() && !system.about().tolerates_byzantine => {
                 "Byzantine faults need a system that tolerates them: choose pbft"
+            }
+            _ if self
+                .faults
+                .behaviours()
+                .any(|it| self.configured().is_ok_and(|own| !own.behaviours.contains(&it))) =>
+            {
+                "this system does not have this Byzantine behaviour: add it to its function misbehave"
             }
             _ if self.faults.has_byzantine() && self.faults.faults().len() > 1 => {
                 "a Byzantine fault cannot be combined with other faults: its replica counts as faulty until the end"

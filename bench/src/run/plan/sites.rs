@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use qlab_node::config;
-use qlab_node::formulas::Places;
+use qlab_host::config;
+use qlab_system::formulas::Places;
 use serde::{Deserialize, Serialize};
 
 use super::scalar::plain_name;

@@ -1,13 +1,11 @@
 //! Whether a cell fits: its state into the replicas' stores, and its outstanding requests into their queues.
 
+use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::history::KEY_BYTES;
 use qlab_machines::kv::{ENTRY_BYTES, STORE_BYTES_MAX};
 use qlab_quorum::dynamo::SIBLINGS_BYTES_MAX;
 use qlab_report::numbers::{bytes, count};
-
-use qlab_node::systems::Keys;
-
-use qlab_loadgen::arrivals::Load as Offered;
+use qlab_system::Keys;
 
 use super::{Load, Point};
 

@@ -4,8 +4,8 @@ use std::{fmt, str::FromStr};
 
 use qlab_checker::Model;
 use qlab_node::entry::Entry;
-use qlab_node::formulas::Formulas;
-use qlab_node::systems::{self, About, GossipStore, Keys, Leader, Raft, Unreplicated};
+use qlab_node::systems::{GossipStore, Raft, Unreplicated};
+use qlab_system::{About, Formulas, Keys, Leader, System as _};
 
 use super::gossip::STUDY_KEYS;
 use crate::registry::{self, Registry};
@@ -32,11 +32,11 @@ impl System {
     /// The program `etcd`, if it is installed.
     pub const ETCD: Self = Self(&ETCD);
     /// The system of a plan that names none.
-    pub const DEFAULT: Self = Self(&<Raft as systems::System>::ABOUT);
+    pub const DEFAULT: Self = Self(&Raft::ABOUT);
     /// The unreplicated server, with which replication is compared.
-    pub const FLOOR: Self = Self(&<Unreplicated as systems::System>::ABOUT);
+    pub const FLOOR: Self = Self(&Unreplicated::ABOUT);
     /// The store that gossips.
-    pub const GOSSIP: Self = Self(&<GossipStore as systems::System>::ABOUT);
+    pub const GOSSIP: Self = Self(&GossipStore::ABOUT);
 
     /// The faults that the system with this name tolerates, in words; empty for an unknown system.
     pub fn tolerates(name: &str) -> String {

@@ -11,8 +11,8 @@ mod figures;
 
 use std::time::Duration;
 
+use qlab_host::control::Status;
 use qlab_loadgen::run::Moment;
-use qlab_node::control::Status;
 
 use super::{Evidence, Probe, Probed};
 use crate::common::clock::Stopwatch;
@@ -46,7 +46,8 @@ impl Probe for ClockProbe {
         let polls = Duration::from_millis(self.setup.poll_interval_ms) * WARM_UP_POLLS;
         // Followers that find no majority of references never claim a time. They are observed all the same.
         fleet.until(polls, trial.interrupt, |fleet| {
-            let claims = |status: &Status| status.counters.contains_key("earliest_ns");
+            let claims =
+                |status: &Status| status.readings.clock.is_some_and(|clock| clock.claim_ns.is_some());
             Ok(fleet.statuses()?.iter().all(claims).then_some(()))
         })?;
         Ok(())

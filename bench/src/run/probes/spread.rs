@@ -16,10 +16,10 @@ pub mod visibility;
 
 use std::time::Duration;
 
+use qlab_host::control::Observed;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::run::Moment;
-use qlab_node::control::Observed;
-use qlab_node::systems::Eventual;
+use qlab_system::Eventual;
 
 use self::gossip::Members;
 use self::timeline::Timeline;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use qlab_host::control::{ContentStatus, Status};
 use qlab_loadgen::clock::monotonic_ns;
-use qlab_node::control::{ContentStatus, Status};
-use qlab_node::systems::Eventual;
+use qlab_system::Eventual;
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::run::cluster::fleet::Fleet;

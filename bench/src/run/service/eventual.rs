@@ -10,8 +10,8 @@ use qlab_checker::NEVER_NS;
 use qlab_checker::eventual::{self, Cases, Conflicts, Findings, Staleness, Write};
 use qlab_loadgen::history::{ABSENT, End, History, Kind};
 use qlab_loadgen::sightings::Sightings;
-use qlab_node::systems::Eventual;
 use qlab_report::{Freshness, Verdict};
+use qlab_system::Eventual;
 
 use crate::run::service::convergence::Comparison;
 use crate::run::service::verdict::Judgement;
@@ -137,8 +137,8 @@ fn freshness(staleness: &Staleness, promise: &str) -> Freshness {
 
 #[cfg(test)]
 mod tests {
+    use crate::run::plan::System;
     use qlab_loadgen::history::{FOREIGN, NEVER, Operation};
-    use qlab_node::systems;
 
     use super::*;
 
@@ -160,7 +160,9 @@ mod tests {
         replaced: &[(u64, u64)],
         comparison: &Comparison,
     ) -> Verdict {
-        let eventual = &systems::eventual(store.0, &store.1.parse().unwrap(), 3).unwrap().unwrap();
+        let system: System = store.0.parse().unwrap();
+        let eventual =
+            &(system.entry().unwrap().configure)(&store.1.parse().unwrap(), 3).unwrap().eventual.unwrap();
         let (mut history, mut sightings) = (History::default(), Sightings::default());
         for operation in operations {
             history.push(*operation);

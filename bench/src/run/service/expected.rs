@@ -1,10 +1,10 @@
-//! Where the [formulas](qlab_node::formulas) of a protocol apply to a point, and what they give.
+//! Where the [formulas](qlab_system::formulas) of a protocol apply to a point, and what they give.
 
 use std::time::Duration;
 
 use qlab_machines::MachineKind;
-use qlab_node::formulas::Cost;
 use qlab_report::Durability;
+use qlab_system::formulas::Cost;
 
 use crate::run::plan::Point;
 

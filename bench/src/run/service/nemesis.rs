@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
 
+use qlab_host::control::{Order, Status};
 use qlab_loadgen::clock::monotonic_ns;
-use qlab_node::control::{Order, Status};
 use qlab_report::numbers::nanoseconds;
 
 use crate::common::clock::{Stopwatch, wait};

@@ -8,9 +8,9 @@ mod causes;
 use std::collections::HashMap;
 
 use hdrhistogram::Histogram;
+use qlab_host::trace::{Passage, Trace as ReplicaTrace};
 use qlab_loadgen::recorder::Window;
 use qlab_loadgen::trace::{Exchange, PARTS, Trace as GeneratorTrace};
-use qlab_node::trace::{Passage, Trace as ReplicaTrace};
 use qlab_report::quantiles::is_known;
 use qlab_report::tail::{Cause, Course, Mark, MarkKind, ReplicaTimes, Shares, Stages, Tail};
 use qlab_trace::{CommandId, StallKind};

@@ -1,8 +1,8 @@
 //! Verdicts on the history of a run, and on the hashes that its replicas report.
 
 use qlab_checker::{ABSENT, History, NEVER_NS, Report, Section, Tenure, Witness};
+use qlab_host::control::Status;
 use qlab_loadgen::history::{self, End, Kind};
-use qlab_node::control::Status;
 use qlab_report::Verdict;
 
 /// A value that no client wrote: outside the ids that clients draw.

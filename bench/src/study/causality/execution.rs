@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use qlab_clocks::{HybridClock, HybridTime, LamportClock, VectorClock};
+use qlab_causality::{HybridClock, HybridTime, LamportClock, VectorClock};
 use qlab_kernel::NodeId;
 use rand::RngExt;
 use rand_pcg::Pcg32;

@@ -21,7 +21,7 @@ fn declaration(system: &str) -> (&'static str, Vec<String>) {
     match system {
         "gossip" => ("GossipSetup", vec!["bench/src/run/plan/gossip.rs".into()]),
         "clock" => ("ClockSetup", vec!["bench/src/run/plan/clocks.rs".into()]),
-        "pbft" => ("Config", [config("pbft/src"), vec!["protocols/pbft/src/keys.rs".into()]].concat()),
+        "pbft" => ("Config", [config("pbft/src"), vec!["protocols/keys/src/lib.rs".into()]].concat()),
         "multi-paxos" => ("Config", config("paxos/src/multi")),
         "paxos" => ("Config", config("paxos/src/single")),
         "caspaxos" => ("Config", config("paxos/src/cas")),

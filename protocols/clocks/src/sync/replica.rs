@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 
+use qlab_kernel::readings::{ClockReading, Readings};
 use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, Protocol, Refusal, Request, Seat, Time};
 use qlab_parts::Configuration;
 use rand::RngExt;
@@ -132,6 +133,20 @@ impl Protocol for Clock {
             ]);
         }
         counters
+    }
+
+    fn readings(&self, now: Time) -> Readings {
+        let falsetickers = match &self.role {
+            Role::Reference => 0,
+            Role::Follower(follower) => follower.synchroniser.falsetickers(now) as u64,
+        };
+        let clock = ClockReading {
+            reading_ns: self.read(now),
+            claim_ns: self.now(now).map(|interval| (interval.earliest_ns, interval.latest_ns)),
+            falsetickers,
+            is_disputed: matches!(self.status(now), Status::Disputed(_)),
+        };
+        Readings { clock: Some(clock), ..Readings::default() }
     }
 
     fn check(&self) {

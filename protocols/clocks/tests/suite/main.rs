@@ -1,10 +1,8 @@
-//! The laws of the clocks, for random executions and in worlds whose true time is known. Each law is a function of a seed that
+//! The laws of the clocks, in worlds whose true time is known. Each law is a function of a seed that
 //! panics if the law is broken, so that tests with seeded bugs can use it, too.
 
-mod causality;
 #[cfg(feature = "mutants")]
 mod mutants;
-mod siblings;
 mod timekeeping;
 mod world;
 
@@ -19,8 +17,6 @@ macro_rules! laws {
 }
 
 laws! {
-    causality::clocks_respect_causality: 500,
-    siblings::values_disappear_only_if_replaced: 500,
     timekeeping::the_clock_meets_the_accuracy_limits: 10,
     timekeeping::fewer_than_half_falsetickers_are_outvoted: 4,
     timekeeping::falsetickers_near_the_true_time_do_not_exclude_it: 4,

@@ -1,10 +1,8 @@
 //! Every seeded bug is found by the law that it breaks.
 
-use std::panic::catch_unwind;
+use qlab_kernel::mutants::assert_found;
 
-use qlab_kernel::mutants::activate;
-
-use crate::{causality, siblings, timekeeping};
+use crate::timekeeping;
 
 /// Seeds within which a bug must be found.
 const SEEDS_MAX: u64 = 5;
@@ -12,22 +10,7 @@ const SEEDS_MAX: u64 = 5;
 type Law = fn(u64);
 
 /// Laws, each with the seeded bugs that break it.
-const LAWS: [(Law, &[&str]); 7] = [
-    (
-        causality::clocks_respect_causality,
-        &[
-            "vector clock: merge takes the minimum",
-            "vector clock: compare ignores missing entries",
-            "hybrid clock: the counter is not incremented",
-        ],
-    ),
-    (
-        siblings::values_disappear_only_if_replaced,
-        &[
-            "dotted version vectors: a write does not replace the values that its client read",
-            "dotted version vectors: a merge restores replaced values",
-        ],
-    ),
+const LAWS: [(Law, &[&str]); 5] = [
     (
         timekeeping::the_clock_meets_the_accuracy_limits,
         &["exchange: wrong sign on T3 − T4", "served clock: the clock is stepped instead of slewed"],
@@ -53,14 +36,5 @@ const LAWS: [(Law, &[&str]); 7] = [
 #[test]
 #[ignore = "a mutant is active in the whole process, so this test must run alone"]
 fn every_seeded_bug_is_found_by_its_law() {
-    for (law, mutants) in LAWS {
-        activate(None);
-        law(0);
-        for mutant in mutants {
-            activate(Some(mutant));
-            let killed = (0..SEEDS_MAX).any(|seed| catch_unwind(|| law(seed)).is_err());
-            assert!(killed, "{mutant}: not found within {SEEDS_MAX} seeds");
-        }
-    }
-    activate(None);
+    LAWS.into_iter().for_each(|(law, mutants)| assert_found(law, mutants, SEEDS_MAX));
 }

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use qlab_clocks::{HybridClock, HybridTime, Order, VectorClock};
+use qlab_causality::{HybridClock, HybridTime, Order, VectorClock};
 use qlab_kernel::eventual::{Holding, KeyTag};
 use qlab_kernel::{Effects, Lsn, Seat, Time, WallTime, mutant};
 use qlab_parts::rewriting::{Items, ItemsBuilder, RECORD_BYTES, Rewriting, Task};

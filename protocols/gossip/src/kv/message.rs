@@ -1,6 +1,6 @@
 //! Messages between replicas of the store. Any of them may be lost.
 
-use qlab_clocks::VectorClock;
+use qlab_causality::VectorClock;
 use qlab_kernel::{Lane, NodeSet, wire};
 use qlab_parts::rewriting::Items;
 

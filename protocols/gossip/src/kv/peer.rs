@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use qlab_clocks::VectorClock;
+use qlab_causality::VectorClock;
 use qlab_kernel::Time;
 
 use super::Config;

@@ -1,6 +1,6 @@
 //! Records in the journal of a replica of the store.
 
-use qlab_clocks::{HybridTime, VectorClock};
+use qlab_causality::{HybridTime, VectorClock};
 use qlab_kernel::fields::List;
 use qlab_kernel::limits::SESSIONS_MAX;
 use qlab_kernel::{Reader, SessionId, Sink, Wire, WireError, wire};

@@ -1,7 +1,7 @@
 //! A write of a register.
 
 use bytes::Bytes;
-use qlab_clocks::{HybridTime, VectorClock};
+use qlab_causality::{HybridTime, VectorClock};
 use qlab_kernel::eventual::Version;
 use qlab_kernel::fields::OptionalValue;
 use qlab_kernel::{NodeId, wire};

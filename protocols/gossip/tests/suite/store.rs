@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use qlab_clocks::{HybridTime, VectorClock};
+use qlab_causality::{HybridTime, VectorClock};
 use qlab_gossip::kv::message::{Cursor, Deltas};
 use qlab_gossip::kv::{Config, GossipStore, Message, Record, Write};
 use qlab_gossip::{Exchange, Life};

@@ -2,9 +2,9 @@
 
 use qlab_kernel::fields::{List, ShortList};
 use qlab_kernel::{Index, NodeId, NodeSet, Term, wire};
+use qlab_keys::{Claim, Digest, Hasher, Signature, Signer, Statement};
 
 use super::{ENTRIES_MAX, Signed, acceptance_statement, checkpoint_statement};
-use crate::keys::{Claim, Digest, Hasher, Signature, Signer, Statement};
 use crate::quorum::Quorum;
 
 /// Proof that a quorum has durably executed the same entries up to `seq` (OSDI '99 §4.3). Sequence number 0 is the common initial
@@ -214,7 +214,7 @@ wire!(struct NewView { view, votes: ShortList<{ NodeSet::CAPACITY }>, proposals:
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::keys::SIGNATURE_BYTES;
+    use qlab_keys::SIGNATURE_BYTES;
 
     fn certificate(digest: u8, signatures: &[(u16, u8)]) -> Prepared {
         let signed = |(node, byte): &(u16, u8)| (NodeId(*node), Signature([*byte; SIGNATURE_BYTES]));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use qlab_driver::cluster::reliable;
 use qlab_kernel::{Batch, Event, Index, NodeId, NodeSet, Term};
-use qlab_pbft::keys::{Digest, SIGNATURE_BYTES, Signature};
+use qlab_keys::{Digest, SIGNATURE_BYTES, Signature};
 use qlab_pbft::message::{NewView, PrePrepare, Prepared, StableCheckpoint, ViewChange, acceptance_statement};
 use qlab_pbft::request::{ClientRequest, Requests};
 use qlab_pbft::{Config, Message, Record};

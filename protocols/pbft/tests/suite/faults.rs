@@ -8,7 +8,7 @@ use bytes::Bytes;
 use qlab_driver::cluster::reliable;
 use qlab_kernel::limits::SNAPSHOT_CHUNK_BYTES;
 use qlab_kernel::{Batch, Event, Index, Lsn, NodeId, NodeSet, Request, Term};
-use qlab_pbft::keys::{Digest, MAC_BYTES};
+use qlab_keys::{Digest, MAC_BYTES};
 use qlab_pbft::message::{Message, PrePrepare, acceptance_statement};
 use qlab_pbft::request::{ClientRequest, Requests};
 use qlab_pbft::{Config, Record};
@@ -400,12 +400,12 @@ fn a_backup_accepts_a_dismissed_request_with_a_corrupted_proof() {
     let mut world = World::new(config());
     lose(&mut world, |from, to, _| from.0 >= 2 || to.0 >= 2 || from.0 == 1);
     let (request, proof) = world.write(1);
-    let doubt = Message::Doubt { request: qlab_pbft::keys::request_statement(&request) };
+    let doubt = Message::Doubt { request: qlab_keys::request_statement(&request) };
     world.ask(1, (request.clone(), proof.clone()));
     world.settle();
     [2, 3].into_iter().for_each(|from| world.receive(1, from, doubt.clone()));
     let mut corrupted = proof.to_vec();
-    corrupted[qlab_pbft::keys::MAC_BYTES] ^= 1;
+    corrupted[qlab_keys::MAC_BYTES] ^= 1;
     world.ask(0, (request, corrupted.into()));
     world.settle();
     assert!(world.core(1).accepted_at(qlab_kernel::Index(1)).is_some(), "{}", world.summary());
@@ -417,7 +417,7 @@ fn doubts_remove_a_request_from_a_backup_only_once() {
     // The primary ignores the request and doubts it. So does a late message of an earlier, correct primary.
     lose(&mut world, |_, to, message| to.0 == 0 && matches!(message, Message::Relay(_)));
     let request = world.write(1);
-    let doubt = Message::Doubt { request: qlab_pbft::keys::request_statement(&request.0) };
+    let doubt = Message::Doubt { request: qlab_keys::request_statement(&request.0) };
     for doubters in [&[0, 3][..], &[0]] {
         [1, 2].into_iter().for_each(|backup| world.ask(backup, request.clone()));
         world.settle();

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use qlab_kernel::{Event, Index, NodeId, Term};
+use qlab_keys::{Digest, SIGNATURE_BYTES, Signature};
 use qlab_pbft::Message;
-use qlab_pbft::keys::{Digest, SIGNATURE_BYTES, Signature};
 use qlab_pbft::message::{
     NewView, Prepared, Proposal, StableCheckpoint, ViewChange, acceptance_statement, checkpoint_statement,
 };

@@ -4,7 +4,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use qlab_clocks::{HybridTime, Siblings};
+use qlab_causality::{HybridTime, Siblings};
 use qlab_kernel::command::VALUE_BYTES_MAX;
 use qlab_kernel::wire::put_bytes;
 use qlab_kernel::{Reader, Sink, Wire, WireError};
@@ -128,7 +128,7 @@ impl Wire for Content {
 pub(crate) mod tests {
     use super::*;
     use proptest::prelude::*;
-    use qlab_clocks::VectorClock;
+    use qlab_causality::VectorClock;
     use qlab_kernel::NodeId;
 
     pub(crate) fn any_state() -> impl Strategy<Value = State> {

@@ -1,92 +1,11 @@
-//! Encoding of puts and gets. Clients exchange a context with each value: a version vector that covers what they know of the key
-//! (DeCandia et al. 2007, §4.4).
-//!
-//! A get returns all current values and a context, which covers these values and all that they replaced. The answer to a put
-//! contains the dot of the write. A client collects both in a [`ClientContext`] and sends it with its next put of the key. The put
-//! replaces the values that the context covers, and no others. A client that knows nothing of the key sends an empty context, so
-//! its value becomes a sibling of the existing ones.
-//!
-//! A context travels with the command and not in the session, so a client may use a context that another client has read.
-//!
-//! ```text
-//! value of a put   := kind u8 (0 deletion, 1 value), version vector, value
-//! outcome of a put := status u8, dot u64 (counter · 2¹⁶ + replica)
-//! result of a get  := version vector, (value_bytes u32, value)*
-//! ```
+//! The answer to a get, in the encoding of [`qlab_causality::context`].
 
 use bytes::Bytes;
-use qlab_clocks::{Dot, VectorClock};
-use qlab_kernel::eventual::Version;
-use qlab_kernel::{NodeId, Reader, Wire, WireError};
+use qlab_kernel::Wire;
 
 use super::content::{Content, State};
 
-/// The highest dot counter that is valid in a context. No replica lives long enough to reach it, and counting on from it cannot overflow.
-const COUNT_MAX: u64 = (1 << 48) - 1;
-
-/// The content of a put.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Update {
-    /// Covers the writes that this one replaces.
-    pub context: VectorClock,
-    /// The value to write; `None` deletes the key.
-    pub value: Option<Bytes>,
-}
-
-impl Update {
-    /// Encodes the update as the value of a put command.
-    #[must_use]
-    pub fn encoded(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        put_update(&mut bytes, &self.context, self.value.as_deref());
-        bytes
-    }
-
-    /// Decodes the value of a put command.
-    pub fn decode(bytes: Bytes) -> Result<Self, WireError> {
-        let mut reader = Reader::new(bytes);
-        let has_value = reader.bool("presence of a value")?;
-        let context = VectorClock::decode(&mut reader)?;
-        let value = has_value.then(|| reader.take_rest());
-        reader.finish()?;
-        Ok(Self { context, value })
-    }
-
-    /// Whether the replicas of a cluster of this size can have created the context.
-    pub(crate) fn has_valid_context(&self, replicas: usize) -> bool {
-        let Self { context, .. } = self;
-        context.len() <= replicas && (0..replicas).all(|node| context.get(NodeId(node as u16)) <= COUNT_MAX)
-    }
-}
-
-/// Appends an encoded `Update`. A `value` of `None` deletes the key.
-pub fn put_update(bytes: &mut Vec<u8>, context: &VectorClock, value: Option<&[u8]>) {
-    value.is_some().encode(bytes);
-    context.encode(bytes);
-    bytes.extend_from_slice(value.unwrap_or_default());
-}
-
-/// The result of a get.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reading {
-    /// Covers the current values and all that they replaced.
-    pub context: VectorClock,
-    /// The current values: none if the key is absent, several if they were written concurrently.
-    pub values: Vec<Bytes>,
-}
-
-impl Reading {
-    /// Decodes the result of a get command.
-    pub fn decode(bytes: Bytes) -> Result<Self, WireError> {
-        let mut reader = Reader::new(bytes);
-        let context = VectorClock::decode(&mut reader)?;
-        let mut values = Vec::new();
-        while reader.left() > 0 {
-            values.push(reader.take_bytes("value", qlab_kernel::command::VALUE_BYTES_MAX)?);
-        }
-        Ok(Self { context, values })
-    }
-}
+pub use crate::compat::*;
 
 /// Encodes a state as the result of a get command.
 pub(crate) fn reading(state: &State) -> Bytes {
@@ -98,97 +17,12 @@ pub(crate) fn reading(state: &State) -> Bytes {
     bytes.into()
 }
 
-/// The number in the outcome of a put: the dot of the write.
-pub(crate) fn dot_number(dot: Dot) -> u64 {
-    dot.count << 16 | u64::from(dot.node.0)
-}
-
-/// The version of the write whose outcome has this number.
-#[must_use]
-pub const fn version_of(number: u64) -> Version {
-    Version { writer: NodeId(number as u16), count: number >> 16 }
-}
-
-/// What a client knows of a key: the values that it has read and its own writes. `W` identifies one of its writes.
-#[derive(Clone, Debug)]
-pub struct ClientContext<W> {
-    covered: VectorClock,
-    /// Own writes that `covered` does not include yet: a version vector that covers a dot also covers all earlier dots of the same
-    /// replica, and the client may not have read their values.
-    uncovered: Vec<(Dot, W)>,
-}
-
-impl<W> Default for ClientContext<W> {
-    fn default() -> Self {
-        Self { covered: VectorClock::new(), uncovered: Vec::new() }
-    }
-}
-
-impl<W> ClientContext<W> {
-    /// The context to send with the next put of the key.
-    #[must_use]
-    pub const fn covered(&self) -> &VectorClock {
-        &self.covered
-    }
-
-    /// Adds the context of a read. Own writes that it covers have been read, or were replaced.
-    pub fn add_read(&mut self, context: &VectorClock) {
-        self.covered.merge(context);
-        self.uncovered.retain(|(dot, _)| dot.count > self.covered.get(dot.node));
-    }
-
-    /// Adds an acknowledged put, whose outcome had this number. Calls `cover` with each own write that the context covers from now on.
-    pub fn add_write(&mut self, number: u64, write: W, mut cover: impl FnMut(W)) {
-        let Version { writer: node, count } = version_of(number);
-        let dot = Dot { node, count };
-        self.uncovered.push((dot, write));
-        let Self { covered, uncovered } = self;
-        while let Some(next) = uncovered.iter().position(|(dot, _)| dot.count <= covered.get(dot.node) + 1) {
-            let (dot, write) = uncovered.swap_remove(next);
-            covered.raise(dot.node, dot.count);
-            cover(write);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::super::content::tests::any_state;
-    use super::*;
     use proptest::prelude::*;
 
-    #[test]
-    fn invalid_contexts_are_rejected() {
-        let is_valid =
-            |context: &VectorClock| Update { context: context.clone(), value: None }.has_valid_context(3);
-        let mut context = VectorClock::new();
-        assert!(is_valid(&context));
-        context.raise(NodeId(2), COUNT_MAX);
-        assert!(is_valid(&context));
-        context.raise(NodeId(1), COUNT_MAX + 1);
-        assert!(!is_valid(&context), "the counter is above COUNT_MAX");
-        let mut context = VectorClock::new();
-        context.raise(NodeId(3), 1);
-        assert!(!is_valid(&context), "replica 3 does not exist");
-        assert!(Update::decode(Bytes::from_static(b"\x00\x01?!")).is_err(), "a deletion has no value");
-    }
-
-    #[test]
-    fn context_covers_own_writes_once_all_earlier_writes_of_the_replica_are_covered() {
-        let number = |node: u16, count: u64| dot_number(Dot { node: NodeId(node), count });
-        let mut context = ClientContext::default();
-        let mut covered = Vec::new();
-        context.add_write(number(1, 2), "b", |write| covered.push(write));
-        context.add_write(number(1, 4), "d", |write| covered.push(write));
-        assert_eq!((context.covered(), &covered[..]), (&VectorClock::new(), &[][..]));
-        context.add_write(number(1, 1), "a", |write| covered.push(write));
-        assert_eq!((context.covered().get(NodeId(1)), &covered[..]), (2, &["a", "b"][..]));
-        let mut read = VectorClock::new();
-        read.raise(NodeId(1), 4);
-        context.add_read(&read);
-        assert!(context.uncovered.is_empty());
-        assert_eq!(context.covered(), &read);
-    }
+    use super::super::content::tests::any_state;
+    use super::*;
 
     proptest! {
         #[test]
@@ -200,15 +34,6 @@ mod tests {
             let update = Update { context: reading.context, value: None };
             prop_assert!(update.has_valid_context(4));
             prop_assert_eq!(Update::decode(update.encoded().into()), Ok(update));
-        }
-
-        #[test]
-        fn decoding_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(0_u8..4, 0..60)) {
-            if let Ok(update) = Update::decode(bytes.clone().into()) {
-                prop_assert_eq!(update.encoded(), bytes.clone());
-                let _ = update.has_valid_context(3);
-            }
-            let _ = Reading::decode(bytes.into());
         }
     }
 }

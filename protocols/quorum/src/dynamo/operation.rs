@@ -1,7 +1,7 @@
 //! The state of a coordinator's operations in progress.
 
 use bytes::Bytes;
-use qlab_clocks::VectorClock;
+use qlab_causality::VectorClock;
 use qlab_kernel::{NodeId, NodeSet, Outcome, Sequence, SessionId};
 
 use super::content::State;

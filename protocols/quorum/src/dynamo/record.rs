@@ -1,7 +1,7 @@
 //! Records in the journal of a Dynamo replica.
 
 use bytes::Bytes;
-use qlab_clocks::HybridTime;
+use qlab_causality::HybridTime;
 use qlab_kernel::fields::{Key, List};
 use qlab_kernel::limits::SESSIONS_MAX;
 use qlab_kernel::{NodeId, SessionId, wire};

@@ -1,6 +1,7 @@
 //! Client requests. A write needs a session that was opened at this replica; a read needs none.
 
 use bytes::Bytes;
+use qlab_causality::context::Update;
 use qlab_kernel::command::{DELETED, KEY_BYTES_MAX, STORED, TOO_LARGE, VALUE_BYTES_MAX};
 use qlab_kernel::{Command, Effects, Outcome, SessionId, Time};
 use qlab_parts::coordinator::ClientWrite;
@@ -8,7 +9,6 @@ use qlab_parts::own_sessions::Client;
 use qlab_parts::{Coordinator, Limits};
 
 use super::Dynamo;
-use super::envelope::Update;
 use super::operation::Write;
 use super::record::Record;
 

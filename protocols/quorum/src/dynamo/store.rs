@@ -174,7 +174,7 @@ mod tests {
     use super::super::content::Content;
     use super::*;
     use bytes::Bytes;
-    use qlab_clocks::HybridTime;
+    use qlab_causality::HybridTime;
 
     fn written(state: &State, value: Option<&'static [u8]>) -> State {
         let mut state = state.clone();

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use qlab_clocks::dotted::SIBLINGS_MAX;
-use qlab_clocks::{HybridClock, HybridTime, VectorClock};
+use qlab_causality::context::dot_number;
+use qlab_causality::dotted::SIBLINGS_MAX;
+use qlab_causality::{HybridClock, HybridTime, VectorClock};
 use qlab_kernel::command::FULL;
 use qlab_kernel::{Effects, NodeId, NodeSet, Outcome, ReplyBody, Time, mutant};
 use qlab_parts::own_sessions::Client;
 
 use super::content::{Content, State};
 use super::coordinator::counted;
-use super::envelope::dot_number;
 use super::message::Step;
 use super::operation::{Operation, Task, Write};
 use super::{Conflicts, Dynamo, SIBLINGS_BYTES_MAX};

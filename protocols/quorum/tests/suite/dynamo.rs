@@ -4,11 +4,11 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use bytes::Bytes;
-use qlab_clocks::VectorClock;
+use qlab_causality::VectorClock;
+use qlab_causality::context::{ClientContext, Reading, Update};
 use qlab_kernel::command::{ABSENT, DELETED, FOUND, FULL, STORED};
 use qlab_kernel::{Command, NodeId, NodeSet, Outcome, ReplyBody, Time, WallTime};
 use qlab_quorum::Dynamo;
-use qlab_quorum::dynamo::envelope::{ClientContext, Reading, Update};
 use qlab_quorum::dynamo::{Config, Conflicts};
 
 use super::{GET, ask, deliver_all, open, written};
@@ -287,7 +287,7 @@ fn concurrent_deletions_are_joined_and_their_tombstones_are_removed() {
 #[test]
 fn writes_without_reads_are_refused_when_there_are_too_many_siblings() {
     let mut cluster = cluster(3, &Config::default());
-    let most = qlab_clocks::dotted::SIBLINGS_MAX as u64;
+    let most = qlab_causality::dotted::SIBLINGS_MAX as u64;
     (1..=most).for_each(|sequence| _ = write(&mut cluster, 0, sequence, &NO_CONTEXT, b"blind"));
     put(&mut cluster, 0, most + 1, &NO_CONTEXT, Some(b"one more"));
     cluster.settle();

@@ -4,11 +4,14 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::net::{IpAddr, SocketAddr};
 
 use anyhow::bail;
-use qlab_node::config::{Config, Distances};
-use qlab_node::keys::{self, Credentials, PublicKey};
+use qlab_host::config::{Config, Distances};
+use qlab_host::keys::PublicKey;
+use qlab_node::entry;
+use qlab_node::keys::Credentials;
 use qlab_transport::Identity;
 
 use super::FleetSpec;
+use crate::registry::Registry;
 use crate::run::hosts::reach::longest_round_trip;
 
 /// A configuration and a new identity for every replica, and the credentials that their client needs. `addresses` are those of the
@@ -23,7 +26,9 @@ pub(super) fn configurations(
     }
     let identities: Vec<Identity> =
         (0..spec.replicas).map(|_| Identity::generate()).collect::<Result<_, _>>()?;
-    let credentials = keys::credentials(&spec.system, &spec.options, &identities, client)?;
+    let system = entry::find(Registry::installed().entries(), &spec.system)?;
+    let rules = (system.configure)(&spec.options, identities.len())?.client_rules;
+    let credentials = rules.map(|rules| Credentials::new(rules, &identities, client));
     let fingerprints: Vec<_> = identities.iter().map(Identity::fingerprint).collect();
     let replica_keys: Vec<_> = identities.iter().map(PublicKey::of).collect();
     // Random: nothing that is measured depends on it.

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
 use qlab_clocks::sync::{Config, Interval};
-use qlab_node::control::Status;
+use qlab_host::control::Status;
+use qlab_kernel::readings::ClockReading;
 use qlab_report::{Clock, Quantiles, Verdict};
 
 use crate::run::surroundings::Conditions;
@@ -58,20 +59,19 @@ pub(super) fn of(trial: &Trial<'_>, statuses: &[Status], conditions: &Conditions
         error_ns: Quantiles::of(&tally.errors_ns),
         outside: tally.outside,
         steps: tally.steps,
-        out_voted_max: statuses.iter().map(|status| count(status, "falsetickers")).max().unwrap_or(0),
+        out_voted_max: statuses.iter().map(|status| reading(status).falsetickers).max().unwrap_or(0),
     };
-    (clock, tally.verdict(statuses.iter().any(|status| count(status, "disputed") > 0)))
+    (clock, tally.verdict(statuses.iter().any(|status| reading(status).is_disputed)))
 }
 
 impl Sample {
     fn of(status: &Status, truth: Interval) -> Self {
-        let at = |name| status.counters.get(name).copied();
-        let claim = at("earliest_ns").zip(at("latest_ns"));
+        let ClockReading { reading_ns, claim_ns, .. } = reading(status);
         Self {
             at_ns: status.at_ns,
             truth,
-            reading_ns: at("reading_ns").unwrap_or_default(),
-            claim: claim.map(|(earliest_ns, latest_ns)| Interval { earliest_ns, latest_ns }),
+            reading_ns,
+            claim: claim_ns.map(|(earliest_ns, latest_ns)| Interval { earliest_ns, latest_ns }),
         }
     }
 }
@@ -112,8 +112,8 @@ impl Tally {
     }
 }
 
-fn count(status: &Status, name: &str) -> u64 {
-    status.counters.get(name).copied().unwrap_or_default()
+fn reading(status: &Status) -> ClockReading {
+    status.readings.clock.unwrap_or_default()
 }
 
 #[cfg(test)]

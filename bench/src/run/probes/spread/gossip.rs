@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use qlab_epidemic::{SHARES, expected_rounds};
+use qlab_host::control::{Observation, Observed, Status};
+use qlab_kernel::readings::Probes;
 use qlab_loadgen::mix::Class;
-use qlab_node::control::{Observation, Observed, Status};
 use qlab_report::{Gossip, Quartet};
 
 use super::timeline::Write;
@@ -137,8 +138,8 @@ impl Members {
             all_ns: to(2),
             expected_rounds: expected_rounds(self.setup.exchange(), self.victims.end.into(), fanout as usize),
             bytes_per_node: bytes as f64 / (self.survivors() as u64 * answered.max(1)) as f64,
-            probes: self.growth(|status| count(status, "probes")),
-            unanswered: (!has_victims).then(|| self.growth(|status| count(status, "unanswered"))),
+            probes: self.growth(|status| probes(status).sent),
+            unanswered: (!has_victims).then(|| self.growth(|status| probes(status).unanswered)),
             unanswered_expected: None,
             false_deaths,
             detection_ns,
@@ -192,8 +193,8 @@ fn detections(
     (false_deaths, Quartet::of(first.into_values().collect()))
 }
 
-fn count(status: &Status, name: &str) -> u64 {
-    status.counters.get(name).copied().unwrap_or_default()
+fn probes(status: &Status) -> Probes {
+    status.readings.probes.unwrap_or_default()
 }
 
 #[cfg(test)]

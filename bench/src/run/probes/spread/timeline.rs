@@ -4,7 +4,7 @@ use qlab_clocks::sync::Interval;
 use qlab_kernel::eventual::{KeyTag, Version};
 use qlab_loadgen::history::key_bytes;
 use qlab_loadgen::recorder::TrackedWrite;
-use qlab_node::systems::Eventual;
+use qlab_system::Eventual;
 
 use crate::run::probes::Evidence;
 

@@ -8,8 +8,8 @@ use std::ops::Range;
 use hdrhistogram::Histogram;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::recorder::LATENCY_NS_MAX;
-use qlab_node::systems::Eventual;
 use qlab_report::{Convergence, Durability};
+use qlab_system::Eventual;
 
 use super::timeline::Write;
 use crate::run::plan::Kind;

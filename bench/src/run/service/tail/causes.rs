@@ -8,8 +8,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use qlab_host::trace::Passage;
 use qlab_loadgen::trace::Exchange;
-use qlab_node::trace::Passage;
 use qlab_report::tail::{Cause, Stages};
 use qlab_trace::{Stall, StallKind};
 

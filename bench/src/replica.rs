@@ -1,4 +1,0 @@
-//! Replica processes, which `qlab run` starts.
-
-pub mod byzantine;
-pub mod log;

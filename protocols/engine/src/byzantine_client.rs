@@ -1,0 +1,164 @@
+//! Clients that violate the protocol, for systems that do not trust clients. They send requests that only some replicas can
+//! authenticate, different requests with one sequence number, requests in sessions of others, or a lot at once. They write under
+//! a key of their own, so that the history of the other clients can be checked. Their answers are ignored.
+
+use bytes::Bytes;
+use qlab_kernel::{Batch, BatchBuilder, NodeId, NodeSet, Request, Sequence, SessionId};
+use qlab_keys::MAC_BYTES;
+use qlab_machines::Command;
+use rand::RngExt;
+use rand_pcg::Pcg32;
+
+use crate::client_answers::ClientNumber;
+
+/// A key that no correct client uses.
+const KEY: &[u8] = b"hostile";
+/// Requests that a flooding client sends at once.
+const REQUESTS_AT_ONCE: usize = 8;
+/// Sessions that one request opens.
+const SESSIONS_AT_ONCE: usize = 8;
+/// Bytes of a huge request's value: several times what an entry of these worlds holds.
+const LARGE_VALUE_BYTES: usize = 8 << 10;
+
+#[derive(Debug)]
+pub(crate) struct ByzantineClient {
+    pub(crate) number: ClientNumber,
+    nodes: usize,
+    session: SessionId,
+    next: Sequence,
+    kind: AttackKind,
+}
+
+/// Kind of attack.
+#[derive(Clone, Copy, Debug)]
+enum AttackKind {
+    /// Sends requests without a valid proof.
+    WithoutProof,
+    /// Sends requests whose proof is valid for some replicas only: the "big MAC" attack.
+    PartialProof,
+    /// Sends a different request to each replica, with the same sequence number.
+    ConflictingRequests,
+    /// Sends requests in another client's session.
+    ForeignSession,
+    /// Sends large requests.
+    LargeRequests,
+    /// Sends many requests at once.
+    ManyRequests,
+    /// Opens many sessions in one request, to leave none for others.
+    ManySessions,
+}
+
+/// A request to a replica.
+#[derive(Debug)]
+pub(crate) struct AttackRequest {
+    pub(crate) to: NodeId,
+    pub(crate) request: Request,
+    /// Replicas for which the proof is invalid.
+    pub(crate) invalid_for: NodeSet,
+}
+
+impl ByzantineClient {
+    pub(crate) fn drawn(number: ClientNumber, nodes: usize, chance: &mut Pcg32) -> Self {
+        use AttackKind::*;
+        let kinds = [
+            WithoutProof,
+            PartialProof,
+            PartialProof,
+            ConflictingRequests,
+            ForeignSession,
+            LargeRequests,
+            ManyRequests,
+            ManySessions,
+        ];
+        let kind = kinds[chance.random_range(0..kinds.len())];
+        let session = SessionId::owned(number as u16, 1);
+        Self { number, nodes, session, next: Sequence(1), kind }
+    }
+
+    /// The requests that it sends now.
+    pub(crate) fn attack(&mut self, chance: &mut Pcg32) -> Vec<AttackRequest> {
+        let all = NodeSet::first(self.nodes);
+        match self.kind {
+            AttackKind::WithoutProof => {
+                let request = self.write(1, chance);
+                all.iter()
+                    .map(|to| AttackRequest { to, request: request.clone(), invalid_for: all })
+                    .collect()
+            }
+            AttackKind::PartialProof => {
+                let invalid_for = all.iter().filter(|_| chance.random()).collect();
+                let request = self.write(1, chance);
+                all.iter().map(|to| AttackRequest { to, request: request.clone(), invalid_for }).collect()
+            }
+            AttackKind::ConflictingRequests => {
+                let number = self.next;
+                let mut other = |to| {
+                    self.next = number;
+                    AttackRequest { to, request: self.write(1, chance), invalid_for: NodeSet::EMPTY }
+                };
+                all.iter().map(&mut other).collect()
+            }
+            AttackKind::ForeignSession => {
+                let own = std::mem::replace(&mut self.session, SessionId::owned(0, 1));
+                let request = self.write(1, chance);
+                self.session = own;
+                self.to_one(request, chance).into_iter().collect()
+            }
+            AttackKind::LargeRequests => {
+                let request = self.write(LARGE_VALUE_BYTES, chance);
+                self.to_one(request, chance).into_iter().collect()
+            }
+            AttackKind::ManyRequests => (0..REQUESTS_AT_ONCE)
+                .filter_map(|_| {
+                    let request = self.write(1, chance);
+                    self.to_one(request, chance)
+                })
+                .collect(),
+            AttackKind::ManySessions => {
+                let request = self.open_sessions();
+                self.to_one(request, chance).into_iter().collect()
+            }
+        }
+    }
+
+    fn open_sessions(&mut self) -> Request {
+        let mut builder = BatchBuilder::new();
+        for _ in 0..SESSIONS_AT_ONCE {
+            self.next = self.next.next();
+            builder.begin(SessionId::owned(self.number as u16, self.next.0), Sequence::ZERO, Sequence::ZERO);
+        }
+        Request::Write(builder.finish())
+    }
+
+    fn to_one(&self, request: Request, chance: &mut Pcg32) -> Option<AttackRequest> {
+        let to = NodeId(chance.random_range(0..self.nodes) as u16);
+        Some(AttackRequest { to, request, invalid_for: NodeSet::EMPTY })
+    }
+
+    /// The next request. One in eight opens the session.
+    fn write(&mut self, bytes: usize, chance: &mut Pcg32) -> Request {
+        let mut builder = BatchBuilder::new();
+        if chance.random_ratio(1, 8) {
+            builder.begin(self.session, Sequence::ZERO, Sequence::ZERO);
+            return Request::Write(builder.finish());
+        }
+        let value = vec![chance.random(); bytes];
+        let mut command = Vec::new();
+        Command::Put { key: KEY, value: &value }.encode(&mut command);
+        builder.begin(self.session, self.next, self.next);
+        builder.push_bytes(&command);
+        self.next = self.next.next();
+        let batch: Batch = builder.finish();
+        Request::Write(batch)
+    }
+}
+
+/// Makes a proof invalid for these replicas. With MACs only theirs become invalid; a signature becomes invalid for all replicas.
+pub(crate) fn invalidate(proof: &Bytes, invalid_for: NodeSet) -> Bytes {
+    let mut proof = proof.to_vec();
+    for node in invalid_for.iter() {
+        let place = (usize::from(node.0) * MAC_BYTES).min(proof.len().saturating_sub(1));
+        proof.get_mut(place).into_iter().for_each(|byte| *byte ^= 1 + (node.0 as u8 & 1));
+    }
+    Bytes::from(proof)
+}

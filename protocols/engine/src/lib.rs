@@ -1,0 +1,71 @@
+//! Deterministic simulation: replicas of a cluster run in one thread without sockets, and one seed decides everything. This crate
+//! knows no protocol: each implements [`Subject`] in its own crate.
+//!
+//! Replicas and journal are the code that runs over QUIC. Everything around them is simulated in virtual time. One simulated run
+//! is called a world; the same seed gives the same world, byte for byte. Messages are lost, duplicated, delayed and reordered.
+//! Disks lose unsynced data, tear writes, fail and fill up. Clocks drift and jump. Processes are killed, paused and restarted.
+//! Laws are invariants across replicas that no replica can check by itself; they are checked after each burst. The clients'
+//! history is checked at the end.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`subject`] | what can be simulated: a protocol, its configurations, its own laws |
+//! | [`draw`] | choices that several protocols draw for their configurations |
+//! | [`faults`] | the kinds of faults, by name |
+//! | [`schedule`] | what a seed decides before its world begins, as data |
+//! | [`world`] | virtual time, processes, messages, clients; two phases: faults, then healing |
+//! | [`laws`] | the invariants of every system, and the trait for those of a protocol |
+//! | [`worlds`] | the worlds of a system, as a value |
+//! | [`mod@campaign`] | many seeds in parallel; failing worlds are reduced |
+//! | `mutants` | seeded bugs that the laws must find; compiled only with the feature `mutants` |
+//! | [`marks`] | counts notable events: whether a campaign reached the states it was meant to reach |
+//! | [`scenario`] | scripted runs: text files, in which nothing happens without a command |
+//! | [`pump`] | a cluster without faults or latencies, to measure the cores alone |
+//! | `nemesis` | injects the scheduled faults |
+//! | `view_partitions` | partitions that change with the view; they separate twins and make replicas lag |
+//! | `byzantine_client` | clients that violate the protocol |
+//! | `lock_clients` | clients of the lock service, where that is the replicated state machine |
+//! | `event_queue`, `network`, `clock`, `process`, `client_answers`, `clients` | the parts of a world |
+//! | `shrink`, `trace`, `panics` | reduce a failing world, log its events, catch panics |
+//!
+//! Trade-offs. Frames are not encrypted and connections do not break: a message is lost or not. Bursts of a process and syncs of
+//! its disk are separate events that never overlap. States are small, so that a world of seconds takes milliseconds.
+
+#![forbid(unsafe_code)]
+
+mod byzantine_client;
+pub mod campaign;
+mod client_answers;
+mod clients;
+mod clock;
+pub mod draw;
+mod event_queue;
+pub mod faults;
+pub mod laws;
+mod lock_clients;
+pub mod marks;
+#[cfg(feature = "mutants")]
+pub mod mutants;
+mod nemesis;
+mod network;
+mod panics;
+pub mod process;
+pub mod pump;
+pub mod scenario;
+pub mod schedule;
+mod shrink;
+pub mod subject;
+mod trace;
+mod view_partitions;
+pub mod world;
+pub mod worlds;
+
+pub use campaign::{Failure, Summary, attempt, campaign, cut_down};
+pub use draw::pick;
+pub use faults::{Choice, Fault};
+pub use pump::Pump;
+pub use qlab_checker::Model;
+pub use schedule::Schedule;
+pub use subject::Subject;
+pub use world::{Outcome, Setup};
+pub use worlds::Worlds;

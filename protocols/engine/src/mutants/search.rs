@@ -1,0 +1,121 @@
+//! The kill matrix: every seeded bug breaks one of the laws in its list entry, within the number of seeds given there.
+
+use std::fmt::Write as _;
+use std::ops::Range;
+
+use qlab_kernel::mutants;
+use rayon::prelude::*;
+
+use super::Mutant;
+use crate::campaign::{attempt, schedule};
+use crate::faults::Choice;
+use crate::subject::Subject;
+use crate::world::Setup;
+
+/// Disjoint ranges of seeds that each mutant is looked for in.
+const RANGES: u64 = 5;
+const FIRST_RANGES: u64 = 2;
+const RANGE_SEEDS: u64 = 1_000_000;
+
+/// The first seed of a range in which a mutant was found, and the law that it broke.
+struct Kill {
+    seed: u64,
+    law: String,
+}
+
+impl Kill {
+    /// Number of worlds that were run to find the mutant.
+    const fn seeds(&self) -> u64 {
+        self.seed % RANGE_SEEDS + 1
+    }
+}
+
+/// Looks for a seeded bug.
+struct Search<'a, P: Subject>(&'a Mutant<P>);
+
+impl<P: Subject> Search<'_, P> {
+    fn choice(&self) -> Choice {
+        self.0.faults.parse().expect("the names of faults are valid")
+    }
+
+    fn setup(&self) -> Setup<P> {
+        Setup { config: self.0.config.map(|config| config()), machine: self.0.machine, ..(self.0.setup)() }
+    }
+
+    /// Searches the first ranges, and the others if `needs_all` or if no expected law is broken. The mutant is active.
+    fn run(&self, needs_all: bool) -> Vec<Option<Kill>> {
+        let search =
+            |range: u64| self.first_kill(range * RANGE_SEEDS..range * RANGE_SEEDS + self.0.seeds_max);
+        let mut kills: Vec<Option<Kill>> = (0..FIRST_RANGES).into_par_iter().map(search).collect();
+        if needs_all || self.failure(&kills).is_some() {
+            kills.par_extend((FIRST_RANGES..RANGES).into_par_iter().map(search));
+        }
+        kills
+    }
+
+    fn first_kill(&self, mut seeds: Range<u64>) -> Option<Kill> {
+        seeds.find_map(|seed| self.broken_law(seed).map(|law| Kill { seed, law }))
+    }
+
+    fn broken_law(&self, seed: u64) -> Option<String> {
+        let violation = attempt(&schedule::<P>(seed, self.choice()), &self.setup()).violation?;
+        let number = violation.law.split(' ').next().expect("a law begins with its number");
+        Some(number.to_owned())
+    }
+
+    /// Describes the failure if a range did not find the mutant or if no expected law was broken.
+    fn failure(&self, kills: &[Option<Kill>]) -> Option<String> {
+        let found: Vec<&Kill> = kills.iter().flatten().collect();
+        if found.len() < kills.len() {
+            return Some(format!("{}: found in only {} of {} ranges", self.0.name, found.len(), kills.len()));
+        }
+        // In some worlds another law is broken first, for example L (liveness).
+        let breaks_expected_law = found.iter().any(|kill| self.0.laws.contains(&kill.law.as_str()));
+        let laws: Vec<&str> = found.iter().map(|kill| kill.law.as_str()).collect();
+        (!breaks_expected_law)
+            .then(|| format!("{}: breaks {laws:?}, but none of {:?}", self.0.name, self.0.laws))
+    }
+
+    fn row(&self, kills: &[Option<Kill>]) -> String {
+        let mut laws: Vec<&str> = kills.iter().flatten().map(|kill| kill.law.as_str()).collect();
+        laws.sort_unstable();
+        laws.dedup();
+        let mut seeds: Vec<u64> =
+            kills.iter().map(|kill| kill.as_ref().map_or(u64::MAX, Kill::seeds)).collect();
+        seeds.sort_unstable();
+        let shown = |seeds: u64| {
+            if seeds == u64::MAX { format!("> {}", self.0.seeds_max) } else { seeds.to_string() }
+        };
+        let (median, most) = (shown(seeds[seeds.len() / 2]), shown(seeds[seeds.len() - 1]));
+        let setup = self.0.setup_name.map(|name| format!("; {name}")).unwrap_or_default();
+        format!("| {} | {} | {}{setup} | {median} | {most} |", self.0.name, laws.join(", "), self.0.faults)
+    }
+}
+
+/// The results of searches for seeded bugs.
+#[derive(Debug, Default)]
+pub struct Matrix {
+    /// Whether each bug is looked for in all ranges of seeds. Otherwise two are enough if it breaks an expected law in them.
+    pub is_thorough: bool,
+    /// A row of a Markdown table for each bug: its name, the laws that it broke, the faults, and the median and largest number of seeds.
+    pub rows: String,
+    /// The bugs that were not found, and the worlds that also fail without their bug.
+    pub failures: Vec<String>,
+}
+
+impl Matrix {
+    /// Looks for a bug. It is active in the whole process meanwhile, so no other test may run.
+    pub fn search<P: Subject>(&mut self, mutant: &Mutant<P>) {
+        mutants::activate(Some(mutant.name));
+        let search = Search(mutant);
+        let kills = search.run(self.is_thorough);
+        mutants::activate(None);
+        writeln!(self.rows, "{}", search.row(&kills)).expect("writing to a string succeeds");
+        self.failures.extend(search.failure(&kills));
+        let seeds: Vec<u64> = kills.iter().flatten().map(|kill| kill.seed).collect();
+        let clean = |seed: &u64| {
+            search.broken_law(*seed).map(|law| format!("seed {seed} breaks {law} without a mutant"))
+        };
+        self.failures.par_extend(seeds.par_iter().filter_map(clean));
+    }
+}

@@ -1,0 +1,168 @@
+//! What can be simulated: a protocol, the configurations that seeds draw for it, and its own laws.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use qlab_checker::Model;
+use qlab_kernel::{NodeId, Protocol, Request, Term, Time};
+use qlab_system::{Byzantine, Keys, System};
+use rand::RngExt;
+use rand_pcg::Pcg32;
+
+use crate::laws::Laws;
+#[cfg(feature = "mutants")]
+use crate::mutants::Mutant;
+use crate::scenario::Scenarios;
+use crate::schedule::Schedule;
+
+/// Reading of a true clock when a world begins.
+pub const TRUE_TIME_STARTS: Time = Time(1 << 40);
+
+/// A protocol that can be simulated.
+pub trait Subject: Protocol + 'static {
+    /// Its own laws, in addition to those of every system.
+    type Laws: Laws<Self>;
+
+    /// Whether it tolerates Byzantine replicas. If so, worlds have some.
+    const TOLERATES_BYZANTINE_REPLICAS: bool = false;
+
+    /// Probability that a Byzantine replica is a pair of twins, in percent.
+    const TWINS_PERCENT: u32 = 0;
+
+    /// The kind of object behind each key.
+    const MODEL: Model = Model::Kv;
+
+    /// Whether it supports compare-and-set.
+    const COMPARES: bool = true;
+
+    /// Whether only the replica that opened a session knows it.
+    const LOCAL_SESSIONS: bool = false;
+
+    /// Whether the clients' history is linearizable. If not, its own laws define what holds instead.
+    const LINEARIZABLE: bool = true;
+
+    /// Whether each write carries the context of the client's last read, as in [`qlab_causality::context`].
+    const CONTEXTS: bool = false;
+
+    /// Whether replicas act by themselves, with [`act`](Self::act), instead of for clients.
+    const ACTS: bool = false;
+
+    /// Whether every clock keeps its rate for ever, whichever that is.
+    const STEADY_CLOCKS: bool = false;
+
+    /// Runs its scripted scenarios; `None` unless it implements [`ScenarioProtocol`](crate::scenario::protocol::ScenarioProtocol).
+    const SCENARIOS: Option<Scenarios> = None;
+
+    /// Seeded bugs that its laws must find.
+    #[cfg(feature = "mutants")]
+    const MUTANTS: &'static [Mutant<Self>] = &[];
+
+    /// Draws a configuration for this many replicas. Windows and snapshots are small, so that every path is taken often. Every
+    /// field is drawn.
+    fn config(chance: &mut Pcg32, nodes: usize) -> Self::Config;
+
+    /// Time within which a healed world must converge.
+    fn convergence_timeout(_config: &Self::Config) -> Duration {
+        Duration::from_secs(10)
+    }
+
+    /// Largest difference between the rates of two clocks that is safe, in parts per million. `None` if safety does not depend on
+    /// clocks; otherwise no clock jumps.
+    fn clock_drift_ppm_max(_config: &Self::Config) -> Option<u32> {
+        None
+    }
+
+    /// Number of replicas in a world for which `drawn` was drawn.
+    fn nodes(drawn: usize) -> usize {
+        drawn
+    }
+
+    /// A replica acts without a request of a client.
+    fn act(_core: &mut Self, _now: Time, _chance: &mut Pcg32) {}
+
+    /// Whether this replica's clock always shows the true time, which the others must find out. It begins at [`TRUE_TIME_STARTS`].
+    fn has_true_time(_node: NodeId, _config: &Self::Config) -> bool {
+        false
+    }
+
+    /// Adapts a schedule that was drawn for any system.
+    fn adapt(_schedule: &mut Schedule) {}
+
+    /// How many of this many replicas may be lost for good, or be Byzantine if the system tolerates that.
+    fn faulty_max(nodes: usize, _config: &Self::Config) -> usize {
+        (nodes - 1) / 2
+    }
+
+    /// Whether the state may exceed its limit. Then replicas refuse writes, and a world need not converge.
+    fn may_fill(_config: &Self::Config) -> bool {
+        false
+    }
+
+    /// Draws the number of Byzantine replicas in a world that tolerates `most` of them.
+    fn byzantine_replicas(most: usize, chance: &mut Pcg32) -> usize {
+        chance.random_range(0..=most)
+    }
+
+    /// The view whose partition applies to a message that this replica sends; `None` if the message crosses partitions by view.
+    fn view_of(_sender: &Self, _message: &Self::Message) -> Option<Term> {
+        None
+    }
+
+    /// Draws a Byzantine behaviour for this replica; `None` for protocols that trust replicas, whose worlds have no Byzantine ones.
+    fn byzantine_behaviour(
+        _node: NodeId,
+        _nodes: usize,
+        _config: &Self::Config,
+        _chance: &mut Pcg32,
+    ) -> Option<Box<dyn Byzantine<Self>>> {
+        None
+    }
+
+    /// Time within which another replica must lead after a planned handover without faults; `None` if the protocol has no handover.
+    fn handover_max(_config: &Self::Config) -> Option<Duration> {
+        None
+    }
+
+    /// How many of this many replicas must give the same answer before a client accepts it.
+    fn matching(_nodes: usize) -> usize {
+        1
+    }
+
+    /// Whether clients ask all replicas to answer reads without ordering them.
+    fn unordered_reads(_config: &Self::Config) -> bool {
+        false
+    }
+
+    /// Proves to replicas that the client with this number sent the request.
+    fn proof(_config: &Self::Config, _client: u16, _request: &Request) -> Bytes {
+        Bytes::new()
+    }
+}
+
+/// Where a protocol is simulated under other assumptions than it is measured; `None` if they agree.
+#[must_use]
+pub fn contradiction<S: Subject + System>() -> Option<&'static str> {
+    let about = S::ABOUT;
+    let is_eventual = matches!(about.keys, Keys::Siblings | Keys::LastWriterWins);
+    [
+        (about.name == S::NAME, "ABOUT.name must be NAME"),
+        (
+            (about.keys == Keys::WriteOnce) == (S::MODEL == Model::WriteOnce),
+            "MODEL must be WriteOnce exactly if ABOUT.keys is",
+        ),
+        (
+            (about.keys == Keys::Siblings) == S::CONTEXTS,
+            "CONTEXTS must be true exactly if ABOUT.keys is Siblings",
+        ),
+        (
+            is_eventual != S::LINEARIZABLE,
+            "LINEARIZABLE must be false exactly if ABOUT.keys is Siblings or LastWriterWins",
+        ),
+        (
+            !about.tolerates_byzantine || S::TOLERATES_BYZANTINE_REPLICAS,
+            "TOLERATES_BYZANTINE_REPLICAS must be true if ABOUT.tolerates_byzantine is",
+        ),
+    ]
+    .into_iter()
+    .find_map(|(holds, rule)| (!holds).then_some(rule))
+}

@@ -1,0 +1,474 @@
+//! The random world: virtual time, one event queue, and a cluster.
+//!
+//! A world has two phases. In the fault phase, everything that its [`Schedule`] says goes wrong, and every law must hold after
+//! every burst. Then everything is healed. Within [`Subject::convergence_timeout`] every request must be answered and every replica must
+//! have applied the same entries. At last every key is read once more, and the results must fit the clients' history.
+
+mod handing_over;
+mod healing;
+mod hosting;
+mod locking;
+mod own_laws;
+mod traffic;
+
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
+use qlab_checker::Model;
+use qlab_journal::FaultDisk;
+use qlab_kernel::{Input, NodeId, Protocol, Request, Time};
+use qlab_machines::MachineKind;
+use qlab_parts::Votes;
+use qlab_system::Byzantine;
+use rand::{RngExt, SeedableRng};
+use rand_pcg::Pcg32;
+
+use crate::byzantine_client::ByzantineClient;
+use crate::client_answers::ClientNumber;
+use crate::clients::{Client, NextSteps, Service, SharedClientState};
+use crate::clock::Clock;
+use crate::event_queue::EventQueue;
+use crate::faults::{Fault, Tally};
+use crate::laws::common::Common;
+use crate::laws::locks::LockLaws;
+use crate::laws::{Laws as _, Violation, broken, g1_linearizability};
+use crate::lock_clients::LockClient;
+use crate::marks::Marks;
+use crate::network::{Network, below, percent, some_of};
+use crate::process::{Output, Running};
+use crate::schedule::Schedule;
+use crate::subject::{Subject, TRUE_TIME_STARTS};
+use crate::trace::Trace;
+use crate::view_partitions::ViewPartitions;
+use healing::correct_replicas;
+use traffic::RetryTimer;
+
+/// Time before Byzantine clients begin.
+const ATTACKS_START: Duration = Duration::from_millis(50);
+/// Readings of clocks when their host machines are switched on.
+pub(crate) const CLOCKS_START: Range<u64> = 1 << 39..1 << 40;
+/// Largest difference between two wall clocks, whatever happens to the monotonic clocks that cores use.
+pub const WALL_CLOCKS_APART_MAX: Duration = Duration::from_millis(10);
+/// How long a healed world goes on if its replicas may be full.
+const FULL_STATE_TIME: Duration = Duration::from_secs(1);
+/// Largest number of events in a world: hundreds of times the usual number. A world with more is in an endless loop.
+const EVENTS_MAX: u64 = 10_000_000;
+
+/// Draws the Byzantine behaviour of a replica in a cluster of this size.
+pub type DrawBehaviour<S> =
+    fn(NodeId, usize, &<S as Protocol>::Config, &mut Pcg32) -> Option<Box<dyn Byzantine<S>>>;
+
+/// How a world differs from one of correct replicas: for Byzantine wrappers, and for worlds that must fail.
+pub struct Setup<S: Subject> {
+    /// The replicated state machine, for systems that have a log.
+    pub machine: MachineKind,
+    /// Replaces the configuration that the seed draws.
+    pub config: Option<S::Config>,
+    /// Number of replicas that run as twins: two processes under the same identity, each with its own disk. Unless
+    /// `byzantine_replicas` is given, the seed may draw more.
+    pub twins: usize,
+    /// Whether a replica whose disk was replaced by an empty one rejoins under its identity.
+    pub rejoins_empty: bool,
+    /// Clocks run apart this many times faster than the configuration allows.
+    pub drift_factor: u32,
+    /// Changes the effects of single replicas. All laws apply to them, unlike to the Byzantine replicas in `byzantine_replicas`.
+    pub byzantine: fn(NodeId) -> Option<Box<dyn Byzantine<S>>>,
+    /// Number of Byzantine replicas, if the system tolerates them. `None` draws a number that it tolerates.
+    pub byzantine_replicas: Option<usize>,
+    /// Draws their behaviours.
+    pub draw_behaviour: DrawBehaviour<S>,
+    /// Number of clients that violate the protocol, if the system tolerates them. `None` draws up to two.
+    pub byzantine_clients: Option<usize>,
+    /// Whether the system's own laws are checked. Without them, a bug must lead to different histories, wrong answers or a stall.
+    pub checks_own_laws: bool,
+    /// Whether the world's events are logged.
+    pub records_trace: bool,
+}
+
+impl<S: Subject> Default for Setup<S> {
+    fn default() -> Self {
+        Self {
+            machine: MachineKind::Kv,
+            config: None,
+            twins: 0,
+            rejoins_empty: false,
+            drift_factor: 1,
+            byzantine: |_| None,
+            byzantine_replicas: None,
+            draw_behaviour: S::byzantine_behaviour,
+            byzantine_clients: None,
+            checks_own_laws: true,
+            records_trace: false,
+        }
+    }
+}
+
+/// Result of a world.
+#[derive(Clone, Debug, Default)]
+pub struct Outcome {
+    /// Events that happened.
+    pub events: u64,
+    /// Messages that were delivered: between replicas, from clients and to clients.
+    pub messages: u64,
+    /// Virtual time that passed.
+    pub simulated: Duration,
+    /// Operations that clients completed or gave up.
+    pub operations: u64,
+    /// Faults that took effect.
+    pub tally: Tally,
+    /// Notable events that happened.
+    pub marks: Marks,
+    /// Hash over all events: equal for equal worlds.
+    pub digest: u64,
+    /// The broken law, if there is one.
+    pub violation: Option<Violation>,
+    /// The event log, if it was requested.
+    pub trace: Vec<String>,
+}
+
+/// A world and everything in it.
+pub(crate) struct World<'a, S: Subject> {
+    pub(crate) schedule: &'a Schedule,
+    pub(crate) setup: &'a Setup<S>,
+    pub(crate) config: S::Config,
+    pub(crate) chance: Pcg32,
+    pub(crate) now: Time,
+    queue: EventQueue<WorldEvent<S::Message>>,
+    pub(crate) processes: Vec<Process<S>>,
+    pub(crate) network: Network,
+    view_partitions: ViewPartitions,
+    /// Old messages that may be sent again, each with the process that sent it and its receiver.
+    remembered: Vec<(usize, NodeId, S::Message)>,
+    through_codec: bool,
+    clients: Vec<Client>,
+    /// The clients of the lock service. They replace `clients` where locks are replicated.
+    lock_clients: Vec<LockClient>,
+    /// Timeouts of the newest attempts, by client and place.
+    retry_timers: Vec<Vec<RetryTimer>>,
+    client_state: SharedClientState,
+    byzantine_clients: Vec<ByzantineClient>,
+    clients_active: bool,
+    common: Common,
+    laws: Option<S::Laws>,
+    lock_laws: LockLaws,
+    output: Output<S>,
+    /// Reused buffer: the accepted frames.
+    accepted: Vec<Bytes>,
+    /// Reused buffer: what a client does next.
+    steps: NextSteps,
+    pub(crate) outcome: Outcome,
+    pub(crate) trace: Trace,
+}
+
+/// A process: the state that survives its end, and the replica while it runs.
+pub(crate) struct Process<S: Subject> {
+    pub(crate) node: NodeId,
+    pub(crate) running: Option<Running<S>>,
+    pub(crate) disk: FaultDisk,
+    pub(crate) clock: Clock,
+    /// How far its wall clock is ahead, at most [`WALL_CLOCKS_APART_MAX`].
+    wall_ahead: Duration,
+    /// The process cannot rejoin under its identity: its disk was replaced, or has damage that the replica refuses.
+    pub(crate) lost: bool,
+    starts: u64,
+    inbox: Vec<Input<S::Message>>,
+    /// The process is paused until then.
+    pub(crate) paused_until: Time,
+    /// The process takes a hundred times as long until then.
+    pub(crate) slow_until: Time,
+    /// Its disk answers no sync until then.
+    pub(crate) stalled_until: Time,
+    burst_scheduled: bool,
+    sync_scheduled: bool,
+    alarm_at: Option<Time>,
+    byzantine: Option<Box<dyn Byzantine<S>>>,
+    /// No law applies to a Byzantine process.
+    pub(crate) is_byzantine: bool,
+}
+
+/// An event of the world.
+pub(crate) enum WorldEvent<M> {
+    Arrive { process: usize, from: NodeId, message: M },
+    Request { process: usize, client: ClientNumber, request: Request, proof: Bytes },
+    Answer { client: ClientNumber, from: NodeId, frame: Bytes },
+    Burst { process: usize },
+    Alarm { process: usize, starts: u64 },
+    Sync { process: usize, starts: u64 },
+    Start { process: usize },
+    Ask { client: ClientNumber, place: usize },
+    Act { process: usize },
+    Attack { byzantine_client: usize },
+    Timeout { client: ClientNumber, place: usize },
+    Inject { number: usize },
+    EndFault { number: usize },
+    Strobe { process: usize, until: Time, is_fast: bool },
+}
+
+/// Runs the world of a schedule to its end, or until a law is broken.
+pub fn run<S: Subject>(schedule: &Schedule, setup: &Setup<S>) -> Outcome {
+    let mut world = World::new(schedule, setup);
+    let verdict = world.run_phases();
+    world.finish(verdict)
+}
+
+impl<'a, S: Subject> World<'a, S> {
+    fn new(schedule: &'a Schedule, setup: &'a Setup<S>) -> Self {
+        let mut chance = Pcg32::seed_from_u64(schedule.seed);
+        let nodes = schedule.nodes;
+        let drawn = S::config(&mut chance, nodes);
+        let config = setup.config.clone().unwrap_or(drawn);
+        let mut client_state = SharedClientState::new(schedule.keys, schedule.traffic, Service::of::<S>());
+        let client_count = if setup.machine == MachineKind::Kv { schedule.clients as u64 } else { 0 };
+        let matching = S::matching(nodes);
+        let votes = || Votes::new(nodes, matching).with_unordered_reads(S::unordered_reads(&config));
+        let clients = (0..client_count)
+            .map(|number| Client::new(number, nodes, (matching > 1).then(votes), &mut client_state))
+            .collect();
+        let mut world = Self {
+            schedule,
+            setup,
+            network: Network::new(nodes, schedule.conditions.clone()),
+            view_partitions: ViewPartitions::default(),
+            laws: setup.checks_own_laws.then(|| S::Laws::new(nodes, &config)),
+            config,
+            now: Time(1),
+            queue: EventQueue::default(),
+            processes: Vec::new(),
+            remembered: Vec::new(),
+            through_codec: chance.random_bool(0.1),
+            retry_timers: vec![vec![RetryTimer::default(); schedule.traffic.in_flight]; schedule.clients],
+            clients,
+            lock_clients: Vec::new(),
+            client_state,
+            byzantine_clients: Vec::new(),
+            clients_active: true,
+            common: Common::new(S::MODEL == Model::Kv),
+            lock_laws: LockLaws::default(),
+            output: Output::default(),
+            accepted: Vec::new(),
+            steps: Vec::new(),
+            outcome: Outcome::default(),
+            trace: Trace::new(setup.records_trace),
+            chance,
+        };
+        world.add_processes();
+        world.draw_byzantine_clients();
+        if S::MODEL == Model::Kv && !S::LOCAL_SESSIONS {
+            world.client_state.quota =
+                schedule.sessions_max / (schedule.clients + world.byzantine_clients.len()).max(1);
+        }
+        world.draw_lock_clients();
+        world
+    }
+
+    /// Draws clients that violate the protocol, in half of the worlds of systems that tolerate them.
+    fn draw_byzantine_clients(&mut self) {
+        if !S::TOLERATES_BYZANTINE_REPLICAS {
+            return;
+        }
+        let count =
+            self.setup.byzantine_clients.unwrap_or_else(|| [0, 0, 1, 2][self.chance.random_range(0..4)]);
+        for number in (self.schedule.clients as u64..).take(count) {
+            self.byzantine_clients.push(ByzantineClient::drawn(
+                number,
+                self.schedule.nodes,
+                &mut self.chance,
+            ));
+        }
+    }
+
+    /// Adds a process for each replica, and then a second one for each replica that has a twin.
+    fn add_processes(&mut self) {
+        let (nodes, given) = (self.schedule.nodes, self.setup.twins);
+        let byzantine = self.draw_byzantine_replicas();
+        let twins_percent = if self.setup.byzantine_replicas.is_none() { S::TWINS_PERCENT } else { 0 };
+        let drawn =
+            byzantine.iter().filter(|node| **node >= given && percent(&mut self.chance, twins_percent));
+        let twins: Vec<usize> = (0..given).chain(drawn.copied()).collect();
+        for node in (0..nodes).chain(twins.iter().copied()) {
+            self.add_process(NodeId(node as u16), byzantine.contains(&node), twins.contains(&node));
+        }
+        self.outcome.marks.add("replicas with a twin", twins.len() as u64);
+        let processes: Vec<_> = self.processes.iter().map(|host| (host.node, host.is_byzantine)).collect();
+        self.view_partitions =
+            ViewPartitions::new(self.schedule.seed, &processes, S::faulty_max(nodes, &self.config));
+    }
+
+    /// Draws the Byzantine replicas. Twins are Byzantine, too, if the system tolerates that.
+    fn draw_byzantine_replicas(&mut self) -> Vec<usize> {
+        if !S::TOLERATES_BYZANTINE_REPLICAS {
+            return Vec::new();
+        }
+        let nodes = self.schedule.nodes;
+        let most = S::faulty_max(nodes, &self.config).saturating_sub(self.setup.twins);
+        let count =
+            self.setup.byzantine_replicas.unwrap_or_else(|| S::byzantine_replicas(most, &mut self.chance));
+        let byzantine_replicas = some_of(&mut self.chance, nodes, count).into_iter();
+        byzantine_replicas.chain(0..self.setup.twins).collect()
+    }
+
+    fn add_process(&mut self, node: NodeId, is_byzantine: bool, is_twin: bool) {
+        let has_true_time = S::has_true_time(node, &self.config);
+        let mut clock = Clock::starting_at(Time(self.chance.random_range(CLOCKS_START)));
+        if has_true_time {
+            clock = Clock::starting_at(TRUE_TIME_STARTS);
+        } else if self.schedule.faults.contains(Fault::ClockDrift) {
+            let half_ppm = i64::from(self.clock_drift_ppm() / 2 * self.setup.drift_factor);
+            clock.set_drift(self.now, self.chance.random_range(-half_ppm..=half_ppm));
+            self.outcome.tally.count(Fault::ClockDrift);
+        }
+        let byzantine = if is_byzantine && !is_twin {
+            (self.setup.draw_behaviour)(node, self.schedule.nodes, &self.config, &mut self.chance)
+        } else {
+            (self.setup.byzantine)(node)
+        };
+        self.processes.push(Process {
+            node,
+            running: None,
+            disk: FaultDisk::default(),
+            clock,
+            wall_ahead: below(&mut self.chance, WALL_CLOCKS_APART_MAX),
+            lost: false,
+            starts: 0,
+            inbox: Vec::new(),
+            paused_until: Time(0),
+            slow_until: Time(0),
+            stalled_until: Time(0),
+            burst_scheduled: false,
+            sync_scheduled: false,
+            alarm_at: None,
+            byzantine,
+            is_byzantine,
+        });
+    }
+
+    fn run_phases(&mut self) -> Result<(), Violation> {
+        for process in 0..self.processes.len() {
+            self.start(process)?;
+        }
+        let places = if self.lock_clients.is_empty() { self.schedule.traffic.in_flight } else { 1 };
+        for client in 0..(self.clients.len() + self.lock_clients.len()) as u64 {
+            for place in 0..places {
+                let after = below(&mut self.chance, Duration::from_millis(20));
+                self.schedule_in(after, WorldEvent::Ask { client, place });
+            }
+        }
+        for process in (0..self.processes.len()).filter(|_| S::ACTS) {
+            self.act_later(process);
+        }
+        for byzantine_client in 0..self.byzantine_clients.len() {
+            self.schedule_in(ATTACKS_START, WorldEvent::Attack { byzantine_client });
+        }
+        for (number, injection) in self.schedule.injections.iter().enumerate() {
+            self.schedule_at(injection.at, WorldEvent::Inject { number });
+        }
+        let healing = Time(1) + self.schedule.fault_phase;
+        self.run_until(healing)?;
+        self.heal();
+        if S::may_fill(&self.config) {
+            // Full replicas refuse writes, so that not every request can be answered.
+            self.run_until(healing + FULL_STATE_TIME)?;
+            return self.check_history();
+        }
+        self.converge(S::convergence_timeout(&self.config))?;
+        self.check_handover()?;
+        self.read_all_keys()?;
+        // Late messages may still have been in flight.
+        self.converge(S::convergence_timeout(&self.config))?;
+        self.laws.concluded(&correct_replicas(&self.processes, self.now))?;
+        self.check_history()
+    }
+
+    /// Checks the clients' history.
+    fn check_history(&mut self) -> Result<(), Violation> {
+        for client in &mut self.clients {
+            client.finish(&mut self.client_state);
+        }
+        if S::LINEARIZABLE { g1_linearizability::judge(&self.client_state.history, S::MODEL) } else { Ok(()) }
+    }
+
+    fn finish(mut self, verdict: Result<(), Violation>) -> Outcome {
+        self.outcome.simulated = Duration::from_nanos(self.now.0);
+        self.outcome.operations =
+            self.client_state.history.operations().len() as u64 + self.lock_laws.answers();
+        self.outcome.marks.add("requests asked again", self.client_state.retries);
+        self.outcome.marks.add("sessions expired", self.client_state.expired);
+        if let Err(violation) = &verdict {
+            self.trace.log(self.now, || format!("BROKEN: {}: {}", violation.law, violation.what));
+        }
+        Outcome { violation: verdict.err(), trace: self.trace.take(), ..self.outcome }
+    }
+
+    pub(crate) fn schedule_in(&mut self, after: Duration, event: WorldEvent<S::Message>) {
+        self.schedule_at(self.now + after, event);
+    }
+
+    pub(crate) fn schedule_at(&mut self, at: Time, event: WorldEvent<S::Message>) {
+        self.queue.add(at, self.chance.random(), event);
+    }
+
+    fn run_until(&mut self, end: Time) -> Result<(), Violation> {
+        while let Some((at, number, event)) = self.queue.next_until(end) {
+            self.now = at;
+            self.outcome.events += 1;
+            if self.outcome.events > EVENTS_MAX {
+                return broken(
+                    "L simulations end within their limit of events",
+                    format!("the simulation has not ended after {EVENTS_MAX} events"),
+                );
+            }
+            self.outcome.digest = mix(self.outcome.digest, at.0 ^ number << 32);
+            self.handle(event)?;
+        }
+        self.now = end;
+        Ok(())
+    }
+
+    fn handle(&mut self, event: WorldEvent<S::Message>) -> Result<(), Violation> {
+        match event {
+            WorldEvent::Arrive { process, from, message } => self.arrive(process, from, message),
+            WorldEvent::Request { process, client, request, proof } => {
+                self.request(process, client, request, proof);
+            }
+            WorldEvent::Answer { client, from, frame } => return self.answer(client, from, frame),
+            WorldEvent::Burst { process } => return self.burst(process),
+            WorldEvent::Alarm { process, starts } => self.alarm(process, starts),
+            WorldEvent::Sync { process, starts } => return self.sync(process, starts),
+            WorldEvent::Start { process } => return self.start(process),
+            WorldEvent::Ask { client, place } => self.ask(client, place),
+            WorldEvent::Act { process } => self.act(process),
+            WorldEvent::Attack { byzantine_client } => self.attack(byzantine_client),
+            WorldEvent::Timeout { client, place } => self.timeout(client, place),
+            WorldEvent::Inject { number } => return self.inject(number),
+            WorldEvent::EndFault { number } => self.end_fault(number),
+            WorldEvent::Strobe { process, until, is_fast } => self.strobe(process, until, is_fast),
+        }
+        Ok(())
+    }
+
+    /// Reading of a process's clock.
+    pub(crate) fn local(&self, process: usize) -> Time {
+        self.processes[process].clock.local(self.now)
+    }
+
+    /// The process of a replica, and that of its twin.
+    fn processes_of(&self, node: NodeId) -> impl Iterator<Item = usize> + use<S> {
+        let twin =
+            (self.schedule.nodes..self.processes.len()).find(|twin| self.processes[*twin].node == node);
+        let first = Some(usize::from(node.0)).filter(|first| *first < self.schedule.nodes);
+        first.into_iter().chain(twin)
+    }
+
+    /// The first process that considers itself the leader.
+    pub(crate) fn leader(&self) -> Option<usize> {
+        let leads = |host: &Process<S>| {
+            host.running.as_ref().is_some_and(|running| running.core().leader() == Some(host.node))
+        };
+        self.processes.iter().position(leads)
+    }
+}
+
+const fn mix(digest: u64, word: u64) -> u64 {
+    (digest ^ word).wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(23)
+}

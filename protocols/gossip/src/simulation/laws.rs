@@ -1,0 +1,4 @@
+//! The invariants across replicas: C2, C6 and S1 of membership and objects, and E1 … E3 of the store.
+
+pub mod gossip;
+pub mod gossip_store;

@@ -1,0 +1,136 @@
+//! The three protocols in the simulator: their configurations, invariants, seeded bugs and scenarios.
+
+pub mod laws;
+#[cfg(feature = "mutants")]
+mod mutants;
+mod scenario;
+
+use std::time::Duration;
+
+use qlab_engine::draw::{CHUNK_BYTES, limits, may_fill};
+#[cfg(feature = "mutants")]
+use qlab_engine::mutants::Mutant;
+use qlab_engine::scenario::Scenarios;
+use qlab_engine::{Model, Schedule, Subject, pick};
+use qlab_kernel::limits::BATCH_BYTES_MAX;
+use rand_pcg::Pcg32;
+
+use self::laws::caspaxos::CasPaxosLaws;
+use self::laws::multi_paxos::MultiPaxosLaws;
+use self::laws::paxos::PaxosLaws;
+use crate::single::{self, FirstBallot};
+use crate::{CasPaxos, MultiPaxos, Paxos, cas, multi};
+
+impl Subject for MultiPaxos {
+    type Laws = MultiPaxosLaws;
+
+    const SCENARIOS: Option<Scenarios> = Some(Scenarios::of::<Self>());
+
+    #[cfg(feature = "mutants")]
+    const MUTANTS: &'static [Mutant<Self>] = mutants::multi_paxos::MUTANTS;
+
+    fn config(chance: &mut Pcg32, nodes: usize) -> multi::Config {
+        let election_timeout_min = Duration::from_millis(pick(chance, &[100, 150]));
+        let majority = nodes / 2 + 1;
+        let phase_1 = pick(chance, &[majority, majority, majority + 1]).min(nodes);
+        multi::Config {
+            election_timeout_min,
+            election_timeout_max: election_timeout_min + Duration::from_millis(pick(chance, &[50, 150])),
+            heartbeat_interval: Duration::from_millis(pick(chance, &[10, 30, 50])),
+            batching: pick(chance, &[false, true, true]),
+            entry_bytes: pick(chance, &[1, 200, 16 << 10]),
+            window_entries: pick(chance, &[1, 2, 8, 64]),
+            window_bytes: pick(chance, &[100, 1 << 20]),
+            intake_bytes_max: pick(chance, &[BATCH_BYTES_MAX, 64 << 20]),
+            waiting_reads_max: pick(chance, &[1, 8, 1 << 16]),
+            reads: pick(chance, &[multi::Reads::Confirm, multi::Reads::Lease]),
+            clock_drift_ppm: pick(chance, &[0, 10_000, 300_000]),
+            snapshot_log_bytes: pick(chance, &[300, 3_000, 1 << 20]),
+            retained_log_bytes: pick(chance, &[0, 500, 1 << 20]),
+            snapshot_chunk_bytes: pick(chance, CHUNK_BYTES),
+            quorum_1: Some(phase_1),
+            quorum_2: Some(nodes + 1 - phase_1),
+            thrifty: pick(chance, &[None, None, Some(Duration::from_millis(5))]),
+        }
+    }
+
+    fn clock_drift_ppm_max(config: &multi::Config) -> Option<u32> {
+        (config.reads == multi::Reads::Lease).then_some(config.clock_drift_ppm)
+    }
+
+    /// The successor does not wait for an election timeout.
+    fn handover_max(config: &multi::Config) -> Option<Duration> {
+        Some(config.election_timeout_min)
+    }
+
+    fn convergence_timeout(config: &multi::Config) -> Duration {
+        config.election_timeout_max * 30
+    }
+
+    /// A quorum of each kind must remain.
+    fn faulty_max(nodes: usize, config: &multi::Config) -> usize {
+        let quorums = config.quorums(nodes);
+        nodes - quorums.phase_1.max(quorums.phase_2)
+    }
+}
+
+impl Subject for Paxos {
+    type Laws = PaxosLaws;
+
+    const SCENARIOS: Option<Scenarios> = Some(Scenarios::of::<Self>());
+
+    #[cfg(feature = "mutants")]
+    const MUTANTS: &'static [Mutant<Self>] = mutants::paxos::MUTANTS;
+
+    const MODEL: Model = Model::WriteOnce;
+
+    fn config(chance: &mut Pcg32, _: usize) -> single::Config {
+        single::Config {
+            first_ballot: pick(chance, &[FirstBallot::Prepare, FirstBallot::Promised]),
+            retry_interval: Duration::from_millis(pick(chance, &[20, 50, 100])),
+            back_off: Duration::from_micros(pick(chance, &[100, 1_000, 4_000])),
+            decision_interval: Duration::from_millis(pick(chance, &[1, 10, 100])),
+            limits: limits(chance),
+        }
+    }
+
+    /// Clients turn to new registers all the time, so that few keys are enough.
+    fn adapt(schedule: &mut Schedule) {
+        schedule.keys = schedule.keys.min(5);
+    }
+
+    fn may_fill(config: &single::Config) -> bool {
+        may_fill(&config.limits)
+    }
+
+    fn convergence_timeout(_: &single::Config) -> Duration {
+        // Time for about fifty requests and as many pauses, each of the longest kind.
+        Duration::from_secs(20)
+    }
+}
+
+impl Subject for CasPaxos {
+    type Laws = CasPaxosLaws;
+
+    #[cfg(feature = "mutants")]
+    const MUTANTS: &'static [Mutant<Self>] = mutants::caspaxos::MUTANTS;
+
+    const LOCAL_SESSIONS: bool = true;
+
+    fn config(chance: &mut Pcg32, _: usize) -> cas::Config {
+        cas::Config {
+            retry_interval: Duration::from_millis(pick(chance, &[20, 50, 100])),
+            back_off: Duration::from_micros(pick(chance, &[100, 1_000, 4_000])),
+            limits: limits(chance),
+        }
+    }
+
+    fn may_fill(config: &cas::Config) -> bool {
+        may_fill(&config.limits)
+    }
+
+    fn convergence_timeout(_: &cas::Config) -> Duration {
+        // Like Paxos.
+        Duration::from_secs(20)
+    }
+}

@@ -1,0 +1,43 @@
+//! P1 (Paxos, Multi-Paxos): at most one value is ever chosen in an instance.
+
+use std::collections::HashMap;
+use std::fmt::Debug;
+use std::hash::Hash;
+
+use qlab_engine::laws::{Verdict, broken};
+
+use crate::Ballot;
+use crate::record::Accepted;
+
+/// The values that are chosen, whether any replica knows it or not, by instance: a register or a slot. Each has the ballot in which
+/// it was first found chosen.
+#[derive(Debug)]
+pub(crate) struct Chosen<K, V> {
+    law: &'static str,
+    values: HashMap<K, Accepted<V>>,
+}
+
+impl<K: Debug + Eq + Hash, V: Eq> Chosen<K, V> {
+    /// `law` is the name to report if the law is broken.
+    pub(crate) fn new(law: &'static str) -> Self {
+        Self { law, values: HashMap::new() }
+    }
+
+    pub(crate) fn get(&self, key: &K) -> Option<&Accepted<V>> {
+        self.values.get(key)
+    }
+
+    /// A quorum has accepted a value in one ballot.
+    pub(crate) fn add(&mut self, key: K, ballot: Ballot, value: V) -> Verdict {
+        let Some(first) = self.values.get(&key) else {
+            self.values.insert(key, Accepted { ballot, value });
+            return Ok(());
+        };
+        if first.value == value {
+            return Ok(());
+        }
+        let first = first.ballot;
+        let what = format!("{key:?}: one value is chosen in ballot {first}, another one in {ballot}");
+        broken(self.law, what)
+    }
+}

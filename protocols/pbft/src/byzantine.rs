@@ -1,0 +1,198 @@
+//! Byzantine replicas of PBFT. Each runs a correct core, whose inputs and messages a wrapper changes and signs with the replica's own keys.
+//!
+//! | module | attacks |
+//! |---|---|
+//! | `adversary` | any message that can be built from recorded signatures and the own key; withheld messages |
+//! | `primaries` | proposals: conflicting, late, or without the requests of one client; certificates for conflicting proposals |
+//! | `votes` | the three phases: votes for every digest, invalid signatures |
+//! | `views` | the adversary with fixed tactics: constant view changes, false votes, false new views |
+//! | `state` | wrong checkpoints, snapshot chunks, request bodies and answers to clients |
+//! | `noise` | random misbehaviour: old messages, changed messages, silence |
+//! | `measured` | those of measured runs |
+//!
+//! A Byzantine replica cannot sign for others. Everything else is allowed.
+
+mod adversary;
+pub(crate) mod measured;
+mod noise;
+mod primaries;
+mod state;
+mod views;
+mod votes;
+
+use qlab_kernel::{Effects, Index, Input, NodeId, NodeSet, Outgoing, Term, Time};
+use qlab_keys::{Digest, SIGNATURE_BYTES, Signature, Statement};
+use qlab_system::Byzantine;
+use rand::RngExt;
+use rand_pcg::Pcg32;
+
+use crate::message::{
+    Message, NewView, PrePrepare, Prepared, Proposal, StableCheckpoint, ViewChange, acceptance_statement,
+    checkpoint_statement,
+};
+use crate::request::Requests;
+use crate::{Config, Pbft};
+
+pub use adversary::Adversary;
+pub use noise::{ChangedMessages, Replaying, Silent};
+pub use primaries::{Censoring, DelayedProposals, Equivocating};
+pub use state::{WrongAnswers, WrongBodies, WrongState};
+pub use views::{ConstantViewChanges, FalseNewViews, FalseVotes};
+pub use votes::{BadSignatures, VotingForAll};
+
+/// The behaviour of a Byzantine replica.
+pub type Behaviour = Box<dyn Byzantine<Pbft>>;
+
+/// A replica with several behaviours switches between them after one burst in this many, on average.
+const BURSTS_PER_BEHAVIOUR: u32 = 40;
+
+/// Draws the [`Adversary`] in two of three cases. Otherwise draws one script, or up to four that alternate.
+pub fn draw_behaviour(node: NodeId, nodes: usize, config: &Config, chance: &mut Pcg32) -> Option<Behaviour> {
+    if chance.random_ratio(2, 3) {
+        return draw_adversary(node, nodes, config, chance);
+    }
+    let forger = Forger { me: node, nodes, config: config.clone() };
+    let count = [1, 1, 2, 4][chance.random_range(0..4)];
+    let mut behaviours: Vec<Behaviour> = (0..count).map(|_| draw_script(&forger, chance)).collect();
+    if count == 1 { behaviours.pop() } else { Some(Box::new(Alternating { behaviours, current: 0 })) }
+}
+
+/// Draws the [`Adversary`], and never a script.
+pub fn draw_adversary(node: NodeId, nodes: usize, config: &Config, chance: &mut Pcg32) -> Option<Behaviour> {
+    Some(Box::new(Adversary::drawn(Forger { me: node, nodes, config: config.clone() }, chance)))
+}
+
+/// Scripts do what the adversary does not: they delay, censor, corrupt bytes, and execute wrongly.
+fn draw_script(forger: &Forger, chance: &mut Pcg32) -> Behaviour {
+    let forger = forger.clone();
+    match chance.random_range(0..7) {
+        0 => Box::new(DelayedProposals::new(&forger.config, chance)),
+        1 => Box::new(Censoring::drawn(chance)),
+        2 => Box::new(WrongState::new(forger)),
+        3 => Box::new(BadSignatures),
+        4 => Box::new(WrongBodies::new(forger)),
+        5 => Box::new(WrongAnswers),
+        _ => Box::new(ChangedMessages::new(forger)),
+    }
+}
+
+/// Creates messages that are signed with the keys of a Byzantine replica.
+#[derive(Clone, Debug)]
+pub struct Forger {
+    /// The Byzantine replica.
+    pub me: NodeId,
+    /// Number of replicas in the cluster.
+    pub nodes: usize,
+    /// Holds the keys.
+    pub config: Config,
+}
+
+impl Forger {
+    fn sign(&self, statement: &Statement) -> Signature {
+        self.config.keys.sign(self.me, statement)
+    }
+
+    fn primary(&self, view: Term) -> NodeId {
+        NodeId((view.0 % self.nodes as u64) as u16)
+    }
+
+    fn peers(&self) -> NodeSet {
+        NodeSet::first(self.nodes).without(self.me)
+    }
+
+    /// The paper's *f*.
+    const fn faulty(&self) -> usize {
+        (self.nodes - 1) / 3
+    }
+
+    /// The paper's *2f + 1*.
+    const fn certificate(&self) -> usize {
+        2 * self.faulty() + 1
+    }
+
+    fn pre_prepare(&self, view: Term, seq: Index, requests: Requests) -> Message {
+        let signature = self.sign(&acceptance_statement(view, seq, requests.digest()));
+        Message::PrePrepare(PrePrepare { view, seq, requests, signature })
+    }
+
+    fn prepare(&self, view: Term, seq: Index, digest: Digest) -> Message {
+        let signature = self.sign(&acceptance_statement(view, seq, &digest));
+        Message::Prepare { view, seq, digest, signature }
+    }
+
+    fn checkpoint(&self, seq: Index, digest: Digest) -> Message {
+        Message::Checkpoint { seq, digest, signature: self.sign(&checkpoint_statement(seq, &digest)) }
+    }
+
+    fn vote(&self, view: Term, stable: StableCheckpoint, prepared: Vec<Prepared>) -> ViewChange {
+        let unsigned = Signature([0; SIGNATURE_BYTES]);
+        let mut vote = ViewChange { view, voter: self.me, stable, prepared, signature: unsigned };
+        vote.signature = self.sign(&vote.digest());
+        vote
+    }
+
+    /// A signed new-view message with these votes and proposals.
+    fn new_view_message(
+        &self,
+        view: Term,
+        votes: Vec<(NodeId, Digest)>,
+        proposals: Vec<(Index, Digest)>,
+    ) -> NewView {
+        let propose = |(seq, digest): (Index, Digest)| Proposal {
+            seq,
+            digest,
+            signature: self.sign(&acceptance_statement(view, seq, &digest)),
+        };
+        let proposals = proposals.into_iter().map(propose).collect();
+        let unsigned = Signature([0; SIGNATURE_BYTES]);
+        let mut new_view = NewView { view, votes, proposals, signature: unsigned };
+        new_view.signature = self.sign(&new_view.statement());
+        new_view
+    }
+}
+
+/// Several behaviours that alternate.
+struct Alternating {
+    behaviours: Vec<Behaviour>,
+    current: usize,
+}
+
+impl Byzantine<Pbft> for Alternating {
+    fn receive(&mut self, input: Input<Message>) -> Option<Input<Message>> {
+        self.behaviours[self.current].receive(input)
+    }
+
+    fn rewrite(&mut self, now: Time, effects: &mut Effects<Pbft>, chance: &mut Pcg32) {
+        if chance.random_ratio(1, BURSTS_PER_BEHAVIOUR) {
+            self.current = chance.random_range(0..self.behaviours.len());
+        }
+        self.behaviours[self.current].rewrite(now, effects, chance);
+    }
+}
+
+/// Replaces each message to be sent by the result of `change`, and sends the results without waiting for the disk.
+fn edit(effects: &mut Effects<Pbft>, mut change: impl FnMut(NodeId, Message) -> Option<Message>) {
+    let sends: Vec<Outgoing<Message>> = effects.take_sends().collect();
+    for Outgoing { to, message, .. } in sends {
+        if let Some(message) = change(to, message) {
+            effects.send_early(to, message);
+        }
+    }
+}
+
+/// A random digest.
+fn any_digest(chance: &mut Pcg32) -> Digest {
+    Digest(std::array::from_fn(|_| chance.random()))
+}
+
+/// Looks up a behaviour by its name in a scenario.
+pub fn behaviour_by_name(name: &str, forger: Forger) -> Option<Behaviour> {
+    Some(match name {
+        "equivocates" => Box::new(Equivocating::new(forger)),
+        "votes-for-all" => Box::new(VotingForAll::new(forger)),
+        "keeps-silent" => Box::new(Silent::to_all()),
+        "sends-wrong-state" => Box::new(WrongState::new(forger)),
+        "lies-to-clients" => Box::new(WrongAnswers),
+        _ => return None,
+    })
+}

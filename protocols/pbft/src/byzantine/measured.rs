@@ -1,0 +1,199 @@
+//! The behaviours of a Byzantine replica in a measured run. Where the simulator has the same one, its code is used.
+
+use std::time::Duration;
+
+use qlab_kernel::{Batch, Effects, Input, Lsn, NodeSet, Outgoing, Request, SessionId, Time};
+use qlab_system::{Behaviour, Byzantine};
+use rand_pcg::Pcg32;
+
+use super::{BadSignatures, Equivocating, Forger, WrongBodies};
+use crate::{Config, Message, Pbft};
+
+/// Starts a behaviour of a replica that holds these keys.
+pub(crate) fn begin(behaviour: Behaviour, forger: &Forger) -> Box<dyn Byzantine<Pbft>> {
+    match behaviour {
+        Behaviour::Silent => Box::new(Silent),
+        Behaviour::Slow => Box::new(Slow::within(&forger.config)),
+        Behaviour::Equivocating => {
+            let peers = NodeSet::first(forger.nodes).without(forger.me);
+            let half = peers.iter().take(peers.len() / 2).collect();
+            Box::new(Equivocating::with_alternative_for(forger.clone(), half))
+        }
+        Behaviour::Censoring => Box::new(Censoring::default()),
+        Behaviour::Forging => {
+            Box::new(Forging { signatures: BadSignatures, proofs: WrongBodies::new(forger.clone()) })
+        }
+    }
+}
+
+/// Drops the messages that only a primary sends.
+struct Silent;
+
+impl Byzantine<Pbft> for Silent {
+    fn rewrite(&mut self, _: Time, effects: &mut Effects<Pbft>, _: &mut Pcg32) {
+        let sends: Vec<Outgoing<Message>> = effects.take_sends().collect();
+        for Outgoing { to, after, message } in sends {
+            match message {
+                Message::PrePrepare(_) | Message::NewView(_) => {}
+                _ if after == Lsn::ZERO => effects.send_early(to, message),
+                _ => effects.send(to, message),
+            }
+        }
+    }
+}
+
+/// Delays each request until shortly before the view timeout of backups that received it at once.
+struct Slow {
+    delay: Duration,
+}
+
+impl Slow {
+    /// The rest of the view timeout is left for the agreement itself.
+    fn within(config: &Config) -> Self {
+        Self { delay: config.view_timeout - config.status_interval }
+    }
+}
+
+impl Byzantine<Pbft> for Slow {
+    fn delay(&self, input: &Input<Message>) -> Duration {
+        if commands_of(input).is_some() { self.delay } else { Duration::ZERO }
+    }
+
+    fn rewrite(&mut self, _: Time, _: &mut Effects<Pbft>, _: &mut Pcg32) {}
+}
+
+/// Drops the requests of the session from which the first request arrives.
+#[derive(Default)]
+struct Censoring {
+    censored: Option<SessionId>,
+}
+
+impl Byzantine<Pbft> for Censoring {
+    fn receive(&mut self, input: Input<Message>) -> Option<Input<Message>> {
+        let sessions: Vec<SessionId> =
+            commands_of(&input).into_iter().flat_map(Batch::bursts).map(|burst| burst.session).collect();
+        self.censored = self.censored.or(sessions.first().copied());
+        let is_censored = self.censored.is_some_and(|censored| sessions.contains(&censored));
+        (!is_censored).then_some(input)
+    }
+
+    fn rewrite(&mut self, _: Time, _: &mut Effects<Pbft>, _: &mut Pcg32) {}
+}
+
+/// Sends invalid signatures, and corrupts the proofs of clients.
+struct Forging {
+    signatures: BadSignatures,
+    proofs: WrongBodies,
+}
+
+impl Byzantine<Pbft> for Forging {
+    fn rewrite(&mut self, now: Time, effects: &mut Effects<Pbft>, chance: &mut Pcg32) {
+        self.proofs.rewrite(now, effects, chance);
+        self.signatures.rewrite(now, effects, chance);
+    }
+}
+
+/// The commands of an input, if it is a request of a client or one that another replica passes on.
+fn commands_of(input: &Input<Message>) -> Option<&Batch> {
+    match input {
+        Input::Request { request: Request::Write(batch) | Request::Read(batch), .. } => Some(batch),
+        Input::Message { message: Message::Relay(request), .. } => Some(request.batch()),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::message::PrePrepare;
+    use crate::request::{ClientRequest, Requests};
+    use bytes::Bytes;
+    use qlab_kernel::{Index, NodeId, Sequence, Term, Ticket};
+    use qlab_keys::{Digest, Keyring, SIGNATURE_BYTES, Signature};
+
+    use super::*;
+
+    fn forger() -> Forger {
+        Forger { me: NodeId(0), nodes: 4, config: Config::new(Keyring::simulated(4, 1, 1)) }
+    }
+
+    fn request(session: u64) -> Input<Message> {
+        let request = Request::Write(Batch::of(SessionId::owned(0, session), Sequence(1), &[b"x"]));
+        Input::Request { ticket: Ticket(1), request, proof: Bytes::new() }
+    }
+
+    /// Rewrites a proposal and a vote to each of three other replicas.
+    fn rewritten(behaviour: &mut dyn Byzantine<Pbft>) -> Vec<(NodeId, Message)> {
+        let mut effects = Effects::new(Lsn::ZERO);
+        let (view, seq, signature) = (Term(0), Index(1), Signature([0; SIGNATURE_BYTES]));
+        for to in (1..4).map(NodeId) {
+            let pre_prepare =
+                PrePrepare { view, seq, requests: Requests::new(vec![client_request()]), signature };
+            effects.send_early(to, Message::PrePrepare(pre_prepare));
+            effects.send(to, Message::Commit { view, seq, digest: Digest::default() });
+        }
+        behaviour.rewrite(Time(1), &mut effects, &mut rand::SeedableRng::seed_from_u64(1));
+        effects.take_sends().map(|outgoing| (outgoing.to, outgoing.message)).collect()
+    }
+
+    fn client_request() -> ClientRequest {
+        let Input::Request { request, proof, .. } = request(7) else {
+            unreachable!("request() returns a request")
+        };
+        ClientRequest::new(request, proof).unwrap()
+    }
+
+    #[test]
+    fn a_silent_primary_votes_but_does_not_propose() {
+        let sent = rewritten(&mut *begin(Behaviour::Silent, &forger()));
+        assert_eq!(sent.len(), 3);
+        assert!(sent.iter().all(|(_, message)| matches!(message, Message::Commit { .. })));
+    }
+
+    #[test]
+    fn a_slow_replica_delays_only_requests() {
+        let behaviour = begin(Behaviour::Slow, &forger());
+        assert_eq!(behaviour.delay(&Input::Timeout), Duration::ZERO);
+        assert_eq!(behaviour.delay(&request(1)), Duration::from_millis(400));
+    }
+
+    #[test]
+    fn an_equivocating_primary_sends_different_proposals_to_two_groups_of_backups() {
+        let sent = rewritten(&mut *begin(Behaviour::Equivocating, &forger()));
+        let proposed = |to: u16| {
+            let to_backup = sent.iter().filter(|(receiver, _)| *receiver == NodeId(to));
+            let digests = to_backup.filter_map(|(_, message)| match message {
+                Message::PrePrepare(pre_prepare) => Some(*pre_prepare.requests.digest()),
+                _ => None,
+            });
+            digests.collect::<Vec<_>>()
+        };
+        assert_eq!(proposed(2), proposed(3));
+        assert_eq!((proposed(1).len(), proposed(2).len()), (1, 1));
+        assert_ne!(proposed(1), proposed(2));
+    }
+
+    #[test]
+    fn a_censoring_replica_ignores_the_requests_of_one_session() {
+        let mut behaviour = begin(Behaviour::Censoring, &forger());
+        assert!(behaviour.receive(request(5)).is_none());
+        assert!(behaviour.receive(request(6)).is_some());
+        assert!(behaviour.receive(request(5)).is_none());
+        let relay = |request| Input::Message { from: NodeId(2), message: Message::Relay(request) };
+        assert!(behaviour.receive(relay(client_request())).is_some());
+    }
+
+    #[test]
+    fn a_forging_replica_sends_every_message_and_corrupts_some() {
+        let mut behaviour = begin(Behaviour::Forging, &forger());
+        let correct = rewritten(&mut Correct);
+        let sent: Vec<_> = (0..20).flat_map(|_| rewritten(&mut *behaviour)).collect();
+        assert_eq!(sent.len(), 20 * correct.len());
+        assert!(sent.iter().any(|message| !correct.contains(message)));
+    }
+
+    struct Correct;
+
+    impl Byzantine<Pbft> for Correct {
+        fn rewrite(&mut self, _: Time, _: &mut Effects<Pbft>, _: &mut Pcg32) {}
+    }
+}

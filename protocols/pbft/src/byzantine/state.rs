@@ -1,0 +1,128 @@
+//! Attacks on the state: wrong checkpoints, snapshot chunks and request bodies, and wrong answers to clients.
+
+use bytes::Bytes;
+use qlab_kernel::{Batch, Commit, Effects, Time};
+use qlab_system::Byzantine;
+use rand::RngExt;
+use rand_pcg::Pcg32;
+
+use super::{Forger, any_digest, edit};
+use crate::Pbft;
+use crate::message::{Message, PrePrepare};
+use crate::request::{ClientRequest, Requests};
+
+/// Signs checkpoints with random digests, and sends wrong snapshot chunks and hashes.
+#[derive(Debug)]
+pub struct WrongState {
+    forger: Forger,
+}
+
+impl WrongState {
+    /// Signs with the keys of `forger`.
+    #[must_use]
+    pub const fn new(forger: Forger) -> Self {
+        Self { forger }
+    }
+}
+
+impl Byzantine<Pbft> for WrongState {
+    fn rewrite(&mut self, _: Time, effects: &mut Effects<Pbft>, chance: &mut Pcg32) {
+        edit(effects, |_, message| {
+            if chance.random_bool(0.3) {
+                return Some(message);
+            }
+            Some(match message {
+                Message::Checkpoint { seq, .. } => self.forger.checkpoint(seq, any_digest(chance)),
+                Message::Stable(mut stable) => {
+                    stable.digest = any_digest(chance);
+                    Message::Stable(stable)
+                }
+                Message::State { mut chunk } => {
+                    let mut bytes = chunk.bytes.to_vec();
+                    let place = chance.random_range(0..bytes.len().max(1));
+                    bytes.get_mut(place).into_iter().for_each(|byte| *byte ^= 1);
+                    chunk.bytes = Bytes::from(bytes);
+                    Message::State { chunk }
+                }
+                Message::StateHashes { seq, offset, digests } => {
+                    let digests = digests.iter().map(|_| any_digest(chance)).collect();
+                    Message::StateHashes { seq, offset, digests }
+                }
+                other => other,
+            })
+        });
+    }
+}
+
+/// Invalidates the clients' proofs in the requests that it proposes or relays, and sends empty request bodies.
+#[derive(Debug)]
+pub struct WrongBodies {
+    forger: Forger,
+}
+
+impl WrongBodies {
+    /// Signs with the keys of `forger`.
+    #[must_use]
+    pub const fn new(forger: Forger) -> Self {
+        Self { forger }
+    }
+}
+
+impl Byzantine<Pbft> for WrongBodies {
+    fn rewrite(&mut self, _: Time, effects: &mut Effects<Pbft>, chance: &mut Pcg32) {
+        edit(effects, |_, message| {
+            if chance.random_bool(0.5) {
+                return Some(message);
+            }
+            Some(match message {
+                Message::Body { seq, .. } => Message::Body { seq, requests: Requests::null() },
+                Message::PrePrepare(PrePrepare { view, seq, requests, .. })
+                    if self.forger.primary(view) == self.forger.me =>
+                {
+                    self.forger.pre_prepare(view, seq, with_invalid_proofs(&requests, chance))
+                }
+                Message::Relay(request) => Message::Relay(with_invalid_proof(&request, chance)),
+                other => other,
+            })
+        });
+    }
+}
+
+fn with_invalid_proofs(requests: &Requests, chance: &mut Pcg32) -> Requests {
+    Requests::new(requests.iter().map(|request| with_invalid_proof(request, chance)).collect())
+}
+
+/// The same request with one bit of its proof flipped.
+fn with_invalid_proof(request: &ClientRequest, chance: &mut Pcg32) -> ClientRequest {
+    let mut proof = request.proof().to_vec();
+    let place = chance.random_range(0..proof.len().max(1));
+    proof.get_mut(place).into_iter().for_each(|byte| *byte ^= 1);
+    let batch = request.batch().clone();
+    let changed = if request.is_read() {
+        qlab_kernel::Request::Read(batch)
+    } else {
+        qlab_kernel::Request::Write(batch)
+    };
+    ClientRequest::new(changed, Bytes::from(proof)).expect("the owner of the request is unchanged")
+}
+
+/// Executes nothing for some committed entries. From then on its answers to clients and its snapshots are wrong.
+#[derive(Debug)]
+pub struct WrongAnswers;
+
+impl Byzantine<Pbft> for WrongAnswers {
+    fn rewrite(&mut self, _: Time, effects: &mut Effects<Pbft>, chance: &mut Pcg32) {
+        let commits: Vec<Commit> = effects.take_commits().collect();
+        for commit in commits {
+            effects.commit(match commit {
+                Commit::Apply { index, .. } if chance.random_ratio(1, 5) => {
+                    Commit::Apply { index, batch: Batch::default() }
+                }
+                Commit::Tentative { index, view, .. } if chance.random_ratio(1, 5) => {
+                    Commit::Tentative { index, batch: Batch::default(), view }
+                }
+                other => other,
+            });
+        }
+    }
+}

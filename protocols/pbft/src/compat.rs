@@ -1,0 +1,3 @@
+//! Paths of earlier releases.
+
+pub use qlab_keys::{self as keys, Authentication, Keyring, Prover};

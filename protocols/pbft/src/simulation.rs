@@ -1,0 +1,129 @@
+//! PBFT in the simulator: its configurations, invariants, seeded bugs and scenarios.
+
+pub mod laws;
+#[cfg(feature = "mutants")]
+mod mutants;
+mod scenario;
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use bytes::Bytes;
+use qlab_engine::draw::CHUNK_BYTES;
+#[cfg(feature = "mutants")]
+use qlab_engine::mutants::Mutant;
+use qlab_engine::scenario::Scenarios;
+use qlab_engine::{Schedule, Subject, pick};
+use qlab_kernel::limits::BATCH_BYTES_MAX;
+use qlab_kernel::{NodeId, Request, Term};
+use qlab_keys::{Authentication, Keyring};
+use qlab_system::Byzantine;
+use rand::RngExt;
+use rand_pcg::Pcg32;
+
+use self::laws::PbftLaws;
+use crate::{Config, Message, Pbft, byzantine};
+
+/// The keys of all replicas and clients, in all worlds of PBFT.
+fn keys() -> Keyring {
+    static KEYS: LazyLock<Keyring> = LazyLock::new(|| Keyring::simulated(7, 64, 0));
+    KEYS.clone()
+}
+
+impl Subject for Pbft {
+    type Laws = PbftLaws;
+
+    const SCENARIOS: Option<Scenarios> = Some(Scenarios::of::<Self>());
+
+    #[cfg(feature = "mutants")]
+    const MUTANTS: &'static [Mutant<Self>] = mutants::MUTANTS;
+
+    const TOLERATES_BYZANTINE_REPLICAS: bool = true;
+
+    const TWINS_PERCENT: u32 = 20;
+
+    fn config(chance: &mut Pcg32, _: usize) -> Config {
+        let log_window = pick(chance, &[2, 3, 4, 8, 32]);
+        let (view_timeout, status_interval) =
+            pick(chance, &[(100, 20), (100, 50), (200, 20), (200, 50), (800, 200)]);
+        let client_bytes_max = pick(chance, &[BATCH_BYTES_MAX + 4096, 8 << 20]);
+        Config {
+            keys: keys(),
+            authentication: pick(chance, &[Authentication::Macs, Authentication::Signatures]),
+            view_timeout: Duration::from_millis(view_timeout),
+            status_interval: Duration::from_millis(status_interval),
+            batching: pick(chance, &[false, true, true]),
+            entry_bytes: pick(chance, &[1, 200, 16 << 10]),
+            window_entries: pick(chance, &[1, 2, 4]).min(log_window),
+            log_window,
+            checkpoint_entries: pick(chance, &[1, 2, log_window / 2]).min(log_window / 2),
+            checkpoint_bytes: pick(chance, &[300, 1 << 20]),
+            snapshot_log_bytes: pick(chance, &[300, 3_000, 1 << 20]),
+            retained_log_bytes: pick(chance, &[0, 1_000, 64 << 20]),
+            snapshot_chunk_bytes: pick(chance, CHUNK_BYTES),
+            client_bytes_max,
+            intake_bytes_max: pick(chance, &[client_bytes_max, 64 << 20]),
+            batch_delay: Duration::from_millis(pick(chance, &[0, 2])),
+            tentative_execution: pick(chance, &[false, true]),
+            unordered_reads: pick(chance, &[false, true]),
+        }
+    }
+
+    /// The fault phase lasts for three seconds at most. Timeouts double, so that no replica waits for more than twice that time.
+    /// Each of the next views costs twice the time of the one before. These are the views of f Byzantine primaries in a row, and
+    /// one view for each correct primary that accepts a request which the others cannot authenticate. Then a view must succeed.
+    fn convergence_timeout(config: &Config) -> Duration {
+        let waits = Duration::from_secs(6).max(config.view_timeout * 2);
+        waits * (1 + 2 + 4 + 8 + 16 + 32 + 64)
+    }
+
+    fn nodes(drawn: usize) -> usize {
+        if drawn == 1 { 7 } else { 4 }
+    }
+
+    /// An operation costs a hundred messages, so that worlds are shorter and have fewer operations.
+    fn adapt(schedule: &mut Schedule) {
+        schedule.halve_durations();
+        schedule.partition_by_view();
+        schedule.clients = schedule.clients.div_ceil(2);
+        schedule.traffic.in_flight = schedule.traffic.in_flight.min(4);
+        // A replica that takes one message per burst is too slow for the messages of seven replicas.
+        schedule.conditions.burst_inputs_max = schedule.conditions.burst_inputs_max.max(64);
+        schedule.conditions.think_max = schedule.conditions.think_max.max(Duration::from_millis(10)) * 2;
+    }
+
+    fn faulty_max(nodes: usize, _: &Config) -> usize {
+        (nodes - 1) / 3
+    }
+
+    /// The larger of two draws: few worlds have none.
+    fn byzantine_replicas(most: usize, chance: &mut Pcg32) -> usize {
+        chance.random_range(0..=most).max(chance.random_range(0..=most))
+    }
+
+    /// Votes cross partitions. Otherwise a view in which no group has a quorum would never end.
+    fn view_of(sender: &Self, message: &Message) -> Option<Term> {
+        (!matches!(message, Message::ViewChange(_))).then(|| sender.view())
+    }
+
+    fn byzantine_behaviour(
+        node: NodeId,
+        nodes: usize,
+        config: &Config,
+        chance: &mut Pcg32,
+    ) -> Option<Box<dyn Byzantine<Self>>> {
+        byzantine::draw_behaviour(node, nodes, config, chance)
+    }
+
+    fn matching(nodes: usize) -> usize {
+        crate::system::matching(nodes)
+    }
+
+    fn unordered_reads(config: &Config) -> bool {
+        config.unordered_reads
+    }
+
+    fn proof(config: &Config, client: u16, request: &Request) -> Bytes {
+        config.keys.prover(client, config.authentication).prove(request)
+    }
+}

@@ -1,0 +1,70 @@
+//! PBFT.
+
+use std::time::Duration;
+
+use qlab_engine::Setup;
+use qlab_engine::mutants::{LEADERS_CHANGE, Mutant, mutant};
+
+use super::keys;
+use crate::byzantine::draw_adversary;
+use crate::{Config, Pbft};
+
+/// Faults that make replicas forget what is not durable.
+const RESTARTS: &str = "kill,power-loss,blackout,partition";
+
+pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
+    // The three phases.
+    mutant("pbft: two commits of the same replica are both counted", &["B4", "B1"]),
+    mutant("pbft: a commit is sent before the prepared certificate is durable", &["B4", "B11"]),
+    mutant("pbft: 2f commits are enough instead of 2f + 1", &["B4", "B1"]),
+    mutant("pbft: an invalid signature enters a certificate", &["B3"]),
+    // Views.
+    mutant("pbft: a pre-prepare is accepted during a view change", &["B8", "panic"]).under(LEADERS_CHANGE),
+    mutant("pbft: a batch of signatures is accepted if the first signature is valid", &["B3", "B5", "B7"]),
+    mutant("pbft: only the voter's own signature of a vote is verified", &["B5", "B6"]).within(3_000),
+    mutant("pbft: a new view proposes the digest of the lowest view", &["B5", "B6"]).within(2_000),
+    mutant("pbft: a view-change message omits the prepared requests", &["B6", "B1"]).under(LEADERS_CHANGE),
+    mutant("pbft: gaps are skipped instead of filled with null requests", &["B5"]).within(1_000),
+    mutant("pbft: a replica does not verify the proposals of a new view", &["B5", "B6"]).within(1_000),
+    mutant("pbft: a lagging backup signs against the plan of its view", &["B5"]).within(1_000),
+    mutant("pbft: a new view proposes a digest whose requests no correct replica has", &["L"])
+        .under("partition,blackout")
+        .with(long_timeouts)
+        .among("one adversary", one_adversary)
+        .within(1_500),
+    mutant("pbft: the view-change timeout is never doubled", &["B13"]).under(LEADERS_CHANGE),
+    // Checkpoints, restarts.
+    mutant("pbft: f + 1 replicas are enough to make a checkpoint stable", &["B7"]),
+    mutant("pbft: one replica is enough to confirm a part of the state", &["G5", "R15", "panic"])
+        .within(2_000),
+    mutant("pbft: the journal releases certificates above the stable checkpoint", &["panic"])
+        .under(RESTARTS)
+        .within(2_000),
+    mutant("pbft: the journal releases records before the checkpoint is stable", &["L", "panic"])
+        .within(2_000),
+    mutant("pbft: a restarted replica can contradict its earlier prepares", &["B11"])
+        .under(RESTARTS)
+        .within(1_000),
+    // Clients.
+    mutant("votes: a client accepts the result of a single replica", &["B9", "G1", "G3"]),
+    // Tentative execution.
+    mutant("votes: f + 1 tentative answers are enough", &["B9", "B15"]),
+    mutant("pbft: an entry is executed before its certificate is durable", &["B15"]),
+    // Unordered reads.
+    mutant("pbft: an unordered read ignores certificates of later entries", &["G1"]).within(3_000),
+];
+
+/// Requests stay unsynced for a whole view timeout, and a stall of many minutes takes few events.
+fn long_timeouts() -> Config {
+    let (view_timeout, status_interval) = (Duration::from_secs(2), Duration::from_millis(500));
+    Config { view_timeout, status_interval, log_window: 8, checkpoint_entries: 4, ..Config::new(keys()) }
+}
+
+fn one_adversary() -> Setup<Pbft> {
+    Setup {
+        byzantine_replicas: Some(1),
+        draw_behaviour: draw_adversary,
+        byzantine_clients: Some(0),
+        ..Setup::default()
+    }
+}

@@ -1,0 +1,98 @@
+//! ABD and Dynamo in the simulator: their configurations, invariants and seeded bugs.
+
+pub mod laws;
+#[cfg(feature = "mutants")]
+mod mutants;
+
+use std::time::Duration;
+
+use qlab_engine::draw::{limits, may_fill};
+#[cfg(feature = "mutants")]
+use qlab_engine::mutants::Mutant;
+use qlab_engine::{Subject, pick};
+use rand_pcg::Pcg32;
+
+use self::laws::abd::AbdLaws;
+use self::laws::dynamo::DynamoLaws;
+use crate::dynamo::{self, Conflicts};
+use crate::{Abd, Dynamo, Quorums, abd};
+
+impl Subject for Abd {
+    type Laws = AbdLaws;
+
+    #[cfg(feature = "mutants")]
+    const MUTANTS: &'static [Mutant<Self>] = mutants::abd::MUTANTS;
+
+    const COMPARES: bool = false;
+
+    const LOCAL_SESSIONS: bool = true;
+
+    fn config(chance: &mut Pcg32, nodes: usize) -> abd::Config {
+        let majority = nodes / 2 + 1;
+        let write = pick(chance, &[majority, majority, majority - 1, majority + 1]).clamp(1, nodes);
+        abd::Config {
+            quorum_read: Some(nodes + 1 - write),
+            quorum_write: Some(write),
+            retry_interval: Duration::from_millis(pick(chance, &[20, 50, 100])),
+            limits: limits(chance),
+        }
+    }
+
+    /// A quorum of each kind must remain.
+    fn faulty_max(nodes: usize, config: &abd::Config) -> usize {
+        let Quorums { read, write } = config.quorums(nodes);
+        nodes - read.max(write)
+    }
+
+    fn may_fill(config: &abd::Config) -> bool {
+        may_fill(&config.limits)
+    }
+
+    fn convergence_timeout(_: &abd::Config) -> Duration {
+        // Time for a hundred requests.
+        Duration::from_secs(10)
+    }
+}
+
+impl Subject for Dynamo {
+    type Laws = DynamoLaws;
+
+    #[cfg(feature = "mutants")]
+    const MUTANTS: &'static [Mutant<Self>] = mutants::dynamo::MUTANTS;
+
+    const LOCAL_SESSIONS: bool = true;
+
+    const LINEARIZABLE: bool = false;
+
+    const CONTEXTS: bool = true;
+
+    fn config(chance: &mut Pcg32, _: usize) -> dynamo::Config {
+        dynamo::Config {
+            copies: pick(chance, &[None, Some(3), Some(3)]),
+            quorum_read: pick(chance, &[1, 2]),
+            quorum_write: pick(chance, &[1, 2]),
+            sloppy: pick(chance, &[false, true]),
+            read_repair: pick(chance, &[false, true]),
+            read_repair_interval: Duration::from_millis(pick(chance, &[1, 10, 100])),
+            conflicts: pick(chance, &[Conflicts::Siblings, Conflicts::Siblings, Conflicts::LastWriterWins]),
+            retry_interval: Duration::from_millis(pick(chance, &[20, 50, 100])),
+            anti_entropy_interval: Duration::from_millis(pick(chance, &[20, 100, 500])),
+            tombstone_grace: Duration::from_millis(pick(chance, &[50, 300, 600_000])),
+            limits: limits(chance),
+        }
+    }
+
+    fn may_fill(config: &dynamo::Config) -> bool {
+        may_fill(&config.limits)
+    }
+
+    fn convergence_timeout(config: &dynamo::Config) -> Duration {
+        // Time for every two homes to compare every range a few times.
+        Duration::from_secs(10) + config.anti_entropy_interval * 60
+    }
+
+    /// With one replica lost, R and W of three homes remain.
+    fn faulty_max(nodes: usize, _: &dynamo::Config) -> usize {
+        usize::from(nodes > 2)
+    }
+}

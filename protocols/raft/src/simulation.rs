@@ -1,0 +1,64 @@
+//! Raft in the simulator: its configurations, invariants, seeded bugs and scenarios.
+
+pub mod laws;
+#[cfg(feature = "mutants")]
+mod mutants;
+mod scenario;
+
+use std::time::Duration;
+
+use qlab_engine::draw::CHUNK_BYTES;
+#[cfg(feature = "mutants")]
+use qlab_engine::mutants::Mutant;
+use qlab_engine::scenario::Scenarios;
+use qlab_engine::{Subject, pick};
+use qlab_kernel::limits::BATCH_BYTES_MAX;
+use rand_pcg::Pcg32;
+
+use self::laws::RaftLaws;
+use crate::{Config, LeaderWrite, Raft, Reads};
+
+impl Subject for Raft {
+    type Laws = RaftLaws;
+
+    const SCENARIOS: Option<Scenarios> = Some(Scenarios::of::<Self>());
+
+    #[cfg(feature = "mutants")]
+    const MUTANTS: &'static [Mutant<Self>] = mutants::MUTANTS;
+
+    fn config(chance: &mut Pcg32, _: usize) -> Config {
+        let election_timeout_min = Duration::from_millis(pick(chance, &[100, 150]));
+        Config {
+            election_timeout_min,
+            election_timeout_max: election_timeout_min + Duration::from_millis(pick(chance, &[50, 150])),
+            heartbeat_interval: Duration::from_millis(pick(chance, &[10, 30, 50])),
+            batching: pick(chance, &[false, true, true]),
+            entry_bytes: pick(chance, &[1, 200, 16 << 10]),
+            window_entries: pick(chance, &[1, 2, 8, 64]),
+            window_bytes: pick(chance, &[100, 1 << 20]),
+            intake_bytes_max: pick(chance, &[BATCH_BYTES_MAX, 64 << 20]),
+            waiting_reads_max: pick(chance, &[1, 8, 1 << 16]),
+            leader_write: pick(chance, &[LeaderWrite::Parallel, LeaderWrite::Parallel, LeaderWrite::First]),
+            thrifty: pick(chance, &[false, false, true]),
+            reads: pick(chance, &[Reads::ReadIndex, Reads::Lease]),
+            clock_drift_ppm: pick(chance, &[0, 10_000, 300_000]),
+            snapshot_log_bytes: pick(chance, &[300, 3_000, 1 << 20]),
+            retained_log_bytes: pick(chance, &[0, 500, 1 << 20]),
+            snapshot_chunk_bytes: pick(chance, CHUNK_BYTES),
+        }
+    }
+
+    fn clock_drift_ppm_max(config: &Config) -> Option<u32> {
+        (config.reads == Reads::Lease).then_some(config.clock_drift_ppm)
+    }
+
+    /// The successor does not wait for an election timeout.
+    fn handover_max(config: &Config) -> Option<Duration> {
+        Some(config.election_timeout_min)
+    }
+
+    fn convergence_timeout(config: &Config) -> Duration {
+        // Thirty elections at least: each succeeds with a good chance once the network is calm.
+        config.election_timeout_max.max(Duration::from_millis(300)) * 30
+    }
+}

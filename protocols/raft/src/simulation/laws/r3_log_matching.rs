@@ -1,0 +1,29 @@
+//! R3, Log Matching (Raft §5.3): two entries with the same index and term are identical. The entries before them are identical, too,
+//! because a follower appends an entry only after the one that precedes it in the leader's log. G5 compares whole histories when
+//! entries are applied.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use qlab_engine::laws::{Verdict, broken};
+use qlab_kernel::{Index, NodeId, Term};
+
+use crate::Record;
+
+const LAW: &str = "R3 entries with the same index and term are identical";
+
+#[derive(Debug, Default)]
+pub(crate) struct Entries(HashMap<(Index, Term), Bytes>);
+
+impl Entries {
+    pub(crate) fn check(&mut self, node: NodeId, record: &Record) -> Verdict {
+        let Record::Append { index, entry } = record else { return Ok(()) };
+        let bytes = entry.batch.bytes();
+        let first = self.0.entry((*index, entry.term)).or_insert_with(|| bytes.clone());
+        if first == bytes {
+            Ok(())
+        } else {
+            broken(LAW, format!("entry {index} of term {} has another content on {node}", entry.term))
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! R6 (Raft §5.3, §5.4.2): when a leader commits, its last committed entry is of its own term and durable on a majority.
+
+use qlab_engine::laws::{ObservedBurst, Verdict, broken};
+
+use super::ledger::{Ledger, holders};
+use crate::Raft;
+
+const LAW: &str = "R6 leaders commit only entries of their term that are durable on a majority";
+
+/// Checks a leader that has just committed entries. Followers only learn the commit index.
+pub(crate) fn check(burst: &ObservedBurst<'_, Raft>, ledger: &Ledger) -> Verdict {
+    let raft = burst.core;
+    if !raft.is_leader() {
+        return Ok(());
+    }
+    let index = raft.commit_index();
+    let Some(term) = raft.term_at(index) else { return Ok(()) };
+    if term != raft.term() {
+        let what = format!("the leader of term {} committed {index}, an entry of term {term}", raft.term());
+        return broken(LAW, what);
+    }
+    let holders = holders(ledger, index, term);
+    if holders <= ledger.nodes() / 2 {
+        return broken(LAW, format!("{index} is committed with {holders} durable copies"));
+    }
+    Ok(())
+}

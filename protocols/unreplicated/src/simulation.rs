@@ -1,0 +1,40 @@
+//! The server in the simulator. It has the invariants of every system, and none of its own.
+
+#[cfg(feature = "mutants")]
+mod mutants;
+
+use std::time::Duration;
+
+use qlab_engine::draw::CHUNK_BYTES;
+use qlab_engine::laws::NoLaws;
+#[cfg(feature = "mutants")]
+use qlab_engine::mutants::Mutant;
+use qlab_engine::{Subject, pick};
+use qlab_kernel::limits::BATCH_BYTES_MAX;
+use rand_pcg::Pcg32;
+
+use crate::{Config, Unreplicated};
+
+impl Subject for Unreplicated {
+    type Laws = NoLaws;
+
+    #[cfg(feature = "mutants")]
+    const MUTANTS: &'static [Mutant<Self>] = mutants::MUTANTS;
+
+    fn config(chance: &mut Pcg32, _: usize) -> Config {
+        Config {
+            window_entries_max: pick(chance, &[1, 4, 4096]),
+            window_bytes_max: pick(chance, &[BATCH_BYTES_MAX, 64 << 20]),
+            snapshot_log_bytes: pick(chance, &[300, 3_000, 1 << 20]),
+            snapshot_chunk_bytes: pick(chance, CHUNK_BYTES),
+        }
+    }
+
+    fn convergence_timeout(_: &Config) -> Duration {
+        Duration::from_secs(5)
+    }
+
+    fn nodes(_: usize) -> usize {
+        1
+    }
+}
