@@ -29,7 +29,7 @@ use anyhow::{Context, bail, ensure};
 use clap::Args;
 use indicatif::ProgressBar;
 use qlab_report::ratios::{FLOOR, Metric};
-use qlab_report::rows::Spread;
+use qlab_report::spread::Spread;
 use qlab_report::statistics::DIFFERENCES_MAX;
 use qlab_report::{Cell, Output};
 use rand::SeedableRng;

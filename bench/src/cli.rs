@@ -9,7 +9,7 @@ use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 use qlab_machines::MachineKind;
 use qlab_report::Durability;
-use qlab_report::capacity::Objective;
+use qlab_report::objective::Objective;
 
 use self::help::{CAPACITY_EXAMPLES, EXAMPLES, RUN_EXAMPLES};
 use crate::ab::AbArgs;

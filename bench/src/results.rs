@@ -4,13 +4,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use anyhow::Context;
-use qlab_report::capacity::{self, Objective};
+use qlab_report::capacity;
 use qlab_report::comparison::{self, Change};
+use qlab_report::objective::Objective;
 use qlab_report::ratio_table::{self, RatioTable};
 use qlab_report::run_dir::MANIFEST_FILE;
 use qlab_report::validate::{Inventory, changed_files, validate_all};
 use qlab_report::{
-    Cell, Run, Study, book, cell::doubts, charts::load, fault_table, layout::Layout, page, tail,
+    Cell, Run, Study, book, cell::doubts, charts::load, counters, fault_table, layout::Layout, page, tail,
 };
 
 use crate::cli::OUT;
@@ -25,7 +26,8 @@ pub fn tables(cells: &[Cell]) -> String {
     let rows = (!listed.is_empty()).then(|| Layout::of(&listed));
     let answers = [fault_table::layout(cells), load::layout(cells), capacity::layout(cells)];
     let ratios = ratio_table::of_run(cells).iter().map(RatioTable::layout).collect::<Vec<_>>();
-    let tables = rows.into_iter().chain(ratios).chain(answers.into_iter().flatten());
+    let tables =
+        rows.into_iter().chain(counters::layouts(&listed)).chain(ratios).chain(answers.into_iter().flatten());
     let text: String = tables.map(|layout| console::table(&layout) + "\n").collect();
     match &(tail::sentences(&listed) + &doubts(&listed))[..] {
         "" if listed.len() < cells.len() => {

@@ -47,8 +47,8 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use indicatif::ProgressBar;
-use qlab_report::capacity::REPEAT_PART;
 use qlab_report::manifest::{FORMAT, Host};
+use qlab_report::place::Step;
 use qlab_report::{Cell, Design, EchoCosts, Health, Manifest, Reason, RunWriter, Status, Verdict, utc};
 
 use self::cluster::etcd;
@@ -200,7 +200,7 @@ impl<'a> Runner<'a> {
         }
         for (place, rounds) in std::mem::take(&mut self.searches) {
             let point = &self.plan.points[place];
-            let repeated = Point { cell: format!("{}/{REPEAT_PART}", point.cell), ..point.clone() };
+            let repeated = point.clone().after(Step::Repeat);
             for (round, mut search) in search::repeats(&rounds) {
                 let trial = self.trial(Slot { round: round as u32 + 1, point: place });
                 self.search(&Trial { point: &repeated, ..trial }, &mut search)?;
@@ -444,6 +444,8 @@ fn manifest(plan: &Plan, work: &Path, health_before: Health) -> Manifest {
             shuffled: plan.shuffle,
             order: Vec::new(),
         },
+        varied: plan.varied(),
+        counters: plan.counters(),
         summary: qlab_report::manifest::Summary::default(),
         remarks: Vec::new(),
         files: std::collections::BTreeMap::new(),

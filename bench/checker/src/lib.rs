@@ -81,6 +81,7 @@
 mod arrangement;
 mod check;
 mod clusters;
+mod compat;
 mod configurations;
 mod cutter;
 mod demand;
@@ -118,6 +119,7 @@ mod witness;
 mod zones;
 
 pub use check::{Method, Options, Report, Verdict, check};
+pub use compat::*;
 pub use cutter::EVENT_BYTES_MAX;
 pub use dialect::{Alias, Dialect, Field, InvalidAlias};
 pub use exclusion::{Breach, BreachKind, Tenure, check_exclusion};
@@ -126,7 +128,7 @@ pub use history::{History, OPERATIONS_MAX};
 pub use json_lines::write_json_lines;
 pub use model::{Model, UnknownModel, Unsupported};
 pub use operation::{ABSENT, Function, NEVER_NS, NO_KEY, Operation, Outcome};
-pub use page::{Escaped, Section, page};
+pub use page::{Section, page};
 pub use pieces::{Pieces, TenurePieces};
 pub use recording::{FailedCas, Finding, Recording};
 pub use values::{InvalidValue, PLAIN_NUMBER_MAX, Value, Values};

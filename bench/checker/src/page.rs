@@ -9,6 +9,8 @@ mod drawing;
 
 use std::fmt::{self, Write};
 
+use qlab_input::text::Escaped;
+
 use crate::witness::{Witness, WitnessOperation};
 
 /// A section of a page: one check.
@@ -99,26 +101,6 @@ fn write_row(page: &mut String, operation: &WitnessOperation, is_impossible: boo
         Escaped(&description),
         if is_impossible { " ✗ impossible" } else { "" }
     )
-}
-
-/// Text for HTML. Characters that could be markup are escaped. Control characters, and characters that would reverse the
-/// direction of the surrounding text, are replaced.
-pub struct Escaped<'a>(pub &'a str);
-
-impl fmt::Display for Escaped<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.chars().try_for_each(|character| match character {
-            '&' => f.write_str("&amp;"),
-            '<' => f.write_str("&lt;"),
-            '>' => f.write_str("&gt;"),
-            '"' => f.write_str("&quot;"),
-            '\'' => f.write_str("&#39;"),
-            '\n' => f.write_char('\n'),
-            '\u{202A}'..='\u{202E}' | '\u{2066}'..='\u{2069}' => f.write_char(char::REPLACEMENT_CHARACTER),
-            _ if character.is_control() => f.write_char(char::REPLACEMENT_CHARACTER),
-            _ => f.write_char(character),
-        })
-    }
 }
 
 #[cfg(test)]

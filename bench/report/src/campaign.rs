@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Code, Machine, RunError,
     layout::{Entry, Layout, number, word},
+    metrics::{BROKEN, FAULTS_IN_EFFECT, OPERATIONS_JUDGED, SIMULATED_HOURS, SIMULATIONS, SYSTEM, headings},
     numbers::count,
     run_dir::{entries_of, read_json, write_new},
     utc,
@@ -145,17 +146,9 @@ pub fn overview(campaigns: &[&Campaign]) -> Layout {
             word(campaign.commit()),
         ]
     };
-    let headings = [
-        "system",
-        "simulations",
-        "simulated\nhours",
-        "faults",
-        "operations\njudged",
-        "invariants\nbroken",
-        "commit",
-    ]
-    .map(String::from)
-    .into();
+    let mut headings =
+        headings([SYSTEM, SIMULATIONS, SIMULATED_HOURS, FAULTS_IN_EFFECT, OPERATIONS_JUDGED, BROKEN]);
+    headings.push("commit".to_owned());
     Layout { headings, rows: campaigns.iter().map(row).collect(), caption: String::new() }
 }
 

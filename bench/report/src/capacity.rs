@@ -3,60 +3,31 @@
 //! A rate passes if its history is correct, goodput follows the offered load, errors are rare, the load generator is not the
 //! bottleneck, and the latency and the time until writes are visible are within the objective and do not grow.
 
-mod objective;
 pub(crate) mod overload;
 mod steps;
 
 use std::collections::BTreeMap;
 
-pub use self::objective::Objective;
 pub use self::steps::verdicts_in_words;
+pub use crate::compat::capacity::*;
 use crate::{
     Cell, FaultEffect, OVERLOAD_KIND, Reason, Verdict,
-    fault_table::answered_per_s,
-    layout::{Entry, Layout, number, shared_parameters, word},
+    layout::{Entry, Layout, number, word},
+    metrics::{self, headings},
     numbers::{ABSENT, count, nanoseconds, or_absent, ratio},
+    parameters::shared_parameters,
+    place::Step,
 };
 
-/// The switch in which rows name their objective.
-pub const OBJECTIVE: &str = "objective";
 /// Share of the operations due that a system must answer to keep up with an open loop.
 pub const GOODPUT_MIN: f64 = 0.98;
 /// Explains `sent late`.
 const HOST_LATE: &str = ". sent late: the host machine delayed the load generator too, so it cannot show whether the system keeps this \
                          objective at higher rates (≥)";
-/// Begins the part of a cell's name that tells its load.
-const LOAD_PART: &str = "load=";
-/// Begins the load of a search for a capacity, before its objective.
-pub const SEARCH_PREFIX: &str = "capacity:";
-/// The part of a cell's name that marks a second measurement of the same rate.
-const AGAIN_PART: &str = "again";
-/// The part of a cell's name that marks the rows of a search that was repeated, because it ended far below those of other rounds.
-pub const REPEAT_PART: &str = "repeat";
 
 /// The 99th percentile of visibility, or the longest time if there were too few writes; `None` without writes.
 fn visible_p99_ns(cell: &Cell) -> Option<u64> {
     cell.visible_ns.p99.or(cell.visible_ns.max)
-}
-
-/// The name of the row that measures a rate of `cell`; `again` for the second measurement of a rate that has failed once.
-pub fn name_at(cell: &str, load: &str, again: bool) -> String {
-    let name = format!("{cell}/{LOAD_PART}{load}");
-    if again { name + "/" + AGAIN_PART } else { name }
-}
-
-/// A cell's name without its load: equal for rows that differ only in their rates. `None` if its load does not vary.
-pub(crate) fn series(cell: &Cell) -> Option<String> {
-    // A search is a load, too, but its rates differ from those of a search for another objective.
-    let is_load =
-        |part: &&str| part.strip_prefix(LOAD_PART).is_some_and(|load| !load.starts_with(SEARCH_PREFIX));
-    cell.cell.split('/').any(|part| is_load(&part)).then(|| {
-        let others = cell
-            .cell
-            .split('/')
-            .filter(|part| !is_load(part) && ![AGAIN_PART, REPEAT_PART, OVERLOAD_KIND].contains(part));
-        others.collect::<Vec<_>>().join("/")
-    })
 }
 
 /// Why a rate did not pass.
@@ -172,7 +143,7 @@ impl<'a> Search<'a> {
             .copied()
             .filter(|cell| rate(cell) > reached || cell.fault_schedule.is_some())
             .collect();
-        let is_repeat = |cell: &Cell| cell.cell.split('/').any(|part| part == REPEAT_PART);
+        let is_repeat = |cell: &Cell| cell.place().steps.contains(&Step::Repeat);
         let first_passes = at_rates().filter(|cell| !is_repeat(cell) && obstacle(cell).is_none());
         let before_repeat_per_s =
             at_rates().any(is_repeat).then(|| first_passes.map(rate).fold(0.0, f64::max));
@@ -190,7 +161,7 @@ impl<'a> Search<'a> {
 
     /// The throughput during the overload, relative to the capacity that was known then.
     fn under_overload(&self) -> Option<f64> {
-        Some(answered_per_s(self.overload?.1)? / self.before_repeat_per_s.or(self.passed_per_s())?)
+        Some(self.overload?.1.answered_per_s()? / self.before_repeat_per_s.or(self.passed_per_s())?)
     }
 }
 
@@ -253,11 +224,13 @@ impl Capacity<'_> {
 
     /// A search as one row; see [`summarised`].
     fn summary(&self, search: &Search<'_>) -> Option<Cell> {
+        let row = search.pass.or(search.fail)?;
         Some(Cell {
             cell: self.cell.clone(),
+            place: row.place().without_rate()?,
             load: format!("{SEARCH_PREFIX}{}", self.objective),
             offered_per_s: search.failed_per_s().and(search.passed_per_s()),
-            ..search.pass.or(search.fail)?.clone()
+            ..row.clone()
         })
     }
 
@@ -318,7 +291,7 @@ pub fn capacities(cells: &[Cell]) -> Vec<Capacity<'_>> {
     type Rounds<'a> = BTreeMap<u32, Vec<&'a Cell>>;
     let mut groups: BTreeMap<(String, &str), (Objective, Rounds<'_>)> = BTreeMap::new();
     for cell in cells {
-        let (Some(objective), Some(name)) = (Objective::of(cell), series(cell)) else { continue };
+        let (Some(objective), Some(name)) = (Objective::of(cell), cell.series()) else { continue };
         let (_, rounds) = groups.entry((name, &cell.system)).or_insert((objective, BTreeMap::new()));
         rounds.entry(cell.round).or_default().push(cell);
     }
@@ -355,14 +328,16 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     let capacities = capacities(cells);
     let first = capacities.first()?;
     let has_cells = capacities.iter().any(|capacity| capacity.cell != first.cell);
-    let mut headings =
-        vec!["system", "capacity\n/s", "p99", "CPU\nµs/op", "beyond it", "over-\nload", "drained\nafter"];
+    let mut columns = {
+        use metrics::*;
+        vec![SYSTEM, CAPACITY, P99, CPU, OBSTACLE, OVERLOAD, DRAINED]
+    };
     let has_visibility = capacities.iter().any(Capacity::has_visibility);
     if has_visibility {
-        headings.insert(VISIBLE_COLUMN, "visible\np99");
+        columns.insert(VISIBLE_COLUMN, metrics::VISIBLE_P99);
     }
     if has_cells {
-        headings.insert(0, "cell");
+        columns.insert(0, metrics::CELL);
     }
     let row = |capacity: &Capacity<'_>| {
         let cell = has_cells.then(|| word(&capacity.cell));
@@ -375,7 +350,7 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     let obstacles = capacities.iter().flat_map(|capacity| &capacity.searches).map(|search| search.obstacle);
     let is_host_late = obstacles.into_iter().any(|obstacle| obstacle == Some(Obstacle::HostMachine));
     let layout = Layout {
-        headings: headings.into_iter().map(String::from).collect(),
+        headings: headings(columns),
         rows: capacities.iter().map(row).collect(),
         caption: format!(
             "{}. p99, beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
@@ -429,8 +404,7 @@ mod tests {
     #[test]
     fn a_repeated_search_counts_with_its_better_result_and_the_caption_says_so() {
         let in_round = |round, cell| Cell { round, ..cell };
-        let repeated =
-            Cell { cell: name_at(&format!("capacity/{REPEAT_PART}"), "open:2000", false), ..at(2_000.0, 1) };
+        let repeated = Cell { cell: name_at("capacity/repeat", "open:2000", false), ..at(2_000.0, 1) };
         let cells = [at(1_000.0, 1), at(2_000.0, 20), repeated, in_round(2, at(2_000.0, 1))];
         let capacities = capacities(&cells);
         assert_eq!((capacities.len(), capacities[0].passed_per_s()), (1, Some(2_000.0)));
@@ -474,9 +448,9 @@ mod tests {
 
     #[test]
     fn rows_that_differ_only_in_their_rates_form_a_series() {
-        let series = |name: &str| series(&Cell { cell: name.into(), ..cell_of("raft", 1, 1.0) });
+        let series = |name: &str| Cell { cell: name.into(), ..cell_of("raft", 1, 1.0) }.series();
         assert_eq!(series("a/load=open:9/replicas=5"), Some("a/replicas=5".into()));
-        assert_eq!(series(&name_at("a", "open:9", true)), Some("a".into()));
+        assert_eq!(Cell { cell: name_at("a", "open:9", true), ..at(9.0, 1) }.series(), Some("a".into()));
         assert_eq!(series("a/replicas=5"), None);
     }
 
@@ -485,7 +459,7 @@ mod tests {
         let search = |objective: &str| {
             let mut cells = [at(1_000.0, 3), at(2_000.0, 30)];
             for cell in &mut cells {
-                cell.cell = name_at(&format!("a/{LOAD_PART}{SEARCH_PREFIX}{objective}"), &cell.load, false);
+                cell.cell = name_at(&format!("a/load={SEARCH_PREFIX}{objective}"), &cell.load, false);
                 cell.switches.insert(OBJECTIVE.into(), objective.into());
             }
             cells

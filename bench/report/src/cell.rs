@@ -1,6 +1,7 @@
 //! One row of results: one measurement of a system under a load.
 
 use std::{
+    borrow::Cow,
     collections::{BTreeMap, BTreeSet},
     fmt,
     path::PathBuf,
@@ -9,9 +10,15 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Clock, FaultEffect, Gossip, Interference, Quantiles,
+    Activity, Clock, FaultEffect, Gossip, Interference, Place, Quantiles,
     tail::{Cause, Tail},
 };
+
+/// The switch in which the rows of a search for a capacity name their objective.
+pub const OBJECTIVE: &str = "objective";
+
+/// Ends an open loop whose operations have equal distances.
+const CONSTANT: &str = "/constant";
 
 /// One measurement of one system under one load. Field names carry their units and are a contract with readers of `--json` and of
 /// `cells.csv`. `None` (`null`, an empty CSV field) means that the value could not be measured; it is never written as 0.
@@ -22,6 +29,9 @@ pub struct Cell {
     /// The plan's cell with its varying parameters, such as `reads/raft.reads=lease`. It is equal for all systems that are
     /// compared in it. It never contains a space, a comma or `|`.
     pub cell: String,
+    /// The same as values. Read it with [`place`](Self::place()), which also serves the formats without it.
+    #[serde(default)]
+    pub place: Place,
     /// The round of this measurement, from 1. Systems are compared within a round.
     pub round: u32,
 
@@ -47,7 +57,7 @@ pub struct Cell {
     pub warmup_ms: u64,
     /// Measured time, in milliseconds.
     pub measure_ms: u64,
-    /// Seed of the load's tape.
+    /// Seed of the load.
     pub seed: u64,
     /// Protocol switches by name, such as `raft.reads` to `lease`. Names and values are never empty.
     #[serde(default)]
@@ -107,6 +117,16 @@ pub struct Cell {
     /// Signatures that all replicas made and verified, per operation; `None` for systems without signatures.
     #[serde(default)]
     pub signatures_per_op: Option<f64>,
+
+    /// Peak of the resident memory of the largest replica; `None` for other programs.
+    #[serde(default)]
+    pub memory_peak_bytes: Option<u64>,
+    /// What all replicas together did during the window; `None` for other programs.
+    #[serde(default)]
+    pub activity: Option<Activity>,
+    /// The growth of the counters that the protocol declares, of all replicas together during the window.
+    #[serde(default)]
+    pub counters: BTreeMap<String, u64>,
 
     /// Messages of a write by the protocol's formula, where operations do not share messages; `None` elsewhere.
     #[serde(default)]
@@ -180,6 +200,25 @@ impl Cell {
     /// Operations without a result: refused, never sent or given up.
     pub const fn failed(&self) -> u64 {
         self.errors.saturating_add(self.unknown)
+    }
+
+    /// Where in its plan this row stands.
+    pub fn place(&self) -> Cow<'_, Place> {
+        if self.place.cell.is_empty() {
+            return Cow::Owned(Place::of_earlier_format(&self.cell, self.switches.contains_key(OBJECTIVE)));
+        }
+        Cow::Borrowed(&self.place)
+    }
+
+    /// A name that rows share if they differ only in their rates; `None` if the load does not vary.
+    pub(crate) fn series(&self) -> Option<String> {
+        let spacing = if self.load.ends_with(CONSTANT) { CONSTANT } else { "" };
+        Some(self.place().without_rate()?.name("") + spacing)
+    }
+
+    /// The JSON form, in which metrics have their places.
+    pub(crate) fn to_json(&self) -> serde_json::Value {
+        serde_json::to_value(self).expect("a cell can always be written as JSON")
     }
 
     /// Identifies this row within its run.
@@ -307,7 +346,7 @@ impl Durability {
 pub enum Verdict {
     /// The history is linearizable, and all replicas applied the same operations.
     Linearizable,
-    /// All replicas applied the same operations.
+    /// All replicas applied the same operations. No system gets this verdict: the name is kept for programs that mention it.
     Agreement,
     /// The replicas were compared and are equal, every value that was read was written to its key, and no acknowledged write was
     /// lost except to one that may follow it.

@@ -37,7 +37,7 @@ use plotters::{
     prelude::*,
 };
 
-use crate::{Cell, capacity::Objective};
+use crate::{Cell, objective::Objective};
 
 pub(crate) const FONT: &str = "sans-serif";
 /// The colours of all charts.

@@ -13,11 +13,13 @@ use std::collections::BTreeSet;
 use self::base::{base, check, name_of_base, side};
 use crate::{
     Cell, Run, Validity,
-    capacity::{Objective, summarised},
+    capacity::summarised,
     layout::{Layout, number, word},
+    objective::Objective,
     ratio_table::{DEFAULT, base_setting},
     ratios::{FLOOR, Metric, Side},
-    rows::{Spread, rows},
+    rows::rows,
+    spread::Spread,
     statistics::{Estimate, ROUNDS_MAX, Samples, joint_p, percent, shift},
 };
 

@@ -4,20 +4,23 @@ use std::collections::BTreeMap;
 
 use crate::{
     Cell, FaultEffect, TRANSFER_LEADER,
-    capacity::Objective,
     layout::{Entry, Layout, number, word},
+    metric_table::MetricTable,
+    metrics::{CELL, DEGRADED, FAULT, MEANWHILE, RECOVERED, STRUCK_AT, SYSTEM, UNAVAILABLE, VICTIM},
     numbers::{ABSENT, count, nanoseconds, range},
-    rows::Spread,
+    objective::Objective,
+    spread::Spread,
 };
-
-/// Heading of a column that appears only if the run recorded its values.
-const MEANWHILE: &str = "meanwhile\n/s";
 
 /// Identifies a fault over all repeats: the cell, the system, and the fault's index.
 type Key<'a> = (&'a str, &'a str, usize);
 
 /// The table of the faults of a run's cells; `None` if there were none.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
+    Some(table(cells)?.layout)
+}
+
+pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
     let mut faults: BTreeMap<Key<'_>, Vec<&FaultEffect>> = BTreeMap::new();
     // The overloads of a search for a capacity are in its own table.
     for cell in cells.iter().filter(|cell| Objective::of(cell).is_none()) {
@@ -28,11 +31,10 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     let repeats = faults.values().map(Vec::len).max()?;
     let of_repeats =
         if repeats == 1 { String::new() } else { format!(", median and min–max of {repeats} repeats") };
-    let mut headings =
-        vec!["cell", "system", "fault", "at", "replica", "unavailable", "below half", "recovered"];
+    let mut metrics = vec![CELL, SYSTEM, FAULT, STRUCK_AT, VICTIM, UNAVAILABLE, DEGRADED, RECOVERED];
     // Runs of format 1 may lack this.
     let has_rate = faults.values().flatten().any(|fault| fault.answered.is_some());
-    headings.extend(has_rate.then_some(MEANWHILE));
+    metrics.extend(has_rate.then_some(MEANWHILE));
     let transfers = if faults.values().flatten().any(|fault| fault.kind == TRANSFER_LEADER) {
         "replica: 0→1 if 0 handed leadership over to 1, 0→failed if the first election chose no successor; "
     } else {
@@ -40,15 +42,13 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     };
     let meanwhile =
         if has_rate { "; meanwhile: throughput from when it struck until it was over" } else { "" };
-    let layout = Layout {
-        headings: headings.into_iter().map(String::from).collect(),
-        rows: faults.iter().map(|(key, repeats)| entries(*key, repeats, has_rate)).collect(),
-        caption: format!(
-            "{transfers}unavailable: longest time without an answer; below half, recovered: against the throughput before the first \
-             fault{meanwhile}{of_repeats}"
-        ),
-    };
-    Some(layout.with_failures(faults.values().map(|repeats| repeats.iter().map(|fault| fault.failed).sum())))
+    let rows = faults.iter().map(|(key, repeats)| entries(*key, repeats, has_rate)).collect();
+    let caption = format!(
+        "{transfers}unavailable: longest time without an answer; below half, recovered: against the throughput before the first \
+         fault{meanwhile}{of_repeats}"
+    );
+    let failed = faults.values().map(|repeats| repeats.iter().map(|fault| fault.failed).sum());
+    Some(MetricTable::new(metrics, rows, caption, failed))
 }
 
 fn entries((cell, system, _): Key<'_>, repeats: &[&FaultEffect], has_rate: bool) -> Vec<Entry> {
@@ -64,7 +64,7 @@ fn entries((cell, system, _): Key<'_>, repeats: &[&FaultEffect], has_rate: bool)
         time(repeats, |fault| fault.degraded_ns, ABSENT),
         time(repeats, |fault| fault.recovered_ns, if struck { "not" } else { ABSENT }),
     ];
-    entries.extend(has_rate.then(|| spread(repeats, answered_per_s, count, ABSENT)));
+    entries.extend(has_rate.then(|| spread(repeats, FaultEffect::answered_per_s, count, ABSENT)));
     entries
 }
 
@@ -76,12 +76,6 @@ fn replica(fault: &FaultEffect) -> String {
         (Some(node), None) if fault.kind == TRANSFER_LEADER => format!("{node}→failed"),
         (Some(node), None) => node.to_string(),
     }
-}
-
-/// The throughput during a fault.
-pub(crate) fn answered_per_s(fault: &FaultEffect) -> Option<f64> {
-    let duration_ns = fault.until_ns?.checked_sub(fault.at_ns?).filter(|ns| *ns > 0)?;
-    Some(fault.answered? as f64 * 1e9 / duration_ns as f64)
 }
 
 fn time(repeats: &[&FaultEffect], of: fn(&FaultEffect) -> Option<u64>, none: &str) -> Entry {
@@ -154,11 +148,11 @@ mod tests {
     #[test]
     fn throughput_during_faults_has_a_column_only_if_it_was_recorded() {
         let (mut cells, _) = fault_run();
-        assert!(!layout(&cells).unwrap().headings.contains(&MEANWHILE.to_owned()));
+        assert!(!layout(&cells).unwrap().headings.contains(&MEANWHILE.heading.to_owned()));
         cells[0].faults[0].answered = Some(174);
         cells[1].faults[0].answered = Some(348);
         let layout = layout(&cells).unwrap();
-        assert_eq!(layout.headings.last().map(String::as_str), Some(MEANWHILE));
+        assert_eq!(layout.headings.last().map(String::as_str), Some(MEANWHILE.heading));
         // Over the 348 ms that it lasted.
         let entry = layout.rows[0].last().unwrap();
         assert_eq!((&entry.value[..], &entry.detail[..]), ("750", "500–1k\n– 1/3"));

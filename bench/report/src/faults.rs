@@ -48,6 +48,14 @@ pub struct FaultEffect {
     pub failed: u64,
 }
 
+impl FaultEffect {
+    /// The throughput during a fault.
+    pub(crate) fn answered_per_s(&self) -> Option<f64> {
+        let duration_ns = self.until_ns?.checked_sub(self.at_ns?).filter(|ns| *ns > 0)?;
+        Some(self.answered? as f64 * 1e9 / duration_ns as f64)
+    }
+}
+
 /// One line of `faults.csv`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultRow {

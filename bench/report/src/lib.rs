@@ -7,11 +7,13 @@
 //! | module | contents |
 //! |---|---|
 //! | [`cell`] | [`Cell`]: one row, its parameters, its measurements, its verdict and its validity |
+//! | [`metrics`] | id, unit, meaning and heading of everything in a row or a table |
+//! | [`place`], [`activity`] | where in its plan a row stands; what its replicas did |
 //! | [`faults`] | [`FaultEffect`]: the effect of one fault, and `faults.csv` |
 //! | [`slices`] | [`Slice`]: measurements of a short part of a window, and `slices.csv` |
 //! | [`tail`] | where the time of requests went, and `courses.jsonl` |
 //! | [`quantiles`] | quantiles of a histogram, absent if there are too few samples |
-//! | [`columns`] | the flat CSV form of a cell: stable columns with documented units |
+//! | [`columns`] | the flat CSV form of a cell |
 //! | [`hlog`] | latency histograms as an HdrHistogram interval log (V2) |
 //! | [`manifest`] | `run.json`: code, host machine, health, design, summary, file hashes |
 //! | [`limits`] | conditions of a host machine that change figures |
@@ -19,11 +21,12 @@
 //! | [`gossip`], [`clock`] | the figures that only gossip and clocks have |
 //! | [`utc`] | the only module that reads wall-clock time |
 //! | [`ratios`], [`ratio_table`] | ratios between two systems or settings, paired by round, and their table |
-//! | [`capacity`] | the highest rate at which a system keeps a latency objective |
+//! | [`capacity`], [`objective`] | the highest rate at which a system keeps a latency objective |
 //! | [`comparison`], [`statistics`] | whether two runs differ by more than chance and noise explain |
-//! | [`rows`] | cells to table rows: median and min–max over repeats, and ranks where the data supports them |
-//! | [`layout`] | rows to text, shared by terminal and Markdown |
-//! | [`headings`] | what the headings of tables mean |
+//! | [`rows`], [`spread`] | cells to table rows: median and min–max over repeats, and ranks where the data supports them |
+//! | [`layout`], `metric_table` | a table as text; with the metric of each column |
+//! | `figures`, `parameters` | the table of all figures |
+//! | [`counters`] | the table of the counters that a protocol declares |
 //! | [`side_by_side`] | one short row for each system, from a saturating load and a common rate |
 //! | `summary` | the overview of all systems: one row for each |
 //! | [`table`], [`markdown`] | a layout as terminal text and as Markdown |
@@ -41,6 +44,7 @@
 //! Trade-offs: folders are append-only and small, so readers load a whole run into memory. The CSV is the source of all tables
 //! and has every parameter as a column. This makes it wide, and no other source is needed.
 
+pub mod activity;
 pub mod book;
 pub mod campaign;
 pub mod capacity;
@@ -49,19 +53,26 @@ pub mod charts;
 pub mod clock;
 pub mod columns;
 pub mod comparison;
+mod compat;
+pub mod counters;
 pub mod fault_table;
 pub mod faults;
+mod figures;
 pub mod files;
 pub mod gossip;
-pub mod headings;
 pub mod hlog;
 mod ladder;
 pub mod layout;
 pub mod limits;
 pub mod manifest;
 pub mod markdown;
+mod metric_table;
+pub mod metrics;
 pub mod numbers;
+pub mod objective;
 pub mod page;
+mod parameters;
+pub mod place;
 pub mod quantiles;
 pub mod ratio_table;
 pub mod ratios;
@@ -70,6 +81,7 @@ pub mod rows;
 pub mod run_dir;
 pub mod side_by_side;
 pub mod slices;
+pub mod spread;
 pub mod statistics;
 pub mod study;
 mod summary;
@@ -81,6 +93,7 @@ mod testing;
 pub mod utc;
 pub mod validate;
 
+pub use activity::Activity;
 pub use campaign::Campaign;
 pub use cell::{
     Cell, CellKey, Convergence, CpuByRole, Durability, Freshness, Output, Reason, Validity, Verdict,
@@ -91,6 +104,7 @@ pub use gossip::{Gossip, Quartet};
 pub use hlog::{LatencyKind, LatencyRecord};
 pub use limits::{Interference, Limits};
 pub use manifest::{Code, Design, EchoCosts, Health, Machine, Manifest, Status};
+pub use place::Place;
 pub use quantiles::Quantiles;
 pub use run_dir::{Run, RunError, RunWriter};
 pub use slices::Slice;

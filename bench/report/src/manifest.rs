@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Cell, Limits, Validity, numbers::bytes};
 
 /// Version of the file format.
-pub const FORMAT: u32 = 3;
+pub const FORMAT: u32 = 4;
 /// The plan's name if flags describe the cells.
 pub const FLAGS: &str = "command-line";
 
@@ -51,6 +51,12 @@ pub struct Manifest {
     pub echo: Option<EchoCosts>,
     /// How the cells were ordered and timed.
     pub design: Design,
+    /// The parameters that have several values in a cell. Each has a column `varied.NAME`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub varied: Vec<String>,
+    /// The meaning of each counter that a protocol declares, by system and name. Each name has a column `counter.NAME`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub counters: BTreeMap<String, BTreeMap<String, String>>,
     /// Number of rows by verdict, validity and reason.
     pub summary: Summary,
     /// What the run said about conditions that change its figures, and about parts that it left out.

@@ -2,7 +2,7 @@
 //!
 //! A block is the text between `<!-- qlab:begin NAME -->` and `<!-- qlab:end NAME -->`, each on a line of its own.
 
-use crate::headings::on_one_line;
+use crate::layout::on_one_line;
 use crate::layout::{Entry, Layout};
 
 const BEGIN: &str = "<!-- qlab:begin ";

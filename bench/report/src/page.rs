@@ -1,21 +1,22 @@
 //! A run as a page for browsers: one file that needs no network and no script.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fmt::Write as _,
     io,
     path::{Path, PathBuf},
 };
 
-use qlab_checker::Escaped;
+use qlab_input::text::Escaped;
 
 use crate::{
     Cell, Machine, Run, RunError, capacity,
     cell::doubts,
     charts::{self, ChartError, common_rate},
-    fault_table, files,
-    layout::{Entry, Layout},
+    counters, fault_table, figures, files,
+    layout::{Entry, Layout, on_one_line},
     manifest::FLAGS,
+    metric_table::MetricTable,
     ratio_table::{self, RatioTable},
     ratios::Metric,
     regions, tail,
@@ -128,13 +129,17 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         ("Effect of a parameter", charts::sweep::draw(cells)?),
         ("Comparison", (!comparisons.is_empty()).then_some(comparisons)),
         ("Stale reads", charts::staleness::draw(cells)?),
-        ("Effects of faults", fault_table::layout(cells).map(|layout| table(&layout))),
+        ("Effects of faults", fault_table::table(cells).map(|it| with_meanings(&it))),
         ("Throughput and latency over time", charts::recovery::draw(cells, &run.slices()?)?),
         ("Latency by site of the clients", regions::draw(cells)?),
         ("Rounds over the number of nodes", charts::spread::draw(cells)?),
         ("Latency over percentiles", spectrum),
         ("Cost of an operation", costs),
-        ("All rows", Some(table(&Layout::of(cells)) + &format!("<p>{}</p>", lines(&doubts(cells))))),
+        ("Counters of the protocols", own_counters(run)),
+        (
+            "All rows",
+            Some(with_meanings(&figures::all(cells)) + &format!("<p>{}</p>", lines(&doubts(cells)))),
+        ),
     ];
     for (heading, figure) in figures {
         if let Some(figure) = figure {
@@ -156,10 +161,33 @@ fn lines(text: &str) -> String {
     text.lines().map(|line| format!("{}<br>", Escaped(line))).collect()
 }
 
+/// The tables of the counters that protocols declare, and their meanings.
+fn own_counters(run: &Run) -> Option<String> {
+    let tables: String = counters::layouts(&run.cells).iter().map(table).collect();
+    let of_system = |(system, own): (&String, &BTreeMap<String, String>)| {
+        own.iter()
+            .map(|(name, meaning)| meaning_line(&format!("{name} of {system}"), meaning))
+            .collect::<String>()
+    };
+    let meanings: String = run.manifest.counters.iter().map(of_system).collect();
+    (!tables.is_empty()).then(|| format!("{tables}<p>{meanings}</p>"))
+}
+
+/// A table, and the meaning of each column on request.
+fn with_meanings(MetricTable { metrics, layout }: &MetricTable) -> String {
+    let meanings: String =
+        metrics.iter().map(|metric| meaning_line(&on_one_line(metric.heading), metric.meaning)).collect();
+    format!("{}<details><summary>What the columns mean</summary>{meanings}</details>\n", table(layout))
+}
+
+fn meaning_line(name: &str, meaning: &str) -> String {
+    format!("<b>{}</b>: {}<br>", Escaped(name), Escaped(&meaning.replace('`', "")))
+}
+
 /// A layout as an HTML table.
 fn table(layout: &Layout) -> String {
     let headings: String =
-        layout.headings.iter().map(|heading| format!("<th>{}", Escaped(heading))).collect();
+        layout.headings.iter().map(|heading| format!("<th>{}", Escaped(&on_one_line(heading)))).collect();
     let entry = |entry: &Entry| {
         let class = if entry.is_number { " class=\"number\"" } else { "" };
         let detail = Escaped(&entry.detail);

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use crate::{
     Cell,
-    capacity::{Objective, capacities, series, summarised},
+    capacity::{capacities, summarised},
     layout::{Entry, Layout, number, word},
+    metrics::{CELL, SETTING, SYSTEM, SYSTEMS},
     numbers::{ABSENT, range, ratio},
+    objective::Objective,
     ratios::{FLOOR, Metric, Ratio, Side, paired},
     rows::{order, rows},
     statistics::Estimate,
@@ -65,11 +67,12 @@ pub(crate) fn of_default(cells: &[Cell]) -> Option<RatioTable> {
     cells.iter().any(|cell| setting(cell) == DEFAULT).then(|| settings(cells, DEFAULT))
 }
 
-/// The cell `default`, or the first one whose name contains a value of an option; without its load.
+/// The cell `default`, or the first one in which an option varies; without its load.
 pub(crate) fn base_setting(cells: &[Cell]) -> Option<String> {
-    let names: Vec<String> = rows(cells).iter().map(|row| setting(row.first)).collect();
-    let default = names.iter().find(|name| *name == DEFAULT);
-    default.or_else(|| names.iter().find(|name| options(name).next().is_some())).cloned()
+    let firsts: Vec<&Cell> = rows(cells).iter().map(|row| row.first).collect();
+    let default = firsts.iter().find(|cell| setting(cell) == DEFAULT);
+    let has_option = |cell: &&&Cell| cell.place().systems_with_options().next().is_some();
+    default.or_else(|| firsts.iter().find(has_option)).map(|cell| setting(cell))
 }
 
 fn is_of_search(cell: &Cell) -> bool {
@@ -84,12 +87,7 @@ fn comparable(cells: &[Cell]) -> Vec<Cell> {
 
 /// A cell's name without its load.
 fn setting(cell: &Cell) -> String {
-    series(cell).unwrap_or_else(|| cell.cell.clone())
-}
-
-/// The systems whose options have a value in a cell's name, such as `raft` in `cell/raft.batching=false`.
-fn options(name: &str) -> impl Iterator<Item = &str> {
-    name.split('/').filter_map(|part| part.split_once('=')?.0.split_once('.')).map(|(system, _)| system)
+    cell.series().unwrap_or_else(|| cell.cell.clone())
 }
 
 /// Each system relative to the system `base` in the same cell.
@@ -99,7 +97,12 @@ pub(crate) fn systems(cells: &[Cell], base: &str) -> RatioTable {
         let other = cells.iter().find(|row| row.cell == own.cell && row.system == base)?;
         (own.system != base).then(|| ([own.cell.clone(), format!("{} ÷ {base}", own.system)], other))
     };
-    compare(cells, ["cell", "systems"], &[Metric::Throughput, Metric::P50, Metric::CpuPerOp], compared)
+    compare(
+        cells,
+        [CELL.heading, SYSTEMS.heading],
+        &[Metric::Throughput, Metric::P50, Metric::CpuPerOp],
+        compared,
+    )
 }
 
 /// Each system relative to itself in the cell `base`: the effect of a setting. If the load varies, each cell is compared with that of the
@@ -116,7 +119,7 @@ pub(crate) fn settings(cells: &[Cell], base: &str) -> RatioTable {
         Some(([own.system.clone(), name(own)], base))
     };
     let metrics = [Metric::Throughput, Metric::P50, Metric::P99, Metric::CpuPerOp, Metric::SyncsPerOp];
-    let mut comparison = compare(cells, ["system", "setting"], &metrics, compared);
+    let mut comparison = compare(cells, [SYSTEM.heading, SETTING.heading], &metrics, compared);
     let has_other_load =
         |own: &Cell| with_setting(cells, own, base).is_some_and(|base| base.load != own.load);
     let of_loads = match (&closed[..], &open[..]) {
@@ -135,7 +138,7 @@ pub(crate) fn with_setting<'a>(cells: &'a [Cell], own: &Cell, base: &str) -> Opt
     let base = loads()
         .find(|row| row.load == own.load)
         .or_else(|| loads().find(|row| row.is_closed_loop() == own.is_closed_loop()))?;
-    let is_own = options(&own.cell).all(|system| system == own.system);
+    let is_own = own.place().systems_with_options().all(|system| system == own.system);
     (base.read_fraction == own.read_fraction && is_own).then_some(base)
 }
 

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    Cell,
-    rows::Spread,
+    Cell, metrics,
+    spread::Spread,
     statistics::{Estimate, sign_flip},
 };
 
@@ -38,16 +38,17 @@ pub enum Metric {
 impl Metric {
     /// The name in tables.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Throughput => "throughput",
-            Self::P50 => "p50",
-            Self::P99 => "p99",
-            Self::P999 => "p99.9",
-            Self::CpuPerOp => "CPU/op",
-            Self::SyncsPerOp => "fsyncs/op",
-            Self::MessagesPerOp => "messages/op",
-            Self::Capacity => "capacity",
-        }
+        let metric = match self {
+            Self::Throughput => metrics::THROUGHPUT_RATIO,
+            Self::P50 => metrics::P50,
+            Self::P99 => metrics::P99,
+            Self::P999 => metrics::P999,
+            Self::CpuPerOp => metrics::CPU_RATIO,
+            Self::SyncsPerOp => metrics::FSYNCS_RATIO,
+            Self::MessagesPerOp => metrics::MESSAGES_RATIO,
+            Self::Capacity => metrics::CAPACITY_RATIO,
+        };
+        metric.heading
     }
 
     /// The value of one row, in the metric's own unit. A closed loop has no latency of its own: by Little's law, it follows from the

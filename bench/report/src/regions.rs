@@ -8,7 +8,8 @@ use plotters::{coord::Shift, prelude::*};
 use crate::{
     Cell,
     charts::{COLOURS, ChartError, FONT, Failure, svg},
-    layout::{CLIENT_SITE, Entry, Layout, number, word},
+    layout::{Entry, Layout, number, word},
+    metrics::{CLIENT_SITE, EXPECTED_P50, LEADER_SITE, P50, P99, SYSTEM, headings},
     numbers::{nanoseconds, or_absent},
     rows::{Row, rows},
 };
@@ -21,7 +22,7 @@ const HEIGHT: u32 = 300;
 fn by_site(cells: &[Cell]) -> BTreeMap<&str, Vec<Row<'_>>> {
     let mut sites: BTreeMap<&str, Vec<Row<'_>>> = BTreeMap::new();
     for row in rows(cells) {
-        if let Some(site) = row.first.switches.get(CLIENT_SITE) {
+        if let Some(site) = row.first.switches.get(CLIENT_SITE.id) {
             sites.entry(site).or_default().push(row);
         }
     }
@@ -46,9 +47,7 @@ pub(crate) fn table(cells: &[Cell]) -> Layout {
     };
     let sites = by_site(cells);
     Layout {
-        headings: ["clients in", "system", "leader in", "p50 expected", "p50", "p99"]
-            .map(String::from)
-            .into(),
+        headings: headings([CLIENT_SITE, SYSTEM, LEADER_SITE, EXPECTED_P50, P50, P99]),
         rows: sites.iter().flat_map(|(site, rows)| rows.iter().map(move |row| entries(site, row))).collect(),
         caption: String::new(),
     }
@@ -129,7 +128,7 @@ mod tests {
     use crate::testing::cell_of;
 
     fn cell(system: &str, site: &str, expected_ms: u64) -> Cell {
-        let switches = [(CLIENT_SITE.to_owned(), site.to_owned())].into();
+        let switches = [(CLIENT_SITE.id.to_owned(), site.to_owned())].into();
         let expected_p50_ns = Some(expected_ms * 1_000_000);
         Cell { cell: site.to_owned(), switches, expected_p50_ns, ..cell_of(system, 1, 250.0) }
     }

@@ -133,8 +133,9 @@ impl RunWriter {
         fs::create_dir_all(&parent).map_err(at(&parent))?;
         fs::create_dir(&partial).map_err(at(&partial))?;
         write_file(&partial.join(PLAN_FILE), plan_toml.as_bytes())?;
-        let cells = CellsWriter::new(new_file(&partial.join(CELLS_FILE))?, systems, switch_names)
-            .map_err(columns(&partial))?;
+        let cells =
+            CellsWriter::of_run(new_file(&partial.join(CELLS_FILE))?, systems, switch_names, &manifest)
+                .map_err(columns(&partial))?;
         let hlog = HlogWriter::new(new_file(&partial.join(HLOG_FILE))?).map_err(hlog(&partial))?;
         Ok(Self { partial, complete, manifest, rows: Vec::new(), cells, hlog, slices: None, faults: None })
     }

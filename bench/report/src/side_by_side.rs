@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 
 use crate::{
     Cell, Validity, Verdict, cell,
-    layout::{Entry, Layout, number, shared_parameters, word},
+    layout::{Entry, Layout, number, word},
+    metrics::{FAILED, GUARANTEE, OPERATIONS, P50, P99, SYSTEM, VERDICT, VISIBLE_P99, headings},
     numbers::{count, nanoseconds, or_absent},
+    parameters::shared_parameters,
     ratios::FLOOR,
-    rows::Spread,
+    spread::Spread,
     table::wrapped,
     tail,
 };
@@ -31,9 +33,7 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
         (it.is_eventual(), it.0[0].system != FLOOR, -it.throughput().unwrap_or(0.0) as i64)
     });
     Some(Layout {
-        headings: ["system", "guarantee", "verdict", "ops/s", "p50", "p99", "visible\np99", "failed"]
-            .map(String::from)
-            .into(),
+        headings: headings([SYSTEM, GUARANTEE, VERDICT, OPERATIONS, P50, P99, VISIBLE_P99, FAILED]),
         rows: systems.iter().map(System::row).collect(),
         caption: format!(
             "ops/s with the load {}; p50, p99 and visible with {}. visible: until a read at any replica returns a write or a later \

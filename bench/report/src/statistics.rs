@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use crate::rows::Spread;
+use crate::spread::Spread;
 
 /// Probability of an error that tests and intervals allow.
 const ALPHA: f64 = 0.05;

@@ -4,11 +4,15 @@ use std::cmp::Reverse;
 
 use crate::{
     Cell, LatencyRecord, Quantiles, Validity, Verdict,
-    capacity::{Capacity, Objective, capacities, definition},
+    capacity::{Capacity, capacities, definition},
     charts::common_rate,
-    layout::{Entry, Layout, number, shared_parameters, word},
+    layout::{Entry, Layout, number, word},
+    metrics::{CPU, P50, P99, P999, SYSTEM, TOLERATES, VERDICT, headings},
     numbers::{count, nanoseconds, or_absent, range, ratio},
-    rows::{Row, Spread, rows},
+    objective::Objective,
+    parameters::shared_parameters,
+    rows::{Row, rows},
+    spread::Spread,
 };
 
 /// The cell whose rate the systems share, if every round has measured it. A search climbs through the low rates in its first round only.
@@ -69,12 +73,12 @@ pub(crate) fn table(
         format!(" Latencies: of all rounds together, above the range of the rounds, with the load `{load}`{doubts}.")
     });
     let capacity_heading = |objective: &Objective| format!("capacity /s, {}", objective.in_words());
-    let headings = ["system", "tolerates", "verdict"].map(String::from).into_iter();
     let layout = Layout {
-        headings: headings
+        headings: headings([SYSTEM, TOLERATES, VERDICT])
+            .into_iter()
             .chain(objectives.iter().map(capacity_heading))
-            .chain(rate_cell.iter().flat_map(|_| ["p50", "p99", "p99.9"].map(String::from)))
-            .chain(["CPU µs/op".to_owned()])
+            .chain(rate_cell.iter().flat_map(|_| headings([P50, P99, P999])))
+            .chain(headings([CPU]))
             .collect(),
         rows: loosest
             .iter()

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use qlab_host::control::{Order, Status};
+use qlab_report::Activity;
 use qlab_system::Leader;
 
 use crate::agent::generator::Target;
@@ -165,6 +166,40 @@ fn used(status: &Status) -> Used {
         decisions: readings.decisions.map(|decisions| decisions.values),
         round_trips: readings.decisions.map(|decisions| decisions.round_trips),
         replies: status.replies,
+        memory_peak_bytes: Some(status.memory_peak_kib << 10),
+        activity: Some(activity(status)),
+        counters: status.counters.clone(),
         bytes: Some(transport.peer_bytes_out + transport.client_bytes_in + transport.client_bytes_out),
+    }
+}
+
+fn activity(status: &Status) -> Activity {
+    let Status {
+        entries,
+        commands,
+        queries,
+        refused,
+        bursts,
+        candidacies,
+        elected,
+        misbehaved,
+        images,
+        journal,
+        ..
+    } = *status;
+    Activity {
+        entries,
+        commands,
+        queries,
+        refused,
+        bursts,
+        candidacies,
+        elected,
+        misbehaved,
+        snapshots: images,
+        journal_commits: journal.commits,
+        journal_records: journal.records,
+        journal_bytes: journal.bytes,
+        journal_ns: journal.commit_ns_total,
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use qlab_report::capacity::Objective;
 use qlab_report::numbers::{bytes, nanoseconds};
+use qlab_report::objective::Objective;
 use qlab_report::{Cell, Durability, Limits, Machine};
 use qlab_transport::{SOCKET_BUFFER_BYTES, STREAM_WINDOW_BYTES};
 

@@ -26,7 +26,10 @@ mod sites;
 mod size;
 mod system;
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
@@ -146,6 +149,23 @@ impl Plan {
         let names: BTreeSet<String> =
             self.points.iter().flat_map(|point| point.all_switches().into_keys()).collect();
         names.into_iter().collect()
+    }
+
+    /// The parameters that have several values in a cell.
+    pub fn varied(&self) -> Vec<String> {
+        let keys: BTreeSet<&String> =
+            self.points.iter().flat_map(|point| point.place.varied.keys()).collect();
+        keys.into_iter().cloned().collect()
+    }
+
+    /// The meanings of the counters that the systems declare, by system and name.
+    pub fn counters(&self) -> BTreeMap<String, BTreeMap<String, String>> {
+        let systems =
+            self.points.iter().map(|point| point.system).filter(|system| !system.counters().is_empty());
+        let meanings = |system: System| {
+            system.counters().iter().map(|it| (it.name.to_owned(), it.meaning.to_owned())).collect()
+        };
+        systems.map(|system| (system.name().to_owned(), meanings(system))).collect()
     }
 
     /// The largest number of replicas that serve clients.

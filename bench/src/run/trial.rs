@@ -80,6 +80,7 @@ impl Trial<'_> {
         Cell {
             system: point.system.name().into(),
             cell: point.cell.clone(),
+            place: point.place.clone(),
             round: self.slot.round,
             replicas: point.replicas,
             durability: point.durability,

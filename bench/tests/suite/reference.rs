@@ -7,8 +7,9 @@ use std::fs;
 
 use laboratory::cli::manual;
 use laboratory::run::plan::{Draft, Kind, PLAN_KEYS, Plan, Point, System, flag};
+use qlab_report::layout::on_one_line;
 use qlab_report::markdown::Blocks;
-use qlab_report::{columns, headings};
+use qlab_report::{columns, metrics};
 
 use self::source::Source;
 use crate::in_repository;
@@ -41,10 +42,8 @@ fn block(name: &str) -> String {
         ["cell-keys"] => keys(&Point::KEYS),
         ["options"] => options::all(),
         ["faults"] => faults(),
-        ["headings"] => table(
-            &["heading", "meaning"],
-            headings::MEANINGS.iter().map(|(names, text)| [code(*names), (*text).into()]),
-        ),
+        ["headings"] => headings(),
+        ["counters"] => counters(),
         ["columns"] => cell_columns(),
         ["fields", of] => table(
             &["name", "meaning"],
@@ -148,18 +147,48 @@ fn faults() -> String {
     table(&["fault", "effect"], kinds.chunk_by(|a, b| a.1 == b.1).map(row))
 }
 
+/// Headings with one meaning share a row.
+fn headings() -> String {
+    let mut rows: Vec<(Vec<String>, &str)> = Vec::new();
+    for metric in metrics::all().filter(|metric| !metric.heading.is_empty()) {
+        let heading = on_one_line(metric.heading);
+        match rows.iter_mut().find(|(_, meaning)| *meaning == metric.meaning) {
+            Some((headings, _)) if headings.contains(&heading) => {}
+            Some((headings, _)) => headings.push(heading),
+            None => rows.push((vec![heading], metric.meaning)),
+        }
+    }
+    table(
+        &["heading", "meaning"],
+        rows.into_iter().map(|(headings, meaning)| [code(headings), meaning.to_owned()]),
+    )
+}
+
+fn counters() -> String {
+    let rows = |system: System| {
+        system
+            .counters()
+            .iter()
+            .map(move |it| [code([system]), code([format!("counter.{}", it.name)]), it.meaning.to_owned()])
+    };
+    table(&["system", "column", "meaning"], System::all().flat_map(rows))
+}
+
 /// Neighbours with one meaning, such as the quantiles of a time, share a row.
 fn cell_columns() -> String {
-    let row = |same: &[columns::Description]| {
-        let key = match same {
-            [one] => one.json_key.clone(),
-            _ => format!("{}.…", same[0].json_key.rsplit_once('.').unwrap().0),
-        };
-        [code(same.iter().map(|column| &column.name)), code([key]), same[0].meaning.to_owned()]
+    let row = |same: &[columns::Column]| {
+        let columns::Column { path, unit, meaning, .. } = &same[0];
+        let key = if same.len() == 1 { path.join(".") } else { path[..path.len() - 1].join(".") + ".…" };
+        [
+            code(same.iter().map(|column| &column.name)),
+            code([key]),
+            unit.name().to_owned(),
+            (*meaning).to_owned(),
+        ]
     };
-    let all = columns::descriptions();
+    let all: Vec<_> = columns::fixed().collect();
     table(
-        &["column", "key in `--json`", "unit and meaning"],
+        &["column", "key in `--json`", "unit", "meaning"],
         all.chunk_by(|a, b| a.meaning == b.meaning).map(row),
     )
 }

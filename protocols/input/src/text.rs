@@ -1,6 +1,7 @@
 //! Text files as editors save them: UTF-8 or UTF-16, with or without a byte-order mark, with any line ends, perhaps compressed with
 //! gzip. Readers get UTF-8 with `\n`.
 
+use std::fmt::{self, Write as _};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 use std::path::Path;
@@ -119,5 +120,26 @@ impl<R: Read> Read for LineEnds<R> {
                 return Ok(kept);
             }
         }
+    }
+}
+
+/// Text from outside, for HTML. Characters that could be markup are escaped. Control characters, and characters that would reverse the
+/// direction of the surrounding text, are replaced.
+#[derive(Clone, Copy, Debug)]
+pub struct Escaped<'a>(pub &'a str);
+
+impl fmt::Display for Escaped<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.chars().try_for_each(|character| match character {
+            '&' => f.write_str("&amp;"),
+            '<' => f.write_str("&lt;"),
+            '>' => f.write_str("&gt;"),
+            '"' => f.write_str("&quot;"),
+            '\'' => f.write_str("&#39;"),
+            '\n' => f.write_char('\n'),
+            '\u{202A}'..='\u{202E}' | '\u{2066}'..='\u{2069}' => f.write_char(char::REPLACEMENT_CHARACTER),
+            _ if character.is_control() => f.write_char(char::REPLACEMENT_CHARACTER),
+            _ => f.write_char(character),
+        })
     }
 }

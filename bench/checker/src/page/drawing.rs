@@ -2,7 +2,8 @@
 
 use std::fmt::{self, Write};
 
-use super::Escaped;
+use qlab_input::text::Escaped;
+
 use crate::witness::{Witness, WitnessOperation};
 
 /// Sizes in pixels.

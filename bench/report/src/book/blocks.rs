@@ -30,9 +30,12 @@ use super::{CHARTS, Found, newest, newest_runs, trials};
 use crate::{
     Cell, Machine, Run, Status, Validity, campaign, capacity,
     charts::{self, ChartError, totals},
-    fault_table, ladder,
-    layout::{Entry, Layout, word},
-    markdown, ratio_table,
+    fault_table, figures, ladder,
+    layout::{Layout, word},
+    markdown,
+    metric_table::MetricTable,
+    metrics::{CELL, FAULT, SYSTEM, VALIDITY},
+    ratio_table,
     ratios::FLOOR,
     regions,
     run_dir::CELLS_FILE,
@@ -98,7 +101,7 @@ impl Document<'_> {
         let tolerates = self.found.tolerates;
         let summary =
             || summary::table(cells, &run.latencies().map_err(|error| error.to_string())?, &tolerates);
-        let brief = |all: Layout| with_doubts(all.brief(), &all, cells);
+        let brief = |all: MetricTable| with_doubts(all.brief(None), &all, cells);
         let (chart, table) = match *words {
             ["answer", cell] => return summary::answer(cells, cell),
             ["chart"] => return Ok(self.link(&name("load")).trim_end().to_owned() + "\n"),
@@ -110,9 +113,9 @@ impl Document<'_> {
             ["capacity"] => (Some("load"), capacity::layout(cells).ok_or("the run has no capacities")?),
             ["overload"] => (None, capacity::overload::layout(cells)),
             ["ladder", cell] => (None, ladder::layout(&run.manifest, cells, cell)?),
-            ["table"] => (Some("spread"), brief(Layout::of(cells))),
+            ["table"] => (Some("spread"), brief(figures::all(cells))),
             ["rows"] => (None, Layout::of(cells)),
-            ["freshness"] => (Some("staleness"), brief(Layout::freshness(cells))),
+            ["freshness"] => (Some("staleness"), brief(figures::freshness(cells))),
             ["ratios"] => (None, ratio_table::systems(cells, FLOOR).layout()),
             ["ratios", base] => (None, ratio_table::systems(cells, base).layout()),
             ["settings", base] => (
@@ -121,7 +124,7 @@ impl Document<'_> {
             ),
             ["regions"] => (Some("regions"), regions::table(cells)),
             ["faults"] => {
-                let all = fault_table::layout(cells).ok_or("the run has no faults")?;
+                let all = fault_table::table(cells).ok_or("the run has no faults")?;
                 (Some("recovery"), with_doubts(faults(&all), &all, cells))
             }
             _ => return Err(UNKNOWN.to_owned()),
@@ -178,24 +181,24 @@ fn select(cells: &[Cell], names: &str) -> Result<Vec<Cell>, String> {
     Ok(cells.iter().filter(|cell| names.split(',').any(|name| is_named(cell, name))).cloned().collect())
 }
 
-/// `brief`, which has the rows of `all`, with a column for their validity unless all are valid. `all` begins with cell and system.
-fn with_doubts(mut brief: Layout, all: &Layout, cells: &[Cell]) -> Layout {
-    let worst = |row: &Vec<Entry>| {
-        let rounds = cells.iter().filter(|cell| cell.cell == row[0].value && cell.system == row[1].value);
+/// `brief`, which has the rows of `all`, with a column for their validity unless all are valid.
+fn with_doubts(mut brief: Layout, all: &MetricTable, cells: &[Cell]) -> Layout {
+    let worst = |[name, system]: [&str; 2]| {
+        let rounds = cells.iter().filter(|cell| cell.cell == name && cell.system == system);
         rounds.map(|cell| cell.validity).max().unwrap_or_default()
     };
-    let validities: Vec<Validity> = all.rows.iter().map(worst).collect();
+    let validities: Vec<Validity> = all.values([CELL, SYSTEM]).map(worst).collect();
     if validities.iter().any(|validity| *validity != Validity::Valid) {
-        brief.headings.push("validity".to_owned());
+        brief.headings.push(VALIDITY.heading.to_owned());
         brief.rows.iter_mut().zip(validities).for_each(|(row, validity)| row.push(word(validity.name())));
     }
     brief
 }
 
 /// The brief table of faults. It has no names of cells if system and fault identify each row.
-fn faults(all: &Layout) -> Layout {
-    let names: BTreeSet<_> = all.rows.iter().map(|row| (&row[1].value, &row[2].value)).collect();
-    let brief = all.keeping(|column, _| column > 0 || names.len() < all.rows.len()).brief();
+fn faults(all: &MetricTable) -> Layout {
+    let names: BTreeSet<_> = all.values([SYSTEM, FAULT]).collect();
+    let brief = all.brief((names.len() == all.layout.rows.len()).then_some(CELL));
     let caption = brief.caption.find("unavailable:").map_or("", |at| &brief.caption[at..]).to_owned();
     Layout { caption, ..brief }
 }

@@ -8,13 +8,8 @@ use std::{
 
 use super::{BookError, CHARTS, Found, Mode, Stale, newest_runs};
 use crate::{
-    Run,
-    capacity::{self, Objective},
-    charts, files, ratio_table,
-    ratios::Metric,
-    regions,
-    run_dir::file_name,
-    summary,
+    Run, capacity, charts, files, objective::Objective, ratio_table, ratios::Metric, regions,
+    run_dir::file_name, summary,
 };
 
 /// The kinds of charts, with which the names of their files end, and what each shows.

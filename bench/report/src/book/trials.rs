@@ -7,8 +7,9 @@ use serde::Deserialize;
 use crate::{
     charts::{ChartError, totals},
     layout::{Entry, Layout, number, word},
+    metrics::{CHANGE, NOISE},
     numbers::range,
-    rows::Spread,
+    spread::Spread,
 };
 
 const FILE: &str = "ab-trials.csv";
@@ -57,7 +58,7 @@ pub(super) fn layout(kinds: &Kinds) -> Layout {
         let figures = [figure(|trial| trial.change_percent), figure(|trial| trial.noise_percent)];
         [word(name)].into_iter().chain(counts).chain(figures).collect()
     };
-    let headings = ["new version"].into_iter().chain(ANSWERS).chain(["change", "noise"]);
+    let headings = ["new version"].into_iter().chain(ANSWERS).chain([CHANGE.heading, NOISE.heading]);
     Layout {
         headings: headings.map(String::from).collect(),
         rows: kinds.iter().map(row).collect(),

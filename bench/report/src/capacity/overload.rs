@@ -3,8 +3,8 @@
 use super::{Capacity, capacities, drained_after};
 use crate::{
     Cell,
-    fault_table::answered_per_s,
     layout::{Layout, number, word},
+    metrics::{DRAINED, FIRST_CAPACITY, MEANWHILE, OVERLOAD, SYSTEM, headings},
     numbers::{count, or_absent, ratio},
 };
 
@@ -14,16 +14,19 @@ pub(crate) fn layout(cells: &[Cell]) -> Layout {
         let (search, (cell, effect)) = capacity.searches.iter().find_map(|it| Some((it, it.overload?)))?;
         let figures = [
             or_absent(search.before_repeat_per_s.or(search.passed_per_s()), count),
-            or_absent(answered_per_s(effect), count),
+            or_absent(effect.answered_per_s(), count),
             or_absent(search.under_overload(), ratio),
             drained_after(cell, effect),
         ];
         Some(([word(capacity.system)].into_iter().chain(figures.map(number)).collect(), cell.failed()))
     };
     let (rows, failed): (Vec<_>, Vec<u64>) = capacities(cells).iter().filter_map(row).unzip();
-    let headings = ["system", "first capacity/s", "meanwhile/s", "overload", "drained after"];
     let caption = "Clients offer 1.5 times the capacity that the first round found, for two seconds. overload: the throughput meanwhile, \
                    relative to that capacity. One measurement.";
-    Layout { headings: headings.map(String::from).into(), rows, caption: caption.to_owned() }
-        .with_failures(failed.into_iter())
+    Layout {
+        headings: headings([SYSTEM, FIRST_CAPACITY, MEANWHILE, OVERLOAD, DRAINED]),
+        rows,
+        caption: caption.to_owned(),
+    }
+    .with_failures(failed.into_iter())
 }

@@ -4,7 +4,7 @@ use super::{
     ChartError,
     bars::{self, Bars},
 };
-use crate::{Cell, numbers::count, rows::Spread};
+use crate::{Cell, numbers::count, spread::Spread};
 
 /// One system: its name, and the median processor time of each of [`ROLES`], in microseconds.
 type Bar<'a> = (&'a str, [f64; ROLES.len()]);

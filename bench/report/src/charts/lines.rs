@@ -8,7 +8,7 @@ use plotters::{
 };
 
 use super::{ChartError, FONT, Failure, colours, log_labels, svg};
-use crate::{Cell, rows::Spread};
+use crate::{Cell, spread::Spread};
 
 const WIDTH: u32 = 960;
 const HEIGHT: u32 = 500;

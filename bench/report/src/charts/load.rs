@@ -9,9 +9,11 @@ use super::{
 };
 use crate::{
     Cell, LatencyRecord, Quantiles,
-    capacity::{Capacity, Objective, capacities, series},
+    capacity::{Capacity, capacities},
     layout::{Entry, Layout, number},
+    metrics::OFFERED,
     numbers::{ABSENT, count, nanoseconds},
+    objective::Objective,
     ratios::Metric,
 };
 
@@ -38,7 +40,7 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     let doubts =
         if points.clone().all(|point| point.is_usable) { "" } else { "; ?: a measurement is suspect" };
     (!lines.is_empty()).then(|| Layout {
-        headings: iter::once("offered\n/s".to_owned()).chain(names(&lines)).collect(),
+        headings: iter::once(OFFERED.heading.to_owned()).chain(names(&lines)).collect(),
         rows: rates.into_iter().map(row).collect(),
         caption: format!(
             "99th percentile of the response time, by the number of operations offered per second: the median of all \
@@ -61,7 +63,7 @@ fn behind<'a>(cells: &'a [Cell], line: &Line<'_>, rate: u64) -> Vec<&'a Cell> {
         cell.system == line.system
             && cell.offered_per_s.is_some_and(|offered| offered as u64 == rate)
             && cell.fault_schedule.is_none()
-            && series(cell).as_ref() == Some(&line.cell)
+            && cell.series().as_ref() == Some(&line.cell)
     };
     cells.iter().filter(is_behind).collect()
 }
@@ -125,7 +127,7 @@ pub fn draw_merged(
 
 /// The line of each system and cell whose rates vary.
 fn lines(cells: &[Cell], quantile: Metric) -> Vec<Line<'_>> {
-    lines::lines(cells, |cell| series(cell).zip(cell.offered_per_s), |cell| shown_ns(cell, quantile))
+    lines::lines(cells, |cell| cell.series().zip(cell.offered_per_s), |cell| shown_ns(cell, quantile))
 }
 
 fn shown_ns(cell: &Cell, quantile: Metric) -> Option<f64> {

@@ -15,10 +15,7 @@ use plotters::{
 };
 
 use super::{ChartError, FONT, Failure, colours, draw_legend, draw_line, svg};
-use crate::{
-    Cell, FaultEffect, Slice,
-    rows::{Spread, order},
-};
+use crate::{Cell, FaultEffect, Slice, rows::order, spread::Spread};
 
 /// Size of one figure, in pixels.
 const WIDTH: u32 = 960;

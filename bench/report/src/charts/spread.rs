@@ -44,11 +44,11 @@ pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
         cells
             .iter()
             .filter(|cell| cell.round == 1)
-            .filter_map(|cell| Some((plan_cell(cell), Spread::of(cell)?)))
+            .filter_map(|cell| Some((cell.place().cell.clone(), Spread::of(cell)?)))
     };
-    let has_sizes = |(name, spread): &(&str, Spread<'_>)| {
+    let has_sizes = |(name, spread): &(String, Spread<'_>)| {
         spreads().any(|(other_name, other)| {
-            (other_name, other.exchange) == (*name, spread.exchange) && other.nodes != spread.nodes
+            (&other_name, other.exchange) == (name, spread.exchange) && other.nodes != spread.nodes
         })
     };
     let Some((name, _)) = spreads().find(has_sizes) else { return Ok(None) };
@@ -56,11 +56,6 @@ pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
         spreads().filter(|(other, _)| *other == name).map(|(_, spread)| spread).collect();
     spreads.sort_by(|a, b| a.nodes.total_cmp(&b.nodes));
     svg((WIDTH, HEIGHT), |root| draw_rounds(root, &spreads)).map(Some)
-}
-
-/// The cell's name in the plan, without the values that vary.
-fn plan_cell(cell: &Cell) -> &str {
-    cell.cell.split('/').next().unwrap_or_default()
 }
 
 fn draw_rounds(root: &DrawingArea<SVGBackend<'_>, Shift>, spreads: &[Spread<'_>]) -> Result<(), Failure> {

@@ -6,8 +6,8 @@ use super::{
 };
 use crate::{
     Cell, Freshness, Validity,
-    capacity::Objective,
     numbers::percent,
+    objective::Objective,
     rows::{Row, rows},
 };
 

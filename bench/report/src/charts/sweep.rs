@@ -9,23 +9,22 @@ use super::{
 };
 use crate::{
     Cell, Verdict,
-    capacity::Objective,
     numbers::{count, nanoseconds},
+    objective::Objective,
     ratios::Metric,
 };
 
 /// The chart of the first parameter with several numbers, as SVG; `None` if there is none.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
     let cells: Vec<Cell> = cells.iter().filter(|cell| Objective::of(cell).is_none()).cloned().collect();
-    let mut values: BTreeMap<&str, BTreeSet<u64>> = BTreeMap::new();
-    for (parameter, value) in cells.iter().flat_map(|cell| cell.cell.split('/')).filter_map(number) {
-        values.entry(parameter).or_default().insert(value.to_bits());
+    let mut values: BTreeMap<String, BTreeSet<u64>> = BTreeMap::new();
+    for (parameter, value) in cells.iter().flat_map(|cell| cell.place().into_owned().varied) {
+        values.entry(parameter).or_default().extend(number(&value).map(f64::to_bits));
     }
     let Some((parameter, _)) = values.iter().find(|(_, values)| values.len() > 1) else { return Ok(None) };
     let place = |cell: &Cell| {
-        let is_swept = |part: &&str| number(part).is_some_and(|(name, _)| name == *parameter);
-        let (swept, others): (Vec<&str>, Vec<&str>) = cell.cell.split('/').partition(is_swept);
-        Some((others.join("/"), number(swept.first()?)?.1))
+        let place = cell.place();
+        Some((place.without(parameter).name(&cell.load), number(place.varied.get(parameter)?)?))
     };
     let (metric, title, form): (_, _, fn(f64) -> String) =
         if cells.iter().any(|cell| cell.is_closed_loop() && place(cell).is_some()) {
@@ -42,15 +41,13 @@ pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
     if !visible.is_empty() && cells.iter().any(|cell| cell.verdict == Verdict::Converged) {
         figures.push((visible, Axis { title: "p99 of visibility".to_owned(), form: nanoseconds }));
     }
-    lines::draw_stacked(&figures, &Axis { title: (*parameter).to_owned(), form: count }).map(Some)
+    lines::draw_stacked(&figures, &Axis { title: parameter.clone(), form: count }).map(Some)
 }
 
-/// The parameter and its value in a part of a cell's name, such as `replicas=5` or `load=closed:64`. The rates of open loops have
-/// [charts of their own](super::load). `None` for 0, which has no place on a logarithmic scale.
-fn number(part: &str) -> Option<(&str, f64)> {
-    let (parameter, value) = part.split_once('=')?;
-    let value = value.strip_prefix("closed:").unwrap_or(value).parse().ok()?;
-    Some((parameter, value)).filter(|_| value > 0.0)
+/// The number in a value such as `5` or `closed:64`. The rates of open loops have [charts of their own](super::load). `None` for 0, which
+/// has no place on a logarithmic scale.
+fn number(value: &str) -> Option<f64> {
+    value.strip_prefix("closed:").unwrap_or(value).parse().ok().filter(|number| *number > 0.0)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{ETCD, ROUNDS_MIN};
 use crate::{
     Cell,
-    capacity::Objective,
+    objective::Objective,
     ratio_table::with_setting,
     ratios::{FLOOR, Metric, Side},
 };

@@ -11,9 +11,9 @@ use jiff::Timestamp;
 use proptest::{collection, option, prelude::*, sample};
 
 use crate::{
-    Cell, Clock, Code, Convergence, CpuByRole, Design, Durability, FaultEffect, Freshness, Gossip, Health,
-    Interference, LatencyKind, LatencyRecord, Machine, Manifest, Quantiles, Quartet, Reason, RunWriter,
-    Slice, Status, Validity, Verdict,
+    Activity, Cell, Clock, Code, Convergence, CpuByRole, Design, Durability, FaultEffect, Freshness, Gossip,
+    Health, Interference, LatencyKind, LatencyRecord, Machine, Manifest, Place, Quantiles, Quartet, Reason,
+    RunWriter, Slice, Status, Validity, Verdict,
     capacity::{OBJECTIVE, name_at},
     manifest::{FORMAT, Summary},
     ratios::FLOOR,
@@ -46,6 +46,10 @@ pub(crate) fn cell() -> Cell {
         measure_ms: 5_000,
         seed: 7,
         fault_schedule: None,
+        place: Place::default(),
+        memory_peak_bytes: None,
+        activity: None,
+        counters: BTreeMap::new(),
         switches: BTreeMap::new(),
         leader_site: None,
         expected_p50_ns: None,
@@ -241,6 +245,10 @@ pub(crate) fn any_cell() -> impl Strategy<Value = Cell> {
                 after_fault_ns: latency[4].max,
                 overwritten: rates.4,
             },
+            place: Place::default(),
+            memory_peak_bytes: latency[1].max,
+            activity: latency[1].p50.map(|bursts| Activity { bursts, ..Activity::default() }),
+            counters: BTreeMap::new(),
             tail_cause: rates.0.map(|_| Cause::Disk),
             tail: rates.0.map(|_| tail()),
             interference: Interference {
@@ -351,6 +359,8 @@ pub(crate) fn manifest(plan: &str) -> Manifest {
         health_after: Health::default(),
         echo: None,
         design: Design::default(),
+        varied: Vec::new(),
+        counters: BTreeMap::new(),
         summary: Summary::default(),
         remarks: Vec::new(),
         files: BTreeMap::new(),

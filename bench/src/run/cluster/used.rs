@@ -1,5 +1,9 @@
 //! Resources used by a replica: the costs behind a row.
 
+use std::collections::BTreeMap;
+
+use qlab_report::Activity;
+
 /// Resources that one replica has used since its start; `None` if it does not report them.
 #[derive(Clone, Debug, Default)]
 pub struct Used {
@@ -25,6 +29,12 @@ pub struct Used {
     pub round_trips: Option<u64>,
     /// Commands that it answered without a log.
     pub replies: u64,
+    /// Peak of its resident memory.
+    pub memory_peak_bytes: Option<u64>,
+    /// The counts of its host.
+    pub activity: Option<Activity>,
+    /// The counters of its protocol, by name.
+    pub counters: BTreeMap<String, u64>,
 }
 
 impl Used {
@@ -48,6 +58,18 @@ impl Used {
             decisions: growth(|used| used.decisions),
             round_trips: growth(|used| used.round_trips),
             replies: self.replies.saturating_sub(before.replies),
+            memory_peak_bytes: self.memory_peak_bytes,
+            activity: self
+                .activity
+                .zip(before.activity)
+                .map(|(now, before)| now.join(before, u64::saturating_sub)),
+            counters: self
+                .counters
+                .iter()
+                .map(|(name, now)| {
+                    (name.clone(), now.saturating_sub(*before.counters.get(name).unwrap_or(&0)))
+                })
+                .collect(),
         }
     }
 
@@ -65,6 +87,8 @@ impl Used {
             decisions: self.decisions.map(part),
             round_trips: self.round_trips.map(part),
             replies: part(self.replies),
+            activity: self.activity.map(|activity| activity.join(activity, |sum, _| part(sum))),
+            counters: self.counters.iter().map(|(name, sum)| (name.clone(), part(*sum))).collect(),
             ..*self
         }
     }

@@ -377,8 +377,7 @@ impl DraftCell {
                     let set = point.set(key, value);
                     set.map_err(|reason| given.invalid(key, &reason))?;
                     if given.values.len() > 1 && key != "system" {
-                        // A cell's name cannot contain a comma.
-                        point.cell += &format!("/{key}={value}").replace(',', "+");
+                        point.vary(key, value);
                     }
                     next.push(point);
                 }

@@ -6,8 +6,10 @@ use qlab_host::control::Order;
 use qlab_loadgen::arrivals::{Load as Offered, Spacing};
 use qlab_machines::MachineKind;
 use qlab_node::entry::{Configured, Entry};
-use qlab_report::capacity::{OBJECTIVE, Objective, name_at};
-use qlab_report::{Durability, OVERLOAD_KIND, Verdict};
+use qlab_report::cell::OBJECTIVE;
+use qlab_report::objective::Objective;
+use qlab_report::place::{Place, Step};
+use qlab_report::{Durability, Verdict};
 use qlab_system::{Eventual, Leader, OptionsError};
 
 use super::gossip::{STUDY_LOAD, UPDATE_BYTES, suits_a_study};
@@ -49,6 +51,8 @@ const OVERLOAD_MEASURE: Duration = Duration::from_secs(8);
 pub struct Point {
     /// The cell's name and what varies in it; equal for systems that are compared.
     pub cell: String,
+    /// Where in the plan it stands. `cell` is the name of this place.
+    pub place: Place,
     /// The system under test.
     pub system: System,
     /// Number of replica processes; always 1 for the unreplicated server, whatever the plan sets for other systems.
@@ -263,6 +267,7 @@ impl Point {
     /// The point of a cell without any parameter.
     pub(super) fn new(cell: String) -> Self {
         Self {
+            place: Place { cell: cell.clone(), ..Place::default() },
             cell,
             system: System::DEFAULT,
             replicas: REPLICAS_UNSET,
@@ -390,14 +395,28 @@ impl Point {
     /// The point that offers `rate_per_s`, in the search for this one's capacity.
     pub fn at_rate(&self, rate_per_s: f64, again: bool) -> Self {
         let load = Load::Offered(Offered::Open { rate_per_s, spacing: Spacing::Poisson });
-        Self { cell: name_at(&self.cell, &load.to_string(), again), load, ..self.clone() }
+        let point = Self { load, ..self.clone() }.after(Step::Rate);
+        if again { point.after(Step::Again) } else { point }
+    }
+
+    /// The point that a search for a capacity reaches by this step.
+    #[must_use]
+    pub fn after(mut self, step: Step) -> Self {
+        self.place.steps.push(step);
+        Self { cell: self.place.name(&self.load.to_string()), ..self }
+    }
+
+    /// Notes that a parameter has several values in the cell, and this one here.
+    pub(super) fn vary(&mut self, key: &str, value: &Scalar) {
+        self.place.varied.insert(key.to_owned(), value.to_string());
+        self.cell = self.place.name("");
     }
 
     /// The point that offers 1.5 times the capacity for a while.
     pub fn overloaded(&self, capacity_per_s: f64) -> Self {
         let point = self.at_rate(BEFORE_OVERLOAD * capacity_per_s, false);
         let fault = Fault { kind: Kind::Overload, start: OVERLOAD_START, duration: OVERLOAD_DURATION };
-        Self { cell: format!("{}/{OVERLOAD_KIND}", point.cell), faults: fault.into(), ..point }
+        Self { faults: fault.into(), ..point.after(Step::Overload) }
     }
 
     /// Duration of the measurement in a plan with this usual duration.

@@ -5,7 +5,7 @@ use std::{fmt, str::FromStr};
 use qlab_checker::Model;
 use qlab_node::entry::Entry;
 use qlab_node::systems::{GossipStore, Raft, Unreplicated};
-use qlab_system::{About, Formulas, Keys, Leader, System as _};
+use qlab_system::{About, Counter, Formulas, Keys, Leader, System as _};
 
 use super::gossip::STUDY_KEYS;
 use crate::registry::{self, Registry};
@@ -71,6 +71,11 @@ impl System {
     /// What a write takes by its own formulas.
     pub fn formulas(self) -> Formulas {
         self.entry().map_or(Formulas::NONE, |entry| entry.formulas)
+    }
+
+    /// The counters that it declares.
+    pub fn counters(self) -> &'static [Counter] {
+        self.entry().map_or(&[], |entry| entry.counters)
     }
 
     /// The data type behind each key.

@@ -1,5 +1,6 @@
 //! Converts a measurement to a row: figures, costs per operation, and the time series behind them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
@@ -8,6 +9,7 @@ use qlab_loadgen::recorder::Recorder;
 use qlab_report::quantiles::{is_known, samples};
 use qlab_report::tail::Course;
 use qlab_report::{Cell, CpuByRole, FaultEffect, Freshness, LatencyKind, LatencyRecord, Quantiles, Slice};
+use qlab_system::Counter;
 
 use crate::run::cluster::used::Used;
 use crate::run::measure::Measurement;
@@ -30,6 +32,13 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let has_outage = measured.strikes.is_empty() && point.is_service();
     let mut cell = Cell {
         interference: measured.interference,
+        memory_peak_bytes: measured.used.iter().filter_map(|used| used.memory_peak_bytes).max(),
+        activity: measured
+            .used
+            .iter()
+            .filter_map(|used| used.activity)
+            .reduce(|sum, one| sum.join(one, u64::saturating_add)),
+        counters: own_counters(point.system.counters(), &measured.used),
         gossip: measured.probed.gossip,
         clock: measured.probed.clock,
         verdict: measured.judgement.verdict,
@@ -117,6 +126,13 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         freshness: if trial.point.is_study() { Freshness::default() } else { freshness },
         ..trial.row()
     }
+}
+
+/// The sums of the counters that a protocol declares. One that no replica reports is left out.
+fn own_counters(declared: &[Counter], used: &[Used]) -> BTreeMap<String, u64> {
+    let sum =
+        |name| used.iter().filter_map(|used| used.counters.get(name).copied()).reduce(u64::saturating_add);
+    declared.iter().filter_map(|counter| Some((counter.name.to_owned(), sum(counter.name)?))).collect()
 }
 
 /// Mean number of round trips for a decision, if decisions are counted and there was one.

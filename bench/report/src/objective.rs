@@ -5,8 +5,7 @@ use std::{fmt, str::FromStr, time::Duration};
 use hdrhistogram::Histogram;
 use qlab_input::{duration, share, written_duration};
 
-use super::OBJECTIVE;
-use crate::{Cell, numbers::nanoseconds, quantiles::SAMPLES_BEYOND_MIN};
+use crate::{Cell, cell::OBJECTIVE, numbers::nanoseconds, quantiles::SAMPLES_BEYOND_MIN};
 
 /// Quantiles are counted in millionths.
 const MILLION: u64 = 1_000_000;
@@ -65,7 +64,7 @@ impl Objective {
 
     /// The response time that the objective limits. If there were too few operations for the quantile, it is the longest one: no quantile
     /// is longer. `None` without operations.
-    pub(super) fn measured_ns(self, cell: &Cell) -> Option<u64> {
+    pub(crate) fn measured_ns(self, cell: &Cell) -> Option<u64> {
         let quantiles = cell.response_ns.with_shares();
         let usual = quantiles.into_iter().find(|(per_mille, _)| per_mille * 1_000 == self.per_million);
         usual.map_or(cell.objective_ns, |(_, ns)| ns).or(cell.response_ns.max)

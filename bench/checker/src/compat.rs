@@ -1,0 +1,3 @@
+//! Paths of earlier releases.
+
+pub use qlab_input::text::Escaped;

@@ -1,0 +1,36 @@
+//! Items of earlier releases, by the module that exports them.
+
+use crate::{Cell, figures, layout::Layout, metric_table::MetricTable, metrics};
+
+pub(crate) mod capacity {
+    pub use crate::cell::OBJECTIVE;
+    pub use crate::objective::Objective;
+    pub use crate::place::SEARCH_PREFIX;
+    use crate::place::{Place, Step};
+
+    /// The name of the row that measures a rate of `cell`; `again` for the second measurement of a rate that has failed once.
+    pub fn name_at(cell: &str, load: &str, again: bool) -> String {
+        let steps = [Step::Rate].into_iter().chain(again.then_some(Step::Again)).collect();
+        Place { cell: cell.to_owned(), steps, ..Place::default() }.name(load)
+    }
+}
+
+pub(crate) mod rows {
+    pub use crate::spread::Spread;
+}
+
+impl Layout {
+    /// The freshness of reads in a run's cells, for systems whose reads may be stale.
+    pub fn freshness(cells: &[Cell]) -> Self {
+        figures::freshness(cells).layout
+    }
+
+    /// The most important columns, without ranges and details. A column in which all rows are equal is left out.
+    #[must_use]
+    pub fn brief(&self) -> Self {
+        // A layout has only its headings. A column with an unknown one is not important.
+        let metric =
+            |heading: &String| *metrics::all().find(|it| it.heading == heading).unwrap_or(&metrics::SEED);
+        MetricTable { metrics: self.headings.iter().map(metric).collect(), layout: self.clone() }.brief(None)
+    }
+}
