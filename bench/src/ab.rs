@@ -44,7 +44,7 @@ use self::round::{Round, Rounds};
 use crate::common::cores::Cores;
 use crate::common::interrupt::Interrupt;
 use crate::common::{console, flags};
-use crate::run::plan::{Load, System};
+use crate::plan::{Load, System};
 
 const VERSIONS: &[Arm] = &[Arm::Old, Arm::OldAgain, Arm::New];
 /// An operation ends before the next one begins, so they share no messages and syncs.

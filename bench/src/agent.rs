@@ -28,10 +28,9 @@ use self::generator::{Generator, Load};
 use self::processes::Processes;
 use crate::common::cores::Cores;
 use crate::common::machine;
+use crate::common::resources::{self, Resources};
+use crate::common::work::WorkDir;
 use crate::doctor::{self, Diagnosis};
-use crate::run::room::Room;
-use crate::run::service::judge;
-use crate::run::work::WorkDir;
 
 /// Interval at which the laboratory sends [`Order::Continue`].
 pub const CONTINUE_INTERVAL: Duration = Duration::from_secs(2);
@@ -124,7 +123,7 @@ pub enum Report {
         /// Properties of the host machine.
         machine: Box<Machine>,
         /// Memory and disk for replicas.
-        room: Room,
+        resources: Resources,
     },
     /// A report that a replica wrote to its standard output.
     Said {
@@ -190,7 +189,7 @@ pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
         address: own_address(),
         probe_port: probe::answer_probes().context("cannot open a UDP socket")?,
         machine: Box::new(machine::machine(work.path())),
-        room: Room::here(work.path()),
+        resources: Resources::here(work.path()),
     };
     sender.send(ready).context("cannot write to standard output")?;
     let mut processes = Processes::new("/proc/self/exe".into(), work.path().join("replicas"), sender.clone());
@@ -205,7 +204,7 @@ pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
                 let _ = sender.send(Report::Examined(Box::new(doctor::examine(work.path()))));
             }
             Ok(Order::Load(load)) => {
-                let operations_max = judge::operations_max(machine::memory_limit_bytes());
+                let operations_max = resources::operations_max(machine::memory_limit_bytes());
                 generator = Some(Generator::start(*load, operations_max, sender.clone()));
             }
             Ok(Order::BeginLoad { at_ns }) => {

@@ -6,7 +6,10 @@
 //! | [`code`], [`machine`] | facts about program and hardware that every result records |
 //! | [`cgroups`] | the limits that control groups set |
 //! | [`cores`] | the processors that a host machine's programs may use |
-//! | [`folder`] | removal of a measurement's folders |
+//! | [`processors`], [`interference`] | processor time of this program and of others, and what else a kernel does to a measurement |
+//! | [`resources`] | the memory and the disk that a measurement may use |
+//! | [`work`], [`folder`] | the temporary folder of replicas, and its removal |
+//! | [`files`] | how plans, matrices and hosts files are found and read |
 //! | [`flags`], [`exit`] | the values of flags, and exit codes |
 //! | [`console`] | output at the terminal |
 //! | [`log`] | the log of a replica or an agent |
@@ -20,8 +23,13 @@ pub mod console;
 pub mod cores;
 pub mod echo;
 pub mod exit;
+pub mod files;
 pub mod flags;
 pub mod folder;
+pub mod interference;
 pub mod interrupt;
 pub mod log;
 pub mod machine;
+pub mod processors;
+pub mod resources;
+pub mod work;

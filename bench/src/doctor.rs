@@ -16,8 +16,7 @@ use qlab_transport::SOCKET_BUFFER_BYTES;
 use serde::{Deserialize, Serialize};
 
 use crate::common::machine::{free_disk_bytes, machine, socket_buffer_bytes};
-use crate::run::processors::ProcessorTime;
-use crate::run::service::validity::FOREIGN_SHARE_MAX;
+use crate::common::processors::{FOREIGN_SHARE_MAX, ProcessorTime};
 
 /// With fewer processors, replicas and load generator wait for each other.
 const CPUS_MIN: u32 = 4;

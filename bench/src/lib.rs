@@ -5,7 +5,11 @@
 //! | `program` | [`main`]: runs the verb of the command line |
 //! | `registry` | the systems of the program |
 //! | [`cli`] | the command line: verbs, flags, help, completions, the manual page |
-//! | [`run`] | `qlab run`: plans, clusters, measurements, verdicts |
+//! | [`plan`], [`trial`] | experiments as data; one measurement of a plan |
+//! | [`run`] | `qlab run`: measures every point of a plan in every round |
+//! | [`measure`] | one measurement: load, faults, probes, verdict, row |
+//! | [`cluster`] | the processes under test, and what they use |
+//! | [`hosts`] | other host machines, for replicas and load generators |
 //! | [`ab`] | `qlab ab`: whether a version is slower than another |
 //! | [`results`] | `qlab report`, `compare`, `results validate`: stored runs |
 //! | [`sim`] | `qlab sim`: simulations with faults |
@@ -14,7 +18,6 @@
 //! | [`journal`] | `qlab journal inspect`: the contents of a replica's journal, and whether it would open |
 //! | [`doctor`] | `qlab doctor`: whether this host machine is suitable for measurements, and what to change |
 //! | [`agent`] | runs replicas and load generators, here and on other host machines |
-//! | `earlier` | spellings of earlier releases |
 //! | [`common`] | what several commands use |
 //!
 //! A program with a protocol of its own needs [`main`], [`builtin`] and [`Registry::with`]. The modules are public for tests and
@@ -26,16 +29,20 @@ pub mod ab;
 pub mod agent;
 pub mod check;
 pub mod cli;
+pub mod cluster;
 pub mod common;
 pub mod doctor;
-mod earlier;
+pub mod hosts;
 pub mod journal;
+pub mod measure;
+pub mod plan;
 mod program;
 mod registry;
 pub mod results;
 pub mod run;
 pub mod sim;
 pub mod study;
+pub mod trial;
 
 pub use program::main;
 pub use registry::{Registry, builtin};

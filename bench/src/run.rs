@@ -2,43 +2,19 @@
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | [`plan`] | experiments as data, and their expansion |
-//! | `rest` | the pause between a heavy measurement and one of latency |
-//! | `files` | how plans, matrices and hosts files are found and read |
 //! | [`preview`] | what a run would do, for `--dry-run` |
-//! | [`trial`] | what is measured, where and how long |
-//! | [`live`] | what is shown of a measurement while it runs |
+//! | [`resources`] | whether memory and disk suffice for a plan |
 //! | [`search`] | the rates at which a capacity is searched |
-//! | [`hosts`] | other host machines, for replicas and load generators |
-//! | [`cluster`] | the processes under test, and the resources that they use |
-//! | [`measure`] | one measurement of any system: cluster, load, faults, probe, verdict |
-//! | [`service`] | the load, the faults, the verdict and the row of a measurement |
-//! | [`probes`] | figures that no client can see: the spread of writes, the errors of clocks |
-//! | [`surroundings`] | the clocks and the other programs of the host machines |
-//! | [`worlds`] | gossip among simulated nodes |
-//! | [`room`], [`work`] | whether memory and disk suffice for a plan, and the temporary folder of its replicas |
-//! | [`processors`], [`interference`] | processor time of this program and of others, and what else a kernel does to a measurement |
-//! | [`conditions`] | remarks on limits that change figures |
+//! | `rest` | the pause between a heavy measurement and one of latency |
+//! | [`simulated`] | gossip among simulated nodes |
+//! | [`remarks`] | remarks on limits that change figures |
 
-pub mod cluster;
-pub mod conditions;
-mod files;
-pub mod hosts;
-pub mod interference;
-pub mod live;
-pub mod measure;
-pub mod plan;
 pub mod preview;
-pub mod probes;
-pub mod processors;
+pub mod remarks;
+pub mod resources;
 mod rest;
-pub mod room;
 pub mod search;
-pub mod service;
-pub mod surroundings;
-pub mod trial;
-pub mod work;
-pub mod worlds;
+pub mod simulated;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -51,20 +27,20 @@ use qlab_report::manifest::{FORMAT, Host};
 use qlab_report::place::Step;
 use qlab_report::{Cell, Design, EchoCosts, Health, Manifest, Reason, RunWriter, Status, Verdict, utc};
 
-use self::cluster::etcd;
-use self::hosts::Agent;
-use self::live::Live;
-use self::measure::Measurement;
-use self::plan::{MAIN_JOB, Plan, Point, Slot, Subject, System};
 use self::rest::Rest;
 use self::search::Search;
-use self::service::{judge, row, validity, verdict};
-use self::trial::Trial;
-use self::work::WorkDir;
+use crate::cluster::etcd;
 use crate::common::clock::{Stopwatch, milliseconds, wait};
 use crate::common::interrupt::Interrupt;
 use crate::common::machine::{self, HealthProbe};
+use crate::common::work::WorkDir;
 use crate::common::{code, console, echo};
+use crate::hosts::{Agent, reach};
+use crate::measure::generators::Generators;
+use crate::measure::live::Live;
+use crate::measure::{self, Measurement, judge, load, row, validity, verdict};
+use crate::plan::{MAIN_JOB, Plan, Point, Slot, Subject, System};
+use crate::trial::Trial;
 
 /// A run that takes this long says so when it begins.
 const LONG: Duration = Duration::from_secs(60);
@@ -100,7 +76,7 @@ pub fn run(
     interrupt: &Interrupt,
 ) -> anyhow::Result<Summary> {
     let work = WorkDir::create(out)?;
-    room::check(plan, hosts, work.path())?;
+    resources::check(plan, hosts, work.path())?;
     if plan.duration() >= LONG {
         console::note(format!("this takes about {}", preview::in_words(plan.duration())));
     }
@@ -178,12 +154,12 @@ impl<'a> Runner<'a> {
     fn remark_on_machines(&mut self) {
         let (plan, hosts) = (self.plan, self.hosts);
         if hosts.is_empty() || plan.loads_from_here(hosts.len()) {
-            let remarks = conditions::of_machine(&machine::machine(self.work.path()), plan, hosts.is_empty());
+            let remarks = remarks::of_machine(&machine::machine(self.work.path()), plan, hosts.is_empty());
             remarks.into_iter().for_each(|remark| self.remark(remark));
         }
         for (place, agent) in hosts.iter().enumerate() {
             let has_journals = !plan.replicas_at(place, hosts.len()).is_empty();
-            for remark in conditions::of_machine(&agent.machine, plan, has_journals) {
+            for remark in remarks::of_machine(&agent.machine, plan, has_journals) {
                 self.remark(format!("host machine {}: {remark}", agent.name));
             }
         }
@@ -230,7 +206,7 @@ impl<'a> Runner<'a> {
         let trial = self.trial(slot);
         match (&point.subject, point.objective) {
             (Subject::Gossip(setup), _) if point.subject.is_simulated() => {
-                let row = worlds::measure(&trial, setup).with_context(|| step.clone())?;
+                let row = simulated::measure(&trial, setup).with_context(|| step.clone())?;
                 self.writer.note_order(step);
                 Ok(self.writer.append(&row, &[])?)
             }
@@ -293,8 +269,8 @@ impl<'a> Runner<'a> {
     }
 
     fn measure(&mut self, trial: &Trial<'_>, step: String) -> anyhow::Result<()> {
-        let spec = service::spec(trial)?;
-        judge::warning(trial.point, &spec, &trial.generators())
+        let spec = load::spec(trial)?;
+        judge::warning(trial.point, &spec, &Generators::of(trial))
             .into_iter()
             .for_each(|warning| self.remark(warning));
         if trial.point.load.rate_per_s().is_some() && trial.point.objective.is_none() {
@@ -314,8 +290,8 @@ impl<'a> Runner<'a> {
             );
         }
         let remarks = measured.remarks.iter().cloned().chain(validity::remarks(&cell, &measured));
-        let round_trip = hosts::reach::longest_round_trip(self.hosts, trial.point.placement.as_ref());
-        for remark in remarks.chain(conditions::of_row(&cell, round_trip)) {
+        let round_trip = reach::longest_round_trip(self.hosts, trial.point.placement.as_ref());
+        for remark in remarks.chain(remarks::of_row(&cell, round_trip)) {
             self.remark(format!("{step}: {remark}"));
         }
         Ok(())

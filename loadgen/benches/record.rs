@@ -5,7 +5,8 @@ use std::hint::black_box;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use qlab_loadgen::history::{End, History, Kind, Operation};
 use qlab_loadgen::mix::Class;
-use qlab_loadgen::recorder::{Recorder, Times, Window};
+use qlab_loadgen::recorder::{Recorder, Times};
+use qlab_loadgen::window::Window;
 
 /// Operations recorded in one measurement: tens of MiB of history, as in a second of a run.
 const OPERATIONS: u64 = 500_000;

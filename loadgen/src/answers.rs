@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use crate::recorder::Window;
+use crate::window::Window;
 
 /// Length of a tick in windows of up to an hour.
 const TICK_NS: u64 = 1_000_000;

@@ -41,14 +41,16 @@ use self::packer::{CommandBuilder, Packer};
 use self::results::Results;
 use self::session::{Opening, Session};
 use crate::arrivals::Load;
+use crate::clock::nanoseconds;
 use crate::history::{History, Piece};
 use crate::mix::Class;
-use crate::recorder::{Recorder, Window};
+use crate::recorder::Recorder;
 use crate::share::Share;
 use crate::sightings::{Contexts, Sightings};
 use crate::tape::Tape;
 use crate::trace::Trace;
 use crate::values::{ValueSizes, Values, stream_seed};
+use crate::window::Window;
 use crate::workload::Workload;
 
 /// Shortest time between two wake-ups for arrivals: those that fall due in between are sent together. The lag histogram shows the
@@ -545,9 +547,4 @@ impl Driver {
     fn vacate(&mut self, outstanding: u32) {
         self.vacancies.extend((0..self.sessions.len()).cycle().take(outstanding as usize));
     }
-}
-
-/// A duration in nanoseconds, saturating.
-fn nanoseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -42,6 +42,7 @@
 pub mod answers;
 pub mod arrivals;
 pub mod clock;
+mod compat;
 pub mod driver;
 pub mod history;
 pub mod keys;
@@ -57,4 +58,5 @@ pub mod target;
 pub mod targets;
 pub mod trace;
 pub mod values;
+pub mod window;
 pub mod workload;

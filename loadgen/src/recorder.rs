@@ -8,6 +8,7 @@ use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
 use crate::answers::Answers;
+pub use crate::compat::*;
 use crate::mix::Class;
 
 /// The longest latency that can be recorded, one hour; longer ones are recorded as this.
@@ -17,32 +18,6 @@ pub const SLICES_MAX: usize = 3_600;
 const DIGITS: u8 = 3;
 /// Slices are many and must be small: their quantiles are precise to 1 %.
 const SLICE_DIGITS: u8 = 2;
-
-/// A half-open interval of the monotonic clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Window {
-    /// Its first nanosecond.
-    pub start_ns: u64,
-    /// The first nanosecond after it.
-    pub end_ns: u64,
-}
-
-impl Window {
-    /// A window that contains nothing.
-    pub const NONE: Self = Self { start_ns: u64::MAX, end_ns: u64::MAX };
-
-    /// Whether a moment lies in it.
-    #[must_use]
-    pub const fn contains(self, at_ns: u64) -> bool {
-        self.start_ns <= at_ns && at_ns < self.end_ns
-    }
-
-    /// Its length.
-    #[must_use]
-    pub const fn len_ns(self) -> u64 {
-        self.end_ns - self.start_ns
-    }
-}
 
 /// The times of one operation.
 #[derive(Clone, Copy, Debug)]

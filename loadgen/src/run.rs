@@ -14,16 +14,17 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::Sender;
 use tokio::sync::watch;
 
-use crate::clock::{monotonic_ns, thread_cpu_ns};
+use crate::clock::{monotonic_ns, nanoseconds, thread_cpu_ns};
 use crate::driver::{Action, Counters, Driver, DriverConfig};
 use crate::history::{History, Piece};
 use crate::mix::Class;
 use crate::pace::Pacer;
-use crate::recorder::{Progress, Recorder, Window};
+use crate::recorder::{Progress, Recorder};
 use crate::sightings::Sightings;
 use crate::tape::Tape;
 use crate::target::{Event, Target};
 use crate::trace::Trace;
+use crate::window::Window;
 
 pub use self::spec::Spec;
 
@@ -535,8 +536,4 @@ impl<T: Target> Shell<T> {
     fn after(&self, duration: Duration) -> u64 {
         self.now_ns.saturating_add(nanoseconds(duration))
     }
-}
-
-fn nanoseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

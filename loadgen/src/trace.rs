@@ -3,7 +3,8 @@
 use qlab_trace::{CommandId, Sample, Stall, StallKind, Stalls};
 use serde::{Deserialize, Serialize};
 
-use crate::recorder::{Times, Window};
+use crate::recorder::Times;
+use crate::window::Window;
 
 /// Number of equal parts of a window whose slowest operations are kept.
 pub const PARTS: usize = 100;

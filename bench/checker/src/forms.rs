@@ -4,6 +4,7 @@
 //! accepts some texts that are neither, and reads every valid text as its format defines.
 
 use std::borrow::Cow;
+use std::str::FromStr;
 
 use crate::values::Value;
 
@@ -205,6 +206,20 @@ pub(crate) fn only_value(text: &[u8]) -> Result<Value, String> {
 pub(crate) fn value(form: &[u8]) -> Result<Value, String> {
     nested_value(form, 0)
 }
+
+impl FromStr for Value {
+    type Err = InvalidValue;
+
+    /// Reads a value as history files write it, in JSON or EDN.
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
+        only_value(text.as_bytes()).map_err(InvalidValue)
+    }
+}
+
+/// The text does not represent a value.
+#[derive(Debug, thiserror::Error, PartialEq, Eq)]
+#[error("{0}; write a string in quotes")]
+pub struct InvalidValue(String);
 
 fn nested_value(form: &[u8], depth: usize) -> Result<Value, String> {
     match untagged(form) {

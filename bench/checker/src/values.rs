@@ -2,13 +2,11 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::str::FromStr;
 use std::sync::Arc;
 
 use serde::{Serialize, Serializer, ser::Error as _};
 use serde_json::value::RawValue;
 
-use crate::forms;
 use crate::number;
 use crate::operation::ABSENT;
 
@@ -85,20 +83,6 @@ impl Serialize for Value {
         RawValue::from_string(self.to_string()).map_err(S::Error::custom)?.serialize(serializer)
     }
 }
-
-impl FromStr for Value {
-    type Err = InvalidValue;
-
-    /// Reads a value as history files write it, in JSON or EDN.
-    fn from_str(text: &str) -> Result<Self, InvalidValue> {
-        forms::only_value(text.as_bytes()).map_err(InvalidValue)
-    }
-}
-
-/// The text does not represent a value.
-#[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("{0}; write a string in quotes")]
-pub struct InvalidValue(String);
 
 impl From<u64> for Value {
     fn from(number: u64) -> Self {

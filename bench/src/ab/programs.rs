@@ -8,7 +8,7 @@ use anyhow::{Context, anyhow, ensure};
 
 use crate::common::code::git;
 use crate::common::console;
-use crate::run::work::WorkDir;
+use crate::common::work::WorkDir;
 
 /// The folder of the programs that were built, in the folder that cargo uses.
 const FOLDER: &str = "target/ab";

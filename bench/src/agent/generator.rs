@@ -22,7 +22,7 @@ use tokio::sync::watch;
 
 use super::Report;
 use crate::common::interrupt::Interrupt;
-use crate::run::plan::Placement;
+use crate::plan::Placement;
 
 /// Operations in one report.
 const OPERATIONS_REPORTED: usize = 64 << 10;

@@ -23,7 +23,7 @@ use super::spinning::Spinning;
 use super::{Order, Report, Signal, Start};
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::folder;
-use crate::run::interference::KernelCounters;
+use crate::common::interference::KernelCounters;
 
 /// The variable that configures the GNU C library. A value that the user has set applies to replicas, too.
 const TUNABLES: &str = "GLIBC_TUNABLES";

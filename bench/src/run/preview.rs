@@ -9,11 +9,11 @@ use qlab_report::numbers::{bytes, count};
 use rustix::fs::{Access, access};
 use serde_json::json;
 
+use crate::cluster::etcd;
 use crate::common::console;
-use crate::run::cluster::etcd;
-use crate::run::hosts::Hosts;
-use crate::run::plan::{Plan, Point, System};
-use crate::run::room;
+use crate::hosts::Hosts;
+use crate::plan::{Plan, Point, System};
+use crate::run::resources;
 
 /// A plan, and where it would run.
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +34,7 @@ impl Preview<'_> {
         let refusal = || format!("cannot write to {}", self.out.display());
         ensure!(existing.is_dir(), "{}: {} is not a folder", refusal(), existing.display());
         access(existing, Access::WRITE_OK | Access::EXEC_OK).with_context(refusal)?;
-        if self.hosts.is_none() { room::check(self.plan, &[], existing) } else { Ok(()) }
+        if self.hosts.is_none() { resources::check(self.plan, &[], existing) } else { Ok(()) }
     }
 
     /// The cells, the placement and the duration, for people.

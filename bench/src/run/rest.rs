@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use qlab_report::Cell;
 
+use crate::plan::REST;
+
 /// Fewest bytes of values, on all replicas together, that make a measurement heavy.
 const HEAVY_BYTES: f64 = 32e6;
-/// With the start of the replicas and the warm-up, this covers both stalls.
-pub(super) const REST: Duration = Duration::from_millis(3_500);
 
 /// When the host machine has rested. Times count from the beginning of the run.
 #[derive(Clone, Copy, Debug, Default)]

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use laboratory::cluster::Cluster;
+use laboratory::cluster::fleet::{Fleet, FleetSpec};
 use laboratory::common::interrupt::Interrupt;
-use laboratory::run::cluster::Cluster;
-use laboratory::run::cluster::fleet::{Fleet, FleetSpec};
-use laboratory::run::service::generators::{Generators, WATCH_INTERVAL, drive};
-use laboratory::run::service::judge::{Guarantee, Judge};
-use laboratory::run::service::nemesis::Nemesis;
-use laboratory::run::service::verdict;
+use laboratory::measure::generators::{Generators, WATCH_INTERVAL, drive};
+use laboratory::measure::judge::{Guarantee, Judge};
+use laboratory::measure::nemesis::Nemesis;
+use laboratory::measure::verdict;
 use qlab_host::control::{Order, Status};
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::mix::Mix;

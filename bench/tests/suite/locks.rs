@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command as Process, Stdio};
 use std::time::Duration;
 
+use laboratory::cluster::fleet::{CLIENT, Fleet, FleetSpec};
 use laboratory::common::interrupt::Interrupt;
-use laboratory::run::cluster::fleet::{CLIENT, Fleet, FleetSpec};
 use qlab_kernel::client::{AnswerBody, answers};
 use qlab_kernel::{Batch, NodeId, Outcome, Request, Sequence, SessionId, Time, Wire};
 use qlab_loadgen::clock::monotonic_ns;

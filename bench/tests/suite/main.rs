@@ -27,7 +27,7 @@ use std::process::{Command, Output, Stdio};
 use std::sync::{Condvar, Mutex};
 use std::time::Duration;
 
-use laboratory::run::cluster::fleet::FleetSpec;
+use laboratory::cluster::fleet::FleetSpec;
 use qlab_machines::MachineKind;
 use qlab_report::validate::validate;
 use serde_json::Value;

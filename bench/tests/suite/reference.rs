@@ -6,7 +6,7 @@ mod source;
 use std::fs;
 
 use laboratory::cli::manual;
-use laboratory::run::plan::{Draft, Kind, PLAN_KEYS, Plan, Point, System, flag};
+use laboratory::plan::{Draft, Kind, PLAN_KEYS, Plan, Point, System, flag};
 use qlab_report::layout::on_one_line;
 use qlab_report::markdown::Blocks;
 use qlab_report::{columns, metrics};
@@ -102,7 +102,7 @@ fn plans() -> String {
 
 /// A key means what the flag of `qlab run` does that sets it. A key without a flag has the documentation of its field.
 fn keys(keys: &[&str]) -> String {
-    let files = ["plan.rs", "plan/point.rs", "plan/machine.rs"].map(|file| format!("bench/src/run/{file}"));
+    let files = ["plan.rs", "plan/point.rs", "plan/machine.rs"].map(|file| format!("bench/src/{file}"));
     let source = Source::read(&files, "not set");
     let run = manual::commands().into_iter().find(|command| command.get_name() == "run").unwrap();
     let row = |key: &&str| {
@@ -131,7 +131,7 @@ fn keys(keys: &[&str]) -> String {
 }
 
 fn faults() -> String {
-    let files = ["bench/src/run/plan/faults.rs", "protocols/system/src/byzantine.rs"].map(String::from);
+    let files = ["bench/src/plan/faults.rs", "protocols/system/src/byzantine.rs"].map(String::from);
     let source = Source::read(&files, "not set");
     let doc = |kind: Kind| match kind {
         Kind::Byzantine(behaviour) => {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use laboratory::cluster::fleet::{CLIENT, Fleet};
 use laboratory::common::interrupt::Interrupt;
-use laboratory::run::cluster::fleet::{CLIENT, Fleet};
 use qlab_kernel::client::{AnswerBody, answers};
 use qlab_kernel::{Batch, NodeId, Outcome, Request, Sequence, SessionId, Wire};
 use qlab_transport::{ClientEndpoint, ClientEvent, Options, Socket};

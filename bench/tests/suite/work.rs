@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use laboratory::run::work::WorkDir;
+use laboratory::common::work::WorkDir;
 
 /// Starts an agent in an empty folder and kills it. Returns the folder that it leaves.
 fn leftover(data: &Path) -> PathBuf {

@@ -8,9 +8,10 @@ use super::lane::Op;
 use super::lock_owners::Granted;
 use crate::history::{ABSENT, End, History, Kind, NEVER, Operation, Processes, key_bytes};
 use crate::mix::Class;
-use crate::recorder::{Recorder, Times, Window};
+use crate::recorder::{Recorder, Times};
 use crate::share::Share;
 use crate::trace::Trace;
+use crate::window::Window;
 
 /// The results of a run.
 #[derive(Debug)]

@@ -6,7 +6,7 @@
 use std::io;
 use std::time::Duration;
 
-use crate::clock::monotonic_ns;
+use crate::clock::{monotonic_ns, nanoseconds};
 use crate::pace::Pacer;
 use crate::target::Event;
 
@@ -224,8 +224,4 @@ impl<C: Connections> Links<C> {
         self.next_dial_ns = self.next_dial_ns.min(until_ns);
         self.connections.dial(link, place);
     }
-}
-
-fn nanoseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

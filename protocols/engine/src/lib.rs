@@ -13,6 +13,7 @@
 //! | [`draw`] | choices that several protocols draw for their configurations |
 //! | [`faults`] | the kinds of faults, by name |
 //! | [`schedule`] | what a seed decides before its world begins, as data |
+//! | `setup` | how a world differs from the usual one |
 //! | [`world`] | virtual time, processes, messages, clients; two phases: faults, then healing |
 //! | [`laws`] | the invariants of every system, and the trait for those of a protocol |
 //! | [`worlds`] | the worlds of a system, as a value |
@@ -53,6 +54,7 @@ pub mod process;
 pub mod pump;
 pub mod scenario;
 pub mod schedule;
+mod setup;
 mod shrink;
 pub mod subject;
 mod trace;

@@ -58,7 +58,7 @@
 //! | [`command`], [`reader`], `script` | the commands, their parser, the text around them |
 //! | [`protocol`] | the interface of a protocol to scenarios |
 //! | `cluster`, `in_flight`, `clients` | replicas with clocks and disks; messages in flight; clients |
-//! | `runner` | executes the commands |
+//! | `runner`, `outcome` | executes the commands; how that ends |
 //!
 //! A command prints what happened: elections, truncations, answers, and the messages that it delivered, unless it is `settle`. A
 //! broken law ends the scenario. So does a replica that panics: this counts as a broken law named `panic`.
@@ -67,6 +67,7 @@ mod clients;
 mod cluster;
 pub mod command;
 mod in_flight;
+pub(crate) mod outcome;
 pub mod protocol;
 pub mod reader;
 mod runner;
@@ -74,87 +75,18 @@ mod script;
 
 pub use clients::{given_entry, given_session};
 use command::Command;
+
+pub use outcome::{Difference, ScenarioError, ScenarioOutput, Scenarios};
 use protocol::ScenarioProtocol;
 
 pub use script::TEXT_BYTES_MAX;
-
-/// Runs the scenarios of one protocol.
-#[derive(Clone, Copy, Debug)]
-pub struct Scenarios {
-    system: &'static str,
-    run: fn(&[script::Line<'_>]) -> Result<ScenarioOutput, ScenarioError>,
-}
 
 impl Scenarios {
     /// Those of this protocol.
     #[must_use]
     pub const fn of<S: ScenarioProtocol>() -> Self {
-        Self { system: S::NAME, run: runner::run::<S> }
+        Self { system: S::NAME, run: |text| runner::run::<S>(&script::read(text)?) }
     }
-}
-
-/// Why a scenario did not reach its end.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ScenarioError {
-    /// The text is not a valid scenario: correct it at this place.
-    #[error("{line}:{column}: {what}")]
-    Unreadable {
-        /// From 1.
-        line: usize,
-        /// From 1, in bytes.
-        column: usize,
-        /// The error, and what would be valid.
-        what: String,
-    },
-    /// The command is not possible in the present state: correct the scenario.
-    #[error("{line}: {what}")]
-    Impossible {
-        /// From 1.
-        line: usize,
-        /// Why it is not possible.
-        what: String,
-    },
-    /// An expectation does not hold: the scenario is wrong, or the protocol.
-    #[error("{line}: expected {expected}; found {found}")]
-    Unexpected {
-        /// From 1.
-        line: usize,
-        /// The expected state.
-        expected: String,
-        /// The actual state.
-        found: String,
-    },
-    /// A law was broken: the protocol is wrong, or the scenario must say `expect broken` next.
-    #[error("{line}: BROKEN {law}: {what}")]
-    Broken {
-        /// From 1.
-        line: usize,
-        /// Number and name of the law.
-        law: String,
-        /// How it was broken.
-        what: String,
-    },
-}
-
-/// A scenario that reached its end.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ScenarioOutput {
-    /// The text with the actual output. A run of this text changes nothing.
-    pub rewritten: String,
-    /// The first command whose output differs from the text.
-    pub difference: Option<Difference>,
-}
-
-/// A command whose output differs from the text.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{line}: the output differs from the text\n- {}\n+ {}", .expected.join("\n- "), .printed.join("\n+ "))]
-pub struct Difference {
-    /// Its line, from 1.
-    pub line: usize,
-    /// The output according to the text.
-    pub expected: Vec<String>,
-    /// The actual output.
-    pub printed: Vec<String>,
 }
 
 /// Runs a scenario of one of these systems to its end, or to the first error.
@@ -167,7 +99,7 @@ pub fn run(systems: &[Scenarios], text: &str) -> Result<ScenarioOutput, Scenario
         return Err(ScenarioError::Impossible { line: first.map_or(1, |(line, _)| line), what });
     };
     match systems.iter().find(|scenarios| scenarios.system == name) {
-        Some(scenarios) => (scenarios.run)(&lines),
+        Some(scenarios) => (scenarios.run)(text),
         None => {
             let what = format!("unknown system {name:?}; the systems are {names}");
             Err(ScenarioError::Impossible { line, what })

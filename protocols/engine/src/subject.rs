@@ -5,15 +5,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use qlab_checker::Model;
 use qlab_kernel::{NodeId, Protocol, Request, Term, Time};
+use qlab_machines::MachineKind;
 use qlab_system::{Byzantine, Keys, System};
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
 use crate::laws::Laws;
 #[cfg(feature = "mutants")]
-use crate::mutants::Mutant;
-use crate::scenario::Scenarios;
+use crate::mutants::mutant::Mutant;
+use crate::scenario::outcome::Scenarios;
 use crate::schedule::Schedule;
+use crate::setup::Setup;
 
 /// Reading of a true clock when a world begins.
 pub const TRUE_TIME_STARTS: Time = Time(1 << 40);
@@ -136,6 +138,24 @@ pub trait Subject: Protocol + 'static {
     /// Proves to replicas that the client with this number sent the request.
     fn proof(_config: &Self::Config, _client: u16, _request: &Request) -> Bytes {
         Bytes::new()
+    }
+}
+
+impl<S: Subject> Default for Setup<S> {
+    fn default() -> Self {
+        Self {
+            machine: MachineKind::Kv,
+            config: None,
+            twins: 0,
+            rejoins_empty: false,
+            drift_factor: 1,
+            byzantine: |_| None,
+            byzantine_replicas: None,
+            draw_behaviour: S::byzantine_behaviour,
+            byzantine_clients: None,
+            checks_own_laws: true,
+            records_trace: false,
+        }
     }
 }
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use qlab_checker::Model;
 use qlab_journal::FaultDisk;
-use qlab_kernel::{Input, NodeId, Protocol, Request, Time};
+use qlab_kernel::{Input, NodeId, Request, Time};
 use qlab_machines::MachineKind;
 use qlab_parts::Votes;
 use qlab_system::Byzantine;
@@ -38,6 +38,8 @@ use crate::marks::Marks;
 use crate::network::{Network, below, percent, some_of};
 use crate::process::{Output, Running};
 use crate::schedule::Schedule;
+
+pub use crate::setup::{DrawBehaviour, Setup};
 use crate::subject::{Subject, TRUE_TIME_STARTS};
 use crate::trace::Trace;
 use crate::view_partitions::ViewPartitions;
@@ -54,55 +56,6 @@ pub const WALL_CLOCKS_APART_MAX: Duration = Duration::from_millis(10);
 const FULL_STATE_TIME: Duration = Duration::from_secs(1);
 /// Largest number of events in a world: hundreds of times the usual number. A world with more is in an endless loop.
 const EVENTS_MAX: u64 = 10_000_000;
-
-/// Draws the Byzantine behaviour of a replica in a cluster of this size.
-pub type DrawBehaviour<S> =
-    fn(NodeId, usize, &<S as Protocol>::Config, &mut Pcg32) -> Option<Box<dyn Byzantine<S>>>;
-
-/// How a world differs from one of correct replicas: for Byzantine wrappers, and for worlds that must fail.
-pub struct Setup<S: Subject> {
-    /// The replicated state machine, for systems that have a log.
-    pub machine: MachineKind,
-    /// Replaces the configuration that the seed draws.
-    pub config: Option<S::Config>,
-    /// Number of replicas that run as twins: two processes under the same identity, each with its own disk. Unless
-    /// `byzantine_replicas` is given, the seed may draw more.
-    pub twins: usize,
-    /// Whether a replica whose disk was replaced by an empty one rejoins under its identity.
-    pub rejoins_empty: bool,
-    /// Clocks run apart this many times faster than the configuration allows.
-    pub drift_factor: u32,
-    /// Changes the effects of single replicas. All laws apply to them, unlike to the Byzantine replicas in `byzantine_replicas`.
-    pub byzantine: fn(NodeId) -> Option<Box<dyn Byzantine<S>>>,
-    /// Number of Byzantine replicas, if the system tolerates them. `None` draws a number that it tolerates.
-    pub byzantine_replicas: Option<usize>,
-    /// Draws their behaviours.
-    pub draw_behaviour: DrawBehaviour<S>,
-    /// Number of clients that violate the protocol, if the system tolerates them. `None` draws up to two.
-    pub byzantine_clients: Option<usize>,
-    /// Whether the system's own laws are checked. Without them, a bug must lead to different histories, wrong answers or a stall.
-    pub checks_own_laws: bool,
-    /// Whether the world's events are logged.
-    pub records_trace: bool,
-}
-
-impl<S: Subject> Default for Setup<S> {
-    fn default() -> Self {
-        Self {
-            machine: MachineKind::Kv,
-            config: None,
-            twins: 0,
-            rejoins_empty: false,
-            drift_factor: 1,
-            byzantine: |_| None,
-            byzantine_replicas: None,
-            draw_behaviour: S::byzantine_behaviour,
-            byzantine_clients: None,
-            checks_own_laws: true,
-            records_trace: false,
-        }
-    }
-}
 
 /// Result of a world.
 #[derive(Clone, Debug, Default)]

@@ -6,9 +6,9 @@ use qlab_parts::config::{in_range, millis, require};
 use qlab_parts::{ConfigError, Configuration};
 use serde::Deserialize;
 
+use crate::delta::{DELTA_HEADER_BYTES, VALUE_BYTES_MAX};
 use crate::digest::SUMMARY_BYTES;
 use crate::message::ENVELOPE_BYTES_MAX;
-use crate::store::{DELTA_HEADER_BYTES, VALUE_BYTES_MAX};
 
 /// Direction in which entries travel after two nodes have compared digests (Demers et al., "Epidemic algorithms for replicated
 /// database maintenance", 1987, §1.3).

@@ -4,7 +4,7 @@ use qlab_kernel::fields::List;
 use qlab_kernel::{Reader, Sink, Wire, WireError, mutant, wire};
 
 use crate::Actor;
-use crate::store::Delta;
+use crate::delta::Delta;
 
 /// A node's knowledge of one writer: all entries up to `version`, except the tombstones up to `collected`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

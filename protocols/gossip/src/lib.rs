@@ -60,10 +60,10 @@
 //! | [`config`] | times, limits, switches |
 //! | [`identity`] | lives of nodes, and writers |
 //! | [`roster`] | the members of the cluster, and random selection among them |
-//! | [`key`], [`store`], [`digest`] | entries, a node's knowledge of them, and its compact summary |
+//! | [`key`], [`delta`], [`store`], [`digest`] | entries, a node's knowledge of them, and its compact summary |
 //! | [`crdt`], [`objects`] | the data types, and their mapping to entries |
 //! | [`history`] | random histories of an object, and the value that its specification demands |
-//! | [`membership`] | SWIM |
+//! | [`membership`], [`member_state`] | SWIM |
 //! | [`message`], [`record`] | messages between nodes, and the durable record |
 //! | [`node`] | one node of a cluster of any size |
 //! | `events`, `service` | events for observers, and client requests |
@@ -81,14 +81,17 @@
 
 #![forbid(unsafe_code)]
 
+mod compat;
 pub mod config;
 pub mod crdt;
+pub mod delta;
 pub mod digest;
 mod events;
 pub mod history;
 pub mod identity;
 pub mod key;
 pub mod kv;
+pub mod member_state;
 pub mod membership;
 pub mod message;
 pub mod node;

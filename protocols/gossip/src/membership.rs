@@ -10,7 +10,6 @@
 //! alive. Every message to a node that is considered suspect or dead starts with the rumour about that node (Lifeguard's buddy
 //! system, Dadgar, Phillips, Currey, 2018), so that a live node objects at once, also after a partition.
 
-mod member_state;
 mod probe;
 mod rumours;
 mod suspicions;
@@ -23,13 +22,11 @@ use rand_pcg::Pcg32;
 use crate::config::log2_ceil;
 use crate::message::Body;
 use crate::{Config, Life, Roster};
-pub use member_state::{Health, Incarnation, MemberState, Rumour};
+
+pub use crate::compat::membership::*;
 use probe::Probe;
 use rumours::Rumours;
 use suspicions::Suspicions;
-
-/// Maximum number of rumours in one message.
-pub const RUMOURS_PER_MESSAGE_MAX: usize = 8;
 
 /// Counters since the start, for measurements.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

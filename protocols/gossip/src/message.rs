@@ -1,11 +1,13 @@
 //! Messages between gossiping nodes. Each fits a datagram, and any of them may be lost.
 
 use qlab_kernel::fields::List;
-use qlab_kernel::{Lane, NodeId, Sink, Wire, wire};
+use qlab_kernel::{Lane, NodeId, wire};
 
+use crate::delta::Delta;
 use crate::digest::{Digest, Summaries, Summary};
-use crate::membership::{Incarnation, RUMOURS_PER_MESSAGE_MAX, Rumour};
-use crate::store::Delta;
+use crate::member_state::{Incarnation, RUMOURS_PER_MESSAGE_MAX, Rumour};
+
+pub use crate::compat::message::*;
 
 /// One message: its body, and the membership data that travels along with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,19 +73,3 @@ wire!(enum Body {
     4 => Ack { sequence, prober, target },
     5 => PingRequest { sequence, target },
 });
-
-/// Bytes that a value takes on the wire.
-#[must_use]
-pub fn encoded_bytes(value: &impl Wire) -> usize {
-    let mut tally = Tally(0);
-    value.encode(&mut tally);
-    tally.0
-}
-
-struct Tally(usize);
-
-impl Sink for Tally {
-    fn put(&mut self, bytes: &[u8]) {
-        self.0 += bytes.len();
-    }
-}

@@ -13,7 +13,7 @@ use qlab_kernel::{Protocol, Seat, Time};
 use qlab_machines::Application;
 
 use crate::clients::Clients;
-use crate::process::decode;
+use crate::records::decode;
 
 /// Fails if the journal in `dir` has format 1 and a replica cannot recover from its records. Changes nothing.
 pub fn check_journal<P: Protocol>(

@@ -11,6 +11,7 @@
 //! | [`earlier`] | whether a replica can continue a journal of format 1 |
 //! | [`keys`] | signing keys, derived from identities |
 //! | [`process`] | a replica process from start to end |
+//! | `records` | decodes the records of a journal |
 //! | `host` | the main loop: wait for inputs, step the replica, carry out its effects |
 //! | `clients` | the connections of clients, their sessions, and answers to be sent |
 //! | `tamper` | changes a correct replica into a Byzantine one |
@@ -31,6 +32,7 @@ mod host;
 pub mod keys;
 mod observed;
 pub mod process;
+mod records;
 mod tamper;
 pub mod trace;
 mod usage;

@@ -14,7 +14,7 @@ use qlab_journal::{
     Disk, Durability, FileDisk, Journal, JournalOptions, JournalThread, MemoryDisk, Pressure,
 };
 use qlab_kernel::limits::SESSIONS_MAX;
-use qlab_kernel::{Lsn, NodeId, Protocol, Wire};
+use qlab_kernel::{Lsn, NodeId, Protocol};
 use qlab_machines::{Application, MachineKind};
 use qlab_transport::{Endpoint, Identity, LinkControl, Options, ReplicaEntry, Roster, Socket};
 
@@ -23,6 +23,7 @@ use crate::config::{Config, Distances};
 use crate::control::{Order, Report, Status, report};
 use crate::host::{self, Host};
 use crate::observed::Observations;
+use crate::records::decode;
 use crate::tamper::Tamper;
 use crate::trace::{JournalTrace, Tracer};
 use crate::waker::Waker;
@@ -224,16 +225,6 @@ fn emulated_link(config: &Config, addresses: &[SocketAddr]) -> LinkControl {
     let distances = addresses.iter().copied().zip(replicas_us.iter().copied().map(Duration::from_micros));
     link.set_distances(distances.collect(), Duration::from_micros(*clients_us));
     link
-}
-
-pub(crate) fn decode<P: Protocol>(records: Vec<(Lsn, Bytes)>) -> anyhow::Result<Vec<(Lsn, P::Record)>> {
-    let decoded = records.into_iter().map(|(lsn, bytes)| {
-        let record = P::Record::decode_all(bytes);
-        record
-            .map(|record| (lsn, record))
-            .with_context(|| format!("journal record {lsn} is not a valid record of {}", P::NAME))
-    });
-    decoded.collect()
 }
 
 /// Reads orders on a thread of its own: standard input blocks.

@@ -4,6 +4,8 @@ use bytes::Bytes;
 use qlab_kernel::Lsn;
 
 use crate::frame::{BLOCK_BYTES, Flaw, Frame, Identity};
+
+pub use crate::recovery::End;
 use crate::recovery::{Chain, Recovery, later_frame};
 use crate::{Disk, JournalError};
 
@@ -16,17 +18,6 @@ pub struct Inspection {
     pub end: End,
     /// The result of opening the journal, as determined by the recovery code.
     pub verdict: Result<(), JournalError>,
-}
-
-/// The position after the last frame that recovery accepts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct End {
-    /// Number of the segment.
-    pub segment: u64,
-    /// Offset in the segment, in bytes.
-    pub offset: u64,
-    /// The last record, which may have been released; zero if there has never been one.
-    pub last: Lsn,
 }
 
 /// The content of one segment.

@@ -14,9 +14,19 @@ use bytes::Bytes;
 use qlab_kernel::Lsn;
 
 use crate::frame::{BLOCK_BYTES, FORMAT_VERSION, Flaw, Frame, Identity};
-use crate::inspect::End;
 use crate::mark::{self, MARK_SEGMENT, MarkPlace};
 use crate::{Disk, JournalError};
+
+/// The position after the last frame that recovery accepts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct End {
+    /// Number of the segment.
+    pub segment: u64,
+    /// Offset in the segment, in bytes.
+    pub offset: u64,
+    /// The last record, which may have been released; zero if there has never been one.
+    pub last: Lsn,
+}
 
 /// The number of a new journal's first segment.
 pub(crate) const FIRST_SEGMENT: u64 = 1;

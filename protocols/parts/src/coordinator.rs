@@ -4,12 +4,13 @@ use bytes::Bytes;
 use qlab_kernel::command::{ABSENT, KEY_BYTES_MAX};
 use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_MAX};
 use qlab_kernel::{
-    Command, Effects, Outcome, Protocol, Refusal, ReplyBody, Request, Sequence, SessionId, Ticket, Time,
+    Command, Effects, Outcome, Protocol, Refusal, ReplyBody, Request, SessionId, Ticket, Time,
 };
 
 use crate::ConfigError;
 use crate::config::in_range;
 use crate::own_sessions::Client;
+pub use crate::own_sessions::ClientWrite;
 
 /// Limits of a replica.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
@@ -47,17 +48,6 @@ impl Limits {
         in_range("store_bytes_max", self.store_bytes_max, 1 << 10..=1 << 40)?;
         in_range("rewrite_log_bytes", self.rewrite_log_bytes, 1..=1 << 32)
     }
-}
-
-/// A write as a client sent it. It may be malformed or a retry.
-#[derive(Clone, Copy, Debug)]
-pub struct ClientWrite<'a> {
-    /// Identifies the write.
-    pub client: Client,
-    /// Every command of the session below this one has been answered.
-    pub settled: Sequence,
-    /// The encoded command.
-    pub command: &'a [u8],
 }
 
 /// A replica that coordinates the commands of its clients.

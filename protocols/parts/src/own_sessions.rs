@@ -5,7 +5,6 @@ use std::collections::HashSet;
 
 use qlab_kernel::{Effects, Outcome, Protocol, ReplyBody, Sequence, SessionId};
 
-use crate::coordinator::ClientWrite;
 use crate::{Sessions, SharedTable};
 
 /// Sessions that were opened at this replica, in this incarnation or an earlier one.
@@ -22,6 +21,17 @@ pub struct OwnSessions {
 
 /// Identifies a client's command.
 pub type Client = (SessionId, Sequence);
+
+/// A write as a client sent it. It may be malformed or a retry.
+#[derive(Clone, Copy, Debug)]
+pub struct ClientWrite<'a> {
+    /// Identifies the write.
+    pub client: Client,
+    /// Every command of the session below this one has been answered.
+    pub settled: Sequence,
+    /// The encoded command.
+    pub command: &'a [u8],
+}
 
 /// Result of a request to open a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

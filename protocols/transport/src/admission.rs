@@ -13,20 +13,11 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use crate::tuning::{ALL_SOURCES_LIMIT, SOURCE_LIMIT};
+use crate::tuning::{ALL_SOURCES_LIMIT, Limit, SOURCE_LIMIT};
 
 /// Number of meters for source addresses. A hash with a secret key selects the meter; sources with the same meter share its
 /// limit.
 const PLACES: usize = 4096;
-
-/// How many packets may pass.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Limit {
-    /// Rate in the long run.
-    pub(crate) per_second: u32,
-    /// Packets that pass at once after a pause.
-    pub(crate) burst: u32,
-}
 
 /// Measures packets against a [`Limit`]. Every packet that passes moves `used_until` forward by one interval of the rate.
 #[derive(Clone, Copy, Debug, Default)]

@@ -27,8 +27,6 @@ use std::time::Duration;
 use quinn_proto::congestion::NewRenoConfig;
 use quinn_proto::{IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 
-use crate::admission::Limit;
-
 /// Kernel buffers of the UDP socket, for each direction. With the default of 208 KiB a burst causes loss, and loss causes
 /// congestion collapse: throughput falls to a seventh in bulk and to a twentieth in small frames.
 pub const SOCKET_BUFFER_BYTES: usize = 4 << 20;
@@ -77,6 +75,15 @@ pub(crate) const HANDSHAKES_MAX: usize = 1024;
 pub(crate) const INCOMING_BUFFER_BYTES: u64 = 64 << 10;
 /// The same for all handshakes together.
 pub(crate) const INCOMING_BUFFER_TOTAL_BYTES: u64 = 1 << 20;
+
+/// How many packets may pass.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limit {
+    /// Rate in the long run.
+    pub(crate) per_second: u32,
+    /// Packets that pass at once after a pause.
+    pub(crate) burst: u32,
+}
 
 /// Packets from one source address that may begin a connection. A handshake takes two to four of them from the client, so one
 /// client can open some 300 connections at once.

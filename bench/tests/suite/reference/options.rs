@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use laboratory::cli::RunArgs;
-use laboratory::run::plan::{ClockSetup, GossipSetup};
+use laboratory::plan::{ClockSetup, GossipSetup};
 use qlab_kernel::Protocol;
 use qlab_node::{systems, with_system};
 
@@ -19,8 +19,8 @@ fn declaration(system: &str) -> (&'static str, Vec<String>) {
     let config =
         |path: &str| vec![format!("protocols/{path}/config.rs"), "protocols/parts/src/coordinator.rs".into()];
     match system {
-        "gossip" => ("GossipSetup", vec!["bench/src/run/plan/gossip.rs".into()]),
-        "clock" => ("ClockSetup", vec!["bench/src/run/plan/clocks.rs".into()]),
+        "gossip" => ("GossipSetup", vec!["bench/src/plan/gossip.rs".into()]),
+        "clock" => ("ClockSetup", vec!["bench/src/plan/clocks.rs".into()]),
         "pbft" => ("Config", [config("pbft/src"), vec!["protocols/keys/src/lib.rs".into()]].concat()),
         "multi-paxos" => ("Config", config("paxos/src/multi")),
         "paxos" => ("Config", config("paxos/src/single")),

@@ -7,9 +7,9 @@ use qlab_kernel::mutant;
 
 use super::{Delta, Entry};
 use crate::Actor;
+use crate::delta::encoded_bytes;
 use crate::digest::Summary;
 use crate::key::{Key, Kind};
-use crate::message::encoded_bytes;
 
 /// The known entries of one writer.
 #[derive(Debug, Default)]

@@ -1,0 +1,186 @@
+use clap::CommandFactory;
+
+use super::*;
+use crate::plan::{Point, Subject};
+
+fn plan(line: &str) -> Plan {
+    let cli = Cli::try_parse_from(line.split_whitespace()).unwrap_or_else(|error| panic!("{error}"));
+    let Some(Verb::Run(args)) = cli.verb else { panic!("{line} has another verb than run") };
+    args.plan().unwrap_or_else(|error| panic!("{error}"))
+}
+
+fn refusal(line: &str) -> String {
+    Cli::try_parse_from(line.split_whitespace()).expect_err(line).to_string()
+}
+
+#[test]
+fn the_command_line_is_consistent() {
+    Cli::command().debug_assert();
+}
+
+#[test]
+fn examples_fit_a_terminal_of_80_columns() {
+    for command in std::iter::once(&Cli::command()).chain(Cli::command().get_subcommands()) {
+        let text = command.get_after_help().map_or_else(String::new, ToString::to_string);
+        for line in text.lines() {
+            assert!(line.chars().count() <= 80, "{}: {line}", command.get_name());
+        }
+    }
+}
+
+#[test]
+fn the_verb_may_be_omitted() {
+    assert!(Cli::try_parse_from(["qlab"]).unwrap().verb.is_none());
+}
+
+#[test]
+fn flags_without_a_plan_define_one_cell_for_each_system() {
+    let plan = plan("qlab run --replicas 5 --load open:100/constant --read-fraction 1");
+    let systems: Vec<_> = plan.points.iter().map(|point| (point.system, point.replicas)).collect();
+    assert_eq!(systems, [(System::FLOOR, 1), (System::DEFAULT, 5)]);
+    assert_eq!((&plan.name[..], &plan.points[0].cell[..]), ("command-line", "cell"));
+    assert!(plan.points.iter().all(|point| point.read_fraction == 1.0));
+}
+
+#[test]
+fn the_default_number_of_replicas_tolerates_one_fault() {
+    let plan = plan("qlab run --system raft --system unreplicated --system pbft");
+    let systems: Vec<_> = plan.points.iter().map(|point| (point.system, point.replicas)).collect();
+    assert_eq!(systems, [(System::DEFAULT, 3), (System::FLOOR, 1), ("pbft".parse().unwrap(), 4)]);
+    assert_eq!(plan.rounds, 3, "ratios between systems need a range");
+}
+
+#[test]
+fn an_option_makes_a_cell_for_each_value() {
+    let plan = plan("qlab run --system raft --option raft.batching=false,true");
+    let cells: Vec<&str> = plan.points.iter().map(|point| &point.cell[..]).collect();
+    assert_eq!(cells, ["cell/raft.batching=false", "cell/raft.batching=true"]);
+    let refusal = |option: &str| {
+        let args = RunArgs { option: vec![option.to_owned()], ..RunArgs::quick() };
+        args.plan().expect_err(option).to_string()
+    };
+    assert!(refusal("pbft.batching=false").contains("add --system pbft"));
+    assert!(refusal("raft.batchin=false").contains("`batching`"));
+    assert!(refusal("batching").contains("write one like raft.batching=true,false"));
+}
+
+#[test]
+fn cells_whose_options_are_of_other_systems_are_left_out() {
+    let plan = plan("qlab run ablation --system raft");
+    let has = |cell: &str| plan.points.iter().any(|point| point.cell.starts_with(cell));
+    assert!(has("default") && has("no-batching") && !has("signatures"));
+    let args = RunArgs { plan: Some("gossip".into()), system: vec!["raft".into()], ..RunArgs::quick() };
+    let error = args.plan().expect_err("the plan gossip has no cell for Raft").to_string();
+    assert!(error.starts_with("--system: plans/gossip.toml has no cell for this system"), "{error}");
+}
+
+#[test]
+fn cells_of_one_name_measure_no_system_twice() {
+    let points = |command| plan(command).points.iter().filter(|it| it.cell == "rates/load=open:2000").count();
+    assert_eq!([points("qlab run overview"), points("qlab run overview --system pbft")], [9, 1]);
+}
+
+#[test]
+fn flags_replace_the_values_of_a_plan() {
+    let plan = plan("qlab run floor --system raft --value-bytes 1024 --repeats 2 --measure 1s");
+    assert!(plan.points.iter().all(|point| point.value_bytes == 1024 && point.system == System::DEFAULT));
+    assert_eq!((plan.rounds, plan.measure.as_secs(), &plan.name[..]), (2, 1, "floor"));
+}
+
+#[test]
+fn flags_that_describe_no_cell_change_the_plan_quick() {
+    assert_eq!((plan("qlab run --repeats 3").rounds, &plan("qlab run").name[..]), (3, "quick"));
+}
+
+#[test]
+fn the_default_output_folder_does_not_contain_published_runs() {
+    let cli = Cli::try_parse_from(["qlab", "run"]).unwrap();
+    let Some(Verb::Run(args)) = cli.verb else { panic!("the verb is not run") };
+    assert!(
+        !args.measurement.out.starts_with(qlab_report::book::RESULTS),
+        "{}",
+        args.measurement.out.display()
+    );
+}
+
+#[test]
+fn a_system_that_is_listed_twice_is_refused() {
+    let cli = Cli::try_parse_from(["qlab", "run", "--system", "raft", "--system", "raft"]).unwrap();
+    let Some(Verb::Run(args)) = cli.verb else { panic!("the verb is not run") };
+    assert_eq!(args.plan().unwrap_err().to_string(), "--system: raft is listed twice");
+}
+
+#[test]
+fn with_faults_only_raft_is_measured_until_all_faults_have_ended() {
+    let plan = plan("qlab run --faults kill-leader@2s,pause-follower@3s/1s,partition@4s/1s,slow-disk@5s/1s");
+    assert_eq!((plan.points.len(), plan.points[0].system), (1, System::DEFAULT));
+    assert_eq!((plan.points[0].faults.faults().len(), plan.measure.as_secs()), (4, 8));
+}
+
+#[test]
+fn faults_that_a_cell_does_not_support_are_refused() {
+    let refusal = |line: &str| {
+        let Some(Verb::Run(args)) = Cli::try_parse_from(line.split_whitespace()).unwrap().verb else {
+            panic!("{line} has another verb than run")
+        };
+        args.plan().expect_err(line).to_string()
+    };
+    for (flags, reason) in [
+        ("--faults kill@2s", "--faults: fault 1 of 1: \"kill@2s\": unknown fault \"kill\"; choose one of"),
+        ("--faults loss@2s --measure 2s", "--faults: faults: loss@2s/1s lasts until 3s, but only 2s"),
+        ("--faults loss@2s --system unreplicated", "no meaning for unreplicated"),
+        (
+            "--faults kill-leader@2s,loss@4s --system etcd",
+            "cannot disturb the links, disks and elections of etcd",
+        ),
+        ("--faults kill-leader@2s --system etcd --replicas 1", "at least 2 replicas"),
+        ("--faults loss@2s --replicas 1", "at least 2 replicas"),
+        ("--faults kill-leader@2s --durability memory", "its state would be lost"),
+        ("quick --faults loss@2s", "no meaning for unreplicated"),
+        ("--faults transfer-leader@2s --system pbft", "transfer-leader works with raft and multi-paxos"),
+        ("--faults transfer-leader@2s --system abd", "transfer-leader works with raft and multi-paxos"),
+        ("--faults slow-leader@2s", "Byzantine faults need a system that tolerates them: choose pbft"),
+        (
+            "--system pbft --faults slow-leader@2s,loss@4s",
+            "a Byzantine fault cannot be combined with other faults",
+        ),
+    ] {
+        let error = refusal(&format!("qlab run {flags}"));
+        assert!(error.contains(reason), "{flags}: {error}");
+    }
+}
+
+#[test]
+fn gossip_takes_the_parameters_of_a_store_and_clocks_refuse_them() {
+    let refusal = |line: &str| {
+        let cli = Cli::try_parse_from(line.split_whitespace()).unwrap_or_else(|error| panic!("{error}"));
+        let Some(Verb::Run(args)) = cli.verb else { panic!("{line} has another verb than run") };
+        args.plan().expect_err(line).to_string()
+    };
+    let gossip = plan("qlab run gossip --measure 2s --repeats 2 --seed 3 --replicas 5");
+    assert_eq!((gossip.rounds, gossip.seed, gossip.points[0].replicas), (2, 3, 5));
+    let is_study = |line: &str| {
+        let is_study = |point: &Point| matches!(&point.subject, Subject::Gossip(setup) if setup.is_study);
+        plan(line).points.iter().any(is_study)
+    };
+    assert!(is_study("qlab run gossip") && is_study("qlab run --system gossip --load open:50/constant"));
+    for store in ["gossip --keys 3", "gossip --load closed:3", "--system gossip --system raft"] {
+        assert!(!is_study(&format!("qlab run {store}")), "{store}");
+    }
+    assert_eq!(refusal("qlab run clock --keys 3"), "--keys: keys has no meaning for clock: remove it");
+    assert!(refusal("qlab run clock --load closed:3").starts_with("--load: load has no meaning for clock"));
+    assert_eq!(plan("qlab run --system gossip --system raft").points.len(), 2);
+}
+
+#[test]
+fn errors_for_unknown_names_list_the_valid_names() {
+    let system = refusal("qlab run --system rafft");
+    assert!(system.contains("'rafft'") && system.contains(&System::names().join(", ")), "{system}");
+    assert!(refusal("qlab run --durability disk").contains("fdatasync, buffered, memory"));
+    assert!(
+        refusal("qlab check x --model queue")
+            .contains("choose one of kv, register, cas-register, append, set, mutex, write-once")
+    );
+    assert!(refusal("qlab run --replica 3").contains("--replicas"));
+    assert!(refusal("qlab rum").contains("run"));
+}

@@ -1,0 +1,66 @@
+//! Configurations of the replicas of a cluster.
+
+use std::hash::{BuildHasher, Hasher, RandomState};
+use std::net::{IpAddr, SocketAddr};
+
+use anyhow::bail;
+use qlab_host::config::{Config, Distances};
+use qlab_host::keys::PublicKey;
+use qlab_node::entry;
+use qlab_node::keys::Credentials;
+use qlab_transport::Identity;
+
+use super::FleetSpec;
+use crate::hosts::reach::longest_round_trip;
+use crate::registry::Registry;
+
+/// A configuration and a new identity for every replica, and the credentials that their client needs. `addresses` are those of the
+/// replicas' host machines.
+pub(super) fn configurations(
+    spec: &FleetSpec,
+    addresses: &[IpAddr],
+    client: &Identity,
+) -> anyhow::Result<(Vec<Config>, Vec<Identity>, Option<Credentials>)> {
+    if spec.replicas == 0 {
+        bail!("a cluster needs at least one replica");
+    }
+    let identities: Vec<Identity> =
+        (0..spec.replicas).map(|_| Identity::generate()).collect::<Result<_, _>>()?;
+    let system = entry::find(Registry::installed().entries(), &spec.system)?;
+    let rules = (system.configure)(&spec.options, identities.len())?.client_rules;
+    let credentials = rules.map(|rules| Credentials::new(rules, &identities, client));
+    let fingerprints: Vec<_> = identities.iter().map(Identity::fingerprint).collect();
+    let replica_keys: Vec<_> = identities.iter().map(PublicKey::of).collect();
+    // Random: nothing that is measured depends on it.
+    let hash_key = RandomState::new().build_hasher().finish();
+    // Not the process number: in containers every laboratory can have the same one.
+    let cluster = format!("qlab-{}", &client.fingerprint().to_string()[..16]);
+    let configs = (0..spec.replicas).zip(addresses).map(|(node, address)| Config {
+        cluster: cluster.clone(),
+        node,
+        system: spec.system.clone(),
+        options: spec.options.clone(),
+        machine: spec.machine.name().to_owned(),
+        identity: format!("replica-{node}.key").into(),
+        listen: SocketAddr::new(*address, 0),
+        replicas: fingerprints.clone(),
+        clients: vec![client.fingerprint()],
+        replica_keys: replica_keys.clone(),
+        client_keys: vec![PublicKey::of(client)],
+        data: format!("journal-{node}").into(),
+        durability: spec.durability.clone(),
+        first_start: true,
+        seed: spec.seed.wrapping_add(u64::from(node)),
+        hash_key,
+        emulated_link: spec.emulated_link,
+        distances: distances(spec, node),
+        round_trip_us: longest_round_trip(&spec.hosts, spec.placement.as_ref()).as_micros() as u64,
+        spin_us: spec.spin_us,
+        oscillator: spec.oscillators.get(usize::from(node)).copied().unwrap_or_default(),
+    });
+    Ok((configs.collect(), identities, credentials))
+}
+
+fn distances(spec: &FleetSpec, node: u16) -> Distances {
+    spec.placement.as_ref().map_or_else(Distances::default, |placement| placement.delays_of(node.into()))
+}

@@ -1,0 +1,81 @@
+//! What the figures of a measurement depend on besides its cluster: the clocks of the host machines, and what their kernels
+//! do to it.
+
+use qlab_clocks::sync::Interval;
+use qlab_report::Interference;
+
+use crate::cluster::Cluster;
+use crate::common::interference::KernelCounters;
+use crate::hosts::clock::{ClockWatches, Offsets};
+use crate::measure::generators::Generators;
+use crate::trial::Trial;
+
+/// Watches the host machines of a measurement.
+pub struct ConditionWatch {
+    /// The clocks of the other host machines.
+    pub clocks: ClockWatches,
+    /// Whether replicas or load generators run on this host machine. If not, it may be busy.
+    is_used_here: bool,
+    at_start: Option<KernelCounters>,
+    interference: Interference,
+}
+
+/// The results.
+pub struct Conditions {
+    clocks: Vec<Offsets>,
+    /// That of the window, on all host machines.
+    pub interference: Interference,
+}
+
+impl ConditionWatch {
+    /// Starts before the cluster does.
+    pub fn watch(trial: &Trial<'_>) -> anyhow::Result<Self> {
+        Ok(Self {
+            clocks: ClockWatches::start(trial.hosts)?,
+            is_used_here: trial.hosts.is_empty()
+                || trial.point.has_load() && Generators::of(trial).are_here(),
+            at_start: None,
+            interference: Interference::default(),
+        })
+    }
+
+    /// The window begins.
+    pub fn begin(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
+        self.at_start = self.is_used_here.then(KernelCounters::read);
+        // Begins the period of the next such question.
+        cluster.fleet().map_or(Ok(()), |fleet| fleet.interference().map(drop))
+    }
+
+    /// The window ends.
+    pub fn end(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
+        let here = self.at_start.map(|start| KernelCounters::read().since(start)).unwrap_or_default();
+        self.interference =
+            here.and(cluster.fleet().map(|fleet| fleet.interference()).transpose()?.unwrap_or_default());
+        Ok(())
+    }
+
+    /// `at_generators` is the interference on other host machines of the load generators.
+    pub fn finish(self, at_generators: Interference) -> anyhow::Result<Conditions> {
+        Ok(Conditions { clocks: self.clocks.finish()?, interference: self.interference.and(at_generators) })
+    }
+}
+
+impl Conditions {
+    /// The interval of this host machine's clock in which that of the host machine at `place` showed `at_ns`.
+    pub fn here(&self, place: Option<usize>, at_ns: u64) -> Interval {
+        place.map_or(Interval::around(at_ns, 0), |place| self.clocks[place].here(at_ns))
+    }
+
+    /// The interval of the first host machine's clock in which that of the host machine at `place` showed `at_ns`.
+    pub fn at_first(&self, place: Option<usize>, at_ns: u64) -> Interval {
+        match place {
+            None | Some(0) => Interval::around(at_ns, 0),
+            Some(_) => self.clocks[0].there(self.here(place, at_ns)),
+        }
+    }
+
+    /// The largest error of a converted time, as a share of `time_ns`; `None` if no time is converted.
+    pub fn clock_error_share(&self, time_ns: f64) -> Option<f64> {
+        self.clocks.iter().map(Offsets::error_ns).max().map(|error_ns| error_ns as f64 / time_ns)
+    }
+}

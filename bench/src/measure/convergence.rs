@@ -1,0 +1,173 @@
+//! Waits after the load until the replicas of an eventually consistent store are equal.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use qlab_host::control::{ContentStatus, Status};
+use qlab_loadgen::clock::monotonic_ns;
+use qlab_system::Eventual;
+use rustix::time::{ClockId, clock_gettime};
+
+use crate::cluster::fleet::Fleet;
+
+/// Shortest time for which replicas may differ without any change.
+const STANDSTILL_MIN: Duration = Duration::from_secs(30);
+/// The same in intervals of repair, if these are long.
+const STANDSTILL_INTERVALS: u32 = 4;
+/// Replicas that keep changing may take this many times as long.
+const CHANGING_FACTOR: u32 = 4;
+/// Shortest interval between two comparisons. It grows to a twentieth of the time that has passed.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
+/// Readings of the wall clocks, of which the quickest counts.
+const WALL_READINGS: usize = 3;
+
+/// How the wait has ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Comparison {
+    /// The replicas were equal so long after the load.
+    Equal {
+        /// The time, in nanoseconds.
+        after_ns: u64,
+    },
+    /// They differ in this way, and have stopped changing.
+    Stuck(String),
+    /// They were not seen to be equal, for this reason.
+    Unknown(String),
+}
+
+/// The wait.
+#[derive(Debug)]
+pub struct Wait {
+    standstill_max: Duration,
+    began_ns: u64,
+    /// The contents at the last comparison, and since when they are unchanged.
+    last: (Vec<Option<ContentStatus>>, u64),
+}
+
+/// Longest time that the wait for a store may take.
+pub fn time_max(eventual: &Eventual) -> Duration {
+    standstill_max(eventual) * CHANGING_FACTOR
+}
+
+fn standstill_max(eventual: &Eventual) -> Duration {
+    STANDSTILL_MIN.max(eventual.repair_interval * STANDSTILL_INTERVALS)
+}
+
+impl Wait {
+    /// The last operation of the load has ended at `now_ns`.
+    pub fn begin(eventual: &Eventual, now_ns: u64) -> Self {
+        Self { standstill_max: standstill_max(eventual), began_ns: now_ns, last: (Vec::new(), now_ns) }
+    }
+
+    /// Compares the running replicas. The error is the time after which to compare them again.
+    pub fn compare(&mut self, statuses: &[Status], now_ns: u64) -> Result<Comparison, Duration> {
+        let after_ns = now_ns.saturating_sub(self.began_ns);
+        let Some(difference) = difference(statuses) else { return Ok(Comparison::Equal { after_ns }) };
+        let contents: Vec<_> = statuses.iter().map(|status| status.content.clone()).collect();
+        if contents != self.last.0 {
+            self.last = (contents, now_ns);
+        }
+        let (waited, unchanged) =
+            (Duration::from_nanos(after_ns), Duration::from_nanos(now_ns - self.last.1));
+        if unchanged >= self.standstill_max {
+            Ok(Comparison::Stuck(format!(
+                "{difference}, and no replica has changed for {:?}",
+                self.standstill_max
+            )))
+        } else if waited >= self.standstill_max * CHANGING_FACTOR {
+            Ok(Comparison::Unknown(format!("{difference} {} s after the load", waited.as_secs())))
+        } else {
+            Err(POLL_INTERVAL_MIN.max(waited / 20))
+        }
+    }
+}
+
+/// Why the replicas are not equal; `None` if they are.
+fn difference(statuses: &[Status]) -> Option<String> {
+    let mut first = BTreeMap::new();
+    for Status { node, content, .. } in statuses {
+        let Some(ContentStatus { ranges, in_transit }) = content else {
+            return Some(format!("replica {node} reports no content"));
+        };
+        if *in_transit > 0 {
+            return Some(format!("replica {node} has not passed {in_transit} writes on"));
+        }
+        for (range, hash) in ranges {
+            let (other, other_hash) = *first.entry(range).or_insert((node, hash));
+            if other_hash != hash {
+                return Some(format!("replicas {other} and {node} hold different values"));
+            }
+        }
+    }
+    first.is_empty().then(|| "no replica reports a range of keys".to_owned())
+}
+
+/// How far the wall clock of this host machine is ahead of its monotonic clock, in nanoseconds. It changes when the clock is set.
+pub fn wall_offset_ns() -> i64 {
+    let wall = clock_gettime(ClockId::Realtime);
+    wall.tv_sec * 1_000_000_000 + wall.tv_nsec - monotonic_ns().cast_signed()
+}
+
+/// An upper bound of the difference between the wall clocks of two replicas, in nanoseconds.
+pub fn wall_skew_ns(fleet: &mut Fleet) -> anyhow::Result<u64> {
+    let mut bound_ns = u64::MAX;
+    for _ in 0..WALL_READINGS {
+        let asked_ns = monotonic_ns();
+        let mut walls_ns: Vec<u64> = fleet.statuses()?.iter().map(|status| status.wall_ns).collect();
+        let uncertainty_ns = monotonic_ns() - asked_ns;
+        walls_ns.sort_unstable();
+        let apart_ns = walls_ns.last().zip(walls_ns.first()).map_or(0, |(last, first)| last - first);
+        bound_ns = bound_ns.min(apart_ns + uncertainty_ns);
+    }
+    Ok(bound_ns)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1_000_000_000;
+
+    fn statuses(replicas: &[&[(u16, u64)]]) -> Vec<Status> {
+        let status = |(node, ranges): (u16, &&[(u16, u64)])| Status {
+            node,
+            content: Some(ContentStatus { ranges: ranges.to_vec(), in_transit: 0 }),
+            ..Status::default()
+        };
+        (0..).zip(replicas).map(status).collect()
+    }
+
+    fn wait() -> Wait {
+        Wait { standstill_max: Duration::from_secs(30), began_ns: 0, last: (Vec::new(), 0) }
+    }
+
+    #[test]
+    fn replicas_are_compared_in_the_ranges_that_they_share() {
+        let equal = statuses(&[&[(0, 7), (1, 8)], &[(1, 8), (2, 9)], &[(2, 9), (0, 7)]]);
+        assert_eq!(wait().compare(&equal, 5), Ok(Comparison::Equal { after_ns: 5 }));
+        let different = statuses(&[&[(0, 7), (1, 8)], &[(1, 8), (2, 9)], &[(2, 1), (0, 7)]]);
+        assert_eq!(difference(&different).unwrap(), "replicas 1 and 2 hold different values");
+    }
+
+    #[test]
+    fn replicas_that_report_nothing_or_keep_hints_are_not_equal() {
+        assert!(difference(&[Status::default(), Status::default()]).is_some());
+        assert!(difference(&statuses(&[&[], &[]])).is_some());
+        let mut hinted = statuses(&[&[(0, 7)], &[(0, 7)]]);
+        hinted[1].content.as_mut().unwrap().in_transit = 3;
+        assert_eq!(difference(&hinted).unwrap(), "replica 1 has not passed 3 writes on");
+    }
+
+    #[test]
+    fn replicas_that_differ_are_stuck_only_if_they_have_stopped_changing() {
+        let differing = |hash| statuses(&[&[(0, 0)], &[(0, hash)]]);
+        let (mut standing, mut changing) = (wait(), wait());
+        assert!(
+            standing.compare(&differing(1), 0).is_err()
+                && standing.compare(&differing(1), 29 * SECOND).is_err()
+        );
+        assert!(matches!(standing.compare(&differing(1), 30 * SECOND), Ok(Comparison::Stuck(_))));
+        assert!((1..120).all(|second| changing.compare(&differing(second), second * SECOND).is_err()));
+        assert!(matches!(changing.compare(&differing(120), 120 * SECOND), Ok(Comparison::Unknown(_))));
+    }
+}

@@ -1,0 +1,248 @@
+//! The verdict on an eventually consistent store, and the freshness of its reads.
+//!
+//! `converged` needs all of these: the replicas were compared and are equal, no value was read that no client wrote to that key, and
+//! no acknowledged write was lost except to one that may follow it. A store that promises fresh reads must also have no stale one.
+//! [`qlab_checker::eventual`] checks the history.
+
+use std::collections::HashMap;
+
+use qlab_checker::NEVER_NS;
+use qlab_checker::eventual::{self, Cases, Conflicts, Findings, Staleness, Write};
+use qlab_loadgen::history::{ABSENT, End, History, Kind};
+use qlab_loadgen::sightings::Sightings;
+use qlab_report::{Freshness, Verdict};
+use qlab_system::Eventual;
+
+use crate::measure::convergence::Comparison;
+use crate::measure::verdict::Judgement;
+
+/// What is known of a run besides its history.
+pub struct Facts<'a> {
+    /// The store's promise.
+    pub eventual: &'a Eventual,
+    /// All values of each read, if the store keeps siblings.
+    pub sightings: Option<&'a Sightings>,
+    /// Largest difference between the wall clocks of two replicas, in nanoseconds.
+    pub skew_ns: u64,
+    /// How the wait for convergence has ended.
+    pub comparison: &'a Comparison,
+    /// Whether every key was read after that.
+    pub has_last_reads: bool,
+}
+
+/// Judges a history.
+pub fn judge(history: &History, facts: &Facts<'_>) -> (Judgement, Freshness) {
+    let Findings { unwritten, lost, unread_keys, staleness } = check(history, facts);
+    let example =
+        |cases: Cases| cases.first.map(|(key, _)| format!("such as at key {key}")).unwrap_or_default();
+    let mut judgement = Judgement::of(Verdict::Converged, history.len() as u64);
+    if unwritten.count > 0 {
+        judgement.violate(&format!(
+            "{} values were read that no client wrote to their key, {}",
+            unwritten.count,
+            example(unwritten)
+        ));
+    }
+    if facts.eventual.reads_see_writes && staleness.stale > 0 {
+        judgement.violate(&format!("{} reads missed a write that was acknowledged before", staleness.stale));
+    }
+    match facts.comparison {
+        Comparison::Stuck(difference) => judgement.violate(difference),
+        // A write that the last reads lack may still arrive.
+        Comparison::Unknown(why) => judgement.mark_incomplete(why),
+        // The caller says that reads are missing.
+        Comparison::Equal { .. } if !facts.has_last_reads => {}
+        Comparison::Equal { .. } if lost.count > 0 => {
+            judgement.violate(&format!(
+                "{} updates were acknowledged and then lost, {}",
+                lost.count,
+                example(lost)
+            ));
+        }
+        Comparison::Equal { .. } if unread_keys > 0 => {
+            judgement.mark_incomplete(&format!("{unread_keys} keys were not read after their last write"));
+        }
+        Comparison::Equal { .. } => {}
+    }
+    (judgement, freshness(&staleness, facts.eventual.promise))
+}
+
+fn check(history: &History, facts: &Facts<'_>) -> Findings {
+    let mut checked = eventual::History::default();
+    let seen = first_reads_of_unknown_writes(history);
+    for operation in history.iter() {
+        let (key, value, sent_ns) = (operation.key.into(), operation.value, operation.sent_ns);
+        match (operation.kind, operation.end) {
+            (Kind::Put, End::Ok | End::Unknown) => {
+                let seen_ns = seen.get(&value).copied().unwrap_or(NEVER_NS);
+                checked.write(Write {
+                    key,
+                    value,
+                    sent_ns,
+                    acknowledged_ns: operation.completed_ns,
+                    seen_ns,
+                });
+            }
+            (Kind::Get, End::Ok) if facts.sightings.is_none() => {
+                checked.read(key, sent_ns, (value != ABSENT).then_some(value));
+            }
+            _ => {}
+        }
+    }
+    let mut replacements = Vec::new();
+    if let Some(sightings) = facts.sightings {
+        for read in sightings.reads() {
+            checked.read(read.key.into(), read.sent_ns, sightings.values(read).iter().copied());
+        }
+        replacements.extend(sightings.replacements().iter().map(|pair| (pair.replaced, pair.by)));
+    }
+    checked.check(&match facts.eventual.last_writer_wins {
+        true => Conflicts::LastWriterWins { skew_ns: facts.skew_ns },
+        false => Conflicts::Siblings { replacements },
+    })
+}
+
+/// For the value of each write of unknown outcome, when a read first returned it.
+fn first_reads_of_unknown_writes(history: &History) -> HashMap<u64, u64> {
+    let of =
+        |kind, end| history.iter().filter(move |operation| (operation.kind, operation.end) == (kind, end));
+    let mut seen: HashMap<u64, u64> = of(Kind::Put, End::Unknown).map(|put| (put.value, NEVER_NS)).collect();
+    for get in of(Kind::Get, End::Ok) {
+        if let Some(seen_ns) = seen.get_mut(&get.value) {
+            *seen_ns = get.completed_ns.min(*seen_ns);
+        }
+    }
+    seen
+}
+
+/// The figures for a row of a store with this promise; `None` where nothing was counted.
+fn freshness(staleness: &Staleness, promise: &str) -> Freshness {
+    let share = |part: u64, all: u64| (all > 0).then(|| part as f64 / all as f64);
+    let [below_1ms, below_2ms, below_5ms, below_10ms, below_50ms, later] =
+        staleness.by_age.map(|(reads, stale)| share(reads - stale, reads));
+    Freshness {
+        promise: Some(promise.to_owned()),
+        stale: share(staleness.stale, staleness.reads),
+        missed_writes: share(staleness.missed, staleness.stale),
+        values_per_read: share(staleness.values, staleness.reads),
+        repairs_per_op: None,
+        below_1ms,
+        below_2ms,
+        below_5ms,
+        below_10ms,
+        below_50ms,
+        later,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::plan::System;
+    use qlab_loadgen::history::{FOREIGN, NEVER, Operation};
+
+    use super::*;
+
+    const EQUAL: Comparison = Comparison::Equal { after_ns: 0 };
+
+    fn put(value: u64, sent_ns: u64, end: End) -> Operation {
+        let completed_ns = if end == End::Unknown { NEVER } else { sent_ns + 5 };
+        Operation { sent_ns, completed_ns, value, expected: 0, key: 7, process: 0, kind: Kind::Put, end }
+    }
+
+    fn get(value: u64, sent_ns: u64) -> Operation {
+        Operation { kind: Kind::Get, ..put(value, sent_ns, End::Ok) }
+    }
+
+    /// The verdict on a store of three replicas. Dynamo's reads are repeated as sightings.
+    fn verdict(
+        store: (&str, &str),
+        operations: &[Operation],
+        replaced: &[(u64, u64)],
+        comparison: &Comparison,
+    ) -> Verdict {
+        let system: System = store.0.parse().unwrap();
+        let eventual =
+            &(system.entry().unwrap().configure)(&store.1.parse().unwrap(), 3).unwrap().eventual.unwrap();
+        let (mut history, mut sightings) = (History::default(), Sightings::default());
+        for operation in operations {
+            history.push(*operation);
+            if operation.kind == Kind::Get {
+                sightings.saw(
+                    7,
+                    operation.sent_ns,
+                    Some(operation.value).into_iter().filter(|id| *id != ABSENT),
+                );
+            }
+        }
+        replaced.iter().for_each(|(replaced, by)| sightings.replaced(*replaced, *by));
+        let sightings = (store.0 == "dynamo").then_some(&sightings);
+        judge(&history, &Facts { eventual, sightings, skew_ns: 0, comparison, has_last_reads: true })
+            .0
+            .verdict
+    }
+
+    const STORES: [(&str, &str); 3] =
+        [("gossip", ""), ("dynamo", ""), ("dynamo", "conflicts = 'last-writer-wins'")];
+
+    #[test]
+    fn each_clause_can_fail_in_every_store() {
+        for store in STORES {
+            let written = [put(1, 0, End::Ok), put(2, 10, End::Ok), put(3, 10, End::Failed)];
+            let after = |reads: &[Operation], comparison| {
+                verdict(store, &[&written, reads].concat(), &[(1, 2)], comparison)
+            };
+            assert_eq!(after(&[get(1, 20), get(2, 30)], &EQUAL), Verdict::Converged, "{store:?}");
+            for wrong in [
+                &[get(ABSENT, 30)][..],
+                &[get(1, 30)],
+                &[get(FOREIGN, 20), get(2, 30)],
+                &[get(3, 20), get(2, 30)],
+            ] {
+                assert_eq!(after(wrong, &EQUAL), Verdict::Violated, "{store:?}: {wrong:?}");
+            }
+            let (stuck, unknown) = (Comparison::Stuck(String::new()), Comparison::Unknown(String::new()));
+            assert_eq!(after(&[get(2, 30)], &stuck), Verdict::Violated);
+            assert_eq!(
+                [after(&[get(2, 30)], &unknown), after(&[get(1, 30)], &unknown)],
+                [Verdict::Unknown; 2]
+            );
+            assert_eq!(after(&[get(1, 7)], &EQUAL), Verdict::Unknown, "the key was not read in the end");
+        }
+    }
+
+    #[test]
+    fn a_write_of_unknown_outcome_excuses_a_loss_only_if_it_took_effect() {
+        for store in STORES {
+            let ending = |value| {
+                verdict(
+                    store,
+                    &[put(1, 0, End::Ok), put(2, 10, End::Unknown), get(value, 30)],
+                    &[(1, 2)],
+                    &EQUAL,
+                )
+            };
+            assert_eq!(
+                [1, 2, ABSENT].map(ending),
+                [Verdict::Converged, Verdict::Converged, Verdict::Violated]
+            );
+        }
+    }
+
+    #[test]
+    fn a_write_of_unknown_outcome_follows_no_write_that_was_sent_after_it_was_read() {
+        for store in STORES {
+            let returning = [put(1, 0, End::Unknown), get(1, 10), put(2, 20, End::Ok), get(1, 30)];
+            assert_eq!(verdict(store, &returning, &[(1, 2)], &EQUAL), Verdict::Violated, "{store:?}");
+        }
+    }
+
+    #[test]
+    fn a_stale_read_is_a_violation_where_quorums_intersect() {
+        let stale = [put(1, 0, End::Ok), put(2, 10, End::Ok), get(1, 20), get(2, 30)];
+        let with = |options| verdict(("dynamo", options), &stale, &[(1, 2)], &EQUAL);
+        assert_eq!(
+            [with(""), with("quorum_read = 2\nquorum_write = 2")],
+            [Verdict::Converged, Verdict::Violated]
+        );
+    }
+}

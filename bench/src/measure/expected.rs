@@ -1,0 +1,105 @@
+//! Where the [formulas](qlab_system::formulas) of a protocol apply to a point, and what they give.
+
+use std::time::Duration;
+
+use qlab_machines::MachineKind;
+use qlab_report::Durability;
+use qlab_system::formulas::Cost;
+
+use crate::plan::Point;
+
+/// Highest rate, in operations per second, at which operations hardly ever share messages and syncs.
+const IDLE_PER_S_MAX: f64 = 250.0;
+
+/// The cost of each operation of a point. `None` if operations share messages, if not all are writes, and where options or faults may
+/// change the number of steps.
+pub fn expected_cost(point: &Point) -> Option<Cost> {
+    let is_idle = point.load.rate_per_s().is_some_and(|rate_per_s| rate_per_s <= IDLE_PER_S_MAX);
+    let is_durable = point.durability == Durability::Fdatasync;
+    if !(is_plain(point) && is_idle && is_durable && point.read_fraction == 0.0) {
+        return None;
+    }
+    (point.system.formulas().cost)(point.system.about(), point.replicas)
+}
+
+/// Whether no option, fault or state machine changes the steps of a write.
+fn is_plain(point: &Point) -> bool {
+    point.switches.is_empty() && point.faults.is_empty() && point.machine.kind == MachineKind::Kv
+}
+
+/// The expected median latency of a point, if the replica `leader` leads. `None` without sites, if writes are not the majority of
+/// the operations, and if options of the protocol or faults may change the number of steps.
+pub fn expected_latency(point: &Point, leader: Option<usize>) -> Option<Duration> {
+    if !is_plain(point) || point.read_fraction >= 0.5 {
+        return None;
+    }
+    (point.system.formulas().latency)(point.system.about(), &point.placement.as_ref()?.places(), leader)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::Draft;
+
+    /// The expected latencies in milliseconds of a client at `client_site`, with replica 0 as the leader.
+    fn expected_ms(system: &str, client_site: &str, more: &str) -> Option<u128> {
+        let text = format!(
+            "name = \"x\"\n[[cell]]\nname = \"a\"\nsystem = \"{system}\"\nclient_site = \"{client_site}\"\n\
+             sites = \"virginia+ireland+california+tokyo\"\n{more}\n"
+        );
+        let plan = Draft::parse("x", &text).and_then(Draft::finish).unwrap_or_else(|error| panic!("{error}"));
+        expected_latency(&plan.points[0], Some(0)).map(|latency| latency.as_millis())
+    }
+
+    #[test]
+    fn the_expected_latency_is_the_sum_of_the_round_trips() {
+        // Round trips in ms: virginia–ireland 74, virginia–california 73, ireland–california 138.
+        for (system, near_leader, in_ireland) in [
+            ("unreplicated", 0, 74),
+            ("raft", 73, 74 + 73),
+            ("multi-paxos", 73, 74 + 73),
+            ("caspaxos", 73, 74),
+            ("abd", 2 * 73, 2 * 74),
+            ("paxos", 2 * 73, 2 * 74),
+            ("dynamo", 0, 0),
+        ] {
+            let expected = ["virginia", "ireland"].map(|site| expected_ms(system, site, ""));
+            assert_eq!(expected, [Some(near_leader), Some(in_ireland)], "{system}");
+        }
+    }
+
+    #[test]
+    fn pbft_waits_for_votes_and_answers_of_the_nearest_replicas() {
+        let text = "name = \"x\"\n[[cell]]\nname = \"a\"\nsystem = \"pbft\"\nsites = \"virginia+ireland\"\n\
+             client_site = [\"virginia\", \"ireland\"]\n";
+        let plan = Draft::parse("x", text).and_then(Draft::finish).unwrap();
+        let latency = |point: &Point| expected_latency(point, Some(0)).unwrap().as_millis();
+        // Two replicas are at each site, and three votes are needed. One way takes 37 ms. Both replicas in ireland are prepared
+        // after 37 ms, so their commits reach virginia after 74 ms.
+        assert_eq!(latency(&plan.points[0]), 74);
+        // The request arrives after 37 ms. So the replicas in virginia execute it after 111 ms, those in ireland after 148 ms.
+        assert_eq!(latency(&plan.points[1]), 148);
+    }
+
+    #[test]
+    fn the_expected_cost_of_an_idle_write_counts_messages_syncs_and_signatures() {
+        let cost = |system: &str, load: &str| {
+            let text =
+                format!("name = \"x\"\n[[cell]]\nname = \"a\"\nsystem = \"{system}\"\nload = \"{load}\"\n");
+            let plan = Draft::parse("x", &text).and_then(Draft::finish).unwrap();
+            expected_cost(&plan.points[0]).map(|cost| (cost.messages, cost.syncs, cost.signatures))
+        };
+        assert_eq!(cost("unreplicated", "open:250"), Some((2.0, 1.0, None)));
+        assert_eq!(cost("raft", "open:250"), Some((6.0, 3.0, None)));
+        assert_eq!(cost("abd", "open:250"), Some((10.0, 3.0, None)));
+        assert_eq!(cost("pbft", "open:250"), Some((29.0, 4.0, Some(12.0))));
+        assert_eq!((cost("raft", "open:2000"), cost("dynamo", "open:250")), (None, None));
+    }
+
+    #[test]
+    fn nothing_is_expected_where_the_number_of_steps_is_not_certain() {
+        for more in ["read_fraction = 0.5", "faults = \"delay@1s\"", "raft.leader_write = \"first\""] {
+            assert_eq!(expected_ms("raft", "virginia", more), None, "{more}");
+        }
+    }
+}

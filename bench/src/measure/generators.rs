@@ -1,0 +1,285 @@
+//! The load generators of a measurement, and the loop that watches the cluster meanwhile.
+//!
+//! Usually there is one, a thread of this program. Several generators share a load: each takes its part of the same tape, all begin
+//! at the same time, and their results are merged. They run as threads here, or on other host machines. The clocks of those are
+//! compared throughout the run. In the merged history, each time becomes the earliest or the latest that it can have been, so that
+//! the order of two operations counts only if it is certain.
+
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, bail};
+use qlab_loadgen::clock::monotonic_ns;
+use qlab_loadgen::history::{Kind, NEVER, Operation};
+use qlab_loadgen::recorder::Recorder;
+use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
+use qlab_loadgen::share::Share;
+use qlab_loadgen::window::Window;
+use qlab_report::Interference;
+use tokio::sync::watch;
+
+use crate::agent::generator::Load;
+use crate::agent::{Order, Report};
+use crate::cluster::Cluster;
+use crate::common::clock::wait;
+use crate::common::interrupt::Interrupt;
+use crate::hosts::Agent;
+use crate::hosts::clock::{ClockWatch, EXCHANGE_INTERVAL, Offsets};
+use crate::trial::Trial;
+
+/// Interval between checks that all replicas are alive.
+pub const WATCH_INTERVAL: Duration = Duration::from_millis(50);
+/// Time from the moment when all generators are ready until the load begins: every one must have learned it by then.
+const START_DELAY: Duration = Duration::from_millis(500);
+
+/// The load generators of a measurement.
+#[derive(Clone)]
+pub struct Generators {
+    /// Client connections of all of them together.
+    pub connections: u32,
+    /// Number of generators, at least 1.
+    pub count: u32,
+    /// The host machine of each generator; none if all are threads of this program.
+    pub hosts: Vec<Arc<Agent>>,
+}
+
+/// The results of all generators.
+#[derive(Debug)]
+pub struct Loaded {
+    /// The merged results.
+    pub outcome: Outcome,
+    /// Largest error of a time in the history; `None` if all generators read the same clock.
+    pub clock_error_ns: Option<u64>,
+    /// That of the window on the generators' host machines; none if that is this one.
+    pub interference: Interference,
+}
+
+impl Generators {
+    /// Those of a measurement.
+    pub fn of(trial: &Trial<'_>) -> Self {
+        let hosts = trial.hosts.iter().skip(trial.plan.replicas_max() as usize);
+        let count = trial.point.generators;
+        Self {
+            connections: trial.point.connections,
+            count,
+            hosts: hosts.take(if trial.point.is_study() { 0 } else { count as usize }).cloned().collect(),
+        }
+    }
+
+    /// One generator on this host machine.
+    pub const fn one(connections: u32) -> Self {
+        Self { connections, count: 1, hosts: Vec::new() }
+    }
+
+    /// Whether all generators run here. Then the history can be judged while the load continues.
+    pub const fn are_here(&self) -> bool {
+        self.hosts.is_empty()
+    }
+
+    /// The work of each generator.
+    fn loads(&self, cluster: &Cluster, spec: &Spec, start: &watch::Receiver<Option<u64>>) -> Vec<Load> {
+        let load = |number| {
+            let share = Share { number, of: self.count };
+            let is_shared = self.count > 1;
+            let spec = if is_shared { spec.clone().shared(share, start.clone()) } else { spec.clone() };
+            Load { target: cluster.target(), connections: share.part(self.connections) as usize, spec }
+        };
+        (0..self.count).map(load).collect()
+    }
+}
+
+/// Puts a load on a cluster. `watch` is called at every moment of the load with its time, and with `None` in between. It gets the
+/// progress of every generator. It may disturb the cluster. It returns the time after which it is to be called again, at most [`WATCH_INTERVAL`]. The first failure,
+/// of `watch`, of a replica or of a generator, ends the load.
+pub fn drive(
+    cluster: &mut Cluster,
+    generators: &Generators,
+    spec: &Spec,
+    interrupt: &Interrupt,
+    mut watch: impl FnMut(&mut Cluster, Option<(Moment, u64)>) -> anyhow::Result<Duration>,
+) -> anyhow::Result<Loaded> {
+    let (moment_sender, moments) = mpsc::channel();
+    let (begin, start) = watch::channel(None);
+    let ended_early = Interrupt::default();
+    let loads = generators.loads(cluster, spec, &start);
+    std::thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for (number, load) in loads.into_iter().enumerate() {
+            let moments = moment_sender.clone();
+            let observe = move |moment, now_ns| _ = moments.send((number, moment, now_ns));
+            let (start, ended) = (start.clone(), ended_early.clone());
+            let agent = generators.hosts.get(number);
+            let offer = move || {
+                let loaded = match agent {
+                    None => offer_here(&load, observe, [interrupt, &ended]),
+                    Some(agent) => offer_there(agent, load, observe, &start, [interrupt, &ended]),
+                };
+                if loaded.is_err() {
+                    ended.request();
+                }
+                loaded
+            };
+            let thread = std::thread::Builder::new().name("load".into()).spawn_scoped(scope, offer);
+            threads.push(
+                thread
+                    .inspect_err(|_| ended_early.request())
+                    .context("cannot start the load generator's thread")?,
+            );
+        }
+        drop(moment_sender);
+        let (mut next_call, mut ready, mut drained) = (Ok(WATCH_INTERVAL), 0, 0);
+        while let Ok(wait) = &next_call {
+            let moment = match moments.recv_timeout(WATCH_INTERVAL.min(*wait)) {
+                Ok((_, Moment::Ready, _)) => {
+                    ready += 1;
+                    let start_ns = monotonic_ns() + START_DELAY.as_nanos() as u64;
+                    begin.send_replace((ready == generators.count).then_some(start_ns));
+                    None
+                }
+                Ok((_, Moment::Drained, now_ns)) => {
+                    drained += 1;
+                    (drained == generators.count).then_some((Moment::Drained, now_ns))
+                }
+                // Each reports its own progress. Otherwise the first one is enough, because all have the same window.
+                Ok((0, moment, now_ns) | (_, moment @ Moment::Progress(_), now_ns)) => Some((moment, now_ns)),
+                Ok(_) | Err(RecvTimeoutError::Timeout) => None,
+                Err(RecvTimeoutError::Disconnected) => break,
+            };
+            next_call = cluster.expect_alive().and_then(|()| watch(cluster, moment));
+        }
+        let failure = next_call.err();
+        if failure.is_some() {
+            ended_early.request();
+        }
+        let join = |thread: std::thread::ScopedJoinHandle<'_, _>| {
+            thread.join().unwrap_or_else(|_| Err(anyhow!("a load generator panicked")))
+        };
+        let loaded = merge(threads.into_iter().map(join).collect());
+        failure.map_or(loaded, Err)
+    })
+}
+
+/// Lets the warm-up and the window pass without a load, for a cluster that has no clients. `watch` is called as by [`drive`].
+pub fn idle(
+    cluster: &mut Cluster,
+    spec: &Spec,
+    interrupt: &Interrupt,
+    mut watch: impl FnMut(&mut Cluster, Option<(Moment, u64)>) -> anyhow::Result<Duration>,
+) -> anyhow::Result<Loaded> {
+    let start_ns = monotonic_ns() + spec.warmup.as_nanos() as u64;
+    let window = Window { start_ns, end_ns: start_ns + spec.measure.as_nanos() as u64 };
+    for (moment, at_ns) in [(Moment::MeasureStart, window.start_ns), (Moment::MeasureEnd, window.end_ns)] {
+        while monotonic_ns() < at_ns {
+            anyhow::ensure!(!interrupt.is_requested(), "interrupted");
+            cluster.expect_alive()?;
+            let next = watch(cluster, None)?;
+            wait(next.min(Duration::from_nanos(at_ns.saturating_sub(monotonic_ns()))));
+        }
+        watch(cluster, Some((moment, at_ns)))?;
+    }
+    let outcome = Outcome::empty(Recorder::new(window, window.len_ns()));
+    Ok(Loaded { outcome, clock_error_ns: None, interference: Interference::default() })
+}
+
+/// The results of all generators together, or the failure that has stopped them.
+fn merge(results: Vec<anyhow::Result<Loaded>>) -> anyhow::Result<Loaded> {
+    let (loaded, failures): (Vec<_>, Vec<_>) = results.into_iter().partition(Result::is_ok);
+    let is_consequence =
+        |error: &anyhow::Error| matches!(error.downcast_ref(), Some(RunError::Stopped)) as u8;
+    if let Some(failure) = failures.into_iter().filter_map(Result::err).min_by_key(is_consequence) {
+        return Err(failure);
+    }
+    let merged = loaded.into_iter().flatten().reduce(|mut all, next| {
+        all.outcome.merge(next.outcome);
+        all.clock_error_ns = all.clock_error_ns.max(next.clock_error_ns);
+        all.interference = all.interference.and(next.interference);
+        all
+    });
+    merged.context("there is no load generator")
+}
+
+/// Offers a load from this thread.
+fn offer_here(
+    load: &Load,
+    observe: impl FnMut(Moment, u64),
+    [interrupt, ended]: [&Interrupt; 2],
+) -> anyhow::Result<Loaded> {
+    let stop = async {
+        tokio::select! {
+            () = interrupt.requested() => {}
+            () = ended.requested() => {}
+        }
+    };
+    let outcome = load.offer(observe, stop)?;
+    Ok(Loaded { outcome, clock_error_ns: None, interference: Interference::default() })
+}
+
+/// Has the agent of another host machine offer a load.
+fn offer_there(
+    agent: &Agent,
+    load: Load,
+    observe: impl Fn(Moment, u64),
+    start: &watch::Receiver<Option<u64>>,
+    interrupts: [&Interrupt; 2],
+) -> anyhow::Result<Loaded> {
+    let (is_shared, mut settled) = (load.spec.share.of > 1, load.spec.settled.clone());
+    let mut clock = ClockWatch::start(agent.probed())
+        .with_context(|| format!("host machine {} answers no probes any more", agent.name))?;
+    let ahead_ns = clock.ahead_ns();
+    let (sender, reports) = mpsc::channel();
+    agent.subscribe(sender);
+    agent.carry_out(&Order::Load(Box::new(load)));
+    let (mut has_begun, mut is_stopped) = (false, false);
+    let (mut operations, mut interference) = (Vec::new(), Interference::default());
+    let mut outcome = loop {
+        clock.update();
+        if !has_begun && let Some(start_ns) = *start.borrow() {
+            agent.carry_out(&Order::BeginLoad { at_ns: start_ns.wrapping_add(ahead_ns) });
+            has_begun = true;
+        }
+        if settled.take_if(|settled| *settled.borrow()).is_some() {
+            agent.carry_out(&Order::Settled);
+        }
+        if !is_stopped && interrupts.iter().any(|interrupt| interrupt.is_requested()) {
+            agent.carry_out(&Order::EndLoad);
+            is_stopped = true;
+        }
+        match reports.recv_timeout(EXCHANGE_INTERVAL) {
+            Ok(Report::Moment { moment, now_ns }) => {
+                if matches!(moment, Moment::MeasureStart | Moment::MeasureEnd) {
+                    agent.carry_out(&Order::Interference);
+                }
+                observe(moment, now_ns.wrapping_sub(ahead_ns));
+            }
+            Ok(Report::Interference(reported)) => interference = reported,
+            Ok(Report::Operations(next)) => operations.push(next),
+            Ok(Report::LoadEnded { outcome: Ok(outcome) }) => break *outcome,
+            Ok(Report::LoadEnded { outcome: Err(reason) } | Report::Lost { reason, .. }) => {
+                bail!("the load generator on host machine {}: {reason}", agent.name)
+            }
+            Ok(_) | Err(_) => {}
+        }
+    };
+    let window = outcome.recorder.window();
+    outcome.recorder.begin_at(window.start_ns.wrapping_sub(ahead_ns));
+    let offsets = is_shared.then(|| clock.finish());
+    let operations = operations.into_iter().flatten();
+    // With a single generator, all times are of one clock.
+    let convert = |operation| offsets.as_ref().map_or(operation, |offsets| widened(operation, offsets));
+    operations.map(convert).for_each(|operation| outcome.history.push(operation));
+    Ok(Loaded { outcome, clock_error_ns: offsets.map(|offsets| offsets.error_ns()), interference })
+}
+
+/// The operation by this host machine's clock, with the longest duration that it can have had.
+fn widened(operation: Operation, offsets: &Offsets) -> Operation {
+    let Operation { sent_ns, completed_ns, expected, .. } = operation;
+    let earliest_ns = |there_ns| offsets.here(there_ns).earliest_ns;
+    Operation {
+        sent_ns: earliest_ns(sent_ns),
+        completed_ns: if completed_ns == NEVER { NEVER } else { offsets.here(completed_ns).latest_ns },
+        // The holder of a lock has relied on it at least until then.
+        expected: if operation.kind == Kind::Acquire { earliest_ns(expected) } else { expected },
+        ..operation
+    }
+}

@@ -1,0 +1,91 @@
+//! The load of a measurement, as its generators need it.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use qlab_loadgen::arrivals::Surge;
+use qlab_loadgen::clock::nanoseconds;
+use qlab_loadgen::mix::Mix;
+use qlab_loadgen::run::Spec;
+use qlab_loadgen::values::ValueSizes;
+
+use super::convergence;
+use crate::cluster::fleet::CLIENT;
+use crate::common::{machine, resources};
+use crate::measure::probes::spread::tracked_one_in;
+use crate::plan::{Load, OVERLOAD, Placement};
+use crate::trial::Trial;
+
+/// Duration of the load after the window, so that the window's last operations meet the same load as its first.
+const COOLDOWN: Duration = Duration::from_millis(300);
+/// Length of a slice; shorter if the window would have fewer than `SLICES_MIN`.
+const SLICE_MAX: Duration = Duration::from_secs(1);
+const SLICES_MIN: u32 = 6;
+/// Length of a slice in runs with faults: short enough to time the effects of each fault.
+const FAULT_SLICE: Duration = Duration::from_millis(100);
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(20);
+/// Time without an answer after which a command is sent again, to another replica.
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// The same in runs with faults: a longer timeout would hide how fast a cluster recovers.
+const FAULT_TIMEOUT: Duration = Duration::from_millis(250);
+const GIVE_UP: Duration = Duration::from_secs(10);
+
+/// The load of a measurement.
+pub fn spec(trial: &Trial<'_>) -> anyhow::Result<Spec> {
+    let (plan, point) = (trial.plan, trial.point);
+    let Load::Offered(load) = point.load else {
+        unreachable!("a capacity is searched with open loops");
+    };
+    let has_faults = !point.faults.is_empty();
+    let usual_timeout = if point.faults.is_overload_only() { TIMEOUT } else { FAULT_TIMEOUT };
+    let surge = point.faults.overload().map(|fault| Surge {
+        start_ns: nanoseconds(plan.warmup + fault.start),
+        length_ns: nanoseconds(fault.duration),
+        factor: OVERLOAD,
+    });
+    let timeout_of_sites = point.placement.as_ref().map(Placement::client_timeout);
+    // The links of a study may lose most datagrams, and a client that changes its replica does not learn the outcomes of its writes.
+    let usual_timeout = if point.is_study() { GIVE_UP } else { usual_timeout };
+    let timeout = usual_timeout.max(timeout_of_sites.unwrap_or_default());
+    // No update of a study is due at an edge of the window, so the window has the planned number.
+    let half_gap = point
+        .load
+        .rate_per_s()
+        .filter(|_| point.is_study())
+        .map(|per_s| Duration::from_secs_f64(0.5 / per_s));
+    Ok(Spec {
+        client: CLIENT,
+        load,
+        surge,
+        workload: point.machine.workload(),
+        mix: Mix::reads(point.read_fraction).context("read_fraction must be from 0 to 1")?,
+        keys: point.keys,
+        key_distribution: point.key_distribution,
+        values: ValueSizes::fixed(point.value_bytes)?,
+        sessions: point.connections as usize,
+        window: point.window().into(),
+        pack: point.pack,
+        preload: point.preloads(),
+        verify: point.verifies(),
+        settle: point.eventual().map_or(Duration::ZERO, |eventual| 2 * convergence::time_max(&eventual)),
+        tracked_one_in: tracked_one_in(trial),
+        contexts: point.system.has_contexts(),
+        warmup: plan.warmup + half_gap.unwrap_or_default().min(trial.measure() / 2),
+        measure: trial.measure(),
+        cooldown: if point.is_study() { Duration::ZERO } else { COOLDOWN },
+        slice: if has_faults { FAULT_SLICE } else { slice(trial.measure()) },
+        connect_timeout: CONNECT_TIME_MAX,
+        timeout,
+        give_up: GIVE_UP.max(2 * timeout),
+        seed: trial.seed(),
+        entropy: u64::from(std::process::id()),
+        first_value_id: 1,
+        history_operations_max: resources::operations_max(machine::memory_limit_bytes()),
+        ..Spec::default()
+    })
+}
+
+/// The length of a slice. It is rounded up, so that no remainder makes a slice of its own.
+fn slice(measure: Duration) -> Duration {
+    SLICE_MAX.min(Duration::from_nanos(nanoseconds(measure).div_ceil(u64::from(SLICES_MIN))))
+}

@@ -1,0 +1,226 @@
+//! Converts a measurement to a row: figures, costs per operation, and the time series behind them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hdrhistogram::Histogram;
+use qlab_loadgen::mix::Class;
+use qlab_loadgen::recorder::Recorder;
+use qlab_report::quantiles::{is_known, samples};
+use qlab_report::tail::Course;
+use qlab_report::{Cell, CpuByRole, FaultEffect, Freshness, LatencyKind, LatencyRecord, Quantiles, Slice};
+use qlab_system::Counter;
+
+use crate::cluster::used::Used;
+use crate::measure::Measurement;
+use crate::measure::effects::{effects, outage};
+use crate::measure::expected::{expected_cost, expected_latency};
+use crate::measure::validity::{Facts, validity};
+use crate::trial::Trial;
+
+/// The row of one measurement.
+pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
+    let (point, recorder) = (trial.point, &measured.outcome.recorder);
+    let planned_faults = effects(&measured.strikes, recorder);
+    let (validity, reasons) = validity(&Facts {
+        measured,
+        faults: &planned_faults,
+        measure: trial.measure(),
+        is_open_loop: point.load.rate_per_s().is_some(),
+        is_service: point.is_service(),
+    });
+    let has_outage = measured.strikes.is_empty() && point.is_service();
+    let mut cell = Cell {
+        interference: measured.interference,
+        memory_peak_bytes: measured.used.iter().filter_map(|used| used.memory_peak_bytes).max(),
+        activity: measured
+            .used
+            .iter()
+            .filter_map(|used| used.activity)
+            .reduce(|sum, one| sum.join(one, u64::saturating_add)),
+        counters: own_counters(point.system.counters(), &measured.used),
+        gossip: measured.probed.gossip,
+        clock: measured.probed.clock,
+        verdict: measured.judgement.verdict,
+        judged_ops: measured.judgement.judged_ops,
+        validity,
+        reasons,
+        faults: if has_outage { Vec::from_iter(outage(recorder)) } else { planned_faults },
+        ..if point.has_load() { of_load(trial, measured) } else { trial.row() }
+    };
+    if cell.failed() > 0 {
+        let slices = slices(&cell, recorder);
+        qlab_report::faults::count_failures(&mut cell, &slices);
+    }
+    cell
+}
+
+/// A row with the figures of the load.
+fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
+    let total = measured.outcome.recorder.total();
+    let seconds = measured.outcome.recorder.window().len_ns() as f64 / 1e9;
+    let operations = total.completed as f64;
+    let per_op = |amount: Option<f64>| amount.filter(|_| operations > 0.0).map(|amount| amount / operations);
+    let sum = |of: fn(&Used) -> Option<u64>| {
+        measured.used.iter().map(of).sum::<Option<u64>>().filter(|_| !measured.used.is_empty())
+    };
+    let rate_per_s = trial.point.load.rate_per_s();
+    let (counters, counters_before) = (&measured.outcome.counters, &measured.outcome.counters_before);
+    let operations_per_request = counters.operations_per_request();
+    let quantiles = |kind: LatencyKind, histogram: &Histogram<u64>| {
+        Quantiles::of_samples(&kind.stored(histogram), samples(histogram.len(), operations_per_request))
+    };
+    let hand_overs = measured.outcome.recorder.hand_overs();
+    let client_us = measured.outcome.cpu_ns as f64 / 1000.0;
+    let replicas_us: f64 = measured.used.iter().map(|used| used.cpu_us as f64).sum();
+    let leader = measured.used.iter().position(|used| used.leads == Some(true));
+    let site_of = |leader: usize| Some(trial.point.placement.as_ref()?.replicas[leader].clone());
+    let expected = expected_latency(trial.point, leader);
+    let expected_cost = expected_cost(trial.point);
+    let visibility = measured.probed.visibility.as_ref();
+    let tail = measured.explained.as_ref().and_then(|explained| explained.tail);
+    // In a linearizable system, a write is visible when it is answered.
+    let answered_writes = &measured.outcome.recorder.class(Class::Write).response;
+    let freshness = Freshness {
+        repairs_per_op: per_op(sum(|used| used.repairs).map(|repairs| repairs as f64)),
+        ..measured.freshness.clone()
+    };
+    Cell {
+        offered_per_s: rate_per_s,
+        throughput_per_s: (seconds > 0.0).then(|| operations / seconds),
+        leader_site: leader.and_then(site_of),
+        expected_p50_ns: expected.map(|latency| latency.as_nanos() as u64),
+        response_ns: quantiles(LatencyKind::Response, &total.response),
+        objective_ns: trial.point.objective.and_then(|objective| {
+            objective.quantile_of(&total.response, samples(total.response.len(), operations_per_request))
+        }),
+        service_ns: quantiles(LatencyKind::Service, &total.service),
+        lag_ns: quantiles(LatencyKind::Lag, &total.lag),
+        hand_off_ns: quantiles(LatencyKind::HandOff, &hand_overs.hand_off),
+        freed_ns: quantiles(LatencyKind::Freed, &hand_overs.freed),
+        tail_cause: tail.map(|tail| tail.shares.ranked()[0].0),
+        tail,
+        errors: total.errors + total.unsent,
+        unknown: total.unknown,
+        retries: Some(counters.retries - counters_before.retries),
+        refusals: Some(counters.busy - counters_before.busy),
+        redirects: Some(counters.redirects - counters_before.redirects),
+        cpu_us_per_op: per_op((!measured.used.is_empty()).then_some(client_us + replicas_us)),
+        cpu_us_per_op_by_role: CpuByRole {
+            client: per_op(Some(client_us)),
+            leader: per_op(mean_cpu_us(&measured.used, true)),
+            follower: per_op(mean_cpu_us(&measured.used, false)),
+        },
+        operations_per_request,
+        fsyncs_per_op: per_op(sum(|used| used.syncs).map(|syncs| syncs as f64)),
+        messages_per_op: per_op(sum(|used| used.messages).map(|messages| messages as f64)),
+        bytes_per_op: per_op(sum(|used| used.bytes).map(|bytes| bytes as f64)),
+        signatures_per_op: per_op(sum(|used| used.signatures).map(|signatures| signatures as f64)),
+        expected_messages_per_op: expected_cost.map(|cost| cost.messages),
+        expected_fsyncs_per_op: expected_cost.map(|cost| cost.syncs),
+        expected_signatures_per_op: expected_cost.and_then(|cost| cost.signatures),
+        round_trips_per_decision: round_trips_per_decision(&measured.used),
+        visible_ns: quantiles(LatencyKind::Visible, visibility.map_or(answered_writes, |it| &it.visible_ns)),
+        convergence: visibility.map(|it| it.convergence).unwrap_or_default(),
+        // A study has no reads but the last ones.
+        freshness: if trial.point.is_study() { Freshness::default() } else { freshness },
+        ..trial.row()
+    }
+}
+
+/// The sums of the counters that a protocol declares. One that no replica reports is left out.
+fn own_counters(declared: &[Counter], used: &[Used]) -> BTreeMap<String, u64> {
+    let sum =
+        |name| used.iter().filter_map(|used| used.counters.get(name).copied()).reduce(u64::saturating_add);
+    declared.iter().filter_map(|counter| Some((counter.name.to_owned(), sum(counter.name)?))).collect()
+}
+
+/// Mean number of round trips for a decision, if decisions are counted and there was one.
+fn round_trips_per_decision(used: &[Used]) -> Option<f64> {
+    let total = |of: fn(&Used) -> Option<u64>| used.iter().map(of).sum::<Option<u64>>();
+    let decisions = total(|used| used.decisions).filter(|decisions| *decisions > 0)?;
+    Some(total(|used| used.round_trips)? as f64 / decisions as f64)
+}
+
+/// The histograms behind a row, one for each class of operations and kind of latency.
+pub fn latencies(cell: &Cell, measured: &Measurement, start: Duration) -> Vec<LatencyRecord> {
+    let recorder = &measured.outcome.recorder;
+    let length = Duration::from_nanos(recorder.window().len_ns());
+    let of_class = |class| {
+        let record = recorder.class(class);
+        let histograms = [
+            (LatencyKind::Response, &record.response),
+            (LatencyKind::Service, &record.service),
+            (LatencyKind::Lag, &record.lag),
+        ];
+        histograms.map(|(kind, histogram)| (class, kind, histogram))
+    };
+    let hand_overs = recorder.hand_overs();
+    let of_locks = [
+        (Class::Lock, LatencyKind::HandOff, &hand_overs.hand_off),
+        (Class::Lock, LatencyKind::Freed, &hand_overs.freed),
+    ];
+    let visible =
+        measured.probed.visibility.iter().map(|it| (Class::Write, LatencyKind::Visible, &it.visible_ns));
+    let all = Class::ALL.into_iter().flat_map(of_class).chain(of_locks).chain(visible);
+    let measured = all.filter(|(.., histogram)| !histogram.is_empty());
+    let record = |(class, kind, histogram): (Class, LatencyKind, &Histogram<u64>)| LatencyRecord {
+        key: cell.key(),
+        class: class.name().into(),
+        kind,
+        start,
+        length,
+        histogram: kind.stored(histogram),
+    };
+    measured.map(record).collect()
+}
+
+/// What happened during a measurement; `None` unless its latency is explained.
+pub fn course(cell: &Cell, measured: &Measurement) -> Option<Course> {
+    let course = measured.explained.as_ref().filter(|explained| explained.tail.is_some())?.course.clone();
+    Some(Course { system: cell.system.clone(), cell: cell.cell.clone(), round: cell.round, ..course })
+}
+
+/// The time series behind a row.
+pub fn slices(cell: &Cell, recorder: &Recorder) -> Vec<Slice> {
+    let (slice_ns, window_ns) = (recorder.slice_ns(), recorder.window().len_ns());
+    let slices = (0..).zip(recorder.slices()).map(|(number, slice)| {
+        let start_ns = number * slice_ns;
+        let end_ns = window_ns.min(start_ns + slice_ns);
+        let quantile = |per_mille: u64| {
+            let known = is_known(samples(slice.response.len(), cell.operations_per_request), per_mille);
+            known.then(|| slice.response.value_at_quantile(per_mille as f64 / 1000.0))
+        };
+        Slice {
+            system: cell.system.clone(),
+            cell: cell.cell.clone(),
+            round: cell.round,
+            at_ms: (start_ns / 1_000_000).cast_signed(),
+            // Both ends are rounded, so that the lengths add up to the window.
+            length_ms: end_ns / 1_000_000 - start_ns / 1_000_000,
+            operations: slice.completed,
+            response_p50_ns: quantile(500),
+            response_p99_ns: quantile(990),
+            response_max_ns: (!slice.response.is_empty()).then(|| slice.response.max()),
+            errors: Some(slice.errors),
+            unknown: Some(slice.unknown),
+            faults: active(&cell.faults, start_ns, end_ns),
+        }
+    });
+    slices.collect()
+}
+
+/// The faults that last during this part of the window, or during a piece of it.
+fn active(faults: &[FaultEffect], start_ns: u64, end_ns: u64) -> String {
+    let lasts = |fault: &&FaultEffect| {
+        fault.at_ns.is_some_and(|at_ns| at_ns < end_ns)
+            && fault.until_ns.is_none_or(|until_ns| until_ns > start_ns)
+    };
+    faults.iter().filter(lasts).map(|fault| &fault.kind[..]).collect::<Vec<_>>().join(" ")
+}
+
+fn mean_cpu_us(used: &[Used], leads: bool) -> Option<f64> {
+    let of_role: Vec<f64> =
+        used.iter().filter(|used| used.leads == Some(leads)).map(|used| used.cpu_us as f64).collect();
+    (!of_role.is_empty()).then(|| of_role.iter().sum::<f64>() / of_role.len() as f64)
+}

@@ -1,0 +1,204 @@
+//! Explains the latency of a measurement: joins the traces of the load generators with those of the replicas.
+//!
+//! The stages of a request come from two clocks, each of which only measures lengths, so they need no synchronisation. Its `causes`
+//! come from the stalls of all processes at that time.
+
+mod causes;
+
+use std::collections::HashMap;
+
+use hdrhistogram::Histogram;
+use qlab_host::trace::{Passage, Trace as ReplicaTrace};
+use qlab_loadgen::trace::{Exchange, PARTS, Trace as GeneratorTrace};
+use qlab_loadgen::window::Window;
+use qlab_report::quantiles::is_known;
+use qlab_report::tail::{Cause, Course, Mark, MarkKind, ReplicaTimes, Shares, Stages, Tail};
+use qlab_trace::{CommandId, StallKind};
+
+use self::causes::{Cluster, Timeline, Way};
+
+/// Most marks of one kind in a course; the longest are kept.
+const MARKS_MAX: usize = 12;
+/// Shortest sync that is marked, and how many median syncs of its replica it must last.
+const SLOW_SYNC_NS_MIN: u64 = 1_000_000;
+const SLOW_SYNC_MEDIANS: u64 = 4;
+
+/// The trace of a replica, and how far its clock is ahead of this host machine's. The difference wraps if it is behind.
+pub struct Traced {
+    /// Number of the replica.
+    pub node: usize,
+    /// Its trace.
+    pub trace: ReplicaTrace,
+    /// The advantage of its clock.
+    pub ahead_ns: u64,
+}
+
+/// All that is needed to explain a latency.
+pub struct Traces<'a> {
+    /// The measured window, by this host machine's clock.
+    pub window: Window,
+    /// The response times of all operations.
+    pub response_ns: &'a Histogram<u64>,
+    /// Those of the load generators.
+    pub generators: &'a [GeneratorTrace],
+    /// Those of the replicas that ran at the end.
+    pub replicas: &'a [Traced],
+    /// Number of peers that a replica waits for before it answers.
+    pub awaited_peers: usize,
+    /// Whether a client waits for the answers of several replicas.
+    pub are_answers_counted: bool,
+    /// Whether all processes run on this host machine.
+    pub is_one_host: bool,
+}
+
+/// The explanation.
+pub struct Explained {
+    /// The figures of the row; `None` if too few requests were traced.
+    pub tail: Option<Tail>,
+    /// What happened when, without the names of its row.
+    pub course: Course,
+}
+
+impl Traces<'_> {
+    /// Explains the latency.
+    pub fn explain(&self) -> Explained {
+        let slowest = |part: usize| self.generators.iter().map(|trace| trace.slowest_ns[part] / 1000).max();
+        let course = Course {
+            slowest_us: (0..PARTS).map(|part| slowest(part).unwrap_or_default()).collect(),
+            replicas: self.replicas.iter().map(times).collect(),
+            marks: self.marks(),
+            ..Course::default()
+        };
+        Explained { tail: self.tail(), course }
+    }
+
+    fn tail(&self) -> Option<Tail> {
+        let ways = self.ways();
+        if !is_known(self.response_ns.len(), 990) {
+            return None;
+        }
+        let at = |quantile| self.response_ns.value_at_quantile(quantile);
+        let from = |quantile| self.response_ns.lowest_equivalent(at(quantile));
+        let (p50, p99) = (at(0.5), from(0.99));
+        // Requests of other ranks or other lengths may differ in kind: half of them may be reads, or have met a fault.
+        let (ranks, lengths) = (from(0.45)..=at(0.55), p50 - p50 / 10..=p50 + p50 / 10);
+        let is_median =
+            |way: &&Way| ranks.contains(&way.response_ns()) && lengths.contains(&way.response_ns());
+        let median: Vec<&Way> = ways.iter().filter(is_median).collect();
+        let slowest: Vec<&Way> = ways.iter().filter(|way| way.response_ns() >= p99).collect();
+        let cluster = self.cluster();
+        let mut times_ns = [0; Cause::ALL.len()];
+        slowest.iter().for_each(|way| cluster.blame(way, &mut times_ns));
+        Some(Tail {
+            traced: ways.len() as u64,
+            median_ns: mean_stages(&median)?,
+            slowest_ns: mean_stages(&slowest)?,
+            slowest_mean_ns: mean_from(self.response_ns, p99),
+            shares: Shares::of(times_ns),
+        })
+    }
+
+    /// The requests that both a load generator and a replica have traced. If several replicas have, the first answer counts.
+    fn ways(&self) -> Vec<Way> {
+        let of_generators = self.generators.iter().map(|trace| trace.exchanges.halvings());
+        let of_replicas = self.replicas.iter().map(|replica| replica.trace.passages.halvings());
+        let halvings = of_generators.chain(of_replicas).max().unwrap_or_default();
+        let answered_ns = |it: &Passage| it.arrived_ns + it.batch_ns + it.journal_ns + it.quorum_ns;
+        let mut passages: HashMap<CommandId, (usize, Passage)> = HashMap::new();
+        for (place, Traced { trace, ahead_ns, .. }) in self.replicas.iter().enumerate() {
+            for (command, passage) in trace.passages.commands().iter().filter(|it| it.0.survives(halvings)) {
+                let passage = Passage { arrived_ns: passage.arrived_ns.wrapping_sub(*ahead_ns), ..*passage };
+                let first = passages.entry(*command).or_insert((place, passage));
+                if answered_ns(&passage) < answered_ns(&first.1) {
+                    *first = (place, passage);
+                }
+            }
+        }
+        let mut ways = Vec::new();
+        for (generator, trace) in self.generators.iter().enumerate() {
+            let here = |there_ns: u64| there_ns.wrapping_sub(self.ahead_ns(trace));
+            for (command, exchange) in trace.exchanges.commands() {
+                let Some((replica, passage)) = passages.get(command) else { continue };
+                let Exchange { intended_ns, sent_ns, resent_ns, completed_ns } = *exchange;
+                let [intended_ns, sent_ns, resent_ns, completed_ns] =
+                    [intended_ns, sent_ns, resent_ns, completed_ns].map(here);
+                let exchange = Exchange { intended_ns, sent_ns, resent_ns, completed_ns };
+                ways.push(Way::new(generator, &exchange, *replica, passage));
+            }
+        }
+        ways
+    }
+
+    /// How far the clock of a load generator is ahead of this host machine's.
+    const fn ahead_ns(&self, generator: &GeneratorTrace) -> u64 {
+        generator.window.start_ns.wrapping_sub(self.window.start_ns)
+    }
+
+    fn cluster(&self) -> Cluster {
+        let replica = |Traced { trace, ahead_ns, .. }: &Traced| {
+            Timeline::new(trace.stalls.all().iter().chain(trace.journal_stalls.all()), *ahead_ns)
+        };
+        let generator =
+            |trace: &GeneratorTrace| Timeline::new(trace.stalls.all().iter(), self.ahead_ns(trace));
+        Cluster {
+            generators: self.generators.iter().map(generator).collect(),
+            replicas: self.replicas.iter().map(replica).collect(),
+            elections_ns: self.replicas.iter().flat_map(elections_ns).collect(),
+            awaited_peers: self.awaited_peers,
+            are_answers_counted: self.are_answers_counted,
+            is_one_host: self.is_one_host,
+        }
+    }
+
+    fn marks(&self) -> Vec<Mark> {
+        let mut marks = Vec::new();
+        for replica @ Traced { node, trace, ahead_ns } in self.replicas {
+            let slow_ns = trace.sync_ns.map_or(0, |[median_ns, ..]| SLOW_SYNC_MEDIANS * median_ns);
+            let stalls = trace.stalls.all().iter().chain(trace.journal_stalls.all()).filter_map(|stall| {
+                let is_slow = stall.length_ns >= slow_ns.max(SLOW_SYNC_NS_MIN);
+                let kind = match stall.kind {
+                    StallKind::Sync | StallKind::BlockingSync if is_slow => MarkKind::Sync,
+                    StallKind::Snapshot => MarkKind::Snapshot,
+                    _ => return None,
+                };
+                Some((kind, (stall.end_ns - stall.length_ns).wrapping_sub(*ahead_ns), stall.length_ns))
+            });
+            let all = stalls.chain(elections_ns(replica).map(|at_ns| (MarkKind::Election, at_ns, 0)));
+            marks.extend(all.filter(|(_, at_ns, _)| self.window.contains(*at_ns)).map(
+                |(kind, at_ns, ns)| {
+                    let at_us = (at_ns - self.window.start_ns) / 1000;
+                    Mark { kind, replica: *node as u16, at_us, length_us: ns / 1000 }
+                },
+            ));
+        }
+        marks.sort_by_key(|mark| (mark.kind as u8, std::cmp::Reverse(mark.length_us)));
+        let longest = marks.chunk_by(|a, b| a.kind == b.kind).flat_map(|kind| kind.iter().take(MARKS_MAX));
+        longest.copied().collect()
+    }
+}
+
+fn elections_ns(Traced { trace, ahead_ns, .. }: &Traced) -> impl Iterator<Item = u64> {
+    trace.elections_ns.iter().map(|at_ns| at_ns.wrapping_sub(*ahead_ns))
+}
+
+fn times(Traced { node, trace, .. }: &Traced) -> ReplicaTimes {
+    let [sync_p50_ns, sync_p99_ns, sync_max_ns] = [0, 1, 2].map(|at| trace.sync_ns.map(|it| it[at]));
+    let (replica, processor_wait_ns) = (*node as u16, trace.processor_wait_ns);
+    ReplicaTimes { replica, sync_p50_ns, sync_p99_ns, sync_max_ns, processor_wait_ns }
+}
+
+/// `None` without requests.
+fn mean_stages(ways: &[&Way]) -> Option<Stages> {
+    let sum = |stage: usize| ways.iter().map(|way| way.stages().lengths()[stage]).sum::<u64>();
+    (!ways.is_empty()).then(|| Stages::of(std::array::from_fn(|stage| sum(stage) / ways.len() as u64)))
+}
+
+/// The mean of the values from `least` on.
+fn mean_from(histogram: &Histogram<u64>, least: u64) -> u64 {
+    let values = histogram.iter_recorded().filter(|value| value.value_iterated_to() >= least);
+    let (sum, count) = values.fold((0.0, 0.0), |(sum, count), value| {
+        let times = value.count_at_value() as f64;
+        (sum + times * value.value_iterated_to() as f64, count + times)
+    });
+    (sum / count) as u64
+}

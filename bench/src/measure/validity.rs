@@ -1,0 +1,483 @@
+//! Whether a row is a valid measurement, and the reasons for doubt.
+//!
+//! In a cell with faults, the effects of the faults are the measurement. There, steadiness and errors are checked before the
+//! first fault. The generator's lag is checked at its median, because its tail consists of operations that waited for an
+//! unavailable system.
+
+use std::time::Duration;
+
+use qlab_loadgen::recorder::{Recorder, Slice};
+use qlab_report::capacity::GOODPUT_MIN;
+use qlab_report::numbers::nanoseconds;
+use qlab_report::quantiles::samples;
+use qlab_report::{Cell, FaultEffect, Reason, Validity, Verdict};
+
+use crate::common::processors::FOREIGN_SHARE_MAX;
+use crate::measure::Measurement;
+use crate::measure::effects::undisturbed_slices;
+
+/// Share of one processor above which the generator's thread counts as the bottleneck.
+const GENERATOR_CPU_SHARE_MAX: f64 = 0.9;
+/// Errors and unknown outcomes per operation above which a row is suspect.
+const ERROR_SHARE_SUSPECT: f64 = 0.001;
+/// Errors and unknown outcomes per operation above which a row is invalid.
+const ERROR_SHARE_INVALID: f64 = 0.01;
+/// Fewest samples for a 99th percentile that rests on at least ten of them.
+const SAMPLES_MIN: u64 = 1000;
+/// Difference between the first and the last third of the window above which it was not steady.
+const DRIFT_MAX: f64 = 0.2;
+/// Operations that may be in progress at the edge of a window or slice, however low the rate is.
+const IN_PROGRESS_MAX: u64 = 3;
+/// Factor by which the median response time may grow from the first to the last third of the window.
+const GROWTH_MAX: f64 = 2.0;
+/// A growth by less is no reason for doubt, whatever the factor: small virtual machines often pause for 10 to 20 ms.
+const GROWTH_NS_MIN: u64 = 20_000_000;
+/// Largest error of the host machines' clocks, as a share of the median response or of another time that they measured.
+const CLOCK_ERROR_MAX: f64 = 0.1;
+/// A time without answers below this is no reason for doubt.
+const SILENCE_NS_MAX: u64 = 100_000_000;
+/// Nor is one below this multiple of the mean time between answers: of Poisson arrivals, one gap in 10¹³ is that long.
+const SILENCE_GAPS_MAX: u64 = 30;
+/// Mean number of concurrent values of a key above which a remark explains them.
+const SIBLINGS_MAX: f64 = 2.0;
+/// Longest delay of a fault that is no reason for doubt.
+const FAULT_LATE_NS_MAX: u64 = 100_000_000;
+/// The reasons that also apply where the figures are those of a probe, and not those of clients.
+const OF_EVERY_ROW: [Reason; 4] = [Reason::MachineBusy, Reason::Clock, Reason::Unchecked, Reason::Stopped];
+
+/// The facts that determine the validity of a row.
+pub struct Facts<'a> {
+    /// The measurement.
+    pub measured: &'a Measurement,
+    /// The effects of its faults; empty without faults.
+    pub faults: &'a [FaultEffect],
+    /// Planned duration of the measurement.
+    pub measure: Duration,
+    /// Whether the load is an open loop.
+    pub is_open_loop: bool,
+    /// Whether the row measures how a system serves its clients.
+    pub is_service: bool,
+}
+
+/// The validity of a row, and the reasons for doubt.
+pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
+    let outcome = &facts.measured.outcome;
+    let (total, window) = (outcome.recorder.total(), outcome.recorder.window());
+    let failed = facts.failed_share();
+    let generator_share = outcome.busiest_cpu_ns as f64 / facts.measure.as_nanos() as f64;
+    let answered = samples(total.answered, outcome.counters.operations_per_request());
+    let verdict = facts.measured.judgement.verdict;
+    let doubts = [
+        (generator_share > GENERATOR_CPU_SHARE_MAX, Reason::GeneratorBound),
+        (facts.is_late(), Reason::LateSend),
+        (!facts.is_steady(), Reason::NotSteady),
+        (failed > ERROR_SHARE_SUSPECT, Reason::Errors),
+        (answered < SAMPLES_MIN, Reason::LowSamples),
+        (
+            facts.measured.interference.foreign_share.is_some_and(|share| share > FOREIGN_SHARE_MAX),
+            Reason::MachineBusy,
+        ),
+        (clock_error(facts.measured).is_some() || has_vague_clocks(facts.measured), Reason::Clock),
+        (facts.faults.iter().any(is_missed), Reason::FaultMissed),
+        (matches!(verdict, Verdict::Unknown | Verdict::Unchecked), Reason::Unchecked),
+        (silence(facts.measured).is_some() && facts.has_waiting_clients(), Reason::Silence),
+        (outcome.stopped, Reason::Stopped),
+        (outcome.handed_over_ns.is_some_and(|at_ns| at_ns < window.end_ns), Reason::JudgeBusy),
+        (facts.measured.probed.visibility.as_ref().is_some_and(|it| it.grows), Reason::FallsBehind),
+    ];
+    let applies = |reason: &Reason| facts.is_service || OF_EVERY_ROW.contains(reason);
+    let reasons: Vec<Reason> =
+        doubts.into_iter().filter_map(|(doubt, reason)| doubt.then_some(reason)).filter(applies).collect();
+    let is_invalid = facts.is_service && failed > ERROR_SHARE_INVALID
+        || reasons.iter().any(|reason| matches!(reason, Reason::Unchecked | Reason::Stopped));
+    let validity = match reasons.is_empty() {
+        _ if is_invalid => Validity::Invalid,
+        true => Validity::Valid,
+        false => Validity::Suspect,
+    };
+    (validity, reasons)
+}
+
+/// Whether the clocks of the replicas' host machines are too uncertain for the times that the probe measured.
+fn has_vague_clocks(measured: &Measurement) -> bool {
+    measured.probe_clock_error.is_some_and(|share| share > CLOCK_ERROR_MAX)
+}
+
+/// Figures for the reasons that no column of a row explains.
+pub fn remarks(cell: &Cell, measured: &Measurement) -> Vec<String> {
+    let silence = silence(measured).filter(|_| cell.reasons.contains(&Reason::Silence)).map(|silence_ns| {
+        let slowest = measured.used.iter().filter_map(|used| used.slowest_write_ns).max().unwrap_or_default();
+        let disk = format!("; one journal commit took {:.0} ms", slowest as f64 / 1e6);
+        let disk = if slowest > silence_ns / 2 { &disk } else { "" };
+        format!("no operation was answered for {:.0} ms{disk}", silence_ns as f64 / 1e6)
+    });
+    let clock = clock_error(measured).map(|error_ns| {
+        let error = nanoseconds(error_ns as f64);
+        format!("the clocks of the load generators are known to within {error}: the verdict ignores the order of operations that are closer")
+    });
+    let siblings =
+        cell.freshness.values_per_read.filter(|count| *count > SIBLINGS_MAX && cell.read_fraction <= 0.0);
+    let siblings = siblings.map(|count| {
+        format!(
+            "each key holds {count:.1} concurrent values at the end, and every write sends all of them. Use more keys, add reads \
+             with --read-fraction, or set dynamo.conflicts = \"last-writer-wins\" in a plan"
+        )
+    });
+    silence.into_iter().chain(clock).chain(siblings).collect()
+}
+
+/// The uncertainty of the load generators' clocks, if it is long compared with the median response.
+fn clock_error(measured: &Measurement) -> Option<u64> {
+    let response = measured.outcome.recorder.total().response;
+    let median_ns = response.value_at_quantile(0.5) as f64;
+    measured.clock_error_ns.filter(|error_ns| *error_ns as f64 > CLOCK_ERROR_MAX * median_ns)
+}
+
+/// The longest time without an answer before the first fault, if it is a reason for doubt.
+fn silence(measured: &Measurement) -> Option<u64> {
+    let (recorder, strikes) = (&measured.outcome.recorder, &measured.strikes);
+    let window = recorder.window();
+    let end_ns = strikes.iter().find_map(|strike| strike.at_ns).unwrap_or(window.end_ns).min(window.end_ns);
+    let answers = recorder.answers().count(window.start_ns, end_ns);
+    let offered: u64 = undisturbed(measured).iter().map(|slice| slice.offered).sum();
+    // With fewer than `SILENCE_GAPS_MAX` answers, no silence can be that many mean gaps long.
+    let is_unresponsive = answers == 0 || answers < SILENCE_GAPS_MAX && offered >= SAMPLES_MIN;
+    let gaps_ns = if is_unresponsive { 0 } else { SILENCE_GAPS_MAX * (end_ns - window.start_ns) / answers };
+    let silence_ns = recorder.answers().longest_silence_ns(window.start_ns, end_ns);
+    (silence_ns >= SILENCE_NS_MAX.max(gaps_ns)).then_some(silence_ns)
+}
+
+/// The slices before the first fault.
+fn undisturbed(measured: &Measurement) -> &[Slice] {
+    let recorder = &measured.outcome.recorder;
+    &recorder.slices()[..undisturbed_slices(&measured.strikes, recorder).min(recorder.slices().len())]
+}
+
+impl Facts<'_> {
+    fn recorder(&self) -> &Recorder {
+        &self.measured.outcome.recorder
+    }
+
+    /// Share of the operations that did not succeed.
+    fn failed_share(&self) -> f64 {
+        let (failed, offered) = if self.faults.is_empty() {
+            let total = self.recorder().total();
+            (total.errors + total.unknown + total.unsent, total.offered())
+        } else {
+            let undisturbed = undisturbed(self.measured);
+            let errors: u64 = undisturbed.iter().map(|slice| slice.errors).sum();
+            // An operation of the last slice may still have waited when the fault struck. If it is not sent again, as with etcd, the fault
+            // makes its outcome unknown.
+            let unknown: u64 = undisturbed.iter().rev().skip(1).map(|slice| slice.unknown).sum();
+            (errors + unknown, undisturbed.iter().map(|slice| slice.offered).sum())
+        };
+        failed as f64 / offered.max(1) as f64
+    }
+
+    /// Whether a silence can be the system's. In an open loop, none is unless an operation has waited that long.
+    fn has_waiting_clients(&self) -> bool {
+        !self.is_open_loop || self.recorder().total().response.max() >= SILENCE_NS_MAX
+    }
+
+    /// Whether the generator sent requests later than they were due, for reasons of its own.
+    fn is_late(&self) -> bool {
+        let total = self.recorder().total();
+        let quantile = if self.faults.is_empty() { 0.99 } else { 0.5 };
+        self.is_open_loop
+            && total.lag.value_at_quantile(quantile) * 2 > total.response.value_at_quantile(quantile)
+    }
+
+    /// Whether throughput was constant and kept up with the offered load, and whether the latency did not grow.
+    fn is_steady(&self) -> bool {
+        let (completed, offered) = if self.faults.is_empty() {
+            let total = self.recorder().total();
+            (total.completed, total.offered())
+        } else {
+            let sum = |of: fn(&Slice) -> u64| undisturbed(self.measured).iter().map(of).sum::<u64>();
+            (sum(|slice| slice.completed), sum(|slice| slice.offered))
+        };
+        let slices = undisturbed(self.measured);
+        if !self.is_open_loop {
+            return !drifts(slices, |_| 0);
+        }
+        let keeps_up = (completed + IN_PROGRESS_MAX) as f64 >= GOODPUT_MIN * offered as f64;
+        keeps_up && !drifts(slices, |slice| slice.offered) && !latency_grows(slices)
+    }
+}
+
+/// Whether the throughputs of the first and the last third differ by more than the operations that were `due` in them explain.
+fn drifts(slices: &[Slice], due: fn(&Slice) -> u64) -> bool {
+    let third = slices.len() / 3;
+    let sum = |slices: &[Slice], of: fn(&Slice) -> u64| slices.iter().map(of).sum::<u64>() as f64;
+    let (first, last) = (&slices[..third], &slices[slices.len() - third..]);
+    let completed = |slices| sum(slices, |slice| slice.completed);
+    let unexplained = (completed(first) - sum(first, due) - completed(last) + sum(last, due)).abs();
+    unexplained > (DRIFT_MAX * completed(first).max(completed(last))).max(IN_PROGRESS_MAX as f64)
+}
+
+/// Whether the median response time grew, as it does while a queue grows.
+fn latency_grows(slices: &[Slice]) -> bool {
+    let median_ns = |slices: &[Slice]| {
+        let responses = slices.iter().map(|slice| slice.response.clone());
+        responses.reduce(|all, slice| all + slice).map_or(0, |all| all.value_at_quantile(0.5))
+    };
+    let third = slices.len() / 3;
+    let (first_ns, last_ns) = (median_ns(&slices[..third]), median_ns(&slices[slices.len() - third..]));
+    last_ns as f64 > GROWTH_MAX * first_ns as f64 && last_ns - first_ns > GROWTH_NS_MIN
+}
+
+fn is_missed(fault: &FaultEffect) -> bool {
+    fault.at_ns.is_none_or(|at_ns| at_ns > fault.due_ns + FAULT_LATE_NS_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use qlab_loadgen::driver::Counters;
+    use qlab_loadgen::history::History;
+    use qlab_loadgen::mix::Class;
+    use qlab_loadgen::recorder::Times;
+    use qlab_loadgen::run::Outcome;
+    use qlab_loadgen::window::Window;
+    use qlab_report::Freshness;
+
+    use super::*;
+    use crate::measure::effects::effects;
+    use crate::measure::nemesis::Strike;
+    use crate::measure::verdict::Judgement;
+    use crate::plan::Schedule;
+
+    const SLICE_NS: u64 = 100_000_000;
+
+    /// For each slice, the number of operations that were meant to start in it, and how many of them were answered at once. The
+    /// others are answered at the end of the window. A fault strikes after the sixth slice with this delay, or never.
+    fn measured(slices: &[(u64, u64)], strike_late_ns: Option<Option<u64>>) -> Measurement {
+        let window = Window { start_ns: 0, end_ns: slices.len() as u64 * SLICE_NS };
+        let mut recorder = Recorder::new(window, SLICE_NS);
+        for (slice, (offered, answered)) in (0..).zip(slices) {
+            for number in 0..*offered {
+                let intended_ns = slice * SLICE_NS + number * SLICE_NS / offered;
+                let completed_ns = if number < *answered { intended_ns + 1_000 } else { window.end_ns - 1 };
+                let times = Times { intended_ns, sent_ns: intended_ns + 10, completed_ns };
+                recorder.answered(Class::Write, times, false);
+            }
+        }
+        let schedule: Schedule = "kill-leader@600ms/100ms".parse().unwrap();
+        let strike = |late_ns: Option<u64>| Strike {
+            fault: schedule.faults()[0],
+            node: late_ns.map(|_| 0),
+            successor: None,
+            at_ns: late_ns.map(|late_ns| 6 * SLICE_NS + late_ns),
+            until_ns: None,
+        };
+        Measurement {
+            clock_error_ns: None,
+            outcome: Outcome {
+                recorder,
+                history: History::default(),
+                sightings: None,
+                counters: Counters::default(),
+                counters_before: Counters::default(),
+                busiest_cpu_ns: 0,
+                cpu_ns: 0,
+                verified: true,
+                handed_over_ns: None,
+                stopped: false,
+                next_value_id: 1,
+                errors: Default::default(),
+                traces: Vec::new(),
+            },
+            explained: None,
+            used: Vec::new(),
+            interference: Default::default(),
+            strikes: strike_late_ns.map(strike).into_iter().collect(),
+            judgement: Judgement {
+                witness: None,
+                history: None,
+                verdict: Verdict::Linearizable,
+                judged_ops: 1,
+                explanation: String::new(),
+            },
+            freshness: Freshness::default(),
+            probed: Default::default(),
+            probe_clock_error: None,
+            remarks: Vec::new(),
+        }
+    }
+
+    fn reasons(measured: &Measurement) -> Vec<Reason> {
+        let outcome = &measured.outcome;
+        let faults = effects(&measured.strikes, &outcome.recorder);
+        let measure = Duration::from_nanos(outcome.recorder.window().len_ns());
+        let facts = Facts { measured, faults: &faults, measure, is_open_loop: true, is_service: true };
+        validity(&facts).1
+    }
+
+    /// Six slices with answers, then six without.
+    fn outage() -> Vec<(u64, u64)> {
+        let mut slices = vec![(200, 200); 6];
+        slices.extend([(200, 0); 6]);
+        slices
+    }
+
+    #[test]
+    fn a_latency_that_grows_during_the_measurement_makes_a_row_suspect() {
+        // The response time of each of 12,000 operations in 60 slices, by its number.
+        let reasons_with = |response_ns: fn(u64) -> u64| {
+            let mut measured = measured(&[(0, 0); 60], None);
+            for number in 0..12_000 {
+                let intended_ns = number * 60 * SLICE_NS / 12_000;
+                let times = Times {
+                    intended_ns,
+                    sent_ns: intended_ns,
+                    completed_ns: intended_ns + response_ns(number),
+                };
+                measured.outcome.recorder.answered(Class::Write, times, false);
+            }
+            reasons(&measured)
+        };
+        assert_eq!(reasons_with(|_| 2_000_000), []);
+        assert_eq!(
+            reasons_with(|number| 10_000_000 + 5_000 * number),
+            [Reason::NotSteady],
+            "from 10 to 70 ms"
+        );
+        assert_eq!(reasons_with(|number| 2_000_000 + 1_000 * number), [], "from 2 to 14 ms");
+        assert_eq!(reasons_with(|number| 70_000_000 - 5_000 * number), [], "it sinks");
+    }
+
+    #[test]
+    fn the_effects_of_a_fault_do_not_make_a_row_suspect() {
+        assert_eq!(reasons(&measured(&outage(), Some(Some(0)))), []);
+        let without_fault = reasons(&measured(&outage(), None));
+        assert_eq!(
+            without_fault,
+            [Reason::NotSteady, Reason::Silence],
+            "without a fault the same outage makes the row suspect"
+        );
+    }
+
+    #[test]
+    fn throughput_must_be_steady_before_the_first_fault() {
+        let mut slices = outage();
+        (slices[0], slices[1]) = ((200, 100), (200, 100));
+        assert_eq!(reasons(&measured(&slices, Some(Some(0)))), [Reason::NotSteady]);
+    }
+
+    #[test]
+    fn arrivals_that_vary_do_not_make_the_system_unsteady() {
+        let arrivals = [14, 12, 15, 11, 9, 10, 8, 12, 7, 9, 6, 8].map(|count| (count, count));
+        assert_eq!(reasons(&measured(&arrivals, None)), [Reason::LowSamples]);
+    }
+
+    #[test]
+    fn late_and_missed_faults_are_reported() {
+        let undisturbed = [(200, 200); 12];
+        assert_eq!(reasons(&measured(&undisturbed, Some(Some(FAULT_LATE_NS_MAX)))), []);
+        assert_eq!(
+            reasons(&measured(&undisturbed, Some(Some(FAULT_LATE_NS_MAX + 1)))),
+            [Reason::FaultMissed]
+        );
+        assert_eq!(reasons(&measured(&undisturbed, Some(None))), [Reason::FaultMissed]);
+    }
+
+    #[test]
+    fn errors_count_only_before_the_first_fault() {
+        let failed_at = |slice: u64| {
+            let mut measured = measured(&[(200, 200); 12], Some(Some(0)));
+            for key in 0..20 {
+                let sent_ns = slice * SLICE_NS + key;
+                let times = Times { intended_ns: sent_ns, sent_ns, completed_ns: sent_ns + 1 };
+                measured.outcome.recorder.failed(Class::Write, times);
+            }
+            reasons(&measured)
+        };
+        assert_eq!(failed_at(2), [Reason::Errors]);
+        assert_eq!(failed_at(6), []);
+    }
+
+    #[test]
+    fn operations_that_wait_when_a_fault_strikes_may_remain_unanswered() {
+        let unanswered_since = |slice: u64| {
+            let mut measured = measured(&[(200, 200); 12], Some(Some(0)));
+            for key in 0..20 {
+                let sent_ns = slice * SLICE_NS + key;
+                let times = Times { intended_ns: sent_ns, sent_ns, completed_ns: 7 * SLICE_NS };
+                measured.outcome.recorder.unknown(Class::Write, times);
+            }
+            reasons(&measured)
+        };
+        assert_eq!(unanswered_since(4), [Reason::Errors]);
+        assert_eq!(unanswered_since(5), []);
+    }
+
+    #[test]
+    fn operations_of_one_request_are_one_sample() {
+        let with_requests = |load_requests| {
+            let mut measured = measured(&[(200, 200); 12], None);
+            measured.outcome.counters =
+                Counters { load_requests, load_commands: 2400, ..Counters::default() };
+            reasons(&measured)
+        };
+        assert_eq!((with_requests(1000), with_requests(999)), (vec![], vec![Reason::LowSamples]));
+    }
+
+    #[test]
+    fn a_long_time_without_answers_is_reported() {
+        let mut slices = vec![(2000, 2000); 12];
+        slices[4] = (1000, 0);
+        assert_eq!(reasons(&measured(&slices, None)), [Reason::Silence]);
+        assert_eq!(reasons(&measured(&[(2000, 2000); 12], None)), []);
+    }
+
+    #[test]
+    fn a_system_that_answers_nothing_is_reported() {
+        let mut measured = measured(&[(0, 0); 12], None);
+        let is_silence = |measured: &Measurement| reasons(measured).contains(&Reason::Silence);
+        let measure = Duration::from_nanos(12 * SLICE_NS);
+        let closed =
+            Facts { measured: &measured, faults: &[], measure, is_open_loop: false, is_service: true };
+        assert!(
+            validity(&closed).1.contains(&Reason::Silence),
+            "a closed loop offers nothing while it waits"
+        );
+        assert_eq!(reasons(&measured), [Reason::LowSamples], "nothing was due in an open loop");
+        let times = Times { intended_ns: 0, sent_ns: 0, completed_ns: 9 };
+        measured.outcome.recorder.answered(Class::Write, times, false);
+        assert!(!is_silence(&measured), "a single answer leaves a long gap by chance");
+        for intended_ns in 1..1000 {
+            measured.outcome.recorder.unsent(Class::Write, intended_ns, 13 * SLICE_NS);
+        }
+        assert!(is_silence(&measured), "an open loop continues to offer operations");
+    }
+
+    #[test]
+    fn a_row_whose_load_ended_early_is_invalid() {
+        let mut measured = measured(&[(200, 200); 12], None);
+        measured.outcome.stopped = true;
+        let measure = Duration::from_nanos(measured.outcome.recorder.window().len_ns());
+        let facts = Facts { measured: &measured, faults: &[], measure, is_open_loop: true, is_service: true };
+        assert_eq!(validity(&facts), (Validity::Invalid, vec![Reason::Stopped]));
+    }
+
+    #[test]
+    fn judging_during_the_window_is_reported() {
+        let judged_since = |since_ns| {
+            let mut measured = measured(&[(200, 200); 12], None);
+            measured.outcome.handed_over_ns = Some(since_ns);
+            reasons(&measured)
+        };
+        assert_eq!(judged_since(12 * SLICE_NS - 1), [Reason::JudgeBusy]);
+        assert_eq!(judged_since(12 * SLICE_NS), []);
+    }
+
+    #[test]
+    fn processor_time_of_other_programs_is_reported() {
+        let with_foreign = |share| {
+            let mut measured = measured(&[(200, 200); 12], None);
+            measured.interference.foreign_share = Some(share);
+            reasons(&measured)
+        };
+        assert_eq!(with_foreign(FOREIGN_SHARE_MAX), []);
+        assert_eq!(with_foreign(0.5), [Reason::MachineBusy]);
+    }
+}

@@ -1,0 +1,307 @@
+//! Plans: an experiment is a list of cells, and lists in a cell expand to their cross product.
+//!
+//! | module | what it holds |
+//! |---|---|
+//! | `draft` | the text of a plan, read with line numbers, and written again after changes |
+//! | `scalar` | one value, and its conversions within bounds |
+//! | `point` | one cell after expansion: one system under one load, and the checks of every parameter |
+//! | `system` | the systems that a plan can name |
+//! | `size` | whether a cell fits into stores, queues and windows |
+//! | `load` | `closed:64`, `open:20000/constant`, `capacity:p99=10ms` |
+//! | `machine` | the replicated state machine: a store or locks |
+//! | `sites`, `distances` | the sites of replicas and clients, and the round-trip times between them |
+//! | `gossip`, `clocks` | the tables `[cell.gossip]` and `[cell.clock]` |
+//! | `earlier` | names that options had in earlier releases |
+//! | `faults` | `kill-leader@2s/1s,pause-follower@4s` |
+
+mod clocks;
+mod distances;
+mod draft;
+mod earlier;
+mod faults;
+mod gossip;
+mod load;
+mod machine;
+mod point;
+mod scalar;
+mod sites;
+mod size;
+mod system;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use rand::{RngExt, SeedableRng};
+use rand_pcg::Pcg64;
+
+pub use clocks::ClockSetup;
+pub use distances::Distances;
+pub use draft::{Draft, PLAN_KEYS, PlanError, flag};
+pub use faults::{Fault, Kind, OVERLOAD, Role, Schedule};
+pub use gossip::GossipSetup;
+pub use load::Load;
+pub use machine::Machine;
+pub use point::{Point, Subject};
+pub use scalar::{Scalar, in_range};
+pub use sites::{Placement, Sites};
+pub use system::System;
+
+use crate::common::files::{is_path, read_file};
+
+/// The plan of the program without arguments.
+pub const MAIN_JOB: &str = "comparison";
+
+/// The plans inside the program, by name.
+const EMBEDDED: [(&str, &str); 20] = [
+    (MAIN_JOB, include_str!("../plans/comparison.toml")),
+    ("quick", include_str!("../plans/quick.toml")),
+    ("floor", include_str!("../plans/floor.toml")),
+    ("single", include_str!("../plans/single.toml")),
+    ("layers", include_str!("../plans/layers.toml")),
+    ("overview", include_str!("../plans/overview.toml")),
+    ("ablation", include_str!("../plans/ablation.toml")),
+    ("ablation-capacity", include_str!("../plans/ablation-capacity.toml")),
+    ("quorum", include_str!("../plans/quorum.toml")),
+    ("wan", include_str!("../plans/wan.toml")),
+    ("locks", include_str!("../plans/locks.toml")),
+    ("faults", include_str!("../plans/faults.toml")),
+    ("quorum-faults", include_str!("../plans/quorum-faults.toml")),
+    ("byzantine", include_str!("../plans/byzantine.toml")),
+    ("gossip", include_str!("../plans/gossip.toml")),
+    ("gossip-interval", include_str!("../plans/gossip-interval.toml")),
+    ("gossip-quick", include_str!("../plans/gossip-quick.toml")),
+    ("gossip-worlds", include_str!("../plans/gossip-worlds.toml")),
+    ("clock", include_str!("../plans/clock.toml")),
+    ("clock-quick", include_str!("../plans/clock-quick.toml")),
+];
+
+/// The longest warm-up and the longest measurement.
+const TIME_MAX: Duration = Duration::from_secs(3600);
+/// About how many measurements a search for a capacity takes in the first round.
+const SEARCH_FIRST: u32 = 14;
+/// About how many it takes in each later round.
+const SEARCH_LATER: u32 = 6;
+/// The pause between a heavy measurement and one of latency. With the start of the replicas and the warm-up, it covers the stalls that
+/// follow the first.
+pub(crate) const REST: Duration = Duration::from_millis(3_500);
+/// Time to start and end processes, and to judge the history.
+const BETWEEN_MEASUREMENTS: Duration = Duration::from_secs(1);
+
+/// An experiment, checked and expanded.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// Names the folder of its runs: lower-case letters, digits and dashes. Required.
+    pub name: String,
+    /// Purpose of the plan, in one sentence.
+    pub description: String,
+    /// Number of measurements of each point; each one is a row.
+    pub rounds: u32,
+    /// Duration of the load before each measurement.
+    pub warmup: Duration,
+    /// Duration of each measurement.
+    pub measure: Duration,
+    /// Seed of the order of measurements and of the tapes.
+    pub seed: u64,
+    /// Whether each round has its own order; by default it has.
+    pub shuffle: bool,
+    /// The points to measure in each round.
+    pub points: Vec<Point>,
+    /// The plan as TOML, exactly as it runs.
+    pub source: String,
+    /// What the user should know about how it was read.
+    pub notes: Vec<String>,
+}
+
+/// One planned measurement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Slot {
+    /// Number of the round, from 1.
+    pub round: u32,
+    /// Index into [`Plan::points`].
+    pub point: usize,
+}
+
+impl Plan {
+    /// The names of the plans inside the program.
+    pub fn names() -> impl Iterator<Item = &'static str> {
+        EMBEDDED.into_iter().map(|(name, _)| name)
+    }
+
+    /// Reads a plan by name, or from a file.
+    pub fn draft(name_or_path: &str) -> Result<Draft, PlanError> {
+        if let Some((name, text)) = qlab_input::name(name_or_path, EMBEDDED, |(name, _)| *name) {
+            return Draft::parse(&format!("plans/{name}.toml"), text);
+        }
+        match draft::earlier_plans::plan(name_or_path) {
+            Some(draft) => draft,
+            None if is_path(name_or_path) => {
+                Draft::parse(name_or_path, &read_file(name_or_path).map_err(PlanError::File)?)
+            }
+            None => Err(PlanError::UnknownPlan {
+                name: name_or_path.to_owned(),
+                known: Vec::from_iter(Self::names()).join(", "),
+            }),
+        }
+    }
+
+    /// The names of all switches that any point sets: the switch columns of `cells.csv`.
+    pub fn switch_names(&self) -> Vec<String> {
+        let names: BTreeSet<String> =
+            self.points.iter().flat_map(|point| point.all_switches().into_keys()).collect();
+        names.into_iter().collect()
+    }
+
+    /// The parameters that have several values in a cell.
+    pub fn varied(&self) -> Vec<String> {
+        let keys: BTreeSet<&String> =
+            self.points.iter().flat_map(|point| point.place.varied.keys()).collect();
+        keys.into_iter().cloned().collect()
+    }
+
+    /// The meanings of the counters that the systems declare, by system and name.
+    pub fn counters(&self) -> BTreeMap<String, BTreeMap<String, String>> {
+        let systems =
+            self.points.iter().map(|point| point.system).filter(|system| !system.counters().is_empty());
+        let meanings = |system: System| {
+            system.counters().iter().map(|it| (it.name.to_owned(), it.meaning.to_owned())).collect()
+        };
+        systems.map(|system| (system.name().to_owned(), meanings(system))).collect()
+    }
+
+    /// The largest number of replicas that serve clients.
+    pub fn replicas_max(&self) -> u32 {
+        self.services().map(|point| point.replicas).max().unwrap_or_default()
+    }
+
+    /// The largest number of load generators of a point; 0 if no clients are served.
+    pub fn generators_max(&self) -> u32 {
+        self.services().map(|point| point.generators).max().unwrap_or_default()
+    }
+
+    /// Whether the load generators run on this host machine because `hosts` others suffice only for the replicas.
+    pub fn loads_from_here(&self, hosts: usize) -> bool {
+        self.generators_max() > 0 && self.replicas_max() as usize == hosts
+    }
+
+    fn services(&self) -> impl Iterator<Item = &Point> {
+        self.points.iter().filter(|point| point.is_service())
+    }
+
+    /// The replicas that any point places on one of `hosts` host machines.
+    pub fn replicas_at(&self, place: usize, hosts: usize) -> BTreeSet<usize> {
+        let at = |point: &Point| {
+            let nodes = 0..point.replicas as usize;
+            nodes.filter(|node| point.host_place(*node, hosts) == place).collect::<Vec<_>>()
+        };
+        self.points.iter().flat_map(at).collect()
+    }
+
+    /// The names of all systems that are measured.
+    pub fn system_names(&self) -> Vec<&'static str> {
+        let names: BTreeSet<&str> = self.points.iter().map(|point| point.system.name()).collect();
+        names.into_iter().collect()
+    }
+
+    /// About how long the plan takes, without simulated worlds.
+    pub fn duration(&self) -> Duration {
+        let searched = SEARCH_FIRST + SEARCH_LATER * (self.rounds - 1);
+        let measurements = |point: &Point| if point.objective.is_some() { searched } else { self.rounds };
+        let all: u32 =
+            self.points.iter().filter(|point| !point.subject.is_simulated()).map(measurements).sum();
+        // A search rests about once in each round.
+        let rests = self.points.iter().filter(|point| point.objective.is_some()).count() as u32 * self.rounds;
+        (self.warmup + self.measure + BETWEEN_MEASUREMENTS) * all + REST * rests
+    }
+
+    /// All measurements in order, round by round. The plan's seed shuffles each round if the plan wants that.
+    pub fn schedule(&self) -> Vec<Slot> {
+        let mut chance = Pcg64::seed_from_u64(self.seed);
+        (1..=self.rounds).flat_map(|round| self.round_order(round, &mut chance)).collect()
+    }
+
+    fn round_order(&self, round: u32, chance: &mut Pcg64) -> Vec<Slot> {
+        let mut order: Vec<usize> = (0..self.points.len()).collect();
+        if self.shuffle {
+            shuffle(&mut order, chance);
+        }
+        // A load in percent needs the throughput of another cell.
+        order.sort_by_key(|point| self.points[*point].percent_of.is_some());
+        order.into_iter().map(|point| Slot { round, point }).collect()
+    }
+}
+
+/// The Fisher-Yates shuffle, implemented here so that a seed gives the same order with every version of every library.
+fn shuffle(order: &mut [usize], chance: &mut Pcg64) {
+    for last in (1..order.len()).rev() {
+        order.swap(last, chance.random_range(0..=last));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn embedded(name: &str) -> Plan {
+        Plan::draft(name).and_then(Draft::finish).unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    #[test]
+    fn every_embedded_plan_is_valid_and_has_the_name_of_its_file() {
+        EMBEDDED.iter().for_each(|(name, text)| {
+            let plan = embedded(name);
+            assert_eq!((&plan.name[..], &plan.source[..]), (*name, *text));
+        });
+    }
+
+    #[test]
+    fn the_quick_plan_and_the_main_job_measure_for_less_than_a_minute() {
+        for plan in ["quick", MAIN_JOB].map(embedded) {
+            let seconds = (plan.warmup + plan.measure).as_secs_f64() * plan.schedule().len() as f64;
+            assert!(seconds < 45.0, "{seconds} s and the processes' start");
+        }
+    }
+
+    #[test]
+    fn the_ablation_plan_changes_one_switch_in_each_cell() {
+        let plan = embedded("ablation");
+        for point in plan.points.iter().filter(|point| !point.cell.starts_with("reads")) {
+            let (name, load) = point.cell.split_once('/').unwrap();
+            // Two sizes are one choice of quorums.
+            let switches = point.all_switches().len().min(1);
+            assert_eq!(switches, usize::from(name != "default"), "{} in {}", point.system, point.cell);
+            let default = format!("default/{load}");
+            let is_default = |other: &&Point| other.cell == default && other.system == point.system;
+            let default =
+                plan.points.iter().find(is_default).expect("every system has a point in the cell default");
+            assert_eq!((default.load, default.replicas), (point.load, point.replicas));
+        }
+    }
+
+    #[test]
+    fn each_round_measures_every_point_in_its_own_order() {
+        let plan = embedded("floor");
+        let slots = plan.schedule();
+        assert_eq!(slots, plan.schedule(), "the order is a function of the plan");
+        let rounds: Vec<Vec<usize>> = slots
+            .chunk_by(|a, b| a.round == b.round)
+            .map(|round| round.iter().map(|slot| slot.point).collect())
+            .collect();
+        assert_eq!(rounds.len(), 5);
+        assert!(rounds.iter().all(|round| BTreeSet::from_iter(round).len() == plan.points.len()));
+        assert!(BTreeSet::from_iter(&rounds).len() > 1);
+    }
+
+    #[test]
+    fn the_error_for_an_unknown_plan_lists_the_known_plans() {
+        let error = Plan::draft("flor").unwrap_err().to_string();
+        assert_eq!(
+            error,
+            "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, ablation, ablation-capacity, \
+             quorum, wan, locks, faults, quorum-faults, byzantine, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \
+             clock-quick, or give the path of a .toml file"
+        );
+        assert!(Plan::draft("./none.toml").unwrap_err().to_string().starts_with("./none.toml: "));
+    }
+}

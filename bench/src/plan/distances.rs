@@ -1,0 +1,211 @@
+//! Round-trip times between sites: published measurements inside the program, and files of the user.
+//!
+//! A file has one line for each site, with the times to the sites after it, in milliseconds:
+//!
+//! ```toml
+//! paris = { berlin = 20, madrid = 25 }
+//! berlin = { madrid = 40 }
+//! ```
+//!
+//! A square matrix is accepted if it is symmetric and has zeros from each site to itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use qlab_input::text;
+use serde::{Deserialize, Serialize};
+use toml::de::{DeTable, DeValue};
+
+use super::scalar::plain_name;
+use crate::common::files::{is_path, read_file, toml_fault};
+
+/// The matrices inside the program, by name.
+const EMBEDDED: [(&str, &str); 3] = [
+    ("azure", include_str!("../../distances/azure.toml")),
+    ("aws", include_str!("../../distances/aws.toml")),
+    ("ibm", include_str!("../../distances/ibm.toml")),
+];
+/// The longest round-trip time between two sites, in milliseconds.
+const ROUND_TRIP_MS_MAX: f64 = 1000.0;
+const FORM: &str =
+    "a matrix is a TOML file with a line for each site, such as paris = { berlin = 20, madrid = 25 }";
+
+/// The round-trip times between all sites of a matrix.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Distances {
+    sites: BTreeSet<String>,
+    /// By the names of the two sites, see [`pair`].
+    round_trips: BTreeMap<String, Duration>,
+}
+
+impl Distances {
+    /// The matrix of a cell that names none.
+    pub const DEFAULT: &str = EMBEDDED[0].0;
+
+    /// The name of a matrix inside the program, however it was typed.
+    pub(super) fn name(text: &str) -> Option<&'static str> {
+        qlab_input::name(text, EMBEDDED.map(|(name, _)| name), |name| *name)
+    }
+
+    /// Reads a matrix by name, or from a file.
+    pub fn read(name_or_path: &str) -> Result<Self, String> {
+        match EMBEDDED.iter().find(|(name, _)| *name == name_or_path) {
+            Some((name, text)) => Self::parse(name, text),
+            None if is_path(name_or_path) => Self::parse(name_or_path, &read_file(name_or_path)?),
+            None => {
+                let names = EMBEDDED.map(|(name, _)| name).join(", ");
+                Err(format!(
+                    "unknown distances {name_or_path:?}; choose one of {names}, or give the path of a .toml file"
+                ))
+            }
+        }
+    }
+
+    fn parse(file: &str, text: &str) -> Result<Self, String> {
+        let at = |start: usize, reason: &str| format!("{file}:{}: {reason}", text::line_at(text, start));
+        let tree = DeTable::parse(text).map_err(|error| {
+            let (place, reason) = toml_fault(file, text, &error);
+            format!("{place}: {reason}; {FORM}")
+        })?;
+        let mut distances = Self { sites: BTreeSet::new(), round_trips: BTreeMap::new() };
+        for (site, others) in tree.get_ref() {
+            for (other, time) in others.get_ref().as_table().ok_or_else(|| at(site.span().start, FORM))? {
+                let (site, other) = (plain_name(site.get_ref()), plain_name(other.get_ref()));
+                let added = milliseconds(time.get_ref()).and_then(|ms| distances.add(&site, &other, ms));
+                added.map_err(|reason| at(time.span().start, &format!("{site} to {other}: {reason}")))?;
+            }
+        }
+        if distances.sites.is_empty() {
+            return Err(format!("{file}: it names no site; {FORM}"));
+        }
+        distances.check_complete().map_err(|reason| format!("{file}: {reason}"))?;
+        Ok(distances)
+    }
+
+    fn add(&mut self, site: &str, other: &str, ms: f64) -> Result<(), String> {
+        if !(0.0..=ROUND_TRIP_MS_MAX).contains(&ms) {
+            return Err(format!("the time must be 0 to {ROUND_TRIP_MS_MAX} ms, not {ms}"));
+        }
+        for site in [site, other] {
+            // Names of sites are part of the names of cells.
+            if site.is_empty() || !site.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
+                return Err("names of sites may contain the letters a to z, digits and dashes only".into());
+            }
+            self.sites.insert(site.to_owned());
+        }
+        let round_trip = Duration::from_secs_f64(ms / 1000.0);
+        if site == other {
+            return if round_trip.is_zero() {
+                Ok(())
+            } else {
+                Err("the time within a site must be 0".into())
+            };
+        }
+        match self.round_trips.insert(pair(site, other), round_trip) {
+            Some(back) if back != round_trip => {
+                Err(format!("it is {round_trip:?}, but {back:?} the other way: a round trip takes one time"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_complete(&self) -> Result<(), String> {
+        let pairs = self
+            .sites
+            .iter()
+            .flat_map(|site| self.sites.range(..site.clone()).map(move |other| (other, site)));
+        let mut missing = pairs.filter(|(other, site)| !self.round_trips.contains_key(&pair(other, site)));
+        missing
+            .next()
+            .map_or(Ok(()), |(other, site)| Err(format!("the time from {other} to {site} is missing")))
+    }
+
+    /// Refuses a site that the matrix does not have.
+    pub fn check_site(&self, site: &str) -> Result<(), String> {
+        if self.sites.contains(site) {
+            return Ok(());
+        }
+        let known: Vec<&str> = self.sites.iter().map(String::as_str).collect();
+        Err(format!("unknown site {site:?}; choose from {}", known.join(", ")))
+    }
+
+    /// The round-trip time between two sites of the matrix; zero within a site.
+    pub fn round_trip(&self, site: &str, other: &str) -> Duration {
+        self.round_trips.get(&pair(site, other)).copied().unwrap_or_default()
+    }
+}
+
+/// A number of milliseconds, or a time with its unit.
+fn milliseconds(time: &DeValue<'_>) -> Result<f64, String> {
+    let number = |text: &str| text.parse().map_err(|_| format!("{text} is not a decimal number"));
+    match time {
+        DeValue::Integer(ms) if ms.radix() == 10 => number(ms.as_str()),
+        DeValue::Float(ms) => number(ms.as_str()),
+        DeValue::String(text) if text.ends_with(char::is_alphabetic) => {
+            Ok(qlab_input::duration(text)?.as_nanos() as f64 / 1e6)
+        }
+        DeValue::String(text) => Ok(qlab_input::number(text)?),
+        _ => Err("expected a number of milliseconds".into()),
+    }
+}
+
+/// The names of two sites in alphabetical order. Names contain no space.
+fn pair(site: &str, other: &str) -> String {
+    format!("{} {}", site.min(other), site.max(other))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_embedded_matrix_is_complete() {
+        for (name, _) in EMBEDDED {
+            let distances = Distances::read(name).unwrap_or_else(|error| panic!("{name}: {error}"));
+            assert!(distances.sites.len() >= 5, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_distance_is_the_same_in_both_directions_and_zero_within_a_site() {
+        let distances = Distances::read(Distances::DEFAULT).unwrap();
+        let ms = |site, other| distances.round_trip(site, other).as_millis();
+        assert_eq!([ms("virginia", "ireland"), ms("ireland", "virginia"), ms("tokyo", "tokyo")], [74, 74, 0]);
+    }
+
+    #[test]
+    fn a_symmetric_square_is_the_same_matrix_as_its_half() {
+        let half = Distances::parse("half", "new-york = { oslo = 90.5 }").unwrap();
+        let square = "New_York = { New_York = 0, Oslo = 90.5 }\nOslo = { New_York = \"90.5 ms\", Oslo = 0 }";
+        assert_eq!(Distances::parse("square", square), Ok(half));
+    }
+
+    #[test]
+    fn errors_in_a_matrix_name_the_sites() {
+        for (text, reason) in [
+            ("a = { b = 1, c = 2 }", "the time from b to c is missing"),
+            ("a = { b = 1 }\nb = { a = 2 }", "m.toml:2: b to a: it is 2ms, but 1ms the other way"),
+            ("a = { a = 1 }", "a to a: the time within a site must be 0"),
+            ("a = { b = -1 }", "a to b: the time must be 0 to 1000 ms, not -1"),
+            ("a = { b = nan }", "a to b: the time must be 0 to 1000 ms"),
+            ("a = { \"b+c\" = 1 }", "names of sites may contain"),
+            ("a = 1", "m.toml:1: a matrix is a TOML file"),
+            (",a,b\na,0,1\nb,1,0", "a matrix is a TOML file"),
+        ] {
+            let error = Distances::parse("m.toml", text).expect_err(text);
+            assert!(error.contains(reason), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn errors_for_unknown_names_list_the_valid_ones() {
+        let error = Distances::read("asure").unwrap_err();
+        assert!(error.contains("unknown distances \"asure\"; choose one of azure, aws, ibm, or"), "{error}");
+        assert!(Distances::read("./none.toml").unwrap_err().starts_with("./none.toml: "));
+        let error = Distances::read("aws").unwrap().check_site("irland").unwrap_err();
+        assert_eq!(
+            error,
+            "unknown site \"irland\"; choose from california, canada, ireland, sao-paulo, singapore"
+        );
+    }
+}

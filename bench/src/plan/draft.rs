@@ -1,0 +1,444 @@
+//! A plan's text: read with line numbers, changed by the command line, and written again.
+
+pub(super) mod earlier_plans;
+mod reader;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use qlab_report::manifest::FLAGS;
+
+use self::reader::Reader;
+use super::point::option_table;
+use super::{Plan, Point, Scalar, Sites, Subject, System, TIME_MAX, earlier};
+
+/// Highest number of rounds of a plan.
+const ROUNDS_MAX: i64 = 100;
+/// Default duration of a measurement; longer where faults last longer.
+const MEASURE_DEFAULT: Duration = Duration::from_secs(5);
+/// The shortest measurement.
+const MEASURE_MIN: Duration = Duration::from_millis(100);
+/// Highest number of points of a plan after expansion.
+const POINTS_MAX: usize = 1000;
+/// Stands for the file of a plan that flags describe.
+const COMMAND_LINE: &str = "command line";
+/// The keys of a plan.
+pub const PLAN_KEYS: [&str; 8] =
+    ["name", "description", "rounds", "warmup", "measure", "seed", "shuffle", "cell"];
+
+/// Why a plan cannot run.
+#[derive(Debug, thiserror::Error)]
+pub enum PlanError {
+    /// No plan of this name is inside the program.
+    #[error("unknown plan {name:?}; choose one of {known}, or give the path of a .toml file")]
+    UnknownPlan {
+        /// The given name.
+        name: String,
+        /// The existing names.
+        known: String,
+    },
+    /// The file cannot be read: its name, and why.
+    #[error("{0}")]
+    File(String),
+    /// Something in the plan is wrong.
+    #[error("{place}: {reason}")]
+    Invalid {
+        /// `FILE:LINE`, the file, or the flag that set the value.
+        place: String,
+        /// What is wrong, and what is valid.
+        reason: String,
+    },
+}
+
+/// A plan before its expansion, which the command line may still change.
+#[derive(Clone, Debug)]
+pub struct Draft {
+    file: String,
+    /// The text it was read from; `None` once it was changed.
+    source: Option<String>,
+    header: BTreeMap<&'static str, Setting>,
+    cells: Vec<DraftCell>,
+    notes: Vec<String>,
+}
+
+/// A cell before it is expanded.
+#[derive(Clone, Debug)]
+struct DraftCell {
+    name: String,
+    line: usize,
+    /// By parameter; switches as `raft.reads`.
+    parameters: BTreeMap<String, Setting>,
+}
+
+/// One or several values and where they were written.
+#[derive(Clone, Debug)]
+pub(crate) struct Setting {
+    pub(crate) values: Vec<Scalar>,
+    /// `FILE:LINE`, or the flag.
+    pub(crate) place: String,
+}
+
+impl Setting {
+    /// Says what is wrong with a value. A flag already names its parameter.
+    pub(crate) fn invalid(&self, key: &str, reason: &str) -> PlanError {
+        let is_named = self.place.starts_with("--") && !key.contains('.');
+        let parameter = if is_named { String::new() } else { format!("{key}: ") };
+        invalid(self.place.clone(), &format!("{parameter}{reason}"))
+    }
+
+    /// Gives its values the form that results have.
+    fn normalise(&mut self, key: &str) -> Result<(), PlanError> {
+        let values: Result<_, _> = self.values.iter().map(|value| Point::normal(key, value)).collect();
+        self.values = values.map_err(|reason| self.invalid(key, &reason))?;
+        Ok(())
+    }
+
+    /// Refuses values that are written alike: they would name the same cell twice.
+    fn check_distinct(&self) -> Result<(), String> {
+        let mut seen = BTreeSet::new();
+        let twice = self.values.iter().map(Scalar::to_string).find(|value| !seen.insert(value.clone()));
+        twice.map_or(Ok(()), |value| Err(format!("{value} is listed twice")))
+    }
+}
+
+impl Draft {
+    /// Reads a plan. `file` names it in errors.
+    pub fn parse(file: &str, text: &str) -> Result<Self, PlanError> {
+        Reader { file, text }.read()
+    }
+
+    /// A plan of one cell without any parameter, for the command line to fill.
+    pub fn one_cell() -> Self {
+        let text = format!("name = \"{FLAGS}\"\n[[cell]]\nname = \"cell\"\n");
+        let mut draft = Self::parse(COMMAND_LINE, &text).expect("the text is a valid plan");
+        draft.source = None;
+        draft
+    }
+
+    /// Adds a remark on how the plan was read.
+    pub fn note(&mut self, note: String) {
+        if !self.notes.contains(&note) {
+            self.notes.push(note);
+        }
+    }
+
+    /// Sets a parameter of every cell, or one of the plan itself, to the values of a flag.
+    pub fn set(&mut self, key: &'static str, values: Vec<Scalar>) {
+        self.put(key, Setting { values, place: flag(key) });
+    }
+
+    /// Sets a parameter to values that the user has not typed.
+    pub fn assume(&mut self, key: &'static str, values: Vec<Scalar>) {
+        self.put(key, Setting { values, place: self.file.clone() });
+    }
+
+    /// Sets a parameter to the values of a flag that takes lists, and may be given several times.
+    pub fn set_lists(&mut self, key: &'static str, lists: &[String]) -> Result<(), PlanError> {
+        let values: Result<Vec<_>, _> = lists.iter().map(|list| self.list(&flag(key), list)).collect();
+        self.set(key, values?.concat());
+        Ok(())
+    }
+
+    fn list(&mut self, flag: &str, text: &str) -> Result<Vec<Scalar>, PlanError> {
+        let values =
+            qlab_input::list(text).map_err(|reason| invalid(flag.to_owned(), &reason.to_string()))?;
+        if let Some(number) = qlab_input::grouped_number(text) {
+            self.note(format!("{flag}: {text} is read as a list; for one number, write {number}"));
+        }
+        Ok(values.into_iter().map(|value| Scalar::Text(value.to_owned())).collect())
+    }
+
+    fn put(&mut self, key: &'static str, given: Setting) {
+        self.source = None;
+        if PLAN_KEYS.contains(&key) {
+            self.header.insert(key, given);
+            return;
+        }
+        for cell in &mut self.cells {
+            if key == "load" && !given.values.iter().any(|load| load.to_string().contains('%')) {
+                cell.parameters.remove("percent_of");
+            }
+            cell.parameters.insert(key.to_owned(), given.clone());
+        }
+    }
+
+    /// Whether a cell measures several systems.
+    pub fn compares_systems(&self) -> bool {
+        self.cells.iter().any(|cell| cell.systems().len() > 1)
+    }
+
+    /// Removes the switches of systems that are no longer measured, after a change of systems, and the cells that had no others. Of
+    /// cells with one name, which now have the same systems, the first one stays.
+    pub fn drop_foreign_switches(&mut self) -> Result<(), PlanError> {
+        let is_switch = |key: &String| key.contains('.');
+        self.cells.retain_mut(|cell| {
+            let systems = cell.systems();
+            let had_switches = cell.parameters.keys().any(is_switch);
+            cell.parameters.retain(|key, _| {
+                key.split_once('.').is_none_or(|(system, _)| systems.contains(&system.to_owned()))
+            });
+            !had_switches || cell.parameters.keys().any(is_switch)
+        });
+        let mut names = BTreeSet::new();
+        self.cells.retain(|cell| names.insert(cell.name.clone()));
+        if self.cells.is_empty() {
+            let reason =
+                format!("{} has no cell for this system: choose another plan, or no system", self.file);
+            return Err(invalid("--system".to_owned(), &reason));
+        }
+        Ok(())
+    }
+
+    /// Sets an option of a protocol, written `raft.batching=true,false`, in every cell that measures it.
+    pub fn set_option(&mut self, text: &str) -> Result<(), PlanError> {
+        let place = "--option".to_owned();
+        let parts = text.split_once('=').and_then(|(key, values)| Some((key.split_once('.')?, values)));
+        let Some(((system, name), values)) = parts else {
+            let reason = format!("{text:?} is no option: write one like raft.batching=true,false");
+            return Err(invalid(place, &reason));
+        };
+        let system = system.parse::<System>().map_err(|reason| invalid(place.clone(), &reason))?.name();
+        let key = option_key(system, name);
+        let given = Setting { values: self.list(&place, values)?, place };
+        let mut measuring: Vec<_> =
+            self.cells.iter_mut().filter(|cell| cell.systems().iter().any(|name| name == system)).collect();
+        if measuring.is_empty() {
+            let reason = format!("{key}: no cell measures {system}: add --system {system}");
+            return Err(invalid(given.place, &reason));
+        }
+        for cell in &mut measuring {
+            cell.parameters.insert(key.clone(), given.clone());
+        }
+        self.source = None;
+        Ok(())
+    }
+
+    /// Checks and expands the plan. An error has the notes so far, because one of them may explain it.
+    pub fn finish(self) -> Result<Plan, PlanError> {
+        let notes: String = self.notes.iter().map(|note| format!("\n{note}")).collect();
+        self.checked().map_err(|error| match error {
+            PlanError::Invalid { place, reason } => invalid(place, &(reason + &notes)),
+            other => other,
+        })
+    }
+
+    fn checked(mut self) -> Result<Plan, PlanError> {
+        for (key, given) in self.cells.iter_mut().flat_map(|cell| &mut cell.parameters) {
+            given.normalise(key)?;
+        }
+        for (key, given) in
+            self.header.iter_mut().filter(|(key, _)| ["rounds", "seed", "shuffle"].contains(key))
+        {
+            given.normalise(key)?;
+        }
+        let keys = self.cells.iter().flat_map(|cell| cell.parameters.keys());
+        let renamed: BTreeSet<String> = keys.filter_map(|key| earlier::note_on_option(key)).collect();
+        self.notes.extend(renamed);
+        let mut points = Vec::new();
+        // The cell of each point.
+        let mut cells = Vec::new();
+        for cell in &self.cells {
+            cell.check_parameters()?;
+            cell.expand(&self.file, &mut points)?;
+            cells.resize(points.len(), cell);
+        }
+        let file = || self.file.clone();
+        if points.is_empty() {
+            return Err(invalid(file(), "the plan has no cell: add at least one [[cell]]"));
+        }
+        let time = |key, fallback, min| self.header(key, fallback, |value| duration(value, min));
+        let faults_need = points.iter().map(|point| point.faults.window()).max().unwrap_or_default();
+        let measure = time("measure", MEASURE_DEFAULT.max(faults_need), MEASURE_MIN)?;
+        for (point, cell) in points.iter().zip(cells) {
+            let checked = point.faults.check_window(measure).and_then(|()| check_reference(point, &points));
+            checked.map_err(|reason| cell.invalid(&self.file, &reason))?;
+        }
+        Ok(Plan {
+            name: self.header("name", String::new(), plan_name)?,
+            description: self.header("description", String::new(), Scalar::word)?,
+            rounds: self.header("rounds", 1, |value| value.whole((1, ROUNDS_MAX)))?,
+            warmup: time("warmup", Duration::from_secs(2), Duration::ZERO)?,
+            measure,
+            seed: self.header("seed", 7, |value| value.whole((0, i64::MAX)))?,
+            shuffle: self.header("shuffle", true, Scalar::boolean)?,
+            points,
+            source: self.source.clone().unwrap_or_else(|| self.to_toml()),
+            notes: self.notes,
+        })
+    }
+
+    fn header<T>(
+        &self,
+        key: &str,
+        fallback: T,
+        read: impl Fn(&Scalar) -> Result<T, String>,
+    ) -> Result<T, PlanError> {
+        match self.header.get(key) {
+            None if key == "name" => {
+                Err(invalid(self.file.clone(), "the plan has no name: add the key \"name\""))
+            }
+            None => Ok(fallback),
+            Some(given) => read(&given.values[0]).map_err(|reason| given.invalid(key, &reason)),
+        }
+    }
+
+    /// The plan as TOML, after changes.
+    fn to_toml(&self) -> String {
+        let one_or_list = |values: &[Scalar]| match values {
+            [one] => one.to_toml(),
+            many => format!("[{}]", many.iter().map(Scalar::to_toml).collect::<Vec<_>>().join(", ")),
+        };
+        let line = |key: &str, given: &Setting| format!("{key} = {}\n", one_or_list(&given.values));
+        let mut text: String = self.header.iter().map(|(key, given)| line(key, given)).collect();
+        for cell in &self.cells {
+            text += &format!("\n[[cell]]\nname = {}\n", Scalar::Text(cell.name.clone()).to_toml());
+            text.extend(cell.parameters.iter().map(|(key, given)| line(key, given)));
+        }
+        text
+    }
+}
+
+impl DraftCell {
+    /// Checks that every parameter has a meaning for one of the systems, and every switch for its own. Whether they are compatible
+    /// is checked later, for the whole cell.
+    fn check_parameters(&self) -> Result<(), PlanError> {
+        let systems = self.systems();
+        let is_simulated = self.parameters.contains_key("gossip.simulated_nodes");
+        let has = |system: System, key: &str| system.has(key, is_simulated && system == System::GOSSIP);
+        let is_foreign =
+            |key: &str| systems.iter().all(|system| system.parse().is_ok_and(|system| !has(system, key)));
+        for (key, given) in &self.parameters {
+            let Some((system, switch)) = key.split_once('.') else {
+                if is_foreign(key) {
+                    let reason = format!("{key} has no meaning for {}: remove it", systems.join(", "));
+                    return Err(invalid(given.place.clone(), &reason));
+                }
+                continue;
+            };
+            if let Some(other) = self.parameters.keys().find(|other| earlier::is_renamed(key, other)) {
+                return Err(given.invalid(key, &format!("{other} is the same option: remove one")));
+            }
+            for value in &given.values {
+                Subject::of(system, option_table(system, [(switch, &value.to_string()[..])]))
+                    .map_err(|reason| invalid(given.place.clone(), &reason))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn systems(&self) -> Vec<String> {
+        let name = |value| Point::normal("system", value).as_ref().unwrap_or(value).to_string();
+        match self.parameters.get("system") {
+            Some(given) => given.values.iter().map(name).collect(),
+            None => vec![System::DEFAULT.name().to_owned()],
+        }
+    }
+
+    /// Says that parameters do not fit together. The error names the cell's line, and the flags that have changed the cell.
+    fn invalid(&self, file: &str, reason: &str) -> PlanError {
+        self.invalid_among(file, |_| true, reason)
+    }
+
+    /// The same if only some of the parameters can be the cause.
+    fn invalid_among(&self, file: &str, is_cause: impl Fn(&str) -> bool, reason: &str) -> PlanError {
+        let places =
+            self.parameters.iter().filter(|(key, _)| is_cause(key)).map(|(_, given)| &given.place[..]);
+        let flags: BTreeSet<&str> = places.filter(|place| place.starts_with("--")).collect();
+        let flags = Vec::from_iter(flags).join(", ");
+        let reason =
+            if file == COMMAND_LINE { reason.to_owned() } else { format!("cell {:?}: {reason}", self.name) };
+        match &flags[..] {
+            "" => invalid(format!("{file}:{}", self.line), &reason),
+            _ if file == COMMAND_LINE => invalid(flags, &reason),
+            _ => invalid(format!("{file}:{} with {flags}", self.line), &reason),
+        }
+    }
+
+    /// Adds the cross product of all lists to `points`. The name of each point contains the values that vary, except the system.
+    fn expand(&self, file: &str, points: &mut Vec<Point>) -> Result<(), PlanError> {
+        // Counted before any point is made, because the product can be huge.
+        let lists = self.parameters.values().map(|given| given.values.len());
+        let count = lists.fold(1, usize::saturating_mul);
+        if points.len().saturating_add(count) > POINTS_MAX {
+            let reason = format!(
+                "the lists multiply to {count} points; a plan has at most {POINTS_MAX}: shorten the lists"
+            );
+            return Err(self.invalid(file, &reason));
+        }
+        let mut expanded = vec![Point::new(self.name.clone())];
+        for (key, given) in &self.parameters {
+            given.check_distinct().map_err(|reason| given.invalid(key, &reason))?;
+            let mut next = Vec::new();
+            for point in &expanded {
+                for value in &given.values {
+                    let mut point = point.clone();
+                    let set = point.set(key, value);
+                    set.map_err(|reason| given.invalid(key, &reason))?;
+                    if given.values.len() > 1 && key != "system" {
+                        point.vary(key, value);
+                    }
+                    next.push(point);
+                }
+            }
+            expanded = next;
+        }
+        for point in &mut expanded {
+            point.choose_defaults(|key| self.parameters.contains_key(key), &self.systems());
+            let is_of_sites = |key: &str| Sites::KEYS.contains(&key);
+            point.sites.place(1).map_err(|reason| self.invalid_among(file, is_of_sites, &reason))?;
+            point.complete().map_err(|reason| self.invalid(file, &reason))?;
+        }
+        points.append(&mut expanded);
+        Ok(())
+    }
+}
+
+/// The flag that sets a key.
+pub fn flag(key: &str) -> String {
+    if key == "rounds" { "--repeats".to_owned() } else { format!("--{}", key.replace('_', "-")) }
+}
+
+/// The key of an option of a system, however its name was typed.
+fn option_key(system: &str, name: &str) -> String {
+    format!("{system}.{}", name.trim().to_lowercase().replace('-', "_"))
+}
+
+/// Checks that a load in percent refers to a cell with one load of its own.
+fn check_reference(point: &Point, points: &[Point]) -> Result<(), String> {
+    let Some(name) = &point.percent_of else { return Ok(()) };
+    let is_reference =
+        |other: &Point| other.cell == *name && other.percent_of.is_none() && other.objective.is_none();
+    if points.iter().any(is_reference) {
+        return Ok(());
+    }
+    Err(format!(
+        "percent_of: {name:?} is not a cell that has a fixed load and no list but that of its systems"
+    ))
+}
+
+fn invalid(place: String, reason: &str) -> PlanError {
+    PlanError::Invalid { place, reason: reason.to_owned() }
+}
+
+/// The name of a plan or a cell. It is part of folder names, tables and tags.
+fn plan_name(value: &Scalar) -> Result<String, String> {
+    let name: String = value.word()?;
+    let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    if name.is_empty() || name.len() > 40 || !name.chars().all(allowed) {
+        return Err(format!("invalid name {name:?}: use 1 to 40 lower-case letters, digits and dashes"));
+    }
+    Ok(name)
+}
+
+fn duration(value: &Scalar, min: Duration) -> Result<Duration, String> {
+    let text = value.to_string();
+    match qlab_input::duration(&text)? {
+        time if (min..=TIME_MAX).contains(&time) => Ok(time),
+        _ => Err(format!("{text:?} is not a time from {} to 1h", qlab_input::written_duration(min))),
+    }
+}
+
+#[cfg(test)]
+mod tests;

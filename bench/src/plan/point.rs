@@ -1,0 +1,584 @@
+//! One cell after expansion: one system under one load. Every parameter is checked here, whether a plan or a flag has set it.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use qlab_host::control::Order;
+use qlab_loadgen::arrivals::{Load as Offered, Spacing};
+use qlab_loadgen::keys::{KeyDistribution, SKEW_MAX};
+use qlab_machines::MachineKind;
+use qlab_node::entry::{Configured, Entry};
+use qlab_report::cell::OBJECTIVE;
+use qlab_report::objective::Objective;
+use qlab_report::place::{Place, Step};
+use qlab_report::{Durability, Verdict};
+use qlab_system::{Eventual, Leader, OptionsError};
+
+use super::gossip::{STUDY_LOAD, UPDATE_BYTES, suits_a_study};
+use super::scalar::{option_value, plain_name};
+use super::{
+    ClockSetup, Fault, GossipSetup, Kind, Load, Machine, Placement, Scalar, Schedule, Sites, System, earlier,
+};
+
+/// Highest number of replicas of one system.
+const REPLICAS_MAX: i64 = 63;
+/// Stands for the system's default number of replicas until the point is complete.
+const REPLICAS_UNSET: u32 = 0;
+/// Range of a value's size in bytes; the smallest one holds a number that distinguishes writes.
+const VALUE_BYTES: (i64, i64) = (8, 128 << 10);
+/// Highest number of keys.
+const KEYS_MAX: i64 = 1 << 31;
+/// Highest number of operations in one request.
+const PACK_MAX: i64 = 4096;
+/// Longest time that idle replicas may look for news. A longer one keeps a processor busy for nothing.
+const SPIN_US_MAX: i64 = 1000;
+/// Highest number of client connections.
+const CONNECTIONS_MAX: i64 = 1024;
+/// Load generators per cell.
+const GENERATORS_MAX: i64 = 64;
+
+/// The usual load of the measurement with an overload after a search, as a share of the capacity. Twice this share is offered meanwhile.
+const BEFORE_OVERLOAD: f64 = 0.75;
+/// When the overload begins, and how long it lasts.
+const OVERLOAD_START: Duration = Duration::from_millis(500);
+const OVERLOAD_DURATION: Duration = Duration::from_secs(2);
+/// Duration of the measurement: the system has time to answer its backlog.
+const OVERLOAD_MEASURE: Duration = Duration::from_secs(8);
+
+/// One system under one load: what is measured once in every round.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Point {
+    /// The cell's name and what varies in it; equal for systems that are compared.
+    pub cell: String,
+    /// Where in the plan it stands. `cell` is the name of this place.
+    pub place: Place,
+    /// The system under test.
+    pub system: System,
+    /// Number of replica processes; always 1 for the unreplicated server, whatever the plan sets for other systems.
+    pub replicas: u32,
+    /// What an acknowledged write survives.
+    pub durability: Durability,
+    /// Bytes of one value.
+    pub value_bytes: u32,
+    /// Share of reads, 0 to 1.
+    pub read_fraction: f64,
+    /// Number of keys.
+    pub keys: u32,
+    /// How keys are chosen.
+    pub key_distribution: KeyDistribution,
+    /// How requests arrive.
+    pub load: Load,
+    /// The cell to which a load such as `open:10%` refers: it offers that share of the lowest throughput there, in the same round. It is
+    /// measured last in its round.
+    pub percent_of: Option<String>,
+    /// The objective of the search to which this load belongs; `None` if no capacity is searched.
+    pub objective: Option<Objective>,
+    /// Client connections.
+    pub connections: u32,
+    /// Most operations in one request.
+    pub pack: u32,
+    /// Microseconds for which idle replicas look for news before they sleep.
+    pub spin_us: u64,
+    /// Load generators that share the load.
+    pub generators: u32,
+    /// The replicated state machine.
+    pub machine: Machine,
+    /// The sites of replicas and clients, as the plan names them.
+    pub sites: Sites,
+    /// The places of replicas and clients; `None` if everything is at one place.
+    pub placement: Option<Placement>,
+    /// Faults during the measurement.
+    pub faults: Schedule,
+    /// The system's switches, such as `raft.reads`.
+    pub switches: BTreeMap<String, String>,
+    /// The verdict that a control must have, such as `VIOLATED`; `None` if a guarantee must hold.
+    pub expected: Option<Verdict>,
+    /// What is measured.
+    pub subject: Subject,
+}
+
+/// What is measured of a system.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub enum Subject {
+    /// How it serves clients, under a load.
+    #[default]
+    Service,
+    /// The same for gossip, and how updates spread among its nodes.
+    Gossip(GossipSetup),
+    /// How accurate synchronised clocks are.
+    Clocks(ClockSetup),
+}
+
+impl Subject {
+    /// Whether it is simulated, so that the figures do not depend on the host machine.
+    pub fn is_simulated(&self) -> bool {
+        matches!(self, Self::Gossip(setup) if setup.simulated_nodes > 0)
+    }
+
+    /// What is measured of a system with these switches, which are checked one by one.
+    pub(super) fn of(system: &str, switches: toml::Table) -> Result<Self, String> {
+        let reason = |error: toml::de::Error| format!("options of {system}: {}", error.message());
+        match system {
+            "gossip" => switches.try_into().map(Self::Gossip).map_err(reason),
+            "clock" => switches.try_into().map(Self::Clocks).map_err(reason),
+            _ => {
+                match system.parse::<System>()?.entry() {
+                    Some(entry) => (entry.check_types)(&switches).map_err(|error| error.to_string())?,
+                    None if switches.is_empty() => {}
+                    None => return Err(format!("{system} has no options: remove them")),
+                }
+                Ok(Self::Service)
+            }
+        }
+    }
+}
+
+/// Reads a key distribution as people type it.
+fn key_distribution(text: &str) -> Result<KeyDistribution, String> {
+    let plain = match text.split_once(':') {
+        Some((kind, skew)) => {
+            qlab_input::number(skew).map(|skew| format!("{}:{skew}", plain_name(kind))).unwrap_or_default()
+        }
+        None => plain_name(text),
+    };
+    plain.parse().map_err(|_| format!("invalid key distribution {text:?}: write uniform, latest, fresh, zipf:S or latest:S, with S from 0 to {SKEW_MAX}"))
+}
+
+impl Point {
+    /// Whether a parameter of a cell has a meaning for it.
+    pub fn has(&self, key: &str) -> bool {
+        self.system.has(key, self.is_study())
+    }
+
+    /// Whether it is a study of how single updates spread by gossip.
+    pub const fn is_study(&self) -> bool {
+        matches!(&self.subject, Subject::Gossip(setup) if setup.is_study)
+    }
+
+    /// Whether clients send requests.
+    pub fn has_load(&self) -> bool {
+        self.has("load")
+    }
+
+    /// Whether it measures how a system serves its clients.
+    pub fn is_service(&self) -> bool {
+        self.has_load() && !self.is_study()
+    }
+
+    /// The promise of its store, if that is eventually consistent and its options are valid.
+    pub fn eventual(&self) -> Option<Eventual> {
+        self.configured().ok()?.eventual
+    }
+
+    /// What follows from the options of the system.
+    pub fn configured(&self) -> Result<Configured, OptionsError> {
+        let configure = |entry: &Entry| (entry.configure)(&self.options(), self.replicas as usize);
+        self.system.entry().map_or_else(|| Ok(Configured::default()), configure)
+    }
+
+    /// The order that gives the links their condition outside faults; `None` if they are undisturbed then.
+    pub fn usual_links(&self) -> Option<Order> {
+        match &self.subject {
+            Subject::Service => None,
+            Subject::Gossip(setup) => setup.usual_links(),
+            Subject::Clocks(setup) => setup.usual_links(),
+        }
+    }
+
+    /// Whether it can be measured on several host machines.
+    pub fn can_use_hosts(&self) -> bool {
+        self.system != System::ETCD && !self.subject.is_simulated()
+    }
+
+    /// Place of a replica's host machine among `hosts`. Replicas that serve clients have one each. Those of a study take turns. All
+    /// reference clocks are on the first one, where they show the same time, and the clocks that follow them take turns on the others.
+    pub fn host_place(&self, node: usize, hosts: usize) -> usize {
+        match &self.subject {
+            _ if self.is_service() => node,
+            Subject::Clocks(setup) if hosts > 1 => {
+                let follower = node.checked_sub(setup.references as usize);
+                follower.map_or(0, |follower| 1 + follower % (hosts - 1))
+            }
+            _ => node % hosts,
+        }
+    }
+
+    /// The keys of a cell besides its name and the tables of switches.
+    pub const KEYS: [&'static str; 21] = [
+        "system",
+        "replicas",
+        "durability",
+        "value_bytes",
+        "read_fraction",
+        "keys",
+        "key_distribution",
+        "load",
+        "percent_of",
+        "connections",
+        "pack",
+        "spin_us",
+        "generators",
+        "faults",
+        "expected",
+        Machine::KEYS[0],
+        Machine::KEYS[1],
+        Machine::KEYS[2],
+        Sites::KEYS[0],
+        Sites::KEYS[1],
+        Sites::KEYS[2],
+    ];
+
+    /// The point of a cell without any parameter.
+    pub(super) fn new(cell: String) -> Self {
+        Self {
+            place: Place { cell: cell.clone(), ..Place::default() },
+            cell,
+            system: System::DEFAULT,
+            replicas: REPLICAS_UNSET,
+            durability: Durability::Fdatasync,
+            value_bytes: 256,
+            read_fraction: 0.0,
+            keys: 10_000,
+            key_distribution: KeyDistribution::Uniform,
+            load: Load::Offered(Offered::Closed { outstanding: 64 }),
+            percent_of: None,
+            objective: None,
+            connections: 16,
+            pack: 1,
+            spin_us: 0,
+            generators: 1,
+            machine: Machine::default(),
+            sites: Sites::default(),
+            placement: None,
+            faults: Schedule::default(),
+            switches: BTreeMap::new(),
+            expected: None,
+            subject: Subject::Service,
+        }
+    }
+
+    /// The form in which the names of cells and the results have a parameter's value, however it was typed.
+    pub(super) fn normal(key: &str, value: &Scalar) -> Result<Scalar, String> {
+        let Scalar::Text(text) = value else { return Ok(value.clone()) };
+        Ok(Scalar::Text(match key {
+            "system" => text.parse::<System>()?.to_string(),
+            "load" => text.parse::<Load>()?.to_string(),
+            "key_distribution" => key_distribution(text)?.to_string(),
+            "faults" => text.split_whitespace().collect(),
+            "expected" | "percent_of" => text.clone(),
+            key if Sites::KEYS.contains(&key) => Sites::normal(key, text),
+            key => return Scalar::typed(key, text),
+        }))
+    }
+
+    /// Sets one parameter; the error names the valid values.
+    pub(super) fn set(&mut self, key: &str, value: &Scalar) -> Result<(), String> {
+        match key {
+            "system" => self.system = value.word()?,
+            "replicas" => self.replicas = value.whole((1, REPLICAS_MAX))?,
+            "durability" => self.durability = durability(value)?,
+            "value_bytes" => self.value_bytes = value.whole(VALUE_BYTES)?,
+            "read_fraction" => self.read_fraction = value.real((0.0, 1.0))?,
+            "keys" => self.keys = value.whole((1, KEYS_MAX))?,
+            "key_distribution" => self.key_distribution = key_distribution(&value.word::<String>()?)?,
+            "load" => self.load = value.word()?,
+            "percent_of" => self.percent_of = Some(value.word()?),
+            "connections" => self.connections = value.whole((1, CONNECTIONS_MAX))?,
+            "pack" => self.pack = value.whole((1, PACK_MAX))?,
+            "spin_us" => self.spin_us = value.whole((0, SPIN_US_MAX))?,
+            "generators" => self.generators = value.whole((1, GENERATORS_MAX))?,
+            "faults" => self.faults = value.word()?,
+            "expected" => self.expected = Some(expected(value)?),
+            key if Machine::KEYS.contains(&key) => self.machine.set(key, value)?,
+            key if Sites::KEYS.contains(&key) => self.sites.set(key, value)?,
+            switch => _ = self.switches.insert(switch.to_owned(), switch_value(value)?),
+        }
+        Ok(())
+    }
+
+    /// Sets the system's own defaults for parameters that are not given. `systems` are all that its cell measures.
+    pub(super) fn choose_defaults(&mut self, is_given: impl Fn(&str) -> bool, systems: &[String]) {
+        let is_unset = |key| !is_given(key);
+        match self.system.name() {
+            _ if self.system.writes_once() && is_unset("key_distribution") => {
+                self.key_distribution = KeyDistribution::Fresh;
+            }
+            "gossip" => {
+                let load = if is_unset("load") { STUDY_LOAD } else { self.load };
+                let value_bytes = if is_unset("value_bytes") { UPDATE_BYTES } else { self.value_bytes };
+                let is_study = systems.iter().all(|system| ["gossip", "clock"].contains(&&system[..]))
+                    && Self::KEYS.iter().all(|key| is_unset(key) || self.system.has(key, true))
+                    && suits_a_study(load, value_bytes);
+                if is_study {
+                    (self.load, self.value_bytes, self.key_distribution) =
+                        (load, value_bytes, KeyDistribution::Fresh);
+                }
+                self.subject = Subject::Gossip(GossipSetup::new(is_study));
+            }
+            // Clocks have nothing to keep.
+            "clock" if is_unset("durability") => self.durability = Durability::Memory,
+            _ => {}
+        }
+    }
+
+    /// Whether every key is written once before the load. That excludes locks, registers that can be written only once, and loads
+    /// that write fresh keys.
+    pub fn preloads(&self) -> bool {
+        self.machine.kind == MachineKind::Kv
+            && self.is_service()
+            && !self.system.writes_once()
+            && self.key_distribution != KeyDistribution::Fresh
+    }
+
+    /// Whether every key is read once after the load.
+    pub fn verifies(&self) -> bool {
+        self.machine.kind == MachineKind::Kv
+    }
+
+    /// The options of the protocol. Those of the plan replace those that suit the distances between sites.
+    pub fn options(&self) -> toml::Table {
+        let of_sites = || self.placement.as_ref().map(|placement| placement.options(self.system));
+        match &self.subject {
+            Subject::Service => of_sites().into_iter().flatten().chain(self.own_switches()).collect(),
+            Subject::Gossip(setup) => {
+                let given = self.own_switches();
+                let of_sites = of_sites().into_iter().flatten().filter(|(name, _)| !given.contains_key(name));
+                setup.options().into_iter().chain(of_sites).collect()
+            }
+            Subject::Clocks(setup) => setup.options(),
+        }
+    }
+
+    /// The switches of the point's own system, without its name.
+    fn own_switches(&self) -> toml::Table {
+        let prefix = format!("{}.", self.system);
+        let own = self.switches.iter().filter_map(|(name, value)| Some((name.strip_prefix(&prefix)?, value)));
+        option_table(self.system.name(), own.map(|(name, value)| (name, &value[..])))
+    }
+
+    /// The point that offers `rate_per_s`, in the search for this one's capacity.
+    pub fn at_rate(&self, rate_per_s: f64, again: bool) -> Self {
+        let load = Load::Offered(Offered::Open { rate_per_s, spacing: Spacing::Poisson });
+        let point = Self { load, ..self.clone() }.after(Step::Rate);
+        if again { point.after(Step::Again) } else { point }
+    }
+
+    /// The point that a search for a capacity reaches by this step.
+    #[must_use]
+    pub fn after(mut self, step: Step) -> Self {
+        self.place.steps.push(step);
+        Self { cell: self.place.name(&self.load.to_string()), ..self }
+    }
+
+    /// Notes that a parameter has several values in the cell, and this one here.
+    pub(super) fn vary(&mut self, key: &str, value: &Scalar) {
+        self.place.varied.insert(key.to_owned(), value.to_string());
+        self.cell = self.place.name("");
+    }
+
+    /// The point that offers 1.5 times the capacity for a while.
+    pub fn overloaded(&self, capacity_per_s: f64) -> Self {
+        let point = self.at_rate(BEFORE_OVERLOAD * capacity_per_s, false);
+        let fault = Fault { kind: Kind::Overload, start: OVERLOAD_START, duration: OVERLOAD_DURATION };
+        Self { faults: fault.into(), ..point.after(Step::Overload) }
+    }
+
+    /// Duration of the measurement in a plan with this usual duration.
+    pub fn measure(&self, usual: Duration) -> Duration {
+        let is_overload_after_search = self.objective.is_some() && !self.faults.is_empty();
+        if is_overload_after_search { OVERLOAD_MEASURE } else { usual }
+    }
+
+    /// All switches that distinguish this point from others of its system: the protocol's, the state machine's and the sites.
+    pub fn all_switches(&self) -> BTreeMap<String, String> {
+        self.switches
+            .clone()
+            .into_iter()
+            .chain(self.machine.switches())
+            .chain(self.sites.switches())
+            .chain(self.objective.map(|objective| (OBJECTIVE.to_owned(), objective.to_string())))
+            .chain((self.pack > 1).then(|| ("pack".to_owned(), self.pack.to_string())))
+            .chain((self.spin_us > 0).then(|| ("spin_us".to_owned(), self.spin_us.to_string())))
+            .chain((self.generators > 1).then(|| ("generators".to_owned(), self.generators.to_string())))
+            .collect()
+    }
+
+    /// Completes the point once all its parameters are set, and checks that they are compatible.
+    pub(super) fn complete(&mut self) -> Result<(), String> {
+        if self.system == System::FLOOR || self.replicas == REPLICAS_UNSET {
+            self.replicas = self.system.about().replicas;
+        }
+        let own = format!("{}.", self.system);
+        self.switches.retain(|name, _| name.starts_with(&own));
+        let is_study = self.is_study();
+        self.subject = Subject::of(self.system.name(), self.own_switches())?;
+        if let Subject::Gossip(setup) = &mut self.subject {
+            setup.is_study = is_study || setup.simulated_nodes > 0;
+        }
+        self.place()?;
+        match &self.subject {
+            Subject::Service => {}
+            Subject::Gossip(setup) => setup.check(self)?,
+            Subject::Clocks(setup) => setup.check(self)?,
+        }
+        if let (true, Subject::Gossip(setup)) = (is_study, &self.subject) {
+            // One client for each node that survives, so that the updates begin at all of them in turn.
+            self.connections = setup.victims(self).start.into();
+        }
+        if self.system == System::ETCD && self.durability != Durability::Fdatasync {
+            return Err(format!(
+                "etcd syncs every write: set its durability to fdatasync, not {}",
+                self.durability.name()
+            ));
+        }
+        if !self.has("faults") {
+            self.faults = Schedule::default();
+        }
+        self.objective = match self.load {
+            Load::Capacity(objective) if self.is_service() => Some(objective),
+            _ => None,
+        };
+        if self.objective.is_some() && !self.faults.is_empty() {
+            return Err(format!("faults have no meaning with load {}: choose one rate", self.load));
+        }
+        if matches!(self.load, Load::Relative { .. }) != self.percent_of.is_some() {
+            return Err(
+                "a load such as open:10% and the key percent_of, which names a cell, need each other".into(),
+            );
+        }
+        self.check_generators()?;
+        self.check_faults()?;
+        self.machine.check(self)?;
+        self.check_size()?;
+        self.configured().map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Checks that the load can be divided among several generators.
+    fn check_generators(&mut self) -> Result<(), String> {
+        if !self.has("generators") {
+            self.generators = 1;
+        }
+        let generators = self.generators;
+        let reason = match self.load {
+            _ if generators == 1 => return Ok(()),
+            _ if self.connections < generators => {
+                format!("each needs a connection, and there are {}", self.connections)
+            }
+            Load::Offered(Offered::Closed { outstanding }) if outstanding < generators => {
+                format!("the load {} is less than one operation for each", self.load)
+            }
+            _ if self.system.has_contexts() => {
+                format!("in {}, each write carries what the same generator has read", self.system)
+            }
+            _ => return Ok(()),
+        };
+        Err(format!("generators is {generators}, but {reason}"))
+    }
+
+    /// Determines where replicas and clients are.
+    fn place(&mut self) -> Result<(), String> {
+        if !self.has(Sites::KEYS[0]) {
+            self.sites = Sites::default();
+        }
+        self.placement = self.sites.place(self.replicas)?;
+        if self.placement.is_some() && self.system == System::ETCD {
+            return Err(
+                "sites: the laboratory cannot delay the messages of etcd: choose one of its own systems"
+                    .into(),
+            );
+        }
+        Ok(())
+    }
+
+    /// Checks that the faults are possible: they need replicas that can be disturbed and can restart.
+    fn check_faults(&self) -> Result<(), String> {
+        let reason = match self.system {
+            _ if self.faults.overload().is_some()
+                && self.load.rate_per_s().is_none()
+                && self.percent_of.is_none() =>
+            {
+                "an overload needs an open loop, whose rate grows"
+            }
+            _ if self.faults.is_overload_only() => return Ok(()),
+            _ if self.system == System::ETCD && !self.faults.strikes_only_processes() => {
+                "the laboratory cannot disturb the links, disks and elections of etcd: choose kill-leader, kill-follower, \
+                 pause-leader or pause-follower"
+            }
+            _ if self.system == System::FLOOR => {
+                "they have no meaning for unreplicated, which has no other replica"
+            }
+            system if self.faults.has_byzantine() && !system.about().tolerates_byzantine => {
+                "Byzantine faults need a system that tolerates them: choose pbft"
+            }
+            _ if self
+                .faults
+                .behaviours()
+                .any(|it| self.configured().is_ok_and(|own| !own.behaviours.contains(&it))) =>
+            {
+                "this system does not have this Byzantine behaviour: add it to its function misbehave"
+            }
+            _ if self.faults.has_byzantine() && self.faults.faults().len() > 1 => {
+                "a Byzantine fault cannot be combined with other faults: its replica counts as faulty until the end"
+            }
+            system if self.faults.transfers() && system.about().leader != Leader::Transferable => {
+                "transfer-leader works with raft and multi-paxos, but this system cannot transfer leadership"
+            }
+            system if self.faults.strikes_leaders() && !system.has_leader() => {
+                "this system has no leader: choose kill-follower, pause-follower, partition-follower or slow-disk-follower"
+            }
+            _ if self.replicas < 2 => "they need at least 2 replicas",
+            _ if self.faults.kills() && self.durability == Durability::Memory => {
+                "a replica with durability memory cannot be killed, because its state would be lost"
+            }
+            _ => return Ok(()),
+        };
+        Err(format!("faults: {reason}"))
+    }
+}
+
+fn durability(value: &Scalar) -> Result<Durability, String> {
+    let name: String = value.word()?;
+    let known = qlab_input::name(&name, Durability::ALL, |class| class.name());
+    known.ok_or_else(|| {
+        format!(
+            "unknown durability {name:?}; choose one of {}",
+            Durability::ALL.map(Durability::name).join(", ")
+        )
+    })
+}
+
+/// The verdict of a control. All others mean that a guarantee holds, or that nothing is known.
+fn expected(value: &Scalar) -> Result<Verdict, String> {
+    let name: String = value.word()?;
+    let known = qlab_input::name(&name, [Verdict::Refused, Verdict::Violated], |verdict| verdict.name());
+    known.ok_or_else(|| format!("unknown verdict of a control {name:?}; choose refused or VIOLATED"))
+}
+
+/// The switches of a system as its configuration reads them: `limits.commands_max` is a key of the table `limits`.
+pub(super) fn option_table<'a>(
+    system: &str,
+    switches: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> toml::Table {
+    let mut options = toml::Table::new();
+    for (name, value) in switches {
+        let (name, value) = (earlier::option(system, name).unwrap_or(name), option_value(value));
+        let Some((outer, name)) = name.split_once('.') else {
+            options.insert(name.to_owned(), value);
+            continue;
+        };
+        if let toml::Value::Table(inner) = options.entry(outer).or_insert_with(|| toml::Table::new().into()) {
+            inner.insert(name.to_owned(), value);
+        }
+    }
+    options
+}
+
+/// The value of a switch, which becomes part of the names of cells.
+fn switch_value(value: &Scalar) -> Result<String, String> {
+    let text = value.to_string();
+    if text.is_empty() || text.contains([' ', ',', '|', '\n']) {
+        return Err(format!(
+            "invalid value {text:?}: it must not be empty or contain spaces, commas, | or line breaks"
+        ));
+    }
+    Ok(text)
+}

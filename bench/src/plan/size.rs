@@ -1,0 +1,127 @@
+//! Whether a cell fits: its state into the replicas' stores, and its outstanding requests into their queues.
+
+use qlab_loadgen::arrivals::Load as Offered;
+use qlab_loadgen::history::KEY_BYTES;
+use qlab_machines::kv::{ENTRY_BYTES, STORE_BYTES_MAX};
+use qlab_quorum::dynamo::SIBLINGS_BYTES_MAX;
+use qlab_report::numbers::{bytes, count};
+use qlab_system::Keys;
+
+use super::{Load, Point};
+
+/// Highest number of unanswered requests of one connection.
+const WINDOW_MAX: u32 = 4096;
+/// Most bytes of the values in all unanswered requests. With more, replicas need longer than clients wait before they retry.
+const UNANSWERED_BYTES_MAX: u64 = 16 << 20;
+/// Bytes that a replica needs for each byte of its state, in memory and on disk: state, log and snapshot.
+const BYTES_PER_STATE_BYTE: u64 = 3;
+
+impl Point {
+    /// Unanswered requests that one connection may have: fewer where values are large.
+    pub fn window(&self) -> u32 {
+        let values = UNANSWERED_BYTES_MAX / u64::from(self.value_bytes) / u64::from(self.connections);
+        u32::try_from(values).unwrap_or(u32::MAX).clamp(1, WINDOW_MAX)
+    }
+
+    /// Bytes that all replicas together need for the keys that are written before the load; 0 if none are.
+    pub fn needed_bytes(&self) -> u64 {
+        BYTES_PER_STATE_BYTE * u64::from(self.replicas) * self.state_bytes()
+    }
+
+    /// The limit that applied when stores had no resources, as text, and what to change.
+    pub fn limit_of_stores(&self) -> String {
+        let limit = |limit: usize| bytes(limit as f64);
+        if self.has_store() {
+            return format!(
+                "a store holds at most {}: use fewer keys or smaller values",
+                limit(STORE_BYTES_MAX)
+            );
+        }
+        format!(
+            "values of a key that no client has read may take at most {} together: use smaller values, more keys or more reads",
+            limit(SIBLINGS_BYTES_MAX)
+        )
+    }
+
+    /// Whether the state fits into a store and the load into the windows.
+    pub(super) fn check_size(&self) -> Result<(), String> {
+        let values = format!("values of {}", bytes(self.value_bytes.into()));
+        let store_bytes_max = STORE_BYTES_MAX as u64;
+        if self.has_store() && self.state_bytes() > store_bytes_max {
+            return Err(format!(
+                "{} keys with {values} are {} of state, but a store holds at most {}: use fewer keys or smaller values",
+                count(self.keys.into()),
+                bytes(self.state_bytes() as f64),
+                bytes(store_bytes_max as f64)
+            ));
+        }
+        let unanswered_max = self.window() * self.connections;
+        match self.load {
+            Load::Offered(Offered::Closed { outstanding }) if outstanding > unanswered_max => {
+                Err(self.too_many(&values, unanswered_max))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Says why a closed loop has too many outstanding requests.
+    fn too_many(&self, values: &str, unanswered_max: u32) -> String {
+        let Self { load, connections, .. } = self;
+        if self.window() == WINDOW_MAX {
+            return format!(
+                "load {load} needs more connections: {connections} connections allow {unanswered_max} outstanding requests"
+            );
+        }
+        format!(
+            "load {load} is too high with {values}: at most {unanswered_max} requests on {connections} connections can be outstanding, \
+             because their values may take {} together",
+            bytes(UNANSWERED_BYTES_MAX as f64)
+        )
+    }
+
+    fn state_bytes(&self) -> u64 {
+        let entry_bytes = u64::from(self.value_bytes) + (KEY_BYTES + ENTRY_BYTES) as u64;
+        if self.preloads() { u64::from(self.keys) * entry_bytes } else { 0 }
+    }
+
+    /// Whether its replicas apply a log to the bounded store.
+    fn has_store(&self) -> bool {
+        self.system.about().keys == Keys::Store
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::Draft;
+
+    fn point(cell: &str) -> Result<Point, String> {
+        let text = format!("name = \"x\"\n[[cell]]\nname = \"a\"\n{cell}\n");
+        let plan = Draft::parse("x", &text).and_then(Draft::finish).map_err(|error| error.to_string())?;
+        Ok(plan.points[0].clone())
+    }
+
+    #[test]
+    fn state_larger_than_a_store_is_refused_with_the_limit() {
+        let refusal = point("keys = 100000\nvalue_bytes = 131072").unwrap_err();
+        let limit = bytes(STORE_BYTES_MAX as f64);
+        assert!(refusal.contains("100k keys with values of 131 kB are 13.1 GB of state"), "{refusal}");
+        assert!(refusal.contains(&format!("a store holds at most {limit}")), "{refusal}");
+        assert!(point("keys = 1000\nvalue_bytes = 131072").is_ok());
+        let fresh = "keys = 100000\nvalue_bytes = 131072\nkey_distribution = \"fresh\"";
+        assert_eq!(point(fresh).unwrap().needed_bytes(), 0, "nothing is written before the load");
+    }
+
+    #[test]
+    fn large_values_allow_fewer_outstanding_requests() {
+        assert_eq!(point("").unwrap().window(), WINDOW_MAX);
+        assert_eq!(point("keys = 1000\nvalue_bytes = 131072").unwrap().window(), 8);
+        assert!(point("keys = 1000\nvalue_bytes = 131072\nload = \"closed:128\"").is_ok());
+        let refusal = point("keys = 1000\nvalue_bytes = 131072\nload = \"closed:129\"").unwrap_err();
+        assert!(
+            refusal.contains("load closed:129 is too high with values of 131 kB: at most 128 requests on 16"),
+            "{refusal}"
+        );
+        assert!(point("load = \"closed:65537\"").unwrap_err().contains("needs more connections"));
+    }
+}

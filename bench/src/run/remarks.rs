@@ -1,0 +1,117 @@
+//! Remarks on conditions that change the figures of a run: limits of the host machines and of the transport.
+
+use std::time::Duration;
+
+use qlab_report::numbers::{bytes, nanoseconds};
+use qlab_report::objective::Objective;
+use qlab_report::{Cell, Durability, Limits, Machine};
+use qlab_transport::{SOCKET_BUFFER_BYTES, STREAM_WINDOW_BYTES};
+
+use crate::plan::Plan;
+
+/// File systems whose syncs reach no disk.
+const IN_MEMORY: [&str; 2] = ["tmpfs", "ramfs"];
+/// Share of a stream's bandwidth from which it may be the bottleneck. Headers and acknowledgements need a part of the window.
+const STREAM_SHARE_MAX: f64 = 0.7;
+
+/// Remarks on a host machine. `has_journals` says whether replicas run there.
+pub fn of_machine(machine: &Machine, plan: &Plan, has_journals: bool) -> Vec<String> {
+    let Limits { receive_buffer_bytes, send_buffer_bytes, processors, processor_quota, .. } = &machine.limits;
+    let wanted = SOCKET_BUFFER_BYTES as u64;
+    let granted =
+        receive_buffer_bytes.iter().chain(send_buffer_bytes).min().filter(|granted| **granted < wanted);
+    let buffers = granted.map(|granted| {
+        format!(
+            "the kernel limits socket buffers to {granted} bytes, so bursts lose datagrams and throughput falls: \
+             sudo sysctl -w net.core.rmem_max={wanted} net.core.wmem_max={wanted}"
+        )
+    });
+    let syncs = has_journals && plan.points.iter().any(|point| point.durability == Durability::Fdatasync);
+    let filesystem = (syncs && IN_MEMORY.contains(&&machine.filesystem[..])).then(|| {
+        format!(
+            "the journals are on {}, where fdatasync reaches no disk, so writes are faster than durable ones: name a folder on a \
+             disk with --out, or as `data` in a hosts file",
+            machine.filesystem
+        )
+    });
+    let processors = processors
+        .as_ref()
+        .map(|allowed| format!("the run may use {} of {} processors", allowed.len(), machine.cores));
+    let quota = processor_quota
+        .map(|quota| format!("a control group limits the run to the time of {quota} processors"));
+    [buffers, filesystem, processors, quota].into_iter().flatten().collect()
+}
+
+/// Remarks on a row. `round_trip` is the longest one between two of its processes.
+pub fn of_row(cell: &Cell, round_trip: Duration) -> Vec<String> {
+    // Faults, and searches for a capacity, fill buffers on purpose.
+    let is_calm = cell.fault_schedule.is_none() && Objective::of(cell).is_none();
+    let dropped = cell.interference.dropped_datagrams.filter(|dropped| is_calm && *dropped > 0);
+    let dropped = dropped
+        .map(|dropped| format!("the kernel dropped {dropped} datagrams because socket buffers were full"));
+    let throttled = cell.interference.throttled_ns.filter(|time_ns| *time_ns > 0).map(|time_ns| {
+        format!("the quota of processor time stopped the processes for {}", nanoseconds(time_ns as f64))
+    });
+    let stream_per_s = f64::from(STREAM_WINDOW_BYTES) / round_trip.as_secs_f64();
+    let operations_per_s = cell.offered_per_s.or(cell.throughput_per_s).unwrap_or_default();
+    let written_per_s = operations_per_s * (1.0 - cell.read_fraction) * cell.value_bytes as f64;
+    let stream = (written_per_s > STREAM_SHARE_MAX * stream_per_s).then(|| {
+        format!(
+            "the load writes {}/s, and a QUIC stream carries at most {}/s with a round trip of {}: the row may show this limit of \
+             the transport, not one of the protocol",
+            bytes(written_per_s),
+            bytes(stream_per_s),
+            nanoseconds(round_trip.as_nanos() as f64)
+        )
+    });
+    [dropped, throttled, stream].into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use qlab_report::Interference;
+
+    use super::*;
+    use crate::plan::Draft;
+
+    #[test]
+    fn each_limit_of_a_host_machine_has_a_remark() {
+        let plan = Draft::one_cell().finish().unwrap();
+        let said = |limits, filesystem: &str| {
+            let machine = Machine { cores: 64, filesystem: filesystem.into(), limits, ..Machine::default() };
+            of_machine(&machine, &plan, true).join("\n")
+        };
+        let buffers = |bytes| Limits {
+            receive_buffer_bytes: Some(bytes),
+            send_buffer_bytes: Some(4 << 20),
+            ..Limits::default()
+        };
+        assert_eq!(said(buffers(4 << 20), "ext4"), "");
+        assert!(said(buffers(212_992), "ext4").contains("to 212992 bytes"));
+        assert!(said(Limits::default(), "tmpfs").contains("fdatasync reaches no disk"));
+        let pinned =
+            Limits { processors: Some(vec![0, 1, 2, 3]), processor_quota: Some(1.5), ..Limits::default() };
+        let pinned = said(pinned, "ext4");
+        assert!(pinned.contains("4 of 64 processors") && pinned.contains("1.5 processors"), "{pinned}");
+    }
+
+    #[test]
+    fn a_load_near_the_bandwidth_of_a_stream_has_a_remark() {
+        let said = |rate_per_s, round_trip_ms| {
+            let cell = Cell { offered_per_s: Some(rate_per_s), value_bytes: 16_384, ..Cell::default() };
+            of_row(&cell, Duration::from_millis(round_trip_ms)).join("\n")
+        };
+        assert!(said(1_800.0, 172).contains("at most 24.4 MB/s"), "{}", said(1_800.0, 172));
+        assert_eq!([said(800.0, 172), said(1_800.0, 0)], ["", ""]);
+    }
+
+    #[test]
+    fn dropped_datagrams_have_a_remark_unless_a_fault_explains_them() {
+        let interference =
+            Interference { dropped_datagrams: Some(2261), throttled_ns: Some(0), ..Interference::default() };
+        let mut cell = Cell { interference, ..Cell::default() };
+        assert!(of_row(&cell, Duration::ZERO).join("\n").contains("dropped 2261 datagrams"));
+        cell.fault_schedule = Some("pause-leader@1s/1s".into());
+        assert_eq!(of_row(&cell, Duration::ZERO), [""; 0]);
+    }
+}

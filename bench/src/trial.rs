@@ -1,0 +1,90 @@
+//! One measurement of a plan: what is measured, with which program, where, and when it must end.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use qlab_report::Cell;
+
+use crate::common::clock::milliseconds;
+use crate::common::interrupt::Interrupt;
+use crate::hosts::Agent;
+use crate::plan::{Fault, Plan, Point, Schedule, Slot, Subject};
+
+/// One measurement, of a cluster of its own.
+pub struct Trial<'a> {
+    /// The plan.
+    pub plan: &'a Plan,
+    /// The place of the measurement in the plan.
+    pub slot: Slot,
+    /// The point to measure.
+    pub point: &'a Point,
+    /// The program whose processes are the replicas: this one.
+    pub program: &'a Path,
+    /// A folder for the replicas, which need not exist.
+    pub dir: PathBuf,
+    /// The host machines, as [`Point::host_place`] assigns them to replicas, and after these those of the load generators; none if everything
+    /// runs on this one.
+    pub hosts: &'a [Arc<Agent>],
+    /// Ends the measurement.
+    pub interrupt: &'a Interrupt,
+}
+
+impl Trial<'_> {
+    /// Seed of all random choices. It is equal for the systems of a cell within a round, so that all of them get the same tape.
+    pub fn seed(&self) -> u64 {
+        self.plan.seed.wrapping_add(u64::from(self.slot.round))
+    }
+
+    /// Place of a replica's host machine in `hosts`; `None` if everything runs on this one.
+    pub fn place(&self, node: usize) -> Option<usize> {
+        (!self.hosts.is_empty()).then(|| self.point.host_place(node, self.hosts.len()))
+    }
+
+    /// Duration of the measurement.
+    pub fn measure(&self) -> Duration {
+        self.point.measure(self.plan.measure)
+    }
+
+    /// All faults of the measurement: those of the cell's schedule, or those that the options of gossip and clocks ask for.
+    pub fn faults(&self) -> Schedule {
+        let third = self.measure() / 3;
+        let kinds = match &self.point.subject {
+            Subject::Service => Vec::new(),
+            Subject::Gossip(setup) => setup.faults(),
+            Subject::Clocks(setup) => setup.faults(),
+        };
+        let of_options = kinds.into_iter().map(|kind| Fault { kind, start: third, duration: third });
+        self.point.faults.faults().iter().copied().chain(of_options).collect()
+    }
+
+    /// A row with the parameters of the measurement and without figures.
+    pub fn row(&self) -> Cell {
+        let Self { plan, point, .. } = self;
+        let number = |key, value| if point.has(key) { value } else { 0 };
+        let text = |key, value| if point.has(key) { value } else { String::new() };
+        // The rounds of a load in percent have different rates, and are one row.
+        let load = if point.percent_of.is_some() { plan.points[self.slot.point].load } else { point.load };
+        Cell {
+            system: point.system.name().into(),
+            cell: point.cell.clone(),
+            place: point.place.clone(),
+            round: self.slot.round,
+            replicas: point.replicas,
+            durability: point.durability,
+            value_bytes: number("value_bytes", point.value_bytes.into()),
+            read_fraction: point.read_fraction,
+            keys: number("keys", point.keys.into()),
+            key_distribution: text("key_distribution", point.key_distribution.to_string()),
+            load: text("load", load.to_string()),
+            connections: number("connections", point.connections.into()) as u32,
+            warmup_ms: milliseconds(plan.warmup),
+            measure_ms: milliseconds(self.measure()),
+            seed: plan.seed,
+            fault_schedule: (!point.faults.is_empty()).then(|| point.faults.to_string()),
+            switches: point.all_switches(),
+            expected: point.expected,
+            ..Cell::default()
+        }
+    }
+}

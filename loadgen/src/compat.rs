@@ -1,0 +1,3 @@
+//! Paths of earlier releases, below `recorder`.
+
+pub use crate::window::Window;
