@@ -30,6 +30,10 @@
 //! 6. The journal releases the records of slots only after a snapshot that covers these slots is durable.
 //! 7. A message leaves before the records that precede it are durable only if a crash cannot make it false. The comment at each
 //!    such send gives the reason.
+//! 8. Any replica may begin phase 1 at any time. Only leases need more: acceptors that hear their leader promise to no one else, unless
+//!    the candidate names that leader's ballot. It does so only after a [`Message::TakeOver`] of that ballot, and while that ballot is
+//!    still its promise. The leader gives up its lease for good before it sends one. So it does not matter how late a successor acts on
+//!    the request, which it does once it has learned all chosen slots.
 //!
 //! # Where things are
 //!
@@ -266,14 +270,8 @@ impl MultiPaxos {
                 }
             }
             Message::TakeOver { ballot } => {
-                if !self.follow(now, from, ballot, effects) {
-                    return;
-                }
-                if self.knows_all_chosen() {
-                    self.campaign(now, ballot, effects);
-                } else {
-                    // This replica must learn the missing slots before it can lead. The leader repeats its request.
-                    self.learn_all_chosen(now, from, effects);
+                if self.follow(now, from, ballot, effects) {
+                    self.on_take_over(now, from, effects);
                 }
             }
             Message::Learn { first, image, have_bytes } => {

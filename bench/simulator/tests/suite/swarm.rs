@@ -35,6 +35,12 @@ fn pbft_converges_after_a_flood_of_requests() {
     [8_406_365, 8_432_151, 8_724_315].into_iter().for_each(|seed| drop(swarm::<Pbft>(seed..seed + 1)));
 }
 
+/// In this world the successor lacks 200 chosen slots when it is asked to take over.
+#[test]
+fn multi_paxos_transfers_leadership_in_time_to_a_lagging_successor() {
+    swarm::<MultiPaxos>(1_798_291_035_713..1_798_291_035_714);
+}
+
 /// Events in the worlds of all systems whose replicas keep their state in a journal.
 const JOURNAL_EVENTS: &[&str] = &[
     "compacted its log",

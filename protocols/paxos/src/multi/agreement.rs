@@ -63,6 +63,8 @@ pub(crate) struct Following {
     commit: Index,
     /// Slots to acknowledge at the next flush, all together.
     accepted: Vec<Span>,
+    /// The leader's last request to succeed it holds until then.
+    asked_until: Time,
 }
 
 impl MultiPaxos {
@@ -82,16 +84,24 @@ impl MultiPaxos {
         }
     }
 
-    /// Whether this replica has learned every slot that the leader has reported as chosen.
-    pub(super) fn knows_all_chosen(&mut self) -> bool {
+    /// The leader asks this replica to succeed it. Before it can lead, it must learn every slot that the leader has reported as chosen.
+    pub(super) fn on_take_over(&mut self, now: Time, leader: NodeId, effects: &mut Effects<Self>) {
         self.advance_chosen();
-        self.chosen >= self.following.commit
-    }
-
-    /// Asks the leader at once for the chosen slots that this replica lacks.
-    pub(super) fn learn_all_chosen(&mut self, now: Time, leader: NodeId, effects: &mut Effects<Self>) {
+        if self.chosen >= self.following.commit {
+            return self.campaign(now, self.promised, effects);
+        }
+        // The leader repeats its request with each heartbeat, for as long as it still wants a successor.
+        self.following.asked_until = now + self.config.heartbeat_interval;
         self.record_source(now, leader, self.following.commit);
         self.learn_now(now, effects);
+    }
+
+    /// Becomes a candidate if the leader has just asked for that, and the missing slots have arrived.
+    pub(super) fn take_over_if_ready(&mut self, now: Time, effects: &mut Effects<Self>) {
+        let is_asked = now < self.following.asked_until && matches!(self.role, Role::Follower);
+        if is_asked && self.chosen >= self.following.commit {
+            self.campaign(now, self.promised, effects);
+        }
     }
 
     fn is_known_chosen(&self, index: Index) -> bool {

@@ -242,5 +242,6 @@ impl MultiPaxos {
         if last && self.learning.progress_when_asked != (self.chosen, self.learning.incoming.1) {
             self.learn_now(now, effects);
         }
+        self.take_over_if_ready(now, effects);
     }
 }

@@ -281,8 +281,8 @@ fn a_snapshot_transfer_continues_at_the_offset_that_the_receiver_has() {
     );
 }
 
-#[test]
-fn a_successor_learns_all_chosen_slots_before_it_becomes_a_candidate() {
+/// A replica that lacks slot 1 when its leader asks it to take over, and that leader's ballot.
+fn lagging_successor() -> (SingleReplica, Ballot) {
     let mut replica = SingleReplica::new();
     let leader = ballot(1, FIRST);
     replica.receive(FIRST, accept(leader, 2, 0, "second"));
@@ -296,7 +296,32 @@ fn a_successor_learns_all_chosen_slots_before_it_becomes_a_candidate() {
         leader,
         "the replica became a candidate although it lacks slot 1"
     );
-    replica.receive(FIRST, Message::Chosen { index: Index(1), batch: value("first"), last: true });
+    (replica, leader)
+}
+
+fn first_slot() -> Message {
+    Message::Chosen { index: Index(1), batch: value("first"), last: true }
+}
+
+#[test]
+fn a_successor_becomes_a_candidate_as_soon_as_it_has_learned_all_chosen_slots() {
+    let (mut replica, leader) = lagging_successor();
+    replica.receive(FIRST, first_slot());
+    assert!(replica.0.core().promised() > leader);
+}
+
+#[test]
+fn a_request_to_take_over_ends_with_its_ballot_or_if_it_is_not_repeated() {
+    let (mut replica, _) = lagging_successor();
+    let next = ballot(2, SECOND);
+    replica.receive(SECOND, accept(next, 3, 0, "third"));
+    replica.receive(FIRST, first_slot());
+    assert_eq!(replica.0.core().promised(), next, "the replica acted on the request of an earlier leader");
+
+    let (mut replica, leader) = lagging_successor();
+    replica.wait(Config::default().heartbeat_interval);
+    replica.receive(FIRST, first_slot());
+    assert_eq!(replica.0.core().promised(), leader);
     replica.receive(FIRST, Message::TakeOver { ballot: leader });
     assert!(replica.0.core().promised() > leader);
 }
