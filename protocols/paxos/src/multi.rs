@@ -30,10 +30,10 @@
 //! 6. The journal releases the records of slots only after a snapshot that covers these slots is durable.
 //! 7. A message leaves before the records that precede it are durable only if a crash cannot make it false. The comment at each
 //!    such send gives the reason.
-//! 8. Any replica may begin phase 1 at any time. Only leases need more: acceptors that hear their leader promise to no one else, unless
-//!    the candidate names that leader's ballot. It does so only after a [`Message::TakeOver`] of that ballot, and while that ballot is
-//!    still its promise. The leader gives up its lease for good before it sends one. So it does not matter how late a successor acts on
-//!    the request, which it does once it has learned all chosen slots.
+//! 8. Any replica may begin phase 1 at any time. Only leases need more. An acceptor answers a heartbeat only once its promise of that
+//!    ballot is durable. For a while after that answer, and after each restart, it ignores candidates unless they name its promise as the
+//!    ballot that hands over. A candidate names a ballot only after a [`Message::TakeOver`] of it, and the leader gives up its lease for
+//!    good before it sends one. So a successor may act on the request late: it first learns the slots that were reported as chosen.
 //!
 //! # Where things are
 //!

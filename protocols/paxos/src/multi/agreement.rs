@@ -222,9 +222,14 @@ impl MultiPaxos {
             // The acknowledgement may have been lost, so it is sent again.
             self.following.queue_acknowledgement(Span { first: oldest, last: received });
         }
-        // Early: it states that this replica has promised no later ballot so far. A crash that loses a write cannot make that false.
         let reply = Message::HeartbeatReply { ballot: self.promised, round, received };
-        effects.send_early(from, reply);
+        if self.durable < self.promise_lsn {
+            // Gated: the reply supports a lease, and a restarted replica protects only the lease of the ballot that it remembers.
+            effects.send(from, reply);
+        } else {
+            // Early: it states that this replica has promised no later ballot so far. A crash that loses a write cannot make that false.
+            effects.send_early(from, reply);
+        }
         self.record_source(now, from, commit);
         self.learn_if_stalled(now, effects);
     }

@@ -281,6 +281,31 @@ fn a_snapshot_transfer_continues_at_the_offset_that_the_receiver_has() {
     );
 }
 
+/// After a crash without that promise, the replica would take any candidate for the successor of the ballot that it remembers.
+#[test]
+fn a_reply_that_supports_a_lease_waits_until_the_promise_is_durable() {
+    let mut replica = SingleReplica::new();
+    let leader = ballot(1, FIRST);
+    let heartbeat =
+        |round| Message::Heartbeat { ballot: leader, round, commit: Index::ZERO, oldest: Index::ZERO };
+    let reply = |round| Message::HeartbeatReply { ballot: leader, round, received: Index::ZERO };
+    replica.0.give(Input::Message { from: FIRST, message: heartbeat(1) });
+    assert_eq!(replica.sent_to(FIRST), []);
+    replica.0.sync();
+    assert_eq!(replica.sent_to(FIRST), [reply(1)]);
+
+    replica.0.give(Input::Message { from: FIRST, message: accept(leader, 1, 0, "not synced") });
+    replica.0.give(Input::Message { from: FIRST, message: heartbeat(2) });
+    assert_eq!(replica.sent_to(FIRST), [reply(2)], "a later reply does not wait for the disk");
+
+    replica.0.restart();
+    replica.receive(
+        SECOND,
+        Message::Prepare { ballot: ballot(2, SECOND), first: Index(1), handover: Ballot::ZERO },
+    );
+    assert_eq!(replica.0.core().promised(), leader);
+}
+
 /// A replica that lacks slot 1 when its leader asks it to take over, and that leader's ballot.
 fn lagging_successor() -> (SingleReplica, Ballot) {
     let mut replica = SingleReplica::new();
