@@ -118,10 +118,10 @@ pub struct Cell {
     #[serde(default)]
     pub signatures_per_op: Option<f64>,
 
-    /// Peak of the resident memory of the largest replica; `None` for other programs.
+    /// Peak of the resident memory of the largest replica; `None` for other programs, and if a replica was killed.
     #[serde(default)]
     pub memory_peak_bytes: Option<u64>,
-    /// What all replicas together did during the window; `None` for other programs.
+    /// What all replicas together did during the window; `None` like the memory.
     #[serde(default)]
     pub activity: Option<Activity>,
     /// The growth of the counters that the protocol declares, of all replicas together during the window.
@@ -202,9 +202,9 @@ impl Cell {
         self.errors.saturating_add(self.unknown)
     }
 
-    /// Where in its plan this row stands.
+    /// Where in its plan this row stands. A row that has not stored this has only its name.
     pub fn place(&self) -> Cow<'_, Place> {
-        if self.place.cell.is_empty() {
+        if self.place.name(&self.load) != self.cell {
             return Cow::Owned(Place::of_earlier_format(&self.cell, self.switches.contains_key(OBJECTIVE)));
         }
         Cow::Borrowed(&self.place)

@@ -13,7 +13,7 @@ pub const FORMAT: u32 = 4;
 pub const FLAGS: &str = "command-line";
 
 /// All data of a run except its rows.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Manifest {
     /// Number of the format of the folder.
     pub format: u32,
@@ -122,12 +122,13 @@ pub struct EchoCosts {
 }
 
 /// How a run ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
     /// Every cell of the plan has its rows.
     Complete,
     /// The run was stopped. The rows written before that are kept.
+    #[default]
     Interrupted,
 }
 

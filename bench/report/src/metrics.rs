@@ -87,7 +87,7 @@ metrics! {
     EXPECTED_P50 = stored("expected_p50_ns", Nanoseconds, "median response that follows from the distances between sites alone").shown("p50\nexpected");
     GOSSIP_ROUND = stored("gossip_round_ms", Milliseconds, "time between a node's rounds").at(&["gossip", "round_ms"]);
     EXPECTED_ROUNDS = stored("gossip_expected_rounds", Number, "rounds until all nodes know an update, by the literature").at(&["gossip", "expected_rounds"]).shown("rounds\nexpected");
-    BYTES_PER_NODE = stored("gossip_bytes_per_node", Bytes, "messages that a surviving node sent per update, digests and membership included").at(&["gossip", "bytes_per_node"]).fractional().shown("bytes\n/node");
+    BYTES_PER_NODE = stored("gossip_bytes_per_node", Bytes, "size of the messages that a surviving node sent per update, digests and membership included").at(&["gossip", "bytes_per_node"]).fractional().shown("bytes\n/node");
     PROBES = stored("gossip_probes", Count, "probes among the members").at(&["gossip", "probes"]);
     UNANSWERED = stored("gossip_unanswered", Count, "probes without an answer; empty if nodes were killed").at(&["gossip", "unanswered"]);
     EXPECTED_UNANSWERED = stored("gossip_unanswered_expected", Share, "unanswered probes that SWIM's analysis expects").at(&["gossip", "unanswered_expected"]).shown("expected");
@@ -95,7 +95,7 @@ metrics! {
     OUTSIDE = stored("clock_outside", Count, "claims whose interval did not contain the true time; a claim is a reading with an interval").at(&["clock", "outside"]);
     STEPS = stored("clock_steps", Count, "readings after which a clock was set instead of corrected gradually").at(&["clock", "steps"]).shown("steps");
     OUT_VOTED = stored("clock_out_voted_max", Count, "references considered false at the same time, at most").at(&["clock", "out_voted_max"]).shown("out-voted");
-    RESPONSE = stored("response", Nanoseconds, "from the intended start of an operation to its answer").at(&["response_ns"]).with(QUANTILES);
+    RESPONSE = stored("response", Nanoseconds, "quantiles of the time from the intended start of an operation to its answer").at(&["response_ns"]).with(QUANTILES);
     SERVICE = stored("service", Nanoseconds, "from the first send to the answer").at(&["service_ns"]).with(QUANTILES);
     LAG = stored("lag", Nanoseconds, "from the intended start to the first send: the delay that the load generator added").at(&["lag_ns"]).with(QUANTILES);
     HAND_OFF = stored("hand_off", Nanoseconds, "from the sending of a lock's release until the next holder received its grant").at(&["hand_off_ns"]).with(QUANTILES);
@@ -135,8 +135,8 @@ metrics! {
     // Format 4.
     PLAN_CELL = stored("plan_cell", Text, "the cell's name in the plan, without the values that vary").at(&["place", "cell"]);
     SEARCH_STEPS = stored("search_steps", Words, "how a search for a capacity came to this row: rate, again (the rate failed once), repeat (of the whole search), overload").at(&["place", "steps"]);
-    MEMORY_PEAK = stored("memory_peak_bytes", Bytes, "peak of the resident memory of the largest replica, since its start");
-    ENTRIES = stored("entries", Count, "log entries executed; this and the next columns count all replicas together, during the window").at(&["activity", "entries"]);
+    MEMORY_PEAK = stored("memory_peak_bytes", Bytes, "peak of the resident memory of the largest replica, since its start; empty if one was killed, like the counts that follow");
+    ENTRIES = stored("entries", Count, "log entries executed; this and the next columns count all replicas together, during the window. For an eventually consistent store they are the window's share of the counts until it converged").at(&["activity", "entries"]);
     COMMANDS = stored("commands", Count, "commands in these entries").at(&["activity", "commands"]);
     QUERIES = stored("queries", Count, "reads that a state machine answered").at(&["activity", "queries"]);
     REFUSED = stored("refused_requests", Count, "requests that a replica refused, because it did not lead or was busy").at(&["activity", "refused"]);

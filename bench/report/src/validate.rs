@@ -216,10 +216,6 @@ fn cell_problems(cell: &Cell) -> Vec<String> {
         ((0.0..=1.0).contains(&cell.read_fraction), "read_fraction is not between 0 and 1"),
         (cell.round > 0, "rounds count from 1"),
         (
-            cell.place.cell.is_empty() || cell.place.name(&cell.load) == cell.cell,
-            "cell does not match plan_cell and the values that vary",
-        ),
-        (
             shares(cell).flatten().all(|share| (0.0..=1.0).contains(&share)),
             "a share of reads is not between 0 and 1",
         ),

@@ -21,7 +21,7 @@ pub mod laws {
 /// Seeded bugs.
 #[cfg(feature = "mutants")]
 pub mod mutants {
-    pub use qlab_engine::mutants::Mutant;
+    pub use qlab_engine::mutants::{Mutant, mutant};
 
     /// Those of the lock service, on Raft.
     pub const LOCKS: &[Mutant<qlab_raft::Raft>] = &qlab_engine::mutants::locks();
@@ -43,35 +43,43 @@ pub mod scenario {
 
 /// The worlds of a built-in system that was chosen by name.
 pub mod worlds {
-    use std::ops::{Deref, DerefMut};
-
-    use qlab_engine::Choice;
+    use qlab_engine::{Choice, Outcome, Schedule};
     use qlab_machines::MachineKind;
     use qlab_node::entry;
 
     /// The worlds of one system with one state machine.
     #[derive(Clone, Copy, Debug)]
-    pub struct Worlds(qlab_engine::Worlds);
+    pub struct Worlds {
+        /// The replicated state machine.
+        pub machine: MachineKind,
+        /// Which faults the seeds have.
+        pub choice: Choice,
+        of_system: fn(MachineKind, Choice) -> qlab_engine::Worlds,
+    }
 
     impl Worlds {
         /// `None` if no built-in system has this name.
         #[must_use]
         pub fn of(system: &str, machine: MachineKind, choice: Choice) -> Option<Self> {
-            Some(Self((entry::find(&entry::builtin(), system).ok()?.worlds)(machine, choice)))
+            Some(Self { machine, choice, of_system: entry::find(&entry::builtin(), system).ok()?.worlds })
         }
-    }
 
-    impl Deref for Worlds {
-        type Target = qlab_engine::Worlds;
-
-        fn deref(&self) -> &Self::Target {
-            &self.0
+        /// What the seed decides before its world begins.
+        #[must_use]
+        pub fn schedule(&self, seed: u64) -> Schedule {
+            (self.of_system)(self.machine, self.choice).schedule(seed)
         }
-    }
 
-    impl DerefMut for Worlds {
-        fn deref_mut(&mut self) -> &mut Self::Target {
-            &mut self.0
+        /// Runs one world.
+        #[must_use]
+        pub fn run(&self, schedule: &Schedule) -> Outcome {
+            (self.of_system)(self.machine, self.choice).run(schedule)
+        }
+
+        /// Runs one world and logs its events.
+        #[must_use]
+        pub fn trace(&self, schedule: &Schedule) -> Outcome {
+            (self.of_system)(self.machine, self.choice).trace(schedule)
         }
     }
 }

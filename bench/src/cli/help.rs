@@ -80,7 +80,7 @@ the beginning of the measured window. The default DURATION is 1s.
   overload                       an open loop offers twice its rate; the
                                  system has recovered when no backlog is left
 The replicas of etcd can only be killed and paused.
-Byzantine faults, for pbft only. Such a fault must be the only one of its cell.
+Byzantine faults, for systems such as pbft. Each must be alone in its cell.
   silent-leader                  the primary proposes nothing
   slow-leader                    the primary delays each request by almost the
                                  view timeout

@@ -139,7 +139,7 @@ fn faults_that_a_cell_does_not_support_are_refused() {
         ("quick --faults loss@2s", "no meaning for unreplicated"),
         ("--faults transfer-leader@2s --system pbft", "transfer-leader works with raft and multi-paxos"),
         ("--faults transfer-leader@2s --system abd", "transfer-leader works with raft and multi-paxos"),
-        ("--faults slow-leader@2s", "Byzantine faults need a system that tolerates them: choose pbft"),
+        ("--faults slow-leader@2s", "Byzantine faults need a system that tolerates them, such as pbft"),
         (
             "--system pbft --faults slow-leader@2s,loss@4s",
             "a Byzantine fault cannot be combined with other faults",

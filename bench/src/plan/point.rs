@@ -507,7 +507,7 @@ impl Point {
                 "they have no meaning for unreplicated, which has no other replica"
             }
             system if self.faults.has_byzantine() && !system.about().tolerates_byzantine => {
-                "Byzantine faults need a system that tolerates them: choose pbft"
+                "Byzantine faults need a system that tolerates them, such as pbft"
             }
             _ if self
                 .faults

@@ -7,7 +7,7 @@ use qlab_checker::Model;
 use qlab_kernel::{NodeId, Protocol, Request, Term, Time};
 use qlab_machines::MachineKind;
 use qlab_system::{Byzantine, Keys, System};
-use rand::RngExt;
+use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg32;
 
 use crate::laws::Laws;
@@ -163,6 +163,9 @@ impl<S: Subject> Default for Setup<S> {
 #[must_use]
 pub fn contradiction<S: Subject + System>() -> Option<&'static str> {
     let about = S::ABOUT;
+    let nodes = S::nodes(about.replicas as usize);
+    let config = S::config(&mut Pcg32::seed_from_u64(0), nodes);
+    let matching = S::client_rules(&config, nodes).map_or(1, |rules| rules.matching);
     let is_eventual = matches!(about.keys, Keys::Siblings | Keys::LastWriterWins);
     [
         (about.name == S::NAME, "ABOUT.name must be NAME"),
@@ -181,6 +184,11 @@ pub fn contradiction<S: Subject + System>() -> Option<&'static str> {
         (
             !about.tolerates_byzantine || S::TOLERATES_BYZANTINE_REPLICAS,
             "TOLERATES_BYZANTINE_REPLICAS must be true if ABOUT.tolerates_byzantine is",
+        ),
+        (S::matching(nodes) == matching, "matching must give the number in client_rules"),
+        (
+            !about.tolerates_byzantine || S::faulty_max(nodes, &config) < matching,
+            "faulty_max must be below the number of matching answers",
         ),
     ]
     .into_iter()

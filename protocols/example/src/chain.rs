@@ -9,7 +9,7 @@
 //!    entry, and each replica's entries are a prefix of its predecessor's: the paper's Update Propagation Invariant.
 //! 2. The tail executes an entry when it is durable there, and therefore on all replicas. It executes all its entries again before it
 //!    serves after a restart. The others execute what the tail has acknowledged.
-//! 3. Only the tail answers, from one state. So a read sees every answered write.
+//! 3. Only the tail answers reads, and no write is answered before the tail has executed it. So a read sees every answered write.
 //!
 //! Left out: the paper's master, which repairs the chain, so the chain waits while a replica is down. There are no snapshots either, so
 //! journals only grow.
@@ -89,8 +89,10 @@ pub struct Chain {
     /// The entries after `executed`.
     pending: VecDeque<Entry>,
     executed: Index,
-    /// When the pending entries and the last acknowledgement are sent again.
+    /// When the first pending entry and the last acknowledgement are sent again.
     retry_at: Time,
+    /// Whether the other pending entries are sent again with the next acknowledgement.
+    is_repairing: bool,
     /// Entries sent to the successor since the start.
     passed: u64,
 }
@@ -119,6 +121,7 @@ impl Protocol for Chain {
             executed: Index::ZERO,
             // The successor's answer says how much of the journal is acknowledged.
             retry_at: now,
+            is_repairing: false,
             passed: 0,
         };
         if replica.is_tail() {
@@ -140,9 +143,9 @@ impl Protocol for Chain {
                 self.retry_at = now + self.config.retry_interval;
                 // Also a heartbeat, with which the transport notices that the predecessor has restarted.
                 self.acknowledge(effects);
-                for place in 0..self.pending.len().min(self.config.window_entries) {
-                    self.pass(self.pending[place].clone(), effects);
-                }
+                // Only one entry, because a whole window each time could keep a slow link full.
+                self.is_repairing = !self.pending.is_empty();
+                self.pass_again(1, effects);
             }
             Input::Durable(_) | Input::Captured { .. } | Input::Yield { .. } => {}
         }
@@ -242,6 +245,15 @@ impl Chain {
             self.execute(index, effects);
             self.acknowledge(effects);
             self.retry_at = now + self.config.retry_interval;
+            if std::mem::take(&mut self.is_repairing) {
+                self.pass_again(self.config.window_entries, effects);
+            }
+        }
+    }
+
+    fn pass_again(&mut self, entries: usize, effects: &mut Effects<Self>) {
+        for place in 0..self.pending.len().min(entries) {
+            self.pass(self.pending[place].clone(), effects);
         }
     }
 
