@@ -1,7 +1,6 @@
 //! The kill matrix: every seeded bug breaks one of the laws in its list entry, within the number of seeds given there.
 
 use std::fmt::Write as _;
-use std::ops::Range;
 
 use qlab_kernel::mutants;
 use rayon::prelude::*;
@@ -44,17 +43,27 @@ impl<P: Subject> Search<'_, P> {
 
     /// Searches the first ranges, and the others if `needs_all` or if no expected law is broken. The mutant is active.
     fn run(&self, needs_all: bool) -> Vec<Option<Kill>> {
-        let search =
-            |range: u64| self.first_kill(range * RANGE_SEEDS..range * RANGE_SEEDS + self.0.seeds_max);
+        let search = |range: u64| self.kills(range).next();
         let mut kills: Vec<Option<Kill>> = (0..FIRST_RANGES).into_par_iter().map(search).collect();
         if needs_all || self.failure(&kills).is_some() {
             kills.par_extend((FIRST_RANGES..RANGES).into_par_iter().map(search));
         }
+        // Another law may be broken first in every range. The expected one must then be broken by a later seed of the first range.
+        if self.failure(&kills).is_some()
+            && let Some(expected) = self.kills(0).find(|kill| self.is_expected(kill))
+        {
+            kills[0] = Some(expected);
+        }
         kills
     }
 
-    fn first_kill(&self, mut seeds: Range<u64>) -> Option<Kill> {
-        seeds.find_map(|seed| self.broken_law(seed).map(|law| Kill { seed, law }))
+    fn kills(&self, range: u64) -> impl Iterator<Item = Kill> {
+        let seeds = range * RANGE_SEEDS..range * RANGE_SEEDS + self.0.seeds_max;
+        seeds.filter_map(|seed| self.broken_law(seed).map(|law| Kill { seed, law }))
+    }
+
+    fn is_expected(&self, kill: &Kill) -> bool {
+        self.0.laws.contains(&kill.law.as_str())
     }
 
     fn broken_law(&self, seed: u64) -> Option<String> {
@@ -70,7 +79,7 @@ impl<P: Subject> Search<'_, P> {
             return Some(format!("{}: found in only {} of {} ranges", self.0.name, found.len(), kills.len()));
         }
         // In some worlds another law is broken first, for example L (liveness).
-        let breaks_expected_law = found.iter().any(|kill| self.0.laws.contains(&kill.law.as_str()));
+        let breaks_expected_law = found.iter().any(|kill| self.is_expected(kill));
         let laws: Vec<&str> = found.iter().map(|kill| kill.law.as_str()).collect();
         (!breaks_expected_law)
             .then(|| format!("{}: breaks {laws:?}, but none of {:?}", self.0.name, self.0.laws))
