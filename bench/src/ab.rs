@@ -28,7 +28,7 @@ use std::{fs, thread};
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use indicatif::ProgressBar;
-use qlab_report::ratios::{FLOOR, Metric};
+use qlab_report::ratios::{Metric, floor_of};
 use qlab_report::spread::Spread;
 use qlab_report::statistics::DIFFERENCES_MAX;
 use qlab_report::{Cell, Output};
@@ -76,6 +76,7 @@ Examples:
   qlab ab main                         a git revision against this program
   qlab ab v1 HEAD                      two git revisions; both are built first
   qlab ab old/qlab target/release/qlab two programs
+  qlab ab ./old.py ./new.py --system maelstrom
   qlab ab main HEAD --system pbft --rounds 12
   qlab ab main HEAD -- --value-bytes 4096 --read-fraction 0.5
 
@@ -87,7 +88,7 @@ interrupt, 3 for CANNOT TELL or an unknown verdict.";
 #[derive(Args, Clone, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct AbArgs {
-    /// The old version: a git revision, or the path of a program qlab.
+    /// The old version: a git revision, or the path of a program qlab. With --system maelstrom, the command of a node.
     pub old: String,
     /// The new version [default: this program].
     pub new: Option<String>,
@@ -146,8 +147,16 @@ struct Stage<'a> {
 
 /// Measures both versions, and prints the answer. Fails if they cannot be measured.
 pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
-    let old = Version::find(&args.old)?;
-    let new = args.new.as_deref().map_or_else(|| Ok(Version::running()), Version::find)?;
+    let (old, new) = if args.system == System::PROGRAM.name() {
+        let new =
+            args.new.clone().context("name two programs: qlab ab ./old.py ./new.py --system maelstrom")?;
+        (Version::Node(args.old.clone()), Version::Node(new))
+    } else {
+        (
+            Version::find(&args.old)?,
+            args.new.as_deref().map_or_else(|| Ok(Version::running()), Version::find)?,
+        )
+    };
     let what = format!(
         "{}, {} rounds: {} (old) against {} (new)",
         args.system,
@@ -156,7 +165,7 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
         new.in_words()
     );
     if args.dry_run {
-        check_flags(args)?;
+        check_flags(args, &new)?;
         let json = serde_json::json!({ "what": what });
         console::print(&if args.json {
             format!("{json}\n")
@@ -171,6 +180,7 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
         args,
         old: old.program()?,
         new: new.program()?,
+        flags: [old.flags(), new.flags()],
         results: tempfile::tempdir().context("cannot make a temporary folder")?,
         interrupt,
         progress: console::progress(2 * args.rounds + 1, "steps{msg}"),
@@ -186,9 +196,10 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// Fails if this program would refuse the flags for `qlab run`.
-fn check_flags(args: &AbArgs) -> anyhow::Result<()> {
+fn check_flags(args: &AbArgs, version: &Version) -> anyhow::Result<()> {
     let mut command = Command::new(Version::running().program()?);
-    command.args(["run", "--dry-run", "--system", &args.system, "--load", &args.load]).args(&args.flags);
+    command.args(["run", "--dry-run", "--system", &args.system, "--load", &args.load]);
+    command.args(version.flags()).args(&args.flags);
     let output = command.output().context("cannot start this program")?;
     let error = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{}", error.trim().trim_start_matches("qlab: "));
@@ -231,6 +242,8 @@ struct Comparison<'a> {
     args: &'a AbArgs,
     old: PathBuf,
     new: PathBuf,
+    /// The flags of the old version and of the new one.
+    flags: [Option<String>; 2],
     results: TempDir,
     interrupt: Interrupt,
     progress: ProgressBar,
@@ -311,11 +324,12 @@ impl Comparison<'_> {
 
     /// The row that a program prints.
     fn row(&self, program: &Path, arm: Arm, stage: Stage<'_>, seed: u64) -> anyhow::Result<Cell> {
-        let system = if arm == Arm::Floor { FLOOR } else { &self.args.system };
+        let system = if arm == Arm::Floor { floor_of(&self.args.system) } else { &self.args.system };
         let mut command = Command::new(program);
         command.args(["run", "--system", system, "--load", stage.load, "--warmup", stage.warmup]);
         command.args(["--measure", stage.measure, "--seed", &seed.to_string(), "--json", "--out"]);
         command.arg(self.results.path()).args(&self.args.flags);
+        command.args(self.flags[usize::from(arm == Arm::New)].iter().filter(|_| arm != Arm::Floor));
         if !self.args.flags.iter().any(|flag| flag.starts_with("--connections")) {
             // Release 1c894132 has another default.
             command.args(["--connections", "16"]);

@@ -21,6 +21,7 @@ use qlab_host::config::Config;
 use qlab_host::control;
 use qlab_loadgen::history::Operation;
 use qlab_loadgen::run::{Moment, Outcome};
+use qlab_products::product::Member;
 use qlab_report::{Interference, Machine};
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +30,7 @@ use self::processes::Processes;
 use crate::common::cores::Cores;
 use crate::common::machine;
 use crate::common::resources::{self, Resources};
+use crate::common::usage::Usage;
 use crate::common::work::WorkDir;
 use crate::doctor::{self, Diagnosis};
 
@@ -42,6 +44,20 @@ const SILENCE_MAX: Duration = Duration::from_secs(15);
 pub enum Order {
     /// Start a replica's process.
     Start(Box<Start>),
+    /// Start a member of a product.
+    Launch {
+        /// The member.
+        member: Box<Member>,
+        /// Number of its starts, with this one.
+        incarnation: u32,
+    },
+    /// Report ports that are free at this moment, for products that cannot choose their own.
+    FindPorts {
+        /// How many.
+        count: usize,
+    },
+    /// Report what the members of a product have used.
+    Usage,
     /// Write a line to the standard input of a replica's process.
     Tell {
         /// Number of the replica.
@@ -124,6 +140,8 @@ pub enum Report {
         machine: Box<Machine>,
         /// Memory and disk for replicas.
         resources: Resources,
+        /// The products that are installed.
+        products: Vec<String>,
     },
     /// A report that a replica wrote to its standard output.
     Said {
@@ -150,6 +168,10 @@ pub enum Report {
     },
     /// Answers [`Order::Interference`]; empty the first time.
     Interference(Interference),
+    /// Answers [`Order::FindPorts`].
+    Ports(Vec<u16>),
+    /// Answers [`Order::Usage`], for each member that runs.
+    Usage(Vec<(u16, Usage)>),
     /// Answers [`Order::Probe`]: the shortest round trip, if any probe was answered.
     Probed(Option<Duration>),
     /// Answers [`Order::Examine`].
@@ -190,6 +212,7 @@ pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
         probe_port: probe::answer_probes().context("cannot open a UDP socket")?,
         machine: Box::new(machine::machine(work.path())),
         resources: Resources::here(work.path()),
+        products: installed_products(),
     };
     sender.send(ready).context("cannot write to standard output")?;
     let mut processes = Processes::new("/proc/self/exe".into(), work.path().join("replicas"), sender.clone());
@@ -221,6 +244,13 @@ pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
             Err(RecvTimeoutError::Timeout) => bail!("the laboratory has sent nothing for {SILENCE_MAX:?}"),
         }
     }
+}
+
+/// The names of the products that are installed on this host machine.
+pub fn installed_products() -> Vec<String> {
+    let installed =
+        qlab_products::ALL.iter().filter(|it| it.product().is_some_and(|product| (product.is_installed)()));
+    installed.map(|outsider| outsider.about.name.to_owned()).collect()
 }
 
 fn write_reports(reports: &mpsc::Receiver<Report>) {

@@ -16,7 +16,7 @@ use crate::ab::AbArgs;
 use crate::check::CheckArgs;
 use crate::common::cores::Cores;
 use crate::common::flags::{names, path};
-use crate::plan::{Draft, MAIN_JOB, Plan, PlanError, Scalar, System};
+use crate::plan::{Draft, MAIN_JOB, Plan, PlanError, RunningArgs, Scalar, System};
 use crate::sim::SimArgs;
 use crate::study::StudyArgs;
 
@@ -112,6 +112,9 @@ pub enum Verb {
         /// The replica's configuration file.
         config: PathBuf,
     },
+    /// Run a node of Maelstrom's protocol that only answers; the laboratory starts this process itself.
+    #[command(hide = true)]
+    MaelstromFloor,
     /// Become another program that is killed when the parent process ends: for systems that are not the laboratory's own.
     #[command(hide = true)]
     DieWithParent {
@@ -146,6 +149,9 @@ pub struct RunArgs {
     /// How it is measured.
     #[command(flatten)]
     pub measurement: MeasurementArgs,
+    /// The cluster, if it already runs.
+    #[command(flatten)]
+    pub running: RunningArgs,
 }
 
 /// Flags of `capacity`.
@@ -165,6 +171,9 @@ pub struct CapacityArgs {
     /// How it is measured.
     #[command(flatten)]
     pub measurement: MeasurementArgs,
+    /// The cluster, if it already runs.
+    #[command(flatten)]
+    pub running: RunningArgs,
 }
 
 impl CapacityArgs {
@@ -175,13 +184,27 @@ impl CapacityArgs {
         measurement.measure.get_or_insert_with(|| SEARCH_MEASURE.to_owned());
         measurement.repeats.get_or_insert_with(|| SEARCH_ROUNDS.to_owned());
         let load = vec![format!("capacity:{}", self.slo)];
-        RunArgs { system: self.systems, load, cell: self.cell, measurement, ..RunArgs::default() }
+        RunArgs {
+            system: self.systems,
+            load,
+            cell: self.cell,
+            measurement,
+            running: self.running,
+            ..RunArgs::default()
+        }
     }
 }
 
 /// The parameters of a cell that several commands have. Lists make a row for each value.
 #[derive(Args, Clone, Debug, Default)]
 pub struct CellArgs {
+    /// The command that starts a node of Maelstrom's protocol, for the system maelstrom.
+    #[arg(long, value_name = "COMMAND")]
+    pub program: Option<String>,
+    /// YCSB's workload a, b, c, d or f, or its property file; for maelstrom also lin-kv or g-set. It sets the operations, and the keys
+    /// and values unless flags do [default: none; for maelstrom lin-kv].
+    #[arg(long, value_name = "NAME|FILE,…")]
+    pub workload: Vec<String>,
     /// State machine that is replicated: a key-value store, or locks, where each operation acquires and releases one [default:
     /// kv].
     #[arg(long, value_name = "NAME", value_parser = names(MachineKind::ALL.map(MachineKind::name)))]
@@ -193,16 +216,16 @@ pub struct CellArgs {
     /// with memory neither [default: fdatasync].
     #[arg(long, value_parser = names(Durability::ALL.map(Durability::name)))]
     pub durability: Option<String>,
-    /// Size of a value in bytes, 8 to 131072; larger values allow fewer keys and fewer outstanding requests [default: 256].
+    /// Size of a value in bytes, 8 to 131072, or a range such as 64-1024; larger values allow fewer keys and fewer outstanding requests [default: 256].
     #[arg(long, value_name = "BYTES,…")]
     pub value_bytes: Vec<String>,
     /// Share of reads, 0 to 1 [default: 0].
     #[arg(long, value_name = "SHARE")]
     pub read_fraction: Option<String>,
-    /// Number of keys that the load uses [default: 10000].
+    /// Number of keys that the load uses [default: 10000; for maelstrom 100].
     #[arg(long, value_name = "N")]
     pub keys: Option<String>,
-    /// How keys are chosen: uniform, latest, fresh or zipf:S [default: uniform; fresh for paxos, whose registers are written
+    /// How keys are chosen: uniform, latest, fresh, zipf:S or hotspot:KEYS:OPERATIONS [default: uniform; fresh for paxos, whose registers are written
     /// once].
     #[arg(long, value_name = "HOW")]
     pub key_distribution: Option<String>,
@@ -344,7 +367,7 @@ impl RunArgs {
         let describes_cell = self.plan.is_none() && has_cell_flags;
         let mut draft = match &self.plan {
             Some(plan) => Plan::draft(plan)?,
-            None if describes_cell => one_cell(self.faults.is_some()),
+            None if describes_cell => one_cell(self.faults.is_some(), self.cell.program.is_some()),
             None => Plan::draft("quick")?,
         };
         lists.into_iter().try_for_each(|(key, lists)| draft.set_lists(key, lists))?;
@@ -358,7 +381,10 @@ impl RunArgs {
             draft.assume("rounds", vec![Scalar::Integer(COMPARED_ROUNDS)]);
         }
         self.option.iter().try_for_each(|option| draft.set_option(option))?;
-        draft.finish()
+        let mut plan = draft.finish()?;
+        let applied = self.running.apply(&mut plan);
+        applied.map_err(|reason| PlanError::Invalid { place: "--endpoints".to_owned(), reason })?;
+        Ok(plan)
     }
 
     /// The given flags that describe a cell with a list, by the plan's keys.
@@ -368,6 +394,7 @@ impl RunArgs {
             ("system", &self.system),
             ("replicas", &cell.replicas),
             ("value_bytes", &cell.value_bytes),
+            ("workload", &cell.workload),
             ("load", &self.load),
             ("connections", &cell.connections),
             ("client_site", &cell.client_site),
@@ -379,6 +406,7 @@ impl RunArgs {
     fn cell_flags(&self) -> Vec<(&'static str, &String)> {
         let cell = &self.cell;
         given([
+            ("program", &cell.program),
             ("machine", &cell.machine),
             ("durability", &cell.durability),
             ("read_fraction", &cell.read_fraction),
@@ -406,10 +434,11 @@ fn given<'a>(
     flags.into_iter().filter_map(|(key, text)| Some((key, text.as_ref()?))).collect()
 }
 
-/// A plan made of flags measures Raft, and without faults also the unreplicated server, unless the flags name systems.
-fn one_cell(has_faults: bool) -> Draft {
+/// A plan made of flags measures Raft or the user's program, and without faults also its floor, unless the flags name systems.
+fn one_cell(has_faults: bool, has_program: bool) -> Draft {
     let mut draft = Draft::one_cell();
-    let systems: &[System] = if has_faults { &[System::DEFAULT] } else { &[System::FLOOR, System::DEFAULT] };
+    let system = if has_program { System::PROGRAM } else { System::DEFAULT };
+    let systems: &[System] = if has_faults { &[system] } else { &[system.floor(), system] };
     draft.assume("system", systems.iter().map(|system| Scalar::Text(system.name().to_owned())).collect());
     draft
 }

@@ -1,205 +1,154 @@
-//! The system under test: the laboratory's own replicas, or etcd, behind one interface.
+//! The system under test, behind one interface. [Plans](crate::plan) refuse what a kind of cluster cannot do.
+//!
+//! | module | what it holds |
+//! |---|---|
+//! | [`fleet`] | the laboratory's own replicas |
+//! | `started` | the members of a product that the laboratory starts |
+//! | `borrowed` | a product that already runs |
+//! | `routed` | the nodes of a program that speaks Maelstrom's protocol |
+//! | `stations` | the host machines of replicas and members |
+//! | [`used`] | the resources that a replica has used |
 
-pub mod etcd;
+mod borrowed;
 pub mod fleet;
+mod routed;
+mod started;
+mod stations;
 pub mod used;
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context;
-use qlab_host::control::{Order, Status};
-use qlab_report::Activity;
-use qlab_system::Leader;
+use qlab_host::control::Status;
+use qlab_products::client::{Failure, in_time};
+use qlab_products::contact::{Contact, Endpoint};
+use qlab_products::product::State;
+use qlab_report::{Durability, Interference};
+use serde_json::Value;
+use tokio::runtime::Runtime;
 
+use self::borrowed::Borrowed;
+use self::fleet::Fleet;
+use self::routed::Routed;
+use self::started::Started;
+use self::used::Used;
 use crate::agent::generator::Target;
-use crate::cluster::etcd::EtcdCluster;
-use crate::cluster::fleet::{Fleet, FleetSpec};
-use crate::cluster::used::Used;
-use crate::common::interrupt::Interrupt;
 use crate::hosts::clock::ClockWatches;
-use crate::plan::{Subject, System};
+use crate::plan::{Kind, Point};
 use crate::trial::Trial;
 
-/// Longest time until the first replica leads a cluster with sites.
-const TRANSFER_TIME_MAX: Duration = Duration::from_secs(30);
-
-/// A running cluster.
-pub enum Cluster {
-    /// The laboratory's own replicas.
-    Fleet(Box<Fleet>),
-    /// An etcd cluster.
-    Etcd(EtcdCluster),
-}
-
-impl Cluster {
-    /// Starts the cluster of a measurement, unless the user interrupts. `clocks` are those of its host machines.
-    pub fn start(trial: &Trial<'_>, clocks: &ClockWatches) -> anyhow::Result<Self> {
-        let point = trial.point;
-        if point.system == System::ETCD {
-            let replicas = point.replicas as usize;
-            let cluster = EtcdCluster::start(replicas, trial.program, trial.dir.clone(), trial.interrupt)?;
-            return Ok(Self::Etcd(cluster));
-        }
-        let mut fleet = Fleet::start(spec(trial, clocks)?, trial.interrupt)?;
-        if let Subject::Gossip(setup) = &point.subject {
-            fleet.hide_from_clients(setup.victims(point).len());
-        }
-        if point.placement.is_some() && point.system.about().leader == Leader::Transferable {
-            make_first_replica_lead(&mut fleet, trial.interrupt)?;
-        }
-        Ok(Self::Fleet(Box::new(fleet)))
-    }
-
-    /// The laboratory's own replicas, which can be probed and compared; `None` for etcd.
-    pub fn fleet(&mut self) -> Option<&mut Fleet> {
-        match self {
-            Self::Fleet(fleet) => Some(fleet),
-            Self::Etcd(_) => None,
-        }
-    }
-
+/// A cluster that serves. Dropping it ends what the laboratory has started.
+pub trait Cluster {
     /// How load generators reach it.
-    pub fn target(&self) -> Target {
-        match self {
-            Self::Fleet(fleet) => Target::Fleet(Box::new(fleet.contact())),
-            Self::Etcd(cluster) => Target::Etcd(cluster.clients().to_vec()),
-        }
-    }
+    fn target(&self) -> Target;
 
     /// Number of replicas, whatever their condition.
-    pub fn replicas(&self) -> usize {
-        match self {
-            Self::Fleet(fleet) => fleet.replicas(),
-            Self::Etcd(cluster) => cluster.clients().len(),
-        }
-    }
+    fn replicas(&self) -> usize;
 
-    /// The present status of every replica that serves, in the order of their numbers; etcd's have only a number and a leader.
-    pub fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
-        match self {
-            Self::Fleet(fleet) => fleet.statuses(),
-            Self::Etcd(cluster) => Ok(cluster.statuses()),
-        }
-    }
+    /// The present status of every replica that serves, in the order of their numbers. Those of a system from outside have only a number
+    /// and a leader.
+    fn statuses(&mut self) -> anyhow::Result<Vec<Status>>;
+
+    /// Resources that every replica has used so far; none if that is unknown.
+    fn used(&mut self) -> anyhow::Result<Vec<Used>>;
+
+    /// Begins a fault. `node` is its victim, if it has a role.
+    fn strike(&mut self, kind: Kind, node: Option<usize>) -> anyhow::Result<()>;
+
+    /// Ends a fault. A killed replica begins to restart.
+    fn undo(&mut self, kind: Kind, node: Option<usize>) -> anyhow::Result<()>;
 
     /// Advances the restart of a killed replica as far as possible without waiting; returns whether it serves.
-    pub fn restarted(&mut self, node: usize) -> anyhow::Result<bool> {
-        match self {
-            Self::Fleet(fleet) => fleet.restarted(node),
-            Self::Etcd(cluster) => Ok(cluster.restarted(node)),
-        }
-    }
-
-    /// Resources that every replica has used so far.
-    pub fn used(&mut self) -> anyhow::Result<Vec<Used>> {
-        match self {
-            Self::Fleet(fleet) => Ok(fleet.statuses()?.iter().map(used).collect()),
-            Self::Etcd(cluster) => cluster.used(),
-        }
-    }
+    fn restarted(&mut self, node: usize) -> anyhow::Result<bool>;
 
     /// Fails if a replica has ended unexpectedly.
-    pub fn expect_alive(&mut self) -> anyhow::Result<()> {
-        match self {
-            Self::Fleet(fleet) => fleet.expect_alive(),
-            Self::Etcd(cluster) => cluster.expect_alive(),
-        }
+    fn expect_alive(&mut self) -> anyhow::Result<()>;
+
+    /// The interference on the other host machines of the replicas since the last call.
+    fn interference(&mut self) -> anyhow::Result<Interference> {
+        Ok(Interference::default())
     }
 
-    /// Ends the cluster and removes its folder.
-    pub fn stop(self) -> anyhow::Result<()> {
-        match self {
-            Self::Fleet(fleet) => fleet.stop(),
-            Self::Etcd(cluster) => cluster.stop(),
-        }
+    /// The laboratory's own replicas, which can be probed and compared.
+    fn fleet(&mut self) -> Option<&mut Fleet> {
+        None
     }
+
+    /// The elements of each replica's set, or why it has not returned them; none if the load is on keys.
+    fn sets(&mut self) -> Vec<Result<Vec<Value>, Failure>> {
+        Vec::new()
+    }
+
+    /// What its replicas have said about themselves.
+    fn claims(&self) -> Claims {
+        Claims::default()
+    }
+
+    /// Ends what the laboratory has started, and removes what it has written.
+    fn stop(self: Box<Self>) -> anyhow::Result<()>;
 }
 
-/// Transfers leadership to replica 0, so that the plan determines the leader's site.
-fn make_first_replica_lead(fleet: &mut Fleet, interrupt: &Interrupt) -> anyhow::Result<()> {
-    let leads = fleet.until(TRANSFER_TIME_MAX, interrupt, |fleet| match fleet.leader()? {
-        Some(0) => Ok(Some(())),
-        Some(leader) => fleet.order(leader, &Order::Yield { to: Some(0) }).map(|()| None),
-        None => Ok(None),
-    })?;
-    leads.with_context(|| format!("replica 0 has not become the leader after {TRANSFER_TIME_MAX:?}"))
+/// What the replicas of a system from outside say about themselves.
+#[derive(Clone, Debug, Default)]
+pub struct Claims {
+    /// The version of their program.
+    pub version: Option<String>,
+    /// What a write survives, if the plan cannot know it.
+    pub durability: Option<Durability>,
 }
 
-/// The configuration of a cluster of the laboratory's own replicas.
-fn spec(trial: &Trial<'_>, clocks: &ClockWatches) -> anyhow::Result<FleetSpec> {
-    let (point, faults) = (trial.point, trial.faults());
-    let now_ns = |node: u32| clocks.now_ns(trial.place(node as usize).unwrap_or_default());
-    Ok(FleetSpec {
-        program: trial.program.to_owned(),
-        dir: trial.dir.clone(),
-        hosts: (0..point.replicas as usize)
-            .filter_map(|node| trial.place(node).map(|place| Arc::clone(&trial.hosts[place])))
-            .collect(),
-        system: point.system.name().into(),
-        options: point.options(),
-        machine: point.machine.kind,
-        replicas: u16::try_from(point.replicas).context("too many replicas")?,
-        durability: point.durability.name().into(),
-        seed: trial.seed(),
-        emulated_link: faults.needs_links() || point.placement.is_some() || point.usual_links().is_some(),
-        placement: point.placement.clone(),
-        byzantine: faults.has_byzantine(),
-        spin_us: point.spin_us,
-        oscillators: match &point.subject {
-            Subject::Clocks(setup) => setup.oscillators(point.replicas, now_ns),
-            Subject::Service | Subject::Gossip(_) => Vec::new(),
-        },
+/// Starts the cluster of a measurement, unless the user interrupts. `clocks` are those of its host machines.
+pub fn start(trial: &Trial<'_>, clocks: &ClockWatches) -> anyhow::Result<Box<dyn Cluster>> {
+    let point = trial.point;
+    Ok(match (point.system.product(), &point.running) {
+        (Some(product), Some(running)) => Box::new(Borrowed::claim(trial, product, running)?),
+        (Some(product), None) => Box::new(Started::start(trial, product)?),
+        (None, _) if point.system.is_routed() => Box::new(Routed::start(trial)?),
+        (None, _) => Box::new(fleet::start(trial, clocks)?),
     })
 }
 
-fn used(status: &Status) -> Used {
-    let (transport, readings) = (&status.transport, &status.readings);
-    Used {
-        cpu_us: status.cpu_us,
-        leads: Some(status.leader == Some(status.node)),
-        syncs: Some(status.journal.syncs),
-        slowest_write_ns: Some(status.journal.commit_ns_max),
-        messages: Some(transport.peer_frames_out + transport.client_frames_in + transport.client_frames_out),
-        signatures: readings.signatures,
-        repairs: readings.repairs,
-        decisions: readings.decisions.map(|decisions| decisions.values),
-        round_trips: readings.decisions.map(|decisions| decisions.round_trips),
-        replies: status.replies,
-        memory_peak_bytes: Some(status.memory_peak_kib << 10),
-        activity: Some(activity(status)),
-        counters: status.counters.clone(),
-        bytes: Some(transport.peer_bytes_out + transport.client_bytes_in + transport.client_bytes_out),
+/// The victim of a fault that has a role.
+pub(crate) fn struck(node: Option<usize>) -> usize {
+    node.expect("a fault with a role strikes only once it has found a victim")
+}
+
+/// What a client must know of a system from outside at these endpoints.
+fn contact(point: &Point, endpoints: Vec<Endpoint>) -> Contact {
+    Contact {
+        system: point.system.name().to_owned(),
+        options: point.options(),
+        endpoints,
+        ..Contact::default()
     }
 }
 
-fn activity(status: &Status) -> Activity {
-    let Status {
-        entries,
-        commands,
-        queries,
-        refused,
-        bursts,
-        candidacies,
-        elected,
-        misbehaved,
-        images,
-        journal,
-        ..
-    } = *status;
-    Activity {
-        entries,
-        commands,
-        queries,
-        refused,
-        bursts,
-        candidacies,
-        elected,
-        misbehaved,
-        snapshots: images,
-        journal_commits: journal.commits,
-        journal_records: journal.records,
-        journal_bytes: journal.bytes,
-        journal_ns: journal.commit_ns_total,
+/// The statuses of the members of a product that have reported these states.
+fn statuses(states: &[(u16, State)]) -> Vec<Status> {
+    let leaders = states.iter().filter(|(_, state)| state.leads);
+    let leader = leaders.max_by_key(|(_, state)| state.term).map(|(node, _)| *node);
+    let status = |(node, state): &(u16, State)| Status {
+        node: *node,
+        leader: leader.filter(|_| state.has_leader),
+        ..Status::default()
+    };
+    states.iter().map(status).collect()
+}
+
+/// Lets the thread of a measurement call a system from outside.
+struct Caller(Runtime);
+
+impl Caller {
+    fn new() -> std::io::Result<Self> {
+        tokio::runtime::Builder::new_current_thread().enable_all().build().map(Self)
+    }
+
+    /// Makes all calls at once, and waits for their results.
+    fn all<T: Send + 'static>(
+        &self,
+        time_max: Duration,
+        calls: impl Iterator<Item = impl Future<Output = Result<T, Failure>> + Send + 'static>,
+    ) -> Vec<Result<T, Failure>> {
+        let tasks: Vec<_> = calls.map(|call| self.0.spawn(in_time(time_max, call))).collect();
+        tasks.into_iter().map(|task| self.0.block_on(task).expect("a client does not panic")).collect()
     }
 }

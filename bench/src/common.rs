@@ -32,4 +32,5 @@ pub mod log;
 pub mod machine;
 pub mod processors;
 pub mod resources;
+pub mod usage;
 pub mod work;

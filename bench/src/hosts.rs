@@ -128,7 +128,7 @@ impl Hosts {
         for point in plan.points.iter().filter(|point| point.can_use_hosts()) {
             let (cell, system, count) = (&point.cell, point.system, self.host.len());
             ensure!(
-                point.replicas as usize <= count || !point.is_service(),
+                point.started_replicas() as usize <= count || !point.is_service(),
                 "cell {cell:?}: {system} needs {} host machines, one for each replica, but --hosts names {count}",
                 point.replicas
             );

@@ -7,7 +7,7 @@
 //! | [`probes`] | figures that no client can see: the spread of writes, the errors of clocks |
 //! | [`conditions`] | the clocks and the other programs of the host machines |
 //! | [`live`] | what is shown of a measurement while it runs |
-//! | [`judge`], [`verdict`], [`eventual`], [`convergence`] | verdicts on the correctness of runs |
+//! | [`judge`], [`verdict`], [`eventual`], [`convergence`], [`ordered`], [`sets`] | verdicts on the correctness of runs |
 //! | [`row`], [`validity`] | its row, and the doubts about it |
 //! | [`tail`] | where the time of its requests went |
 //! | [`expected`] | cost and latency by the protocol's formulas |
@@ -22,8 +22,10 @@ pub mod judge;
 pub mod live;
 pub mod load;
 pub mod nemesis;
+pub mod ordered;
 pub mod probes;
 pub mod row;
+pub mod sets;
 pub mod tail;
 pub mod validity;
 pub mod verdict;
@@ -46,9 +48,9 @@ use self::nemesis::{Nemesis, Strike};
 use self::probes::{Evidence, Probe, Probed};
 use self::tail::{Explained, Traced, Traces};
 use self::verdict::Judgement;
-use crate::cluster::Cluster;
 use crate::cluster::fleet::Fleet;
 use crate::cluster::used::Used;
+use crate::cluster::{self, Claims, Cluster};
 use crate::common::clock::{Stopwatch, wait};
 use crate::trial::Trial;
 
@@ -77,6 +79,10 @@ pub struct Measurement {
     pub probed: Probed,
     /// Largest error of the replicas' clocks, as a share of the times that the probe measured; `None` on one host machine.
     pub probe_clock_error: Option<f64>,
+    /// What the replicas have said about themselves.
+    pub claims: Claims,
+    /// Whether keys could not be removed from a cluster that already runs.
+    pub has_left_keys: bool,
     /// Remarks for the user.
     pub remarks: Vec<String>,
 }
@@ -86,31 +92,31 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
     let point = trial.point;
     let probe = probes::of(trial);
     let condition_watch = ConditionWatch::watch(trial)?;
-    let mut cluster = Cluster::start(trial, &condition_watch.clocks)?;
+    let mut cluster = cluster::start(trial, &condition_watch.clocks)?;
     let (settled, is_settled) = watch::channel(false);
     let mut watcher = Watcher::new(trial, probe, condition_watch, settled);
-    watcher.prepare(&mut cluster)?;
+    watcher.prepare(&mut *cluster)?;
 
     let generators = Generators::of(trial);
     let judge = guarantee(point).map(|guarantee| Judge::start(guarantee, generators.count)).transpose()?;
     let history_taker = judge.as_ref().filter(|_| generators.are_here()).map(Judge::taker);
     let why_full = if history_taker.is_some() { "the judge could not keep up" } else { "no more fit" };
     let loading = Spec { history_taker, settled: Some(is_settled), ..spec.clone() };
-    let watch = |cluster: &mut Cluster, moment| watcher.watch(cluster, moment, live);
+    let watch = |cluster: &mut dyn Cluster, moment| watcher.watch(cluster, moment, live);
     let Loaded { mut outcome, clock_error_ns, interference: at_generators } = match point.has_load() {
-        true => drive(&mut cluster, &generators, &loading, trial.interrupt, watch)?,
-        false => idle(&mut cluster, &loading, trial.interrupt, watch)?,
+        true => drive(&mut *cluster, &generators, &loading, trial.interrupt, watch)?,
+        false => idle(&mut *cluster, &loading, trial.interrupt, watch)?,
     };
     // The judge waits for pieces as long as the specification holds a sender.
     drop(loading);
-    watcher.conclude(&mut cluster)?;
+    watcher.conclude(&mut *cluster)?;
 
     let mut remarks = Vec::new();
     if outcome.stopped && !trial.interrupt.is_requested() {
         let operations = outcome.history.len();
         remarks.push(format!("the load ended early with {operations} operations in memory: {why_full}"));
     }
-    let (mut judgement, freshness) = watcher.judge(&mut cluster, judge, &mut outcome)?;
+    let (mut judgement, freshness) = watcher.judge(&mut *cluster, judge, &mut outcome)?;
     if point.has_load() && spec.verify && !outcome.verified {
         judgement.mark_incomplete("not every key could be read after the load");
     }
@@ -125,7 +131,10 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
     let traces = cluster.fleet().filter(|_| point.has_load()).map(Fleet::traces).transpose()?;
     let Watcher { nemesis, probe, condition_watch, comparison, .. } = watcher;
     let conditions = condition_watch.finish(at_generators)?;
-    remarks.extend(cluster.stop().err().map(|error| format!("{error:#}")));
+    let claims = cluster.claims();
+    let not_removed = cluster.stop().err().map(|error| format!("{error:#}"));
+    let has_left_keys = not_removed.is_some() && point.running.is_some();
+    remarks.extend(not_removed);
 
     let mut strikes = nemesis.into_strikes();
     let evidence =
@@ -147,6 +156,8 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
         freshness,
         probe_clock_error: probed.typical_ns.and_then(|time_ns| conditions.clock_error_share(time_ns)),
         probed,
+        claims,
+        has_left_keys,
         remarks,
     })
 }
@@ -215,7 +226,7 @@ impl<'a> Watcher<'a> {
         }
     }
 
-    fn prepare(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
+    fn prepare(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
         let (Some(probe), Some(fleet)) = (&mut self.probe, cluster.fleet()) else { return Ok(()) };
         probe.started(fleet, self.trial)?;
         self.nemesis.set_usual_links(fleet)?;
@@ -226,7 +237,7 @@ impl<'a> Watcher<'a> {
     /// Called at every moment of the load, and in between. Returns the time after which it is to be called again.
     fn watch(
         &mut self,
-        cluster: &mut Cluster,
+        cluster: &mut dyn Cluster,
         moment: Option<(Moment, u64)>,
         live: &mut Live<'_>,
     ) -> anyhow::Result<Duration> {
@@ -248,7 +259,7 @@ impl<'a> Watcher<'a> {
 
     fn on_moment(
         &mut self,
-        cluster: &mut Cluster,
+        cluster: &mut dyn Cluster,
         moment: Moment,
         now_ns: u64,
         live: &mut Live<'_>,
@@ -279,7 +290,7 @@ impl<'a> Watcher<'a> {
     }
 
     /// Compares the replicas if the load has ended and they have not converged. Returns the time until the next comparison.
-    fn compare(&mut self, cluster: &mut Cluster) -> anyhow::Result<Duration> {
+    fn compare(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<Duration> {
         let Some(converging) = &mut self.converging else { return Ok(Duration::MAX) };
         let comparison = match converging.compare(&cluster.statuses()?, monotonic_ns()) {
             Ok(comparison) => comparison,
@@ -293,7 +304,7 @@ impl<'a> Watcher<'a> {
         Ok(Duration::MAX)
     }
 
-    fn conclude(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
+    fn conclude(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
         let (Some(probe), Some(fleet)) = (&mut self.probe, cluster.fleet()) else { return Ok(()) };
         probe.conclude(fleet, self.trial)?;
         self.read_skew(fleet)
@@ -310,7 +321,7 @@ impl<'a> Watcher<'a> {
     /// The verdict on the history and on the replicas' states. Without a load, only a probe can give one.
     fn judge(
         &self,
-        cluster: &mut Cluster,
+        cluster: &mut dyn Cluster,
         judge: Option<Judge>,
         outcome: &mut Outcome,
     ) -> anyhow::Result<(Judgement, Freshness)> {
@@ -327,6 +338,12 @@ impl<'a> Watcher<'a> {
             let (judgement, freshness) = eventual::judge(&history, &facts);
             let history = (judgement.verdict == Verdict::Violated).then(|| verdict::judged(history));
             return Ok((Judgement { history, ..judgement }, freshness));
+        }
+        if self.trial.point.is_set() {
+            return Ok((sets::judge(&history, cluster, self.trial.interrupt)?, Freshness::default()));
+        }
+        if ordered::is_ordered(self.trial.point) {
+            return Ok((ordered::judge(history, outcome.verified)?, Freshness::default()));
         }
         let Some(judge) = judge else {
             return Ok((Judgement::of(Verdict::Unchecked, 0), Freshness::default()));
@@ -362,7 +379,7 @@ impl<'a> Watcher<'a> {
 }
 
 /// The leader of the moment, for a person who watches.
-fn leader(cluster: &mut Cluster) -> anyhow::Result<String> {
+fn leader(cluster: &mut dyn Cluster) -> anyhow::Result<String> {
     let leader = nemesis::leader(&cluster.statuses()?, cluster.replicas());
     Ok(leader.map_or_else(|| "no replica leads".to_owned(), |leader| format!("replica {leader} leads")))
 }

@@ -6,6 +6,8 @@
 //! | `scalar` | one value, and its conversions within bounds |
 //! | `point` | one cell after expansion: one system under one load, and the checks of every parameter |
 //! | `system` | the systems that a plan can name |
+//! | `outside`, `running` | what a cell may ask of a system from outside; a cluster that already runs |
+//! | `workload` | the workloads of YCSB and Maelstrom |
 //! | `size` | whether a cell fits into stores, queues and windows |
 //! | `load` | `closed:64`, `open:20000/constant`, `capacity:p99=10ms` |
 //! | `machine` | the replicated state machine: a store or locks |
@@ -22,11 +24,14 @@ mod faults;
 mod gossip;
 mod load;
 mod machine;
+mod outside;
 mod point;
+mod running;
 mod scalar;
 mod sites;
 mod size;
 mod system;
+mod workload;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,14 +44,16 @@ use rand_pcg::Pcg64;
 pub use clocks::ClockSetup;
 pub use distances::Distances;
 pub use draft::{Draft, PLAN_KEYS, PlanError, flag};
-pub use faults::{Fault, Kind, OVERLOAD, Role, Schedule};
+pub use faults::{DELAY, Fault, Kind, LOSS, OVERLOAD, Role, Schedule};
 pub use gossip::GossipSetup;
 pub use load::Load;
 pub use machine::Machine;
 pub use point::{Point, Subject};
+pub use running::{Running, RunningArgs};
 pub use scalar::{Scalar, in_range};
 pub use sites::{Placement, Sites};
 pub use system::System;
+pub use workload::Workload;
 
 use crate::common::files::{is_path, read_file};
 
@@ -54,7 +61,7 @@ use crate::common::files::{is_path, read_file};
 pub const MAIN_JOB: &str = "comparison";
 
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 20] = [
+const EMBEDDED: [(&str, &str); 22] = [
     (MAIN_JOB, include_str!("../plans/comparison.toml")),
     ("quick", include_str!("../plans/quick.toml")),
     ("floor", include_str!("../plans/floor.toml")),
@@ -69,6 +76,8 @@ const EMBEDDED: [(&str, &str); 20] = [
     ("faults", include_str!("../plans/faults.toml")),
     ("quorum-faults", include_str!("../plans/quorum-faults.toml")),
     ("byzantine", include_str!("../plans/byzantine.toml")),
+    ("products", include_str!("../plans/products.toml")),
+    ("products-faults", include_str!("../plans/products-faults.toml")),
     ("gossip", include_str!("../plans/gossip.toml")),
     ("gossip-interval", include_str!("../plans/gossip-interval.toml")),
     ("gossip-quick", include_str!("../plans/gossip-quick.toml")),
@@ -170,9 +179,9 @@ impl Plan {
         systems.map(|system| (system.name().to_owned(), meanings(system))).collect()
     }
 
-    /// The largest number of replicas that serve clients.
+    /// The largest number of replicas that are started to serve clients.
     pub fn replicas_max(&self) -> u32 {
-        self.services().map(|point| point.replicas).max().unwrap_or_default()
+        self.services().map(Point::started_replicas).max().unwrap_or_default()
     }
 
     /// The largest number of load generators of a point; 0 if no clients are served.
@@ -182,7 +191,7 @@ impl Plan {
 
     /// Whether the load generators run on this host machine because `hosts` others suffice only for the replicas.
     pub fn loads_from_here(&self, hosts: usize) -> bool {
-        self.generators_max() > 0 && self.replicas_max() as usize == hosts
+        hosts > 0 && self.generators_max() > 0 && self.replicas_max() as usize == hosts
     }
 
     fn services(&self) -> impl Iterator<Item = &Point> {
@@ -192,7 +201,7 @@ impl Plan {
     /// The replicas that any point places on one of `hosts` host machines.
     pub fn replicas_at(&self, place: usize, hosts: usize) -> BTreeSet<usize> {
         let at = |point: &Point| {
-            let nodes = 0..point.replicas as usize;
+            let nodes = 0..point.started_replicas() as usize;
             nodes.filter(|node| point.host_place(*node, hosts) == place).collect::<Vec<_>>()
         };
         self.points.iter().flat_map(at).collect()
@@ -208,11 +217,13 @@ impl Plan {
     pub fn duration(&self) -> Duration {
         let searched = SEARCH_FIRST + SEARCH_LATER * (self.rounds - 1);
         let measurements = |point: &Point| if point.objective.is_some() { searched } else { self.rounds };
-        let all: u32 =
-            self.points.iter().filter(|point| !point.subject.is_simulated()).map(measurements).sum();
+        let time = |point: &Point| {
+            (point.warmup(self.warmup) + self.measure + BETWEEN_MEASUREMENTS) * measurements(point)
+        };
+        let all: Duration = self.points.iter().filter(|point| !point.subject.is_simulated()).map(time).sum();
         // A search rests about once in each round.
         let rests = self.points.iter().filter(|point| point.objective.is_some()).count() as u32 * self.rounds;
-        (self.warmup + self.measure + BETWEEN_MEASUREMENTS) * all + REST * rests
+        all + REST * rests
     }
 
     /// All measurements in order, round by round. The plan's seed shuffles each round if the plan wants that.
@@ -226,8 +237,10 @@ impl Plan {
         if self.shuffle {
             shuffle(&mut order, chance);
         }
-        // A load in percent needs the throughput of another cell.
-        order.sort_by_key(|point| self.points[*point].percent_of.is_some());
+        // A load in percent needs the throughput of another cell. A program of the user that does not work is to fail at once.
+        let is_first = |point: &Point| round == 1 && point.system == System::PROGRAM;
+        order
+            .sort_by_key(|point| (self.points[*point].percent_of.is_some(), !is_first(&self.points[*point])));
         order.into_iter().map(|point| Slot { round, point }).collect()
     }
 }
@@ -299,7 +312,7 @@ mod tests {
         assert_eq!(
             error,
             "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, ablation, ablation-capacity, \
-             quorum, wan, locks, faults, quorum-faults, byzantine, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \
+             quorum, wan, locks, faults, quorum-faults, byzantine, products, products-faults, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \
              clock-quick, or give the path of a .toml file"
         );
         assert!(Plan::draft("./none.toml").unwrap_err().to_string().starts_with("./none.toml: "));

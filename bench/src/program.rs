@@ -10,6 +10,7 @@ use anyhow::{Context, bail};
 use clap::Parser;
 use qlab_host::config::Config;
 use qlab_node::entry::{self, Entry};
+use qlab_products::maelstrom::floor;
 use qlab_report::book::{self, Mode};
 use qlab_report::page::PAGE_FILE;
 use qlab_report::{Output, Verdict, side_by_side, table};
@@ -58,8 +59,13 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         Some(Verb::Sim(args)) => sim::run(&args),
         Some(Verb::Study(args)) => study::run(&args),
         Some(Verb::Agent { data, cores }) => child(|| agent::serve(&data, cores.as_ref())),
-        Some(Verb::Replica { config }) => replica(&config, |entry| entry.serve),
-        Some(Verb::ByzantineReplica { config }) => replica(&config, |entry| entry.serve_byzantine),
+        Some(Verb::Replica { config }) => replica(&config, |entry, config| (entry.serve)(config)),
+        Some(Verb::ByzantineReplica { config }) => {
+            replica(&config, |entry, config| (entry.serve_byzantine)(config))
+        }
+        Some(Verb::MaelstromFloor) => {
+            child(|| Ok(floor::serve(&mut std::io::stdin(), &mut std::io::stdout())?))
+        }
         Some(Verb::DieWithParent { command }) => die_with_parent(&command),
         Some(Verb::Doctor(args)) => examine(&args),
         Some(Verb::Book(args)) => derive_book(&args),
@@ -145,10 +151,10 @@ fn verdict_code(summary: &Summary) -> ExitCode {
     }
 }
 
-/// Runs the replica that a file describes, with the function of its system that `serve` selects.
-fn replica(path: &Path, serve: fn(Entry) -> fn(&Config) -> anyhow::Result<()>) -> anyhow::Result<ExitCode> {
+/// Runs the replica that a file describes, with the function of its system that `serve` calls.
+fn replica(path: &Path, serve: fn(Entry, &Config) -> anyhow::Result<()>) -> anyhow::Result<ExitCode> {
     let systems = Registry::installed().entries();
-    child(|| qlab_host::process::run(path, |config| serve(entry::find(systems, &config.system)?)(config)))
+    child(|| qlab_host::process::run(path, |config| serve(entry::find(systems, &config.system)?, config)))
 }
 
 /// Runs a process that the laboratory has started.

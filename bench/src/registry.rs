@@ -10,9 +10,6 @@ use qlab_system::{About, Counter, System};
 /// The flags of the command line list the systems, and clap makes their parsers without any argument. So a process has one registry.
 static INSTALLED: OnceLock<Registry> = OnceLock::new();
 
-/// The name of the one system that is a program of its own.
-pub(crate) const ETCD: &str = "etcd";
-
 /// The systems that a program can measure and simulate.
 #[derive(Clone, Debug)]
 pub struct Registry(Vec<Entry>);
@@ -41,7 +38,7 @@ impl Registry {
             !name.is_empty()
                 && name.chars().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == joint)
         };
-        if about.name == ETCD || self.entry(about.name).is_some() {
+        if qlab_products::find(about.name).is_some() || self.entry(about.name).is_some() {
             Some("another system has this name; choose a new one")
         } else if !is_plain(about.name, '-') {
             Some("its name must consist of lower-case letters, digits and dashes")

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use indicatif::ProgressBar;
 use qlab_report::manifest::{FORMAT, Host};
 use qlab_report::place::Step;
@@ -29,7 +29,6 @@ use qlab_report::{Cell, Design, EchoCosts, Health, Manifest, Reason, RunWriter, 
 
 use self::rest::Rest;
 use self::search::Search;
-use crate::cluster::etcd;
 use crate::common::clock::{Stopwatch, milliseconds, wait};
 use crate::common::interrupt::Interrupt;
 use crate::common::machine::{self, HealthProbe};
@@ -39,7 +38,7 @@ use crate::hosts::{Agent, reach};
 use crate::measure::generators::Generators;
 use crate::measure::live::Live;
 use crate::measure::{self, Measurement, judge, load, row, validity, verdict};
-use crate::plan::{MAIN_JOB, Plan, Point, Slot, Subject, System};
+use crate::plan::{MAIN_JOB, Plan, Point, Slot, Subject};
 use crate::trial::Trial;
 
 /// A run that takes this long says so when it begins.
@@ -199,7 +198,7 @@ impl<'a> Runner<'a> {
             let (done, all) = (self.progress.position(), self.progress.length().unwrap_or_default());
             console::note(format!("{} of {all}: {} {}", done + 1, point.system, point.load));
         }
-        if let Some(reason) = preview::left_out(point, !self.hosts.is_empty()) {
+        if let Some(reason) = preview::left_out(point, (!self.hosts.is_empty()).then_some(self.hosts)) {
             self.remark(reason);
             return Ok(());
         }
@@ -269,7 +268,7 @@ impl<'a> Runner<'a> {
     }
 
     fn measure(&mut self, trial: &Trial<'_>, step: String) -> anyhow::Result<()> {
-        let spec = load::spec(trial)?;
+        let spec = load::spec(trial);
         judge::warning(trial.point, &spec, &Generators::of(trial))
             .into_iter()
             .for_each(|warning| self.remark(warning));
@@ -280,6 +279,9 @@ impl<'a> Runner<'a> {
         let mut live = Live::new(&self.progress, &step, self.is_live, trial.point.generators);
         let measured = measure::measure(trial, &spec, &mut live).with_context(|| step.clone())?;
         let cell = row::cell(trial, &measured);
+        if let Some(version) = &measured.claims.version {
+            self.writer.note_version(&cell.system, version);
+        }
         self.rest.note(&cell, self.since.elapsed());
         self.writer.note_order(step.clone());
         self.keep(&cell, &measured, started)?;
@@ -294,6 +296,7 @@ impl<'a> Runner<'a> {
         for remark in remarks.chain(remarks::of_row(&cell, round_trip)) {
             self.remark(format!("{step}: {remark}"));
         }
+        ensure!(!measured.has_left_keys, "the run ends here, so that it leaves no further keys");
         Ok(())
     }
 
@@ -395,7 +398,6 @@ fn echo_costs(plan: &Plan) -> Option<EchoCosts> {
 }
 
 fn manifest(plan: &Plan, work: &Path, health_before: Health) -> Manifest {
-    let has_etcd = plan.points.iter().any(|point| point.system == System::ETCD);
     Manifest {
         format: FORMAT,
         run: String::new(),
@@ -405,7 +407,6 @@ fn manifest(plan: &Plan, work: &Path, health_before: Health) -> Manifest {
         started: utc::now(),
         finished: utc::now(),
         code: code::code(),
-        etcd_version: has_etcd.then(etcd::version).flatten(),
         machine_key: String::new(),
         machine: machine::machine(work),
         hosts: Vec::new(),
@@ -425,7 +426,6 @@ fn manifest(plan: &Plan, work: &Path, health_before: Health) -> Manifest {
         summary: qlab_report::manifest::Summary::default(),
         remarks: Vec::new(),
         files: std::collections::BTreeMap::new(),
-        supersedes: None,
-        withdrawn: None,
+        ..Manifest::default()
     }
 }

@@ -41,6 +41,12 @@ impl Trial<'_> {
         (!self.hosts.is_empty()).then(|| self.point.host_place(node, self.hosts.len()))
     }
 
+    /// The host machine of each replica; none if everything runs on this one.
+    pub fn replica_hosts(&self) -> Vec<Arc<Agent>> {
+        let places = (0..self.point.replicas as usize).filter_map(|node| self.place(node));
+        places.map(|place| Arc::clone(&self.hosts[place])).collect()
+    }
+
     /// Duration of the measurement.
     pub fn measure(&self) -> Duration {
         self.point.measure(self.plan.measure)
@@ -72,13 +78,13 @@ impl Trial<'_> {
             round: self.slot.round,
             replicas: point.replicas,
             durability: point.durability,
-            value_bytes: number("value_bytes", point.value_bytes.into()),
-            read_fraction: point.read_fraction,
+            value_bytes: number("value_bytes", point.values.mean().into()),
+            read_fraction: point.mix.read_fraction(),
             keys: number("keys", point.keys.into()),
             key_distribution: text("key_distribution", point.key_distribution.to_string()),
             load: text("load", load.to_string()),
             connections: number("connections", point.connections.into()) as u32,
-            warmup_ms: milliseconds(plan.warmup),
+            warmup_ms: milliseconds(point.warmup(plan.warmup)),
             measure_ms: milliseconds(self.measure()),
             seed: plan.seed,
             fault_schedule: (!point.faults.is_empty()).then(|| point.faults.to_string()),

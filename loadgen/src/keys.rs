@@ -19,7 +19,7 @@ pub const SKEW_MAX: f64 = 10.0;
 /// A prime above [`KEYS_MAX`], so that multiplying by it permutes the keys, whatever their count.
 const SPREAD: u64 = 2_654_435_761;
 
-/// How keys are chosen. Written and parsed as `uniform`, `zipf:0.99`, `latest`, `latest:0.8` and `fresh`.
+/// How keys are chosen. Written and parsed as `uniform`, `zipf:0.99`, `latest`, `latest:0.8`, `hotspot:0.2:0.8` and `fresh`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum KeyDistribution {
     /// Every key with the same probability.
@@ -29,7 +29,8 @@ pub enum KeyDistribution {
         /// From 0 (uniform) to [`SKEW_MAX`].
         skew: f64,
     },
-    /// Writes go around the key space in order; reads prefer the key written last, with zipf weights.
+    /// Writes go around the key space in order; reads prefer the key written last, with zipf weights. In a mix with inserts, all other
+    /// operations prefer the key inserted last.
     Latest {
         /// From 0 (uniform) to [`SKEW_MAX`].
         skew: f64,
@@ -37,12 +38,19 @@ pub enum KeyDistribution {
     /// Each write takes the next key, which has not been written before, without end. Reads choose among the keys written last,
     /// as many as there are keys. For registers that are written once.
     Fresh,
+    /// A share of the operations goes to a share of the keys, and the others go to the other keys.
+    Hotspot {
+        /// Share of the keys that are hot, 0 to 1.
+        keys: f64,
+        /// Share of the operations that go to them, 0 to 1.
+        operations: f64,
+    },
 }
 
 /// A key distribution that cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "key distribution `{text}` is not one of uniform, fresh, zipf:S, latest, latest:S (S the skew, 0 to {SKEW_MAX})"
+    "key distribution `{text}` is not one of uniform, fresh, zipf:S, latest, latest:S (S the skew, 0 to {SKEW_MAX}), hotspot:KEYS:OPERATIONS (two shares, 0 to 1)"
 )]
 pub struct KeyDistributionError {
     text: String,
@@ -56,16 +64,19 @@ impl FromStr for KeyDistribution {
             None if text == "uniform" => Some(Self::Uniform),
             None if text == "fresh" => Some(Self::Fresh),
             None if text == "latest" => Some(Self::Latest { skew: YCSB_SKEW }),
-            Some(("zipf", text)) => skew(text).map(|skew| Self::Zipf { skew }),
-            Some(("latest", text)) => skew(text).map(|skew| Self::Latest { skew }),
+            Some(("zipf", text)) => up_to(SKEW_MAX, text).map(|skew| Self::Zipf { skew }),
+            Some(("latest", text)) => up_to(SKEW_MAX, text).map(|skew| Self::Latest { skew }),
+            Some(("hotspot", shares)) => shares.split_once(':').and_then(|(keys, operations)| {
+                Some(Self::Hotspot { keys: up_to(1.0, keys)?, operations: up_to(1.0, operations)? })
+            }),
             _ => None,
         };
         parsed.ok_or_else(|| KeyDistributionError { text: text.to_owned() })
     }
 }
 
-fn skew(text: &str) -> Option<f64> {
-    text.parse().ok().filter(|skew| (0.0..=SKEW_MAX).contains(skew))
+fn up_to(max: f64, text: &str) -> Option<f64> {
+    text.parse().ok().filter(|number| (0.0..=max).contains(number))
 }
 
 impl fmt::Display for KeyDistribution {
@@ -73,6 +84,7 @@ impl fmt::Display for KeyDistribution {
         match self {
             Self::Uniform => write!(f, "uniform"),
             Self::Fresh => write!(f, "fresh"),
+            Self::Hotspot { keys, operations } => write!(f, "hotspot:{keys}:{operations}"),
             Self::Zipf { skew } => write!(f, "zipf:{skew}"),
             Self::Latest { skew } if *skew == YCSB_SKEW => write!(f, "latest"),
             Self::Latest { skew } => write!(f, "latest:{skew}"),
@@ -89,6 +101,10 @@ pub struct KeySampler {
     cursor: Option<u32>,
     /// Keys written so far, for `fresh`.
     written: Option<u32>,
+    /// The number of hot keys and their share of the operations, for `hotspot`.
+    hot: Option<(u32, f64)>,
+    /// Keys inserted so far. They follow the others.
+    inserted: u32,
 }
 
 impl KeySampler {
@@ -103,20 +119,43 @@ impl KeySampler {
             Some(Zipf::new(f64::from(keys), skew).expect("the skew is not negative, and there is a key"))
         };
         let (ranks, cursor, written) = match distribution {
-            KeyDistribution::Uniform => (None, None, None),
+            KeyDistribution::Uniform | KeyDistribution::Hotspot { .. } => (None, None, None),
             KeyDistribution::Zipf { skew } => (zipf(skew), None, None),
             KeyDistribution::Latest { skew } => (zipf(skew), Some(keys - 1), None),
             KeyDistribution::Fresh => (None, None, Some(0)),
         };
-        Self { keys, ranks, cursor, written }
+        let hot = match distribution {
+            KeyDistribution::Hotspot { keys: share, operations } => {
+                Some(((f64::from(keys) * share) as u32, operations))
+                    .filter(|(hot, _)| (1..keys).contains(hot))
+            }
+            _ => None,
+        };
+        Self { keys, ranks, cursor, written, hot, inserted: 0 }
     }
 
-    /// Number of keys that the writes so far have used up, if each write takes a fresh key; 0 otherwise.
+    /// Number of keys that the writes so far have used up: by inserts, or because each write takes a fresh key.
     #[must_use]
     pub const fn used_up(&self) -> u32 {
         match self.written {
             Some(written) => written,
-            None => 0,
+            None => self.inserted,
+        }
+    }
+
+    /// The lowest key that is replaced by a newer one when keys are used up.
+    pub(crate) const fn first_moving(&self) -> u32 {
+        if self.written.is_some() || self.cursor.is_some() { 0 } else { self.keys }
+    }
+
+    /// The next key in a mix with inserts.
+    pub(crate) fn draw_growing(&mut self, writes: bool, is_insert: bool, rng: &mut impl Rng) -> u32 {
+        self.inserted += u32::from(is_insert);
+        let newest = self.keys + self.inserted - 1;
+        match (self.cursor, &self.ranks) {
+            _ if is_insert && self.written.is_none() => newest,
+            (Some(_), Some(ranks)) => newest - rank(ranks, self.keys, rng),
+            _ => self.draw(writes, rng),
         }
     }
 
@@ -137,7 +176,11 @@ impl KeySampler {
             }
             (Some(cursor), Some(ranks)) => (*cursor + self.keys - rank(ranks, self.keys, rng)) % self.keys,
             (None, Some(ranks)) => spread(rank(ranks, self.keys, rng), self.keys),
-            (_, None) => rng.random_range(0..self.keys),
+            (_, None) => match self.hot {
+                Some((hot, share)) if rng.random_bool(share) => rng.random_range(0..hot),
+                Some((hot, _)) => rng.random_range(hot..self.keys),
+                None => rng.random_range(0..self.keys),
+            },
         }
     }
 }
@@ -197,6 +240,13 @@ mod tests {
     }
 
     #[test]
+    fn a_hotspot_gets_its_share_of_the_operations() {
+        let counts = frequencies(KeyDistribution::Hotspot { keys: 0.1, operations: 0.7 }, 100, 100_000);
+        assert!((69_000..71_000).contains(&counts[..10].iter().sum::<u32>()), "{counts:?}");
+        assert!(counts[10..].iter().all(|count| (250..420).contains(count)), "{counts:?}");
+    }
+
+    #[test]
     fn latest_reads_near_the_last_write() {
         let mut sampler = KeySampler::new(KeyDistribution::Latest { skew: 0.99 }, 1000);
         let mut rng = Pcg64Mcg::seed_from_u64(7);
@@ -222,10 +272,10 @@ mod tests {
 
     #[test]
     fn names_are_parsed_and_errors_list_them() {
-        for text in ["uniform", "fresh", "zipf:0.99", "latest", "latest:0.5"] {
+        for text in ["uniform", "fresh", "zipf:0.99", "latest", "latest:0.5", "hotspot:0.2:0.8"] {
             assert_eq!(text.parse::<KeyDistribution>().unwrap().to_string(), text);
         }
-        for bad in ["", "zipf", "zipf:-1", "zipf:nan", "zipf:11", "hot:3"] {
+        for bad in ["", "zipf", "zipf:-1", "zipf:nan", "zipf:11", "hot:3", "hotspot:0.2", "hotspot:2:1"] {
             let message = bad.parse::<KeyDistribution>().unwrap_err().to_string();
             assert!(message.contains(&format!("`{bad}`")) && message.contains("zipf:S"), "{message}");
         }

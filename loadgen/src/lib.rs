@@ -5,7 +5,7 @@
 //! pass the events to the driver, and carry out its actions.
 //!
 //! ```text
-//!  seed ─▶ tape ─▶ driver ─▶ requests ─▶ target (memory, QUIC, etcd)
+//!  seed ─▶ tape ─▶ driver ─▶ requests ─▶ target (memory, QUIC, a product)
 //!                    ▲  │                  │
 //!          clock ────┘  └─▶ recorder       └─▶ answers, connections up and down ─▶ driver
 //!                           history
@@ -24,7 +24,7 @@
 //! | [`answers`] | times of answers, and the longest time without one |
 //! | [`history`] | every operation, for the judges |
 //! | [`sightings`] | values found by each read, and the read that each write followed, for stores with several values per key |
-//! | [`run`] | one run from connecting to verifying |
+//! | [`run`], [`offer`] | one run from connecting to verifying; the same on a runtime of its own |
 //! | [`target`], [`targets`] | systems that can be put under load |
 //! | [`pace`], [`clock`] | precise waiting, and the only place that reads clocks |
 //!
@@ -47,6 +47,7 @@ pub mod driver;
 pub mod history;
 pub mod keys;
 pub mod mix;
+pub mod offer;
 pub mod pace;
 mod portable;
 pub mod recorder;

@@ -44,12 +44,15 @@ impl Class {
 
 /// Shares of the classes; operations that are neither reads nor read-modify-writes are writes.
 ///
-/// Written and parsed as a read fraction (`0.5`) or a YCSB preset: `a` (half reads, half writes), `b` (95 % reads), `c`
-/// (reads only), `d` (95 % reads of the latest; the key distribution makes it so), `f` (half reads, half read-modify-writes).
+/// Parsed from a read fraction (`0.5`) or a YCSB preset: `a` (half reads, half writes), `b` (95 % reads), `c`
+/// (reads only), `d` (95 % reads, 5 % inserts), `f` (half reads, half read-modify-writes).
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Mix {
     read_fraction: f64,
     modify_fraction: f64,
+    /// Share of the operations that write a new key.
+    #[serde(default)]
+    insert_fraction: f64,
 }
 
 /// A mix that cannot be parsed.
@@ -63,31 +66,64 @@ impl Mix {
     /// A mix with this share of reads, writes otherwise; `None` unless the share lies in 0 to 1.
     #[must_use]
     pub fn reads(read_fraction: f64) -> Option<Self> {
-        (0.0..=1.0).contains(&read_fraction).then_some(Self { read_fraction, modify_fraction: 0.0 })
+        Self::of(read_fraction, 0.0, 0.0)
+    }
+
+    /// A mix with these shares of reads, read-modify-writes and inserts; `None` if one is negative or their sum exceeds 1.
+    #[must_use]
+    pub fn of(read_fraction: f64, modify_fraction: f64, insert_fraction: f64) -> Option<Self> {
+        let shares = [read_fraction, modify_fraction, insert_fraction];
+        // The sum of shares that were divided by their total may be rounded up.
+        let fit =
+            shares.iter().all(|share| (0.0..=1.0).contains(share)) && shares.iter().sum::<f64>() < 1.0 + 1e-9;
+        fit.then_some(Self { read_fraction, modify_fraction, insert_fraction })
     }
 
     /// The YCSB workload of this letter (Cooper et al., SoCC 2010, Table 2); `None` for `e`, which scans, and others.
     #[must_use]
     pub fn ycsb(letter: char) -> Option<Self> {
-        let (read_fraction, modify_fraction) = match letter {
-            'a' => (0.5, 0.0),
-            'b' | 'd' => (0.95, 0.0),
-            'c' => (1.0, 0.0),
-            'f' => (0.5, 0.5),
-            _ => return None,
-        };
-        Some(Self { read_fraction, modify_fraction })
+        match letter {
+            'a' => Self::reads(0.5),
+            'b' => Self::reads(0.95),
+            'c' => Self::reads(1.0),
+            'd' => Self::of(0.95, 0.0, 0.05),
+            'f' => Self::of(0.5, 0.5, 0.0),
+            _ => None,
+        }
+    }
+
+    /// Share of reads.
+    #[must_use]
+    pub const fn read_fraction(self) -> f64 {
+        self.read_fraction
+    }
+
+    /// Share of read-modify-writes.
+    #[must_use]
+    pub const fn modify_fraction(self) -> f64 {
+        self.modify_fraction
+    }
+
+    /// Share of the operations that write a new key.
+    #[must_use]
+    pub const fn insert_fraction(self) -> f64 {
+        self.insert_fraction
     }
 
     /// Draws the next operation's class.
     pub fn draw(self, rng: &mut impl Rng) -> Class {
-        let chance: f64 = rng.random();
+        self.draw_with_insert(rng).0
+    }
+
+    /// The same, and whether the operation is an insert.
+    pub(crate) fn draw_with_insert(self, rng: &mut impl Rng) -> (Class, bool) {
+        let (chance, before_writes) = (rng.random::<f64>(), self.read_fraction + self.modify_fraction);
         if chance < self.read_fraction {
-            Class::Read
-        } else if chance < self.read_fraction + self.modify_fraction {
-            Class::ReadModifyWrite
+            (Class::Read, false)
+        } else if chance < before_writes {
+            (Class::ReadModifyWrite, false)
         } else {
-            Class::Write
+            (Class::Write, chance < before_writes + self.insert_fraction)
         }
     }
 }
@@ -108,7 +144,15 @@ impl FromStr for Mix {
 
 impl fmt::Display for Mix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.modify_fraction > 0.0 { write!(f, "f") } else { write!(f, "{}", self.read_fraction) }
+        let Self { read_fraction, modify_fraction, insert_fraction } = self;
+        match ['d', 'f'].into_iter().find(|letter| Self::ycsb(*letter) == Some(*self)) {
+            Some(letter) => write!(f, "{letter}"),
+            None if modify_fraction + insert_fraction == 0.0 => write!(f, "{read_fraction}"),
+            None => write!(
+                f,
+                "{read_fraction} reads, {modify_fraction} read-modify-writes, {insert_fraction} inserts"
+            ),
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
 use crate::answers::Answers;
-pub use crate::compat::*;
+pub use crate::compat::recorder::*;
 use crate::mix::Class;
 
 /// The longest latency that can be recorded, one hour; longer ones are recorded as this.

@@ -1,7 +1,7 @@
 //! The arrivals of a load, drawn once from a seed.
 //!
 //! Runs with the same seed get the same tape, and no time is spent on drawing during a measurement. A tape is finite and repeats:
-//! position n holds the arrival of position n − length, one span later. If each write takes a fresh key, its keys continue after
+//! position n holds the arrival of position n − length, one span later. If writes take new keys, these continue after
 //! those of the previous pass.
 
 use rand::SeedableRng;
@@ -33,8 +33,9 @@ pub struct Tape {
     entries: Vec<Arrival>,
     /// Duration of one pass, added to all offsets of the next.
     span_ns: u64,
-    /// Keys used up by one pass, added to all keys of the next.
+    /// Keys used up by one pass, added to the keys of the next from `first_moving` on.
     span_keys: u32,
+    first_moving: u32,
     surge: Option<Surge>,
 }
 
@@ -60,16 +61,22 @@ impl Tape {
             [0, 1, 2].map(|stream| Pcg64Mcg::seed_from_u64(stream_seed(seed, stream)));
         let entries = (0..entries)
             .map(|_| {
-                let class = mix.draw(&mut mix_rng);
-                Arrival {
-                    offset_ns: offsets.next_ns(&mut gap_rng),
-                    key: keys.draw(class.writes(), &mut key_rng),
-                    class,
-                }
+                let (class, is_insert) = mix.draw_with_insert(&mut mix_rng);
+                let key = match mix.insert_fraction() > 0.0 {
+                    true => keys.draw_growing(class.writes(), is_insert, &mut key_rng),
+                    false => keys.draw(class.writes(), &mut key_rng),
+                };
+                Arrival { offset_ns: offsets.next_ns(&mut gap_rng), key, class }
             })
             .collect();
         // The first gap precedes the first arrival, so each pass is later by exactly the last offset.
-        Self { entries, span_ns: offsets.last_ns as u64, span_keys: keys.used_up(), surge: None }
+        Self {
+            entries,
+            span_ns: offsets.last_ns as u64,
+            span_keys: keys.used_up(),
+            first_moving: keys.first_moving(),
+            surge: None,
+        }
     }
 
     /// The same arrivals, which come faster during a surge.
@@ -86,8 +93,10 @@ impl Tape {
         let laps = position / len;
         arrival.offset_ns += laps * self.span_ns;
         arrival.offset_ns = self.surge.map_or(arrival.offset_ns, |surge| surge.due_ns(arrival.offset_ns));
-        arrival.key =
-            ((u64::from(arrival.key) + laps * u64::from(self.span_keys)) % u64::from(KEYS_MAX)) as u32;
+        if arrival.key >= self.first_moving {
+            arrival.key =
+                ((u64::from(arrival.key) + laps * u64::from(self.span_keys)) % u64::from(KEYS_MAX)) as u32;
+        }
         arrival
     }
 
@@ -185,5 +194,24 @@ mod tests {
     #[test]
     fn an_entry_is_small() {
         assert!(size_of::<Arrival>() <= 16);
+    }
+
+    #[test]
+    fn inserts_take_new_keys_in_every_pass_and_only_latest_follows_them() {
+        for (distribution, follows) in [("latest", true), ("uniform", false)] {
+            let (load, mix) = (Load::Closed { outstanding: 1 }, Mix::ycsb('d').unwrap());
+            let tape = Tape::draw(load, mix, distribution.parse().unwrap(), 100, 2_000, 7);
+            let mut next = 100;
+            for arrival in (0..6_000).map(|position| tape.at(position)) {
+                let wanted = match arrival.class {
+                    Class::Read if follows => next - 100..next,
+                    Class::Read => 0..100,
+                    _ => next..next + 1,
+                };
+                assert!(wanted.contains(&arrival.key), "{arrival:?} before key {next}");
+                next += u32::from(arrival.class.writes());
+            }
+            assert!((340..460).contains(&next), "{next}");
+        }
     }
 }

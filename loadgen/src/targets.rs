@@ -1,9 +1,11 @@
 //! The systems that can be put under load.
 
-pub mod etcd;
 mod links;
 pub mod memory;
 pub mod quic;
+pub mod typed;
 pub mod voting;
 
 pub use links::Reach;
+
+pub use crate::compat::etcd;

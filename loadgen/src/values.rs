@@ -45,8 +45,15 @@ impl ValueSizes {
     }
 
     /// Bytes of the largest value.
-    pub(crate) fn largest(&self) -> u32 {
+    #[must_use]
+    pub fn largest(&self) -> u32 {
         *self.bytes.end()
+    }
+
+    /// The mean of the bytes, rounded down.
+    #[must_use]
+    pub fn mean(&self) -> u32 {
+        self.bytes.start().midpoint(*self.bytes.end())
     }
 
     /// Sizes drawn uniformly from `bytes`, which must lie within [`VALUE_BYTES_MIN`] to [`VALUE_BYTES_MAX`].

@@ -348,6 +348,8 @@ pub enum Verdict {
     Linearizable,
     /// All replicas applied the same operations. No system gets this verdict: the name is kept for programs that mention it.
     Agreement,
+    /// Writes are linearizable, and none was lost. Reads may be stale, but return only values whose write had begun.
+    Ordered,
     /// The replicas were compared and are equal, every value that was read was written to its key, and no acknowledged write was
     /// lost except to one that may follow it.
     Converged,
@@ -374,6 +376,7 @@ impl Verdict {
         match self {
             Self::Linearizable => "linearizable",
             Self::Agreement => "agreement",
+            Self::Ordered => "ordered",
             Self::Converged => "converged",
             Self::Exclusive => "exclusive",
             Self::Sound => "sound",
@@ -386,7 +389,15 @@ impl Verdict {
 
     /// Whether a guarantee was checked and kept.
     pub fn holds(self) -> bool {
-        matches!(self, Self::Linearizable | Self::Agreement | Self::Converged | Self::Exclusive | Self::Sound)
+        matches!(
+            self,
+            Self::Linearizable
+                | Self::Agreement
+                | Self::Ordered
+                | Self::Converged
+                | Self::Exclusive
+                | Self::Sound
+        )
     }
 }
 

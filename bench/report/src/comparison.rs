@@ -17,7 +17,7 @@ use crate::{
     layout::{Layout, number, word},
     objective::Objective,
     ratio_table::{DEFAULT, base_setting},
-    ratios::{FLOOR, Metric, Side},
+    ratios::{FLOOR, Metric, Side, floor_of},
     rows::rows,
     spread::Spread,
     statistics::{Estimate, ROUNDS_MAX, Samples, joint_p, percent, shift},
@@ -32,8 +32,6 @@ const NOISE: f64 = 0.11;
 const CAPACITY_NOISE: f64 = 0.16;
 /// Highest probability with which equal runs may be called different.
 const P_MAX: f64 = 0.05;
-/// The program whose code does not change with this repository.
-const ETCD: &str = "etcd";
 /// The kinds of figures that are compared.
 const METRICS: [Metric; 4] = [Metric::Throughput, Metric::P50, Metric::CpuPerOp, Metric::Capacity];
 
@@ -106,25 +104,27 @@ pub fn compare(before: &Run, after: &Run) -> Result<Comparison, String> {
     if rounds.iter().map(Vec::len).sum::<usize>() > ROUNDS_MAX {
         return Err(format!("the runs have more than {ROUNDS_MAX} rounds together"));
     }
-    // Two versions of etcd say nothing about the conditions.
-    let is_same_etcd =
-        before.manifest.etcd_version.is_some() && before.manifest.etcd_version == after.manifest.etcd_version;
-    let has_etcd = before.cells.iter().any(|cell| cell.system == ETCD);
+    // The code of a product does not change with this repository. Two versions of it say nothing about the conditions.
+    let systems = before.cells.iter().map(|cell| &cell.system[..]);
+    let products: BTreeSet<&str> = systems.filter(|system| before.manifest.is_product(system)).collect();
+    let versions = [before, after].map(|run| run.manifest.all_versions());
+    let is_same =
+        |product: &&str| versions[0].get(product).is_some_and(|it| versions[1].get(product) == Some(it));
+    let (same, changed): (Vec<&str>, Vec<&str>) = products.into_iter().partition(is_same);
     let cells = [before, after].map(|run| {
         let mut cells = summarised(&run.cells);
-        cells.retain(|cell| is_same_etcd || cell.system != ETCD);
+        cells.retain(|cell| !changed.contains(&&cell.system[..]));
         cells
     });
     let runs = [&cells[0][..], &cells[1][..]];
-    let (figures, mut left_out) = figures(runs, &rounds);
-    if has_etcd && !is_same_etcd {
-        left_out.push(format!("{ETCD}: its versions differ or are unknown"));
-    }
-    let (etcd, mut figures): (Vec<_>, Vec<_>) = figures.into_iter().partition(|figure| figure.system == ETCD);
-    decide(&mut figures, &etcd);
+    let (figures, mut left_out) = figures(runs, &rounds, &same);
+    left_out.extend(changed.iter().map(|product| format!("{product}: its versions differ or are unknown")));
+    let (of_products, mut figures): (Vec<_>, Vec<_>) =
+        figures.into_iter().partition(|figure| same.contains(&&figure.system[..]));
+    decide(&mut figures, &of_products);
     let is_compared = |metric: &Metric| figures.iter().any(|figure| figure.metric == *metric);
-    let noise = METRICS.into_iter().filter(is_compared).map(|metric| noise(metric, &etcd).1).collect();
-    Ok(Comparison { controls: controls(runs), noise, left_out, figures })
+    let noise = METRICS.into_iter().filter(is_compared).map(|metric| noise(metric, &of_products).1).collect();
+    Ok(Comparison { controls: controls(runs, &same), noise, left_out, figures })
 }
 
 fn rounds(cells: &[Cell]) -> Vec<u32> {
@@ -132,13 +132,13 @@ fn rounds(cells: &[Cell]) -> Vec<u32> {
 }
 
 /// All figures that can be compared, and the cells that cannot, with the reason.
-fn figures(runs: [&[Cell]; 2], rounds: &[Vec<u32>; 2]) -> (Vec<Figure>, Vec<String>) {
-    let has_floor = runs[0].iter().any(|cell| cell.system == FLOOR);
+fn figures(runs: [&[Cell]; 2], rounds: &[Vec<u32>; 2], products: &[&str]) -> (Vec<Figure>, Vec<String>) {
+    let has_floor = runs[0].iter().any(|cell| cell.system == floor_of(&cell.system));
     let setting = base_setting(runs[0]).filter(|_| !has_floor);
     let (mut figures, mut left_out) = (Vec::new(), Vec::new());
     for row in rows(runs[0]) {
         let side = side(row.first);
-        let results = match base(row.first, runs, setting.as_deref()) {
+        let results = match base(row.first, runs, setting.as_deref(), products) {
             Ok(base) if base == side => Vec::new(),
             Ok(base) => {
                 let of = |metric: &Metric| Figure::of([side, base], *metric, runs, rounds);
@@ -205,32 +205,32 @@ fn log_ratio(cells: &[Cell], sides: [Side<'_>; 2], metric: Metric, round: u32) -
     Some((value? / base?).ln())
 }
 
-/// The largest change that means nothing, as a logarithm, and in words with its reason. etcd has not changed, so its largest change is
+/// The largest change that means nothing, as a logarithm, and in words with its reason. A product has not changed, so its largest change is
 /// noise of these two runs, or a change of the base.
-fn noise(metric: Metric, etcd: &[Figure]) -> (f64, String) {
+fn noise(metric: Metric, of_products: &[Figure]) -> (f64, String) {
     let (least, reason) = match metric {
         Metric::Capacity => (CAPACITY_NOISE, "a capacity is only known to one step of its search"),
         _ => (NOISE, "two runs of the same program have differed by as much"),
     };
     let size = |figure: &Figure| figure.shift.value.abs();
-    let larger = etcd.iter().filter(|figure| figure.metric == metric && size(figure) > least.ln_1p());
+    let larger = of_products.iter().filter(|figure| figure.metric == metric && size(figure) > least.ln_1p());
     let (noise, reason) = match larger.max_by(|a, b| size(a).total_cmp(&size(b))) {
         None => (least.ln_1p(), reason.to_owned()),
-        Some(Figure { cell, base, shift, .. }) => {
+        Some(Figure { cell, system, base, shift, .. }) => {
             let change = percent(shift.value);
-            (shift.value.abs(), format!("the same etcd changed by {change} relative to {base} in {cell}"))
+            (shift.value.abs(), format!("the same {system} changed by {change} relative to {base} in {cell}"))
         }
     };
     (noise, format!("{} {} to {}: {reason}", metric.name(), percent(-noise), percent(noise)))
 }
 
 /// Decides which figures have changed, and sorts these to the front.
-fn decide(figures: &mut [Figure], etcd: &[Figure]) {
+fn decide(figures: &mut [Figure], of_products: &[Figure]) {
     let samples: Vec<Samples> = figures.iter().map(|figure| figure.samples.clone()).collect();
     for (figure, p) in figures.iter_mut().zip(joint_p(&samples)) {
         let shift = &figure.shift;
         let has_changed =
-            p <= P_MAX && shift.is_significant() && shift.value.abs() > noise(figure.metric, etcd).0;
+            p <= P_MAX && shift.is_significant() && shift.value.abs() > noise(figure.metric, of_products).0;
         let more_is_better = matches!(figure.metric, Metric::Throughput | Metric::Capacity);
         figure.p = p;
         figure.change = match has_changed {
@@ -242,8 +242,8 @@ fn decide(figures: &mut [Figure], etcd: &[Figure]) {
     figures.sort_by(|a, b| a.change.cmp(&b.change).then(a.p.total_cmp(&b.p)));
 }
 
-/// How much the floor and etcd differ between the runs, as the median over the cells that both runs measured with the same parameters.
-fn controls(runs: [&[Cell]; 2]) -> Vec<String> {
+/// How much the floor and the products differ between the runs, as the median over the cells that both runs measured with the same parameters.
+fn controls(runs: [&[Cell]; 2], products: &[&str]) -> Vec<String> {
     let change = |system: &str, metric: Metric| {
         let median = |cells: &[Cell], cell: &str| {
             let own = cells.iter().filter(|row| row.cell == cell && row.system == system);
@@ -263,7 +263,7 @@ fn controls(runs: [&[Cell]; 2]) -> Vec<String> {
         let figures: Vec<String> = METRICS.into_iter().filter_map(|metric| change(system, metric)).collect();
         (!figures.is_empty()).then(|| format!("{system}: {}", figures.join(", ")))
     };
-    [FLOOR, ETCD].into_iter().filter_map(of_system).collect()
+    [FLOOR].iter().chain(products).copied().filter_map(of_system).collect()
 }
 
 impl Comparison {
@@ -384,7 +384,7 @@ mod tests {
         let results = tempfile::tempdir().unwrap();
         let run = |share, etcd_per_s| {
             let mut run = run(results.path(), 5, share, 1.0);
-            run.cells.extend((1..=5).map(|round| cell_of(ETCD, round, etcd_per_s)));
+            run.cells.extend((1..=5).map(|round| cell_of("etcd", round, etcd_per_s)));
             run
         };
         let before = run(0.5, 100.0);

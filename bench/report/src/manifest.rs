@@ -32,7 +32,10 @@ pub struct Manifest {
     pub finished: Timestamp,
     /// The code that was run.
     pub code: Code,
-    /// Version of the installed etcd; `None` if the plan does not measure it. Format 1 may lack it.
+    /// The version of each product that was measured, as its members reported it. Formats 1 to 3 lack it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub versions: BTreeMap<String, String>,
+    /// That of etcd again; `None` if it was not measured. Format 1 may lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_version: Option<String>,
     /// A hash of the architecture, the processors and the memory nodes of `machine`, which identifies a class of host machines.
@@ -81,11 +84,12 @@ impl Manifest {
     /// The host machines of replicas and load generators, and the versions of the programs, in words:
     /// `4 × AMD EPYC (2 cores), commit 0123abcd, etcd 3.5.30`. `describe` gives the words for a host machine.
     pub fn conditions(&self, describe: fn(&Machine) -> String) -> String {
-        let Self { code, etcd_version, .. } = self;
+        let code = &self.code;
         let commit: String = code.git_commit.chars().take(8).collect();
         let changes = if code.git_dirty { " with changes" } else { "" };
-        let etcd = etcd_version.as_ref().map(|version| format!(", etcd {version}")).unwrap_or_default();
-        format!("{}, commit {commit}{changes}{etcd}", self.machines(describe))
+        let versions: String =
+            self.all_versions().iter().map(|(product, version)| format!(", {product} {version}")).collect();
+        format!("{}, commit {commit}{changes}{versions}", self.machines(describe))
     }
 
     /// The host machines of replicas and load generators in words. Those with the same words are counted.

@@ -9,7 +9,7 @@ use crate::{
     metrics::{CELL, SETTING, SYSTEM, SYSTEMS},
     numbers::{ABSENT, range, ratio},
     objective::Objective,
-    ratios::{FLOOR, Metric, Ratio, Side, paired},
+    ratios::{FLOOR, Metric, Ratio, Side, floor_of, paired},
     rows::{order, rows},
     statistics::Estimate,
 };
@@ -52,8 +52,14 @@ fn systems_and_settings(cells: &[Cell]) -> Vec<RatioTable> {
 /// The floor if it was measured, otherwise the system with the highest capacity in the first cell, otherwise the first by name.
 fn base_system(cells: &[Cell]) -> Option<&str> {
     let names = || cells.iter().map(|cell| &cell.system[..]);
-    let fastest = || capacities(cells).first().map(|capacity| capacity.system);
-    names().find(|name| *name == FLOOR).or_else(fastest).or_else(|| names().min())
+    let native = || names().filter(|name| floor_of(name) == FLOOR);
+    let fastest =
+        || capacities(cells).iter().map(|capacity| capacity.system).find(|name| floor_of(name) == FLOOR);
+    native()
+        .find(|name| *name == FLOOR)
+        .or_else(fastest)
+        .or_else(|| native().min())
+        .or_else(|| names().next().map(floor_of))
 }
 
 /// Whether the cells `default` and `reads` exist, and differ in their share of reads.
@@ -90,10 +96,11 @@ fn setting(cell: &Cell) -> String {
     cell.series().unwrap_or_else(|| cell.cell.clone())
 }
 
-/// Each system relative to the system `base` in the same cell.
+/// Each system relative to the system `base` in the same cell, or to its own floor if that is another one.
 pub(crate) fn systems(cells: &[Cell], base: &str) -> RatioTable {
     let cells = &comparable(cells);
     let compared = |own: &Cell| {
+        let base = Some(floor_of(&own.system)).filter(|floor| *floor != floor_of(base)).unwrap_or(base);
         let other = cells.iter().find(|row| row.cell == own.cell && row.system == base)?;
         (own.system != base).then(|| ([own.cell.clone(), format!("{} ÷ {base}", own.system)], other))
     };

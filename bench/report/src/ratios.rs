@@ -13,6 +13,13 @@ use crate::{
 
 /// The system with which every other is compared: one server, no peers.
 pub const FLOOR: &str = "unreplicated";
+/// A program that speaks Maelstrom's protocol, and its own floor. Their messages are JSON in pipes, so they are not compared with others.
+const ROUTED: [&str; 2] = ["maelstrom", "maelstrom-floor"];
+
+/// The floor with which a system is compared.
+pub fn floor_of(system: &str) -> &'static str {
+    if ROUTED.contains(&system) { ROUTED[1] } else { FLOOR }
+}
 
 /// The quantity that is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

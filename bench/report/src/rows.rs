@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use crate::compat::rows::*;
 use crate::{
     Cell, Quantiles, Reason, Validity, Verdict,
-    ratios::{FLOOR, Metric, Side, paired},
+    ratios::{FLOOR, Metric, Side, floor_of, paired},
 };
 
 /// Number of rounds that a comparison needs before systems are ranked.
@@ -65,12 +65,17 @@ pub struct Rank {
 impl Row<'_> {
     /// Whether this row is the floor with which others are compared.
     pub fn is_floor(&self) -> bool {
-        self.first.system == FLOOR
+        self.first.system == floor_of(&self.first.system)
     }
 
     /// Whether the row is of a store whose reads may be stale.
     pub fn is_eventual(&self) -> bool {
         self.first.freshness.promise.is_some()
+    }
+
+    /// Rows are ranked only against those with the same floor and the same kind of guarantee: a weaker guarantee is no merit.
+    fn league(&self) -> (bool, bool, bool) {
+        (floor_of(&self.first.system) != FLOOR, self.is_eventual(), self.verdict == Verdict::Ordered)
     }
 
     /// Operations without a result, in all repeats.
@@ -105,11 +110,13 @@ pub fn rows(cells: &[Cell]) -> Vec<Row<'_>> {
     cells.iter().for_each(|cell| groups.entry((&cell.cell, &cell.system)).or_default().push(cell));
     let mut rows: Vec<Row<'_>> = groups.values().map(|repeats| row(cells, repeats)).collect();
     for of_cell in rows.chunk_by_mut(|a, b| a.first.cell == b.first.cell) {
-        [false, true].into_iter().for_each(|is_eventual| rank(of_cell, is_eventual));
+        let leagues: BTreeSet<_> = of_cell.iter().map(Row::league).collect();
+        leagues.into_iter().for_each(|league| rank(of_cell, league));
     }
     rows.sort_by_key(|row| {
-        let place = row.rank.map_or((true, usize::MAX), |rank| (row.is_eventual(), rank.place));
-        (order(&row.first.cell), !row.is_floor(), place, &row.first.system)
+        let (is_routed, ..) = row.league();
+        let place = row.rank.map(|rank| (row.league(), rank.place));
+        (order(&row.first.cell), is_routed, !row.is_floor(), place.is_none(), place, &row.first.system)
     });
     rows
 }
@@ -129,8 +136,8 @@ fn row<'a>(all: &[Cell], repeats: &[&'a Cell]) -> Row<'a> {
     };
     let over_floor = |metric| {
         let side = Side { cell: &first.cell, system: &first.system };
-        let ratio = paired(all, side, Side { system: FLOOR, ..side }, metric).spread;
-        ratio.filter(|_| first.system != FLOOR).map(|ratio| ratio.median)
+        let floor = Side { system: floor_of(side.system), ..side };
+        paired(all, side, floor, metric).spread.filter(|_| side != floor).map(|ratio| ratio.median)
     };
     Row {
         first,
@@ -163,11 +170,9 @@ fn count_reasons(repeats: &[&Cell]) -> BTreeMap<Reason, usize> {
     counts
 }
 
-/// Ranks the rows of one plan cell that are eventually consistent, or those that are not: a weaker guarantee is no merit.
-/// Neighbours whose ranges overlap cannot be distinguished and share a place.
-fn rank(rows: &mut [Row<'_>], is_eventual: bool) {
-    let merits =
-        rows.iter().enumerate().filter(|(_, row)| row.may_be_ranked() && row.is_eventual() == is_eventual);
+/// Ranks the rows of one plan cell that are in this league. Neighbours whose ranges overlap cannot be distinguished and share a place.
+fn rank(rows: &mut [Row<'_>], league: (bool, bool, bool)) {
+    let merits = rows.iter().enumerate().filter(|(_, row)| row.may_be_ranked() && row.league() == league);
     let mut order: Vec<(usize, Spread)> = merits.filter_map(|(at, row)| Some((at, row.merit()?))).collect();
     if order.len() < 2 {
         // A system without competitors is not ranked.
@@ -271,5 +276,35 @@ mod tests {
         let rows = rows(&cells);
         assert_eq!((rows[0].throughput_over_floor, rows[0].p50_over_floor), (None, None));
         assert_eq!((rows[1].throughput_over_floor, rows[1].p50_over_floor), (Some(1.0), None));
+    }
+
+    #[test]
+    fn programs_have_their_own_floor_and_no_rank_among_native_systems() {
+        let systems = [
+            ("maelstrom", 50.0),
+            ("maelstrom-floor", 200.0),
+            ("raft", 100.0),
+            ("pbft", 10.0),
+            (FLOOR, 900.0),
+        ];
+        let cells = systems.map(|(system, rate)| five(system, rate)).concat();
+        let rows = rows(&cells);
+        let found: Vec<_> =
+            rows.iter().map(|row| (&row.first.system[..], row.rank.map(|rank| rank.place))).collect();
+        assert_eq!(
+            found,
+            [
+                (FLOOR, None),
+                ("raft", Some(1)),
+                ("pbft", Some(2)),
+                ("maelstrom-floor", None),
+                ("maelstrom", None)
+            ]
+        );
+        assert!(
+            rows[4].throughput_over_floor.is_some_and(|ratio| (ratio - 0.25).abs() < 0.02),
+            "{:?}",
+            rows[4]
+        );
     }
 }

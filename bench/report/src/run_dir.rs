@@ -171,6 +171,11 @@ impl RunWriter {
         self.manifest.remarks.push(remark);
     }
 
+    /// Records the version of a product that was measured.
+    pub fn note_version(&mut self, product: &str, version: &str) {
+        self.manifest.set_version(product, version);
+    }
+
     /// The folder under its temporary name, for additional files. They are hashed with the others.
     pub fn dir(&self) -> &Path {
         &self.partial

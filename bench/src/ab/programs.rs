@@ -22,6 +22,8 @@ pub enum Version {
     Program(PathBuf),
     /// The full name of a git commit.
     Commit(String),
+    /// The command of a node, which this program measures.
+    Node(String),
 }
 
 impl Version {
@@ -49,6 +51,7 @@ impl Version {
     pub fn program(&self) -> anyhow::Result<PathBuf> {
         let commit = match self {
             Self::Program(path) => return Ok(path.clone()),
+            Self::Node(_) => return Self::running().program(),
             Self::Commit(commit) => commit,
         };
         let root = PathBuf::from(git(&["rev-parse", "--show-toplevel"])?);
@@ -60,11 +63,17 @@ impl Version {
         Ok(program)
     }
 
+    /// The flag of `qlab run` that selects this version, if it needs one.
+    pub fn flags(&self) -> Option<String> {
+        if let Self::Node(command) = self { Some(format!("--program={command}")) } else { None }
+    }
+
     /// The name for people: a path, or the first digits of a commit.
     pub fn in_words(&self) -> String {
         match self {
             Self::Program(_) if *self == Self::running() => "this program".to_owned(),
             Self::Program(path) => path.display().to_string(),
+            Self::Node(command) => command.clone(),
             Self::Commit(commit) => commit.chars().take(8).collect(),
         }
     }

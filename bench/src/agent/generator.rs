@@ -1,19 +1,22 @@
 //! A load generator on this host machine: one thread with a runtime of its own.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::pin;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow};
 use qlab_host::process::CLIENT_QUEUE_BYTES;
 use qlab_kernel::{NodeId, Request};
 use qlab_loadgen::history::Operation;
-use qlab_loadgen::run::{Moment, Outcome, RunError, Spec, run};
+use qlab_loadgen::offer::{self, Connections, Prover, offer};
+use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::targets::Reach;
-use qlab_loadgen::targets::etcd::Etcd;
 use qlab_loadgen::targets::quic::Quic;
+use qlab_loadgen::targets::typed::{Errors, Typed};
 use qlab_loadgen::targets::voting::Voting;
 use qlab_node::keys::Credentials;
+use qlab_products::contact;
 use qlab_transport::{
     ClientEndpoint, Fingerprint, Identity, LinkControl, Options, ReplicaEntry, Roster, RosterError, Socket,
 };
@@ -43,8 +46,8 @@ pub struct Load {
 pub enum Target {
     /// The laboratory's own replicas.
     Fleet(Box<Contact>),
-    /// The client addresses of etcd's members.
-    Etcd(Vec<SocketAddr>),
+    /// A system from outside.
+    Outside(Box<contact::Contact>),
 }
 
 /// What a client must know of a cluster.
@@ -108,37 +111,26 @@ impl Load {
     /// Offers the load, and returns when it has ended. `observe` is called at each moment with the monotonic time.
     pub fn offer(
         &self,
-        observe: impl FnMut(Moment, u64),
+        mut observe: impl FnMut(Moment, u64),
         stop: impl Future<Output = ()>,
     ) -> anyhow::Result<Outcome> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(async {
-            match &self.target {
-                Target::Fleet(contact) => self.offer_to(contact, observe, stop).await,
-                Target::Etcd(members) => {
-                    let etcd = Etcd::start(members.clone(), self.connections)?;
-                    let errors = etcd.errors();
-                    match (run(etcd, &self.spec, observe, stop).await, errors.of_last_connection()) {
-                        (Ok(outcome), _) => Ok(Outcome { errors: errors.answers(), ..outcome }),
-                        (Err(RunError::NotReady { .. }), Some(reason)) => {
-                            bail!(
-                                "not all of {} connections to etcd could be opened: {reason}",
-                                self.connections
-                            )
-                        }
-                        (Err(error), _) => Err(error.into()),
-                    }
-                }
+        let runtime = offer::runtime()?;
+        let _entered = runtime.enter();
+        let run = |connections| offer(&runtime, connections, &self.spec, &mut observe, pin!(stop));
+        match &self.target {
+            Target::Fleet(contact) => Ok(run(self.connect(contact)?)?),
+            Target::Outside(contact) => {
+                let system = &contact.system;
+                let outsider = qlab_products::find(system)
+                    .with_context(|| format!("{system} is no system from outside"))?;
+                let typed = Typed::start(outsider, (**contact).clone(), self.connections);
+                let errors = typed.errors();
+                run(Connections::Typed(typed)).map_err(|error| explained(error, system, &errors))
             }
-        })
+        }
     }
 
-    async fn offer_to(
-        &self,
-        contact: &Contact,
-        observe: impl FnMut(Moment, u64),
-        stop: impl Future<Output = ()>,
-    ) -> anyhow::Result<Outcome> {
+    fn connect(&self, contact: &Contact) -> anyhow::Result<Connections> {
         let identity = Identity::from_pem(contact.client.as_bytes())?;
         let roster = contact.roster(&identity)?;
         let socket = contact.open_socket()?;
@@ -146,18 +138,29 @@ impl Load {
         let options = Options { client_queue_bytes_max: CLIENT_QUEUE_BYTES, link, ..Options::default() };
         let endpoint = ClientEndpoint::start(socket, identity, roster, options)?;
         let (nodes, reach) = contact.reach();
-        match &contact.credentials {
-            None => {
-                let quic = Quic::start(endpoint, nodes, self.connections, reach)?;
-                Ok(run(quic, &self.spec, observe, stop).await?)
-            }
+        Ok(match &contact.credentials {
+            None => Connections::Quic(Quic::start(endpoint, nodes, self.connections, reach)?),
             Some(credentials) => {
                 let prover = credentials.prover();
-                let prove = move |request: &Request| prover.prove(request);
-                let voting = Voting::start(endpoint, credentials.votes(), self.connections, prove)?;
-                Ok(run(voting, &self.spec, observe, stop).await?)
+                let prove: Prover = Box::new(move |request: &Request| prover.prove(request));
+                Connections::Voting(Voting::start(endpoint, credentials.votes(), self.connections, prove)?)
             }
+        })
+    }
+}
+
+/// The failure of a run, with the error of a system from outside that has caused it.
+fn explained(error: RunError, system: &str, errors: &Errors) -> anyhow::Error {
+    match (&error, errors.of_last_connection(), errors.answers().keys().next()) {
+        (RunError::NotReady { .. }, Some(reason), _) => {
+            anyhow!("not all connections to {system} could be opened: {reason}")
         }
+        (RunError::Preload { .. }, _, Some(reason)) => {
+            anyhow!(
+                "not all keys could be written before the load: {system} answered with the error {reason:?}"
+            )
+        }
+        _ => error.into(),
     }
 }
 

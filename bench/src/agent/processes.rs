@@ -2,10 +2,12 @@
 //!
 //! Each replica is a process of this program, started with a configuration file. It receives orders on its standard input and
 //! reports on its standard output. It ends when these pipes close, so no replica outlives its parent process, however that ends.
+//! The members of a product take no orders, and Linux kills them when their parent ends.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, ErrorKind, Write};
+use std::net::{Ipv4Addr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -14,16 +16,18 @@ use std::sync::mpsc::Sender;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, anyhow};
 use qlab_host::control;
+use qlab_products::product::{Member, Site};
 use qlab_transport::Identity;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 
 use super::spinning::Spinning;
 use super::{Order, Report, Signal, Start};
 use crate::common::clock::{Stopwatch, wait};
-use crate::common::folder;
 use crate::common::interference::KernelCounters;
+use crate::common::usage::Usage;
+use crate::common::{folder, machine};
 
 /// The variable that configures the GNU C library. A value that the user has set applies to replicas, too.
 const TUNABLES: &str = "GLIBC_TUNABLES";
@@ -49,7 +53,10 @@ pub struct Processes {
 }
 
 struct Process {
-    orders: ChildStdin,
+    /// `None` for the member of a product.
+    orders: Option<ChildStdin>,
+    /// Its number, which is also that of its group.
+    id: u32,
     /// Refers to this process even after it has ended, unlike its number.
     handle: OwnedFd,
     /// Passes its reports on until it ends.
@@ -73,6 +80,17 @@ impl Processes {
     pub fn carry_out(&mut self, order: Order) -> anyhow::Result<()> {
         match order {
             Order::Start(start) => self.start(&start),
+            Order::Launch { member, incarnation } => self.launch(&member, incarnation),
+            Order::FindPorts { count } => {
+                let _ =
+                    self.reports.send(Report::Ports(free_ports(count).context("cannot find free ports")?));
+                Ok(())
+            }
+            Order::Usage => {
+                let usage = self.running.iter().map(|(node, process)| (*node, Usage::of_group(process.id)));
+                let _ = self.reports.send(Report::Usage(usage.collect()));
+                Ok(())
+            }
             Order::Tell { node, line } => {
                 self.tell(node, &line);
                 Ok(())
@@ -114,34 +132,57 @@ impl Processes {
         // An absolute path, which also shows in a list of processes where a replica belongs.
         let path = std::path::absolute(dir.join(format!("replica-{node}.json")))?;
         fs::write(&path, serde_json::to_string_pretty(config)?)?;
-        let log_path = dir.join(format!("replica-{node}.log"));
-        let log = File::options().create(true).append(true).open(&log_path)?;
-        let mut child = Command::new(&self.program)
+        let mut command = Command::new(&self.program);
+        command
             .arg(if *is_byzantine { "byzantine-replica" } else { "replica" })
             .arg(path)
             .current_dir(dir)
             .env(TUNABLES, std::env::var_os(TUNABLES).unwrap_or_else(|| KEEP_MEMORY.into()))
             .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(log)
-            // In a process group of its own: Ctrl-C is for the laboratory, which then ends its replicas in order.
-            .process_group(0)
-            .spawn()
-            .with_context(|| format!("cannot start {}", self.program.display()))?;
-        let orders = child.stdin.take().context("a replica has no standard input")?;
-        let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
-        let handle = pidfd_open(pid.context("a replica has no process number")?, PidfdFlags::empty())
+            .stdout(Stdio::piped());
+        self.spawn(command, node, *incarnation)
+    }
+
+    fn launch(&mut self, member: &Member, incarnation: u32) -> anyhow::Result<()> {
+        let (system, node) = (&member.system, u16::try_from(member.number)?);
+        let product = qlab_products::find(system).and_then(|outsider| outsider.product());
+        let dir = std::path::absolute(self.dir.join(format!("member-{node}")))?;
+        fs::create_dir_all(&dir).with_context(|| format!("cannot create the folder {}", dir.display()))?;
+        let site = Site { dir: &dir, free_bytes: machine::free_disk_bytes(&dir).unwrap_or_default() };
+        let launch = (product.with_context(|| format!("{system} is no product"))?.launch)(member, &site)
+            .map_err(|reason| anyhow!("cannot start {system}: {reason}"))?;
+        for (name, content) in &launch.files {
+            let path = dir.join(name);
+            path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&path, content))?;
+        }
+        let mut command = Command::new(&self.program);
+        command.arg("die-with-parent").args(&launch.command).current_dir(dir);
+        command.stdin(Stdio::null()).stdout(open_log(&self.log_path(node))?);
+        launch.hidden_variables.iter().for_each(|name| _ = command.env_remove(name));
+        self.spawn(command, node, incarnation)
+    }
+
+    fn log_path(&self, node: u16) -> PathBuf {
+        self.dir.join(format!("replica-{node}.log"))
+    }
+
+    fn spawn(&mut self, mut command: Command, node: u16, incarnation: u32) -> anyhow::Result<()> {
+        let log_path = self.log_path(node);
+        // In a process group of its own: Ctrl-C is for the laboratory, which then ends its replicas in order.
+        let child = command.stderr(open_log(&log_path)?).process_group(0).spawn();
+        let mut child = child.with_context(|| format!("cannot start {}", self.program.display()))?;
+        let (orders, id, reports) = (child.stdin.take(), child.id(), self.reports.clone());
+        let handle = pidfd_open(Pid::from_child(&child), PidfdFlags::empty())
             .context("cannot watch a replica's process: pidfd_open needs Linux 5.3 or later, and a sandbox must allow it")?;
-        let (reports, incarnation) = (self.reports.clone(), *incarnation);
         let watcher = std::thread::spawn(move || watch(child, &log_path, (node, incarnation), &reports));
-        self.running.insert(node, Process { orders, handle, watcher });
+        self.running.insert(node, Process { orders, id, handle, watcher });
         Ok(())
     }
 
     /// A process that has ended gets no more lines; that it has ended is reported.
     fn tell(&mut self, node: u16, line: &str) {
-        if let Some(process) = self.running.get_mut(&node) {
-            let _ = writeln!(process.orders, "{line}");
+        if let Some(orders) = self.running.get_mut(&node).and_then(|process| process.orders.as_mut()) {
+            let _ = writeln!(orders, "{line}");
         }
     }
 
@@ -168,7 +209,7 @@ impl Processes {
         let nodes: Vec<u16> = self.running.keys().copied().collect();
         nodes.into_iter().for_each(|node| self.tell(node, &stop));
         let waited = Stopwatch::start();
-        while self.running.values().any(|process| !process.watcher.is_finished())
+        while self.running.values().any(|process| process.orders.is_some() && !process.watcher.is_finished())
             && waited.elapsed() < STOP_TIME_MAX
         {
             wait(Duration::from_millis(2));
@@ -209,11 +250,25 @@ fn watch(mut child: Child, log: &Path, (node, incarnation): (u16, u32), reports:
         }
     }
     let status = child.wait().map_or_else(|error| error.to_string(), |status| status.to_string());
-    let _ = reports.send(Report::Ended { node, incarnation, how: status + &last_lines(log) });
+    let _ = reports.send(Report::Ended {
+        node,
+        incarnation,
+        how: status + &last_lines(&fs::read_to_string(log).unwrap_or_default()),
+    });
 }
 
-fn last_lines(log: &Path) -> String {
-    let log = fs::read_to_string(log).unwrap_or_default();
+fn open_log(path: &Path) -> std::io::Result<File> {
+    File::options().create(true).append(true).open(path)
+}
+
+fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
+    let listeners: Vec<_> =
+        (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<_, _>>()?;
+    listeners.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
+}
+
+/// The end of a log, for the end of an error message.
+pub(crate) fn last_lines(log: &str) -> String {
     let lines: Vec<&str> = log.lines().rev().take(LOG_LINES_SHOWN).collect();
     lines.into_iter().rev().map(|line| format!("\n  | {line}")).collect()
 }

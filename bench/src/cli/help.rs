@@ -79,7 +79,8 @@ the beginning of the measured window. The default DURATION is 1s.
   delay                          every datagram of a replica takes 10 ms longer
   overload                       an open loop offers twice its rate; the
                                  system has recovered when no backlog is left
-The replicas of etcd can only be killed and paused.
+The members of a product can only be killed and paused. The nodes of --program
+take neither slow-disk nor transfer-leader.
 Byzantine faults, for systems such as pbft. Each must be alone in its cell.
   silent-leader                  the primary proposes nothing
   slow-leader                    the primary delays each request by almost the
@@ -103,5 +104,8 @@ Examples:
   qlab run --system raft --read-fraction 0.95 --key-distribution zipf:0.99
   qlab run --load open:10000/constant --faults kill-leader@2s,loss@5s/500ms
   qlab run --sites virginia+ireland+tokyo --client-site ireland --load open:250
+  qlab run --system raft,etcd --workload a
+  qlab run --system etcd --endpoints https://10.0.0.1:2379 --cacert ca.pem
+  qlab run --program ./node.py --load open:200 --faults partition@2s
   qlab run floor --hosts a,b,c,d
   qlab run --hosts a,b,c --launcher 'srun -N1 -n1 -w {host}'";

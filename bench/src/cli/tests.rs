@@ -39,7 +39,7 @@ fn flags_without_a_plan_define_one_cell_for_each_system() {
     let systems: Vec<_> = plan.points.iter().map(|point| (point.system, point.replicas)).collect();
     assert_eq!(systems, [(System::FLOOR, 1), (System::DEFAULT, 5)]);
     assert_eq!((&plan.name[..], &plan.points[0].cell[..]), ("command-line", "cell"));
-    assert!(plan.points.iter().all(|point| point.read_fraction == 1.0));
+    assert!(plan.points.iter().all(|point| point.mix.read_fraction() == 1.0));
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn cells_of_one_name_measure_no_system_twice() {
 #[test]
 fn flags_replace_the_values_of_a_plan() {
     let plan = plan("qlab run floor --system raft --value-bytes 1024 --repeats 2 --measure 1s");
-    assert!(plan.points.iter().all(|point| point.value_bytes == 1024 && point.system == System::DEFAULT));
+    assert!(plan.points.iter().all(|point| point.values.mean() == 1024 && point.system == System::DEFAULT));
     assert_eq!((plan.rounds, plan.measure.as_secs(), &plan.name[..]), (2, 1, "floor"));
 }
 

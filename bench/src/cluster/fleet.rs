@@ -1,12 +1,11 @@
 //! A cluster of replica processes, on this host machine or on others.
 
 mod configurations;
+mod measured;
 
-use std::collections::VecDeque;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
@@ -17,13 +16,13 @@ use qlab_host::trace::Trace;
 use qlab_machines::MachineKind;
 use qlab_node::byzantine;
 use qlab_node::keys::Credentials;
-use qlab_report::Interference;
 use qlab_system::Behaviour;
 use qlab_transport::{Identity, Roster};
 
 use self::configurations::configurations;
+pub(super) use self::measured::start;
+use super::stations::{ANSWER_TIME_MAX, Process, Stations};
 use crate::agent::generator::Contact;
-use crate::agent::processes::Processes;
 use crate::agent::{self, Signal, Start};
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::interrupt::Interrupt;
@@ -36,10 +35,6 @@ pub const CLIENT: u16 = 0;
 pub const START_TIME_MAX: Duration = Duration::from_secs(60);
 /// Interval at which a wait checks for interrupts.
 const WATCH_INTERVAL: Duration = Duration::from_millis(50);
-/// Longest time that a replica may take to answer.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
-/// Longest time that the host machines may take to end all replicas and to remove their folders.
-const REMOVAL_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// Configuration of a cluster.
 #[derive(Clone)]
@@ -77,41 +72,19 @@ pub struct FleetSpec {
 /// A running cluster. Dropping it ends what still runs.
 pub struct Fleet {
     spec: FleetSpec,
-    hosts: Vec<Host>,
-    replicas: Vec<Replica>,
+    stations: Stations,
+    /// By the numbers of the replicas.
+    conditions: Vec<Condition>,
     configs: Vec<Config>,
     addresses: Vec<SocketAddr>,
     client: Identity,
     credentials: Option<Credentials>,
-    reports: Receiver<agent::Report>,
-    /// Why folders of host machines could not be removed, for each that has tried.
-    removals: Vec<Option<String>>,
-    /// What other host machines have reported since they were asked.
-    interferences: Vec<Interference>,
     /// The replicas report the versions of one key in so many; of none if it is 0.
     tracked_one_in: u32,
     /// Whether the replicas record traces.
     is_tracing: bool,
     /// Number of replicas, the last ones, that clients are not told of.
     hidden: usize,
-}
-
-/// A host machine of replicas.
-enum Host {
-    Here(Processes),
-    There(Arc<Agent>),
-}
-
-struct Replica {
-    /// Place of its host machine.
-    host: usize,
-    /// Number of starts of this replica. It distinguishes the reports of earlier processes.
-    incarnation: u32,
-    condition: Condition,
-    /// Reports that were not looked at yet.
-    reports: VecDeque<Report>,
-    /// How its process ended.
-    end: Option<String>,
 }
 
 /// State of a replica's process.
@@ -132,42 +105,18 @@ enum Condition {
 impl Fleet {
     /// Starts the cluster and waits until every replica serves, or until the user interrupts.
     pub fn start(spec: FleetSpec, interrupt: &Interrupt) -> anyhow::Result<Self> {
-        let (sender, reports) = mpsc::channel();
-        let client = Identity::generate()?;
-        let mut agents = spec.hosts.clone();
-        agents.sort_by(|a, b| a.name.cmp(&b.name));
-        agents.dedup_by(|a, b| a.name == b.name);
-        let host_of = |node: u16| {
-            let agent = spec.hosts.get(usize::from(node));
-            agent.map_or(0, |agent| agents.partition_point(|other| other.name < agent.name))
-        };
-        let hosts: Vec<Host> = if agents.is_empty() {
-            vec![Host::Here(Processes::new(spec.program.clone(), spec.dir.clone(), sender))]
-        } else {
-            agents.iter().for_each(|agent| agent.subscribe(sender.clone()));
-            agents.iter().cloned().map(Host::There).collect()
-        };
-        let addresses: Vec<IpAddr> = (0..spec.replicas).map(|node| hosts[host_of(node)].address()).collect();
+        let (client, replicas) = (Identity::generate()?, usize::from(spec.replicas));
+        let stations = Stations::new(spec.program.clone(), spec.dir.clone(), &spec.hosts, replicas);
+        let addresses: Vec<IpAddr> = (0..replicas).map(|node| stations.address(node)).collect();
         let (configs, identities, credentials) = configurations(&spec, &addresses, &client)?;
-        let replica = |node| Replica {
-            host: host_of(node),
-            incarnation: 0,
-            condition: Condition::Down,
-            reports: VecDeque::new(),
-            end: None,
-        };
-        let replicas = (0..spec.replicas).map(replica).collect();
         let mut fleet = Self {
             spec,
-            hosts,
-            replicas,
+            stations,
+            conditions: vec![Condition::Down; replicas],
             configs,
             addresses: Vec::new(),
             client,
             credentials,
-            reports,
-            removals: Vec::new(),
-            interferences: Vec::new(),
             tracked_one_in: 0,
             is_tracing: false,
             hidden: 0,
@@ -234,13 +183,13 @@ impl Fleet {
 
     /// Number of replicas, whatever their condition.
     pub fn replicas(&self) -> usize {
-        self.replicas.len()
+        self.conditions.len()
     }
 
     /// Numbers of the replicas that serve: neither down, nor restarting, nor paused.
     pub fn serving(&self) -> Vec<usize> {
-        let nodes = 0..self.replicas.len();
-        nodes.filter(|node| self.replicas[*node].condition == Condition::Serving).collect()
+        let nodes = 0..self.conditions.len();
+        nodes.filter(|node| self.conditions[*node] == Condition::Serving).collect()
     }
 
     /// The present status of every replica that serves, in the order of their numbers.
@@ -283,16 +232,11 @@ impl Fleet {
     }
 
     fn write(&mut self, node: usize, line: String) -> anyhow::Result<()> {
-        self.carry_out(node, agent::Order::Tell { node: self.configs[node].node, line })
+        self.stations.carry_out(node, agent::Order::Tell { node: self.configs[node].node, line })
     }
 
     fn signal(&mut self, node: usize, signal: Signal) -> anyhow::Result<()> {
-        self.carry_out(node, agent::Order::Signal { node: self.configs[node].node, signal })
-    }
-
-    /// Sends an order to the host machine of a replica.
-    fn carry_out(&mut self, node: usize, order: agent::Order) -> anyhow::Result<()> {
-        self.hosts[self.replicas[node].host].carry_out(order)
+        self.stations.carry_out(node, agent::Order::Signal { node: self.configs[node].node, signal })
     }
 
     /// Address at which a replica listens.
@@ -302,7 +246,7 @@ impl Fleet {
 
     /// Kills a replica with SIGKILL, so that it cannot shut down in order.
     pub fn kill(&mut self, node: usize) -> anyhow::Result<()> {
-        self.replicas[node].condition = Condition::Down;
+        self.conditions[node] = Condition::Down;
         self.signal(node, Signal::Kill)
     }
 
@@ -323,58 +267,43 @@ impl Fleet {
 
     /// Advances the restart of a replica as far as possible without waiting; returns whether it serves.
     pub fn restarted(&mut self, node: usize) -> anyhow::Result<bool> {
-        if self.replicas[node].condition == Condition::Started
+        if self.conditions[node] == Condition::Started
             && self.report_within(node, Duration::ZERO, listening)?.is_some()
         {
             self.send_addresses(node)?;
         }
-        if self.replicas[node].condition == Condition::Recovering
+        if self.conditions[node] == Condition::Recovering
             && self.report_within(node, Duration::ZERO, ready)?.is_some()
         {
-            self.replicas[node].condition = Condition::Serving;
+            self.conditions[node] = Condition::Serving;
         }
-        Ok(self.replicas[node].condition == Condition::Serving)
+        Ok(self.conditions[node] == Condition::Serving)
     }
 
     /// Stops a replica's process with SIGSTOP.
     pub fn pause(&mut self, node: usize) -> anyhow::Result<()> {
-        self.replicas[node].condition = Condition::Paused;
+        self.conditions[node] = Condition::Paused;
         self.signal(node, Signal::Pause)
     }
 
     /// Continues a stopped process.
     pub fn resume(&mut self, node: usize) -> anyhow::Result<()> {
-        self.replicas[node].condition = Condition::Serving;
+        self.conditions[node] = Condition::Serving;
         self.signal(node, Signal::Resume)
     }
 
     /// Fails if a replica has ended that was not killed.
     pub fn expect_alive(&mut self) -> anyhow::Result<()> {
-        self.receive(Duration::ZERO);
-        let has_ended = |replica: &Replica| replica.condition != Condition::Down && replica.end.is_some();
-        self.replicas.iter().position(has_ended).map_or(Ok(()), |node| Err(self.exit_error(node)))
-    }
-
-    /// The interference on the other host machines of the replicas since the last call; none if all replicas run on this one.
-    pub fn interference(&mut self) -> anyhow::Result<Interference> {
-        self.interferences.clear();
-        let others = self.hosts.iter().filter_map(|host| match host {
-            Host::There(agent) => Some(agent),
-            Host::Here(_) => None,
-        });
-        let asked = others.map(|agent| agent.carry_out(&agent::Order::Interference)).count();
-        let waited = Stopwatch::start();
-        while self.interferences.len() < asked {
-            self.expect_alive()?;
-            anyhow::ensure!(waited.elapsed() < ANSWER_TIME_MAX, "a host machine has not answered in time");
-            self.receive(WATCH_INTERVAL);
-        }
-        Ok(self.interferences.iter().copied().fold(Interference::default(), Interference::and))
+        self.stations.receive(Duration::ZERO);
+        let has_ended = |node: &usize| {
+            self.conditions[*node] != Condition::Down && self.stations.processes[*node].end.is_some()
+        };
+        (0..self.replicas()).find(has_ended).map_or(Ok(()), |node| Err(self.exit_error(node)))
     }
 
     /// Keeps the processors of all host machines busy, with this many threads on each, until the cluster ends.
     pub fn spin(&mut self, threads: u32) -> anyhow::Result<()> {
-        self.hosts.iter_mut().try_for_each(|host| host.carry_out(agent::Order::Spin { threads }))
+        self.stations.order_all(&agent::Order::Spin { threads })
     }
 
     /// Polls `done` until it returns a value; returns `None` after `timeout`.
@@ -397,37 +326,23 @@ impl Fleet {
     }
 
     /// Ends every replica and removes their folders.
-    pub fn stop(mut self) -> anyhow::Result<()> {
-        self.replicas.iter_mut().for_each(|replica| replica.condition = Condition::Down);
-        self.hosts.iter_mut().try_for_each(|host| host.carry_out(agent::Order::End))?;
-        let waited = Stopwatch::start();
-        while self.removals.len() < self.hosts.len() {
-            if waited.elapsed() > REMOVAL_TIME_MAX {
-                bail!("the replicas have not ended after {REMOVAL_TIME_MAX:?}");
-            }
-            self.receive(WATCH_INTERVAL);
-        }
-        let error = self.removals.drain(..).flatten().next();
-        self.hosts.clear();
-        error.map_or(Ok(()), |error| Err(anyhow!(error)))
+    pub fn stop(self) -> anyhow::Result<()> {
+        self.stations.stop()
     }
 
     /// Starts a replica's process; the first time, with its secret key.
     fn spawn(&mut self, node: usize, key: Option<String>) -> anyhow::Result<()> {
-        let replica = &mut self.replicas[node];
-        replica.incarnation += 1;
-        replica.condition = Condition::Started;
-        replica.reports.clear();
-        replica.end = None;
+        self.conditions[node] = Condition::Started;
         let (config, is_byzantine) = (self.configs[node].clone(), self.spec.byzantine);
-        let start = Start { config, key, incarnation: replica.incarnation, is_byzantine };
-        self.carry_out(node, agent::Order::Start(Box::new(start)))
+        self.stations.start(node, |incarnation| {
+            agent::Order::Start(Box::new(Start { config, key, incarnation, is_byzantine }))
+        })
     }
 
     fn await_ready(&mut self, node: usize, interrupt: &Interrupt) -> anyhow::Result<()> {
         self.send_addresses(node)?;
         self.await_start(node, interrupt, ready)?;
-        self.replicas[node].condition = Condition::Serving;
+        self.conditions[node] = Condition::Serving;
         Ok(())
     }
 
@@ -449,7 +364,7 @@ impl Fleet {
     }
 
     fn send_addresses(&mut self, node: usize) -> anyhow::Result<()> {
-        self.replicas[node].condition = Condition::Recovering;
+        self.conditions[node] = Condition::Recovering;
         self.order(node, &Order::Start { addresses: self.addresses.clone() })?;
         self.order(node, &Order::Tracing { is_on: self.is_tracing })?;
         self.order(node, &Order::Track { one_in: self.tracked_one_in })
@@ -479,9 +394,9 @@ impl Fleet {
         read: impl Fn(Report) -> Option<T>,
     ) -> anyhow::Result<Option<T>> {
         let waited = Stopwatch::start();
-        self.receive(Duration::ZERO);
+        self.stations.receive(Duration::ZERO);
         loop {
-            while let Some(report) = self.replicas[node].reports.pop_front() {
+            while let Some(report) = self.stations.processes[node].reports.pop_front() {
                 if let Report::Failed { reason } = &report {
                     bail!("replica {node} failed: {reason}");
                 }
@@ -489,100 +404,26 @@ impl Fleet {
                     return Ok(Some(wanted));
                 }
             }
-            if self.replicas[node].end.is_some() {
+            if self.stations.processes[node].end.is_some() {
                 return Err(self.exit_error(node));
             }
             let left = timeout.saturating_sub(waited.elapsed());
             if left.is_zero() {
                 return Ok(None);
             }
-            self.receive(left);
-        }
-    }
-
-    /// Takes all reports that have arrived; waits up to `timeout` for the first.
-    fn receive(&mut self, timeout: Duration) {
-        let mut next = self.reports.recv_timeout(timeout).ok();
-        while let Some(report) = next {
-            self.take(report);
-            next = self.reports.try_recv().ok();
-        }
-    }
-
-    fn take(&mut self, report: agent::Report) {
-        match report {
-            agent::Report::Said { node, incarnation, report } => {
-                let replica = &mut self.replicas[usize::from(node)];
-                if replica.incarnation == incarnation {
-                    replica.reports.push_back(report);
-                }
-            }
-            agent::Report::Ended { node, incarnation, how } => {
-                let replica = &mut self.replicas[usize::from(node)];
-                if replica.incarnation == incarnation {
-                    replica.end = Some(how);
-                }
-            }
-            agent::Report::Removed { error } => self.removals.push(error),
-            agent::Report::Lost { host, reason } => {
-                let lost = |other: &Host| matches!(other, Host::There(agent) if agent.name == host);
-                let place = self.hosts.iter().position(lost);
-                let how = format!("host machine {host}: {reason}");
-                self.removals.push(Some(how.clone()));
-                let replicas = self.replicas.iter_mut().filter(|replica| Some(replica.host) == place);
-                replicas.for_each(|replica| replica.end = Some(how.clone()));
-            }
-            agent::Report::Interference(interference) => self.interferences.push(interference),
-            // These answer orders that the fleet does not give.
-            agent::Report::Ready { .. }
-            | agent::Report::Probed(_)
-            | agent::Report::Examined(_)
-            | agent::Report::Moment { .. }
-            | agent::Report::Operations(_)
-            | agent::Report::LoadEnded { .. } => {}
+            self.stations.receive(left);
         }
     }
 
     /// Why a replica ended, as it reported before, and how.
     fn exit_error(&self, node: usize) -> anyhow::Error {
-        let Replica { reports, end, .. } = &self.replicas[node];
+        let Process { reports, end, .. } = &self.stations.processes[node];
         let reason = reports.iter().find_map(|report| match report {
             Report::Failed { reason } => Some(format!("{reason}; ")),
             _ => None,
         });
         let (reason, how) = (reason.unwrap_or_default(), end.as_deref().unwrap_or_default());
         anyhow!("replica {node} ended unexpectedly: {reason}{how}")
-    }
-}
-
-impl Drop for Fleet {
-    fn drop(&mut self) {
-        for host in &mut self.hosts {
-            // Processes on this host machine are killed when they are dropped.
-            if let Host::There(agent) = host {
-                agent.carry_out(&agent::Order::End);
-            }
-        }
-    }
-}
-
-impl Host {
-    /// The address at which its replicas listen.
-    fn address(&self) -> IpAddr {
-        match self {
-            Self::Here(_) => Ipv4Addr::LOCALHOST.into(),
-            Self::There(agent) => agent.address,
-        }
-    }
-
-    fn carry_out(&mut self, order: agent::Order) -> anyhow::Result<()> {
-        match self {
-            Self::Here(processes) => processes.carry_out(order),
-            Self::There(agent) => {
-                agent.carry_out(&order);
-                Ok(())
-            }
-        }
     }
 }
 

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use qlab_report::Activity;
 
+use crate::common::usage::Usage;
+
 /// Resources that one replica has used since its start; `None` if it does not report them.
 #[derive(Clone, Debug, Default)]
 pub struct Used {
@@ -91,5 +93,11 @@ impl Used {
             counters: self.counters.iter().map(|(name, sum)| (name.clone(), part(*sum))).collect(),
             ..*self
         }
+    }
+}
+
+impl From<Usage> for Used {
+    fn from(Usage { cpu_us, memory_peak_bytes }: Usage) -> Self {
+        Self { cpu_us, memory_peak_bytes: Some(memory_peak_bytes), ..Self::default() }
     }
 }

@@ -81,6 +81,8 @@ pub struct Agent {
     pub machine: Machine,
     /// Memory and disk for its replicas.
     pub resources: Resources,
+    /// The products that are installed there.
+    pub products: Vec<String>,
     /// The longest round trip from another host machine that was measured.
     longest_round_trip: Mutex<Duration>,
     launcher: Mutex<Child>,
@@ -117,7 +119,7 @@ impl Agent {
         let name = &host.name;
         let mut connection = Connection::open(name, launcher)?;
         let ready = connection.start_agent(host, program);
-        let (address, probe_port, machine, resources) = ready.map_err(|error| {
+        let Readiness { address, probe_port, machine, resources, products } = ready.map_err(|error| {
             let _ = connection.launcher.kill();
             let _ = connection.launcher.wait();
             anyhow!("host machine {name}: {error:#}{}", connection.errors.text())
@@ -133,6 +135,7 @@ impl Agent {
             probe_port,
             machine,
             resources,
+            products,
             longest_round_trip: Mutex::default(),
             launcher: Mutex::new(launcher),
             orders,
@@ -195,6 +198,15 @@ impl Drop for Agent {
     }
 }
 
+/// What an agent reports when it is ready.
+struct Readiness {
+    address: IpAddr,
+    probe_port: u16,
+    machine: Machine,
+    resources: Resources,
+    products: Vec<String>,
+}
+
 /// A launcher's process, before its agent is ready.
 struct Connection {
     launcher: Child,
@@ -237,11 +249,7 @@ impl Connection {
         Ok(Self { launcher, orders, lines, errors })
     }
 
-    fn start_agent(
-        &mut self,
-        host: &Host,
-        program: &[u8],
-    ) -> anyhow::Result<(IpAddr, u16, Machine, Resources)> {
+    fn start_agent(&mut self, host: &Host, program: &[u8]) -> anyhow::Result<Readiness> {
         if self.orders.write_all(script(host, program).as_bytes()).is_err() {
             bail!("the launcher has ended");
         }
@@ -250,14 +258,14 @@ impl Connection {
             self.answer(COPY_TIME_MAX)?;
         }
         loop {
-            if let Ok(Report::Ready { address, probe_port, machine, resources }) =
+            if let Ok(Report::Ready { address, probe_port, machine, resources, products }) =
                 serde_json::from_str(&self.line(ANSWER_TIME_MAX)?)
             {
                 let address = host.address.map(IpAddr::from).or(address);
                 let address = address.context(
                     "it has no default route for IPv4, and IPv6 is not supported: name its IPv4 address in a hosts file",
                 )?;
-                return Ok((address, probe_port, *machine, resources));
+                return Ok(Readiness { address, probe_port, machine: *machine, resources, products });
             }
         }
     }

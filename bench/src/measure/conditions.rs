@@ -40,17 +40,16 @@ impl ConditionWatch {
     }
 
     /// The window begins.
-    pub fn begin(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
+    pub fn begin(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
         self.at_start = self.is_used_here.then(KernelCounters::read);
         // Begins the period of the next such question.
-        cluster.fleet().map_or(Ok(()), |fleet| fleet.interference().map(drop))
+        cluster.interference().map(drop)
     }
 
     /// The window ends.
-    pub fn end(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
+    pub fn end(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
         let here = self.at_start.map(|start| KernelCounters::read().since(start)).unwrap_or_default();
-        self.interference =
-            here.and(cluster.fleet().map(|fleet| fleet.interference()).transpose()?.unwrap_or_default());
+        self.interference = here.and(cluster.interference()?);
         Ok(())
     }
 

@@ -16,7 +16,7 @@ const IDLE_PER_S_MAX: f64 = 250.0;
 pub fn expected_cost(point: &Point) -> Option<Cost> {
     let is_idle = point.load.rate_per_s().is_some_and(|rate_per_s| rate_per_s <= IDLE_PER_S_MAX);
     let is_durable = point.durability == Durability::Fdatasync;
-    if !(is_plain(point) && is_idle && is_durable && point.read_fraction == 0.0) {
+    if !(is_plain(point) && is_idle && is_durable && point.mix.read_fraction() == 0.0) {
         return None;
     }
     (point.system.formulas().cost)(point.system.about(), point.replicas)
@@ -30,7 +30,7 @@ fn is_plain(point: &Point) -> bool {
 /// The expected median latency of a point, if the replica `leader` leads. `None` without sites, if writes are not the majority of
 /// the operations, and if options of the protocol or faults may change the number of steps.
 pub fn expected_latency(point: &Point, leader: Option<usize>) -> Option<Duration> {
-    if !is_plain(point) || point.read_fraction >= 0.5 {
+    if !is_plain(point) || point.mix.read_fraction() >= 0.5 {
         return None;
     }
     (point.system.formulas().latency)(point.system.about(), &point.placement.as_ref()?.places(), leader)

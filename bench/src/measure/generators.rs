@@ -78,7 +78,7 @@ impl Generators {
     }
 
     /// The work of each generator.
-    fn loads(&self, cluster: &Cluster, spec: &Spec, start: &watch::Receiver<Option<u64>>) -> Vec<Load> {
+    fn loads(&self, cluster: &dyn Cluster, spec: &Spec, start: &watch::Receiver<Option<u64>>) -> Vec<Load> {
         let load = |number| {
             let share = Share { number, of: self.count };
             let is_shared = self.count > 1;
@@ -93,11 +93,11 @@ impl Generators {
 /// progress of every generator. It may disturb the cluster. It returns the time after which it is to be called again, at most [`WATCH_INTERVAL`]. The first failure,
 /// of `watch`, of a replica or of a generator, ends the load.
 pub fn drive(
-    cluster: &mut Cluster,
+    cluster: &mut dyn Cluster,
     generators: &Generators,
     spec: &Spec,
     interrupt: &Interrupt,
-    mut watch: impl FnMut(&mut Cluster, Option<(Moment, u64)>) -> anyhow::Result<Duration>,
+    mut watch: impl FnMut(&mut dyn Cluster, Option<(Moment, u64)>) -> anyhow::Result<Duration>,
 ) -> anyhow::Result<Loaded> {
     let (moment_sender, moments) = mpsc::channel();
     let (begin, start) = watch::channel(None);
@@ -162,10 +162,10 @@ pub fn drive(
 
 /// Lets the warm-up and the window pass without a load, for a cluster that has no clients. `watch` is called as by [`drive`].
 pub fn idle(
-    cluster: &mut Cluster,
+    cluster: &mut dyn Cluster,
     spec: &Spec,
     interrupt: &Interrupt,
-    mut watch: impl FnMut(&mut Cluster, Option<(Moment, u64)>) -> anyhow::Result<Duration>,
+    mut watch: impl FnMut(&mut dyn Cluster, Option<(Moment, u64)>) -> anyhow::Result<Duration>,
 ) -> anyhow::Result<Loaded> {
     let start_ns = monotonic_ns() + spec.warmup.as_nanos() as u64;
     let window = Window { start_ns, end_ns: start_ns + spec.measure.as_nanos() as u64 };

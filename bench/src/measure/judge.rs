@@ -16,6 +16,7 @@ use qlab_report::Verdict;
 use tokio::sync::mpsc::{self, Sender};
 
 use crate::measure::generators::Generators;
+use crate::measure::ordered::is_ordered;
 use crate::measure::verdict::{Judgement, convert, sum_up, tenure};
 use crate::plan::Point;
 
@@ -38,7 +39,7 @@ pub enum Guarantee {
 /// there are none.
 pub fn guarantee(point: &Point) -> Option<Guarantee> {
     match point.machine.kind {
-        _ if point.eventual().is_some() || !point.has_load() => None,
+        _ if point.eventual().is_some() || is_ordered(point) || point.is_set() || !point.has_load() => None,
         MachineKind::Kv => Some(Guarantee::Linearizable(point.system.model())),
         MachineKind::Locks => Some(Guarantee::Exclusive),
     }

@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use anyhow::Context;
 use qlab_loadgen::arrivals::Surge;
 use qlab_loadgen::clock::nanoseconds;
-use qlab_loadgen::mix::Mix;
 use qlab_loadgen::run::Spec;
-use qlab_loadgen::values::ValueSizes;
 
 use super::convergence;
+use super::ordered::is_ordered;
 use crate::cluster::fleet::CLIENT;
 use crate::common::{machine, resources};
 use crate::measure::probes::spread::tracked_one_in;
@@ -29,17 +27,19 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// The same in runs with faults: a longer timeout would hide how fast a cluster recovers.
 const FAULT_TIMEOUT: Duration = Duration::from_millis(250);
 const GIVE_UP: Duration = Duration::from_secs(10);
+/// Pause before the last reads where others may be stale: they must be the last of all generators.
+const ORDERED_SETTLE: Duration = Duration::from_millis(200);
 
 /// The load of a measurement.
-pub fn spec(trial: &Trial<'_>) -> anyhow::Result<Spec> {
-    let (plan, point) = (trial.plan, trial.point);
+pub fn spec(trial: &Trial<'_>) -> Spec {
+    let (point, warmup) = (trial.point, trial.point.warmup(trial.plan.warmup));
     let Load::Offered(load) = point.load else {
         unreachable!("a capacity is searched with open loops");
     };
     let has_faults = !point.faults.is_empty();
     let usual_timeout = if point.faults.is_overload_only() { TIMEOUT } else { FAULT_TIMEOUT };
     let surge = point.faults.overload().map(|fault| Surge {
-        start_ns: nanoseconds(plan.warmup + fault.start),
+        start_ns: nanoseconds(warmup + fault.start),
         length_ns: nanoseconds(fault.duration),
         factor: OVERLOAD,
     });
@@ -53,24 +53,28 @@ pub fn spec(trial: &Trial<'_>) -> anyhow::Result<Spec> {
         .rate_per_s()
         .filter(|_| point.is_study())
         .map(|per_s| Duration::from_secs_f64(0.5 / per_s));
-    Ok(Spec {
+    Spec {
         client: CLIENT,
         load,
         surge,
         workload: point.machine.workload(),
-        mix: Mix::reads(point.read_fraction).context("read_fraction must be from 0 to 1")?,
+        mix: point.mix,
         keys: point.keys,
         key_distribution: point.key_distribution,
-        values: ValueSizes::fixed(point.value_bytes)?,
+        values: point.values.clone(),
         sessions: point.connections as usize,
         window: point.window().into(),
         pack: point.pack,
         preload: point.preloads(),
         verify: point.verifies(),
-        settle: point.eventual().map_or(Duration::ZERO, |eventual| 2 * convergence::time_max(&eventual)),
+        settle: point
+            .eventual()
+            .map_or(if is_ordered(point) { ORDERED_SETTLE } else { Duration::ZERO }, |eventual| {
+                2 * convergence::time_max(&eventual)
+            }),
         tracked_one_in: tracked_one_in(trial),
         contexts: point.system.has_contexts(),
-        warmup: plan.warmup + half_gap.unwrap_or_default().min(trial.measure() / 2),
+        warmup: warmup + half_gap.unwrap_or_default().min(trial.measure() / 2),
         measure: trial.measure(),
         cooldown: if point.is_study() { Duration::ZERO } else { COOLDOWN },
         slice: if has_faults { FAULT_SLICE } else { slice(trial.measure()) },
@@ -82,7 +86,7 @@ pub fn spec(trial: &Trial<'_>) -> anyhow::Result<Spec> {
         first_value_id: 1,
         history_operations_max: resources::operations_max(machine::memory_limit_bytes()),
         ..Spec::default()
-    })
+    }
 }
 
 /// The length of a slice. It is rounded up, so that no remainder makes a slice of its own.

@@ -13,18 +13,12 @@ use qlab_host::control::{Order, Status};
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_report::numbers::nanoseconds;
 
-use crate::cluster::Cluster;
 use crate::cluster::fleet::{Fleet, START_TIME_MAX};
+use crate::cluster::{Cluster, struck};
 use crate::common::clock::{Stopwatch, wait};
 use crate::plan::{Fault, Kind, Role, Schedule};
 use crate::trial::Trial;
 
-/// What [`Kind::SlowDisk`] adds to each commit of a journal, in milliseconds.
-const SLOW_DISK_MS: u64 = 50;
-/// The share of datagrams that [`Kind::Loss`] drops.
-const LOSS: f64 = 0.05;
-/// What [`Kind::Delay`] adds to the latency of each datagram, in milliseconds.
-const DELAY_MS: u64 = 10;
 /// Interval between checks of a restarting replica, and between searches for a leader that a fault is due to strike.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -135,7 +129,7 @@ impl Nemesis {
     }
 
     /// Begins and ends the faults that are due. Returns the time after which to call again; `None` if nothing is due later.
-    pub fn act(&mut self, cluster: &mut Cluster) -> anyhow::Result<Option<Duration>> {
+    pub fn act(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<Option<Duration>> {
         self.record_restarts(cluster)?;
         if let Some(number) = self.active
             && (self.has_successor(number, cluster)? || self.is_due(self.strikes[number].fault.end()))
@@ -152,7 +146,7 @@ impl Nemesis {
     }
 
     /// Ends the present fault, and waits until every killed replica serves again.
-    pub fn heal(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
+    pub fn heal(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
         if let Some(number) = self.active {
             self.end(number, cluster)?;
         }
@@ -187,7 +181,7 @@ impl Nemesis {
         self.strikes
     }
 
-    fn try_strike(&mut self, number: usize, cluster: &mut Cluster) -> anyhow::Result<()> {
+    fn try_strike(&mut self, number: usize, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
         let fault = self.strikes[number].fault;
         if self.is_due(fault.end()) {
             self.pending.pop_front();
@@ -208,7 +202,7 @@ impl Nemesis {
         };
         self.pending.pop_front();
         let at_ns = monotonic_ns();
-        strike(fault.kind, node, cluster)?;
+        cluster.strike(fault.kind, node)?;
         let strike = &mut self.strikes[number];
         (strike.node, strike.at_ns) = (node, Some(at_ns));
         // A crash has no end.
@@ -217,7 +211,7 @@ impl Nemesis {
     }
 
     /// Whether another replica leads after a transfer.
-    fn has_successor(&mut self, number: usize, cluster: &mut Cluster) -> anyhow::Result<bool> {
+    fn has_successor(&mut self, number: usize, cluster: &mut dyn Cluster) -> anyhow::Result<bool> {
         let strike = &mut self.strikes[number];
         if strike.fault.kind != Kind::Transfer {
             return Ok(false);
@@ -230,10 +224,10 @@ impl Nemesis {
         Ok(successor.is_some())
     }
 
-    fn end(&mut self, number: usize, cluster: &mut Cluster) -> anyhow::Result<()> {
+    fn end(&mut self, number: usize, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
         let Strike { fault, node, .. } = self.strikes[number];
         self.active = None;
-        undo(fault.kind, node, cluster)?;
+        cluster.undo(fault.kind, node)?;
         if let (Kind::Isolate { .. }, Some(fleet)) = (fault.kind, cluster.fleet()) {
             self.set_usual_links(fleet)?;
         }
@@ -246,7 +240,7 @@ impl Nemesis {
     }
 
     /// Records which killed replicas serve again.
-    fn record_restarts(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
+    fn record_restarts(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
         let mut not_serving = Vec::new();
         for number in std::mem::take(&mut self.restarting) {
             let strike = &mut self.strikes[number];
@@ -311,77 +305,6 @@ fn candidacies(serving: &[Status]) -> u64 {
 /// The victim of a fault in a system without a leader.
 fn last(serving: &[Status]) -> Option<usize> {
     serving.iter().map(|status| usize::from(status.node)).max()
-}
-
-fn strike(kind: Kind, node: Option<usize>, cluster: &mut Cluster) -> anyhow::Result<()> {
-    let fleet = match (kind, cluster) {
-        (_, Cluster::Fleet(fleet)) => fleet,
-        (Kind::Kill(_), Cluster::Etcd(etcd)) => return etcd.kill(struck(node)),
-        (Kind::Pause(_), Cluster::Etcd(etcd)) => return etcd.pause(struck(node)),
-        (_, Cluster::Etcd(_)) => unreachable!("plans refuse other faults of etcd"),
-    };
-    match kind {
-        Kind::Kill(_) => fleet.kill(struck(node)),
-        Kind::Pause(_) => fleet.pause(struck(node)),
-        Kind::Partition(_) => {
-            let node = struck(node);
-            let others = (0..fleet.replicas()).filter(|other| *other != node);
-            let from = others.map(|other| fleet.address(other)).collect();
-            fleet.order(node, &Order::Partition { from })
-        }
-        Kind::SlowDisk(_) => fleet.order(struck(node), &Order::SyncDelay { ms: SLOW_DISK_MS }),
-        Kind::Transfer => fleet.order(struck(node), &Order::Yield { to: None }),
-        Kind::Overload => Ok(()),
-        Kind::Loss => disturb_links(fleet, 0, LOSS),
-        Kind::Delay => disturb_links(fleet, DELAY_MS, 0.0),
-        Kind::Byzantine(behaviour) => fleet.set_behaviour(struck(node), Some(behaviour)),
-        Kind::Crash { replicas } => {
-            (fleet.replicas() - usize::from(replicas)..fleet.replicas()).try_for_each(|node| fleet.kill(node))
-        }
-        Kind::Split => fleet.serving().into_iter().try_for_each(|node| {
-            let half = fleet.replicas() / 2;
-            let others = if node < half { half..fleet.replicas() } else { 0..half };
-            let from = others.map(|other| fleet.address(other)).collect();
-            fleet.order(node, &Order::Partition { from })
-        }),
-        Kind::Isolate { from } => {
-            let cut = Order::Link { delay_ms: 0, jitter_ms: 0, loss: 1.0 };
-            (from.into()..fleet.replicas()).try_for_each(|node| fleet.order(node, &cut))
-        }
-    }
-}
-
-fn undo(kind: Kind, node: Option<usize>, cluster: &mut Cluster) -> anyhow::Result<()> {
-    let fleet = match (kind, cluster) {
-        (_, Cluster::Fleet(fleet)) => fleet,
-        (Kind::Kill(_), Cluster::Etcd(etcd)) => return etcd.begin_restart(struck(node)),
-        (Kind::Pause(_), Cluster::Etcd(etcd)) => return etcd.resume(struck(node)),
-        (_, Cluster::Etcd(_)) => unreachable!("plans refuse other faults of etcd"),
-    };
-    match kind {
-        Kind::Kill(_) => fleet.begin_restart(struck(node)),
-        Kind::Pause(_) => fleet.resume(struck(node)),
-        Kind::Partition(_) => fleet.order(struck(node), &Order::Partition { from: Vec::new() }),
-        Kind::SlowDisk(_) => fleet.order(struck(node), &Order::SyncDelay { ms: 0 }),
-        Kind::Split => {
-            let whole = Order::Partition { from: Vec::new() };
-            fleet.serving().into_iter().try_for_each(|node| fleet.order(node, &whole))
-        }
-        Kind::Transfer | Kind::Overload | Kind::Crash { .. } => Ok(()),
-        Kind::Loss | Kind::Delay | Kind::Isolate { .. } => disturb_links(fleet, 0, 0.0),
-        Kind::Byzantine(_) => fleet.set_behaviour(struck(node), None),
-    }
-}
-
-fn disturb_links(fleet: &mut Fleet, delay_ms: u64, loss: f64) -> anyhow::Result<()> {
-    fleet
-        .serving()
-        .into_iter()
-        .try_for_each(|node| fleet.order(node, &Order::Link { delay_ms, jitter_ms: 0, loss }))
-}
-
-fn struck(node: Option<usize>) -> usize {
-    node.expect("a fault with a role strikes only once it has found a victim")
 }
 
 #[cfg(test)]

@@ -41,6 +41,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         counters: own_counters(point.system.counters(), &measured.used),
         gossip: measured.probed.gossip,
         clock: measured.probed.clock,
+        durability: measured.claims.durability.unwrap_or(point.durability),
         verdict: measured.judgement.verdict,
         judged_ops: measured.judgement.judged_ops,
         validity,

@@ -166,7 +166,7 @@ impl Facts<'_> {
         } else {
             let undisturbed = undisturbed(self.measured);
             let errors: u64 = undisturbed.iter().map(|slice| slice.errors).sum();
-            // An operation of the last slice may still have waited when the fault struck. If it is not sent again, as with etcd, the fault
+            // An operation of the last slice may still have waited when the fault struck. If it is not sent again, as with products, the fault
             // makes its outcome unknown.
             let unknown: u64 = undisturbed.iter().rev().skip(1).map(|slice| slice.unknown).sum();
             (errors + unknown, undisturbed.iter().map(|slice| slice.offered).sum())
@@ -270,6 +270,8 @@ mod tests {
             until_ns: None,
         };
         Measurement {
+            claims: Default::default(),
+            has_left_keys: false,
             clock_error_ns: None,
             outcome: Outcome {
                 recorder,

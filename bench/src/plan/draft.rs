@@ -12,7 +12,7 @@ use qlab_report::manifest::FLAGS;
 
 use self::reader::Reader;
 use super::point::option_table;
-use super::{Plan, Point, Scalar, Sites, Subject, System, TIME_MAX, earlier};
+use super::{Plan, Point, Scalar, Sites, Subject, System, TIME_MAX, Workload, earlier};
 
 /// Highest number of rounds of a plan.
 const ROUNDS_MAX: i64 = 100;
@@ -159,6 +159,10 @@ impl Draft {
         for cell in &mut self.cells {
             if key == "load" && !given.values.iter().any(|load| load.to_string().contains('%')) {
                 cell.parameters.remove("percent_of");
+            }
+            if key == "workload" {
+                cell.parameters
+                    .retain(|key, own| own.place.starts_with("--") || !Workload::SETS.contains(&&key[..]));
             }
             cell.parameters.insert(key.to_owned(), given.clone());
         }

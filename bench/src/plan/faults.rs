@@ -22,6 +22,10 @@ const FAULTS_MAX: usize = 64;
 
 /// The load during [`Kind::Overload`], as a multiple of the usual one.
 pub const OVERLOAD: f64 = 2.0;
+/// The share of messages that [`Kind::Loss`] drops.
+pub const LOSS: f64 = 0.05;
+/// What [`Kind::Delay`] adds to the time of each message.
+pub const DELAY: Duration = Duration::from_millis(10);
 
 /// What a fault does, and which replica it strikes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,7 +124,7 @@ impl Kind {
     }
 
     /// Whether links must be emulated for it.
-    fn needs_links(self) -> bool {
+    pub(super) fn needs_links(self) -> bool {
         matches!(self, Self::Partition(_) | Self::Loss | Self::Delay | Self::Split | Self::Isolate { .. })
     }
 }
@@ -224,11 +228,6 @@ impl Schedule {
     /// Whether the load is all that changes, so that every system can be measured.
     pub fn is_overload_only(&self) -> bool {
         self.faults.iter().all(|fault| fault.kind == Kind::Overload)
-    }
-
-    /// Whether processes and the load are all that changes, so that replicas of any program can be struck.
-    pub fn strikes_only_processes(&self) -> bool {
-        self.faults.iter().all(|fault| matches!(fault.kind, Kind::Kill(_) | Kind::Pause(_) | Kind::Overload))
     }
 
     /// Whether a leader is struck.

@@ -69,7 +69,9 @@ impl Machine {
             return if has_lock_parameters { Err(reason.to_owned()) } else { Ok(()) };
         }
         match point.load {
-            _ if point.read_fraction > 0.0 => Err("locks are not read: set read_fraction to 0".to_owned()),
+            _ if point.mix.read_fraction() > 0.0 => {
+                Err("locks are not read: set read_fraction to 0".to_owned())
+            }
             Load::Offered(Offered::Closed { outstanding }) if outstanding as usize > OWNERS_MAX => {
                 Err(format!(
                     "{outstanding} outstanding requests are too many: each needs a lock owner, and there are at most {OWNERS_MAX}"

@@ -1,10 +1,12 @@
 //! One cell after expansion: one system under one load. Every parameter is checked here, whether a plan or a flag has set it.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use qlab_host::control::Order;
 use qlab_loadgen::arrivals::{Load as Offered, Spacing};
 use qlab_loadgen::keys::{KeyDistribution, SKEW_MAX};
+use qlab_loadgen::mix::Mix;
+use qlab_loadgen::values::ValueSizes;
 use qlab_machines::MachineKind;
 use qlab_node::entry::{Configured, Entry};
 use qlab_report::cell::OBJECTIVE;
@@ -16,9 +18,12 @@ use qlab_system::{Eventual, Leader, OptionsError};
 use super::gossip::{STUDY_LOAD, UPDATE_BYTES, suits_a_study};
 use super::scalar::{option_value, plain_name};
 use super::{
-    ClockSetup, Fault, GossipSetup, Kind, Load, Machine, Placement, Scalar, Schedule, Sites, System, earlier,
+    ClockSetup, Fault, GossipSetup, Kind, Load, Machine, Placement, Running, Scalar, Schedule, Sites, System,
+    Workload, earlier, outside,
 };
 
+/// Characters that would break the tables and the tags of histograms.
+const NOT_IN_NAMES: [char; 4] = [' ', ',', '|', '\n'];
 /// Highest number of replicas of one system.
 const REPLICAS_MAX: i64 = 63;
 /// Stands for the system's default number of replicas until the point is complete.
@@ -57,10 +62,12 @@ pub struct Point {
     pub replicas: u32,
     /// What an acknowledged write survives.
     pub durability: Durability,
-    /// Bytes of one value.
-    pub value_bytes: u32,
-    /// Share of reads, 0 to 1.
-    pub read_fraction: f64,
+    /// The workload that the plan names. Its parameters are in the other fields.
+    pub workload: Option<Workload>,
+    /// Bytes of the values.
+    pub values: ValueSizes,
+    /// Shares of the kinds of operations.
+    pub mix: Mix,
     /// Number of keys.
     pub keys: u32,
     /// How keys are chosen.
@@ -92,6 +99,10 @@ pub struct Point {
     pub switches: BTreeMap<String, String>,
     /// The verdict that a control must have, such as `VIOLATED`; `None` if a guarantee must hold.
     pub expected: Option<Verdict>,
+    /// The command that starts a replica of the user's program.
+    pub program: Option<String>,
+    /// The cluster, if it already runs.
+    pub running: Option<Arc<Running>>,
     /// What is measured.
     pub subject: Subject,
 }
@@ -121,11 +132,13 @@ impl Subject {
             "gossip" => switches.try_into().map(Self::Gossip).map_err(reason),
             "clock" => switches.try_into().map(Self::Clocks).map_err(reason),
             _ => {
-                match system.parse::<System>()?.entry() {
-                    Some(entry) => (entry.check_types)(&switches).map_err(|error| error.to_string())?,
-                    None if switches.is_empty() => {}
-                    None => return Err(format!("{system} has no options: remove them")),
-                }
+                let system: System = system.parse()?;
+                system
+                    .entry()
+                    .map(|entry| (entry.check_types)(&switches))
+                    .transpose()
+                    .map_err(|error| error.to_string())?;
+                system.outsider().map(|outsider| outside::setup(outsider, &switches)).transpose()?;
                 Ok(Self::Service)
             }
         }
@@ -134,13 +147,30 @@ impl Subject {
 
 /// Reads a key distribution as people type it.
 fn key_distribution(text: &str) -> Result<KeyDistribution, String> {
-    let plain = match text.split_once(':') {
-        Some((kind, skew)) => {
-            qlab_input::number(skew).map(|skew| format!("{}:{skew}", plain_name(kind))).unwrap_or_default()
-        }
-        None => plain_name(text),
-    };
-    plain.parse().map_err(|_| format!("invalid key distribution {text:?}: write uniform, latest, fresh, zipf:S or latest:S, with S from 0 to {SKEW_MAX}"))
+    let mut parts = text.split(':');
+    let kind = plain_name(parts.next().unwrap_or_default());
+    let number =
+        |part| qlab_input::number(part).map_or_else(|_| ":".to_owned(), |number| format!(":{number}"));
+    (kind + &parts.map(number).collect::<String>()).parse().map_err(|_| {
+        format!(
+            "invalid key distribution {text:?}: write uniform, latest, fresh, zipf:S or latest:S, with S from 0 to {SKEW_MAX}, or \
+             hotspot:KEYS:OPERATIONS, with two shares"
+        )
+    })
+}
+
+/// Reads a size, or a range such as `64-1KiB`.
+fn value_sizes(value: &Scalar) -> Result<ValueSizes, String> {
+    let text = value.to_string();
+    let size = |text| Scalar::typed("value_bytes", text)?.whole(VALUE_BYTES);
+    let (smallest, largest) = range(&text).unwrap_or((&text, &text));
+    let (smallest, largest) = (size(smallest)?, size(largest)?);
+    ValueSizes::uniform(smallest..=largest)
+        .map_err(|_| format!("{value} is no range: write the smaller size first"))
+}
+
+fn range(text: &str) -> Option<(&str, &str)> {
+    text.split_once(['-', '–']).filter(|(smallest, _)| !smallest.trim().is_empty())
 }
 
 impl Point {
@@ -186,7 +216,7 @@ impl Point {
 
     /// Whether it can be measured on several host machines.
     pub fn can_use_hosts(&self) -> bool {
-        self.system != System::ETCD && !self.subject.is_simulated()
+        !self.system.is_routed() && !self.subject.is_simulated()
     }
 
     /// Place of a replica's host machine among `hosts`. Replicas that serve clients have one each. Those of a study take turns. All
@@ -203,10 +233,12 @@ impl Point {
     }
 
     /// The keys of a cell besides its name and the tables of switches.
-    pub const KEYS: [&'static str; 21] = [
+    pub const KEYS: [&'static str; 23] = [
         "system",
+        "program",
         "replicas",
         "durability",
+        "workload",
         "value_bytes",
         "read_fraction",
         "keys",
@@ -235,8 +267,9 @@ impl Point {
             system: System::DEFAULT,
             replicas: REPLICAS_UNSET,
             durability: Durability::Fdatasync,
-            value_bytes: 256,
-            read_fraction: 0.0,
+            workload: None,
+            values: ValueSizes::fixed(256).expect("256 is a valid size"),
+            mix: Mix::reads(0.0).expect("0 is a share"),
             keys: 10_000,
             key_distribution: KeyDistribution::Uniform,
             load: Load::Offered(Offered::Closed { outstanding: 64 }),
@@ -252,6 +285,8 @@ impl Point {
             faults: Schedule::default(),
             switches: BTreeMap::new(),
             expected: None,
+            program: None,
+            running: None,
             subject: Subject::Service,
         }
     }
@@ -264,7 +299,9 @@ impl Point {
             "load" => text.parse::<Load>()?.to_string(),
             "key_distribution" => key_distribution(text)?.to_string(),
             "faults" => text.split_whitespace().collect(),
-            "expected" | "percent_of" => text.clone(),
+            "value_bytes" if range(text).is_some() => value_sizes(value)?.to_string(),
+            "workload" => Workload::read(text)?.name,
+            "expected" | "percent_of" | "program" => text.clone(),
             key if Sites::KEYS.contains(&key) => Sites::normal(key, text),
             key => return Scalar::typed(key, text),
         }))
@@ -276,8 +313,10 @@ impl Point {
             "system" => self.system = value.word()?,
             "replicas" => self.replicas = value.whole((1, REPLICAS_MAX))?,
             "durability" => self.durability = durability(value)?,
-            "value_bytes" => self.value_bytes = value.whole(VALUE_BYTES)?,
-            "read_fraction" => self.read_fraction = value.real((0.0, 1.0))?,
+            "program" => self.program = Some(value.word()?),
+            "workload" => self.workload = Some(Workload::read(&value.word::<String>()?)?),
+            "value_bytes" => self.values = value_sizes(value)?,
+            "read_fraction" => self.mix = Mix::reads(value.real((0.0, 1.0))?).expect("the share was checked"),
             "keys" => self.keys = value.whole((1, KEYS_MAX))?,
             "key_distribution" => self.key_distribution = key_distribution(&value.word::<String>()?)?,
             "load" => self.load = value.word()?,
@@ -297,20 +336,22 @@ impl Point {
 
     /// Sets the system's own defaults for parameters that are not given. `systems` are all that its cell measures.
     pub(super) fn choose_defaults(&mut self, is_given: impl Fn(&str) -> bool, systems: &[String]) {
-        let is_unset = |key| !is_given(key);
+        let is_unset = |key: &str| !is_given(key);
+        self.choose_outside_defaults(is_unset);
+        self.apply_workload(is_unset);
         match self.system.name() {
-            _ if self.system.writes_once() && is_unset("key_distribution") => {
+            _ if self.system.writes_once() && is_unset("key_distribution") && is_unset("workload") => {
                 self.key_distribution = KeyDistribution::Fresh;
             }
             "gossip" => {
                 let load = if is_unset("load") { STUDY_LOAD } else { self.load };
-                let value_bytes = if is_unset("value_bytes") { UPDATE_BYTES } else { self.value_bytes };
+                let update = ValueSizes::fixed(UPDATE_BYTES).ok().filter(|_| is_unset("value_bytes"));
+                let values = update.unwrap_or_else(|| self.values.clone());
                 let is_study = systems.iter().all(|system| ["gossip", "clock"].contains(&&system[..]))
                     && Self::KEYS.iter().all(|key| is_unset(key) || self.system.has(key, true))
-                    && suits_a_study(load, value_bytes);
+                    && suits_a_study(load, values.largest());
                 if is_study {
-                    (self.load, self.value_bytes, self.key_distribution) =
-                        (load, value_bytes, KeyDistribution::Fresh);
+                    (self.load, self.values, self.key_distribution) = (load, values, KeyDistribution::Fresh);
                 }
                 self.subject = Subject::Gossip(GossipSetup::new(is_study));
             }
@@ -320,10 +361,51 @@ impl Point {
         }
     }
 
+    /// Takes the parameters of the workload that the cell does not set itself.
+    fn apply_workload(&mut self, is_unset: impl Fn(&str) -> bool) {
+        self.workload = self.workload.take().filter(|_| self.has("workload"));
+        let Some(Workload { mix, keys, key_distribution, values, .. }) = self.workload.clone() else {
+            return;
+        };
+        self.mix = if is_unset("read_fraction") { mix } else { self.mix };
+        self.keys = keys.filter(|_| is_unset("keys")).unwrap_or(self.keys);
+        self.key_distribution =
+            key_distribution.filter(|_| is_unset("key_distribution")).unwrap_or(self.key_distribution);
+        self.values = values.filter(|_| is_unset("value_bytes")).unwrap_or(self.values.clone());
+    }
+
+    /// Whether its load is on one grow-only set instead of keys.
+    pub fn is_set(&self) -> bool {
+        self.workload.as_ref().is_some_and(|workload| workload.is_set)
+    }
+
+    /// Checks that the system has the operations of the workload.
+    fn check_workload(&self) -> Result<(), String> {
+        let Some(Workload { name, mix, is_set, .. }) = &self.workload else { return Ok(()) };
+        let system = self.system;
+        Err(match self.machine.kind {
+            MachineKind::Locks if !system.is_routed() => {
+                "locks have a workload of their own: leave this one out".to_owned()
+            }
+            _ if *is_set && !system.is_routed() => {
+                format!("{system} has no set: the workload {name} is for --program")
+            }
+            _ if self.mix != *mix && !is_set => {
+                format!("the workload {name} has its own share of reads: leave read_fraction out")
+            }
+            _ if mix.modify_fraction() > 0.0 && !system.swaps() => {
+                format!(
+                    "the workload {name} has read-modify-writes, but {system} has no compare-and-set: choose another of them"
+                )
+            }
+            _ => return Ok(()),
+        })
+    }
+
     /// Whether every key is written once before the load. That excludes locks, registers that can be written only once, and loads
     /// that write fresh keys.
     pub fn preloads(&self) -> bool {
-        self.machine.kind == MachineKind::Kv
+        self.verifies()
             && self.is_service()
             && !self.system.writes_once()
             && self.key_distribution != KeyDistribution::Fresh
@@ -331,7 +413,7 @@ impl Point {
 
     /// Whether every key is read once after the load.
     pub fn verifies(&self) -> bool {
-        self.machine.kind == MachineKind::Kv
+        self.machine.kind == MachineKind::Kv && !self.is_set()
     }
 
     /// The options of the protocol. Those of the plan replace those that suit the distances between sites.
@@ -349,7 +431,7 @@ impl Point {
     }
 
     /// The switches of the point's own system, without its name.
-    fn own_switches(&self) -> toml::Table {
+    pub(super) fn own_switches(&self) -> toml::Table {
         let prefix = format!("{}.", self.system);
         let own = self.switches.iter().filter_map(|(name, value)| Some((name.strip_prefix(&prefix)?, value)));
         option_table(self.system.name(), own.map(|(name, value)| (name, &value[..])))
@@ -371,7 +453,7 @@ impl Point {
 
     /// Notes that a parameter has several values in the cell, and this one here.
     pub(super) fn vary(&mut self, key: &str, value: &Scalar) {
-        self.place.varied.insert(key.to_owned(), value.to_string());
+        self.place.varied.insert(key.to_owned(), as_one_word(&value.to_string()));
         self.cell = self.place.name("");
     }
 
@@ -390,9 +472,19 @@ impl Point {
 
     /// All switches that distinguish this point from others of its system: the protocol's, the state machine's and the sites.
     pub fn all_switches(&self) -> BTreeMap<String, String> {
+        let share = |share: f64| (share > 0.0).then(|| share.to_string());
+        let of_load = [
+            ("program", self.program.as_deref().map(as_one_word)),
+            ("cluster", self.running.as_ref().map(|_| "running".to_owned())),
+            ("workload", self.workload.as_ref().map(|workload| as_one_word(&workload.name))),
+            ("rmw_fraction", share(self.mix.modify_fraction())),
+            ("insert_fraction", share(self.mix.insert_fraction())),
+            ("value_range", (self.values.mean() < self.values.largest()).then(|| self.values.to_string())),
+        ];
         self.switches
             .clone()
             .into_iter()
+            .chain(of_load.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))))
             .chain(self.machine.switches())
             .chain(self.sites.switches())
             .chain(self.objective.map(|objective| (OBJECTIVE.to_owned(), objective.to_string())))
@@ -404,7 +496,7 @@ impl Point {
 
     /// Completes the point once all its parameters are set, and checks that they are compatible.
     pub(super) fn complete(&mut self) -> Result<(), String> {
-        if self.system == System::FLOOR || self.replicas == REPLICAS_UNSET {
+        if self.system == self.system.floor() || self.replicas == REPLICAS_UNSET {
             self.replicas = self.system.about().replicas;
         }
         let own = format!("{}.", self.system);
@@ -424,12 +516,8 @@ impl Point {
             // One client for each node that survives, so that the updates begin at all of them in turn.
             self.connections = setup.victims(self).start.into();
         }
-        if self.system == System::ETCD && self.durability != Durability::Fdatasync {
-            return Err(format!(
-                "etcd syncs every write: set its durability to fdatasync, not {}",
-                self.durability.name()
-            ));
-        }
+        self.complete_outside()?;
+        self.check_workload()?;
         if !self.has("faults") {
             self.faults = Schedule::default();
         }
@@ -480,17 +568,14 @@ impl Point {
             self.sites = Sites::default();
         }
         self.placement = self.sites.place(self.replicas)?;
-        if self.placement.is_some() && self.system == System::ETCD {
-            return Err(
-                "sites: the laboratory cannot delay the messages of etcd: choose one of its own systems"
-                    .into(),
-            );
-        }
         Ok(())
     }
 
     /// Checks that the faults are possible: they need replicas that can be disturbed and can restart.
     fn check_faults(&self) -> Result<(), String> {
+        if let Some(reason) = self.impossible_fault() {
+            return Err(format!("faults: {reason}"));
+        }
         let reason = match self.system {
             _ if self.faults.overload().is_some()
                 && self.load.rate_per_s().is_none()
@@ -499,12 +584,8 @@ impl Point {
                 "an overload needs an open loop, whose rate grows"
             }
             _ if self.faults.is_overload_only() => return Ok(()),
-            _ if self.system == System::ETCD && !self.faults.strikes_only_processes() => {
-                "the laboratory cannot disturb the links, disks and elections of etcd: choose kill-leader, kill-follower, \
-                 pause-leader or pause-follower"
-            }
-            _ if self.system == System::FLOOR => {
-                "they have no meaning for unreplicated, which has no other replica"
+            system if system == system.floor() => {
+                return Err(format!("faults: they have no meaning for {system}, which has no other replica"));
             }
             system if self.faults.has_byzantine() && !system.about().tolerates_byzantine => {
                 "Byzantine faults need a system that tolerates them, such as pbft"
@@ -526,7 +607,7 @@ impl Point {
                 "this system has no leader: choose kill-follower, pause-follower, partition-follower or slow-disk-follower"
             }
             _ if self.replicas < 2 => "they need at least 2 replicas",
-            _ if self.faults.kills() && self.durability == Durability::Memory => {
+            _ if self.faults.kills() && self.durability == Durability::Memory && self.has("durability") => {
                 "a replica with durability memory cannot be killed, because its state would be lost"
             }
             _ => return Ok(()),
@@ -572,10 +653,15 @@ pub(super) fn option_table<'a>(
     options
 }
 
+/// A command or a path in the form that names of cells and switches can have.
+fn as_one_word(text: &str) -> String {
+    text.replace(NOT_IN_NAMES, "_")
+}
+
 /// The value of a switch, which becomes part of the names of cells.
 fn switch_value(value: &Scalar) -> Result<String, String> {
     let text = value.to_string();
-    if text.is_empty() || text.contains([' ', ',', '|', '\n']) {
+    if text.is_empty() || text.contains(NOT_IN_NAMES) {
         return Err(format!(
             "invalid value {text:?}: it must not be empty or contain spaces, commas, | or line breaks"
         ));

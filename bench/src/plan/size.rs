@@ -19,13 +19,13 @@ const BYTES_PER_STATE_BYTE: u64 = 3;
 impl Point {
     /// Unanswered requests that one connection may have: fewer where values are large.
     pub fn window(&self) -> u32 {
-        let values = UNANSWERED_BYTES_MAX / u64::from(self.value_bytes) / u64::from(self.connections);
+        let values = UNANSWERED_BYTES_MAX / u64::from(self.values.largest()) / u64::from(self.connections);
         u32::try_from(values).unwrap_or(u32::MAX).clamp(1, WINDOW_MAX)
     }
 
     /// Bytes that all replicas together need for the keys that are written before the load; 0 if none are.
     pub fn needed_bytes(&self) -> u64 {
-        BYTES_PER_STATE_BYTE * u64::from(self.replicas) * self.state_bytes()
+        BYTES_PER_STATE_BYTE * u64::from(self.started_replicas()) * self.state_bytes()
     }
 
     /// The limit that applied when stores had no resources, as text, and what to change.
@@ -45,7 +45,7 @@ impl Point {
 
     /// Whether the state fits into a store and the load into the windows.
     pub(super) fn check_size(&self) -> Result<(), String> {
-        let values = format!("values of {}", bytes(self.value_bytes.into()));
+        let values = format!("values of {}", bytes(self.values.largest().into()));
         let store_bytes_max = STORE_BYTES_MAX as u64;
         if self.has_store() && self.state_bytes() > store_bytes_max {
             return Err(format!(
@@ -80,7 +80,7 @@ impl Point {
     }
 
     fn state_bytes(&self) -> u64 {
-        let entry_bytes = u64::from(self.value_bytes) + (KEY_BYTES + ENTRY_BYTES) as u64;
+        let entry_bytes = u64::from(self.values.mean()) + (KEY_BYTES + ENTRY_BYTES) as u64;
         if self.preloads() { u64::from(self.keys) * entry_bytes } else { 0 }
     }
 

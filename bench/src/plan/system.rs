@@ -5,36 +5,29 @@ use std::{fmt, str::FromStr};
 use qlab_checker::Model;
 use qlab_node::entry::Entry;
 use qlab_node::systems::{GossipStore, Raft, Unreplicated};
+use qlab_products::product::Product;
+use qlab_products::{Members, Outsider, maelstrom};
 use qlab_system::{About, Counter, Formulas, Keys, Leader, System as _};
 
 use super::gossip::STUDY_KEYS;
-use crate::registry::{self, Registry};
+use crate::registry::Registry;
 
 /// The parameters that every system has.
 const COMMON_KEYS: [&str; 4] = ["system", "replicas", "durability", "expected"];
 
-/// A system that can be measured: one of the laboratory's, or the program `etcd`.
+/// A system that can be measured: one of the registry, or one from outside.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct System(&'static About);
 
-const ETCD: About = About {
-    name: registry::ETCD,
-    tolerates: "crashes of fewer than half",
-    replicas: 3,
-    leader: Leader::Elected,
-    quorum_round_trips: 1,
-    keys: Keys::Registers,
-    tolerates_byzantine: false,
-    no_locks: Some("it has locks of its own, which are not measured"),
-};
-
 impl System {
-    /// The program `etcd`, if it is installed.
-    pub const ETCD: Self = Self(&ETCD);
     /// The system of a plan that names none.
     pub const DEFAULT: Self = Self(&Raft::ABOUT);
     /// The unreplicated server, with which replication is compared.
     pub const FLOOR: Self = Self(&Unreplicated::ABOUT);
+    /// The user's program, in Maelstrom's protocol.
+    pub const PROGRAM: Self = Self(&maelstrom::PROGRAM.about);
+    /// The node that only answers, with which such a program is compared.
+    pub const PROGRAM_FLOOR: Self = Self(&maelstrom::FLOOR.about);
     /// The store that gossips.
     pub const GOSSIP: Self = Self(&GossipStore::ABOUT);
 
@@ -45,7 +38,8 @@ impl System {
 
     /// All systems.
     pub fn all() -> impl Iterator<Item = Self> {
-        Registry::installed().entries().iter().map(|entry| Self(entry.about)).chain([Self::ETCD])
+        let own = Registry::installed().entries().iter().map(|entry| entry.about);
+        own.chain(qlab_products::ALL.map(|outsider| &outsider.about)).map(Self)
     }
 
     /// The names of all systems.
@@ -63,9 +57,34 @@ impl System {
         self.0
     }
 
-    /// Its entry in the registry; `None` for etcd.
+    /// Its entry in the registry; `None` for a system from outside.
     pub fn entry(self) -> Option<&'static Entry> {
         Registry::installed().entry(self.name())
+    }
+
+    /// Its description, if it is a system from outside.
+    pub fn outsider(self) -> Option<&'static Outsider> {
+        qlab_products::find(self.name())
+    }
+
+    /// Its description, if it is a product with servers of its own.
+    pub fn product(self) -> Option<&'static Product> {
+        self.outsider()?.product()
+    }
+
+    /// Whether its replicas speak Maelstrom's protocol, through the laboratory's router.
+    pub fn is_routed(self) -> bool {
+        self.outsider().is_some_and(|outsider| matches!(outsider.members, Members::Program | Members::Floor))
+    }
+
+    /// The single server with which it is compared.
+    pub fn floor(self) -> Self {
+        if self.is_routed() { Self::PROGRAM_FLOOR } else { Self::FLOOR }
+    }
+
+    /// Whether it has compare-and-set.
+    pub fn swaps(self) -> bool {
+        self.entry().is_none_or(|entry| entry.swaps)
     }
 
     /// What a write takes by its own formulas.
@@ -96,6 +115,9 @@ impl System {
     /// Whether a parameter of a cell has a meaning for it, in a study of gossip or elsewhere.
     pub(super) fn has(self, key: &str, is_study: bool) -> bool {
         match self.0.keys {
+            _ if key == "program" => self == Self::PROGRAM,
+            // Values are numbers, and a node says itself what they survive.
+            _ if self.is_routed() => !["value_bytes", "durability", "spin_us"].contains(&key),
             Keys::Nothing => COMMON_KEYS.contains(&key),
             _ => !is_study || STUDY_KEYS.contains(&key) || COMMON_KEYS.contains(&key),
         }

@@ -1,6 +1,7 @@
 //! What a run would do, for `--dry-run`. Nothing is started, contacted or written.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -9,10 +10,10 @@ use qlab_report::numbers::{bytes, count};
 use rustix::fs::{Access, access};
 use serde_json::json;
 
-use crate::cluster::etcd;
+use crate::agent::installed_products;
 use crate::common::console;
-use crate::hosts::Hosts;
-use crate::plan::{Plan, Point, System};
+use crate::hosts::{Agent, Hosts};
+use crate::plan::{Plan, Point};
 use crate::run::resources;
 
 /// A plan, and where it would run.
@@ -67,8 +68,8 @@ impl Preview<'_> {
                 "replicas": point.replicas,
                 "durability": point.durability,
                 "load": point.has_load().then(|| point.load.to_string()),
-                "value_bytes": point.has("value_bytes").then_some(point.value_bytes),
-                "read_fraction": point.has("read_fraction").then_some(point.read_fraction),
+                "value_bytes": point.has("value_bytes").then_some(point.values.mean()),
+                "read_fraction": point.has("read_fraction").then_some(point.mix.read_fraction()),
                 "keys": point.has("keys").then_some(point.keys),
                 "key_distribution": point.has("key_distribution").then(|| point.key_distribution.to_string()),
                 "connections": point.has("connections").then_some(point.connections),
@@ -99,7 +100,7 @@ impl Preview<'_> {
     }
 
     fn left_out(&self) -> Vec<String> {
-        let reason = |point| left_out(point, self.hosts.is_some());
+        let reason = |point| left_out(point, self.hosts.map(|_| &[][..]));
         let mut reasons: Vec<String> = self.plan.points.iter().filter_map(reason).collect();
         reasons.sort();
         reasons.dedup();
@@ -130,13 +131,18 @@ pub fn placement(plan: &Plan, hosts: &[String]) -> Vec<String> {
         .collect()
 }
 
-/// Why a point is not measured, if it is not.
-pub(super) fn left_out(point: &Point, has_hosts: bool) -> Option<String> {
-    let reason = match point.system {
-        system if system == System::ETCD && !etcd::is_installed() => {
-            "is not installed (Debian: apt install etcd-server)"
+/// Why a point is not measured, if it is not. `hosts` are the other host machines, as far as they were contacted; `None` if there are none.
+pub(super) fn left_out(point: &Point, hosts: Option<&[Arc<Agent>]>) -> Option<String> {
+    let lacks = |products: &[String]| !products.iter().any(|name| name == point.system.name());
+    let reason = match (point.system.product().filter(|_| point.running.is_none()), hosts) {
+        (Some(product), None) if lacks(&installed_products()) => {
+            format!("is not installed ({})", product.installation)
         }
-        _ if has_hosts && !point.can_use_hosts() => "runs on one host machine only",
+        (Some(product), Some(hosts)) => {
+            let host = hosts.iter().take(point.replicas as usize).find(|host| lacks(&host.products))?;
+            format!("is not installed on host machine {} ({})", host.name, product.installation)
+        }
+        (_, Some(_)) if !point.can_use_hosts() => "runs on one host machine only".to_owned(),
         _ => return None,
     };
     Some(format!("{} {reason}; its cells are left out", point.system))
@@ -162,8 +168,8 @@ fn row(point: &Point) -> Vec<qlab_report::layout::Entry> {
         number(point.replicas.to_string()),
         word(point.durability.name()),
         word(shown("load", point.load.to_string())),
-        number(shown("value_bytes", bytes(point.value_bytes.into()))),
-        number(shown("read_fraction", format!("{} %", count(100.0 * point.read_fraction)))),
+        number(shown("value_bytes", bytes(point.values.mean().into()))),
+        number(shown("read_fraction", format!("{} %", count(100.0 * point.mix.read_fraction())))),
         word(shown("keys", format!("{} {}", count(point.keys.into()), point.key_distribution))),
         word(connections.into_iter().chain(switches).chain(faults).collect::<Vec<_>>().join(" ")),
     ]

@@ -7,7 +7,7 @@ use qlab_report::objective::Objective;
 use qlab_report::{Cell, Durability, Limits, Machine};
 use qlab_transport::{SOCKET_BUFFER_BYTES, STREAM_WINDOW_BYTES};
 
-use crate::plan::Plan;
+use crate::plan::{Plan, Point};
 
 /// File systems whose syncs reach no disk.
 const IN_MEMORY: [&str; 2] = ["tmpfs", "ramfs"];
@@ -26,7 +26,8 @@ pub fn of_machine(machine: &Machine, plan: &Plan, has_journals: bool) -> Vec<Str
              sudo sysctl -w net.core.rmem_max={wanted} net.core.wmem_max={wanted}"
         )
     });
-    let syncs = has_journals && plan.points.iter().any(|point| point.durability == Durability::Fdatasync);
+    let is_synced_here = |point: &Point| point.durability == Durability::Fdatasync && point.running.is_none();
+    let syncs = has_journals && plan.points.iter().any(is_synced_here);
     let filesystem = (syncs && IN_MEMORY.contains(&&machine.filesystem[..])).then(|| {
         format!(
             "the journals are on {}, where fdatasync reaches no disk, so writes are faster than durable ones: name a folder on a \

@@ -42,9 +42,8 @@ fn fleet(system: System, dir: &ClusterDir, durability: &str) -> Fleet {
     Fleet::start(replicas(system, dir, durability), &Interrupt::default()).unwrap()
 }
 
-fn fleet_of(cluster: &mut Cluster) -> &mut Fleet {
-    let Cluster::Fleet(fleet) = cluster else { unreachable!("the cluster is a fleet") };
-    fleet
+fn fleet_of(cluster: &mut dyn Cluster) -> &mut Fleet {
+    cluster.fleet().unwrap()
 }
 
 fn spec(measure: Duration) -> Spec {
@@ -65,7 +64,7 @@ fn spec(measure: Duration) -> Spec {
 }
 
 /// Runs a load during which `disturb` is called some twenty times a second with the number of the call.
-fn under_load(cluster: &mut Cluster, spec: &Spec, mut disturb: impl FnMut(&mut Fleet, u32)) -> Outcome {
+fn under_load(cluster: &mut dyn Cluster, spec: &Spec, mut disturb: impl FnMut(&mut Fleet, u32)) -> Outcome {
     let mut calls = 0;
     drive(cluster, &Generators::one(CONNECTIONS), spec, &Interrupt::default(), |cluster, moment| {
         // Reports of the progress take the place of some of the calls between moments.
@@ -80,7 +79,7 @@ fn under_load(cluster: &mut Cluster, spec: &Spec, mut disturb: impl FnMut(&mut F
 }
 
 /// Expects a correct history, and that all replicas except the Byzantine one reach the same state.
-fn expect_correct(cluster: &mut Cluster, byzantine: Option<usize>, outcome: &Outcome) {
+fn expect_correct(cluster: &mut dyn Cluster, byzantine: Option<usize>, outcome: &Outcome) {
     assert!(outcome.verified, "not every key could be read after the load: {:?}", outcome.counters);
     let judge = Judge::start(Guarantee::Linearizable(qlab_checker::Model::Kv), 1).unwrap();
     let judgement = judge.finish(outcome.history.clone()).unwrap();
@@ -105,7 +104,7 @@ fn disturbed(
     disturb: impl FnMut(&mut Fleet, u32),
 ) -> Outcome {
     let dir = ClusterDir::new();
-    let mut cluster = Cluster::Fleet(Box::new(fleet(system, &dir, durability)));
+    let mut cluster = fleet(system, &dir, durability);
     let outcome = under_load(&mut cluster, &spec(Duration::from_secs(seconds)), disturb);
     expect_correct(&mut cluster, None, &outcome);
     cluster.stop().unwrap();
@@ -264,7 +263,7 @@ struct ByzantineRun {
 fn run_with_byzantine_primary(behaviour: Behaviour, load: &str) -> ByzantineRun {
     let dir = ClusterDir::new();
     let fleet = FleetSpec { byzantine: true, ..replicas(PBFT, &dir, "fdatasync") };
-    let mut cluster = Cluster::Fleet(Box::new(Fleet::start(fleet, &Interrupt::default()).unwrap()));
+    let mut cluster = Fleet::start(fleet, &Interrupt::default()).unwrap();
     let mut struck = None;
     let spec = Spec { load: load.parse().unwrap(), ..spec(Duration::from_secs(4)) };
     let outcome = under_load(&mut cluster, &spec, |fleet, call| {
@@ -332,7 +331,7 @@ fn transfer_leadership(system: System) {
         (1..=TRANSFERS).map(|number| format!("transfer-leader@{}ms/400ms", 500 * number)).collect();
     let mut nemesis = Nemesis::new(&faults.join(",").parse().unwrap(), true);
     let dir = ClusterDir::new();
-    let mut cluster = Cluster::Fleet(Box::new(fleet(system, &dir, "fdatasync")));
+    let mut cluster = fleet(system, &dir, "fdatasync");
     let load = Spec { load: "closed:256".parse().unwrap(), ..spec(Duration::from_secs(6)) };
     let outcome = drive(
         &mut cluster,

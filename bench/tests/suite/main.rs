@@ -13,13 +13,17 @@ mod locks;
 mod netns;
 mod page;
 mod peers;
+mod products;
+mod programs;
 mod reference;
 mod releases;
 mod run;
+mod running;
 mod sessions;
 mod tail;
 mod typed;
 mod work;
+mod workloads;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -28,6 +32,7 @@ use std::sync::{Condvar, Mutex};
 use std::time::Duration;
 
 use laboratory::cluster::fleet::FleetSpec;
+use laboratory::common::clock::Stopwatch;
 use qlab_machines::MachineKind;
 use qlab_report::validate::validate;
 use serde_json::Value;
@@ -122,6 +127,24 @@ fn run(arguments: &str, out: &Path) -> Value {
     let printed: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(validate(Path::new(printed["run_dir"].as_str().unwrap())), []);
     printed
+}
+
+/// What a command that must fail within 15 seconds prints as its error.
+fn refusal(command: &mut Command) -> String {
+    let waited = Stopwatch::start();
+    let output = command.output().unwrap();
+    let error = text(&output.stderr).to_owned();
+    assert!(
+        !output.status.success() && waited.elapsed() < Duration::from_secs(15),
+        "{:?}: {error}",
+        waited.elapsed()
+    );
+    error
+}
+
+/// A file in the folder of a run, by what the run has printed with `--json`.
+fn stored(printed: &Value, file: &str) -> String {
+    fs::read_to_string(Path::new(printed["run_dir"].as_str().unwrap()).join(file)).unwrap()
 }
 
 /// The folders in `/proc` of all processes whose command line names a path under `dir`.

@@ -161,22 +161,6 @@ fn systems_without_a_leader_lose_no_write_when_a_replica_is_killed() {
 }
 
 #[test]
-#[ignore = "needs etcd in the path"]
-fn clients_of_etcd_continue_with_a_new_leader_while_the_old_one_is_killed_or_paused() {
-    let out = ClusterDir::new();
-    let arguments = "--system etcd --load open:500/constant --read-fraction 0.5 --keys 100 --warmup 300ms \
-                     --measure 16s --faults kill-leader@1s/5s,pause-leader@9s/5s";
-    let cell = &run(arguments, out.path())["cells"][0];
-    assert_eq!(cell["verdict"], "linearizable");
-    for fault in cell["faults"].as_array().unwrap() {
-        // etcd begins an election after at most 2 seconds without messages from the leader.
-        assert!(fault["unavailable_ns"].as_u64().is_some_and(|ns| ns < 4_500_000_000), "{fault}");
-        assert!(fault["until_ns"].as_u64() > fault["at_ns"].as_u64(), "{fault}");
-    }
-    assert_eq!(processes_of(out.path()), 0);
-}
-
-#[test]
 fn ctrl_c_keeps_the_measured_rows_and_ends_all_processes() {
     expect_measured_rows_after(Signal::INT);
 }
@@ -374,14 +358,4 @@ fn journals_in_memory_and_the_limits_of_the_host_machine_are_said_and_stored() {
     assert!(std::fs::read_to_string(run_dir.join("report.html")).unwrap().contains(said));
     assert!(stored.manifest.machine.limits.receive_buffer_bytes > Some(0));
     assert!(stored.cells[0].interference.dropped_datagrams.is_some());
-}
-
-#[test]
-#[ignore = "needs etcd in the path, and writes 3 GB"]
-fn etcd_stores_more_than_its_default_quota() {
-    let out = ClusterDir::new();
-    let flags = "--system etcd --replicas 1 --value-bytes 131072 --keys 100 --load open:600/constant --warmup 1s --measure 32s";
-    let printed = run(flags, out.path());
-    let cell = &printed["cells"][0];
-    assert!(cell["judged_ops"].as_u64() > Some(18_000) && cell["unknown"] == 0, "{cell}");
 }

@@ -21,6 +21,8 @@ pub struct Entry {
     pub about: &'static About,
     /// Its formulas.
     pub formulas: Formulas,
+    /// Whether it has compare-and-set.
+    pub swaps: bool,
     /// Its own counters.
     pub counters: &'static [Counter],
     /// Checks that it has these options and that their values have the right types, but not that they fit together.
@@ -57,6 +59,7 @@ impl Entry {
         Self {
             about: const { &S::ABOUT },
             formulas: S::FORMULAS,
+            swaps: S::SWAPS,
             counters: S::COUNTERS,
             check_types: |options| options::read::<S>(options).map(drop),
             configure: configure::<S>,

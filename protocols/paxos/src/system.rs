@@ -55,6 +55,7 @@ impl System for CasPaxos {
         tolerates_byzantine: false,
         no_locks: Some("it keeps registers, and locks need a log"),
     };
+    const SWAPS: bool = true;
     const FORMULAS: Formulas = Formulas::MAJORITY;
 
     fn options_for_distance(round_trip: Duration) -> Options {

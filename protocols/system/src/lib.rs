@@ -34,6 +34,9 @@ pub trait System: Protocol<Config: Configuration> {
     /// What a write takes by its own formulas.
     const FORMULAS: Formulas = Formulas::NONE;
 
+    /// Whether clients can replace a value by compare-and-set, which a read-modify-write needs.
+    const SWAPS: bool = matches!(Self::ABOUT.keys, Keys::Store);
+
     /// Those of its [counters](Protocol::counters) that results show. Each must never fall.
     const COUNTERS: &'static [Counter] = &[];
 

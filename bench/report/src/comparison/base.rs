@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::{ETCD, ROUNDS_MIN};
+use super::ROUNDS_MIN;
 use crate::{
     Cell,
     objective::Objective,
     ratio_table::with_setting,
-    ratios::{FLOOR, Metric, Side},
+    ratios::{Metric, Side, floor_of},
 };
 
 pub(super) fn side(cell: &Cell) -> Side<'_> {
@@ -20,16 +20,17 @@ pub(super) fn base<'a>(
     own: &'a Cell,
     runs: [&'a [Cell]; 2],
     setting: Option<&str>,
+    products: &[&str],
 ) -> Result<Side<'a>, String> {
     let side = side(own);
     let base = match setting {
-        _ if Objective::of(own).is_some() => base_of_capacity(side, runs).ok_or_else(|| {
+        _ if Objective::of(own).is_some() => base_of_capacity(side, runs, products).ok_or_else(|| {
             format!("fewer than two systems have a known capacity in {ROUNDS_MIN} rounds of each run")
         }),
         Some(setting) => with_setting(runs[0], own, setting)
             .map(self::side)
             .ok_or_else(|| format!("{setting} lacks this system, or has another load or share of reads")),
-        None => Ok(Side { system: FLOOR, ..side }),
+        None => Ok(Side { system: floor_of(side.system), ..side }),
     };
     if base != Ok(side) {
         check(side, runs)?;
@@ -39,8 +40,8 @@ pub(super) fn base<'a>(
     base
 }
 
-/// The floor if its capacity is known in enough rounds, otherwise etcd, which has not changed either, otherwise the fastest system.
-fn base_of_capacity<'a>(side: Side<'a>, runs: [&'a [Cell]; 2]) -> Option<Side<'a>> {
+/// The floor if its capacity is known in enough rounds, otherwise a product, which has not changed either, otherwise the fastest system.
+fn base_of_capacity<'a>(side: Side<'a>, runs: [&'a [Cell]; 2], products: &[&str]) -> Option<Side<'a>> {
     let is_known = |system: &str| {
         runs.iter().all(|cells| {
             let own = cells.iter().filter(|row| row.cell == side.cell && row.system == system);
@@ -48,11 +49,12 @@ fn base_of_capacity<'a>(side: Side<'a>, runs: [&'a [Cell]; 2]) -> Option<Side<'a
         })
     };
     // The searches of a cell are sorted by capacity.
-    let searches = runs[0].iter().filter(|row| row.cell == side.cell);
+    let searches =
+        runs[0].iter().filter(|row| row.cell == side.cell && floor_of(&row.system) == floor_of(side.system));
     let mut systems: Vec<&str> =
         searches.map(|row| &row.system[..]).filter(|system| is_known(system)).collect();
     systems.dedup();
-    systems.sort_by_key(|system| (*system != FLOOR, *system != ETCD));
+    systems.sort_by_key(|system| (*system != floor_of(system), !products.contains(system)));
     let [system, _, ..] = systems[..] else { return None };
     Some(Side { system, ..side })
 }

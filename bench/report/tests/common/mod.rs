@@ -351,6 +351,7 @@ pub(crate) fn manifest(plan: &str) -> Manifest {
         started,
         finished: started,
         code,
+        versions: Default::default(),
         etcd_version: Some("3.5.30".into()),
         machine_key: String::new(),
         machine,

@@ -53,7 +53,7 @@ pub fn tracked_one_in(trial: &Trial<'_>) -> u32 {
         }
         load => load.rate_per_s().unwrap_or(CLOSED_LOOP_PER_S),
     };
-    let reports_per_s = per_s * (1.0 - point.read_fraction) * eventual.copies as f64;
+    let reports_per_s = per_s * (1.0 - point.mix.read_fraction()) * eventual.copies as f64;
     let wanted_per_s = REPORTS_PER_S.min(REPORTS_MAX / trial.measure().as_secs_f64());
     let most = if point.key_distribution == KeyDistribution::Fresh {
         u32::MAX

@@ -3,15 +3,17 @@
 use std::collections::BTreeSet;
 
 use laboratory::cli::RunArgs;
-use laboratory::plan::{ClockSetup, GossipSetup};
+use laboratory::plan::{ClockSetup, GossipSetup, System};
 use qlab_kernel::Protocol;
 use qlab_node::{systems, with_system};
+use qlab_products::{etcd, valkey, zookeeper};
 
 use super::source::{Field, Source, renamed};
 use super::{code, table};
 
 pub(super) fn all() -> String {
-    systems::NAMES.iter().map(|system| section(system)).collect::<Vec<_>>().join("\n")
+    let products = System::all().filter(|system| system.product().is_some()).map(System::name);
+    systems::NAMES.iter().copied().chain(products).map(section).collect::<Vec<_>>().join("\n")
 }
 
 /// The struct with the options of a system, and the files with it and its types.
@@ -25,6 +27,9 @@ fn declaration(system: &str) -> (&'static str, Vec<String>) {
         "multi-paxos" => ("Config", config("paxos/src/multi")),
         "paxos" => ("Config", config("paxos/src/single")),
         "caspaxos" => ("Config", config("paxos/src/cas")),
+        "etcd" | "zookeeper" | "valkey" => {
+            ("Config", ["lib", system].map(|file| format!("loadgen/products/src/{file}.rs")).into())
+        }
         "abd" | "dynamo" => ("Config", config(&format!("quorum/src/{system}"))),
         _ => ("Config", config(&format!("{system}/src"))),
     }
@@ -35,6 +40,9 @@ fn defaults(system: &str) -> String {
     match system {
         "gossip" => format!("{:#?}", GossipSetup::default()),
         "clock" => format!("{:#?}", ClockSetup::default()),
+        "etcd" => format!("{:#?}", etcd::Config::default()),
+        "zookeeper" => format!("{:#?}", zookeeper::Config::default()),
+        "valkey" => format!("{:#?}", valkey::Config::default()),
         _ => with_system!(system, S => format!("{:#?}", <S as Protocol>::Config::default())).unwrap(),
     }
 }

@@ -4,7 +4,8 @@
 //! four bytes, big-endian, and the protobuf message.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use qlab_machines::Command;
+
+use crate::product::State;
 
 /// Bytes before a gRPC message.
 const PREFIX_BYTES: usize = 5;
@@ -14,25 +15,21 @@ const LENGTH_DELIMITED: u32 = 2;
 const TARGET_VERSION: u64 = 0;
 const TARGET_VALUE: u64 = 3;
 
-/// The method of another service, `Maintenance`, that reports which member leads.
-pub(super) const STATUS_PATH: &str = "/etcdserverpb.Maintenance/Status";
-/// Its request: a message without fields.
-pub(super) const STATUS_REQUEST: Bytes = Bytes::from_static(&[0; PREFIX_BYTES]);
-
-/// A method of the service `KV`.
+/// A method of etcd's services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Method {
-    /// Reads.
     Range,
-    /// Writes.
     Put,
-    /// Compares and writes.
     Txn,
+    DeleteRange,
+    Status,
+    Authenticate,
 }
 
 impl Method {
     /// Every method, in the order of its number.
-    pub(super) const ALL: [Self; 3] = [Self::Range, Self::Put, Self::Txn];
+    pub(super) const ALL: [Self; 6] =
+        [Self::Range, Self::Put, Self::Txn, Self::DeleteRange, Self::Status, Self::Authenticate];
 
     /// Its name on the wire.
     pub(super) const fn path(self) -> &'static str {
@@ -40,36 +37,38 @@ impl Method {
             Self::Range => "/etcdserverpb.KV/Range",
             Self::Put => "/etcdserverpb.KV/Put",
             Self::Txn => "/etcdserverpb.KV/Txn",
+            Self::DeleteRange => "/etcdserverpb.KV/DeleteRange",
+            Self::Status => "/etcdserverpb.Maintenance/Status",
+            Self::Authenticate => "/etcdserverpb.Auth/Authenticate",
         }
     }
 }
 
-/// The method and the request for a command; `None` for commands without a counterpart in etcd.
-pub(super) fn encode(command: &Command<'_>) -> Option<(Method, Bytes)> {
+/// A request whose fields are these bytes, numbered from 1. `Range` has the key, and is linearizable by default. `Put` has key and value,
+/// `DeleteRange` key and end, `Authenticate` name and password, and `Status` nothing.
+pub(super) fn request(fields: &[&[u8]]) -> Bytes {
     let mut message = BytesMut::zeroed(PREFIX_BYTES);
-    let method = match *command {
-        Command::Get { key } => {
-            // RangeRequest: key 1. Not serializable, and so linearizable, by default.
-            put_bytes(&mut message, 1, key);
-            Method::Range
-        }
-        Command::Put { key, value } => {
-            put_request(&mut message, key, value);
-            Method::Put
-        }
-        Command::CompareAndSet { key, expected, value } => {
-            transaction(&mut message, key, expected, value);
-            Method::Txn
-        }
-        Command::Delete { .. } | Command::Append { .. } => return None,
-    };
-    Some((method, prefixed(message)))
+    (1..).zip(fields).for_each(|(number, bytes)| put_bytes(&mut message, number, bytes));
+    prefixed(message)
+}
+
+/// The request for the first keys of a range, without their values. RangeRequest: key 1, range_end 2, limit 3, keys_only 8.
+pub(super) fn first_keys(start: &[u8], end: &[u8], limit: u64) -> Bytes {
+    let mut message = BytesMut::from(request(&[start, end]));
+    put_varint_field(&mut message, 3, limit);
+    put_varint_field(&mut message, 8, 1);
+    prefixed(message)
+}
+
+/// The last key in a RangeResponse (kvs 2; KeyValue: key 1); empty if it has none.
+pub(super) fn last_key(message: &[u8]) -> Option<&[u8]> {
+    bytes_of(bytes_of(unprefixed(message)?, 2)?, 1)
 }
 
 /// The request of a transaction that puts several keys, each of them once.
-pub(super) fn encode_puts<'a>(puts: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Bytes {
+pub(super) fn puts<'a>(puts: impl Iterator<Item = (Vec<u8>, &'a [u8])>) -> Bytes {
     let mut message = BytesMut::zeroed(PREFIX_BYTES);
-    puts.for_each(|(key, value)| put_operation(&mut message, key, value));
+    puts.for_each(|(key, value)| put_operation(&mut message, &key, value));
     prefixed(message)
 }
 
@@ -80,30 +79,26 @@ fn prefixed(mut message: BytesMut) -> Bytes {
     message.freeze()
 }
 
-/// PutRequest: key 1, value 2.
-fn put_request(message: &mut BytesMut, key: &[u8], value: &[u8]) {
-    put_bytes(message, 1, key);
-    put_bytes(message, 2, value);
-}
-
 /// TxnRequest: compare 1, success 2. Compare: result 1 (0, equal), target 2, key 3, version 4 or value 7; an absent key has
 /// version 0.
-fn transaction(message: &mut BytesMut, key: &[u8], expected: Option<&[u8]>, value: &[u8]) {
-    let mut compare = BytesMut::new();
+pub(super) fn cas(key: &[u8], expected: Option<&[u8]>, value: &[u8]) -> Bytes {
+    let (mut message, mut compare) = (BytesMut::zeroed(PREFIX_BYTES), BytesMut::new());
     put_varint_field(&mut compare, 2, if expected.is_some() { TARGET_VALUE } else { TARGET_VERSION });
     put_bytes(&mut compare, 3, key);
     match expected {
         Some(expected) => put_bytes(&mut compare, 7, expected),
         None => put_varint_field(&mut compare, 4, 0),
     }
-    put_bytes(message, 1, &compare);
-    put_operation(message, key, value);
+    put_bytes(&mut message, 1, &compare);
+    put_operation(&mut message, key, value);
+    prefixed(message)
 }
 
 /// A put among the operations of a TxnRequest. RequestOp: request_put 2.
 fn put_operation(message: &mut BytesMut, key: &[u8], value: &[u8]) {
     let (mut put, mut operation) = (BytesMut::new(), BytesMut::new());
-    put_request(&mut put, key, value);
+    put_bytes(&mut put, 1, key);
+    put_bytes(&mut put, 2, value);
     put_bytes(&mut operation, 2, &put);
     put_bytes(message, 2, &operation);
 }
@@ -121,21 +116,29 @@ pub(super) fn range_response(message: &[u8]) -> Option<Option<&[u8]>> {
     Some(found)
 }
 
-/// Whether the comparison of a TxnResponse held (succeeded 2).
-pub(super) fn succeeded(message: &[u8]) -> Option<bool> {
-    Some(varint_of(unprefixed(message)?, 2)? != 0)
+/// The number after the header of a response: whether the comparison of a transaction held, or how many keys were deleted.
+pub(super) fn number(message: &[u8]) -> Option<u64> {
+    varint_of(unprefixed(message)?, 2)
 }
 
-/// The term in which the sender of a StatusResponse leads (header 1, leader 4, raftTerm 6; ResponseHeader: member_id 2); `None` if
-/// it does not lead, or if the message is malformed.
-pub(super) fn term_led(message: &[u8]) -> Option<u64> {
+/// The token in an AuthenticateResponse (token 2).
+pub(super) fn token(message: &[u8]) -> Option<&[u8]> {
+    bytes_of(unprefixed(message)?, 2)
+}
+
+/// A StatusResponse (header 1, version 2, leader 4, raftTerm 6; ResponseHeader: member_id 2). Without a leader, that field is 0.
+pub(super) fn state(message: &[u8]) -> Option<State> {
     let status = unprefixed(message)?;
     let (member, leader) = (varint_of(bytes_of(status, 1)?, 2)?, varint_of(status, 4)?);
-    // Without a leader, the field is 0.
-    if leader != 0 && leader == member { varint_of(status, 6) } else { None }
+    Some(State {
+        leads: leader != 0 && leader == member,
+        has_leader: leader != 0,
+        term: varint_of(status, 6)?,
+        version: String::from_utf8_lossy(bytes_of(status, 2)?).into_owned(),
+    })
 }
 
-/// The bytes in a field, empty if it is absent; `None` if the message is malformed.
+/// The bytes in the last field of this number, empty if it is absent; `None` if the message is malformed.
 fn bytes_of(message: &[u8], wanted: u64) -> Option<&[u8]> {
     let mut found = &[][..];
     let mut fields = Fields(message);
@@ -240,18 +243,14 @@ mod tests {
 
     #[test]
     fn requests_match_the_protobuf_encoding() {
-        let (method, put) = encode(&Command::Put { key: b"k", value: b"vw" }).unwrap();
-        assert_eq!((method, &put[..]), (Method::Put, &b"\0\0\0\0\x07\x0a\x01k\x12\x02vw"[..]));
-        let (_, get) = encode(&Command::Get { key: b"k" }).unwrap();
-        assert_eq!(&get[..], b"\0\0\0\0\x03\x0a\x01k");
-        let (_, swap) =
-            encode(&Command::CompareAndSet { key: b"k", expected: Some(b"v"), value: b"w" }).unwrap();
+        assert_eq!(&request(&[b"k", b"vw"])[..], b"\0\0\0\0\x07\x0a\x01k\x12\x02vw");
+        assert_eq!(&request(&[b"k"])[..], b"\0\0\0\0\x03\x0a\x01k");
+        let swap = cas(b"k", Some(b"v"), b"w");
         assert_eq!(
             &swap[..],
             b"\0\0\0\0\x14\x0a\x08\x10\x03\x1a\x01k\x3a\x01v\x12\x08\x12\x06\x0a\x01k\x12\x01w"
         );
-        assert!(encode(&Command::Delete { key: b"k" }).is_none());
-        let puts = encode_puts([(&b"k"[..], &b"w"[..]), (b"l", b"w")].into_iter());
+        let puts = puts([("k".into(), &b"w"[..]), ("l".into(), b"w")].into_iter());
         assert_eq!(
             &puts[..],
             b"\0\0\0\0\x14\x12\x08\x12\x06\x0a\x01k\x12\x01w\x12\x08\x12\x06\x0a\x01l\x12\x01w"
@@ -265,18 +264,18 @@ mod tests {
         let response = [&response[..4], &[(response.len() - 5) as u8], &response[5..]].concat();
         assert_eq!(range_response(&response), Some(Some(&b"v"[..])));
         assert_eq!(range_response(b"\0\0\0\0\x04\x0a\x02\x08\x01"), Some(None));
-        assert_eq!(succeeded(b"\0\0\0\0\x06\x0a\x02\x08\x01\x10\x01"), Some(true));
-        assert_eq!(succeeded(b"\0\0\0\0\x00"), Some(false));
-        assert_eq!(succeeded(b"\0\0\0\0\x01"), None);
+        assert_eq!(number(b"\0\0\0\0\x06\x0a\x02\x08\x01\x10\x01"), Some(1));
+        assert_eq!(number(b"\0\0\0\0\x00"), Some(0));
+        assert_eq!(number(b"\0\0\0\0\x01"), None);
     }
 
     #[test]
-    fn only_the_leader_reports_the_term_that_it_leads() {
+    fn a_member_leads_if_it_names_itself_as_the_leader() {
         // A header (1) with member_id 2, leader 4, and raftTerm 6.
-        let status = |member, leader| [0, 0, 0, 0, 8, 0x0a, 2, 0x10, member, 0x20, leader, 0x30, 9];
-        assert_eq!(term_led(&status(7, 7)), Some(9));
-        assert_eq!(term_led(&status(7, 8)), None);
-        assert_eq!(term_led(&STATUS_REQUEST), None, "neither a member nor a leader is named");
+        let status = |member, leader| state(&[0, 0, 0, 0, 8, 0x0a, 2, 0x10, member, 0x20, leader, 0x30, 9]);
+        assert_eq!(status(7, 7), Some(State { leads: true, has_leader: true, term: 9, ..State::default() }));
+        assert_eq!(status(7, 8), Some(State { has_leader: true, term: 9, ..State::default() }));
+        assert_eq!(state(&request(&[])), Some(State::default()), "neither a member nor a leader is named");
     }
 
     proptest! {
@@ -284,7 +283,7 @@ mod tests {
         fn decoding_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
             let len = u32::try_from(bytes.len()).unwrap().to_be_bytes();
             let message = [&[0][..], &len, &bytes].concat();
-            let _ = (range_response(&message), succeeded(&message), term_led(&message), range_response(&bytes));
+            let _ = (range_response(&message), number(&message), state(&message), range_response(&bytes));
         }
     }
 }

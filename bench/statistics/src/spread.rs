@@ -26,7 +26,8 @@ impl Spread {
         Some(Self { median, min, max })
     }
 
-    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+    /// Whether the two ranges have a value in common.
+    pub fn overlaps(&self, other: &Self) -> bool {
         self.min <= other.max && other.min <= self.max
     }
 }

@@ -1,4 +1,4 @@
-//! The errors that etcd's clients meet. They explain operations without an answer, and connections that do not open.
+//! The errors that the clients of a product meet. They explain operations without an answer, and connections that do not open.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,7 +17,7 @@ struct Met {
 }
 
 impl Errors {
-    /// The number of calls that etcd answered with each error.
+    /// The number of calls that were answered with each error.
     #[must_use]
     pub fn answers(&self) -> BTreeMap<String, u64> {
         self.met().answers.clone()

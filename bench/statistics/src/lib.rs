@@ -1,5 +1,9 @@
 //! Statistics for comparisons of few rounds: exact tests, and intervals that need no normal distribution.
 
+#![forbid(unsafe_code)]
+
+pub mod spread;
+
 use std::ops::RangeInclusive;
 
 use crate::spread::Spread;

@@ -1,0 +1,316 @@
+//! The nodes of a program that speaks Maelstrom's protocol: processes on this host machine, behind one router.
+
+use std::fs::{self, File};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, bail, ensure};
+use qlab_host::control::Status;
+use qlab_loadgen::history::key_bytes;
+use qlab_products::client::{Client, Failure, Read};
+use qlab_products::contact::Contact;
+use qlab_products::maelstrom::client::Connection;
+use qlab_products::maelstrom::router::{Links, NodeState, Router, Streams};
+use qlab_products::maelstrom::{DATA_DIR, name};
+use qlab_products::product::is_on_path;
+use qlab_report::Durability;
+use rustix::fs::{Access, access};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use serde_json::Value;
+
+use super::used::Used;
+use super::{Caller, Claims, Cluster, contact, struck};
+use crate::agent::generator::Target;
+use crate::agent::processes::last_lines;
+use crate::common::clock::{Stopwatch, wait};
+use crate::common::folder;
+use crate::common::interrupt::Interrupt;
+use crate::common::usage::Usage;
+use crate::plan::{DELAY, Kind, LOSS, Placement};
+use crate::trial::Trial;
+
+/// Longest time until all nodes have answered `init` and one has answered a read. Elections of Maelstrom's own examples take 2 to 4 s.
+const START_TIME_MAX: Duration = Duration::from_secs(12);
+/// Interval between checks of nodes that start.
+const START_INTERVAL: Duration = Duration::from_millis(20);
+/// Longest wait for a first read. Sites add their round trips.
+const READ_TIME_MAX: Duration = Duration::from_secs(1);
+/// Longest wait for a whole set.
+const SET_TIME_MAX: Duration = Duration::from_secs(5);
+
+pub(super) struct Routed {
+    /// This program, and its arguments that start a node.
+    command: (PathBuf, Vec<String>),
+    dir: PathBuf,
+    contact: Arc<Contact>,
+    router: Router,
+    caller: Caller,
+    /// `None` while a node is killed.
+    nodes: Vec<Option<Node>>,
+    /// Whether every node has declared that it keeps its state.
+    is_durable: bool,
+}
+
+/// The processes of a node. Dropping it kills all of them.
+struct Node {
+    /// The first process. Its number is that of the group, and is not given to another while it has not been waited for.
+    child: Child,
+    is_paused: bool,
+    started: Stopwatch,
+}
+
+impl Node {
+    fn signal(&self, signal: Signal) -> anyhow::Result<()> {
+        Ok(kill_process_group(Pid::from_child(&self.child), signal)?)
+    }
+
+    /// How the first process has ended, if it has.
+    fn end(&self) -> Option<String> {
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let status = waitid(WaitId::Pid(Pid::from_child(&self.child)), options).ok()??;
+        let by_signal = || status.terminating_signal().map(|signal| format!("by signal {signal}"));
+        status.exit_status().map(|code| format!("with code {code}")).or_else(by_signal)
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        let _ = self.signal(Signal::KILL);
+        let _ = self.child.wait();
+    }
+}
+
+impl Routed {
+    /// Starts the nodes, and waits until they serve.
+    pub(super) fn start(trial: &Trial<'_>) -> anyhow::Result<Self> {
+        let (point, count) = (trial.point, trial.point.replicas as usize);
+        let arguments = match point.command() {
+            Some(command) => {
+                check_program(&command[0])?;
+                [vec!["die-with-parent".to_owned()], command].concat()
+            }
+            None => vec!["maelstrom-floor".to_owned()],
+        };
+        let links = point.placement.as_ref().map(links).unwrap_or_default();
+        let router = Router::start(count, links, trial.seed()).context("cannot start the router")?;
+        let contact = Contact {
+            nearest: point.placement.as_ref().map(|placement| placement.by_distance()[0]),
+            is_set: point.is_set(),
+            ..contact(point, vec![router.address().into(); count])
+        };
+        let mut cluster = Self {
+            command: (trial.program.to_owned(), arguments),
+            dir: std::path::absolute(&trial.dir)?,
+            contact: Arc::new(contact),
+            router,
+            caller: Caller::new()?,
+            nodes: (0..count).map(|_| None).collect(),
+            is_durable: false,
+        };
+        (0..count).try_for_each(|node| cluster.spawn(node))?;
+        let round_trip = point.placement.as_ref().map(Placement::longest_round_trip).unwrap_or_default();
+        cluster.await_service(trial.interrupt, READ_TIME_MAX + 4 * round_trip)?;
+        cluster.is_durable = cluster.router.states()?.iter().all(|state| state.is_durable);
+        ensure!(
+            cluster.is_durable || !point.faults.kills(),
+            "the nodes cannot be killed, because their state would be lost: keep it in the folder ${DATA_DIR}, and answer init with \
+             \"durable\": true"
+        );
+        Ok(cluster)
+    }
+
+    fn spawn(&mut self, node: usize) -> anyhow::Result<()> {
+        let data = self.dir.join(name(node));
+        fs::create_dir_all(&data).with_context(|| format!("cannot create the folder {}", data.display()))?;
+        let log = File::options().create(true).append(true).open(data.with_extension("log"))?;
+        let ((reading, input), (output, writing), (errors, logging)) =
+            (std::io::pipe()?, std::io::pipe()?, std::io::pipe()?);
+        let (program, arguments) = &self.command;
+        let mut command = Command::new(program);
+        command.args(arguments).env(DATA_DIR, data).stdin(reading).stdout(writing).stderr(logging);
+        let child = command
+            .process_group(0)
+            .spawn()
+            .with_context(|| format!("cannot start {}", program.display()))?;
+        self.nodes[node] = Some(Node { child, is_paused: false, started: Stopwatch::start() });
+        Ok(self.router.attach(
+            node,
+            Streams { input: input.into(), output: output.into(), errors: errors.into(), log },
+        )?)
+    }
+
+    fn await_service(&mut self, interrupt: &Interrupt, read_time_max: Duration) -> anyhow::Result<()> {
+        let waited = Stopwatch::start();
+        loop {
+            self.expect_alive()?;
+            ensure!(!interrupt.is_requested(), "interrupted while the nodes started");
+            if self.router.states()?.iter().all(|state| state.is_initialised) {
+                let reads = self.ask_all(read_time_max, |connection| async {
+                    Arc::new(connection).get(&key_bytes(0), Read::Usual).await
+                });
+                self.expect_alive()?;
+                let Err(failure) = &reads[0] else { return Ok(()) };
+                if reads.iter().any(Result::is_ok) {
+                    return Ok(());
+                }
+                if waited.elapsed() > START_TIME_MAX {
+                    let what = format!(
+                        "and all other nodes have answered no read after {START_TIME_MAX:?} ({failure})"
+                    );
+                    return Err(self
+                        .failure(0, &format!("{what}: check that the program implements this --workload")));
+                }
+            }
+            wait(START_INTERVAL);
+        }
+    }
+
+    /// Asks every node, each over a new connection.
+    fn ask_all<T: Send + 'static, F: Future<Output = Result<T, Failure>> + Send + 'static>(
+        &self,
+        time_max: Duration,
+        ask: fn(Connection) -> F,
+    ) -> Vec<Result<T, Failure>> {
+        let call = |node| {
+            let contact = self.contact.clone();
+            async move { ask(Connection::open(&contact, node).await?).await }
+        };
+        self.caller.all(time_max, (0..self.nodes.len()).map(call))
+    }
+
+    /// Says what a node has done, with the end of its log.
+    fn failure(&self, node: usize, what: &str) -> anyhow::Error {
+        anyhow!("node {} {what}{}", name(node), last_lines(&self.router.log_tail(node).unwrap_or_default()))
+    }
+
+    fn pause(&mut self, node: usize, is_paused: bool) -> anyhow::Result<()> {
+        let node = self.nodes[node].as_mut().context("a killed node cannot be paused")?;
+        node.is_paused = is_paused;
+        node.signal(if is_paused { Signal::STOP } else { Signal::CONT })
+    }
+}
+
+/// Fails if there is no such program, or if it may not be executed.
+fn check_program(program: &str) -> anyhow::Result<()> {
+    let path = Path::new(program);
+    if !program.contains('/') {
+        let advice = if path.is_file() { format!("write ./{program}") } else { "give its path".to_owned() };
+        ensure!(is_on_path(program), "the program {program} is not on the PATH: {advice}");
+        return Ok(());
+    }
+    ensure!(path.is_file(), "the program {program} does not exist: check its path");
+    ensure!(
+        access(path, Access::EXEC_OK).is_ok(),
+        "the program {program} may not be executed: run chmod +x on it, or put its interpreter before it"
+    );
+    Ok(())
+}
+
+/// A message takes half a round trip.
+fn links(placement: &Placement) -> Links {
+    let places = placement.places();
+    let halves = |round_trips: &Vec<Duration>| round_trips.iter().map(|round_trip| *round_trip / 2).collect();
+    Links {
+        between: places.between.iter().map(halves).collect(),
+        to_clients: halves(&places.from_clients),
+        ..Links::default()
+    }
+}
+
+impl Cluster for Routed {
+    fn target(&self) -> Target {
+        Target::Outside(Box::new((*self.contact).clone()))
+    }
+
+    fn replicas(&self) -> usize {
+        self.nodes.len()
+    }
+
+    /// The protocol has no question for the leader. The node that has lately sent most messages to other nodes counts as such.
+    fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
+        let serves = |(node, state): &(u16, NodeState)| {
+            state.is_initialised
+                && self.nodes[usize::from(*node)].as_ref().is_some_and(|node| !node.is_paused)
+        };
+        let serving: Vec<(u16, NodeState)> = (0..).zip(self.router.states()?).filter(serves).collect();
+        let leader = serving
+            .iter()
+            .rev()
+            .max_by_key(|(_, state)| state.activity.iter().sum::<u64>())
+            .map(|(node, _)| *node);
+        Ok(serving.iter().map(|(node, _)| Status { node: *node, leader, ..Status::default() }).collect())
+    }
+
+    fn used(&mut self) -> anyhow::Result<Vec<Used>> {
+        let used = |(node, state): (&Option<Node>, NodeState)| {
+            let usage = Usage::of_group(node.as_ref()?.child.id());
+            Some(Used { messages: Some(state.messages), bytes: Some(state.bytes), ..usage.into() })
+        };
+        Ok(self.nodes.iter().zip(self.router.states()?).filter_map(used).collect())
+    }
+
+    fn strike(&mut self, kind: Kind, node: Option<usize>) -> anyhow::Result<()> {
+        match kind {
+            Kind::Kill(_) => self.nodes[struck(node)] = None,
+            Kind::Pause(_) => self.pause(struck(node), true)?,
+            Kind::Partition(_) => self.router.change_links(move |links| links.isolated = node)?,
+            Kind::Loss => self.router.change_links(|links| links.loss = LOSS)?,
+            Kind::Delay => self.router.change_links(|links| links.delay = DELAY)?,
+            _ => bail!("a program cannot take the fault {}", kind.name()),
+        }
+        Ok(())
+    }
+
+    fn undo(&mut self, kind: Kind, node: Option<usize>) -> anyhow::Result<()> {
+        match kind {
+            Kind::Kill(_) => self.spawn(struck(node)),
+            Kind::Pause(_) => self.pause(struck(node), false),
+            _ => Ok(self.router.change_links(|links| {
+                (links.isolated, links.loss, links.delay) = (None, 0.0, Duration::ZERO)
+            })?),
+        }
+    }
+
+    fn restarted(&mut self, node: usize) -> anyhow::Result<bool> {
+        self.expect_alive()?;
+        Ok(self.router.states()?[node].is_initialised)
+    }
+
+    fn expect_alive(&mut self) -> anyhow::Result<()> {
+        // In this order, so that the last words of a node that has ended were read.
+        let ends: Vec<Option<String>> = self.nodes.iter().map(|node| node.as_ref()?.end()).collect();
+        for (number, state) in self.router.states()?.into_iter().enumerate() {
+            let what = match (&self.nodes[number], state.offence) {
+                (None, _) => continue,
+                (_, Some(offence)) => offence,
+                _ if let Some(how) = &ends[number] => format!("has ended {how}"),
+                (Some(node), _) if !state.is_initialised && node.started.elapsed() > START_TIME_MAX => {
+                    format!(
+                        "has not answered init after {START_TIME_MAX:?}: print init_ok on a line of its own, and flush it"
+                    )
+                }
+                _ => continue,
+            };
+            return Err(self.failure(number, &what));
+        }
+        Ok(())
+    }
+
+    fn sets(&mut self) -> Vec<Result<Vec<Value>, Failure>> {
+        self.ask_all(SET_TIME_MAX, |connection| async move { connection.elements().await })
+    }
+
+    fn claims(&self) -> Claims {
+        let durability = if self.is_durable { Durability::Buffered } else { Durability::Memory };
+        Claims { durability: Some(durability), ..Claims::default() }
+    }
+
+    fn stop(self: Box<Self>) -> anyhow::Result<()> {
+        let dir = self.dir.clone();
+        drop(self);
+        folder::remove(&dir).with_context(|| format!("cannot remove {}", dir.display()))
+    }
+}

@@ -1,0 +1,219 @@
+//! The host machines of a cluster's replicas: this one, or others with their agents.
+
+use std::collections::VecDeque;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver};
+use std::time::Duration;
+
+use anyhow::{anyhow, bail, ensure};
+use qlab_host::control;
+use qlab_report::Interference;
+
+use crate::agent::processes::Processes;
+use crate::agent::{Order, Report};
+use crate::common::clock::Stopwatch;
+use crate::hosts::Agent;
+
+/// Longest time that a replica or a host machine may take to answer.
+pub(super) const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+/// Longest time that the host machines may take to end all replicas and to remove their folders.
+const REMOVAL_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// The host machines, and what they have reported of each replica. Dropping them ends what still runs.
+pub(super) struct Stations {
+    hosts: Vec<Host>,
+    /// By the numbers of the replicas.
+    pub(super) processes: Vec<Process>,
+    reports: Receiver<Report>,
+    /// Answers to the last question.
+    answers: Vec<Report>,
+    /// Why a host machine was lost, for each that was.
+    losses: Vec<String>,
+}
+
+enum Host {
+    Here(Processes),
+    There(Arc<Agent>),
+}
+
+/// The latest process of a replica.
+#[derive(Default)]
+pub(super) struct Process {
+    /// Place of its host machine.
+    host: usize,
+    /// Number of starts of this replica. It distinguishes the reports of earlier processes.
+    incarnation: u32,
+    /// Reports that were not looked at yet.
+    pub(super) reports: VecDeque<control::Report>,
+    /// How it ended.
+    pub(super) end: Option<String>,
+}
+
+impl Stations {
+    /// `hosts` has the host machine of each replica, which several may share. Without any, all run here, from `program` and under `dir`.
+    pub(super) fn new(program: PathBuf, dir: PathBuf, hosts: &[Arc<Agent>], replicas: usize) -> Self {
+        let (sender, reports) = mpsc::channel();
+        let mut agents = hosts.to_vec();
+        agents.sort_by(|a, b| a.name.cmp(&b.name));
+        agents.dedup_by(|a, b| a.name == b.name);
+        let host_of = |node| {
+            hosts.get(node).map_or(0, |own: &Arc<Agent>| agents.partition_point(|it| it.name < own.name))
+        };
+        let processes =
+            (0..replicas).map(|node| Process { host: host_of(node), ..Process::default() }).collect();
+        agents.iter().for_each(|agent| agent.subscribe(sender.clone()));
+        let here = agents.is_empty().then(|| Host::Here(Processes::new(program, dir, sender)));
+        let hosts = agents.into_iter().map(Host::There).chain(here).collect();
+        Self { hosts, processes, reports, answers: Vec::new(), losses: Vec::new() }
+    }
+
+    /// The address at which a replica listens.
+    pub(super) fn address(&self, node: usize) -> IpAddr {
+        match &self.hosts[self.processes[node].host] {
+            Host::Here(_) => Ipv4Addr::LOCALHOST.into(),
+            Host::There(agent) => agent.address,
+        }
+    }
+
+    /// Starts a process of a replica, by the order for its incarnation.
+    pub(super) fn start(&mut self, node: usize, order: impl FnOnce(u32) -> Order) -> anyhow::Result<()> {
+        let Process { host, incarnation, .. } = self.processes[node];
+        self.processes[node] = Process { host, incarnation: incarnation + 1, ..Process::default() };
+        self.carry_out(node, order(incarnation + 1))
+    }
+
+    /// Sends an order to the host machine of a replica.
+    pub(super) fn carry_out(&mut self, node: usize, order: Order) -> anyhow::Result<()> {
+        self.hosts[self.processes[node].host].carry_out(order)
+    }
+
+    /// Sends an order to all host machines.
+    pub(super) fn order_all(&mut self, order: &Order) -> anyhow::Result<()> {
+        self.answers.clear();
+        self.hosts.iter_mut().try_for_each(|host| host.carry_out(order.clone()))
+    }
+
+    /// Asks the host machine of a replica.
+    pub(super) fn ask(&mut self, node: usize, question: Order) -> anyhow::Result<Report> {
+        self.answers.clear();
+        self.carry_out(node, question)?;
+        Ok(self.await_answers(1)?.remove(0))
+    }
+
+    /// Asks all host machines. The answers are in any order.
+    pub(super) fn ask_all(&mut self, question: &Order) -> anyhow::Result<Vec<Report>> {
+        self.order_all(question)?;
+        self.await_answers(self.hosts.len())
+    }
+
+    fn await_answers(&mut self, count: usize) -> anyhow::Result<Vec<Report>> {
+        let waited = Stopwatch::start();
+        while self.answers.len() < count {
+            self.losses.first().map_or(Ok(()), |loss| Err(anyhow!("{loss}")))?;
+            ensure!(waited.elapsed() < ANSWER_TIME_MAX, "a host machine has not answered in time");
+            self.receive(ANSWER_TIME_MAX.saturating_sub(waited.elapsed()));
+        }
+        Ok(std::mem::take(&mut self.answers))
+    }
+
+    /// The interference on the other host machines since the last call; none if all replicas run on this one.
+    pub(super) fn interference(&mut self) -> anyhow::Result<Interference> {
+        if let [Host::Here(_)] = self.hosts[..] {
+            return Ok(Interference::default());
+        }
+        let read =
+            |answer| if let Report::Interference(interference) = answer { Some(interference) } else { None };
+        Ok(self
+            .ask_all(&Order::Interference)?
+            .into_iter()
+            .filter_map(read)
+            .fold(Interference::default(), Interference::and))
+    }
+
+    /// Ends every replica and removes their folders.
+    pub(super) fn stop(mut self) -> anyhow::Result<()> {
+        self.order_all(&Order::End)?;
+        let waited = Stopwatch::start();
+        while self.answers.len() + self.losses.len() < self.hosts.len() {
+            if waited.elapsed() >= REMOVAL_TIME_MAX {
+                bail!("the replicas have not ended after {REMOVAL_TIME_MAX:?}");
+            }
+            self.receive(REMOVAL_TIME_MAX.saturating_sub(waited.elapsed()));
+        }
+        self.hosts.clear();
+        let read = |answer| if let Report::Removed { error } = answer { error } else { None };
+        let error = self.answers.drain(..).filter_map(read).chain(self.losses.drain(..)).next();
+        error.map_or(Ok(()), |error| Err(anyhow!(error)))
+    }
+
+    /// Takes all reports that have arrived; waits up to `timeout` for the first.
+    pub(super) fn receive(&mut self, timeout: Duration) {
+        let mut next = self.reports.recv_timeout(timeout).ok();
+        while let Some(report) = next {
+            self.take(report);
+            next = self.reports.try_recv().ok();
+        }
+    }
+
+    fn take(&mut self, report: Report) {
+        match report {
+            Report::Said { node, incarnation, report } => {
+                if let Some(process) = self.latest(node, incarnation) {
+                    process.reports.push_back(report);
+                }
+            }
+            Report::Ended { node, incarnation, how } => {
+                if let Some(process) = self.latest(node, incarnation) {
+                    process.end = Some(how);
+                }
+            }
+            Report::Lost { host, reason } => {
+                let lost = |other: &Host| matches!(other, Host::There(agent) if agent.name == host);
+                let (place, how) =
+                    (self.hosts.iter().position(lost), format!("host machine {host}: {reason}"));
+                let processes = self.processes.iter_mut().filter(|process| Some(process.host) == place);
+                processes.for_each(|process| process.end = Some(how.clone()));
+                self.losses.push(how);
+            }
+            Report::Removed { .. } | Report::Interference(_) | Report::Ports(_) | Report::Usage(_) => {
+                self.answers.push(report)
+            }
+            // These answer orders that a cluster does not give.
+            Report::Ready { .. }
+            | Report::Probed(_)
+            | Report::Examined(_)
+            | Report::Moment { .. }
+            | Report::Operations(_)
+            | Report::LoadEnded { .. } => {}
+        }
+    }
+
+    fn latest(&mut self, node: u16, incarnation: u32) -> Option<&mut Process> {
+        self.processes.get_mut(usize::from(node)).filter(|process| process.incarnation == incarnation)
+    }
+}
+
+impl Drop for Stations {
+    fn drop(&mut self) {
+        for host in &mut self.hosts {
+            // Processes on this host machine are killed when they are dropped.
+            if let Host::There(agent) = host {
+                agent.carry_out(&Order::End);
+            }
+        }
+    }
+}
+
+impl Host {
+    fn carry_out(&mut self, order: Order) -> anyhow::Result<()> {
+        match self {
+            Self::Here(processes) => processes.carry_out(order),
+            Self::There(agent) => {
+                agent.carry_out(&order);
+                Ok(())
+            }
+        }
+    }
+}

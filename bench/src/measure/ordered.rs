@@ -1,0 +1,92 @@
+//! The verdict on a system that orders its writes, but whose reads may be stale.
+//!
+//! A stale read returns what a read could have returned earlier. So the history is checked for linearizability with every read beginning at
+//! the start of the run. The last read of each key keeps its time, and shows a lost write. The order of one client's reads is not checked.
+
+use std::collections::HashMap;
+
+use qlab_checker::{Model, Options};
+use qlab_loadgen::history::{End, History, Kind, Operation};
+use qlab_products::Guarantee;
+use qlab_report::Verdict;
+
+use super::verdict::{Judgement, convert, sum_up};
+use crate::plan::Point;
+
+/// Whether the history of a point is checked for this guarantee.
+pub fn is_ordered(point: &Point) -> bool {
+    point.setup().is_some_and(|setup| setup.guarantee == Guarantee::Ordered)
+}
+
+/// Judges a history. `has_last_reads` says whether every key was read after the load, as fresh as the system can.
+pub fn judge(history: History, has_last_reads: bool) -> anyhow::Result<Judgement> {
+    let mut last_read_ns: HashMap<u32, u64> = HashMap::new();
+    for read in history.iter().filter(|it| has_last_reads && (it.kind, it.end) == (Kind::Get, End::Ok)) {
+        let last_ns = last_read_ns.entry(read.key).or_default();
+        *last_ns = read.sent_ns.max(*last_ns);
+    }
+    // A process has one operation at a time, so each read that begins earlier needs one of its own.
+    let mut last_process = history.iter().map(|operation| operation.process).max().unwrap_or_default();
+    let mut judged = qlab_checker::History::with_capacity(history.len());
+    for operation in history.into_operations() {
+        let relaxed = match (operation.kind, operation.end) {
+            // The value that it has compared may have been stale, too.
+            (Kind::CompareAndSet, End::Mismatch) => continue,
+            (Kind::Get, _) if last_read_ns.get(&operation.key) != Some(&operation.sent_ns) => {
+                last_process += 1;
+                Operation { sent_ns: 0, process: last_process, ..operation }
+            }
+            _ => operation,
+        };
+        convert(relaxed).into_iter().for_each(|operation| judged.push(operation));
+    }
+    let judgement = sum_up(qlab_checker::check(&judged, Model::Kv, &Options::default())?);
+    let verdict =
+        if judgement.verdict == Verdict::Linearizable { Verdict::Ordered } else { judgement.verdict };
+    Ok(Judgement { verdict, history: Some(judged), ..judgement })
+}
+
+#[cfg(test)]
+mod tests {
+    use qlab_loadgen::history::ABSENT;
+
+    use super::*;
+
+    /// The verdict on operations of one key, one after the other: the kind, the value, and the expected value.
+    fn verdict(operations: &[(Kind, u64, u64)]) -> Verdict {
+        let mut history = History::default();
+        for (sent_ns, (kind, value, expected)) in (10..).step_by(10).zip(operations.iter().copied()) {
+            let completed_ns = sent_ns + 5;
+            history.push(Operation {
+                sent_ns,
+                completed_ns,
+                value,
+                expected,
+                key: 0,
+                process: 0,
+                kind,
+                end: End::Ok,
+            });
+        }
+        judge(history, true).unwrap().verdict
+    }
+
+    #[test]
+    fn reads_may_be_stale_but_writes_must_not_be_lost_or_out_of_order() {
+        let (put, get, cas) =
+            (|it| (Kind::Put, it, 0), |it| (Kind::Get, it, 0), |from, to| (Kind::CompareAndSet, to, from));
+        assert_eq!(verdict(&[put(1), put(2), get(2), get(1), get(ABSENT), get(2)]), Verdict::Ordered);
+        assert_eq!(verdict(&[put(1), put(2), get(1)]), Verdict::Violated, "the last read lacks a write");
+        assert_eq!(
+            verdict(&[put(1), get(2), put(2), get(2)]),
+            Verdict::Violated,
+            "a read is from the future"
+        );
+        assert_eq!(verdict(&[put(1), get(7), get(1)]), Verdict::Violated, "no client has written 7");
+        assert_eq!(
+            verdict(&[put(1), put(2), cas(1, 3), get(3)]),
+            Verdict::Violated,
+            "a swap has seen a stale value"
+        );
+    }
+}

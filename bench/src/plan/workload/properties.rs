@@ -1,0 +1,169 @@
+//! The property files of YCSB's core workload. Keys that do not describe the operations are ignored, such as `operationcount`: the plan
+//! says how long a load lasts.
+
+use std::collections::BTreeMap;
+
+use qlab_loadgen::keys::{KEYS_MAX, KeyDistribution, YCSB_SKEW};
+use qlab_loadgen::mix::Mix;
+use qlab_loadgen::values::{VALUE_BYTES_MIN, ValueSizes};
+
+use super::{NO_SCANS, Workload};
+
+/// The shares of the operations, with YCSB's defaults. They are weights: their sum need not be 1.
+const PROPORTIONS: [(&str, f64); 5] = [
+    ("readproportion", 0.95),
+    ("readmodifywriteproportion", 0.0),
+    ("insertproportion", 0.0),
+    ("updateproportion", 0.05),
+    ("scanproportion", 0.0),
+];
+
+/// The workload in the text of a file.
+pub(super) fn workload(file: &str, text: &str) -> Result<Workload, String> {
+    let properties = Properties::parse(file, text);
+    if !PROPORTIONS.iter().any(|(key, _)| properties.values.contains_key(*key)) {
+        return Err(format!(
+            "{file}: this is no workload of YCSB, because it has no line such as readproportion=0.5"
+        ));
+    }
+    if properties.text("workload").is_some_and(|class| !class.ends_with("CoreWorkload")) {
+        return Err(properties.wrong("workload", "only CoreWorkload is supported"));
+    }
+    let mix = properties.mix()?;
+    Ok(Workload {
+        keys: properties.text("recordcount").map(|_| properties.count("recordcount", 0)).transpose()?,
+        key_distribution: Some(properties.key_distribution(mix)?),
+        values: Some(properties.values()?),
+        ..Workload::of(file, mix)
+    })
+}
+
+struct Properties<'a> {
+    file: &'a str,
+    /// Each with the number of its line.
+    values: BTreeMap<String, (usize, String)>,
+}
+
+impl<'a> Properties<'a> {
+    /// Reads the lines as Java does: `=`, `:` or a blank ends a key, a backslash continues a line, and the last value of a key counts.
+    fn parse(file: &'a str, text: &str) -> Self {
+        let (mut lines, mut values) = ((1..).zip(text.lines().map(str::trim)), BTreeMap::new());
+        while let Some((number, first)) = lines.find(|(_, line)| !line.starts_with(['#', '!'])) {
+            let mut line = first.to_owned();
+            while line.ends_with('\\') {
+                line.pop();
+                line += lines.next().map_or("", |(_, next)| next);
+            }
+            let is_separator = |c: char| c == '=' || c == ':' || c.is_whitespace();
+            let (key, value) = line.split_once(is_separator).unwrap_or((&line, ""));
+            values.insert(key.to_owned(), (number, value.trim_start_matches(is_separator).to_owned()));
+        }
+        Self { file, values }
+    }
+
+    fn text(&self, key: &str) -> Option<&str> {
+        self.values.get(key).map(|(_, value)| &value[..])
+    }
+
+    /// Says what is wrong with a key that the file has.
+    fn wrong(&self, key: &str, reason: &str) -> String {
+        let (line, value) = &self.values[key];
+        format!("{}:{line}: {key}={value}: {reason}", self.file)
+    }
+
+    fn count(&self, key: &str, default: u32) -> Result<u32, String> {
+        let Some(text) = self.text(key) else { return Ok(default) };
+        let count = text.parse().ok().filter(|count| (1..=KEYS_MAX).contains(count));
+        count.ok_or_else(|| self.wrong(key, &format!("write a whole number from 1 to {KEYS_MAX}")))
+    }
+
+    fn number(&self, key: &str, default: f64, max: f64) -> Result<f64, String> {
+        let Some(text) = self.text(key) else { return Ok(default) };
+        let number = text.parse().ok().filter(|number| (0.0..=max).contains(number));
+        number.ok_or_else(|| self.wrong(key, &format!("write a number from 0 to {max}, such as 0.5")))
+    }
+
+    fn mix(&self) -> Result<Mix, String> {
+        let [read, modify, insert, update, scan] =
+            PROPORTIONS.map(|(key, default)| self.number(key, default, 100.0));
+        if scan? > 0.0 {
+            return Err(self.wrong("scanproportion", &format!("{NO_SCANS}: set it to 0")));
+        }
+        let (read, modify, insert) = (read?, modify?, insert?);
+        let sum = read + modify + insert + update?;
+        Mix::of(read / sum, modify / sum, insert / sum)
+            .ok_or_else(|| format!("{}: all proportions are 0: set one above that", self.file))
+    }
+
+    fn key_distribution(&self, mix: Mix) -> Result<KeyDistribution, String> {
+        match self.text("requestdistribution").unwrap_or("uniform") {
+            "uniform" => Ok(KeyDistribution::Uniform),
+            "latest" if mix.insert_fraction() > 0.0 => Ok(KeyDistribution::Latest { skew: YCSB_SKEW }),
+            // Without inserts, the latest keys stay the same.
+            "zipfian" | "latest" => Ok(KeyDistribution::Zipf { skew: YCSB_SKEW }),
+            "hotspot" => Ok(KeyDistribution::Hotspot {
+                keys: self.number("hotspotdatafraction", 0.2, 1.0)?,
+                operations: self.number("hotspotopnfraction", 0.8, 1.0)?,
+            }),
+            _ => Err(self
+                .wrong("requestdistribution", "not supported; choose uniform, zipfian, latest or hotspot")),
+        }
+    }
+
+    /// A value is a whole record. Uniform fields become uniform values with the same bounds and mean.
+    fn values(&self) -> Result<ValueSizes, String> {
+        let (fields, longest) = (self.count("fieldcount", 10)?, self.count("fieldlength", 100)?);
+        let shortest = match self.text("fieldlengthdistribution").unwrap_or("constant") {
+            "constant" => longest,
+            "uniform" => self.count("minfieldlength", 1)?,
+            _ => {
+                return Err(
+                    self.wrong("fieldlengthdistribution", "not supported; choose constant or uniform")
+                );
+            }
+        };
+        let [smallest, largest] = [shortest, longest].map(|length| fields.saturating_mul(length));
+        // A value must hold the number that makes it unique.
+        ValueSizes::uniform(smallest.max(VALUE_BYTES_MIN.min(largest))..=largest)
+            .map_err(|error| format!("{}: fieldcount × fieldlength: {error}", self.file))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_read_as_java_and_ycsb_read_it() {
+        let text = "# A comment \\\n! another\n\n  recordcount : 50\nreadproportion=9\nreadproportion 2\nupdateproportion=0\n\
+                    insertproportion = \\\n  1\nreadmodifywriteproportion=1\nthreadcount=4\nrequestdistribution=latest  \n\
+                    fieldcount=4\nfieldlengthdistribution=uniform\n";
+        let read = workload("w", text).unwrap();
+        assert_eq!((Some(read.mix), read.keys), (Mix::of(0.5, 0.25, 0.25), Some(50)));
+        assert_eq!((read.key_distribution, read.values), ("latest".parse().ok(), "8-400".parse().ok()));
+        let defaults = workload("w", "scanproportion=0\nrequestdistribution=hotspot").unwrap();
+        assert_eq!(
+            (Some(defaults.mix), defaults.keys, defaults.values),
+            (Mix::reads(0.95), None, "1000".parse().ok())
+        );
+        assert_eq!(defaults.key_distribution, "hotspot:0.2:0.8".parse().ok());
+    }
+
+    #[test]
+    fn what_is_not_supported_is_refused_with_its_line() {
+        for (line, reason) in [
+            ("scanproportion=0.95", "w:2: scanproportion=0.95: scans are not supported"),
+            ("readproportion=0,5", "w:2: readproportion=0,5: write a number"),
+            ("readproportion=0", "w: all proportions are 0"),
+            ("recordcount=0", "w:2: recordcount=0: write a whole number"),
+            ("requestdistribution=sequential", "w:2: requestdistribution=sequential: not supported"),
+            ("fieldlengthdistribution=zipfian", "choose constant or uniform"),
+            ("fieldlength=100000", "fieldcount × fieldlength: value size `1000000`"),
+            ("workload=site.ycsb.workloads.TimeSeriesWorkload", "only CoreWorkload"),
+        ] {
+            let refusal = workload("w", &format!("updateproportion=0\n{line}")).unwrap_err();
+            assert!(refusal.contains(reason), "{refusal}");
+        }
+        assert!(workload("w", "name = \"plan\"").unwrap_err().contains("no workload of YCSB"));
+    }
+}

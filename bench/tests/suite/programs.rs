@@ -1,0 +1,152 @@
+//! Programs that speak Maelstrom's protocol.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::{ClusterDir, in_repository, processes_of, qlab, refusal, run, stored, text, wait_until};
+
+/// Answers `init` without a word about durability.
+const INIT_OK: &str =
+    r#"read init; echo '{"src":"n1","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}'"#;
+
+/// `qlab run` for a program with these arguments, which has the folder of the test in its command line.
+fn with_program(program: &str, flags: &str, dir: &Path) -> Command {
+    let mut command =
+        qlab(&format!("run --system maelstrom --warmup 200ms --json {flags}"), &dir.join("out"));
+    command.arg("--program").arg(format!("{program} {}", dir.display()));
+    command
+}
+
+/// The exit code of a run, and what it has printed.
+fn measured(program: &str, flags: &str, dir: &Path) -> (Option<i32>, Value) {
+    let output = with_program(program, flags, dir).output().unwrap();
+    let printed =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
+    assert_eq!(processes_of(dir), 0);
+    (output.status.code(), printed)
+}
+
+fn example() -> String {
+    in_repository("scripts/raft-node.py").display().to_string()
+}
+
+/// A node that is not replicated. It ignores the folder in its command line.
+fn floor() -> String {
+    format!("sh -c 'exec \"$0\" maelstrom-floor' {}", env!("CARGO_BIN_EXE_qlab"))
+}
+
+#[test]
+fn the_floor_is_linearizable_and_its_set_converges() {
+    let out = ClusterDir::new();
+    let printed = run(
+        "--system maelstrom-floor --workload lin-kv,g-set --load open:500 --warmup 0s --measure 500ms",
+        out.path(),
+    );
+    for cell in printed["cells"].as_array().unwrap() {
+        let verdict = if cell["switches"]["workload"] == "g-set" { "converged" } else { "linearizable" };
+        assert!(
+            cell["verdict"] == verdict && cell["judged_ops"].as_u64() > Some(80) && cell["errors"] == 0,
+            "{cell}"
+        );
+    }
+}
+
+#[test]
+fn nodes_that_do_not_replicate_violate_both_workloads() {
+    let dir = ClusterDir::new();
+    let (code, printed) =
+        measured(&floor(), "--workload lin-kv,g-set --load open:300 --measure 300ms", dir.path());
+    assert!(
+        code == Some(1)
+            && printed["cells"].as_array().unwrap().iter().all(|cell| cell["verdict"] == "VIOLATED")
+    );
+    let page = stored(&printed, "violation.html");
+    assert!(page.contains("<svg") && page.contains("whose add was acknowledged"), "{page}");
+}
+
+#[test]
+fn sites_delay_the_messages_of_clients() {
+    let out = ClusterDir::new();
+    let flags = "--system maelstrom-floor --sites virginia --client-site ireland --read-fraction 1 --load open:200 --measure 500ms";
+    let cell = &run(&format!("{flags} --warmup 0s"), out.path())["cells"][0];
+    assert!((60_000_000..150_000_000).contains(&cell["response_ns"]["p50"].as_u64().unwrap()), "{cell}");
+}
+
+#[test]
+fn a_program_that_breaks_the_protocol_is_named_with_its_log_and_leaves_no_process() {
+    let to = |dest: &str| format!(r#"'{{"src":"n1","dest":"{dest}","body":{{"type":"x"}}}}'"#);
+    let cases = [
+        ("exit 3".to_owned(), "", "has ended with code 3"),
+        ("echo Starting; sleep 60".to_owned(), "", "printed \"Starting\", which is not a JSON object"),
+        ("cat /dev/zero".to_owned(), "", "prints without end"),
+        (format!("{INIT_OK}; yes {}", to("c7")), "", "prints without end"),
+        (format!("{INIT_OK}; echo {}; sleep 60", to("lin-kv")), "", "service lin-kv, which is not supported"),
+        (format!("{INIT_OK}; echo {}; sleep 60", to("n9")), "", "neither a node nor a client"),
+        (format!("exec {}", floor()), "--faults kill-follower@1s", "cannot be killed"),
+        // Its child has the folder in its command line, too.
+        ("sh -c 'sleep 60; :' \"$1\"; :".to_owned(), "", "has not answered init"),
+        (format!("{INIT_OK}; sleep 60"), "", "no read after"),
+    ];
+    let expect = |(script, flags, reason): &(String, &str, &str)| {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("node"), format!("echo last words >&2\n{script}\n")).unwrap();
+        let error =
+            refusal(&mut with_program(&format!("sh {}/node", dir.path().display()), flags, dir.path()));
+        assert!(
+            error.contains(reason) && error.contains("| last words") == flags.is_empty(),
+            "{script}: {error}"
+        );
+        wait_until("the end of all processes", || processes_of(dir.path()) == 0);
+    };
+    let _turn = ClusterDir::new();
+    let (quick, slow) = cases.split_at(cases.len() - 2);
+    quick.iter().for_each(expect);
+    std::thread::scope(|scope| slow.iter().for_each(|case| _ = scope.spawn(|| expect(case))));
+}
+
+#[test]
+fn a_program_that_cannot_be_started_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("node.py"), "").unwrap();
+    for (program, reason) in [
+        ("./none", "does not exist"),
+        ("node.py", "write ./node.py"),
+        ("./node.py", "chmod +x"),
+        ("'a", "quotes"),
+    ] {
+        let error = refusal(with_program(program, "", dir.path()).current_dir(dir.path()));
+        assert!(error.contains(reason), "{program}: {error}");
+    }
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn the_example_is_linearizable_under_every_fault() {
+    let dir = ClusterDir::new();
+    let faults = "partition@500ms/1500ms,loss@2500ms/500ms,delay@3s/500ms,kill-leader@4s,pause-leader@6s,partition-follower@8s/500ms";
+    let (code, printed) =
+        measured(&example(), &format!("--load open:200 --measure 10s --faults {faults}"), dir.path());
+    let cell = &printed["cells"][0];
+    assert!(
+        code == Some(0) && cell["verdict"] == "linearizable" && cell["durability"] == "buffered",
+        "{cell}"
+    );
+    // The node that was taken for the leader was the leader: an election takes at least 0.4 s.
+    assert!(cell["faults"][0]["unavailable_ns"].as_u64() > Some(300_000_000), "{cell}");
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn the_example_with_stale_reads_is_violated_and_the_page_draws_the_operations() {
+    let dir = ClusterDir::new();
+    let (code, printed) = measured(
+        &format!("{} --stale-reads", example()),
+        "--load open:200 --keys 5 --measure 1s",
+        dir.path(),
+    );
+    assert!(code == Some(1) && printed["cells"][0]["verdict"] == "VIOLATED", "{printed}");
+    assert!(stored(&printed, "violation.html").contains("<svg"));
+}

@@ -1,0 +1,229 @@
+//! Clusters that already run. The tests start them with the products' own programs, with TLS and passwords.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+
+use crate::{ClusterDir, qlab, refusal, text, wait_until};
+
+const PASSWORD: &str = "hidden-4711";
+const TLS: &str = "--cacert ca.pem --cert own.pem --key own.key";
+const LOAD: &str = "--workload f --keys 50 --load open:200 --warmup 200ms";
+/// Makes an authority, a certificate from it for servers and clients, and a second authority.
+const CERTIFICATES: &str = "new='openssl req -x509 -days 2 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256'
+    for name in ca other; do $new -subj /CN=$name -keyout $name.key -out $name.pem; done
+    $new -subj /CN=tester -keyout own.key -out own.pem -CA ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE \
+        -addext subjectAltName=IP:127.0.0.1
+    cat own.key own.pem > both.pem";
+
+/// Servers with their files.
+struct Servers {
+    dir: ClusterDir,
+    processes: Vec<Child>,
+}
+
+impl Servers {
+    fn new() -> Self {
+        let servers = Self { dir: ClusterDir::new(), processes: Vec::new() };
+        servers.sh(CERTIFICATES).unwrap();
+        servers
+    }
+
+    fn start(&mut self, command: &str) {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!("exec {command}")]).current_dir(self.dir.path());
+        self.processes.push(shell.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    }
+
+    /// What a script prints, or its errors if it fails.
+    fn sh(&self, script: &str) -> Result<String, String> {
+        let output = Command::new("sh").args(["-ec", script]).current_dir(self.dir.path()).output().unwrap();
+        if output.status.success() {
+            Ok(text(&output.stdout).into())
+        } else {
+            Err(text(&output.stderr).into())
+        }
+    }
+
+    fn qlab(&self, flags: &str) -> Command {
+        let mut command = qlab(&format!("run {flags} {LOAD} --json"), Path::new("out"));
+        command.current_dir(self.dir.path()).env("QLAB_PASSWORD", PASSWORD);
+        command
+    }
+
+    /// Expects that the cluster is measured and judged, and that `listing` prints the same afterwards, also after Ctrl-C.
+    fn expect_untouched(&self, flags: &str, verdict: &str, listing: &str) {
+        let before = self.sh(listing).unwrap();
+        let output = self.qlab(&format!("{flags} --measure 1s")).output().unwrap();
+        let notes = text(&output.stderr);
+        assert!(output.status.success() && notes.contains("only under keys that begin with"), "{notes}");
+        let cell = &serde_json::from_slice::<Value>(&output.stdout).unwrap()["cells"][0];
+        assert!(cell["verdict"] == verdict && cell["judged_ops"].as_u64() > Some(200), "{cell}");
+        assert_eq!(self.sh(listing).unwrap(), before);
+
+        let child = self.qlab(&format!("{flags} --measure 100s")).spawn().unwrap();
+        wait_until("the keys of the load", || self.sh(listing).unwrap().contains("00000007"));
+        kill_process(Pid::from_child(&child), Signal::INT).unwrap();
+        let interrupted = child.wait_with_output().unwrap();
+        assert_eq!((interrupted.status.code(), self.sh(listing).unwrap()), (Some(1), before));
+
+        let printed = [output.stdout, output.stderr, interrupted.stdout, interrupted.stderr].concat();
+        assert!(!text(&printed).contains(PASSWORD));
+        assert_eq!(self.sh(&format!("grep -rl {PASSWORD} out")), Err(String::new()));
+    }
+
+    fn expect_refusals(&self, common: &str, cases: &[(&str, &str)]) {
+        fs::write(self.dir.path().join("wrong"), "another\n").unwrap();
+        for (flags, reason) in cases {
+            let error = refusal(&mut self.qlab(&format!("{common} {flags}")));
+            assert!(error.contains(reason) && !error.contains(PASSWORD), "{flags}: {error}");
+        }
+    }
+}
+
+impl Drop for Servers {
+    fn drop(&mut self) {
+        for process in &mut self.processes {
+            process.kill().unwrap();
+            process.wait().unwrap();
+        }
+    }
+}
+
+fn free_addresses<const N: usize>() -> [std::net::SocketAddr; N] {
+    [(); N].map(|()| TcpListener::bind("127.0.0.1:0").unwrap()).each_ref().map(|it| it.local_addr().unwrap())
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn etcd_with_certificates_and_users_holds_exactly_its_own_keys_afterwards() {
+    let (mut servers, addresses) = (Servers::new(), free_addresses::<6>());
+    let (clients, peers) = addresses.split_at(3);
+    let cluster =
+        (0..).zip(peers).map(|(at, peer)| format!("m{at}=http://{peer}")).collect::<Vec<_>>().join(",");
+    for (at, (client, peer)) in clients.iter().zip(peers).enumerate() {
+        servers.start(&format!(
+            "etcd --name m{at} --initial-cluster {cluster} --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{peer} \
+             --listen-client-urls https://{client} --advertise-client-urls https://{client} \
+             --cert-file own.pem --key-file own.key --trusted-ca-file ca.pem --client-cert-auth"
+        ));
+    }
+    let urls = clients.iter().map(|client| format!("https://{client}")).collect::<Vec<_>>().join(",");
+    let etcdctl = format!("etcdctl --endpoints {urls} {TLS}");
+    wait_until("etcd", || servers.sh(&format!("{etcdctl} endpoint health")).is_ok());
+    let set_up = format!(
+        "for key in 00000001 app/qlab- app/qlab-0/1 app/z; do {etcdctl} put $key own; done
+         {etcdctl} user add root:root; {etcdctl} user grant-role root root; {etcdctl} user add me:{PASSWORD}; {etcdctl} role add app
+         {etcdctl} role grant-permission app --prefix readwrite app/; {etcdctl} user grant-role me app; {etcdctl} auth enable"
+    );
+    servers.sh(&set_up).unwrap();
+    let common = format!("--system etcd --endpoints {urls} --user me");
+    let listing = format!("{etcdctl} --user root:root get --from-key '' | tr -cd '[:print:]'");
+    servers.expect_untouched(&format!("{common} {TLS} --key-prefix app/qlab-"), "linearizable", &listing);
+    let cases = [
+        (TLS, "choose a --key-prefix"),
+        (&format!("{TLS} --password-file wrong"), "check --user and the password"),
+        ("--cacert ca.pem", "--cert and --key"),
+        ("--cacert other.pem --cert own.pem --key own.key", "with --cacert"),
+        ("--cacert ca.pem --cert own.pem --key ca.key", "do not make a pair"),
+    ];
+    servers.expect_refusals(&common, &cases);
+    servers
+        .expect_refusals("--system etcd --endpoints", &[(&clients[0].to_string(), "whether it needs TLS")]);
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn valkey_with_certificates_and_a_password_holds_exactly_its_own_keys_afterwards() {
+    let (mut servers, [address]) = (Servers::new(), free_addresses());
+    servers.start(&format!(
+        "valkey-server --bind 127.0.0.1 --port 0 --tls-port {} --tls-cert-file own.pem --tls-key-file own.key --tls-ca-cert-file ca.pem \
+         --requirepass {PASSWORD} --appendonly yes --appendfsync always",
+        address.port()
+    ));
+    let cli = format!("valkey-cli -e -p {} --tls {TLS} --pass {PASSWORD}", address.port());
+    wait_until("Valkey", || servers.sh(&format!("{cli} mset 00000001 own qlab-0/1 own")).is_ok());
+    let common = format!("--system valkey --endpoints {address}");
+    servers.expect_untouched(&format!("{common} {TLS}"), "ordered", &format!("{cli} keys '*' | sort"));
+    let cases = [
+        (&format!("{TLS} --password-file wrong")[..], "the password"),
+        ("--cacert ca.pem", "--cert and --key"),
+    ];
+    servers.expect_refusals(&common, &cases);
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn a_cluster_that_could_not_be_cleaned_gets_no_load() {
+    let (mut servers, addresses) = (Servers::new(), free_addresses::<2>());
+    for port in addresses.map(|address| address.port()) {
+        let users = format!(
+            "--user limited on '>{PASSWORD}' '~*' +@all -@dangerous --user keeper on '>{PASSWORD}' '~*' +@all -del"
+        );
+        servers.start(&format!("valkey-server --bind 127.0.0.1 --port {port} --save '' {users}"));
+        wait_until("Valkey", || servers.sh(&format!("valkey-cli -e -p {port} ping")).is_ok());
+    }
+    let [first, second] = addresses;
+    let cases = [
+        (&format!("{first},{second} --user limited")[..], "name the members of one valkey cluster only"),
+        (&format!("{first} --user keeper"), "cannot remove the one key under qlab-"),
+    ];
+    servers.expect_refusals("--system valkey --option valkey.settings=defaults --endpoints", &cases);
+    assert_eq!(servers.sh(&format!("valkey-cli -p {} dbsize", first.port())).unwrap(), "1\n");
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn zookeeper_with_certificates_and_a_user_holds_exactly_its_own_nodes_afterwards() {
+    let (mut servers, [plain, secure]) = (Servers::new(), free_addresses());
+    let config = format!(
+        "dataDir=./data\nadmin.enableServer=false\nclientPortAddress=127.0.0.1\nclientPort={}\nsecureClientPortAddress=127.0.0.1\n\
+         secureClientPort={}\nserverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\nssl.keyStore.location=both.pem\n\
+         ssl.trustStore.location=ca.pem\nssl.hostnameVerification=false\n",
+        plain.port(),
+        secure.port()
+    );
+    fs::write(servers.dir.path().join("zoo.cfg"), config).unwrap();
+    // Debian's jar does not name all that TLS needs.
+    let jars = ["zookeeper", "netty-codec", "netty-resolver", "netty-transport-native-unix-common"];
+    let jars = jars.map(|jar| format!("/usr/share/java/{jar}.jar")).join(":");
+    let java = format!("java -XX:TieredStopAtLevel=1 -XX:-UsePerfData -cp {jars}");
+    servers.start(&format!("{java} org.apache.zookeeper.server.quorum.QuorumPeerMain ./zoo.cfg"));
+    let cli = format!("{java} org.apache.zookeeper.ZooKeeperMain -server {plain}");
+    wait_until("ZooKeeper", || std::net::TcpStream::connect(secure).is_ok());
+    servers.sh(&format!("printf 'addauth digest me:{PASSWORD}\ncreate /app own auth::cdw,world:anyone:r\ncreate /app/qlab-0\n' | {cli}")).unwrap();
+    let common = format!("--system zookeeper --endpoints {secure} --user me --key-prefix /app/qlab-");
+    servers.expect_untouched(&format!("{common} {TLS}"), "ordered", &format!("{cli} ls -R /app | grep ^/"));
+    let cases = [
+        (&format!("{TLS} --password-file wrong")[..], "permission denied"),
+        ("--cacert ca.pem", "--cert and --key"),
+    ];
+    servers.expect_refusals(&common, &cases);
+}
+
+#[test]
+fn wrong_flags_and_endpoints_are_refused_with_the_cause() {
+    let (out, [closed]) = (tempfile::tempdir().unwrap(), free_addresses());
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    for (flags, reason) in [
+        (format!("{closed} --system valkey"), "check its address and port"),
+        (format!("{} --system etcd", silent.local_addr().unwrap()), "no answer for"),
+        (format!("{closed} --system raft"), "name the one system that runs there: etcd, zookeeper, valkey"),
+        (format!("{closed} --system etcd --faults kill-leader@1s"), "injects no faults"),
+        (format!("{closed} --system etcd --user me:{PASSWORD}"), "--user takes only a name"),
+        (format!("redis://me:{PASSWORD},x@{closed} --system valkey"), "must not contain a user"),
+        (format!("{closed},password={PASSWORD} --system valkey"), "must not contain a user"),
+        (format!("{closed} --system etcd --user me"), "--user needs a password"),
+        (format!("{closed} --system etcd --cacert /dev/null"), "no certificate in PEM"),
+        (format!("{closed} --system valkey --key-prefix a*"), "only letters"),
+        (format!("{closed},{closed} --system etcd"), "listed twice"),
+    ] {
+        let error =
+            refusal(qlab(&format!("run --endpoints {flags}"), out.path()).env_remove("QLAB_PASSWORD"));
+        assert!(error.contains(reason) && !error.contains(PASSWORD), "{flags}: {error}");
+    }
+}

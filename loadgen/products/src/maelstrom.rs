@@ -1,0 +1,67 @@
+//! Any program that speaks the protocol of [Maelstrom](https://github.com/jepsen-io/maelstrom/blob/main/doc/protocol.md).
+//!
+//! A node reads messages from its standard input and writes them to its standard output, one JSON object on each line. Nodes are named
+//! `n1`, `n2`, …, and clients `c1`, `c2`, … Clients reach the [`router`] over TCP, with the same lines.
+
+pub mod client;
+pub mod floor;
+mod port;
+pub mod router;
+
+use std::time::{Duration, Instant};
+
+use qlab_system::{About, Keys, Leader, Options};
+
+use self::client::Connection;
+use crate::{Guarantee, Members, Outsider, Setup};
+
+/// The variable that names the folder of a node.
+pub const DATA_DIR: &str = "QLAB_DATA_DIR";
+
+const ABOUT: About = About {
+    name: "maelstrom",
+    tolerates: "what its program does",
+    replicas: 3,
+    leader: Leader::Elected,
+    quorum_round_trips: 1,
+    keys: Keys::Registers,
+    tolerates_byzantine: false,
+    no_locks: Some("its workloads are lin-kv and g-set"),
+};
+
+/// The system `maelstrom`.
+pub static PROGRAM: Outsider =
+    Outsider { about: ABOUT, members: Members::Program, setup, connect: Connection::connect };
+
+/// The system `maelstrom-floor`: a node that only answers, behind the same router.
+pub static FLOOR: Outsider = Outsider {
+    about: About {
+        name: "maelstrom-floor",
+        tolerates: "nothing",
+        replicas: 1,
+        leader: Leader::None,
+        ..ABOUT
+    },
+    members: Members::Floor,
+    setup,
+    connect: Connection::connect,
+};
+
+fn setup(options: &Options) -> Result<Setup, String> {
+    let setup = Setup { guarantee: Guarantee::Linearizable, is_synced: false, warmup: Duration::ZERO };
+    if options.is_empty() { Ok(setup) } else { Err("it has none; arguments belong into --program".into()) }
+}
+
+/// The name of the node with this number, which counts from 0.
+#[must_use]
+pub fn name(node: usize) -> String {
+    format!("n{}", node + 1)
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the router and its clients read their clock here and nowhere else"
+)]
+fn now() -> Instant {
+    Instant::now()
+}

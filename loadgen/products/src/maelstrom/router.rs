@@ -1,0 +1,470 @@
+//! The network of the nodes: one thread that passes each line to its receiver, unchanged, unless the links lose or delay it.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashMap};
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
+use std::time::{Duration, Instant};
+
+use rand::{RngExt, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::json;
+
+use super::port::{Input, Log, Output};
+use super::{name, now};
+
+/// The client that sends `init`.
+const INITIALISER: &str = "c0";
+/// The services that Maelstrom itself offers to nodes.
+const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
+/// The longest message.
+const LINE_BYTES_MAX: usize = 32 << 20;
+/// Bytes of all messages that are being delayed. Further ones are lost.
+const DELAYED_BYTES_MAX: usize = 256 << 20;
+/// Messages to clients that may exceed one from each node for each request.
+const UNASKED_MAX: u64 = 100_000;
+/// Characters of a wrong line that an error shows.
+const SHOWN_CHARACTERS: usize = 100;
+/// The period in which the messages of nodes are counted to find the busiest.
+const ACTIVITY_PERIOD: Duration = Duration::from_millis(250);
+
+/// The condition of the links.
+#[derive(Clone, Debug, Default)]
+pub struct Links {
+    /// Time of a message from one node to another, by their numbers; empty if all are at one place.
+    pub between: Vec<Vec<Duration>>,
+    /// Time of a message between the clients and a node; empty likewise.
+    pub to_clients: Vec<Duration>,
+    /// Further time of each message between two nodes.
+    pub delay: Duration,
+    /// Share of the messages between two nodes that are lost.
+    pub loss: f64,
+    /// The node that is cut off from all others, but not from clients.
+    pub isolated: Option<usize>,
+}
+
+/// The standard streams of a node's process, and the file for its log.
+#[derive(Debug)]
+pub struct Streams {
+    /// Its standard input.
+    pub input: OwnedFd,
+    /// Its standard output.
+    pub output: OwnedFd,
+    /// Its standard error.
+    pub errors: OwnedFd,
+    /// The file for its log.
+    pub log: File,
+}
+
+/// What is known of a node since it was attached.
+#[derive(Clone, Debug, Default)]
+pub struct NodeState {
+    /// Whether it has answered `init`.
+    pub is_initialised: bool,
+    /// Whether that answer has `"durable": true`.
+    pub is_durable: bool,
+    /// Messages that it has sent, and that clients have sent to it.
+    pub messages: u64,
+    /// Their bytes.
+    pub bytes: u64,
+    /// Its messages to other nodes in this period and in the one before.
+    pub activity: [u64; 2],
+    /// How it has broken the protocol, as the rest of a sentence about it. Its output is no longer read.
+    pub offence: Option<String>,
+}
+
+/// Controls the thread of the router. Dropping it ends the thread.
+#[derive(Debug)]
+pub struct Router {
+    address: SocketAddr,
+    jobs: Sender<Job>,
+    /// A byte on it wakes the thread.
+    bell: UnixStream,
+}
+
+type Job = Box<dyn FnOnce(&mut Network) + Send>;
+
+impl Router {
+    /// Starts the router for this number of nodes. `seed` chooses the messages that are lost.
+    pub fn start(nodes: usize, links: Links, seed: u64) -> io::Result<Self> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        listener.set_nonblocking(true)?;
+        let ((bell, rung), (jobs, to_do)) = (UnixStream::pair()?, mpsc::channel());
+        let router = Self { address: listener.local_addr()?, jobs, bell };
+        let network = Network {
+            nodes: (0..nodes).map(|_| Node::default()).collect(),
+            connections: Vec::new(),
+            clients: HashMap::new(),
+            links,
+            chance: Pcg64Mcg::seed_from_u64(seed),
+            delayed: BTreeMap::new(),
+            delayed_bytes: 0,
+            routed: 0,
+            answers_left: UNASKED_MAX,
+            now: now(),
+            period_start: now(),
+        };
+        std::thread::Builder::new()
+            .name("router".into())
+            .spawn(move || network.run(&listener, &rung, &to_do))?;
+        Ok(router)
+    }
+
+    /// The address for clients.
+    #[must_use]
+    pub const fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Connects a new process of a node, and sends it `init`.
+    pub fn attach(&self, node: usize, streams: Streams) -> io::Result<()> {
+        self.with(move |network| {
+            let names: Vec<String> = (0..network.nodes.len()).map(name).collect();
+            let body = json!({ "type": "init", "msg_id": 1, "node_id": name(node), "node_ids": names });
+            let mut output = Output::new(streams.input)?;
+            output.push(
+                format!("{}\n", json!({ "src": INITIALISER, "dest": name(node), "body": body })).as_bytes(),
+            );
+            let (input, log) = (Input::new(streams.output)?, Log::new(streams.errors, streams.log)?);
+            network.nodes[node] = Node { input, output, log, state: NodeState::default() };
+            Ok(())
+        })?
+    }
+
+    /// Changes the condition of the links.
+    pub fn change_links(&self, change: impl FnOnce(&mut Links) + Send + 'static) -> io::Result<()> {
+        self.with(|network| change(&mut network.links))
+    }
+
+    /// The state of each node.
+    pub fn states(&self) -> io::Result<Vec<NodeState>> {
+        self.with(|network| network.nodes.iter().map(|node| node.state.clone()).collect())
+    }
+
+    /// The end of a node's log.
+    pub fn log_tail(&self, node: usize) -> io::Result<String> {
+        self.with(move |network| network.nodes[node].log.tail())
+    }
+
+    fn with<T: Send + 'static>(&self, job: impl FnOnce(&mut Network) -> T + Send + 'static) -> io::Result<T> {
+        let (sender, result) = mpsc::channel();
+        let _ = self.jobs.send(Box::new(move |network| _ = sender.send(job(network))));
+        (&self.bell).write_all(&[0])?;
+        result.recv().map_err(|_| io::Error::other("the router has ended"))
+    }
+}
+
+struct Network {
+    nodes: Vec<Node>,
+    connections: Vec<(Input, Output)>,
+    /// The connection of each client.
+    clients: HashMap<u64, usize>,
+    links: Links,
+    chance: Pcg64Mcg,
+    /// By the time of their arrival, then in the order in which they were sent.
+    delayed: BTreeMap<(Instant, u64), (Party, Vec<u8>)>,
+    delayed_bytes: usize,
+    routed: u64,
+    /// Messages that nodes may still send to clients.
+    answers_left: u64,
+    now: Instant,
+    period_start: Instant,
+}
+
+#[derive(Default)]
+struct Node {
+    input: Input,
+    output: Output,
+    log: Log,
+    state: NodeState,
+}
+
+/// A node, or a connection of clients.
+#[derive(Clone, Copy)]
+enum Party {
+    Node(usize),
+    Connection(usize),
+}
+
+/// What the router waits for.
+#[derive(Clone, Copy)]
+enum Source {
+    Bell,
+    Listener,
+    Messages(Party),
+    Log(usize),
+    /// An output has room again.
+    Room,
+}
+
+#[derive(Deserialize)]
+struct Envelope<'a> {
+    #[serde(borrow)]
+    src: Cow<'a, str>,
+    #[serde(borrow)]
+    dest: Cow<'a, str>,
+    #[expect(dead_code, reason = "a line without it is no message")]
+    body: Body,
+}
+
+#[derive(Deserialize)]
+struct Body {
+    #[expect(dead_code, reason = "a body without it is no message")]
+    r#type: IgnoredAny,
+}
+
+impl Network {
+    fn run(mut self, listener: &TcpListener, mut bell: &UnixStream, jobs: &Receiver<Job>) {
+        while let Ok(ready) = self.wait(listener.as_fd(), bell.as_fd()) {
+            self.advance(now());
+            for source in ready {
+                match source {
+                    Source::Bell if bell.read(&mut [0]).is_ok_and(|count| count == 0) => return,
+                    Source::Listener => _ = self.accept(listener),
+                    Source::Messages(party) => self.read(party),
+                    Source::Log(node) => self.nodes[node].log.copy(),
+                    Source::Bell | Source::Room => {}
+                }
+            }
+            match jobs.try_recv() {
+                Ok(job) => job(&mut self),
+                Err(TryRecvError::Empty) => {}
+                Err(TryRecvError::Disconnected) => return,
+            }
+            self.nodes.iter_mut().for_each(|node| node.output.flush());
+            self.connections.iter_mut().for_each(|(_, output)| output.flush());
+        }
+    }
+
+    /// Waits until a source is ready, or a delayed message arrives.
+    fn wait(&self, listener: BorrowedFd<'_>, bell: BorrowedFd<'_>) -> io::Result<Vec<Source>> {
+        let nodes = (0..).zip(&self.nodes).map(|(at, node)| (Party::Node(at), &node.input, &node.output));
+        let others =
+            (0..).zip(&self.connections).map(|(at, (input, output))| (Party::Connection(at), input, output));
+        let mut sources = vec![(Source::Bell, bell), (Source::Listener, listener)];
+        for (party, input, output) in nodes.chain(others) {
+            sources.extend(input.file.iter().map(|file| (Source::Messages(party), file.as_fd())));
+            let waiting = output.file.iter().filter(|_| !output.unsent.is_empty());
+            sources.extend(waiting.map(|file| (Source::Room, file.as_fd())));
+        }
+        for (at, node) in self.nodes.iter().enumerate() {
+            sources.extend(node.log.input.file.iter().map(|file| (Source::Log(at), file.as_fd())));
+        }
+        let wanted = |source: &Source| if let Source::Room = source { PollFlags::OUT } else { PollFlags::IN };
+        let mut polled: Vec<_> = sources.iter().map(|(source, fd)| PollFd::new(fd, wanted(source))).collect();
+        let time_left = self.delayed.keys().next().map(|(at, _)| at.saturating_duration_since(now()));
+        let timeout = time_left.and_then(|time| Timespec::try_from(time).ok());
+        rustix::io::retry_on_intr(|| poll(&mut polled, timeout.as_ref()))?;
+        let ready = sources.iter().zip(&polled).filter(|(_, fd)| !fd.revents().is_empty());
+        Ok(ready.map(|((source, _), _)| *source).collect())
+    }
+
+    /// Delivers the messages that have arrived by now.
+    fn advance(&mut self, now: Instant) {
+        self.now = now;
+        while let Some(first) = self.delayed.first_entry().filter(|first| first.key().0 <= now) {
+            let (to, line) = first.remove();
+            self.delayed_bytes -= line.len();
+            self.output(to).push(&line);
+        }
+        if now >= self.period_start + ACTIVITY_PERIOD {
+            self.period_start = now;
+            self.nodes.iter_mut().for_each(|node| node.state.activity = [0, node.state.activity[0]]);
+        }
+    }
+
+    fn accept(&mut self, listener: &TcpListener) -> io::Result<()> {
+        let (socket, _) = listener.accept()?;
+        socket.set_nodelay(true)?;
+        self.connections.push((Input::new(socket.try_clone()?.into())?, Output::new(socket.into())?));
+        Ok(())
+    }
+
+    fn input(&mut self, party: Party) -> &mut Input {
+        match party {
+            Party::Node(node) => &mut self.nodes[node].input,
+            Party::Connection(connection) => &mut self.connections[connection].0,
+        }
+    }
+
+    fn output(&mut self, party: Party) -> &mut Output {
+        match party {
+            Party::Node(node) => &mut self.nodes[node].output,
+            Party::Connection(connection) => &mut self.connections[connection].1,
+        }
+    }
+
+    fn read(&mut self, from: Party) {
+        let lines = self.input(from).lines();
+        let mut messages =
+            lines.split_inclusive(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
+        let mut routed = messages.try_for_each(|line| self.route(from, line));
+        if self.input(from).unread.len() > LINE_BYTES_MAX {
+            routed = Err(format!("prints without end: a line has more than {} MiB", LINE_BYTES_MAX >> 20));
+        }
+        match from {
+            Party::Node(node) => {
+                if let Err(offence) = routed {
+                    let node = &mut self.nodes[node];
+                    (node.input, node.state.offence) = (Input::default(), Some(offence));
+                }
+            }
+            Party::Connection(connection)
+                if routed.is_err() || self.connections[connection].0.file.is_none() =>
+            {
+                self.connections[connection] = Default::default();
+            }
+            Party::Connection(_) => {}
+        }
+    }
+
+    /// A node may pass on the message of a client as it is. So links depend on who has written a line, not on its `src`.
+    fn route(&mut self, from: Party, line: &[u8]) -> Result<(), String> {
+        let Envelope { src, dest, .. } = serde_json::from_slice(line).map_err(|_| {
+            let shown: String = String::from_utf8_lossy(line).trim().chars().take(SHOWN_CHARACTERS).collect();
+            format!(
+                "printed {shown:?}, which is not a JSON object with src, dest and a body with a type: write logs to standard error"
+            )
+        })?;
+        let number = |name: &str, letter| name.strip_prefix(letter)?.parse::<u64>().ok();
+        let node = number(&dest, 'n')
+            .and_then(|it| (it as usize).checked_sub(1))
+            .filter(|it| *it < self.nodes.len());
+        match (from, node, number(&dest, 'c')) {
+            (Party::Node(from), Some(to), _) => self.between_nodes(from, to, line),
+            (Party::Node(from), _, Some(_)) if dest == INITIALISER => return self.initialised(from, line),
+            (Party::Node(from), _, Some(client)) => return self.answer(from, client, line),
+            (Party::Connection(connection), Some(to), _) => {
+                self.clients.extend(number(&src, 'c').map(|client| (client, connection)));
+                self.answers_left += self.nodes.len() as u64;
+                self.count(to, line);
+                self.deliver(
+                    Party::Node(to),
+                    line,
+                    self.links.to_clients.get(to).copied().unwrap_or_default(),
+                );
+            }
+            _ if SERVICES.contains(&&dest[..]) => {
+                return Err(format!(
+                    "addressed Maelstrom's service {dest}, which is not supported: nodes must keep their state themselves"
+                ));
+            }
+            _ => return Err(format!("addressed {dest:?}, which is neither a node nor a client")),
+        }
+        Ok(())
+    }
+
+    fn between_nodes(&mut self, from: usize, to: usize, line: &[u8]) {
+        self.count(from, line);
+        if from == to {
+            return self.deliver(Party::Node(to), line, Duration::ZERO);
+        }
+        self.nodes[from].state.activity[0] += 1;
+        let Links { between, delay, loss, isolated, .. } = &self.links;
+        if isolated.is_none_or(|node| node != from && node != to) && !self.chance.random_bool(*loss) {
+            self.deliver(
+                Party::Node(to),
+                line,
+                *delay + between.get(from).map_or(Duration::ZERO, |row| row[to]),
+            );
+        }
+    }
+
+    fn answer(&mut self, from: usize, client: u64, line: &[u8]) -> Result<(), String> {
+        let left = self.answers_left.checked_sub(1);
+        self.answers_left =
+            left.ok_or("prints without end: it sends answers that no client has asked for")?;
+        self.count(from, line);
+        if let Some(connection) = self.clients.get(&client).copied() {
+            let time = self.links.to_clients.get(from).copied().unwrap_or_default();
+            self.deliver(Party::Connection(connection), line, time);
+        }
+        Ok(())
+    }
+
+    fn initialised(&mut self, node: usize, line: &[u8]) -> Result<(), String> {
+        let message: serde_json::Value = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+        let (body, state) = (&message["body"], &mut self.nodes[node].state);
+        if body["type"] != "init_ok" {
+            return Err(format!("answered init with {body} instead of init_ok"));
+        }
+        (state.is_initialised, state.is_durable) = (true, body["durable"] == true);
+        // The router is the client.
+        self.answer(node, 0, line)
+    }
+
+    fn count(&mut self, node: usize, line: &[u8]) {
+        let state = &mut self.nodes[node].state;
+        (state.messages, state.bytes) = (state.messages + 1, state.bytes + line.len() as u64);
+    }
+
+    fn deliver(&mut self, to: Party, line: &[u8], time: Duration) {
+        self.routed += 1;
+        if time.is_zero() {
+            self.output(to).push(line);
+        } else if self.delayed_bytes < DELAYED_BYTES_MAX {
+            self.delayed_bytes += line.len();
+            self.delayed.insert((self.now + time, self.routed), (to, line.to_vec()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader};
+
+    use super::*;
+
+    /// The streams of a node, after `init`.
+    fn node(router: &Router, number: usize) -> BufReader<UnixStream> {
+        let ((own, other), (errors, _)) = (UnixStream::pair().unwrap(), UnixStream::pair().unwrap());
+        let (input, log) = (other.try_clone().unwrap().into(), File::create("/dev/null").unwrap());
+        router.attach(number, Streams { input, output: other.into(), errors: errors.into(), log }).unwrap();
+        let mut node = BufReader::new(own);
+        assert_eq!(receive(&mut node)["body"]["node_id"], name(number));
+        node
+    }
+
+    fn receive(node: &mut BufReader<UnixStream>) -> serde_json::Value {
+        serde_json::from_str(&node.lines().next().unwrap().unwrap()).unwrap()
+    }
+
+    fn send(node: &BufReader<UnixStream>, dest: &str, number: usize) {
+        let message = json!({ "src": "n1", "dest": dest, "body": { "type": "x", "number": number } });
+        writeln!(node.get_ref(), "{message}").unwrap();
+    }
+
+    /// Sends messages from the first node to the second one under a condition. Returns the numbers of those that arrive.
+    fn arrivals(count: usize, condition: fn(&mut Links)) -> Vec<usize> {
+        let router = Router::start(2, Links::default(), 7).unwrap();
+        let (mut first, mut second) = (node(&router, 0), node(&router, 1));
+        router.change_links(condition).unwrap();
+        (0..count).for_each(|number| send(&first, "n2", number));
+        // No condition affects a message of a node to itself, and the router has read the others when it arrives.
+        send(&first, "n1", 0);
+        receive(&mut first);
+        router.change_links(|links| (links.loss, links.isolated) = (0.0, None)).unwrap();
+        send(&first, "n2", count);
+        let numbers =
+            std::iter::repeat_with(|| receive(&mut second)["body"]["number"].as_u64().unwrap() as usize);
+        numbers.take_while(|number| *number < count).collect()
+    }
+
+    #[test]
+    fn links_cut_lose_and_delay_messages() {
+        assert_eq!(arrivals(3, |_| {}), [0, 1, 2]);
+        assert_eq!(arrivals(3, |links| links.isolated = Some(0)), [0; 0]);
+        assert_eq!(arrivals(3, |links| links.isolated = Some(1)), [0; 0]);
+        assert!((700..800).contains(&arrivals(1000, |links| links.loss = 0.25).len()));
+        let before = now();
+        assert_eq!(arrivals(3, |links| links.delay = Duration::from_millis(80)), [0, 1, 2]);
+        assert!(now() - before >= Duration::from_millis(80));
+    }
+}

@@ -1,0 +1,94 @@
+//! Valkey 8.1 or newer: one primary and its replicas. No replica replaces a primary that fails.
+
+mod client;
+
+use std::time::Duration;
+
+use qlab_system::{About, Keys, Leader, Options};
+use serde::Deserialize;
+
+use self::client::Connection;
+use crate::product::{Launch, Member, Product, Site, is_on_path, words};
+use crate::{Guarantee, Members, Outsider, Settings, Setup, read};
+
+/// The system `valkey`.
+pub static VALKEY: Outsider = Outsider {
+    about: About {
+        name: "valkey",
+        tolerates: "crashes of replicas, but not of the primary",
+        replicas: 3,
+        leader: Leader::Elected,
+        quorum_round_trips: 1,
+        keys: Keys::Registers,
+        tolerates_byzantine: false,
+        no_locks: Some("it has recipes for locks, which are not measured"),
+    },
+    members: Members::Product(Product {
+        installation: "conda-forge: micromamba install valkey-server",
+        is_installed: || is_on_path("valkey-server"),
+        default_port: 6379,
+        ports: 1,
+        serves_at_leader: true,
+        leftover: "a server with a limit of memory may evict other keys to make room",
+        launch,
+        administer: |contact, member| {
+            Box::pin(async move { Ok(Connection::to_administer(contact, member).await? as _) })
+        },
+    }),
+    setup,
+    connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
+};
+
+/// The options of Valkey.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Config {
+    /// With the comparable settings, members sync every write, and a client waits with `WAITAOF` until a majority has. With the defaults,
+    /// members keep no log, and the primary answers without waiting for replicas.
+    pub settings: Settings,
+    /// The member that answers reads.
+    pub reads: Reads,
+    /// What the history is checked for. Valkey does not promise linearizable reads.
+    pub guarantee: Guarantee,
+}
+
+/// The member that answers reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reads {
+    /// The primary.
+    Primary,
+    /// A replica, whose state may be stale.
+    Replica,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self { settings: Settings::Comparable, reads: Reads::Primary, guarantee: Guarantee::Ordered }
+    }
+}
+
+fn setup(options: &Options) -> Result<Setup, String> {
+    let Config { settings, guarantee, .. } = read(options)?;
+    Ok(Setup { guarantee, is_synced: settings == Settings::Comparable, warmup: Duration::ZERO })
+}
+
+/// The first member is the primary.
+fn launch(member: &Member, site: &Site<'_>) -> Result<Launch, String> {
+    let (own, primary) = (member.addresses[member.number][0], member.addresses[0][0]);
+    // By default, a primary accepts clients of its own host machine only, and waits 5 s before it sends its state to a replica.
+    let mut command = words(&format!(
+        "valkey-server --bind {} --port {} --protected-mode no --repl-diskless-sync-delay 0 --set-proc-title no --dir",
+        own.ip(),
+        own.port()
+    ));
+    command.push(site.dir.display().to_string());
+    if member.number > 0 {
+        command.extend(words(&format!("--replicaof {} {}", primary.ip(), primary.port())));
+    }
+    if read::<Config>(&member.options)?.settings == Settings::Comparable {
+        command.extend(words("--appendonly yes --appendfsync always --save"));
+        command.push(String::new());
+    }
+    Ok(Launch { command, ..Launch::default() })
+}

@@ -1,0 +1,110 @@
+//! Apache ZooKeeper 3.5 or newer.
+//!
+//! A key is a node below the prefix. Connections are distributed over the members, as those of its own clients are.
+
+mod client;
+mod session;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use qlab_system::{About, Keys, Leader, Options};
+use serde::Deserialize;
+
+use self::client::{Administration, Connection};
+use crate::product::{Launch, Member, Product, Site, is_on_path, words};
+use crate::{Guarantee, Members, Outsider, Settings, Setup, read};
+
+/// Where Debian installs the server, and a library that writes its log.
+const DEBIAN_JARS: [&str; 2] = ["/usr/share/java/zookeeper.jar", "/usr/share/java/slf4j-simple.jar"];
+/// The variable that names an unpacked release, which is used instead.
+const HOME: &str = "ZOOKEEPER_HOME";
+
+/// The system `zookeeper`.
+pub static ZOOKEEPER: Outsider = Outsider {
+    about: About {
+        name: "zookeeper",
+        tolerates: "crashes of fewer than half",
+        replicas: 3,
+        leader: Leader::Elected,
+        quorum_round_trips: 1,
+        keys: Keys::Registers,
+        tolerates_byzantine: false,
+        no_locks: Some("it has recipes for locks, which are not measured"),
+    },
+    members: Members::Product(Product {
+        installation: "Debian: apt install zookeeper; or set ZOOKEEPER_HOME to the folder of a release",
+        is_installed: || is_on_path("java") && class_path().is_some(),
+        default_port: 2181,
+        ports: 3,
+        serves_at_leader: false,
+        leftover: "every write stays in the transaction logs, until they are purged",
+        launch,
+        administer: |contact, member| {
+            Box::pin(async move { Ok(Arc::new(Administration { contact, member }) as _) })
+        },
+    }),
+    setup,
+    connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
+};
+
+/// The options of ZooKeeper.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Config {
+    /// With the comparable settings, a client sends `sync` before each read, and members notice a silent leader after 1 s. With the
+    /// defaults, a member answers reads from its own state, and notices a silent leader after 10 s.
+    pub settings: Settings,
+    /// What the history is checked for. ZooKeeper does not promise linearizable reads, even after `sync`.
+    pub guarantee: Guarantee,
+    /// Additional warm-up of members that the laboratory starts, in which Java compiles their code.
+    pub warmup_ms: u32,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self { settings: Settings::Comparable, guarantee: Guarantee::Ordered, warmup_ms: 10_000 }
+    }
+}
+
+fn setup(options: &Options) -> Result<Setup, String> {
+    let Config { guarantee, warmup_ms, .. } = read(options)?;
+    Ok(Setup { guarantee, is_synced: true, warmup: Duration::from_millis(warmup_ms.into()) })
+}
+
+fn class_path() -> Option<String> {
+    match std::env::var_os(HOME).map(|home| PathBuf::from(home).join("lib")) {
+        Some(jars) => {
+            Some(std::path::absolute(jars).ok().filter(|jars| jars.is_dir())?.join("*").display().to_string())
+        }
+        None => Path::new(DEBIAN_JARS[0]).is_file().then(|| DEBIAN_JARS.join(":")),
+    }
+}
+
+fn launch(member: &Member, site: &Site<'_>) -> Result<Launch, String> {
+    let ticks = match read::<Config>(&member.options)?.settings {
+        Settings::Comparable => "tickTime=200\ninitLimit=100\nmaxSessionTimeout=40000",
+        // Those of zoo_sample.cfg.
+        Settings::Defaults => "tickTime=2000\ninitLimit=10",
+    };
+    let client = member.addresses[member.number][0];
+    let mut config = format!(
+        "{ticks}\nsyncLimit=5\ndataDir=./data\nclientPortAddress={}\nclientPort={}\nmaxClientCnxns=0\nadmin.enableServer=false\n",
+        client.ip(),
+        client.port()
+    );
+    config.extend(
+        (1..).zip(&member.addresses).map(|(id, own)| format!("server.{id}={}:{}\n", own[1], own[2].port())),
+    );
+    // The size of the heap is that of zkServer.sh. Performance data would stay in /tmp after a kill.
+    let mut command =
+        words("java -Xmx1000m -XX:-UsePerfData -Dorg.slf4j.simpleLogger.defaultLogLevel=warn -cp");
+    command.extend([
+        class_path().ok_or("it is not installed")?,
+        "org.apache.zookeeper.server.quorum.QuorumPeerMain".to_owned(),
+        site.dir.join("zoo.cfg").display().to_string(),
+    ]);
+    let files = vec![("zoo.cfg", config), ("data/myid", format!("{}\n", member.number + 1))];
+    Ok(Launch { command, files, ..Launch::default() })
+}

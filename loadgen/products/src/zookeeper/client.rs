@@ -1,0 +1,204 @@
+//! Keys as nodes of ZooKeeper.
+
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::Config;
+use super::session::Field::{Bool, Buffer, Int};
+use super::session::{Answer, Session, take_buffer};
+use crate::client::{Client, Failure, Lifetime, Pending, Read};
+use crate::contact::Contact;
+use crate::product::{Administrator, State, field};
+use crate::{Settings, stream};
+
+// Types of requests.
+const CREATE: i32 = 1;
+const DELETE: i32 = 2;
+const GET_DATA: i32 = 4;
+const SET_DATA: i32 = 5;
+const GET_CHILDREN: i32 = 8;
+const SYNC: i32 = 9;
+
+// Errors.
+const NO_NODE: i32 = -101;
+const NO_AUTH: i32 = -102;
+const BAD_VERSION: i32 = -103;
+const NODE_EXISTS: i32 = -110;
+const NOT_EMPTY: i32 = -111;
+const QUOTA_EXCEEDED: i32 = -125;
+const THROTTLED: i32 = -127;
+
+const ANY_VERSION: i32 = -1;
+const ALL_PERMISSIONS: i32 = 31;
+const PERSISTENT: i32 = 0;
+/// Bytes of a node's `Stat` before its version: two transactions and two times.
+const BEFORE_VERSION_BYTES: usize = 32;
+/// The longest answer to `srvr` that is read.
+const REPORT_BYTES_MAX: u64 = 4096;
+
+pub(super) struct Connection {
+    session: Session,
+    /// The node above all keys; empty for the root.
+    parent: String,
+    syncs_reads: bool,
+}
+
+impl Connection {
+    pub(super) async fn open(contact: Arc<Contact>, member: usize) -> Result<Arc<Self>, Failure> {
+        let config: Config = crate::read(&contact.options).map_err(Failure::Refused)?;
+        let parent = format!("/{}", contact.prefix.trim_matches('/')).trim_end_matches('/').to_owned();
+        let session = Session::open(&contact, member).await?;
+        Ok(Arc::new(Self { session, parent, syncs_reads: config.settings == Settings::Comparable }))
+    }
+
+    fn path(&self, key: &[u8]) -> Vec<u8> {
+        [self.parent.as_bytes(), b"/", key].concat()
+    }
+
+    /// The value of a node, with its version.
+    async fn read(&self, path: &[u8], read: Read) -> Result<Option<(Bytes, i32)>, Failure> {
+        // The member holds the read back until the sync is done.
+        let synced =
+            (self.syncs_reads || read == Read::Latest).then(|| self.session.request(SYNC, &[Buffer(path)]));
+        let answer = self.session.request(GET_DATA, &[Buffer(path), Bool(false)]).await?;
+        if let Some(synced) = synced {
+            synced.await?.map_err(failure)?;
+        }
+        let Some(mut body) = unless(answer, &[NO_NODE])? else { return Ok(None) };
+        let value = take_buffer(&mut body)?;
+        let version = body.get(BEFORE_VERSION_BYTES..).and_then(|mut rest| rest.try_get_i32().ok());
+        Ok(Some((value, version.ok_or_else(Failure::malformed)?)))
+    }
+
+    /// Returns whether the node was created; false if it exists. Anyone may change it, so that anyone can remove what a killed run has left.
+    async fn create(&self, path: &[u8], value: &[u8]) -> Result<bool, Failure> {
+        let (scheme, id) = (Buffer(b"world"), Buffer(b"anyone"));
+        let fields = [Buffer(path), Buffer(value), Int(1), Int(ALL_PERMISSIONS), scheme, id, Int(PERSISTENT)];
+        Ok(unless(self.session.request(CREATE, &fields).await?, &[NODE_EXISTS])?.is_some())
+    }
+
+    /// Returns whether the node exists and had this version.
+    async fn set(&self, path: &[u8], value: &[u8], version: i32) -> Result<bool, Failure> {
+        let answer = self.session.request(SET_DATA, &[Buffer(path), Buffer(value), Int(version)]).await?;
+        Ok(unless(answer, &[NO_NODE, BAD_VERSION])?.is_some())
+    }
+
+    /// Removes the parent and its children. Returns the number of these nodes.
+    async fn remove_all(&self) -> Result<u64, Failure> {
+        let parent = self.parent.as_bytes();
+        let synced = self.session.request(SYNC, &[Buffer(parent)]);
+        let listed = self.session.request(GET_CHILDREN, &[Buffer(parent), Bool(false)]).await?;
+        synced.await?.map_err(failure)?;
+        let Some(mut children) = unless(listed, &[NO_NODE])? else { return Ok(0) };
+        let delete = |path: &[u8]| self.session.request(DELETE, &[Buffer(path), Int(ANY_VERSION)]);
+        let mut deletions = Vec::new();
+        for _ in 0..children.try_get_i32().map_err(|_| Failure::malformed())? {
+            deletions.push(delete(&self.path(&take_buffer(&mut children)?)));
+        }
+        deletions.push(delete(parent));
+        let count = deletions.len() as u64;
+        for deletion in deletions {
+            // A write that was still on its way is removed by the next call.
+            unless(deletion.await?, &[NO_NODE, NOT_EMPTY])?;
+        }
+        Ok(count)
+    }
+}
+
+/// The body of an answer; `None` if it has one of the expected errors.
+fn unless(answer: Answer, expected: &[i32]) -> Result<Option<Bytes>, Failure> {
+    match answer {
+        Err(error) if expected.contains(&error) => Ok(None),
+        other => other.map(Some).map_err(failure),
+    }
+}
+
+fn failure(error: i32) -> Failure {
+    match error {
+        THROTTLED => Failure::Busy("throttled".into()),
+        NO_AUTH => Failure::Refused("permission denied".into()),
+        NO_NODE => Failure::Refused("the node above the prefix does not exist".into()),
+        QUOTA_EXCEEDED => Failure::Refused("quota exceeded".into()),
+        _ => Failure::unknown(format!("code {error}")),
+    }
+}
+
+impl Client for Connection {
+    fn get(self: Arc<Self>, key: &[u8], read: Read) -> Pending<Option<Bytes>> {
+        let path = self.path(key);
+        Box::pin(async move { Ok(self.read(&path, read).await?.map(|(value, _)| value)) })
+    }
+
+    fn put(self: Arc<Self>, pairs: &[(&[u8], &[u8])]) -> Pending<()> {
+        let (path, value) = (self.path(pairs[0].0), pairs[0].1.to_vec());
+        Box::pin(async move {
+            // A request that fails has no effect, so exactly one writes the value.
+            while !self.set(&path, &value, ANY_VERSION).await? && !self.create(&path, &value).await? {}
+            Ok(())
+        })
+    }
+
+    /// ZooKeeper compares versions, not values. No value returns, so another version has another value.
+    fn cas(self: Arc<Self>, key: &[u8], expected: Option<&[u8]>, value: &[u8]) -> Pending<bool> {
+        let (path, expected, value) = (self.path(key), expected.map(<[u8]>::to_vec), value.to_vec());
+        Box::pin(async move {
+            let Some(expected) = expected else { return self.create(&path, &value).await };
+            match self.read(&path, Read::Usual).await? {
+                Some((present, version)) if present == expected => self.set(&path, &value, version).await,
+                _ => Ok(false),
+            }
+        })
+    }
+
+    fn lifetime(&self) -> &Lifetime {
+        &self.session.lifetime
+    }
+}
+
+/// The state of a member is asked without a session, so each task opens what it needs.
+pub(super) struct Administration {
+    pub(super) contact: Arc<Contact>,
+    pub(super) member: usize,
+}
+
+impl Administrator for Administration {
+    fn state(self: Arc<Self>) -> Pending<State> {
+        Box::pin(async move {
+            let mut stream = stream::open(&self.contact, self.member, &[]).await?;
+            stream.write_all(b"srvr").await?;
+            stream.flush().await?;
+            let mut report = Vec::new();
+            // A member may close its stream without the last message of TLS.
+            let _ = stream.take(REPORT_BYTES_MAX).read_to_end(&mut report).await;
+            Ok(state(&String::from_utf8_lossy(&report)))
+        })
+    }
+
+    fn claim_prefix(self: Arc<Self>) -> Pending<()> {
+        Box::pin(async move {
+            let connection = Connection::open(self.contact.clone(), self.member).await?;
+            connection.lifetime().within(connection.create(connection.parent.as_bytes(), b"")).await.map(drop)
+        })
+    }
+
+    fn remove_keys(self: Arc<Self>) -> Pending<u64> {
+        Box::pin(async move {
+            let connection = Connection::open(self.contact.clone(), self.member).await?;
+            connection.lifetime().within(connection.remove_all()).await
+        })
+    }
+}
+
+/// Reads the answer to `srvr`. A member without a leader reports no mode.
+fn state(report: &str) -> State {
+    let mode = field(report, "Mode");
+    let version = field(report, "Zookeeper version").and_then(|version| version.split(['-', ',']).next());
+    State {
+        leads: matches!(mode, Some("leader" | "standalone")),
+        has_leader: mode.is_some(),
+        term: 0,
+        version: version.unwrap_or_default().to_owned(),
+    }
+}

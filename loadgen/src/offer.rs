@@ -1,0 +1,59 @@
+//! A run on a runtime of its own, against any target over a network.
+//!
+//! Nothing here is generic. So the measured loop is compiled with this crate, however little its caller is optimised.
+
+use std::pin::Pin;
+
+use qlab_kernel::Request;
+use tokio::runtime::{Builder, Runtime};
+
+use crate::run::{Moment, Outcome, RunError, Spec, run};
+use crate::targets::quic::Quic;
+use crate::targets::typed::Typed;
+use crate::targets::voting::Voting;
+
+/// Makes the proof of a request.
+pub type Prover = Box<dyn FnMut(&Request) -> bytes::Bytes>;
+
+/// A target over a network.
+#[expect(clippy::large_enum_variant, reason = "a run has one such value")]
+pub enum Connections {
+    /// Replicas of which each is trusted.
+    Quic(Quic),
+    /// Replicas whose answers are counted.
+    Voting(Voting<Prover>),
+    /// A system from outside.
+    Typed(Typed),
+}
+
+/// A runtime with one thread. Connections are started while it is entered.
+pub fn runtime() -> std::io::Result<Runtime> {
+    Builder::new_current_thread().enable_all().build()
+}
+
+/// [Runs](run) a load, and returns when it has ended.
+pub fn offer(
+    runtime: &Runtime,
+    connections: Connections,
+    spec: &Spec,
+    observe: &mut dyn FnMut(Moment, u64),
+    stop: Pin<&mut dyn Future<Output = ()>>,
+) -> Result<Outcome, RunError> {
+    runtime.block_on(async {
+        match connections {
+            Connections::Quic(quic) => run(quic, spec, observe, stop).await,
+            Connections::Voting(voting) => run(voting, spec, observe, stop).await,
+            Connections::Typed(typed) => {
+                let (errors, last_reads) = (typed.errors(), typed.last_reads());
+                let observe = |moment, now_ns| {
+                    if moment == Moment::Drained {
+                        last_reads.begin();
+                    }
+                    observe(moment, now_ns);
+                };
+                let outcome = run(typed, spec, observe, stop).await?;
+                Ok(Outcome { errors: errors.answers(), ..outcome })
+            }
+        }
+    })
+}
