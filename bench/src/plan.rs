@@ -61,7 +61,7 @@ use crate::common::files::{is_path, read_file};
 pub const MAIN_JOB: &str = "comparison";
 
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 22] = [
+const EMBEDDED: [(&str, &str); 23] = [
     (MAIN_JOB, include_str!("../plans/comparison.toml")),
     ("quick", include_str!("../plans/quick.toml")),
     ("floor", include_str!("../plans/floor.toml")),
@@ -78,6 +78,7 @@ const EMBEDDED: [(&str, &str); 22] = [
     ("byzantine", include_str!("../plans/byzantine.toml")),
     ("products", include_str!("../plans/products.toml")),
     ("products-faults", include_str!("../plans/products-faults.toml")),
+    ("products-control", include_str!("../plans/products-control.toml")),
     ("gossip", include_str!("../plans/gossip.toml")),
     ("gossip-interval", include_str!("../plans/gossip-interval.toml")),
     ("gossip-quick", include_str!("../plans/gossip-quick.toml")),
@@ -312,7 +313,7 @@ mod tests {
         assert_eq!(
             error,
             "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, ablation, ablation-capacity, \
-             quorum, wan, locks, faults, quorum-faults, byzantine, products, products-faults, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \
+             quorum, wan, locks, faults, quorum-faults, byzantine, products, products-faults, products-control, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \
              clock-quick, or give the path of a .toml file"
         );
         assert!(Plan::draft("./none.toml").unwrap_err().to_string().starts_with("./none.toml: "));

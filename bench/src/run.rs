@@ -76,6 +76,10 @@ pub fn run(
 ) -> anyhow::Result<Summary> {
     let work = WorkDir::create(out)?;
     resources::check(plan, hosts, work.path())?;
+    if plan.name == MAIN_JOB {
+        // It often follows a build, whose files would otherwise reach the disk during the first measurement.
+        let _ = std::fs::File::open(work.path()).map(rustix::fs::syncfs);
+    }
     if plan.duration() >= LONG {
         console::note(format!("this takes about {}", preview::in_words(plan.duration())));
     }

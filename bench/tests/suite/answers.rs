@@ -84,6 +84,21 @@ fn speed() {
 }
 
 #[test]
+fn products() {
+    let page = Page::read("products");
+    let capacity = |system| page.figure(&[system], "capacity /s, p99 ≤ 50 ms");
+    page.says(
+        "more than ten times",
+        ["etcd", "zookeeper"].iter().all(|it| capacity("valkey") > 10.0 * capacity(it)),
+    );
+    page.says("Raft more still", capacity("raft") > capacity("valkey"));
+    page.says("within 2 ms", page.figures(&[], "p50").iter().all(|p50| *p50 <= 0.002));
+    let gaps = ["raft", "zookeeper", "etcd", "valkey"].map(|system| page.figure(&[system], "unavailable"));
+    page.says("in this order of speed", gaps.is_sorted() && gaps[2] < 4.0);
+    page.says("after four seconds", gaps[3] >= 4.0);
+}
+
+#[test]
 fn faults() {
     let page = Page::read("faults");
     let gap = |system, fault| page.figure(&[system, fault], "unavailable");
