@@ -241,7 +241,7 @@ impl Raft {
     }
 
     /// The votes or pre-votes counted so far.
-    #[cfg(feature = "mutants")]
+    #[allow(dead_code, reason = "a seeded bug uses it, whenever any crate turns those on")]
     fn votes(&self) -> NodeSet {
         match self.role {
             Role::PreCandidate { votes } | Role::Candidate { votes } => votes,

@@ -30,7 +30,7 @@ pub(crate) struct Slot {
 
 impl Slots {
     /// Empty slots after `base`.
-    #[cfg(feature = "mutants")]
+    #[allow(dead_code, reason = "a seeded bug uses it, whenever any crate turns those on")]
     pub(crate) const fn after(base: Index) -> Self {
         Self { base, slots: BTreeMap::new(), bytes: 0 }
     }
