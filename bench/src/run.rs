@@ -374,7 +374,10 @@ impl<'a> Runner<'a> {
         match (failure, kept) {
             (None, kept) => Ok(Summary { run_dir: kept?, cells, remarks: self.remarks, interrupted }),
             (Some(failure), kept) => {
-                let rows = kept.map(|dir| format!("\nthe rows measured before are in {}", dir.display()));
+                let rows = kept
+                    .ok()
+                    .filter(|_| !cells.is_empty())
+                    .map(|dir| format!("\nthe rows measured before are in {}", dir.display()));
                 let logs = logs.map(|logs| format!("\nthe replicas' logs are in {}", logs.display()));
                 Err(anyhow!("{failure:#}{}{}", rows.unwrap_or_default(), logs.unwrap_or_default()))
             }

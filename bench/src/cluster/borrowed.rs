@@ -182,11 +182,13 @@ impl Borrowed {
     /// Lets every member that answers and that may have got writes remove the keys. Succeeds if none has found any.
     fn remove_once(&self) -> Result<(), Failure> {
         let states = self.states();
-        let leads = |member: &usize| states[*member].as_ref().is_ok_and(|state| state.leads);
-        let mut members: Vec<usize> = (0..states.len()).filter(|member| states[*member].is_ok()).collect();
-        if self.product.serves_at_leader && members.iter().any(leads) {
-            members.retain(leads);
-        }
+        let those = |is: fn(&State) -> bool| -> Vec<usize> {
+            (0..states.len()).filter(|member| states[*member].as_ref().is_ok_and(is)).collect()
+        };
+        let leaders = if self.product.serves_at_leader { those(|state| state.leads) } else { Vec::new() };
+        // Members may refuse to report their state.
+        let candidates = [leaders, those(|state| state.has_leader), those(|_| true)];
+        let members = candidates.into_iter().find(|members| !members.is_empty()).unwrap_or_default();
         if members.is_empty() {
             return states[0].clone().map(drop);
         }

@@ -158,6 +158,29 @@ fn valkey_with_certificates_and_a_password_holds_exactly_its_own_keys_afterwards
 
 #[test]
 #[ignore = "needs the products"]
+fn an_outage_of_a_running_cluster_is_reported() {
+    let (mut servers, [address]) = (Servers::new(), free_addresses());
+    servers.start(&format!("valkey-server --bind 127.0.0.1 --port {} --save ''", address.port()));
+    let cli = format!("valkey-cli -e -p {}", address.port());
+    wait_until("Valkey", || servers.sh(&format!("{cli} ping")).is_ok());
+    let flags =
+        format!("--system valkey --option valkey.settings=defaults --endpoints {address} --measure 5s");
+    let child = servers.qlab(&flags).env_remove("QLAB_PASSWORD").spawn().unwrap();
+    wait_until("the keys of the load", || {
+        servers.sh(&format!("{cli} keys '*'")).unwrap().contains("00000007")
+    });
+    servers.sh(&format!("sleep 1; {cli} client pause 1500")).unwrap();
+    let printed: Value = serde_json::from_slice(&child.wait_with_output().unwrap().stdout).unwrap();
+    let outage = &printed["cells"][0]["faults"][0];
+    assert!(
+        outage["kind"] == "outage" && outage["unavailable_ns"].as_u64() > Some(1_000_000_000),
+        "{printed}"
+    );
+    assert_eq!(servers.sh(&format!("{cli} dbsize")).unwrap(), "0\n");
+}
+
+#[test]
+#[ignore = "needs the products"]
 fn a_cluster_that_could_not_be_cleaned_gets_no_load() {
     let (mut servers, addresses) = (Servers::new(), free_addresses::<2>());
     for port in addresses.map(|address| address.port()) {

@@ -96,7 +96,7 @@ impl<'a> Properties<'a> {
     }
 
     fn key_distribution(&self, mix: Mix) -> Result<KeyDistribution, String> {
-        match self.text("requestdistribution").unwrap_or("uniform") {
+        match &*self.text("requestdistribution").unwrap_or("uniform").to_lowercase() {
             "uniform" => Ok(KeyDistribution::Uniform),
             "latest" if mix.insert_fraction() > 0.0 => Ok(KeyDistribution::Latest { skew: YCSB_SKEW }),
             // Without inserts, the latest keys stay the same.
@@ -113,7 +113,7 @@ impl<'a> Properties<'a> {
     /// A value is a whole record. Uniform fields become uniform values with the same bounds and mean.
     fn values(&self) -> Result<ValueSizes, String> {
         let (fields, longest) = (self.count("fieldcount", 10)?, self.count("fieldlength", 100)?);
-        let shortest = match self.text("fieldlengthdistribution").unwrap_or("constant") {
+        let shortest = match &*self.text("fieldlengthdistribution").unwrap_or("constant").to_lowercase() {
             "constant" => longest,
             "uniform" => self.count("minfieldlength", 1)?,
             _ => {
@@ -141,7 +141,7 @@ mod tests {
         let read = workload("w", text).unwrap();
         assert_eq!((Some(read.mix), read.keys), (Mix::of(0.5, 0.25, 0.25), Some(50)));
         assert_eq!((read.key_distribution, read.values), ("latest".parse().ok(), "8-400".parse().ok()));
-        let defaults = workload("w", "scanproportion=0\nrequestdistribution=hotspot").unwrap();
+        let defaults = workload("w", "scanproportion=0\nrequestdistribution=Hotspot").unwrap();
         assert_eq!(
             (Some(defaults.mix), defaults.keys, defaults.values),
             (Mix::reads(0.95), None, "1000".parse().ok())
