@@ -74,7 +74,10 @@ impl<'a> Trace<'a> {
     fn outage(&self) -> Option<FaultEffect> {
         let silence = self.answers.longest_silence(self.window.start_ns, self.window.end_ns);
         let length_ns = silence.end - silence.start;
-        let usual = self.usual(silence.start)?;
+        // No whole slice precedes a silence that begins after the first answers of the first one.
+        let mean_offered = self.offered.iter().sum::<u64>() as f64 / self.offered.len().max(1) as f64;
+        let usual =
+            self.usual(silence.start).or((silence.start > self.window.start_ns).then_some(mean_offered))?;
         let missing = usual * length_ns as f64 / self.slice_ns as f64;
         let span = (silence.start, self.window.end_ns);
         let at_ns = silence.start - self.window.start_ns;
@@ -345,6 +348,10 @@ mod tests {
             slices(&[1, 1, 0, 0, 0, 0, 0, 0, 1]).trace().outage(),
             None,
             "too few answers are missing"
+        );
+        assert!(
+            slices(&[100, 0, 0, 0, 0, 0, 0, 100]).trace().outage().is_some(),
+            "it begins in the first slice"
         );
         assert_eq!(slices(&[0; 12]).trace().outage(), None, "there were no answers before");
     }

@@ -169,7 +169,7 @@ fn an_outage_of_a_running_cluster_is_reported() {
     wait_until("the keys of the load", || {
         servers.sh(&format!("{cli} keys '*'")).unwrap().contains("00000007")
     });
-    servers.sh(&format!("sleep 1; {cli} client pause 1500")).unwrap();
+    servers.sh(&format!("sleep 0.5; {cli} client pause 1500")).unwrap();
     let printed: Value = serde_json::from_slice(&child.wait_with_output().unwrap().stdout).unwrap();
     let outage = &printed["cells"][0]["faults"][0];
     assert!(
