@@ -30,7 +30,7 @@ const ATTEMPTS_TIME_MAX: Duration = Duration::from_secs(30);
 /// Pause between two removals, in which writes arrive that were on their way when the load ended.
 const REMOVAL_PAUSE: Duration = Duration::from_millis(200);
 /// Advice for the errors that contain these words; the first match counts.
-const ADVICE: [(&str, &str); 16] = [
+const ADVICE: [(&str, &str); 17] = [
     ("Connection refused", "check its address and port, and that it runs"),
     ("failed to lookup", "check its name"),
     ("UnknownIssuer", "name the authority of its certificate with --cacert"),
@@ -46,6 +46,7 @@ const ADVICE: [(&str, &str); 16] = [
     ("node above", "create it, or choose another --key-prefix"),
     ("READONLY", "list the primary among the endpoints"),
     ("MOVED", "a cluster with several shards is not supported"),
+    ("WAITAOF", "turn its appendonly on, or choose that option"),
     ("too few members", "list all members as endpoints, and let them sync their logs"),
 ];
 const CLIENT_CERTIFICATE: &str = "give it a certificate that it trusts, with --cert and --key";
