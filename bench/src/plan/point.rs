@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use qlab_host::control::Order;
 use qlab_loadgen::arrivals::{Load as Offered, Spacing};
-use qlab_loadgen::keys::{KeyDistribution, SKEW_MAX};
+use qlab_loadgen::keys::KeyDistribution;
 use qlab_loadgen::mix::Mix;
 use qlab_loadgen::values::ValueSizes;
 use qlab_machines::MachineKind;
@@ -16,7 +16,8 @@ use qlab_report::{Durability, Verdict};
 use qlab_system::{Eventual, Leader, OptionsError};
 
 use super::gossip::{STUDY_LOAD, UPDATE_BYTES, suits_a_study};
-use super::scalar::{option_value, plain_name};
+use super::scalar::option_value;
+use super::workload::{key_distribution, range, value_sizes};
 use super::{
     ClockSetup, Fault, GossipSetup, Kind, Load, Machine, Placement, Running, Scalar, Schedule, Sites, System,
     Workload, earlier, outside,
@@ -28,8 +29,6 @@ const NOT_IN_NAMES: [char; 4] = [' ', ',', '|', '\n'];
 const REPLICAS_MAX: i64 = 63;
 /// Stands for the system's default number of replicas until the point is complete.
 const REPLICAS_UNSET: u32 = 0;
-/// Range of a value's size in bytes; the smallest one holds a number that distinguishes writes.
-const VALUE_BYTES: (i64, i64) = (8, 128 << 10);
 /// Highest number of keys.
 const KEYS_MAX: i64 = 1 << 31;
 /// Highest number of operations in one request.
@@ -143,34 +142,6 @@ impl Subject {
             }
         }
     }
-}
-
-/// Reads a key distribution as people type it.
-fn key_distribution(text: &str) -> Result<KeyDistribution, String> {
-    let mut parts = text.split(':');
-    let kind = plain_name(parts.next().unwrap_or_default());
-    let number =
-        |part| qlab_input::number(part).map_or_else(|_| ":".to_owned(), |number| format!(":{number}"));
-    (kind + &parts.map(number).collect::<String>()).parse().map_err(|_| {
-        format!(
-            "invalid key distribution {text:?}: write uniform, latest, fresh, zipf:S or latest:S, with S from 0 to {SKEW_MAX}, or \
-             hotspot:KEYS:OPERATIONS, with two shares"
-        )
-    })
-}
-
-/// Reads a size, or a range such as `64-1KiB`.
-fn value_sizes(value: &Scalar) -> Result<ValueSizes, String> {
-    let text = value.to_string();
-    let size = |text| Scalar::typed("value_bytes", text)?.whole(VALUE_BYTES);
-    let (smallest, largest) = range(&text).unwrap_or((&text, &text));
-    let (smallest, largest) = (size(smallest)?, size(largest)?);
-    ValueSizes::uniform(smallest..=largest)
-        .map_err(|_| format!("{value} is no range: write the smaller size first"))
-}
-
-fn range(text: &str) -> Option<(&str, &str)> {
-    text.split_once(['-', '–']).filter(|(smallest, _)| !smallest.trim().is_empty())
 }
 
 impl Point {
@@ -359,47 +330,6 @@ impl Point {
             "clock" if is_unset("durability") => self.durability = Durability::Memory,
             _ => {}
         }
-    }
-
-    /// Takes the parameters of the workload that the cell does not set itself.
-    fn apply_workload(&mut self, is_unset: impl Fn(&str) -> bool) {
-        self.workload = self.workload.take().filter(|_| self.has("workload"));
-        let Some(Workload { mix, keys, key_distribution, values, .. }) = self.workload.clone() else {
-            return;
-        };
-        self.mix = if is_unset("read_fraction") { mix } else { self.mix };
-        self.keys = keys.filter(|_| is_unset("keys")).unwrap_or(self.keys);
-        self.key_distribution =
-            key_distribution.filter(|_| is_unset("key_distribution")).unwrap_or(self.key_distribution);
-        self.values = values.filter(|_| is_unset("value_bytes")).unwrap_or(self.values.clone());
-    }
-
-    /// Whether its load is on one grow-only set instead of keys.
-    pub fn is_set(&self) -> bool {
-        self.workload.as_ref().is_some_and(|workload| workload.is_set)
-    }
-
-    /// Checks that the system has the operations of the workload.
-    fn check_workload(&self) -> Result<(), String> {
-        let Some(Workload { name, mix, is_set, .. }) = &self.workload else { return Ok(()) };
-        let system = self.system;
-        Err(match self.machine.kind {
-            MachineKind::Locks if !system.is_routed() => {
-                "locks have a workload of their own: leave this one out".to_owned()
-            }
-            _ if *is_set && !system.is_routed() => {
-                format!("{system} has no set: the workload {name} is for --program")
-            }
-            _ if self.mix != *mix && !is_set => {
-                format!("the workload {name} has its own share of reads: leave read_fraction out")
-            }
-            _ if mix.modify_fraction() > 0.0 && !system.swaps() => {
-                format!(
-                    "the workload {name} has read-modify-writes, but {system} has no compare-and-set: choose another of them"
-                )
-            }
-            _ => return Ok(()),
-        })
     }
 
     /// Whether every key is written once before the load. That excludes locks, registers that can be written only once, and loads

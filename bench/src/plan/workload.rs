@@ -1,14 +1,18 @@
-//! Workloads by name or from a file: those of YCSB, and those of Maelstrom.
+//! The operations, keys and values of a cell: as single parameters, or as a workload of YCSB or Maelstrom.
 
 mod properties;
 
-use qlab_loadgen::keys::{KeyDistribution, YCSB_SKEW};
+use qlab_loadgen::keys::{KeyDistribution, SKEW_MAX, YCSB_SKEW};
 use qlab_loadgen::mix::Mix;
 use qlab_loadgen::values::ValueSizes;
+use qlab_machines::MachineKind;
 
 use super::scalar::plain_name;
+use super::{Point, Scalar};
 use crate::common::files::{is_path, read_file};
 
+/// Range of a value's size in bytes; the smallest one holds a number that distinguishes writes.
+const VALUE_BYTES: (i64, i64) = (8, 128 << 10);
 /// Records in the files that YCSB ships.
 const YCSB_RECORDS: u32 = 1000;
 /// Bytes of such a record: ten fields of 100 bytes.
@@ -68,4 +72,75 @@ impl Workload {
             )),
         }
     }
+}
+
+impl Point {
+    /// Takes the parameters of the workload that the cell does not set itself.
+    pub(super) fn apply_workload(&mut self, is_unset: impl Fn(&str) -> bool) {
+        self.workload = self.workload.take().filter(|_| self.has("workload"));
+        let Some(Workload { mix, keys, key_distribution, values, .. }) = self.workload.clone() else {
+            return;
+        };
+        self.mix = if is_unset("read_fraction") { mix } else { self.mix };
+        self.keys = keys.filter(|_| is_unset("keys")).unwrap_or(self.keys);
+        self.key_distribution =
+            key_distribution.filter(|_| is_unset("key_distribution")).unwrap_or(self.key_distribution);
+        self.values = values.filter(|_| is_unset("value_bytes")).unwrap_or(self.values.clone());
+    }
+
+    /// Whether its load is on one grow-only set instead of keys.
+    pub fn is_set(&self) -> bool {
+        self.workload.as_ref().is_some_and(|workload| workload.is_set)
+    }
+
+    /// Checks that the system has the operations of the workload.
+    pub(super) fn check_workload(&self) -> Result<(), String> {
+        let Some(Workload { name, mix, is_set, .. }) = &self.workload else { return Ok(()) };
+        let system = self.system;
+        Err(match self.machine.kind {
+            MachineKind::Locks if !system.is_routed() => {
+                "locks have a workload of their own: leave this one out".to_owned()
+            }
+            _ if *is_set && !system.is_routed() => {
+                format!("{system} has no set: the workload {name} is for --program")
+            }
+            _ if self.mix != *mix && !is_set => {
+                format!("the workload {name} has its own share of reads: leave read_fraction out")
+            }
+            _ if mix.modify_fraction() > 0.0 && !system.swaps() => {
+                format!(
+                    "the workload {name} has read-modify-writes, but {system} has no compare-and-set: choose another of them"
+                )
+            }
+            _ => return Ok(()),
+        })
+    }
+}
+
+/// Reads a key distribution as people type it.
+pub(super) fn key_distribution(text: &str) -> Result<KeyDistribution, String> {
+    let mut parts = text.split(':');
+    let kind = plain_name(parts.next().unwrap_or_default());
+    let number =
+        |part| qlab_input::number(part).map_or_else(|_| ":".to_owned(), |number| format!(":{number}"));
+    (kind + &parts.map(number).collect::<String>()).parse().map_err(|_| {
+        format!(
+            "invalid key distribution {text:?}: write uniform, latest, fresh, zipf:S or latest:S, with S from 0 to {SKEW_MAX}, or \
+             hotspot:KEYS:OPERATIONS, with two shares"
+        )
+    })
+}
+
+/// Reads a size, or a range such as `64-1KiB`.
+pub(super) fn value_sizes(value: &Scalar) -> Result<ValueSizes, String> {
+    let text = value.to_string();
+    let size = |text| Scalar::typed("value_bytes", text)?.whole(VALUE_BYTES);
+    let (smallest, largest) = range(&text).unwrap_or((&text, &text));
+    let (smallest, largest) = (size(smallest)?, size(largest)?);
+    ValueSizes::uniform(smallest..=largest)
+        .map_err(|_| format!("{value} is no range: write the smaller size first"))
+}
+
+pub(super) fn range(text: &str) -> Option<(&str, &str)> {
+    text.split_once(['-', '–']).filter(|(smallest, _)| !smallest.trim().is_empty())
 }
