@@ -43,7 +43,8 @@ field is an error if the event lacks a key, a time or a value.
 
 A failed cas shows that the value differed, unless it has an error that names
 no mismatch. The output says so if the verdict depends on what a failed cas
-means. A history in which no operation ended in ok is never valid.
+means. A history is never valid if no operation ended in ok, or if it only
+writes.
 
 Examples:
   qlab check history.jsonl --model kv

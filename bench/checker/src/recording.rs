@@ -39,7 +39,8 @@ pub struct Recording {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Finding {
-    /// The result of the check. Its verdict is unknown, not valid, if no operation ended in `ok`.
+    /// The result of the check. Its verdict is unknown, not valid, if no operation ended in `ok`, or if none has shown a
+    /// state: no history of puts alone can be invalid.
     pub report: Report,
     /// Number of operations that ended in `ok`.
     pub succeeded: u64,
@@ -78,9 +79,17 @@ impl Recording {
         });
         let succeeded =
             history.operations().iter().filter(|operation| operation.outcome == Outcome::Ok).count();
+        let shows_state = |operation: &Operation| {
+            let is_blind = matches!(
+                operation.function,
+                Function::Put | Function::Delete | Function::Append | Function::Add
+            );
+            operation.outcome != Outcome::Unknown && (!is_blind || model == Model::WriteOnce)
+        };
         let judge = |history: &History| {
             let report = check(history, model, options)?;
-            let is_vacuous = succeeded == 0 && report.verdict == Verdict::Valid;
+            let is_vacuous = (succeeded == 0 || !history.operations().iter().any(shows_state))
+                && report.verdict == Verdict::Valid;
             Ok(if is_vacuous { Report { verdict: Verdict::Unknown, ..report } } else { report })
         };
         let report = judge(&history)?;

@@ -21,6 +21,9 @@ impl Output {
             remarks.push(
                 "no operation ended in ok, so the history does not show that the system works".to_owned(),
             );
+        } else if report.verdict == Verdict::Unknown && report.keys_undecided == 0 {
+            remarks
+                .push("no read or cas has a result, so the history does not show what was stored".to_owned());
         }
         if report.keys_undecided > 0 {
             remarks.push("a larger --budget may decide the undecided keys".to_owned());
