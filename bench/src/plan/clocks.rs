@@ -35,6 +35,9 @@ impl Series {
     }
 }
 
+/// A round trip between continents.
+const SLOW_ROUND_TRIP_MS: u64 = 300;
+
 /// The table `[cell.clock]` of a plan.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -126,6 +129,21 @@ impl ClockSetup {
     /// The faults of the middle third of the window.
     pub fn faults(&self) -> Vec<Kind> {
         self.isolated.then_some(Kind::Isolate { from: self.references as u16 }).into_iter().collect()
+    }
+
+    /// Whether more than half of the references show the true time.
+    pub fn has_true_majority(&self) -> bool {
+        let references = self.oscillators(self.references, |_| 0);
+        2 * references.iter().filter(|reference| reference.ahead_ns == 0).count() > references.len()
+    }
+
+    /// The error below which a claim shows that a clock follows its references: one that does not must allow for the largest offset of
+    /// the oscillators. Where these are nearly right, it is what a slow link allows.
+    pub fn informative_bound_ns(&self) -> u64 {
+        let offset_us =
+            self.ahead_us.0.iter().map(|ahead_us| ahead_us.unsigned_abs()).max().unwrap_or_default();
+        let link_ms = SLOW_ROUND_TRIP_MS + 2 * (self.delay_ms + self.jitter_ms);
+        1_000 * offset_us.max(1_000 * link_ms)
     }
 
     /// The oscillators of all replicas, in the order of their numbers: references first. `now_ns` returns what the clock of a replica's

@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use qlab_host::control::Status;
 use qlab_loadgen::run::Moment;
+use qlab_report::Verdict;
+use qlab_report::numbers::nanoseconds;
 
 use super::{Evidence, Probe, Probed};
 use crate::cluster::fleet::Fleet;
@@ -69,8 +71,14 @@ impl Probe for ClockProbe {
     }
 
     fn report(&self, evidence: &Evidence<'_>, judgement: &mut Judgement) -> Probed {
-        let (clock, verdict) = figures::of(evidence.trial, &self.samples, evidence.conditions);
+        let (clock, verdict) = figures::of(evidence.trial, &self.setup, &self.samples, evidence.conditions);
         (judgement.verdict, judgement.judged_ops) = (verdict, self.samples.len() as u64);
+        if verdict == Verdict::Unknown {
+            let limit = nanoseconds(self.setup.informative_bound_ns() as f64);
+            judgement.explain(&format!(
+                "the verdict has no evidence: a clock has never claimed an error below {limit}"
+            ));
+        }
         let typical_ns = clock.bound_ns.p50.map(|bound_ns| bound_ns as f64);
         Probed { clock: Some(clock), typical_ns, ..Probed::default() }
     }

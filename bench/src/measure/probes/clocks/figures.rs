@@ -9,6 +9,7 @@ use qlab_kernel::readings::ClockReading;
 use qlab_report::{Clock, Quantiles, Verdict};
 
 use crate::measure::conditions::Conditions;
+use crate::plan::ClockSetup;
 use crate::trial::Trial;
 
 /// Highest rate at which a clock may be slewed, in parts per million.
@@ -36,17 +37,30 @@ struct Tally {
     errors_ns: Histogram<u64>,
     outside: u64,
     steps: u64,
+    /// For each clock, the smallest error that it has claimed; `None` without a claim.
+    best_bounds_ns: Vec<Option<u64>>,
 }
 
 impl Default for Tally {
     fn default() -> Self {
         let histogram = || Histogram::new(3).expect("3 digits are allowed");
-        Self { bounds_ns: histogram(), errors_ns: histogram(), outside: 0, steps: 0 }
+        Self {
+            bounds_ns: histogram(),
+            errors_ns: histogram(),
+            outside: 0,
+            steps: 0,
+            best_bounds_ns: Vec::new(),
+        }
     }
 }
 
 /// The figures of one cluster, and its verdict.
-pub(super) fn of(trial: &Trial<'_>, statuses: &[Status], conditions: &Conditions) -> (Clock, Verdict) {
+pub(super) fn of(
+    trial: &Trial<'_>,
+    setup: &ClockSetup,
+    statuses: &[Status],
+    conditions: &Conditions,
+) -> (Clock, Verdict) {
     let mut by_clock: BTreeMap<u16, Vec<Sample>> = BTreeMap::new();
     for status in statuses {
         let truth = conditions.at_first(trial.place(status.node.into()), status.at_ns);
@@ -61,7 +75,8 @@ pub(super) fn of(trial: &Trial<'_>, statuses: &[Status], conditions: &Conditions
         steps: tally.steps,
         out_voted_max: statuses.iter().map(|status| reading(status).falsetickers).max().unwrap_or(0),
     };
-    (clock, tally.verdict(statuses.iter().any(|status| reading(status).is_disputed)))
+    let is_disputed = !setup.has_true_majority() && statuses.iter().any(|status| reading(status).is_disputed);
+    (clock, tally.verdict(is_disputed, setup.informative_bound_ns()))
 }
 
 impl Sample {
@@ -87,6 +102,8 @@ impl Tally {
             let is_exceeded = error_ns > bound_ns + truth.half_ns();
             self.outside += u64::from(!claim.overlaps(*truth) || is_exceeded);
         }
+        let bounds_ns = samples.iter().filter_map(|sample| Some(sample.claim?.error_ns(sample.reading_ns)));
+        self.best_bounds_ns.push(bounds_ns.min());
         // Before its first claim a clock may be set, once.
         let first = samples.iter().position(|sample| sample.claim.is_some()).unwrap_or(samples.len());
         // The error of its oscillator, the error of its estimate of that, and the slew.
@@ -101,13 +118,15 @@ impl Tally {
         }
     }
 
-    /// Clocks that claim nothing are right if their references are known to disagree; otherwise the verdict is unknown.
-    fn verdict(&self, is_disputed: bool) -> Verdict {
+    /// Every clock must have claimed an error below `informative_ns`. It may claim nothing if its references have no true majority and
+    /// it says so (`is_disputed`). Otherwise the verdict is unknown.
+    fn verdict(&self, is_disputed: bool, informative_ns: u64) -> Verdict {
+        let is_informative = |best_ns: &Option<u64>| best_ns.map_or(is_disputed, |ns| ns < informative_ns);
         match self.bounds_ns.is_empty() {
             _ if self.outside > 0 || self.steps > 0 => Verdict::Violated,
             true if is_disputed => Verdict::Refused,
-            true => Verdict::Unknown,
-            false => Verdict::Sound,
+            false if self.best_bounds_ns.iter().all(is_informative) => Verdict::Sound,
+            _ => Verdict::Unknown,
         }
     }
 }
@@ -166,8 +185,20 @@ mod tests {
 
     #[test]
     fn clocks_may_claim_nothing_only_if_their_references_disagree() {
-        assert_eq!(Tally::default().verdict(false), Verdict::Unknown);
-        assert_eq!(Tally::default().verdict(true), Verdict::Refused);
-        assert_eq!(tally(&[sample(SECOND, 60, 50)]).verdict(false), Verdict::Violated);
+        assert_eq!(Tally::default().verdict(false, SECOND), Verdict::Unknown);
+        assert_eq!(Tally::default().verdict(true, SECOND), Verdict::Refused);
+        assert_eq!(tally(&[sample(SECOND, 60, 50)]).verdict(false, SECOND), Verdict::Violated);
+    }
+
+    #[test]
+    fn a_clock_that_claims_nothing_or_a_useless_interval_is_not_sound() {
+        let beside_a_good_clock = |other: Sample| {
+            let mut tally = tally(&[sample(10 * SECOND, 40, 50)]);
+            tally.add(&[other]);
+            tally.verdict(false, SECOND)
+        };
+        let (good, vague) = (sample(10 * SECOND, 40, 50), sample(10 * SECOND, 40, SECOND));
+        let verdicts = [good, vague, Sample { claim: None, ..good }].map(beside_a_good_clock);
+        assert_eq!(verdicts, [Verdict::Sound, Verdict::Unknown, Verdict::Unknown]);
     }
 }
