@@ -8,6 +8,7 @@
 //! | [`conditions`] | the clocks and the other programs of the host machines |
 //! | [`live`] | what is shown of a measurement while it runs |
 //! | [`judge`], [`verdict`], [`eventual`], [`convergence`], [`ordered`], [`sets`] | verdicts on the correctness of runs |
+//! | `evidence` | the operations without which a verdict could not fail |
 //! | [`row`], [`validity`] | its row, and the doubts about it |
 //! | [`tail`] | where the time of its requests went |
 //! | [`expected`] | cost and latency by the protocol's formulas |
@@ -16,6 +17,7 @@ pub mod conditions;
 pub mod convergence;
 pub mod effects;
 pub mod eventual;
+mod evidence;
 pub mod expected;
 pub mod generators;
 pub mod judge;
@@ -119,6 +121,9 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
     let (mut judgement, freshness) = watcher.judge(&mut *cluster, judge, &mut outcome)?;
     if point.has_load() && spec.verify && !outcome.verified {
         judgement.mark_incomplete("not every key could be read after the load");
+    }
+    if point.has_load() {
+        evidence::require(point, outcome.recorder.tally(), &mut judgement);
     }
     let full = outcome.counters.full;
     remarks.extend((full > 0).then(|| format!("{full} writes were refused: {}", point.limit_of_stores())));

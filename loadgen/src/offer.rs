@@ -7,7 +7,8 @@ use std::pin::Pin;
 use qlab_kernel::Request;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::run::{Moment, Outcome, RunError, Spec, run};
+use crate::audit::Audit;
+use crate::run::{Moment, Outcome, RunError, Spec, run_audited};
 use crate::targets::quic::Quic;
 use crate::targets::typed::Typed;
 use crate::targets::voting::Voting;
@@ -31,7 +32,7 @@ pub fn runtime() -> std::io::Result<Runtime> {
     Builder::new_current_thread().enable_all().build()
 }
 
-/// [Runs](run) a load, and returns when it has ended.
+/// [Runs](crate::run::run) a load, and returns when it has ended.
 pub fn offer(
     runtime: &Runtime,
     connections: Connections,
@@ -39,10 +40,23 @@ pub fn offer(
     observe: &mut dyn FnMut(Moment, u64),
     stop: Pin<&mut dyn Future<Output = ()>>,
 ) -> Result<Outcome, RunError> {
+    offer_audited(runtime, connections, spec, &Audit::default(), observe, stop)
+}
+
+/// The same with an audit.
+#[doc(hidden)]
+pub fn offer_audited(
+    runtime: &Runtime,
+    connections: Connections,
+    spec: &Spec,
+    audit: &Audit,
+    observe: &mut dyn FnMut(Moment, u64),
+    stop: Pin<&mut dyn Future<Output = ()>>,
+) -> Result<Outcome, RunError> {
     runtime.block_on(async {
         match connections {
-            Connections::Quic(quic) => run(quic, spec, observe, stop).await,
-            Connections::Voting(voting) => run(voting, spec, observe, stop).await,
+            Connections::Quic(quic) => run_audited(quic, spec, audit, observe, stop).await,
+            Connections::Voting(voting) => run_audited(voting, spec, audit, observe, stop).await,
             Connections::Typed(typed) => {
                 let (errors, last_reads) = (typed.errors(), typed.last_reads());
                 let observe = |moment, now_ns| {
@@ -51,7 +65,7 @@ pub fn offer(
                     }
                     observe(moment, now_ns);
                 };
-                let outcome = run(typed, spec, observe, stop).await?;
+                let outcome = run_audited(typed, spec, audit, observe, stop).await?;
                 Ok(Outcome { errors: errors.answers(), ..outcome })
             }
         }

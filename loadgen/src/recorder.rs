@@ -8,6 +8,7 @@ use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
 use crate::answers::Answers;
+use crate::audit::Tally;
 pub use crate::compat::recorder::*;
 use crate::mix::Class;
 
@@ -198,6 +199,8 @@ pub struct Recorder {
     answers: Answers,
     hand_overs: HandOvers,
     tracked: Vec<TrackedWrite>,
+    #[serde(default)]
+    pub(crate) tally: Tally,
 }
 
 impl Recorder {
@@ -218,6 +221,7 @@ impl Recorder {
             answers: Answers::new(window),
             hand_overs: HandOvers::new(),
             tracked: Vec::new(),
+            tally: Tally::default(),
         }
     }
 
@@ -323,8 +327,16 @@ impl Recorder {
         self.slices.extend(other.slices.iter().skip(self.slices.len()).cloned());
         self.answers.merge(&other.answers);
         self.tracked.extend(&other.tracked);
+        self.tally.merge(other.tally);
         add(&mut self.hand_overs.hand_off, &other.hand_overs.hand_off);
         add(&mut self.hand_overs.freed, &other.hand_overs.freed);
+    }
+
+    /// Which kinds of operations have succeeded, also outside the window.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn tally(&self) -> Tally {
+        self.tally
     }
 
     /// The measured window.

@@ -360,7 +360,8 @@ pub enum Verdict {
     Sound,
     /// No clock claimed to know the time, because no majority of its references agreed.
     Refused,
-    /// The history may be correct or not: the checker's budget was spent, or the final state could not be read.
+    /// The history may be correct or not: the checker's budget was spent, the final state could not be read, or operations that decide the
+    /// verdict have never succeeded.
     Unknown,
     /// The history was not checked.
     #[default]

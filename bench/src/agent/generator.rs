@@ -9,7 +9,8 @@ use anyhow::{Context, anyhow};
 use qlab_host::process::CLIENT_QUEUE_BYTES;
 use qlab_kernel::{NodeId, Request};
 use qlab_loadgen::history::Operation;
-use qlab_loadgen::offer::{self, Connections, Prover, offer};
+use qlab_loadgen::internal::{Audit, offer_audited};
+use qlab_loadgen::offer::{self, Connections, Prover};
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::targets::Reach;
 use qlab_loadgen::targets::quic::Quic;
@@ -39,6 +40,8 @@ pub struct Load {
     pub connections: usize,
     /// The load.
     pub spec: Spec,
+    /// Its operations that exist for the verdict.
+    pub audit: Audit,
 }
 
 /// How a load generator reaches a cluster.
@@ -116,7 +119,9 @@ impl Load {
     ) -> anyhow::Result<Outcome> {
         let runtime = offer::runtime()?;
         let _entered = runtime.enter();
-        let run = |connections| offer(&runtime, connections, &self.spec, &mut observe, pin!(stop));
+        let run = |connections| {
+            offer_audited(&runtime, connections, &self.spec, &self.audit, &mut observe, pin!(stop))
+        };
         match &self.target {
             Target::Fleet(contact) => Ok(run(self.connect(contact)?)?),
             Target::Outside(contact) => {

@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, bail};
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::history::{Kind, NEVER, Operation};
+use qlab_loadgen::internal::Audit;
 use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::share::Share;
@@ -26,6 +27,7 @@ use crate::common::clock::wait;
 use crate::common::interrupt::Interrupt;
 use crate::hosts::Agent;
 use crate::hosts::clock::{ClockWatch, EXCHANGE_INTERVAL, Offsets};
+use crate::measure::evidence;
 use crate::trial::Trial;
 
 /// Interval between checks that all replicas are alive.
@@ -42,6 +44,8 @@ pub struct Generators {
     pub count: u32,
     /// The host machine of each generator; none if all are threads of this program.
     pub hosts: Vec<Arc<Agent>>,
+    /// Their operations that exist for the verdict.
+    pub audit: Audit,
 }
 
 /// The results of all generators.
@@ -64,12 +68,13 @@ impl Generators {
             connections: trial.point.connections,
             count,
             hosts: hosts.take(if trial.point.is_study() { 0 } else { count as usize }).cloned().collect(),
+            audit: evidence::audit(trial.point, trial.point.warmup(trial.plan.warmup)),
         }
     }
 
-    /// One generator on this host machine.
-    pub const fn one(connections: u32) -> Self {
-        Self { connections, count: 1, hosts: Vec::new() }
+    /// One generator on this host machine, without an audit.
+    pub fn one(connections: u32) -> Self {
+        Self { connections, count: 1, hosts: Vec::new(), audit: Audit::default() }
     }
 
     /// Whether all generators run here. Then the history can be judged while the load continues.
@@ -83,7 +88,8 @@ impl Generators {
             let share = Share { number, of: self.count };
             let is_shared = self.count > 1;
             let spec = if is_shared { spec.clone().shared(share, start.clone()) } else { spec.clone() };
-            Load { target: cluster.target(), connections: share.part(self.connections) as usize, spec }
+            let connections = share.part(self.connections) as usize;
+            Load { target: cluster.target(), connections, spec, audit: self.audit.clone() }
         };
         (0..self.count).map(load).collect()
     }

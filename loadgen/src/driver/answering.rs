@@ -6,9 +6,10 @@ use qlab_kernel::{Outcome, Refusal, Sequence};
 use qlab_machines::kv;
 use qlab_trace::CommandId;
 
-use super::Driver;
 use super::lane::Op;
 use super::session::{Opening, number_of};
+use super::{Driver, Source};
+use crate::audit::Check;
 use crate::history::{ABSENT, End, FOREIGN, Kind};
 use crate::mix::Class;
 
@@ -101,9 +102,27 @@ impl Driver {
         if end == End::Ok {
             self.results.track(&op, outcome.number, now_ns);
         }
+        self.tally_write(&op, end);
         self.results.counters.full += u64::from(end == End::Failed && outcome.status == kv::FULL);
         self.results.answered(&op, op.value, end, now_ns);
         self.ended(number);
+    }
+
+    fn tally_write(&mut self, op: &Op, end: End) {
+        let is_audited = self.auditor.has_taken(op.key);
+        let check = match (op.kind, end) {
+            (Kind::Put, End::Ok) if !self.is_sweeping() => Check::Write,
+            (Kind::Put, End::Mismatch) => Check::Contest,
+            (Kind::CompareAndSet, End::Ok) => Check::Swap,
+            (Kind::CompareAndSet, End::Mismatch) if is_audited => Check::AbsentSwap,
+            (Kind::CompareAndSet, End::Mismatch) => Check::StaleSwap,
+            _ => return,
+        };
+        self.auditor.tally.passed(check);
+    }
+
+    const fn is_sweeping(&self) -> bool {
+        matches!(self.source, Source::Sweep { .. })
     }
 
     /// The answer does not fit the command, so the outcome is unknown.
@@ -136,9 +155,14 @@ impl Driver {
             _ => return self.wrongly_answered(number, &op, now_ns),
         };
         self.results.counters.foreign += u64::from(read == FOREIGN);
+        if !self.is_sweeping() {
+            self.auditor.tally.passed(Check::Read);
+        }
         if op.class == Class::ReadModifyWrite && read != FOREIGN {
+            let first = self.config.first_value_id + u64::from(op.key);
+            let expected = self.auditor.expected(op.key, op.value, read, first);
             self.results.read_half(&op, read, now_ns);
-            self.enqueue(number, Op { kind: Kind::CompareAndSet, expected: read, sent_ns: 0, ..op });
+            self.enqueue(number, Op { kind: Kind::CompareAndSet, expected, sent_ns: 0, ..op });
         } else {
             self.read(number, &op, read, End::Ok, now_ns);
         }

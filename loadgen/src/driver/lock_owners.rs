@@ -7,6 +7,7 @@ use qlab_machines::lock::{Command, LockId, Mode, OwnerId, Token};
 
 use super::lane::Op;
 use super::nanoseconds;
+use crate::audit::is_audit_key;
 use crate::history::Kind;
 use crate::share::Share;
 use crate::workload::LockLoad;
@@ -121,14 +122,17 @@ impl LockOwners {
     /// The lock is granted to the operation, which releases it at once or dies.
     pub(crate) fn grant(&mut self, op: &Op, now_ns: u64) -> Granted {
         self.grants += 1;
-        let dies = self.load.deaths_every.is_some_and(|every| self.grants.is_multiple_of(every.get()));
+        // A death would only prolong the contest after the load.
+        let deaths_every = self.load.deaths_every.filter(|_| !is_audit_key(op.key));
+        let dies = deaths_every.is_some_and(|every| self.grants.is_multiple_of(every.get()));
         let renewed_ns = self.lock_owner(op.process).map_or(0, |lock_owner| lock_owner.renewed_ns);
         let lease_end_ns = renewed_ns + believed_ns(self.ttl_ns);
         let leaves = self.has_all_holders.then_some(Left { at_ns: now_ns, dead: dies });
         let left = leaves.and_then(|left| self.left.insert(op.key, left));
         Granted {
-            // A holder that died counts as relying on the lock until its lease would have ended.
-            until_ns: if dies { lease_end_ns } else { lease_end_ns.min(now_ns) },
+            // A holder that died counts as relying on the lock until its lease would have ended. Any other one sends its release after
+            // `now_ns`, so a second grant that has arrived by then is too early.
+            until_ns: if dies { lease_end_ns } else { lease_end_ns.min(now_ns + 1) },
             dies,
             left: left.filter(|_| op.queued),
         }

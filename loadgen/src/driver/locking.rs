@@ -6,6 +6,7 @@ use qlab_machines::lock;
 
 use super::Driver;
 use super::lane::Op;
+use crate::audit::{Check, is_audit_key};
 use crate::history::{End, Kind};
 
 impl Driver {
@@ -24,7 +25,10 @@ impl Driver {
             (Kind::Open, lock::OPENED) => lock_owners.open(&op, lock::OwnerId(value)),
             (Kind::Renew, lock::RENEWED) => lock_owners.renew(&op),
             (Kind::Acquire | Kind::Await, lock::GRANTED) => return self.granted(number, op, value, now_ns),
-            (Kind::Acquire | Kind::Await, lock::QUEUED) => op.queued = true,
+            (Kind::Acquire | Kind::Await, lock::QUEUED) => {
+                op.queued = true;
+                self.auditor.tally.passed(Check::Contest);
+            }
             (Kind::Release, lock::RELEASED) => return self.lock_ended(number, &op, End::Ok, now_ns),
             // The owner's lease ended before the release was executed. The next operation of this process opens another owner.
             (Kind::Release, lock::NOT_HELD | lock::NO_OWNER) => {
@@ -48,6 +52,9 @@ impl Driver {
     fn granted(&mut self, number: usize, op: Op, token: u64, now_ns: u64) {
         let Some(lock_owners) = &mut self.lock_owners else { return };
         let granted = lock_owners.grant(&op, now_ns);
+        if !is_audit_key(op.key) {
+            self.auditor.tally.passed(Check::Grant);
+        }
         self.results.acquired(&op, token, granted, now_ns);
         if granted.dies {
             self.results.died(&op, now_ns);
