@@ -8,7 +8,9 @@ use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Recorder;
 use qlab_report::quantiles::{is_known, samples};
 use qlab_report::tail::Course;
-use qlab_report::{Cell, CpuByRole, FaultEffect, Freshness, LatencyKind, LatencyRecord, Quantiles, Slice};
+use qlab_report::{
+    Cell, CpuByRole, FaultEffect, Freshness, LatencyKind, LatencyRecord, Quantiles, Slice, Verdict,
+};
 use qlab_system::Counter;
 
 use crate::cluster::used::Used;
@@ -80,8 +82,10 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let expected_cost = expected_cost(trial.point);
     let visibility = measured.probed.visibility.as_ref();
     let tail = measured.explained.as_ref().and_then(|explained| explained.tail);
-    // In a linearizable system, a write is visible when it is answered.
-    let answered_writes = &measured.outcome.recorder.class(Class::Write).response;
+    // Only a linearizable history shows that a write is visible when it is answered.
+    let answered_writes = (measured.judgement.verdict == Verdict::Linearizable)
+        .then(|| &measured.outcome.recorder.class(Class::Write).response);
+    let visible_ns = visibility.map(|it| &it.visible_ns).or(answered_writes);
     let freshness = Freshness {
         repairs_per_op: per_op(sum(|used| used.repairs).map(|repairs| repairs as f64)),
         ..measured.freshness.clone()
@@ -121,7 +125,7 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         expected_fsyncs_per_op: expected_cost.map(|cost| cost.syncs),
         expected_signatures_per_op: expected_cost.and_then(|cost| cost.signatures),
         round_trips_per_decision: round_trips_per_decision(&measured.used),
-        visible_ns: quantiles(LatencyKind::Visible, visibility.map_or(answered_writes, |it| &it.visible_ns)),
+        visible_ns: visible_ns.map(|it| quantiles(LatencyKind::Visible, it)).unwrap_or_default(),
         convergence: visibility.map(|it| it.convergence).unwrap_or_default(),
         // A study has no reads but the last ones.
         freshness: if trial.point.is_study() { Freshness::default() } else { freshness },

@@ -33,6 +33,15 @@ fn gossip_and_raft_get_the_same_load_and_differ_in_visibility() {
 }
 
 #[test]
+fn writes_that_clients_overwrite_everywhere_are_not_visible_before_they_are_replicated() {
+    // Each replica overwrites each key about every 100 ms.
+    let [gossip] = rows(
+        "--system gossip --replicas 3 --durability memory --option gossip.round_interval_ms=4000 --load open:6000 --measure 1s",
+    );
+    assert!(gossip.visible_ns.p90 > Some(500 * MILLISECOND), "{gossip:?}");
+}
+
+#[test]
 fn clients_of_gossip_are_answered_on_both_sides_of_a_partition() {
     // In memory: a sync that another test delays by 250 ms would make clients leave their replica, too.
     let [gossip] = rows(

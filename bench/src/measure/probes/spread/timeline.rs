@@ -1,8 +1,11 @@
 //! When each replica held each tracked write.
 
+use std::collections::HashSet;
+
 use qlab_clocks::sync::Interval;
 use qlab_kernel::eventual::{KeyTag, Version};
 use qlab_loadgen::history::key_bytes;
+use qlab_loadgen::internal::is_audit_key;
 use qlab_loadgen::recorder::TrackedWrite;
 use qlab_system::Eventual;
 
@@ -32,6 +35,14 @@ pub(super) struct Copy {
     pub(super) at: Interval,
     /// Whether it is the write itself, and not a later one.
     pub(super) is_exact: bool,
+}
+
+impl Write {
+    /// The replica that first held the write itself, and when.
+    fn origin(&self) -> Option<(usize, u64)> {
+        let exact = self.copies.iter().map(|copy| copy.filter(|copy| copy.is_exact)).enumerate();
+        exact.filter_map(|(node, copy)| Some((node, copy?.at.middle_ns()))).min_by_key(|(_, at_ns)| *at_ns)
+    }
 }
 
 impl Timeline {
@@ -81,20 +92,32 @@ impl Timeline {
     }
 }
 
+/// For each write, whether it was *overtaken*: a replica reflects it only through a later write of its key that began there. That replica
+/// would have done so without any replication.
+pub(super) fn overtaken(writes: &[Write]) -> Vec<bool> {
+    let origins: HashSet<(u32, (usize, u64))> =
+        writes.iter().filter_map(|write| Some((write.key, write.origin()?))).collect();
+    let is_overtaken = |write: &Write| {
+        let (own, copies) = (write.origin(), write.copies.iter().enumerate());
+        let mut places = copies.filter_map(|(node, copy)| Some((node, copy.as_ref()?.at.middle_ns())));
+        places.any(|place| Some(place) != own && origins.contains(&(write.key, place)))
+    };
+    writes.iter().map(is_overtaken).collect()
+}
+
 /// The share of writes that lost to a concurrent one: the replica that accepted the next write of the key had never held them. All
 /// writes of a key must be in one order.
 pub(super) fn overwritten_share(writes: &[Write]) -> Option<f64> {
-    let mut in_order: Vec<&Write> = writes.iter().collect();
+    let mut in_order: Vec<&Write> = writes.iter().filter(|write| !is_audit_key(write.key)).collect();
     in_order.sort_unstable_by_key(|write| (write.key, write.version));
     let is_overwritten = |pair: &&[&Write]| {
-        let holders =
-            pair[1].copies.iter().enumerate().filter_map(|(node, copy)| Some((copy.as_ref()?, node)));
-        let origin = holders.filter(|(copy, _)| copy.is_exact).min_by_key(|(copy, _)| copy.at.middle_ns());
         pair[0].key == pair[1].key
-            && origin.is_some_and(|(_, origin)| pair[0].copies[origin].is_none_or(|copy| !copy.is_exact))
+            && pair[1]
+                .origin()
+                .is_some_and(|(origin, _)| pair[0].copies[origin].is_none_or(|copy| !copy.is_exact))
     };
-    (!writes.is_empty())
-        .then(|| in_order.windows(2).filter(is_overwritten).count() as f64 / writes.len() as f64)
+    (!in_order.is_empty())
+        .then(|| in_order.windows(2).filter(is_overwritten).count() as f64 / in_order.len() as f64)
 }
 
 #[cfg(test)]

@@ -2,16 +2,20 @@
 //!
 //! That is so once every read quorum among the running homes of its key contains a copy. A replica that is killed or paused does not
 //! run. One that is cut off does.
+//!
+//! A replica also reflects a write once a client overwrites the key there, which takes no replication. So such an *overtaken* write counts
+//! with the time of the next write to an audit key, if that is longer. An audit key is written only once.
 
 use std::ops::Range;
 
 use hdrhistogram::Histogram;
 use qlab_loadgen::clock::monotonic_ns;
+use qlab_loadgen::internal::is_audit_key;
 use qlab_loadgen::recorder::LATENCY_NS_MAX;
 use qlab_report::{Convergence, Durability};
 use qlab_system::Eventual;
 
-use super::timeline::Write;
+use super::timeline::{Write, overtaken};
 use crate::measure::nemesis::Strike;
 use crate::measure::probes::Evidence;
 use crate::plan::Kind;
@@ -58,7 +62,8 @@ impl Visibility {
         let end_ns = monotonic_ns();
         let visible_ns =
             |write: &Write| rule.visible_at_ns(write).unwrap_or(end_ns).saturating_sub(write.intended_ns);
-        let times_ns: Vec<u64> = writes.iter().map(visible_ns).collect();
+        let mut times_ns: Vec<u64> = writes.iter().map(visible_ns).collect();
+        correct_overtaken(writes, &mut times_ns);
         let mut histogram =
             Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3).expect("constant bounds are valid");
         times_ns.iter().for_each(|time_ns| histogram.saturating_record(*time_ns));
@@ -151,6 +156,19 @@ impl Rule {
     }
 }
 
+/// Raises the time of each overtaken write to that of the next write to an audit key, or of the last one.
+fn correct_overtaken(writes: &[Write], times_ns: &mut [u64]) {
+    let Some(last) = writes.iter().rposition(|write| is_audit_key(write.key)) else { return };
+    let mut audited_ns = times_ns[last];
+    for ((write, is_overtaken), time_ns) in writes.iter().zip(overtaken(writes)).zip(times_ns).rev() {
+        if is_audit_key(write.key) {
+            audited_ns = *time_ns;
+        } else if is_overtaken {
+            *time_ns = audited_ns.max(*time_ns);
+        }
+    }
+}
+
 /// The replicas that durably held a write, or a later one, when its client got the acknowledgement.
 fn copies_at_acknowledgement(write: &Write) -> usize {
     write.copies.iter().flatten().filter(|copy| copy.at.earliest_ns <= write.acknowledged_ns).count()
@@ -209,6 +227,17 @@ mod tests {
         let killed = rule(3, 1, &[(2, 20..500)]);
         assert_eq!(killed.visible_at_ns(&write(1, &[700, 600, 5])), Some(700));
         assert_eq!(killed.visible_at_ns(&write(1, &[700, 600, 0])), Some(700), "its report was lost");
+    }
+
+    #[test]
+    fn a_write_that_a_replica_has_overwritten_itself_counts_with_the_time_of_an_audit_key() {
+        // Replica 1 accepts the second write at 20, and so reflects the first. Replica 0 gets the second by replication.
+        let (mut first, second) = (write(1, &[5, 20]), write(2, &[90, 20]));
+        first.copies[1].as_mut().unwrap().is_exact = false;
+        let audited = Write { key: u32::MAX, ..write(3, &[30, 100]) };
+        let mut times_ns = [20, 90, 100];
+        correct_overtaken(&[first, second, audited], &mut times_ns);
+        assert_eq!(times_ns, [100, 90, 100]);
     }
 
     #[test]
