@@ -48,7 +48,7 @@ use self::judge::{Judge, guarantee};
 use self::live::{Live, State};
 use self::nemesis::{Nemesis, Strike};
 use self::probes::{Evidence, Probe, Probed};
-use self::tail::{Explained, Traced, Traces};
+use self::tail::{Distances, Explained, Traced, Traces};
 use self::verdict::Judgement;
 use crate::cluster::fleet::Fleet;
 use crate::cluster::used::Used;
@@ -151,7 +151,7 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
     strikes.retain(|strike| point.faults.faults().contains(&strike.fault));
     remarks.extend((!judgement.explanation.is_empty()).then(|| judgement.explanation.clone()));
     Ok(Measurement {
-        explained: traces.map(|traces| explain(trial, &outcome, traces, &conditions)),
+        explained: traces.map(|traces| explain(trial, &outcome, traces, &conditions, &strikes)),
         outcome,
         clock_error_ns,
         used,
@@ -172,19 +172,20 @@ fn explain(
     outcome: &Outcome,
     traces: Vec<(usize, Trace)>,
     conditions: &Conditions,
+    strikes: &[Strike],
 ) -> Explained {
     let traced = |(node, trace): (usize, Trace)| {
         let here_ns = conditions.here(trial.place(node), trace.since_ns).middle_ns();
         Traced { node, ahead_ns: trace.since_ns.wrapping_sub(here_ns), trace }
     };
-    let (system, replicas) = (trial.point.system, trial.point.replicas as usize);
     let traces = Traces {
         window: outcome.recorder.window(),
         response_ns: &outcome.recorder.total().response,
         generators: &outcome.traces,
         replicas: &traces.into_iter().map(traced).collect::<Vec<_>>(),
-        awaited_peers: (system.formulas().awaited_peers)(system.about(), replicas),
-        are_answers_counted: system.about().tolerates_byzantine,
+        awaited_peers: trial.point.awaited_peers(),
+        distances: &Distances::of(trial.point, strikes),
+        are_answers_counted: trial.point.system.about().tolerates_byzantine,
         is_one_host: trial.hosts.is_empty(),
     };
     traces.explain()

@@ -5,18 +5,28 @@ use std::sync::OnceLock;
 use qlab_engine::Subject;
 use qlab_engine::subject::contradiction;
 use qlab_node::entry::{self, Entry};
-use qlab_system::{About, Counter, System};
+use qlab_node::internal::awaited_peers;
+use qlab_node::systems::NAMES;
+use qlab_node::with_system;
+use qlab_system::{About, Counter, Options, OptionsError, System};
 
 /// The flags of the command line list the systems, and clap makes their parsers without any argument. So a process has one registry.
 static INSTALLED: OnceLock<Registry> = OnceLock::new();
 
 /// The systems that a program can measure and simulate.
 #[derive(Clone, Debug)]
-pub struct Registry(Vec<Entry>);
+pub struct Registry {
+    entries: Vec<Entry>,
+    /// By the place of the entry. Programs build entries, so these get no further field.
+    awaited_peers: Vec<AwaitedPeers>,
+}
+
+type AwaitedPeers = fn(&Options, usize) -> Result<usize, OptionsError>;
 
 /// The built-in systems.
 pub fn builtin() -> Registry {
-    Registry(entry::builtin())
+    let of = |name: &&str| with_system!(*name, S => awaited_peers::<S> as AwaitedPeers);
+    Registry { entries: entry::builtin(), awaited_peers: NAMES.iter().filter_map(of).collect() }
 }
 
 impl Registry {
@@ -29,7 +39,8 @@ impl Registry {
         if let Some(reason) = self.obstacle(&S::ABOUT, S::COUNTERS).or_else(contradiction::<S>) {
             panic!("cannot add the system {:?}: {reason}", S::ABOUT.name);
         }
-        self.0.push(Entry::of::<S>());
+        self.entries.push(Entry::of::<S>());
+        self.awaited_peers.push(awaited_peers::<S>);
         self
     }
 
@@ -60,18 +71,23 @@ impl Registry {
     }
 
     pub(crate) fn entries(&self) -> &[Entry] {
-        &self.0
+        &self.entries
     }
 
     pub(crate) fn entry(&self, name: &str) -> Option<&Entry> {
-        self.0.iter().find(|entry| entry.about.name == name)
+        self.entries.iter().find(|entry| entry.about.name == name)
+    }
+
+    /// Most peers that a replica waits for before it answers; `None` for an unknown system or invalid options.
+    pub(crate) fn awaited_peers(&self, name: &str, options: &Options, replicas: usize) -> Option<usize> {
+        let place = self.entries.iter().position(|entry| entry.about.name == name)?;
+        self.awaited_peers[place](options, replicas).ok()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use qlab_node::systems::{NAMES, Raft};
-    use qlab_node::with_system;
+    use qlab_node::systems::Raft;
 
     use super::*;
 
@@ -88,9 +104,20 @@ mod tests {
     }
 
     #[test]
+    fn the_peers_that_dynamo_waits_for_follow_from_its_quorums() {
+        let peers = |name, options: &str| builtin().awaited_peers(name, &options.parse().unwrap(), 5);
+        assert_eq!(
+            [peers("dynamo", ""), peers("dynamo", "quorum_write = 4"), peers("raft", "")],
+            [0, 3, 2].map(Some)
+        );
+    }
+
+    #[test]
     fn every_built_in_system_could_be_added_from_outside() {
+        let empty = Registry { entries: Vec::new(), awaited_peers: Vec::new() };
         for name in NAMES {
-            let added = with_system!(*name, S => Registry(Vec::new()).obstacle(&S::ABOUT, S::COUNTERS).or_else(contradiction::<S>));
+            let added =
+                with_system!(*name, S => empty.obstacle(&S::ABOUT, S::COUNTERS).or_else(contradiction::<S>));
             assert_eq!(added, Some(None), "{name}");
         }
     }

@@ -4,6 +4,7 @@
 //! come from the stalls of all processes at that time.
 
 mod causes;
+mod distances;
 
 use std::collections::HashMap;
 
@@ -16,6 +17,7 @@ use qlab_report::tail::{Cause, Course, Mark, MarkKind, ReplicaTimes, Shares, Sta
 use qlab_trace::{CommandId, StallKind};
 
 use self::causes::{Cluster, Timeline, Way};
+pub use self::distances::Distances;
 
 /// Most marks of one kind in a course; the longest are kept.
 const MARKS_MAX: usize = 12;
@@ -45,6 +47,8 @@ pub struct Traces<'a> {
     pub replicas: &'a [Traced],
     /// Number of peers that a replica waits for before it answers.
     pub awaited_peers: usize,
+    /// The times that datagrams take in any case.
+    pub distances: &'a Distances,
     /// Whether a client waits for the answers of several replicas.
     pub are_answers_counted: bool,
     /// Whether all processes run on this host machine.
@@ -88,7 +92,10 @@ impl Traces<'_> {
         let slowest: Vec<&Way> = ways.iter().filter(|way| way.response_ns() >= p99).collect();
         let cluster = self.cluster();
         let mut times_ns = [0; Cause::ALL.len()];
-        slowest.iter().for_each(|way| cluster.blame(way, &mut times_ns));
+        for way in &slowest {
+            let flight = self.distances.flight(self.replicas[way.replica].node, way.arrived_ns());
+            cluster.blame(way, flight, &mut times_ns);
+        }
         Some(Tail {
             traced: ways.len() as u64,
             median_ns: mean_stages(&median)?,

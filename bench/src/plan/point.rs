@@ -23,6 +23,7 @@ use super::{
     ClockSetup, Fault, GossipSetup, Kind, Load, Machine, Placement, Running, Scalar, Schedule, Sites, System,
     Workload, earlier, outside,
 };
+use crate::registry::Registry;
 
 /// Characters that would break the tables and the tags of histograms.
 const NOT_IN_NAMES: [char; 4] = [' ', ',', '|', '\n'];
@@ -177,6 +178,12 @@ impl Point {
     pub fn configured(&self) -> Result<Configured, OptionsError> {
         let configure = |entry: &Entry| (entry.configure)(&self.options(), self.replicas as usize);
         self.system.entry().map_or_else(|| Ok(Configured::default()), configure)
+    }
+
+    /// Most peers that a replica waits for before it answers.
+    pub fn awaited_peers(&self) -> usize {
+        let (name, replicas) = (self.system.name(), self.replicas as usize);
+        Registry::installed().awaited_peers(name, &self.options(), replicas).unwrap_or_default()
     }
 
     /// The order that gives the links their condition outside faults; `None` if they are undisturbed then.

@@ -56,6 +56,11 @@ impl System for Dynamo {
         millis(&[("retry_interval_ms", 4 * round_trip)])
     }
 
+    fn awaited_peers(config: &Self::Config, replicas: usize) -> usize {
+        let quorums = config.quorums(replicas);
+        quorums.read.max(quorums.write) - 1
+    }
+
     fn eventual(config: &Self::Config, replicas: usize) -> Option<Eventual> {
         let (Guarantee { name, may_lose }, copies) = (config.guarantee(replicas), config.copies(replicas));
         Some(Eventual {

@@ -66,6 +66,11 @@ pub trait System: Protocol<Config: Configuration> {
         Options::new()
     }
 
+    /// Most peers that a replica waits for before it answers. Only a system whose options choose its quorums needs more than its formula.
+    fn awaited_peers(_config: &Self::Config, replicas: usize) -> usize {
+        (Self::FORMULAS.awaited_peers)(&Self::ABOUT, replicas)
+    }
+
     /// What a store that is not linearizable promises with this configuration; `None` for all other systems.
     fn eventual(_config: &Self::Config, _replicas: usize) -> Option<Eventual> {
         None

@@ -3,6 +3,8 @@
 //! In each stage, the request depends on certain processes. Their stalls at that time explain the part of the stage that they cover.
 //! Where stalls overlap, a fixed order decides: a sync that lasts long because its thread has no processor counts for the
 //! processor. What no stall explains counts for the stage's own resource.
+//!
+//! While a datagram is on its way, no stall delays it. So stalls explain only the part of a stage that exceeds its [`Flight`] time.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,6 +14,8 @@ use qlab_host::trace::Passage;
 use qlab_loadgen::trace::Exchange;
 use qlab_report::tail::{Cause, Stages};
 use qlab_trace::{Stall, StallKind};
+
+use super::distances::Flight;
 
 /// Syncs of one replica that a request can wait for in one stage: the one in progress, and its own. A journal that syncs all the time
 /// is not the cause of a long wait for something else.
@@ -35,7 +39,7 @@ const OF_JOURNAL: &[StallKind] = &[
 pub(super) struct Way {
     generator: usize,
     /// Place of the replica that answered it.
-    replica: usize,
+    pub(super) replica: usize,
     resent_ns: u64,
     /// Intended start, first send, arrival, the ends of batch, journal, quorum and execution, and the answer's arrival.
     at_ns: [u64; 8],
@@ -58,6 +62,10 @@ impl Way {
 
     pub(super) const fn response_ns(&self) -> u64 {
         self.at_ns[7] - self.at_ns[0]
+    }
+
+    pub(super) const fn arrived_ns(&self) -> u64 {
+        self.at_ns[2]
     }
 
     pub(super) fn stages(&self) -> Stages {
@@ -125,40 +133,65 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// Adds the time of a request to its causes, which are in the order of [`Cause::ALL`].
-    pub(super) fn blame(&self, way: &Way, times_ns: &mut [u64; Cause::ALL.len()]) {
+    pub(super) fn blame(&self, way: &Way, flight: Flight, times_ns: &mut [u64; Cause::ALL.len()]) {
         let [late, there, batch, journal, quorum, execution, back] = way.spans();
         let (client, own) = (&self.generators[way.generator], &self.replicas[way.replica]);
         let has_election = self.elections_ns.iter().any(|at_ns| (late.start..back.end).contains(at_ns));
         let unless_election = |cause| if has_election { Cause::Election } else { cause };
-        let mut divide = |span: &Range<u64>, suspects: &[(&Timeline, &[StallKind])], rest: Cause| {
-            // On one host machine, a standstill that the load generator has noticed has stopped all processes.
-            let stolen = self.is_one_host.then_some((client, StallKind::Stolen));
-            let suspects = suspects.iter().flat_map(|(it, kinds)| kinds.iter().map(move |kind| (*it, *kind)));
-            let mut left = vec![span.clone()];
-            for (timeline, kind) in stolen.into_iter().chain(suspects) {
-                let before_ns = length_ns(&left);
-                timeline.within(kind, span).iter().for_each(|stall| cut_out(&mut left, stall));
-                times_ns[cause(kind) as usize] += before_ns - length_ns(&left);
-            }
-            times_ns[rest as usize] += length_ns(&left);
-        };
+        let mut divide =
+            |span: &Range<u64>, flight_ns: u64, suspects: &[(&Timeline, &[StallKind])], rest: Cause| {
+                let mut unexplained_ns = (span.end - span.start).saturating_sub(flight_ns);
+                times_ns[Cause::Network as usize] += span.end - span.start - unexplained_ns;
+                // On one host machine, a standstill that the load generator has noticed has stopped all processes.
+                let stolen = self.is_one_host.then_some((client, StallKind::Stolen));
+                let suspects =
+                    suspects.iter().flat_map(|(it, kinds)| kinds.iter().map(move |kind| (*it, *kind)));
+                let mut left = vec![span.clone()];
+                for (timeline, kind) in stolen.into_iter().chain(suspects) {
+                    let before_ns = length_ns(&left);
+                    timeline.within(kind, span).iter().for_each(|stall| cut_out(&mut left, stall));
+                    let explained_ns = unexplained_ns.min(before_ns - length_ns(&left));
+                    times_ns[cause(kind) as usize] += explained_ns;
+                    unexplained_ns -= explained_ns;
+                }
+                times_ns[rest as usize] += unexplained_ns;
+            };
         let (held, waits) = ((own, &[StallKind::Backlog][..]), (client, &[StallKind::Processor][..]));
         let network = unless_election(Cause::Network);
-        divide(&late, &[held, waits], unless_election(Cause::Processor));
+        divide(&late, 0, &[held, waits], unless_election(Cause::Processor));
         // If the replica has read an earlier copy, the later ones did not delay the answer.
         let last_sent_ns =
             if way.resent_ns < there.end { way.resent_ns.max(there.start) } else { there.start };
-        divide(&(there.start..last_sent_ns), &[], unless_election(Cause::Retry));
-        divide(&(last_sent_ns..there.end), &[held, (own, OF_MAIN_THREAD), waits], network);
+        divide(&(there.start..last_sent_ns), 0, &[], unless_election(Cause::Retry));
+        divide(&(last_sent_ns..there.end), flight.there_ns, &[held, (own, OF_MAIN_THREAD), waits], network);
         // An entry waits for room in a window: for the quorum of earlier entries, or for the leader's own disk.
         let peer = |span| (self.awaited_peer(way.replica, span).unwrap_or(own), OF_JOURNAL);
-        divide(&batch, &[(own, OF_MAIN_THREAD), peer(&batch), (own, &[StallKind::Sync])], network);
-        divide(&journal, &[(own, OF_JOURNAL)], Cause::Disk);
-        divide(&quorum, &[(own, OF_MAIN_THREAD), peer(&quorum), (own, &[StallKind::Sync])], network);
-        divide(&execution, &[(own, &[StallKind::Snapshot])], Cause::Processor);
+        divide(
+            &batch,
+            flight.quorum_ns,
+            &[(own, OF_MAIN_THREAD), peer(&batch), (own, &[StallKind::Sync])],
+            network,
+        );
+        // Only whole round trips count. The first may begin while the replica's own record is synced.
+        let fitting = (quorum.end - journal.start).checked_div(flight.quorum_ns).unwrap_or_default();
+        let round_trips_ns = fitting.min(flight.round_trips) * flight.quorum_ns;
+        divide(
+            &journal,
+            round_trips_ns.saturating_sub(quorum.end - quorum.start),
+            &[(own, OF_JOURNAL)],
+            Cause::Disk,
+        );
+        divide(
+            &quorum,
+            round_trips_ns,
+            &[(own, OF_MAIN_THREAD), peer(&quorum), (own, &[StallKind::Sync])],
+            network,
+        );
+        divide(&execution, 0, &[(own, &[StallKind::Snapshot])], Cause::Processor);
         let others = self.are_answers_counted.then(|| peer(&back));
         divide(
             &back,
+            flight.back_ns,
             &Vec::from_iter([waits, (own, &[StallKind::Processor][..])].into_iter().chain(others)),
             network,
         );
@@ -192,6 +225,14 @@ mod tests {
 
     /// The causes of a request that arrives at replica 0 at 10, waits for its quorum until 90, and is back at 100.
     fn blamed(stalls: [&[(StallKind, u64, u64)]; 3], elections_ns: &[u64]) -> Vec<(Cause, u64)> {
+        blamed_at(Flight::default(), stalls, elections_ns)
+    }
+
+    fn blamed_at(
+        flight: Flight,
+        stalls: [&[(StallKind, u64, u64)]; 3],
+        elections_ns: &[u64],
+    ) -> Vec<(Cause, u64)> {
         let timeline = |stalls: &[(StallKind, u64, u64)]| {
             let stall = |&(kind, start_ns, end_ns)| Stall { kind, end_ns, length_ns: end_ns - start_ns };
             Timeline::new(stalls.iter().map(stall).collect::<Vec<_>>().iter(), 0)
@@ -207,7 +248,7 @@ mod tests {
         let exchange = Exchange { intended_ns: 0, sent_ns: 0, resent_ns: 0, completed_ns: 100 };
         let way = Way::new(0, &exchange, 0, &Passage { arrived_ns: 10, quorum_ns: 80, ..Passage::default() });
         let mut times_ns = [0; Cause::ALL.len()];
-        cluster.blame(&way, &mut times_ns);
+        cluster.blame(&way, flight, &mut times_ns);
         Cause::ALL.iter().map(|(cause, _)| *cause).zip(times_ns).filter(|(_, ns)| *ns > 0).collect()
     }
 
@@ -229,6 +270,16 @@ mod tests {
         let starved: &[_] = &[(StallKind::Sync, 10, 50), (StallKind::JournalProcessor, 15, 50)];
         let expected = [(Cause::Disk, 5), (Cause::Network, 60), (Cause::Processor, 35)];
         assert_eq!(blamed([&[], starved, starved], &[]), expected);
+    }
+
+    #[test]
+    fn a_busy_processor_explains_only_the_time_beyond_the_round_trips() {
+        let busy: &[_] = &[(StallKind::Processor, 0, 100)];
+        let at = |quorum_ns| {
+            blamed_at(Flight { there_ns: 10, back_ns: 10, quorum_ns, round_trips: 1 }, [busy; 3], &[])
+        };
+        assert_eq!(at(65), [(Cause::Network, 85), (Cause::Processor, 15)]);
+        assert_eq!(at(90), [(Cause::Network, 20), (Cause::Processor, 80)], "it has not waited for a quorum");
     }
 
     #[test]
