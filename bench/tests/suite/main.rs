@@ -25,6 +25,7 @@ mod tail;
 mod typed;
 mod work;
 mod workloads;
+mod wrong_programs;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -18,29 +18,55 @@ fn faults_of(cell: &Value) -> &Vec<Value> {
     faults
 }
 
-#[test]
-fn no_store_loses_a_synced_write_when_the_power_fails() {
+const STORES: &str = "unreplicated,raft,multi-paxos,pbft,abd,caspaxos,paxos,dynamo,gossip";
+
+/// The exit code and the rows of a run in which all replicas end once. Every key is written again several times afterwards.
+fn after_an_outage(fault: &str, flags: &str) -> (Option<i32>, Vec<Value>) {
     let out = ClusterDir::new();
-    let systems = "unreplicated,raft,multi-paxos,pbft,abd,caspaxos,paxos,dynamo,gossip";
-    let load = "--load open:300 --keys 1000 --read-fraction 0.5 --connections 4 --warmup 0s";
-    let printed =
-        run(&format!("--system {systems} {load} --faults power-loss@500ms/50ms --measure 800ms"), out.path());
-    assert_eq!(cells(&printed).iter().map(|cell| faults_of(cell).len()).sum::<usize>(), 9);
+    let load = "--load open:500 --keys 10 --connections 4 --warmup 0s --measure 1400ms";
+    let flags = format!("run {flags} --repeats 1 {load} --faults {fault}@500ms/50ms --json");
+    let output = qlab(&flags, out.path()).output().unwrap();
+    let printed: Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
+    (output.status.code(), cells(&printed).clone())
 }
 
 #[test]
-fn writes_without_syncs_survive_a_kill_of_all_replicas_but_not_a_power_failure() {
+fn no_store_loses_a_synced_write_when_the_power_fails() {
+    let (code, cells) = after_an_outage("power-loss", &format!("--system {STORES} --read-fraction 0.5"));
+    assert_eq!((code, cells.iter().map(|cell| faults_of(cell).len()).sum::<usize>()), (Some(0), 9));
+}
+
+#[test]
+fn every_store_without_syncs_is_violated_by_a_power_failure_although_its_keys_are_only_overwritten() {
+    expect_violations(&format!("--system {STORES}"), 9);
+}
+
+#[test]
+fn eventual_stores_without_syncs_are_violated_by_a_power_failure_although_their_reads_may_be_stale() {
+    expect_violations("--system dynamo,gossip --read-fraction 0.5", 2);
+}
+
+fn expect_violations(flags: &str, count: usize) {
+    let (code, cells) = after_an_outage("power-loss", &format!("{flags} --durability buffered"));
+    assert_eq!((code, cells.len()), (Some(1), count));
+    cells.iter().for_each(|cell| assert_eq!(cell["verdict"], "VIOLATED", "{cell}"));
+}
+
+#[test]
+fn writes_without_syncs_survive_a_kill_of_all_replicas() {
+    let (code, cells) = after_an_outage("kill-all", "--system raft,dynamo --durability buffered");
+    assert_eq!((code, cells.iter().map(|cell| faults_of(cell).len()).sum::<usize>()), (Some(0), 2));
+}
+
+#[test]
+fn raft_replaces_a_leader_whose_messages_reach_only_one_of_three_followers() {
     let out = ClusterDir::new();
-    let verdicts = |fault: &str| {
-        let flags = format!(
-            "run --system raft,dynamo --repeats 1 --durability buffered {LOAD} --faults {fault}@500ms/50ms --measure 600ms --json"
-        );
-        let output = qlab(&flags, out.path()).output().unwrap();
-        let printed: Value =
-            serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
-        (output.status.code(), cells(&printed).iter().filter(|cell| cell["verdict"] == "VIOLATED").count())
-    };
-    assert_eq!([verdicts("kill-all"), verdicts("power-loss")], [(Some(0), 0), (Some(1), 2)]);
+    let flags = "--replicas 4 --faults cut-one-way:leader-others@500ms/4s --measure 4600ms";
+    let printed = run(&format!("{LOAD} {flags}"), out.path());
+    let fault = &faults_of(&cells(&printed)[0])[0];
+    // Half a second is usual. Other tests may delay an election.
+    assert!(fault["unavailable_ns"].as_u64() < Some(2_000_000_000), "{fault}");
 }
 
 #[test]
