@@ -26,25 +26,38 @@ use crate::values::stream_seed;
 /// The first audit key. No load that fits into memory writes so many keys, and a signed number of 32 bits holds it.
 const FIRST_KEY: u32 = 2_000_000_000;
 /// Most audit keys that the writes of a run take, besides those during [`Audit::dense_ns`]. They are spread over its time.
-pub const KEYS_MAX: u32 = 4096;
+const KEYS_MAX: u32 = 4096;
+/// The same for each of those times.
+const DENSE_KEYS_MAX: u32 = 1024;
 /// One write in so many takes an audit key during [`Audit::dense_ns`]. The others still contend for the keys of the load.
 const DENSE_ONE_IN: u32 = 2;
 /// One read-modify-write in so many expects a stale value, and one goes to an absent key.
 const SWAPS_ONE_IN: u32 = 64;
+const UNANSWERED_SWAPS_ONE_IN: u32 = 4;
 /// Operations of a contest.
-pub(crate) const CONTESTANTS: u64 = 8;
+pub(crate) const CONTESTANTS: usize = 8;
 
 /// What the audit of a run does. By default it does nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Audit {
     /// The first write, and then one in so many, goes to an audit key; none if it is 0.
     pub writes_one_in: u32,
-    /// Times since the start of the load in which half of the writes do, because a crash may lose only the last few.
+    /// Times since the start of the load in which up to half of the writes do, because a crash may lose only the last few.
     pub dense_ns: Vec<Range<u64>>,
     /// Whether some read-modify-writes must fail.
     pub has_wrong_swaps: bool,
     /// Whether a contest follows the load.
     pub has_contest: bool,
+}
+
+impl Audit {
+    /// The number of keys that it adds to a store which gets this many writes: as expected, or at most.
+    #[must_use]
+    pub fn keys(&self, writes: u64) -> u64 {
+        let Some(drawn) = writes.checked_div(self.writes_one_in.into()) else { return 0 };
+        let dense = self.dense_ns.len() as u64 * u64::from(DENSE_KEYS_MAX);
+        (1 + drawn).min(KEYS_MAX.into()) + dense.min(writes / u64::from(DENSE_ONE_IN))
+    }
 }
 
 /// Whether a key belongs to the audit. A load writes such a key at most once.
@@ -59,13 +72,14 @@ pub(crate) struct Auditor {
     audit: Audit,
     share: Share,
     seed: u64,
-    /// Audit keys are among the keys that replicas track, one in so many; 0 if they track none.
+    /// Replicas track one key in so many; 0 if they track none.
     tracked_one_in: u32,
     /// Shortest time between two operations that take an audit key.
     gap_ns: u64,
     start_ns: u64,
-    /// The earliest time of the next such write, and of the next such read-modify-write.
+    /// The earliest time of the next such write, of the next one in a dense time, and of the next such read-modify-write.
     next_write_ns: u64,
+    next_dense_ns: u64,
     next_swap_ns: u64,
     /// The audit keys that were taken, in ascending order.
     keys: Vec<u32>,
@@ -80,9 +94,10 @@ impl Auditor {
             share,
             seed,
             tracked_one_in: 0,
-            gap_ns: length_ns / u64::from(KEYS_MAX) * u64::from(share.of),
+            gap_ns: length_ns.div_ceil(KEYS_MAX.into()) * u64::from(share.of),
             start_ns: 0,
             next_write_ns: 0,
+            next_dense_ns: 0,
             next_swap_ns: 0,
             keys: Vec::new(),
             tally: Tally::default(),
@@ -105,13 +120,13 @@ impl Auditor {
     /// The key for an arrival of a store's load that writes the value `id`: its own, or a new audit key.
     pub(crate) fn key_for(&mut self, arrival: Arrival, id: u64, intended_ns: u64) -> u32 {
         let at_ns = intended_ns.saturating_sub(self.start_ns);
-        let is_audited = match arrival.class {
-            Class::Write => self.audits_write(id, at_ns),
-            Class::ReadModifyWrite => self.audits_absence(id, at_ns),
-            Class::Read | Class::Lock => false,
+        let key = match arrival.class {
+            Class::Write => self.key_of_write(id, at_ns),
+            Class::ReadModifyWrite => self.key_of_swap(id, at_ns),
+            Class::Read | Class::Lock => None,
         };
         self.tally.tried(if arrival.class == Class::Write { Check::Write } else { Check::Read });
-        if is_audited { self.take_key() } else { arrival.key }
+        key.unwrap_or(arrival.key)
     }
 
     /// The value that the compare-and-set of the value `id` expects, after its key was found to hold `read`. `first` is the value that
@@ -121,9 +136,7 @@ impl Auditor {
         if self.has_taken(key) {
             return id;
         }
-        let is_stale = self.audit.has_wrong_swaps
-            && self.tally.was_tried(Check::Swap)
-            && (!self.tally.was_tried(Check::StaleSwap) || self.draws(!id, SWAPS_ONE_IN));
+        let is_stale = self.is_wrong_swap_due(Check::StaleSwap, !id);
         self.tally.tried(if is_stale { Check::StaleSwap } else { Check::Swap });
         match is_stale {
             true if read == first => id,
@@ -132,39 +145,47 @@ impl Auditor {
         }
     }
 
-    /// A key that no generator has used.
-    pub(crate) fn take_key(&mut self) -> u32 {
+    /// A key that no generator has used, from the sample of one key in `one_in`.
+    pub(crate) fn take_key(&mut self, one_in: u32) -> u32 {
         let first = self.keys.last().map_or(FIRST_KEY + self.share.number, |last| last + self.share.of);
-        let is_tracked = |key: &u32| KeyTag::of(&key_bytes(*key)).is_sampled(self.tracked_one_in.max(1));
+        let is_tracked = |key: &u32| KeyTag::of(&key_bytes(*key)).is_sampled(one_in.max(1));
         let key = (first..).step_by(self.share.of as usize).find(is_tracked).expect("the range has no end");
         self.keys.push(key);
         key
     }
 
-    fn audits_write(&mut self, id: u64, at_ns: u64) -> bool {
-        let one_in = self.audit.writes_one_in;
-        if one_in > 0 && self.audit.dense_ns.iter().any(|dense_ns| dense_ns.contains(&at_ns)) {
-            return self.draws(id, DENSE_ONE_IN);
-        }
-        let is_due = one_in > 0
-            && at_ns >= self.next_write_ns
-            && (!self.tally.was_tried(Check::Write) || self.draws(id, one_in));
-        if is_due {
+    /// The audit key of a write, if it gets one.
+    fn key_of_write(&mut self, id: u64, at_ns: u64) -> Option<u32> {
+        let one_in = Some(self.audit.writes_one_in).filter(|one_in| *one_in > 0)?;
+        if at_ns >= self.next_write_ns && (!self.tally.was_tried(Check::Write) || self.draws(id, one_in)) {
             self.next_write_ns = at_ns + self.gap_ns;
+            return Some(self.take_key(self.tracked_one_in));
         }
-        is_due
+        let dense_ns = self.audit.dense_ns.iter().find(|dense_ns| dense_ns.contains(&at_ns))?;
+        let gap_ns =
+            (dense_ns.end - dense_ns.start).div_ceil(DENSE_KEYS_MAX.into()) * u64::from(self.share.of);
+        (at_ns >= self.next_dense_ns && self.draws(!id, DENSE_ONE_IN)).then(|| {
+            self.next_dense_ns = at_ns + gap_ns;
+            // If replicas tracked all of these, this time would outweigh the rest of their sample.
+            self.take_key(1)
+        })
     }
 
-    fn audits_absence(&mut self, id: u64, at_ns: u64) -> bool {
-        let is_due = self.audit.has_wrong_swaps
-            && at_ns >= self.next_swap_ns
-            && self.tally.was_tried(Check::Swap)
-            && (!self.tally.was_tried(Check::AbsentSwap) || self.draws(id, SWAPS_ONE_IN));
-        if is_due {
+    /// The absent key of a read-modify-write, if it gets one.
+    fn key_of_swap(&mut self, id: u64, at_ns: u64) -> Option<u32> {
+        (at_ns >= self.next_swap_ns && self.is_wrong_swap_due(Check::AbsentSwap, id)).then(|| {
             self.next_swap_ns = at_ns + self.gap_ns;
             self.tally.tried(Check::AbsentSwap);
-        }
-        is_due
+            self.take_key(1)
+        })
+    }
+
+    /// The first of each kind follows the first ordinary swap. They are frequent until one is answered, because a verdict needs that.
+    const fn is_wrong_swap_due(&self, check: Check, id: u64) -> bool {
+        let one_in = if self.tally.has_passed(check) { SWAPS_ONE_IN } else { UNANSWERED_SWAPS_ONE_IN };
+        self.audit.has_wrong_swaps
+            && self.tally.was_tried(Check::Swap)
+            && (!self.tally.was_tried(check) || self.draws(id, one_in))
     }
 
     /// Whether the operation with this value is one of `one_in`. Counting instead would always choose the same connections.
@@ -215,14 +236,16 @@ mod tests {
         let dense_ns = SECOND / 2..SECOND / 10 * 6;
         let times_ns = audited_ns(&mut auditor(256, Some(dense_ns.clone()), Share::WHOLE), 10_000);
         assert!((450..550).contains(&times_ns.iter().filter(|ns| dense_ns.contains(ns)).count()));
+        let mut busy = auditor(256, Some(dense_ns), Share::WHOLE);
+        let (count, planned) = (audited_ns(&mut busy, 2_000_000).len() as u64, busy.audit.keys(2_000_000));
+        assert!(count <= planned && planned == 5_120, "{count} of {planned}");
     }
 
     #[test]
     fn generators_take_different_keys_which_replicas_track() {
         let keys = |number| {
             let mut auditor = auditor(1, None, Share { number, of: 3 });
-            auditor.begin_load(0, 10);
-            (0..100).map(|_| auditor.take_key()).collect::<Vec<_>>()
+            (0..100).map(|_| auditor.take_key(10)).collect::<Vec<_>>()
         };
         let all: BTreeSet<u32> = (0..3).flat_map(keys).collect();
         assert_eq!(all.len(), 300);

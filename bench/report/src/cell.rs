@@ -356,7 +356,8 @@ pub enum Verdict {
     /// No two clients held a lock at the same time, tokens followed the order of grants, and all replicas applied the same
     /// operations.
     Exclusive,
-    /// The true time was within every interval that was claimed to contain it, and no clock was stepped.
+    /// The true time was within every interval that was claimed to contain it, every clock claimed a useful one, and no clock
+    /// was stepped.
     Sound,
     /// No clock claimed to know the time, because no majority of its references agreed.
     Refused,

@@ -35,8 +35,8 @@ impl Series {
     }
 }
 
-/// A round trip between continents.
-const SLOW_ROUND_TRIP_MS: u64 = 300;
+/// The error that a round trip between any two continents allows.
+const DISTANT_BOUND_MS: u64 = 200;
 
 /// The table `[cell.clock]` of a plan.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -139,10 +139,10 @@ impl ClockSetup {
 
     /// The error below which a claim shows that a clock follows its references: one that does not must allow for the largest offset of
     /// the oscillators. Where these are nearly right, it is what a slow link allows.
-    pub fn informative_bound_ns(&self) -> u64 {
-        let offset_us =
-            self.ahead_us.0.iter().map(|ahead_us| ahead_us.unsigned_abs()).max().unwrap_or_default();
-        let link_ms = SLOW_ROUND_TRIP_MS + 2 * (self.delay_ms + self.jitter_ms);
+    pub fn informative_bound_ns(&self, replicas: u32) -> u64 {
+        let offsets_us = self.ahead_us.in_turn().take((replicas - self.references) as usize);
+        let offset_us = offsets_us.map(i64::unsigned_abs).max().unwrap_or_default();
+        let link_ms = DISTANT_BOUND_MS + 2 * (self.delay_ms + self.jitter_ms);
         1_000 * offset_us.max(1_000 * link_ms)
     }
 

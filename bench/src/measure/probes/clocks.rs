@@ -74,7 +74,7 @@ impl Probe for ClockProbe {
         let (clock, verdict) = figures::of(evidence.trial, &self.setup, &self.samples, evidence.conditions);
         (judgement.verdict, judgement.judged_ops) = (verdict, self.samples.len() as u64);
         if verdict == Verdict::Unknown {
-            let limit = nanoseconds(self.setup.informative_bound_ns() as f64);
+            let limit = nanoseconds(self.setup.informative_bound_ns(evidence.trial.point.replicas) as f64);
             judgement.explain(&format!(
                 "the verdict has no evidence: a clock has never claimed an error below {limit}"
             ));

@@ -168,13 +168,15 @@ impl Cluster {
         let peer = |span| (self.awaited_peer(way.replica, span).unwrap_or(own), OF_JOURNAL);
         divide(
             &batch,
-            flight.quorum_ns,
+            if own.within(StallKind::Snapshot, &batch).is_empty() { flight.quorum_ns } else { 0 },
             &[(own, OF_MAIN_THREAD), peer(&batch), (own, &[StallKind::Sync])],
             network,
         );
+        // A read may wait for the round trip in progress, and then for its own.
+        let is_read = batch.is_empty() && journal.is_empty();
         // Only whole round trips count. The first may begin while the replica's own record is synced.
         let fitting = (quorum.end - journal.start).checked_div(flight.quorum_ns).unwrap_or_default();
-        let round_trips_ns = fitting.min(flight.round_trips) * flight.quorum_ns;
+        let round_trips_ns = fitting.min(flight.round_trips + u64::from(is_read)) * flight.quorum_ns;
         divide(
             &journal,
             round_trips_ns.saturating_sub(quorum.end - quorum.start),

@@ -18,7 +18,7 @@ pub(super) struct Flight {
     pub(super) back_ns: u64,
     /// One round trip from the replica to its nearest quorum.
     pub(super) quorum_ns: u64,
-    /// Most round trips to the quorum that a request waits for.
+    /// Round trips to the quorum that a write needs.
     pub(super) round_trips: u64,
 }
 
@@ -36,8 +36,7 @@ impl Distances {
     /// Those of a point whose faults had this course.
     pub fn of(point: &Point, strikes: &[Strike]) -> Self {
         let (processes, awaited_peers) = (point.processes() as usize, point.awaited_peers());
-        // A read may wait for the round trip in progress, and then for its own.
-        let round_trips = u64::from(point.system.about().quorum_round_trips.max(1)) + 1;
+        let round_trips = u64::from(point.system.about().quorum_round_trips.max(1));
         let flight = |node| {
             let Some(placement) = &point.placement else {
                 return Flight { round_trips, ..Flight::default() };

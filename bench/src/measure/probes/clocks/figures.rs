@@ -76,7 +76,7 @@ pub(super) fn of(
         out_voted_max: statuses.iter().map(|status| reading(status).falsetickers).max().unwrap_or(0),
     };
     let is_disputed = !setup.has_true_majority() && statuses.iter().any(|status| reading(status).is_disputed);
-    (clock, tally.verdict(is_disputed, setup.informative_bound_ns()))
+    (clock, tally.verdict(is_disputed, setup.informative_bound_ns(trial.point.replicas)))
 }
 
 impl Sample {
