@@ -87,6 +87,11 @@ pub trait Cluster {
         Vec::new()
     }
 
+    /// What a replica is called in messages.
+    fn name(&self, node: usize) -> String {
+        node.to_string()
+    }
+
     /// What its replicas have said about themselves.
     fn claims(&self) -> Claims {
         Claims::default()

@@ -7,8 +7,10 @@
 //! | [`search`] | the rates at which a capacity is searched |
 //! | `rest` | the pause between a heavy measurement and one of latency |
 //! | [`simulated`] | gossip among simulated nodes |
+//! | `logs` | the logs of a program's nodes, where a verdict does not hold |
 //! | [`remarks`] | remarks on limits that change figures |
 
+mod logs;
 pub mod preview;
 pub mod remarks;
 pub mod resources;
@@ -296,6 +298,7 @@ impl<'a> Runner<'a> {
             );
         }
         let remarks = measured.remarks.iter().cloned().chain(validity::remarks(&cell, &measured));
+        let remarks = remarks.chain(logs::keep(trial, &cell, self.writer.dir()));
         let round_trip = reach::longest_round_trip(self.hosts, trial.point.placement.as_ref());
         for remark in remarks.chain(remarks::of_row(&cell, round_trip)) {
             self.remark(format!("{step}: {remark}"));

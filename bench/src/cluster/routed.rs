@@ -12,9 +12,10 @@ use qlab_host::control::Status;
 use qlab_loadgen::history::key_bytes;
 use qlab_products::client::{Client, Failure, Read};
 use qlab_products::contact::Contact;
+use qlab_products::maelstrom::DATA_DIR;
 use qlab_products::maelstrom::client::Connection;
+use qlab_products::maelstrom::internal::Names;
 use qlab_products::maelstrom::router::{Links, NodeState, Router, Streams};
-use qlab_products::maelstrom::{DATA_DIR, name};
 use qlab_products::product::is_on_path;
 use qlab_report::Durability;
 use rustix::fs::{Access, access};
@@ -48,6 +49,7 @@ pub(super) struct Routed {
     command: (PathBuf, Vec<String>),
     dir: PathBuf,
     contact: Arc<Contact>,
+    names: Names,
     router: Router,
     caller: Caller,
     /// `None` while a node is killed.
@@ -97,7 +99,9 @@ impl Routed {
             None => vec!["maelstrom-floor".to_owned()],
         };
         let links = point.placement.as_ref().map(links).unwrap_or_default();
-        let router = Router::start(count, links, trial.seed()).context("cannot start the router")?;
+        let names = Names::chosen(&point.options()).map_err(anyhow::Error::msg)?;
+        let router =
+            Router::start_named(count, names, links, trial.seed()).context("cannot start the router")?;
         let contact = Contact {
             nearest: point.placement.as_ref().map(|placement| placement.by_distance()[0]),
             is_set: point.is_set(),
@@ -107,6 +111,7 @@ impl Routed {
             command: (trial.program.to_owned(), arguments),
             dir: std::path::absolute(&trial.dir)?,
             contact: Arc::new(contact),
+            names,
             router,
             caller: Caller::new()?,
             nodes: (0..count).map(|_| None).collect(),
@@ -124,8 +129,13 @@ impl Routed {
         Ok(cluster)
     }
 
+    /// The folder of a node. Its log is beside it.
+    fn data_dir(&self, node: usize) -> PathBuf {
+        self.dir.join(self.names.of(node))
+    }
+
     fn spawn(&mut self, node: usize) -> anyhow::Result<()> {
-        let data = self.dir.join(name(node));
+        let data = self.data_dir(node);
         fs::create_dir_all(&data).with_context(|| format!("cannot create the folder {}", data.display()))?;
         let log = File::options().create(true).append(true).open(data.with_extension("log"))?;
         let ((reading, input), (output, writing), (errors, logging)) =
@@ -185,13 +195,25 @@ impl Routed {
 
     /// Says what a node has done, with the end of its log.
     fn failure(&self, node: usize, what: &str) -> anyhow::Error {
-        anyhow!("node {} {what}{}", name(node), last_lines(&self.router.log_tail(node).unwrap_or_default()))
+        anyhow!(
+            "node {} {what}{}",
+            self.names.of(node),
+            last_lines(&self.router.log_tail(node).unwrap_or_default())
+        )
     }
 
     fn pause(&mut self, node: usize, is_paused: bool) -> anyhow::Result<()> {
         let node = self.nodes[node].as_mut().context("a killed node cannot be paused")?;
         node.is_paused = is_paused;
         node.signal(if is_paused { Signal::STOP } else { Signal::CONT })
+    }
+}
+
+impl Drop for Routed {
+    /// Ends the nodes, and has the router write the rest of their logs.
+    fn drop(&mut self) {
+        self.nodes.fill_with(|| None);
+        (0..self.nodes.len()).for_each(|node| _ = self.router.log_tail(node));
     }
 }
 
@@ -288,7 +310,8 @@ impl Cluster for Routed {
                 _ if let Some(how) = &ends[number] => format!("has ended {how}"),
                 (Some(node), _) if !state.is_initialised && node.started.elapsed() > START_TIME_MAX => {
                     format!(
-                        "has not answered init after {START_TIME_MAX:?}: print init_ok on a line of its own, and flush it"
+                        "has not answered init after {START_TIME_MAX:?}: print init_ok on a line of its own, and flush it; \
+                         messages of other nodes arrive only after that"
                     )
                 }
                 _ => continue,
@@ -302,14 +325,21 @@ impl Cluster for Routed {
         self.ask_all(SET_TIME_MAX, |connection| async move { connection.elements().await })
     }
 
+    fn name(&self, node: usize) -> String {
+        self.names.of(node)
+    }
+
     fn claims(&self) -> Claims {
         let durability = if self.is_durable { Durability::Buffered } else { Durability::Memory };
         Claims { durability: Some(durability), ..Claims::default() }
     }
 
+    /// The logs stay, because the run keeps them if the verdict does not hold.
     fn stop(self: Box<Self>) -> anyhow::Result<()> {
-        let dir = self.dir.clone();
+        let dirs: Vec<PathBuf> = (0..self.nodes.len()).map(|node| self.data_dir(node)).collect();
         drop(self);
-        folder::remove(&dir).with_context(|| format!("cannot remove {}", dir.display()))
+        dirs.iter().try_for_each(|dir| {
+            folder::remove(dir).with_context(|| format!("cannot remove {}", dir.display()))
+        })
     }
 }

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use qlab_loadgen::history::{End, History, Kind};
 use qlab_products::client::Failure;
-use qlab_products::maelstrom::name;
 use qlab_report::Verdict;
 use serde_json::Value;
 
@@ -34,7 +33,7 @@ pub fn judge(
     loop {
         cluster.expect_alive()?;
         let is_late = waited.elapsed() > CONVERGENCE_TIME_MAX;
-        match compare(&added, cluster.sets()) {
+        match compare(&added, cluster.sets(), |node| cluster.name(node)) {
             Ok(()) => {}
             Err(Flaw::Invented(how)) => judgement.violate(&how),
             Err(Flaw::Missing(how)) if is_late => {
@@ -63,7 +62,11 @@ enum Flaw {
     Invented(String),
 }
 
-fn compare(added: &BTreeMap<u64, End>, answers: Vec<Result<Vec<Value>, Failure>>) -> Result<(), Flaw> {
+fn compare(
+    added: &BTreeMap<u64, End>,
+    answers: Vec<Result<Vec<Value>, Failure>>,
+    name: impl Fn(usize) -> String,
+) -> Result<(), Flaw> {
     let mut sets: Vec<BTreeSet<u64>> = Vec::new();
     for (node, answer) in answers.into_iter().enumerate() {
         let node = name(node);
@@ -95,19 +98,24 @@ fn compare(added: &BTreeMap<u64, End>, answers: Vec<Result<Vec<Value>, Failure>>
 
 #[cfg(test)]
 mod tests {
+    use qlab_products::maelstrom::name;
+
     use super::*;
 
     #[test]
     fn all_nodes_must_have_the_acknowledged_elements_and_agree_on_the_others() {
         let added = BTreeMap::from([(1, End::Ok), (2, End::Unknown)]);
         let compared = |sets: [&[u64]; 2]| {
-            compare(&added, sets.map(|set| Ok(set.iter().copied().map(Value::from).collect())).into())
+            compare(&added, sets.map(|set| Ok(set.iter().copied().map(Value::from).collect())).into(), name)
         };
-        let missing = |how: &str| Err(Flaw::Missing(format!("node n2 lacks 1 elements, such as {how}")));
+        let missing = |how: &str| Err(Flaw::Missing(format!("node n1 lacks 1 elements, such as {how}")));
         assert_eq!((compared([&[1], &[1]]), compared([&[2, 1], &[1, 2]])), (Ok(()), Ok(())));
         assert_eq!(compared([&[1], &[]]), missing("1, whose add was acknowledged"));
         assert_eq!(compared([&[1, 2], &[1]]), missing("2, which another node has"));
         assert!(matches!(compared([&[1, 3], &[1, 3]]), Err(Flaw::Invented(_))));
-        assert!(matches!(compare(&added, vec![Err(Failure::Busy(String::new()))]), Err(Flaw::Unread(_))));
+        assert!(matches!(
+            compare(&added, vec![Err(Failure::Busy(String::new()))], name),
+            Err(Flaw::Unread(_))
+        ));
     }
 }

@@ -4,13 +4,14 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use qlab_report::validate::validate;
 use serde_json::Value;
 
 use crate::{ClusterDir, in_repository, processes_of, qlab, refusal, run, stored, text, wait_until};
 
 /// Answers `init` without a word about durability.
 const INIT_OK: &str =
-    r#"read init; echo '{"src":"n1","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}'"#;
+    r#"read init; echo '{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}'"#;
 
 /// `qlab run` for a program with these arguments, which has the folder of the test in its command line.
 fn with_program(program: &str, flags: &str, dir: &Path) -> Command {
@@ -31,6 +32,19 @@ fn measured(program: &str, flags: &str, dir: &Path) -> (Option<i32>, Value) {
 
 fn example() -> String {
     in_repository("scripts/raft-node.py").display().to_string()
+}
+
+/// A correct node with these habits.
+fn relay(habits: &str) -> String {
+    format!("python3 {} {habits}", in_repository("bench/tests/suite/programs/relay.py").display())
+}
+
+/// The names of the logs in a folder, in order.
+fn logs(dir: &Path) -> Vec<String> {
+    let names = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let mut logs: Vec<String> = names.filter(|name| name.ends_with(".log")).collect();
+    logs.sort();
+    logs
 }
 
 /// A node that is not replicated. It ignores the folder in its command line.
@@ -68,6 +82,44 @@ fn nodes_that_do_not_replicate_violate_both_workloads() {
 }
 
 #[test]
+fn a_run_keeps_the_logs_of_the_nodes_whose_verdict_does_not_hold() {
+    let dir = ClusterDir::new();
+    let node = floor().replace("exec", "echo \"${QLAB_DATA_DIR##*/} starts\" >&2; exec");
+    let (code, printed) = measured(&node, "--replicas 1,2 --load open:300 --measure 300ms", dir.path());
+    let run_dir = Path::new(printed["run_dir"].as_str().unwrap());
+    let kept = ["n0", "n1"].map(|node| format!("log-1-cell-replicas=2-maelstrom-{node}.log"));
+    assert_eq!((code, logs(run_dir)), (Some(1), kept.to_vec()), "one node alone is linearizable");
+    assert_eq!(kept.map(|log| stored(&printed, &log)), ["n0 starts\n", "n1 starts\n"]);
+    assert!(stored(&printed, "run.json").contains("log-1-cell-replicas=2-maelstrom-n*.log"));
+    assert_eq!(validate(run_dir), []);
+}
+
+#[test]
+fn a_run_that_ends_with_an_error_keeps_the_logs_and_names_their_folder() {
+    let dir = ClusterDir::new();
+    let error = refusal(&mut with_program("sh -c 'echo why >&2; exit 3'", "--replicas 1", dir.path()));
+    let kept = Path::new(error.split_once("logs are in ").expect(&error).1.trim()).join("1-0");
+    assert_eq!(fs::read_to_string(kept.join("n0.log")).unwrap(), "why\n");
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn nodes_may_count_on_the_name_n0_send_any_body_and_take_their_time_for_init() {
+    let dir = ClusterDir::new();
+    for (habits, flags, verdict) in [
+        ("primary=n0", "", "linearizable"),
+        ("primary=n3", "--option maelstrom.first_node=n1", "linearizable"),
+        ("untyped", "", "linearizable"),
+        ("slow-init", "--workload g-set", "converged"),
+    ] {
+        let (code, printed) =
+            measured(&relay(habits), &format!("{flags} --load open:100 --measure 500ms"), dir.path());
+        let cell = &printed["cells"][0];
+        assert!(code == Some(0) && cell["verdict"] == verdict && cell["errors"] == 0, "{habits}: {cell}");
+    }
+}
+
+#[test]
 fn sites_delay_the_messages_of_clients() {
     let out = ClusterDir::new();
     let flags = "--system maelstrom-floor --sites virginia --client-site ireland --read-fraction 1 --load open:200 --measure 500ms";
@@ -77,14 +129,24 @@ fn sites_delay_the_messages_of_clients() {
 
 #[test]
 fn a_program_that_breaks_the_protocol_is_named_with_its_log_and_leaves_no_process() {
-    let to = |dest: &str| format!(r#"'{{"src":"n1","dest":"{dest}","body":{{"type":"x"}}}}'"#);
+    let to = |dest: &str| format!(r#"'{{"src":"n0","dest":"{dest}","body":{{"type":"x"}}}}'"#);
     let cases = [
         ("exit 3".to_owned(), "", "has ended with code 3"),
         ("echo Starting; sleep 60".to_owned(), "", "printed \"Starting\", which is not a JSON object"),
         ("cat /dev/zero".to_owned(), "", "prints without end"),
         (format!("{INIT_OK}; yes {}", to("c7")), "", "prints without end"),
         (format!("{INIT_OK}; echo {}; sleep 60", to("lin-kv")), "", "service lin-kv, which is not supported"),
-        (format!("{INIT_OK}; echo {}; sleep 60", to("n9")), "", "neither a node nor a client"),
+        (
+            format!("{INIT_OK}; echo {}; sleep 60", to("n9")),
+            "",
+            "neither a node nor a client: the nodes are n0 to n2",
+        ),
+        (format!("{INIT_OK}; echo {}; sleep 60", to("n3")), "", "add --option maelstrom.first_node=n1"),
+        (
+            format!("{INIT_OK}; echo {}; sleep 60", to("c7").replace("type", "kind")),
+            "",
+            "needs a body with a type",
+        ),
         (format!("exec {}", floor()), "--faults kill-follower@1s", "cannot be killed"),
         // Its child has the folder in its command line, too.
         ("sh -c 'sleep 60; :' \"$1\"; :".to_owned(), "", "has not answered init"),

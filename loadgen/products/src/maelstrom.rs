@@ -1,18 +1,27 @@
 //! Any program that speaks the protocol of [Maelstrom](https://github.com/jepsen-io/maelstrom/blob/main/doc/protocol.md).
 //!
 //! A node reads messages from its standard input and writes them to its standard output, one JSON object on each line. Nodes are named
-//! `n1`, `n2`, …, and clients `c1`, `c2`, … Clients reach the [`router`] over TCP, with the same lines.
+//! `n0`, `n1`, …, and clients `c1`, `c2`, … Clients reach the [`router`] over TCP, with the same lines.
 
 pub mod client;
+mod envelope;
 pub mod floor;
+mod names;
 mod port;
 pub mod router;
+
+/// For the crates of the laboratory only. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::names::{Config, Names};
+}
 
 use std::time::{Duration, Instant};
 
 use qlab_system::{About, Keys, Leader, Options};
 
 use self::client::Connection;
+use self::names::Names;
 use crate::{Guarantee, Members, Outsider, Setup};
 
 /// The variable that names the folder of a node.
@@ -43,19 +52,19 @@ pub static FLOOR: Outsider = Outsider {
         ..ABOUT
     },
     members: Members::Floor,
-    setup,
+    setup: |options| if options.is_empty() { setup(options) } else { Err("it has none".into()) },
     connect: Connection::connect,
 };
 
 fn setup(options: &Options) -> Result<Setup, String> {
-    let setup = Setup { guarantee: Guarantee::Linearizable, is_synced: false, warmup: Duration::ZERO };
-    if options.is_empty() { Ok(setup) } else { Err("it has none; arguments belong into --program".into()) }
+    Names::chosen(options).map_err(|reason| format!("{reason}; arguments belong into --program"))?;
+    Ok(Setup { guarantee: Guarantee::Linearizable, is_synced: false, warmup: Duration::ZERO })
 }
 
-/// The name of the node with this number, which counts from 0.
+/// The default name of the node with this number, which counts from 0.
 #[must_use]
 pub fn name(node: usize) -> String {
-    format!("n{}", node + 1)
+    Names::default().of(node)
 }
 
 #[expect(

@@ -6,14 +6,21 @@ use laboratory::cli::RunArgs;
 use laboratory::plan::{ClockSetup, GossipSetup, System};
 use qlab_kernel::Protocol;
 use qlab_node::{systems, with_system};
-use qlab_products::{etcd, valkey, zookeeper};
+use qlab_products::{etcd, maelstrom, valkey, zookeeper};
 
 use super::source::{Field, Source, renamed};
 use super::{code, table};
 
 pub(super) fn all() -> String {
     let products = System::all().filter(|system| system.product().is_some()).map(System::name);
-    systems::NAMES.iter().copied().chain(products).map(section).collect::<Vec<_>>().join("\n")
+    systems::NAMES
+        .iter()
+        .copied()
+        .chain(products)
+        .chain([System::PROGRAM.name()])
+        .map(section)
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// The struct with the options of a system, and the files with it and its types.
@@ -30,6 +37,7 @@ fn declaration(system: &str) -> (&'static str, Vec<String>) {
         "etcd" | "zookeeper" | "valkey" => {
             ("Config", ["lib", system].map(|file| format!("loadgen/products/src/{file}.rs")).into())
         }
+        "maelstrom" => ("Config", vec!["loadgen/products/src/maelstrom/names.rs".into()]),
         "abd" | "dynamo" => ("Config", config(&format!("quorum/src/{system}"))),
         _ => ("Config", config(&format!("{system}/src"))),
     }
@@ -43,6 +51,7 @@ fn defaults(system: &str) -> String {
         "etcd" => format!("{:#?}", etcd::Config::default()),
         "zookeeper" => format!("{:#?}", zookeeper::Config::default()),
         "valkey" => format!("{:#?}", valkey::Config::default()),
+        "maelstrom" => format!("{:#?}", maelstrom::internal::Config::default()),
         _ => with_system!(system, S => format!("{:#?}", <S as Protocol>::Config::default())).unwrap(),
     }
 }
@@ -87,11 +96,12 @@ fn default(printed: &str, path: &[String]) -> Option<String> {
 }
 
 fn plan_with(system: &str, option: &str) -> Result<(), String> {
-    let args = RunArgs {
+    let mut args = RunArgs {
         system: vec![system.into()],
         option: vec![format!("{system}.{option}")],
         ..RunArgs::quick()
     };
+    args.cell.program = (system == System::PROGRAM.name()).then(|| "./node".into());
     args.plan().map(drop).map_err(|error| error.to_string())
 }
 

@@ -16,6 +16,7 @@ use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 use tokio::sync::oneshot;
 
+use super::names::Names;
 use super::now;
 use crate::client::{Client, Failure, Lifetime, Pending, Read};
 use crate::contact::Contact;
@@ -46,6 +47,7 @@ pub struct Connection {
 struct Shared {
     outbox: Outbox,
     nodes: usize,
+    names: Names,
     requests: Mutex<Requests>,
 }
 
@@ -96,6 +98,7 @@ impl Connection {
         let shared = Arc::new(Shared {
             outbox: Outbox::default(),
             nodes: contact.endpoints.len(),
+            names: Names::chosen(&contact.options).map_err(Failure::Refused)?,
             requests: Mutex::new(Requests { node, ..Requests::default() }),
         });
         let (mut lifetime, serving) = (Lifetime::default(), shared.clone());
@@ -156,7 +159,7 @@ impl Shared {
             let _ = write!(
                 line,
                 r#"{{"src":"c{client}","dest":"n{}","body":{{"type":"{kind}","msg_id":{id}"#,
-                node + 1
+                node + self.names.first()
             );
             fields.iter().for_each(|(name, number)| _ = write!(line, r#","{name}":{number}"#));
             line.extend_from_slice(b"}}\n");

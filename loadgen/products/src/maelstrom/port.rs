@@ -55,17 +55,29 @@ impl Input {
 pub(super) struct Output {
     pub(super) file: Option<File>,
     pub(super) unsent: VecDeque<u8>,
+    /// Lines that wait until the receiver is ready; `None` if it is.
+    held: Option<VecDeque<u8>>,
 }
 
 impl Output {
     pub(super) fn new(stream: OwnedFd) -> io::Result<Self> {
-        Ok(Self { file: Some(without_blocking(stream)?), unsent: VecDeque::new() })
+        Ok(Self { file: Some(without_blocking(stream)?), ..Self::default() })
     }
 
     pub(super) fn push(&mut self, line: &[u8]) {
-        if self.file.is_some() && self.unsent.len() < UNSENT_BYTES_MAX {
-            self.unsent.extend(line);
+        let queue = self.held.as_mut().unwrap_or(&mut self.unsent);
+        if self.file.is_some() && queue.len() < UNSENT_BYTES_MAX {
+            queue.extend(line);
         }
+    }
+
+    /// Keeps all further lines back until they are [released](Self::release).
+    pub(super) fn hold(&mut self) {
+        self.held.get_or_insert_default();
+    }
+
+    pub(super) fn release(&mut self) {
+        self.unsent.extend(self.held.take().unwrap_or_default());
     }
 
     /// Writes as much as the stream takes.
@@ -103,6 +115,9 @@ impl Log {
             // The measurement goes on without a log.
             let _ = file.write_all(&tail[tail.len() - count..]);
             self.written += count;
+            if self.written >= LOG_BYTES_MAX {
+                let _ = writeln!(file, "\nqlab: the log is cut off after {} MiB", LOG_BYTES_MAX >> 20);
+            }
         }
         tail.drain(..tail.len().saturating_sub(TAIL_BYTES));
     }

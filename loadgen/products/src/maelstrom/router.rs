@@ -1,6 +1,7 @@
 //! The network of the nodes: one thread that passes each line to its receiver, unchanged, unless the links lose or delay it.
+//!
+//! Messages to a node wait until it has answered `init`, because it may not know its name before.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -13,12 +14,12 @@ use std::time::{Duration, Instant};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use serde::Deserialize;
-use serde::de::IgnoredAny;
 use serde_json::json;
 
+use super::envelope::{Envelope, shown};
+use super::names::Names;
+use super::now;
 use super::port::{Input, Log, Output};
-use super::{name, now};
 
 /// The client that sends `init`.
 const INITIALISER: &str = "c0";
@@ -30,8 +31,6 @@ const LINE_BYTES_MAX: usize = 32 << 20;
 const DELAYED_BYTES_MAX: usize = 256 << 20;
 /// Messages to clients that may exceed one from each node for each request.
 const UNASKED_MAX: u64 = 100_000;
-/// Characters of a wrong line that an error shows.
-const SHOWN_CHARACTERS: usize = 100;
 /// The period in which the messages of nodes are counted to find the busiest.
 const ACTIVITY_PERIOD: Duration = Duration::from_millis(250);
 
@@ -94,12 +93,19 @@ type Job = Box<dyn FnOnce(&mut Network) + Send>;
 impl Router {
     /// Starts the router for this number of nodes. `seed` chooses the messages that are lost.
     pub fn start(nodes: usize, links: Links, seed: u64) -> io::Result<Self> {
+        Self::start_named(nodes, Names::default(), links, seed)
+    }
+
+    /// The same with a choice of names. For the crates of the laboratory only.
+    #[doc(hidden)]
+    pub fn start_named(nodes: usize, names: Names, links: Links, seed: u64) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let ((bell, rung), (jobs, to_do)) = (UnixStream::pair()?, mpsc::channel());
         let router = Self { address: listener.local_addr()?, jobs, bell };
         let network = Network {
             nodes: (0..nodes).map(|_| Node::default()).collect(),
+            names,
             connections: Vec::new(),
             clients: HashMap::new(),
             links,
@@ -126,12 +132,14 @@ impl Router {
     /// Connects a new process of a node, and sends it `init`.
     pub fn attach(&self, node: usize, streams: Streams) -> io::Result<()> {
         self.with(move |network| {
+            let name = |node| network.names.of(node);
             let names: Vec<String> = (0..network.nodes.len()).map(name).collect();
             let body = json!({ "type": "init", "msg_id": 1, "node_id": name(node), "node_ids": names });
             let mut output = Output::new(streams.input)?;
             output.push(
                 format!("{}\n", json!({ "src": INITIALISER, "dest": name(node), "body": body })).as_bytes(),
             );
+            output.hold();
             let (input, log) = (Input::new(streams.output)?, Log::new(streams.errors, streams.log)?);
             network.nodes[node] = Node { input, output, log, state: NodeState::default() };
             Ok(())
@@ -163,6 +171,7 @@ impl Router {
 
 struct Network {
     nodes: Vec<Node>,
+    names: Names,
     connections: Vec<(Input, Output)>,
     /// The connection of each client.
     clients: HashMap<u64, usize>,
@@ -202,22 +211,6 @@ enum Source {
     Log(usize),
     /// An output has room again.
     Room,
-}
-
-#[derive(Deserialize)]
-struct Envelope<'a> {
-    #[serde(borrow)]
-    src: Cow<'a, str>,
-    #[serde(borrow)]
-    dest: Cow<'a, str>,
-    #[expect(dead_code, reason = "a line without it is no message")]
-    body: Body,
-}
-
-#[derive(Deserialize)]
-struct Body {
-    #[expect(dead_code, reason = "a body without it is no message")]
-    r#type: IgnoredAny,
 }
 
 impl Network {
@@ -327,19 +320,15 @@ impl Network {
 
     /// A node may pass on the message of a client as it is. So links depend on who has written a line, not on its `src`.
     fn route(&mut self, from: Party, line: &[u8]) -> Result<(), String> {
-        let Envelope { src, dest, .. } = serde_json::from_slice(line).map_err(|_| {
-            let shown: String = String::from_utf8_lossy(line).trim().chars().take(SHOWN_CHARACTERS).collect();
-            format!(
-                "printed {shown:?}, which is not a JSON object with src, dest and a body with a type: write logs to standard error"
-            )
-        })?;
+        let Envelope { src, dest, has_type } = Envelope::read(line)?;
         let number = |name: &str, letter| name.strip_prefix(letter)?.parse::<u64>().ok();
-        let node = number(&dest, 'n')
-            .and_then(|it| (it as usize).checked_sub(1))
-            .filter(|it| *it < self.nodes.len());
+        let node = self.names.node(&dest).filter(|node| *node < self.nodes.len());
         match (from, node, number(&dest, 'c')) {
             (Party::Node(from), Some(to), _) => self.between_nodes(from, to, line),
             (Party::Node(from), _, Some(_)) if dest == INITIALISER => return self.initialised(from, line),
+            (Party::Node(_), _, Some(_)) if !has_type => {
+                return Err(format!("sent {:?} to a client, which needs a body with a type", shown(line)));
+            }
             (Party::Node(from), _, Some(client)) => return self.answer(from, client, line),
             (Party::Connection(connection), Some(to), _) => {
                 self.clients.extend(number(&src, 'c').map(|client| (client, connection)));
@@ -356,7 +345,7 @@ impl Network {
                     "addressed Maelstrom's service {dest}, which is not supported: nodes must keep their state themselves"
                 ));
             }
-            _ => return Err(format!("addressed {dest:?}, which is neither a node nor a client")),
+            _ => return Err(self.names.unknown(&dest, self.nodes.len())),
         }
         Ok(())
     }
@@ -396,6 +385,7 @@ impl Network {
             return Err(format!("answered init with {body} instead of init_ok"));
         }
         (state.is_initialised, state.is_durable) = (true, body["durable"] == true);
+        self.nodes[node].output.release();
         // The router is the client.
         self.answer(node, 0, line)
     }
@@ -417,54 +407,4 @@ impl Network {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::io::{BufRead, BufReader};
-
-    use super::*;
-
-    /// The streams of a node, after `init`.
-    fn node(router: &Router, number: usize) -> BufReader<UnixStream> {
-        let ((own, other), (errors, _)) = (UnixStream::pair().unwrap(), UnixStream::pair().unwrap());
-        let (input, log) = (other.try_clone().unwrap().into(), File::create("/dev/null").unwrap());
-        router.attach(number, Streams { input, output: other.into(), errors: errors.into(), log }).unwrap();
-        let mut node = BufReader::new(own);
-        assert_eq!(receive(&mut node)["body"]["node_id"], name(number));
-        node
-    }
-
-    fn receive(node: &mut BufReader<UnixStream>) -> serde_json::Value {
-        serde_json::from_str(&node.lines().next().unwrap().unwrap()).unwrap()
-    }
-
-    fn send(node: &BufReader<UnixStream>, dest: &str, number: usize) {
-        let message = json!({ "src": "n1", "dest": dest, "body": { "type": "x", "number": number } });
-        writeln!(node.get_ref(), "{message}").unwrap();
-    }
-
-    /// Sends messages from the first node to the second one under a condition. Returns the numbers of those that arrive.
-    fn arrivals(count: usize, condition: fn(&mut Links)) -> Vec<usize> {
-        let router = Router::start(2, Links::default(), 7).unwrap();
-        let (mut first, mut second) = (node(&router, 0), node(&router, 1));
-        router.change_links(condition).unwrap();
-        (0..count).for_each(|number| send(&first, "n2", number));
-        // No condition affects a message of a node to itself, and the router has read the others when it arrives.
-        send(&first, "n1", 0);
-        receive(&mut first);
-        router.change_links(|links| (links.loss, links.cut) = (0.0, BTreeSet::new())).unwrap();
-        send(&first, "n2", count);
-        let numbers =
-            std::iter::repeat_with(|| receive(&mut second)["body"]["number"].as_u64().unwrap() as usize);
-        numbers.take_while(|number| *number < count).collect()
-    }
-
-    #[test]
-    fn links_cut_lose_and_delay_messages() {
-        assert_eq!(arrivals(3, |_| {}), [0, 1, 2]);
-        assert_eq!(arrivals(3, |links| links.cut = [(0, 1)].into()), [0; 0]);
-        assert_eq!(arrivals(3, |links| links.cut = [(1, 0)].into()), [0, 1, 2]);
-        assert!((700..800).contains(&arrivals(1000, |links| links.loss = 0.25).len()));
-        let before = now();
-        assert_eq!(arrivals(3, |links| links.delay = Duration::from_millis(80)), [0, 1, 2]);
-        assert!(now() - before >= Duration::from_millis(80));
-    }
-}
+mod tests;

@@ -1,0 +1,63 @@
+//! The names of nodes, and the option that chooses them.
+
+use qlab_system::Options;
+use serde::Deserialize;
+
+/// The options of a program.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Config {
+    /// The name of the first node.
+    pub first_node: Names,
+}
+
+/// How nodes are named.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Names {
+    /// Nodes are n0, n1, …, as Maelstrom names them.
+    #[default]
+    N0,
+    /// Nodes are n1, n2, …, as in the examples of its protocol.
+    N1,
+}
+
+impl Names {
+    /// The names that these options choose.
+    pub fn chosen(options: &Options) -> Result<Self, String> {
+        crate::read::<Config>(options).map(|config| config.first_node)
+    }
+
+    /// The name of the node with this number, which counts from 0.
+    #[must_use]
+    pub fn of(self, node: usize) -> String {
+        format!("n{}", node + self.first())
+    }
+
+    /// The number of the node with this name.
+    pub(super) fn node(self, name: &str) -> Option<usize> {
+        name.strip_prefix('n')?.parse::<usize>().ok()?.checked_sub(self.first())
+    }
+
+    /// The number in the name of the first node.
+    pub(super) const fn first(self) -> usize {
+        match self {
+            Self::N0 => 0,
+            Self::N1 => 1,
+        }
+    }
+
+    /// Says that a name is not that of one of these nodes, and which option would make it one.
+    pub(super) fn unknown(self, name: &str, nodes: usize) -> String {
+        let other = if self == Self::N0 { Self::N1 } else { Self::N0 };
+        let advice = other.node(name).filter(|node| *node < nodes).map(|_| {
+            format!("; if the program counts from {0}, add --option maelstrom.first_node={0}", other.of(0))
+        });
+        format!(
+            "addressed {name:?}, which is neither a node nor a client: the nodes are {} to {}{}",
+            self.of(0),
+            self.of(nodes.saturating_sub(1)),
+            advice.unwrap_or_default()
+        )
+    }
+}
