@@ -225,7 +225,7 @@ pub struct CellArgs {
     /// Number of keys that the load uses [default: 10000; for maelstrom 100].
     #[arg(long, value_name = "N")]
     pub keys: Option<String>,
-    /// How keys are chosen: uniform, latest, fresh, zipf:S or hotspot:KEYS:OPERATIONS [default: uniform; fresh for paxos, whose registers are written
+    /// How keys are chosen: uniform, zipfian (as in YCSB), latest, fresh, zipf:S or hotspot:KEYS:OPERATIONS [default: uniform; fresh for paxos, whose registers are written
     /// once].
     #[arg(long, value_name = "HOW")]
     pub key_distribution: Option<String>,

@@ -8,6 +8,7 @@
 //! | `system` | the systems that a plan can name |
 //! | `outside`, `running` | what a cell may ask of a system from outside; a cluster that already runs |
 //! | `workload` | the workloads of YCSB and Maelstrom |
+//! | `notes` | parameters that do not have the effect which their values suggest |
 //! | `size` | whether a cell fits into stores, queues and windows |
 //! | `load` | `closed:64`, `open:20000/constant`, `capacity:p99=10ms` |
 //! | `machine` | the replicated state machine: a store or locks |
@@ -24,6 +25,7 @@ mod faults;
 mod gossip;
 mod load;
 mod machine;
+mod notes;
 mod outside;
 mod point;
 mod running;

@@ -3,12 +3,16 @@
 //! Keys are numbers below the key count. Skewed distributions draw a *rank*. Ranks are then spread over the key space, so that
 //! hot keys are not neighbours in an ordered store.
 
+mod scrambled;
+
 use std::fmt;
 use std::str::FromStr;
 
 use rand::{Rng, RngExt};
 use rand_distr::{Distribution, Zipf};
 use serde::{Deserialize, Serialize};
+
+use self::scrambled::Scrambled;
 
 /// Highest number of keys of a run.
 pub const KEYS_MAX: u32 = 1 << 31;
@@ -19,14 +23,14 @@ pub const SKEW_MAX: f64 = 10.0;
 /// A prime above [`KEYS_MAX`], so that multiplying by it permutes the keys, whatever their count.
 const SPREAD: u64 = 2_654_435_761;
 
-/// How keys are chosen. Written and parsed as `uniform`, `zipf:0.99`, `latest`, `latest:0.8`, `hotspot:0.2:0.8` and `fresh`.
+/// How keys are chosen. Written and parsed as `uniform`, `zipf:0.99`, `zipfian`, `latest`, `latest:0.8`, `hotspot:0.2:0.8` and `fresh`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum KeyDistribution {
     /// Every key with the same probability.
     Uniform,
     /// The k-th hottest key has weight 1/k^skew; the hot keys are spread over the key space.
     Zipf {
-        /// From 0 (uniform) to [`SKEW_MAX`].
+        /// From 0 (uniform) to [`SKEW_MAX`]. One negative value stands for `zipfian`.
         skew: f64,
     },
     /// Writes go around the key space in order; reads prefer the key written last, with zipf weights. In a mix with inserts, all other
@@ -38,7 +42,8 @@ pub enum KeyDistribution {
     /// Each write takes the next key, which has not been written before, without end. Reads choose among the keys written last,
     /// as many as there are keys. For registers that are written once.
     Fresh,
-    /// A share of the operations goes to a share of the keys, and the others go to the other keys.
+    /// A share of the operations goes to a share of the keys, and the others go to the other keys. The number of hot keys is rounded
+    /// down, but at least one key is hot and at least one is not.
     Hotspot {
         /// Share of the keys that are hot, 0 to 1.
         keys: f64,
@@ -47,10 +52,26 @@ pub enum KeyDistribution {
     },
 }
 
+impl KeyDistribution {
+    /// What YCSB calls `zipfian`: ten billion ranks with the weights of `zipf:0.99`, hashed onto the keys, including inserted ones.
+    // It is a value outside the range of skews, and no variant, because programs match this enum exhaustively.
+    #[doc(hidden)]
+    pub const ZIPFIAN: Self = Self::Zipf { skew: -YCSB_SKEW };
+
+    /// The number of hot keys among `keys`; `None` if it is no hotspot, or one that cannot or need not set any keys apart.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hot_keys(self, keys: u32) -> Option<u32> {
+        let Self::Hotspot { keys: share, operations } = self else { return None };
+        let is_all_or_nothing = share == operations && (share == 0.0 || share == 1.0);
+        (keys > 1 && !is_all_or_nothing).then(|| ((f64::from(keys) * share) as u32).clamp(1, keys - 1))
+    }
+}
+
 /// A key distribution that cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "key distribution `{text}` is not one of uniform, fresh, zipf:S, latest, latest:S (S the skew, 0 to {SKEW_MAX}), hotspot:KEYS:OPERATIONS (two shares, 0 to 1)"
+    "key distribution `{text}` is not one of uniform, fresh, zipfian, zipf:S, latest, latest:S (S the skew, 0 to {SKEW_MAX}), hotspot:KEYS:OPERATIONS (two shares, 0 to 1)"
 )]
 pub struct KeyDistributionError {
     text: String,
@@ -63,6 +84,7 @@ impl FromStr for KeyDistribution {
         let parsed = match text.split_once(':') {
             None if text == "uniform" => Some(Self::Uniform),
             None if text == "fresh" => Some(Self::Fresh),
+            None if text == "zipfian" => Some(Self::ZIPFIAN),
             None if text == "latest" => Some(Self::Latest { skew: YCSB_SKEW }),
             Some(("zipf", text)) => up_to(SKEW_MAX, text).map(|skew| Self::Zipf { skew }),
             Some(("latest", text)) => up_to(SKEW_MAX, text).map(|skew| Self::Latest { skew }),
@@ -85,6 +107,7 @@ impl fmt::Display for KeyDistribution {
             Self::Uniform => write!(f, "uniform"),
             Self::Fresh => write!(f, "fresh"),
             Self::Hotspot { keys, operations } => write!(f, "hotspot:{keys}:{operations}"),
+            &Self::ZIPFIAN => write!(f, "zipfian"),
             Self::Zipf { skew } => write!(f, "zipf:{skew}"),
             Self::Latest { skew } if *skew == YCSB_SKEW => write!(f, "latest"),
             Self::Latest { skew } => write!(f, "latest:{skew}"),
@@ -97,6 +120,8 @@ impl fmt::Display for KeyDistribution {
 pub struct KeySampler {
     keys: u32,
     ranks: Option<Zipf<f64>>,
+    /// For `zipfian`.
+    scrambled: Option<Scrambled>,
     /// The key written last, for `latest`.
     cursor: Option<u32>,
     /// Keys written so far, for `fresh`.
@@ -119,19 +144,19 @@ impl KeySampler {
             Some(Zipf::new(f64::from(keys), skew).expect("the skew is not negative, and there is a key"))
         };
         let (ranks, cursor, written) = match distribution {
-            KeyDistribution::Uniform | KeyDistribution::Hotspot { .. } => (None, None, None),
+            KeyDistribution::Uniform | KeyDistribution::ZIPFIAN | KeyDistribution::Hotspot { .. } => {
+                (None, None, None)
+            }
             KeyDistribution::Zipf { skew } => (zipf(skew), None, None),
             KeyDistribution::Latest { skew } => (zipf(skew), Some(keys - 1), None),
             KeyDistribution::Fresh => (None, None, Some(0)),
         };
         let hot = match distribution {
-            KeyDistribution::Hotspot { keys: share, operations } => {
-                Some(((f64::from(keys) * share) as u32, operations))
-                    .filter(|(hot, _)| (1..keys).contains(hot))
-            }
+            KeyDistribution::Hotspot { operations, .. } => distribution.hot_keys(keys).zip(Some(operations)),
             _ => None,
         };
-        Self { keys, ranks, cursor, written, hot, inserted: 0 }
+        let scrambled = (distribution == KeyDistribution::ZIPFIAN).then(Scrambled::new);
+        Self { keys, ranks, scrambled, cursor, written, hot, inserted: 0 }
     }
 
     /// Number of keys that the writes so far have used up: by inserts, or because each write takes a fresh key.
@@ -161,6 +186,9 @@ impl KeySampler {
 
     /// The next key, for an operation that writes or only reads.
     pub fn draw(&mut self, writes: bool, rng: &mut impl Rng) -> u32 {
+        if let Some(scrambled) = &self.scrambled {
+            return scrambled.draw(self.keys, self.inserted, rng);
+        }
         if let Some(written) = &mut self.written {
             if writes {
                 *written += 1;
@@ -226,6 +254,40 @@ mod tests {
     }
 
     #[test]
+    fn the_hottest_keys_of_zipfian_get_the_shares_that_they_get_in_ycsb() {
+        let mut counts = frequencies("zipfian".parse().unwrap(), 1000, 400_000);
+        counts.sort_unstable_by(|a, b| b.cmp(a));
+        for (hottest, expected) in [(1, 0.039), (10, 0.126), (100, 0.291)] {
+            let share = f64::from(counts[..hottest].iter().sum::<u32>()) / 400_000.0;
+            assert!((share / expected - 1.0).abs() < 0.04, "the hottest {hottest} get {share}");
+        }
+    }
+
+    #[test]
+    fn reads_reach_inserted_keys_with_zipfian_and_not_with_zipf() {
+        for (text, expected) in [("zipfian", 4_000..6_000), ("zipf:0.99", 0..1)] {
+            let (mut sampler, mut rng) =
+                (KeySampler::new(text.parse().unwrap(), 1000), Pcg64Mcg::seed_from_u64(7));
+            (1000..2000).for_each(|key| assert_eq!(sampler.draw_growing(true, true, &mut rng), key));
+            let reads: Vec<u32> = (0..10_000).map(|_| sampler.draw_growing(false, false, &mut rng)).collect();
+            let of_inserted = reads.iter().filter(|key| **key >= 1000).count();
+            assert!(
+                expected.contains(&of_inserted) && reads.iter().all(|key| *key < 2000),
+                "{text}: {of_inserted}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_hotspot_that_rounds_to_no_key_or_to_all_keeps_its_share_of_the_operations() {
+        for (text, key) in [("hotspot:0.0001:0.02", 0), ("hotspot:0:0.02", 0), ("hotspot:1:0.98", 999)] {
+            let counts = frequencies(text.parse().unwrap(), 1000, 100_000);
+            assert!((1_800..2_200).contains(&counts[key]), "{text}: {}", counts[key]);
+        }
+        assert_eq!(frequencies("hotspot:0.2:0.8".parse().unwrap(), 1, 10), [10]);
+    }
+
+    #[test]
     fn hot_keys_are_not_adjacent() {
         let counts = frequencies(KeyDistribution::Zipf { skew: 0.99 }, 1000, 100_000);
         let mut hot: Vec<usize> = (0..1000).collect();
@@ -272,10 +334,21 @@ mod tests {
 
     #[test]
     fn names_are_parsed_and_errors_list_them() {
-        for text in ["uniform", "fresh", "zipf:0.99", "latest", "latest:0.5", "hotspot:0.2:0.8"] {
+        for text in ["uniform", "fresh", "zipf:0.99", "zipfian", "latest", "latest:0.5", "hotspot:0.2:0.8"] {
             assert_eq!(text.parse::<KeyDistribution>().unwrap().to_string(), text);
         }
-        for bad in ["", "zipf", "zipf:-1", "zipf:nan", "zipf:11", "hot:3", "hotspot:0.2", "hotspot:2:1"] {
+        for bad in [
+            "",
+            "zipf",
+            "zipf:-1",
+            "zipf:-0.99",
+            "zipfian:0.5",
+            "zipf:nan",
+            "zipf:11",
+            "hot:3",
+            "hotspot:0.2",
+            "hotspot:2:1",
+        ] {
             let message = bad.parse::<KeyDistribution>().unwrap_err().to_string();
             assert!(message.contains(&format!("`{bad}`")) && message.contains("zipf:S"), "{message}");
         }
@@ -294,7 +367,7 @@ mod tests {
         #[test]
         fn every_key_is_in_range(keys in 1..=KEYS_MAX, skew in 0.0..=SKEW_MAX, seed: u64) {
             let mut rng = Pcg64Mcg::seed_from_u64(seed);
-            for distribution in [KeyDistribution::Zipf { skew }, KeyDistribution::Latest { skew }, KeyDistribution::Uniform] {
+            for distribution in [KeyDistribution::Zipf { skew }, KeyDistribution::Latest { skew }, KeyDistribution::Uniform, KeyDistribution::ZIPFIAN] {
                 let mut sampler = KeySampler::new(distribution, keys);
                 for writes in [true, false, false] {
                     prop_assert!(sampler.draw(writes, &mut rng) < keys);

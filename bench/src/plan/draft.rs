@@ -260,6 +260,7 @@ impl Draft {
             let checked = point.faults.check_window(measure).and_then(|()| check_reference(point, &points));
             checked.map_err(|reason| cell.invalid(&self.file, &reason))?;
         }
+        super::notes::of(&points).for_each(|note| self.note(note));
         let drawn = points.iter().filter(|point| point.random.is_some() && !point.faults.is_empty());
         self.notes.extend(drawn.map(|point| {
             format!("{}, {}: random has drawn --faults {}", point.cell, point.system, point.faults)

@@ -60,6 +60,16 @@ impl Sites {
         Ok(Some(Placement { replicas, clients, distances }))
     }
 
+    /// A note if there are more sites than replicas.
+    pub(super) fn note_on_unused(&self, replicas: u32) -> Option<String> {
+        let unused = self.replicas.get(replicas as usize..).filter(|unused| !unused.is_empty())?;
+        Some(format!(
+            "sites: there are {} sites and replicas is {replicas}, so the replicas leave out {}: set more replicas, or name fewer sites",
+            self.replicas.len(),
+            unused.join(", ")
+        ))
+    }
+
     fn distances(&self) -> &str {
         self.distances.as_deref().unwrap_or(Distances::DEFAULT)
     }

@@ -17,6 +17,8 @@ const VALUE_BYTES: (i64, i64) = (8, 128 << 10);
 const YCSB_RECORDS: u32 = 1000;
 /// Bytes of such a record: ten fields of 100 bytes.
 const YCSB_RECORD_BYTES: u32 = 1000;
+/// Share by which the number of hot keys may be rounded without a note.
+const ROUNDING_MAX: f64 = 0.05;
 /// Why a workload with scans is refused.
 const NO_SCANS: &str = "scans are not supported, because the verdict checks each key on its own";
 
@@ -54,7 +56,7 @@ impl Workload {
                 keys: Some(YCSB_RECORDS),
                 key_distribution: Some(match letter {
                     'd' => KeyDistribution::Latest { skew: YCSB_SKEW },
-                    _ => KeyDistribution::Zipf { skew: YCSB_SKEW },
+                    _ => KeyDistribution::ZIPFIAN,
                 }),
                 values: ValueSizes::fixed(YCSB_RECORD_BYTES).ok(),
                 ..Self::of(&name, mix)
@@ -93,6 +95,40 @@ impl Point {
         self.workload.as_ref().is_some_and(|workload| workload.is_set)
     }
 
+    /// A note if the keys are not chosen as the name of their distribution says.
+    pub(super) fn note_on_keys(&self) -> Option<String> {
+        let (distribution, keys) = (self.key_distribution, self.keys);
+        let what = match (distribution, distribution.hot_keys(keys)) {
+            _ if !self.has("key_distribution") => return None,
+            (KeyDistribution::Uniform, _) => return None,
+            _ if self.is_set() => "has no effect, because a set has no keys".to_owned(),
+            (KeyDistribution::Fresh, _) if self.mix.read_fraction() == 1.0 => {
+                "reads one absent key, because nothing is written: lower the share of reads".to_owned()
+            }
+            (KeyDistribution::Fresh, _) => return None,
+            _ if keys == 1 && self.mix.insert_fraction() == 0.0 => "has no effect with one key".to_owned(),
+            (KeyDistribution::Hotspot { keys: share, operations }, Some(hot)) if share != operations => {
+                let (wanted, hot) = (share * f64::from(keys), f64::from(hot));
+                // If nearly all keys are hot, the number of the others matters.
+                let is_close = (hot - wanted).abs() <= ROUNDING_MAX * wanted.min(f64::from(keys) - wanted);
+                (!is_close).then(|| format!("makes {hot} of {keys} keys hot, because it is rounded to whole keys and leaves neither part empty"))?
+            }
+            (KeyDistribution::Hotspot { keys: share, operations }, _) if share == operations => {
+                "is about uniform, because its two shares are equal".to_owned()
+            }
+            (KeyDistribution::Hotspot { .. }, _) => "has no effect with one key".to_owned(),
+            (KeyDistribution::Zipf { skew: 0.0 }, _) => "is uniform".to_owned(),
+            (KeyDistribution::Latest { .. }, _)
+                if self.mix.read_fraction() == 0.0 && self.mix.insert_fraction() == 0.0 =>
+            {
+                "writes all keys in turn and prefers none, because nothing is read: set a share of reads"
+                    .to_owned()
+            }
+            _ => return None,
+        };
+        Some(format!("the key distribution {distribution} {what}"))
+    }
+
     /// Checks that the system has the operations of the workload.
     pub(super) fn check_workload(&self) -> Result<(), String> {
         let Some(Workload { name, mix, is_set, .. }) = &self.workload else { return Ok(()) };
@@ -125,7 +161,7 @@ pub(super) fn key_distribution(text: &str) -> Result<KeyDistribution, String> {
         |part| qlab_input::number(part).map_or_else(|_| ":".to_owned(), |number| format!(":{number}"));
     (kind + &parts.map(number).collect::<String>()).parse().map_err(|_| {
         format!(
-            "invalid key distribution {text:?}: write uniform, latest, fresh, zipf:S or latest:S, with S from 0 to {SKEW_MAX}, or \
+            "invalid key distribution {text:?}: write uniform, zipfian, latest, fresh, zipf:S or latest:S, with S from 0 to {SKEW_MAX}, or \
              hotspot:KEYS:OPERATIONS, with two shares"
         )
     })

@@ -2,7 +2,21 @@
 
 use std::fs;
 
-use crate::{ClusterDir, qlab, refusal, run};
+use laboratory::plan::{Draft, Scalar};
+use qlab_loadgen::arrivals::Load;
+use qlab_loadgen::tape::Tape;
+use serde_json::Value;
+
+use crate::{ClusterDir, qlab, refusal, run, text};
+
+/// The first cell of a dry run, and its notes.
+fn previewed(flags: &str) -> (Value, String) {
+    let out = tempfile::tempdir().unwrap();
+    let output = qlab(&format!("run {flags} --dry-run --json"), out.path()).output().unwrap();
+    let notes = text(&output.stderr).to_owned();
+    let printed: Value = serde_json::from_slice(&output.stdout).expect(&notes);
+    (printed["cells"][0].clone(), notes)
+}
 
 /// Runs the workloads A, B, C, D and F from property files.
 fn expect_core_workloads(system: &str) {
@@ -36,7 +50,7 @@ fn expect_core_workloads(system: &str) {
             "{cell}"
         );
         assert!(cell["keys"] == 200 && cell["value_bytes"] == 1000, "{cell}");
-        assert_eq!(cell["key_distribution"], if name == "d" { "latest" } else { "zipf:0.99" });
+        assert_eq!(cell["key_distribution"], if name == "d" { "latest" } else { "zipfian" });
         assert_eq!(cell["switches"]["insert_fraction"].as_str(), (name == "d").then_some("0.05"));
         assert_eq!(cell["switches"]["rmw_fraction"].as_str(), (name == "f").then_some("0.5"));
     }
@@ -78,4 +92,83 @@ fn a_workload_that_a_system_cannot_run_is_refused() {
         let error = refusal(&mut qlab(&format!("run {flags}"), out.path()));
         assert!(error.contains(reason), "{flags}: {error}");
     }
+}
+
+#[test]
+fn a_file_of_go_ycsb_is_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("workload");
+    for (lines, reads) in [("readproportion=0.7\nupdateproportion=0.3", 0.7), ("", 0.95)] {
+        fs::write(&file, format!("recordcount=300\nworkload=core\n{lines}\n")).unwrap();
+        let (cell, _) = previewed(&format!("--system raft --workload {}", file.display()));
+        assert!(
+            cell["read_fraction"] == reads && cell["keys"] == 300 && cell["key_distribution"] == "uniform",
+            "{cell}"
+        );
+    }
+}
+
+#[test]
+fn zipfian_gives_the_hottest_keys_their_shares_in_ycsb_and_zipf_keeps_its_own() {
+    const ENTRIES: u32 = 200_000;
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("writes").display().to_string();
+    fs::write(&file, "recordcount=1000\nreadproportion=0\nupdateproportion=1\nrequestdistribution=zipfian")
+        .unwrap();
+    for (workload, distribution, percents) in [
+        (&file[..], None, [4, 29]),
+        ("a", None, [4, 29]),
+        ("c", Some("Zipfian"), [4, 29]),
+        ("a", Some("zipf:0.99"), [13, 69]),
+    ] {
+        let mut draft = Draft::one_cell();
+        draft.set("workload", vec![Scalar::Text(workload.into())]);
+        distribution.into_iter().for_each(|it| draft.set("key_distribution", vec![Scalar::Text(it.into())]));
+        let point = draft.finish().unwrap().points.remove(0);
+        let load = Load::Closed { outstanding: 1 };
+        let tape = Tape::draw(load, point.mix, point.key_distribution, point.keys, ENTRIES as usize, 7);
+        let mut counts = [0; 1000];
+        (0..ENTRIES).for_each(|position| counts[tape.at(position.into()).key as usize] += 1);
+        counts.sort_unstable();
+        let found = [1, 100]
+            .map(|hottest| (100 * counts.iter().rev().take(hottest).sum::<u32>() + ENTRIES / 2) / ENTRIES);
+        assert_eq!(found, percents, "{workload} {distribution:?}");
+    }
+}
+
+#[test]
+fn a_distribution_that_does_not_act_as_its_name_says_has_a_note() {
+    for (flags, note) in [
+        ("hotspot:0.0001:0.02 --keys 1000", "hotspot:0.0001:0.02 makes 1 of 1000 keys hot"),
+        ("hotspot:1:0.5 --keys 1000", "makes 999 of 1000 keys hot"),
+        ("hotspot:0.19:0.8 --keys 10", "makes 1 of 10 keys hot"),
+        ("hotspot:0.5:0.5", "is about uniform"),
+        ("hotspot:0.2:0.8 --keys 1", "no effect with one key"),
+        ("zipfian --keys 1", "no effect with one key"),
+        ("zipf:0", "is uniform"),
+        ("latest", "writes all keys in turn"),
+        ("fresh --read-fraction 1", "reads one absent key"),
+        ("zipfian --program ./node --workload g-set", "a set has no keys"),
+    ] {
+        let (_, notes) = previewed(&format!("--key-distribution {flags}"));
+        assert!(notes.contains(note) && notes.lines().count() == 1, "{flags}: {notes}");
+    }
+    for flags in
+        ["hotspot:0.2:0.8", "hotspot:0.29:0.8 --keys 100", "zipfian", "latest --read-fraction 0.5", "fresh"]
+    {
+        assert_eq!(previewed(&format!("--key-distribution {flags}")).1, "", "{flags}");
+    }
+}
+
+#[test]
+fn sites_that_get_no_replica_are_named() {
+    let notes =
+        |flags: &str| previewed(&format!("--sites virginia+ireland+tokyo+london+singapore {flags}")).1;
+    let by_default = notes("");
+    assert!(
+        by_default.contains("leave out london, singapore:") && by_default.lines().count() == 1,
+        "{by_default}"
+    );
+    assert!(notes("--system pbft").contains("leave out singapore:"));
+    assert_eq!([notes("--replicas 5"), notes("--replicas 7")], ["", ""]);
 }

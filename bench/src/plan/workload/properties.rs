@@ -1,4 +1,4 @@
-//! The property files of YCSB's core workload. Keys that do not describe the operations are ignored, such as `operationcount`: the plan
+//! The property files of the core workload of YCSB and go-ycsb. Keys that do not describe the operations are ignored, such as `operationcount`: the plan
 //! says how long a load lasts.
 
 use std::collections::BTreeMap;
@@ -9,6 +9,8 @@ use qlab_loadgen::values::{VALUE_BYTES_MIN, ValueSizes};
 
 use super::{NO_SCANS, Workload};
 
+/// The name of the core workload in go-ycsb.
+const GO_CORE: &str = "core";
 /// The shares of the operations, with YCSB's defaults. They are weights: their sum need not be 1.
 const PROPORTIONS: [(&str, f64); 5] = [
     ("readproportion", 0.95),
@@ -21,13 +23,16 @@ const PROPORTIONS: [(&str, f64); 5] = [
 /// The workload in the text of a file.
 pub(super) fn workload(file: &str, text: &str) -> Result<Workload, String> {
     let properties = Properties::parse(file, text);
-    if !PROPORTIONS.iter().any(|(key, _)| properties.values.contains_key(*key)) {
+    let is_core = properties
+        .text("workload")
+        .map(|class| class.ends_with("CoreWorkload") || class.eq_ignore_ascii_case(GO_CORE));
+    if is_core != Some(true) && !PROPORTIONS.iter().any(|(key, _)| properties.values.contains_key(*key)) {
         return Err(format!(
             "{file}: this is no workload of YCSB, because it has no line such as readproportion=0.5"
         ));
     }
-    if properties.text("workload").is_some_and(|class| !class.ends_with("CoreWorkload")) {
-        return Err(properties.wrong("workload", "only CoreWorkload is supported"));
+    if is_core == Some(false) {
+        return Err(properties.wrong("workload", "only CoreWorkload is supported, which go-ycsb calls core"));
     }
     let mix = properties.mix()?;
     Ok(Workload {
@@ -99,8 +104,9 @@ impl<'a> Properties<'a> {
         match &*self.text("requestdistribution").unwrap_or("uniform").to_lowercase() {
             "uniform" => Ok(KeyDistribution::Uniform),
             "latest" if mix.insert_fraction() > 0.0 => Ok(KeyDistribution::Latest { skew: YCSB_SKEW }),
-            // Without inserts, the latest keys stay the same.
-            "zipfian" | "latest" => Ok(KeyDistribution::Zipf { skew: YCSB_SKEW }),
+            "zipfian" => Ok(KeyDistribution::ZIPFIAN),
+            // Without inserts, the latest keys stay the same. YCSB does not hash their ranks.
+            "latest" => Ok(KeyDistribution::Zipf { skew: YCSB_SKEW }),
             "hotspot" => Ok(KeyDistribution::Hotspot {
                 keys: self.number("hotspotdatafraction", 0.2, 1.0)?,
                 operations: self.number("hotspotopnfraction", 0.8, 1.0)?,
