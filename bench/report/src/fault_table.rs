@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    Cell, FaultEffect, TRANSFER_LEADER,
+    Cell, FaultEffect, OVERLOAD_KIND, TRANSFER_LEADER,
     layout::{Entry, Layout, number, word},
     metric_table::MetricTable,
     metrics::{
@@ -68,7 +68,10 @@ fn entries(
     has_changes: bool,
 ) -> Vec<Entry> {
     let nodes: Vec<String> = repeats.iter().map(|fault| replica(fault)).collect();
-    let struck = repeats.iter().any(|fault| fault.at_ns.is_some());
+    // Without answers before the first fault, there is no throughput to recover to. An overload needs none.
+    let can_recover = |fault: &&FaultEffect| {
+        fault.at_ns.is_some() && (fault.degraded_ns.is_some() || fault.kind == OVERLOAD_KIND)
+    };
     let mut entries = vec![
         word(cell),
         word(system),
@@ -77,7 +80,11 @@ fn entries(
         Entry { is_number: true, ..word(nodes.join(" ")) },
         time(repeats, |fault| fault.unavailable_ns, ABSENT),
         time(repeats, |fault| fault.degraded_ns, ABSENT),
-        time(repeats, |fault| fault.recovered_ns, if struck { "not" } else { ABSENT }),
+        time(
+            repeats,
+            |fault| fault.recovered_ns,
+            if repeats.iter().any(can_recover) { "not" } else { ABSENT },
+        ),
     ];
     entries.extend(has_rate.then(|| spread(repeats, FaultEffect::answered_per_s, count, ABSENT)));
     if has_changes {
@@ -164,6 +171,15 @@ mod tests {
                 assert_eq!(last_column(table), ("failed".into(), Some("120".into())));
             }
         }
+    }
+
+    #[test]
+    fn a_system_has_not_recovered_only_if_its_throughput_before_is_known() {
+        let recovered = |degraded_ns| {
+            let faults = vec![FaultEffect { degraded_ns, recovered_ns: None, ..fault() }];
+            layout(&[Cell { faults, ..cell() }]).unwrap().rows[0][7].value.clone()
+        };
+        assert_eq!([recovered(Some(1)), recovered(None)], ["not", ABSENT]);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use qlab_system::Counter;
 
 use crate::cluster::used::Used;
 use crate::measure::Measurement;
-use crate::measure::effects::{effects, outage};
+use crate::measure::effects::{Loop, effects, outage};
 use crate::measure::expected::{expected_cost, expected_latency};
 use crate::measure::validity::{Facts, validity};
 use crate::trial::Trial;
@@ -23,7 +23,8 @@ use crate::trial::Trial;
 /// The row of one measurement.
 pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let (point, recorder) = (trial.point, &measured.outcome.recorder);
-    let planned_faults = effects(&measured.strikes, recorder);
+    let kind = point.load.rate_per_s().map_or(Loop::Closed, |_| Loop::Open);
+    let planned_faults = effects(&measured.strikes, recorder, kind);
     let (validity, reasons) = validity(&Facts {
         measured,
         faults: &planned_faults,
@@ -48,7 +49,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         judged_ops: measured.judgement.judged_ops,
         validity,
         reasons,
-        faults: if has_outage { Vec::from_iter(outage(recorder)) } else { planned_faults },
+        faults: if has_outage { Vec::from_iter(outage(recorder, kind)) } else { planned_faults },
         ..if point.has_load() { of_load(trial, measured) } else { trial.row() }
     };
     if cell.failed() > 0 {

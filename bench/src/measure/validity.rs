@@ -242,7 +242,7 @@ mod tests {
     use qlab_report::Freshness;
 
     use super::*;
-    use crate::measure::effects::effects;
+    use crate::measure::effects::{Loop, effects};
     use crate::measure::nemesis::Strike;
     use crate::measure::verdict::Judgement;
     use crate::plan::Schedule;
@@ -307,7 +307,7 @@ mod tests {
 
     fn reasons(measured: &Measurement) -> Vec<Reason> {
         let outcome = &measured.outcome;
-        let faults = effects(&measured.strikes, &outcome.recorder);
+        let faults = effects(&measured.strikes, &outcome.recorder, Loop::Open);
         let measure = Duration::from_nanos(outcome.recorder.window().len_ns());
         let facts = Facts { measured, faults: &faults, measure, is_open_loop: true, is_service: true };
         validity(&facts).1
