@@ -13,7 +13,7 @@ use qlab_node::entry::{self, Entry};
 use qlab_products::maelstrom::floor;
 use qlab_report::book::{self, Mode};
 use qlab_report::page::PAGE_FILE;
-use qlab_report::{Output, Verdict, side_by_side, table};
+use qlab_report::{Output, Verdict, side_by_side};
 
 use crate::check::{self, CheckArgs};
 use crate::cli::{
@@ -112,13 +112,9 @@ fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         let output = Output { run_dir: Some(summary.run_dir.clone()), cells: summary.cells.clone() };
         serde_json::to_string(&output)? + "\n"
     } else {
-        let comparison = side_by_side::layout(&summary.cells).filter(|_| plan.name == MAIN_JOB);
-        let tables = comparison.map_or_else(
-            || results::tables(&summary.cells),
-            |layout| {
-                table::render(&layout, Some(side_by_side::COLUMNS)) + &side_by_side::doubts(&summary.cells)
-            },
-        );
+        let comparison = side_by_side::text(&summary.cells, console::columns(&std::io::stdout()));
+        let tables =
+            comparison.filter(|_| plan.name == MAIN_JOB).unwrap_or_else(|| results::tables(&summary.cells));
         format!("{tables}{}\n", page.display())
     };
     print(&text)?;

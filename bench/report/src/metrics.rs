@@ -158,6 +158,7 @@ metrics! {
     P99 = RESPONSE.part("p99", "p99");
     P999 = RESPONSE.part("p999", "p99.9");
     VISIBLE_P99 = VISIBLE.part("p99", "visible\np99");
+    VISIBLE_BRIEF = VISIBLE.part("p99", "visible");
     HAND_OFF_P50 = HAND_OFF.part("p50", "hand-off\np50");
     HAND_OFF_P99 = HAND_OFF.part("p99", "hand-off\np99");
     FREED_P50 = FREED.part("p50", "freed\np50");

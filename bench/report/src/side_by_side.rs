@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use crate::{
     Cell, Validity, Verdict, cell,
     layout::{Entry, Layout, number, word},
-    metrics::{FAILED, GUARANTEE, OPERATIONS, P50, P99, SYSTEM, VERDICT, VISIBLE_P99, headings},
+    metrics::{FAILED, GUARANTEE, OPERATIONS, P50, P99, SYSTEM, VERDICT, VISIBLE_BRIEF, headings},
     numbers::{count, nanoseconds, or_absent},
     parameters::shared_parameters,
     ratios::FLOOR,
     spread::Spread,
-    table::wrapped,
+    table::{render, wrapped_lines},
     tail,
 };
 
@@ -33,11 +33,11 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
         (it.is_eventual(), it.0[0].system != FLOOR, -it.throughput().unwrap_or(0.0) as i64)
     });
     Some(Layout {
-        headings: headings([SYSTEM, GUARANTEE, VERDICT, OPERATIONS, P50, P99, VISIBLE_P99, FAILED]),
+        headings: headings([SYSTEM, GUARANTEE, VERDICT, OPERATIONS, P50, P99, VISIBLE_BRIEF, FAILED]),
         rows: systems.iter().map(System::row).collect(),
         caption: format!(
-            "ops/s with the load {}; p50, p99 and visible with {}. visible: until a read at any replica returns a write or a later \
-             one. failed: operations that were refused or given up. {}.",
+            "ops/s with the load {}; p50, p99 and visible with {}. visible: p99 of the time until a read at any replica returns a \
+             write or a later one. failed: operations that were refused or given up. {}.",
             saturating.load,
             common.load,
             capitalised(&shared_parameters(cells))
@@ -47,15 +47,23 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
 
 /// The measurements that the table marks with `?`, what their reasons mean, and the causes of long tails.
 pub fn doubts(cells: &[Cell]) -> String {
+    doubts_within(cells, COLUMNS)
+}
+
+/// The table with its doubts, for a terminal of this width or for a pipe. For the crates of the laboratory only.
+#[doc(hidden)]
+pub fn text(cells: &[Cell], terminal: Option<u16>) -> Option<String> {
+    let width = terminal.unwrap_or(COLUMNS);
+    Some(render(&layout(cells)?, Some(width)) + &doubts_within(cells, width))
+}
+
+fn doubts_within(cells: &[Cell], width: u16) -> String {
     let describe = |cell: &Cell| {
         let reasons: Vec<&str> = cell.reasons.iter().map(|reason| reason.name()).collect();
         format!("? {} with {}: {}\n", cell.system, cell.load, reasons.join(", "))
     };
     let marked: String = cells.iter().filter(|cell| cell.validity != Validity::Valid).map(describe).collect();
-    (marked + &cell::doubts(cells) + &tail::sentences(cells))
-        .lines()
-        .map(|line| wrapped(line, COLUMNS.into()) + "\n")
-        .collect()
+    wrapped_lines(&(marked + &cell::doubts(cells) + &tail::sentences(cells)), width.into())
 }
 
 /// The rows of one system.
@@ -104,13 +112,37 @@ fn capitalised(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Reason, table::render, testing::cell_of};
+    use crate::{Reason, testing::cell_of};
 
     fn measured(system: &str, throughput_per_s: f64) -> [Cell; 2] {
         let saturated = cell_of(system, 1, throughput_per_s);
         let mut common = Cell { cell: "latency".into(), load: "open:2000".into(), ..saturated.clone() };
         (common.offered_per_s, common.visible_ns) = (Some(2_000.0), common.response_ns);
         [saturated, common]
+    }
+
+    #[test]
+    fn seven_suspect_systems_with_the_widest_figures_keep_names_and_headings_whole_at_any_width() {
+        let systems = ["unreplicated", "raft", "multi-paxos", "pbft", "abd", "dynamo", "gossip"];
+        let mut cells = systems.map(|system| measured(system, 12_300.0)).concat();
+        for cell in &mut cells {
+            (cell.validity, cell.reasons, cell.errors) = (Validity::Suspect, vec![Reason::LateSend], 6_170);
+            cell.response_ns.p50 = cell.response_ns.p99;
+        }
+        let headings = ["system", "guarantee", "verdict", "ops/s", "p50", "p99", "visible", "failed"];
+        for terminal in (30..=200).map(Some).chain([None]) {
+            let (text, width) = (text(&cells, terminal).unwrap(), terminal.unwrap_or(80).into());
+            assert!(text.lines().all(|line| line.chars().count() <= width && line.trim() != "?"), "{text}");
+            let table = text.split_once("\nops/s with").unwrap().0;
+            let lines: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
+            let words =
+                systems.map(|system| format!("{system}?")).into_iter().chain(headings.map(String::from));
+            words
+                .for_each(|word| assert!(lines.concat().contains(&&word[..]), "{word} in {width}:\n{table}"));
+            if width >= 80 {
+                assert_eq!((&lines[0][..], lines.len()), (&headings[..], 2 + 7), "{table}");
+            }
+        }
     }
 
     #[test]
@@ -124,7 +156,7 @@ mod tests {
         let table = render(&layout(&cells).unwrap(), Some(COLUMNS));
         let rows: Vec<String> = table
             .lines()
-            .skip(3)
+            .skip(2)
             .take(3)
             .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
             .collect();

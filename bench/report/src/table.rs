@@ -1,14 +1,14 @@
 //! A layout as terminal text.
 //!
-//! If a table is wider than the terminal, its long texts are wrapped. If it has too many columns for that, it is transposed: each
-//! heading becomes a line and each row a column. As many columns as fit are placed side by side, and the next ones below.
+//! If a table is wider than the terminal, its long texts are wrapped between words. If that is not enough, it is transposed: each
+//! heading becomes a line and each row a column. As many columns as fit are placed side by side, and the next ones below. A word is broken
+//! only if a single row is too wide even then.
 
 use comfy_table::{
-    Cell as TableCell, CellAlignment, ColumnConstraint, ContentArrangement, LineStyle, Table, TableStyle,
-    presets,
+    Cell as TableCell, CellAlignment, ContentArrangement, LineStyle, Table, TableStyle, presets,
 };
 
-use crate::layout::{Entry, Layout};
+use crate::layout::{Entry, Layout, on_one_line};
 
 /// A rule below the headings and nothing else, because every column counts on a terminal.
 const STYLE: TableStyle = presets::NOTHING.header_separator(LineStyle::none().fill('─').junction('─'));
@@ -18,15 +18,10 @@ const GAP: usize = 2;
 /// Prints a layout for a terminal of `width` columns; `None` does not limit the width. The caption, if there is one, is below the
 /// table.
 pub fn render(layout: &Layout, width: Option<u16>) -> String {
-    let full_width = grid(&layout.headings, layout.rows.iter().map(Vec::as_slice), None);
-    let Some(width) = width.map(usize::from) else { return with_caption(full_width, &layout.caption) };
-    let fitting = match widest_line(&full_width) {
-        needed if needed <= width => full_width,
-        _ if narrowest(layout) <= width => {
-            grid(&layout.headings, layout.rows.iter().map(Vec::as_slice), Some(width))
-        }
-        _ => transposed(layout, width),
+    let Some(width) = width.map(usize::from) else {
+        return with_caption(grid(&layout.headings, &layout.rows, None), &layout.caption);
     };
+    let fitting = fitted(&layout.headings, &layout.rows, width).unwrap_or_else(|| transposed(layout, width));
     with_caption(fitting, &wrapped(&layout.caption, width))
 }
 
@@ -34,27 +29,44 @@ fn with_caption(table: String, caption: &str) -> String {
     if caption.is_empty() { table } else { format!("{table}{caption}\n") }
 }
 
-/// Headings above rows. Within a `width`, texts are wrapped, but numbers are not.
-fn grid<'a>(
-    headings: &[impl AsRef<str>],
-    rows: impl Iterator<Item = &'a [Entry]> + Clone,
-    width: Option<usize>,
-) -> String {
+/// The table with its widest texts wrapped until it fits; `None` if a word, a number or a heading would have to be broken.
+fn fitted(headings: &[String], rows: &[Vec<Entry>], width: usize) -> Option<String> {
+    let widths = |of: fn(&Entry) -> usize| -> Vec<usize> {
+        let widest = |(at, heading): (usize, &String)| {
+            rows.iter().map(|row| of(&row[at])).fold(widest_line(heading), usize::max)
+        };
+        headings.iter().enumerate().map(widest).collect()
+    };
+    let (mut widths, narrowest) = (widths(entry_width), widths(narrowest_width));
+    while widths.iter().map(|width| width + GAP).sum::<usize>() > width + GAP {
+        let widest =
+            (0..widths.len()).filter(|at| widths[*at] > narrowest[*at]).max_by_key(|at| widths[*at])?;
+        widths[widest] -= 1;
+    }
+    let within = |(entry, width): (&Entry, &usize)| Entry {
+        value: wrapped_lines(&entry.value, *width),
+        detail: wrapped_lines(&entry.detail, *width),
+        is_number: entry.is_number,
+    };
+    let rows: Vec<Vec<Entry>> =
+        rows.iter().map(|row| row.iter().zip(&widths).map(within).collect()).collect();
+    Some(grid(headings, &rows, None))
+}
+
+/// Headings above rows. Within a `width`, anything may be broken.
+fn grid(headings: &[String], rows: &[Vec<Entry>], width: Option<usize>) -> String {
     let mut table = Table::new();
     table.load_style(STYLE).set_content_arrangement(ContentArrangement::Disabled);
     if let Some(width) = width {
         table.set_content_arrangement(ContentArrangement::Dynamic);
         table.set_width(u16::try_from(width).unwrap_or(u16::MAX));
     }
-    table.set_header(headings.iter().map(|heading| TableCell::new(heading.as_ref())));
-    for row in rows.clone() {
+    table.set_header(headings.iter().map(TableCell::new));
+    for row in rows {
         table.add_row(row.iter().map(cell));
     }
-    for (at, column) in table.column_iter_mut().enumerate() {
-        column.set_padding((0, 1));
-        if is_number(rows.clone(), at) {
-            column.set_constraint(ColumnConstraint::ContentWidth);
-        }
+    for (number, column) in (1..).zip(table.column_iter_mut()) {
+        column.set_padding((0, u16::from(number < headings.len())));
     }
     table.trim_fmt() + "\n"
 }
@@ -71,7 +83,7 @@ fn cell(entry: &Entry) -> TableCell {
 
 /// The transposed table: each row is a column, in groups that fit.
 fn transposed(layout: &Layout, width: usize) -> String {
-    let names: Vec<String> = layout.headings.iter().map(|heading| in_one_line(heading)).collect();
+    let names: Vec<String> = layout.headings.iter().map(|heading| on_one_line(heading)).collect();
     let of_names = names.iter().map(|name| characters(name)).max().unwrap_or(0);
     let mut groups: Vec<&[Vec<Entry>]> = Vec::new();
     let mut rest = &layout.rows[..];
@@ -103,33 +115,22 @@ fn transposed_group(names: &[String], group: &[Vec<Entry>], width: usize) -> Str
     let headings: Vec<String> =
         std::iter::once(names[0].clone()).chain(group.iter().map(aligned_heading)).collect();
     let lines: Vec<Vec<Entry>> = (1..names.len()).map(line).filter(|line| !is_empty(line)).collect();
-    let unwrapped = grid(&headings, lines.iter().map(Vec::as_slice), None);
-    if widest_line(&unwrapped) <= width {
-        return unwrapped;
+    fitted(&headings, &lines, width).unwrap_or_else(|| {
+        // Only a single row can be too wide. Its entries become texts, which can be wrapped.
+        let as_text = |entry: &Entry| Entry { is_number: false, ..entry.clone() };
+        let texts: Vec<Vec<Entry>> = lines.iter().map(|line| line.iter().map(as_text).collect()).collect();
+        let headings = [names[0].clone(), group[0][0].value.clone()];
+        fitted(&headings, &texts, width).unwrap_or_else(|| grid(&headings, &texts, Some(width)))
+    })
+}
+
+/// The smallest width at which no word of an entry is broken, and no number.
+fn narrowest_width(entry: &Entry) -> usize {
+    if entry.is_number {
+        entry_width(entry)
+    } else {
+        longest_word(&entry.value).max(longest_word(&entry.detail))
     }
-    let texts =
-        lines.into_iter().map(|line| line.into_iter().map(|entry| Entry { is_number: false, ..entry }));
-    let texts: Vec<Vec<Entry>> = texts.map(Iterator::collect).collect();
-    grid(&headings, texts.iter().map(Vec::as_slice), Some(width))
-}
-
-/// The smallest width at which no number and no word is broken.
-fn narrowest(layout: &Layout) -> usize {
-    let rows = || layout.rows.iter().map(Vec::as_slice);
-    let columns = layout.headings.iter().enumerate().map(|(at, heading)| {
-        let entries = rows().map(|row| &row[at]);
-        let widest = if is_number(rows(), at) {
-            entries.map(entry_width).max()
-        } else {
-            entries.flat_map(|entry| [&entry.value, &entry.detail]).map(|text| longest_word(text)).max()
-        };
-        GAP + widest.unwrap_or(0).max(widest_line(heading))
-    });
-    columns.sum::<usize>().saturating_sub(GAP)
-}
-
-fn is_number<'a>(mut rows: impl Iterator<Item = &'a [Entry]>, column: usize) -> bool {
-    rows.any(|row| row[column].is_number)
 }
 
 fn entry_width(entry: &Entry) -> usize {
@@ -148,9 +149,10 @@ fn characters(text: &str) -> usize {
     text.chars().count()
 }
 
-/// A heading without the line breaks that are for narrow columns.
-fn in_one_line(heading: &str) -> String {
-    heading.replace("\n/", "/").replace('\n', " ")
+/// A text with those of its lines wrapped that are too wide.
+pub(crate) fn wrapped_lines(text: &str, width: usize) -> String {
+    let within = |line: &str| if characters(line) > width { wrapped(line, width) } else { line.to_owned() };
+    text.split('\n').map(within).collect::<Vec<_>>().join("\n")
 }
 
 /// A text in lines of at most `width` characters, unless a word is longer.
@@ -187,6 +189,25 @@ mod tests {
     fn a_table_wider_than_the_terminal_is_transposed() {
         let table = render(&Layout::of(&sample_run()), Some(80));
         assert_golden("table-80.txt", &table);
+    }
+
+    #[test]
+    fn no_word_and_no_number_is_broken_at_any_width() {
+        for layout in [Layout::of(&sample_run()), crate::fault_table::layout(&fault_run().0).unwrap()] {
+            for width in 40..200 {
+                let table = render(&layout, Some(width));
+                for entry in layout.rows.iter().flatten() {
+                    let is_whole = match entry.is_number {
+                        true => table.contains(&entry.value),
+                        false => entry.value.split_whitespace().all(|word| table.contains(word)),
+                    };
+                    assert!(
+                        is_whole && widest_line(&table) <= width.into(),
+                        "{entry:?} in {width}:\n{table}"
+                    );
+                }
+            }
+        }
     }
 
     #[test]
