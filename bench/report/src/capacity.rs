@@ -218,7 +218,7 @@ impl Capacity<'_> {
     }
 
     /// Processor time per operation at the median capacity, in microseconds.
-    pub(crate) fn cpu_us_per_op(&self) -> Entry {
+    fn cpu_us_per_op(&self) -> Entry {
         number(or_absent(self.passed().and_then(|cell| cell.cpu_us_per_op), count))
     }
 
@@ -353,7 +353,7 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
         headings: headings(columns),
         rows: capacities.iter().map(row).collect(),
         caption: format!(
-            "{}. p99, beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
+            "{}. p99, CPU: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
              1.5 times its capacity for two seconds; the throughput meanwhile relative to that capacity, and the time until the backlog \
              was answered or given up. Load: {}{}",
             definition(&capacities),
@@ -382,15 +382,18 @@ pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
     };
     match capacities.iter().map(|capacity| capacity.searches.len()).max() {
         None | Some(0 | 1) => {
-            format!(
-                "capacity: from the highest rate with {objective} to the lowest rate without; CPU: at the former"
-            )
+            format!("capacity: from the highest rate with {objective} to the lowest rate without")
         }
         Some(rounds) => format!(
-            "capacity: highest rate with {objective}, the median of {rounds} rounds, and the interval that contains all of them{repeats}; \
-             CPU: at that rate"
+            "capacity: highest rate with {objective}, {}, and the interval that contains all of them{repeats}",
+            median_in_words(rounds)
         ),
     }
+}
+
+/// Which of this number of rounds gives the capacity.
+pub(crate) fn median_in_words(rounds: usize) -> String {
+    format!("the {}median of {rounds} rounds", if rounds.is_multiple_of(2) { "lower " } else { "" })
 }
 
 #[cfg(test)]

@@ -201,8 +201,17 @@ fn read_tag(tag: &str) -> Option<(CellKey, String, LatencyKind)> {
 
 /// The response times of these rows together, of all classes; `None` if the records have none.
 pub(crate) fn merged_responses(records: &[LatencyRecord], cells: &[&Cell]) -> Option<Histogram<u64>> {
+    merged(records, cells, |it| it.kind == LatencyKind::Response)
+}
+
+/// The wanted histograms of these rows together; `None` if there are none.
+pub(crate) fn merged(
+    records: &[LatencyRecord],
+    cells: &[&Cell],
+    is_wanted: impl Fn(&LatencyRecord) -> bool,
+) -> Option<Histogram<u64>> {
     let keys: Vec<CellKey> = cells.iter().map(|cell| cell.key()).collect();
-    let mut own = records.iter().filter(|it| it.kind == LatencyKind::Response && keys.contains(&it.key));
+    let mut own = records.iter().filter(|it| is_wanted(it) && keys.contains(&it.key));
     let mut merged = own.next()?.histogram.clone();
     merged.auto(true);
     own.for_each(|record| merged.add(&record.histogram).expect("the histogram grows"));

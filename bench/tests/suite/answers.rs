@@ -59,7 +59,10 @@ impl Page {
     /// The page must have these words, and they must be true.
     #[track_caller]
     fn says(&self, words: &str, is_true: bool) {
-        assert!(self.0.replace('\n', " ").contains(words), "the page does not say: {words}");
+        assert!(
+            self.0.split_whitespace().collect::<Vec<_>>().join(" ").contains(words),
+            "the page does not say: {words}"
+        );
         assert!(is_true, "the table contradicts: {words}");
     }
 }
@@ -68,7 +71,7 @@ impl Page {
 fn speed() {
     let page = Page::read("speed");
     let capacity = |system| page.figure(&[system], "capacity /s, p99 ≤ 50 ms");
-    let groups = [&["gossip", "raft", "multi-paxos"][..], &["abd", "dynamo"], &["pbft", "caspaxos"]];
+    let groups = [&["raft", "multi-paxos"][..], &["abd"], &["pbft", "caspaxos"]];
     let is_above =
         |pair: &[&[&'static str]]| pair[0].iter().all(|a| pair[1].iter().all(|b| capacity(a) > capacity(b)));
     page.says("sustain the highest rates", groups.windows(2).all(is_above));
@@ -76,11 +79,36 @@ fn speed() {
         "about a quarter",
         groups[2].iter().all(|it| (0.2..0.3).contains(&(capacity(it) / capacity("raft")))),
     );
-    let built_in = || groups.into_iter().flatten();
+    let eventual = ["gossip", "dynamo"];
+    let of = |system, heading| page.figure(&[system], heading);
+    page.says("one replica has on disk", eventual.iter().all(|it| of(it, "copies at ack") < 1.1));
+    page.says("answer sooner than Raft", eventual.iter().all(|it| of(it, "p50") < of("raft", "p50")));
+    page.says("more than ten times as long", of("gossip", "visible p99") > 10.0 * of("raft", "visible p99"));
+    page.says("less than twice the time of Raft", of("etcd", "CPU µs/op") < 2.0 * of("raft", "CPU µs/op"));
+    page.says("about a fifth of the reads", (0.17..0.23).contains(&of("gossip", "stale reads")));
+    let overloads = page.figures(&[], "overload");
+    page.says(
+        "Most others answer more",
+        2 * overloads.iter().filter(|it| **it > 1.0).count() > overloads.len(),
+    );
+    let built_in = || groups.into_iter().flatten().chain(&eventual);
     page.says("within five seconds", built_in().all(|system| page.figure(&[system], "drained after") < 5.0));
     page.says("PBFT answers clearly less", page.figure(&["pbft"], "overload") < 0.9);
     let has_failed = |system: &&str| page.0.contains("| failed |") && page.figure(&[system], "failed") > 0.0;
     page.says("No built-in system gives up", !built_in().any(has_failed));
+}
+
+#[test]
+fn the_front_page() {
+    let page = Page::read("../README");
+    let copies = ["gossip", "dynamo"].map(|system| page.figure(&[system], "copies at ack"));
+    page.says("acknowledge a write that one replica has", copies.iter().all(|copies| *copies < 1.1));
+    let capacities = page.figures(&[], "capacity /s, p99 ≤ 50 ms");
+    page.says(
+        "below most capacities",
+        2 * capacities.iter().filter(|it| **it > 48e3).count() > capacities.len(),
+    );
+    assert!(!page.0.contains('≥'), "a lower bound is no headline");
 }
 
 #[test]
@@ -92,6 +120,15 @@ fn products() {
         ["etcd", "zookeeper"].iter().all(|it| capacity("valkey") > 10.0 * capacity(it)),
     );
     page.says("Raft more still", capacity("raft") > capacity("valkey"));
+    let by_capacity = |page: &Page| ["etcd", "raft"].map(|it| page.figure(&[it], "capacity /s, p99 ≤ 50 ms"));
+    let by_one_client = |systems| Page::read("single").figure(&["one-client", systems], "throughput");
+    let of_capacities = [&page, &Page::read("speed")].map(by_capacity).map(|[etcd, raft]| etcd / raft);
+    let ratios = [
+        of_capacities[0].max(of_capacities[1]),
+        Page::read("registers").figure(&["mixed", "etcd ÷ raft"], "throughput"),
+        by_one_client("etcd ÷ unreplicated") / by_one_client("raft ÷ unreplicated"),
+    ];
+    page.says("depends on what is measured", ratios.is_sorted());
     page.says("within 2 ms", page.figures(&[], "p50").iter().all(|p50| *p50 <= 0.002));
     let gaps = ["raft", "zookeeper", "etcd", "valkey"].map(|system| page.figure(&[system], "unavailable"));
     page.says("in this order of speed", gaps.is_sorted() && gaps[2] < 4.0);
@@ -134,6 +171,8 @@ fn published() {
     let agrees = |delays| page.entries(&[delays], "agrees").iter().all(|answer| *answer == "yes");
     page.says("on a WAN agree", agrees("WAN") && page.0.contains("agrees: yes"));
     page.says("on a LAN do not", !["network", "disk", "reply"].into_iter().any(agrees));
+    let rare = page.figures(&["0.100"], "measured percent");
+    page.says("Eight of these nine", rare.len() == 9 && rare.iter().filter(|it| **it > 0.1).count() == 8);
     let stuck = |system, heading| {
         page.entries(&[system], heading).iter().map(|it| *it == "stuck").collect::<Vec<_>>()
     };
@@ -201,6 +240,8 @@ fn registers() {
     let page = Page::read("registers");
     let stale = |cell| page.figure(&[cell], "stale reads");
     page.says("hardly ever stale", stale("one-copy/load=open:20000") < 0.001);
+    let of_gossip = Page::read("speed").figure(&["gossip"], "stale reads");
+    page.says("about a fifth", (0.17..0.23).contains(&of_gossip));
     page.says("several of 100 reads", (0.02..0.1).contains(&stale("one-copy/load=open:150000")));
     page.says("two of the three copies", stale("two-copies/load=open:150000") == 0.0);
 }
@@ -213,6 +254,8 @@ fn regions() {
         "almost nothing else",
         pairs.into_iter().all(|(measured, expected)| measured - expected < 0.005),
     );
+    let mut tails = page.figures(&["caspaxos"], "p99").into_iter().zip(page.figures(&["caspaxos"], "p50"));
+    page.says("more than half a round trip", tails.all(|(p99, p50)| p99 > 1.5 * p50));
     let far = |system| page.figures(&[system, "ireland"], "p50")[0];
     page.says("there `caspaxos` is faster", far("caspaxos") < far("raft"));
 }
@@ -262,6 +305,12 @@ fn regressions() {
     };
     let change = page.figure(&["370 more steps"], "change");
     page.says("about a tenth more work", only("370 more steps", "SLOWER") && (0.08..0.13).contains(&change));
+    let small = page.figure(&["110 more steps"], "change");
+    let is_found = only("110 more steps", "SLOWER") && page.figure(&["110 more steps"], "SLOWER") == 3.0;
+    page.says(
+        "3 % more work was SLOWER in three trials of three",
+        is_found && (0.025..0.035).contains(&small),
+    );
     page.says(
         "never reported a change when both versions were the same program",
         only("the same program", "SAME"),

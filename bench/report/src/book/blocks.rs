@@ -5,8 +5,8 @@
 //!
 //! | block | content |
 //! |---|---|
-//! | `summary PLAN` | one row for each system: its capacities, and its latency if all rounds have a common rate; with `chart PLAN` |
-//! | `headline PLAN` | that table without ranges |
+//! | `summary PLAN` | one row for each system: its capacities, and its latency and processor time if all rounds have a common rate; with `chart PLAN` |
+//! | `headline PLAN` | that table without ranges, p99.9 and columns of lower bounds, and with its conditions |
 //! | `chart PLAN` | latency over load, if the run has five rounds |
 //! | `capacity PLAN` | the capacities that the run found, with that chart |
 //! | `overload PLAN` | what the systems did under more than their capacity |
@@ -41,7 +41,7 @@ use crate::{
     ratios::FLOOR,
     regions,
     run_dir::CELLS_FILE,
-    summary,
+    summary::{self, Overview},
 };
 
 const UNKNOWN: &str = "unknown block; choose summary, headline, chart, capacity, overload, table, rows, throughput, errors, freshness, \
@@ -110,8 +110,7 @@ impl Document<'_> {
     fn of_run(&mut self, words: &[&str], run: &Run, cells: &[Cell]) -> Result<String, String> {
         let name = |kind| drawings::name(&run.manifest.plan, kind);
         let tolerates = self.found.tolerates;
-        let summary =
-            || summary::table(cells, &run.latencies().map_err(|error| error.to_string())?, &tolerates);
+        let overview = || Overview::of(cells, run.latencies().map_err(|error| error.to_string())?, tolerates);
         let brief = |all: MetricTable| with_doubts(all.brief(None), &all, cells);
         let (chart, table) = match *words {
             ["answer", cell] => return summary::answer(cells, cell),
@@ -119,8 +118,8 @@ impl Document<'_> {
             ["cost", cell] => return self.add(&name("cost"), charts::cost::draw(cell, cells)),
             ["throughput"] => return self.add(&name("throughput"), totals::throughput(cells)),
             ["errors"] => return self.add(&name("errors"), totals::clock_errors(cells)),
-            ["headline"] => return Ok(markdown::table(&summary::headline(summary()?, cells))),
-            ["summary"] => (Some("load"), summary()?),
+            ["headline"] => return Ok(markdown::table(&overview()?.headline(&run.manifest))),
+            ["summary"] => (Some("load"), overview()?.table()),
             ["capacity"] => (Some("load"), capacity::layout(cells).ok_or("the run has no capacities")?),
             ["overload"] => (None, capacity::overload::layout(cells)),
             ["ladder", cell] => (None, ladder::layout(&run.manifest, cells, cell)?),
