@@ -21,7 +21,8 @@ pub enum Kind {
     KillMajority,
     /// All replicas are killed. The kernel still writes what they gave it.
     KillAll,
-    /// All replicas are killed, and what they had not synced is gone.
+    /// All replicas are killed, and each journal loses the commit whose sync has not finished. With `buffered`, it loses every commit since
+    /// it last began or removed a segment.
     PowerLoss,
     /// A replica's process is stopped with SIGSTOP, and continued with SIGCONT when the fault ends.
     Pause(Victim),
