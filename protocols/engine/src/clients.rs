@@ -112,6 +112,11 @@ impl Client {
         self.pending.iter().any(Option::is_some)
     }
 
+    /// Whether a request that was made before this time is unanswered.
+    pub(crate) fn waits_since(&self, time: Time) -> bool {
+        self.pending.iter().flatten().any(|pending| pending.invoked < time)
+    }
+
     /// Whether the request in this place is unanswered.
     pub(crate) fn is_waiting_in(&self, place: usize) -> bool {
         self.pending[place].is_some()
@@ -241,7 +246,8 @@ impl Client {
         shared: &mut SharedClientState,
     ) -> Option<NextStep> {
         let pending =
-            self.pending[place].as_ref().filter(|pending| pending.attempt_number == attempt_number)?;
+            self.pending[place].as_mut().filter(|pending| pending.attempt_number == attempt_number)?;
+        pending.is_redirected = false;
         if pending.attempts >= ATTEMPTS_MAX && shared.may_give_up {
             self.give_up(place, shared);
             return Some(NextStep::Pause);
@@ -292,8 +298,9 @@ impl Client {
         let neighbour = self.neighbour();
         let pending = self.pending[place].as_mut().expect("a request is pending in this place");
         let is_write = matches!(pending.request, Request::Write(_));
-        self.next_replica = match pending.home {
-            Some(home) if is_write => {
+        self.next_replica = match (shared.coordinator, pending.home) {
+            (Some(coordinator), _) => coordinator,
+            (None, Some(home)) if is_write => {
                 let offset = if pending.attempts % 2 == 1 { 0 } else { u64::from(pending.attempts / 2) };
                 NodeId(((u64::from(home.0) + offset) % self.nodes as u64) as u16)
             }
@@ -325,6 +332,11 @@ impl Client {
                 continue;
             }
             match answer.body {
+                AnswerBody::Refused(Refusal::Busy) if shared.accepts_refusals && self.writes_in(place) => {
+                    shared.refused += 1;
+                    self.give_up(place, shared);
+                    steps.push((place, NextStep::Pause));
+                }
                 // The timeout runs on, and the request is retried after it.
                 AnswerBody::Refused(Refusal::Busy) | AnswerBody::Moved(_) => {}
                 AnswerBody::Refused(Refusal::NotLeader(leader)) => {
@@ -341,6 +353,12 @@ impl Client {
         }
     }
 
+    /// Whether the request in this place writes keys. The opening of a session does not.
+    fn writes_in(&self, place: usize) -> bool {
+        let pending = self.pending[place].as_ref();
+        pending.is_some_and(|pending| matches!(pending.request, Request::Write(_)) && !pending.is_opening())
+    }
+
     fn redirect_all(&mut self, leader: NodeId, shared: &mut SharedClientState, steps: &mut NextSteps) {
         for place in 0..self.pending.len() {
             let step = self.redirect(place, leader, shared);
@@ -348,12 +366,16 @@ impl Client {
         }
     }
 
-    /// Asks the leader that was named, at once. The number of attempts is limited, because two replicas may each name the other.
+    /// Asks the leader that was named, at once. After many attempts it does so only once for each timeout, because two replicas may
+    /// each name the other.
     fn redirect(&mut self, place: usize, leader: NodeId, shared: &mut SharedClientState) -> Option<NextStep> {
-        let pending = self.pending[place].as_ref()?;
-        if pending.to.is_none_or(|to| to == leader) || pending.attempts >= ATTEMPTS_MAX {
+        let pending = self.pending[place].as_mut()?;
+        if pending.to.is_none_or(|to| to == leader)
+            || pending.attempts >= ATTEMPTS_MAX && pending.is_redirected
+        {
             return None;
         }
+        pending.is_redirected = true;
         self.next_replica = leader;
         Some(self.attempt(place, shared))
     }

@@ -40,6 +40,15 @@ impl<T> EventQueue<T> {
         self.keys.push(Reverse(Key { at, tie, number: self.added, place }));
     }
 
+    /// Removes the events after `end` that are `unwanted`.
+    pub(crate) fn remove_after(&mut self, end: Time, unwanted: impl Fn(&T) -> bool) {
+        self.keys.retain(|Reverse(key)| {
+            let removed = self.events[key.place].take_if(|event| key.at > end && unwanted(event));
+            self.free.extend(removed.is_some().then_some(key.place));
+            removed.is_none()
+        });
+    }
+
     /// Removes the next event up to `end`. Returns its time, its number in order of insertion, and the event.
     pub(crate) fn next_until(&mut self, end: Time) -> Option<(Time, u64, T)> {
         let Reverse(key) = self.keys.peek().filter(|next| next.0.at <= end).copied()?;
@@ -64,6 +73,8 @@ mod tests {
         assert_eq!(queue.next_until(Time(1)), Some((Time(1), 3, "first")));
         queue.add(Time(3), 0, "third");
         assert_eq!(queue.events.len(), 3);
+        queue.add(Time(4), 0, "fourth");
+        queue.remove_after(Time(1), |event| event.starts_with('f'));
         let rest: Vec<_> =
             std::iter::from_fn(|| queue.next_until(Time(9))).map(|(_, _, event)| event).collect();
         assert_eq!(rest, ["first, later", "second", "third"]);

@@ -10,11 +10,12 @@
 //! | module | holds |
 //! |---|---|
 //! | [`subject`] | what can be simulated: a protocol, its configurations, its own laws |
+//! | `connectivity` | the links under which a protocol promises progress |
 //! | [`draw`] | choices that several protocols draw for their configurations |
 //! | [`faults`] | the kinds of faults, by name |
 //! | [`schedule`] | what a seed decides before its world begins, as data |
 //! | `setup` | how a world differs from the usual one |
-//! | [`world`] | virtual time, processes, messages, clients; two phases: faults, then healing |
+//! | [`world`] | virtual time, processes, messages, clients; three phases: faults, lasting faults, healing |
 //! | [`laws`] | the invariants of every system, and the trait for those of a protocol |
 //! | [`worlds`] | the worlds of a system, as a value |
 //! | [`mod@campaign`] | many seeds in parallel; failing worlds are reduced |
@@ -39,6 +40,7 @@ pub mod campaign;
 mod client_answers;
 mod clients;
 mod clock;
+mod connectivity;
 pub mod draw;
 mod event_queue;
 pub mod faults;
@@ -63,6 +65,7 @@ pub mod world;
 pub mod worlds;
 
 pub use campaign::{Failure, Summary, attempt, campaign, cut_down};
+pub use connectivity::Connectivity;
 pub use draw::pick;
 pub use faults::{Choice, Fault};
 pub use pump::Pump;

@@ -159,6 +159,12 @@ impl<S: Subject> World<'_, S> {
         Ok(())
     }
 
+    /// Kills a process, and does not start it until the faults end.
+    pub(crate) fn keep_down(&mut self, process: usize) -> Verdict {
+        self.processes[process].stays_down = true;
+        self.kill(process, false, self.now)
+    }
+
     /// Whether the cluster tolerates that this replica is lost for good.
     fn may_lose(&self, process: usize) -> bool {
         let faulty = self.processes.iter().filter(|host| host.lost || host.is_byzantine).count();

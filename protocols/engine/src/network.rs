@@ -29,6 +29,14 @@ pub(crate) struct Cut {
     pub(crate) blocked: Vec<bool>,
 }
 
+impl Cut {
+    /// The blocked directions among this many replicas.
+    pub(crate) fn in_words(&self, nodes: usize) -> String {
+        let links = (0..self.blocked.len()).filter(|link| self.blocked[*link]);
+        links.map(|link| format!("{}>{}", link / nodes, link % nodes)).collect::<Vec<_>>().join(" ")
+    }
+}
+
 /// Arrival times of the copies of one message: at most two arrive.
 pub(crate) type Arrivals = [Option<Time>; 2];
 

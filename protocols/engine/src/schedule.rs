@@ -9,11 +9,14 @@ use qlab_kernel::limits::SESSIONS_MAX;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg32;
 
+use crate::draw::pick;
 use crate::faults::{Choice, Fault, FaultSet};
 use crate::network::below;
 
 /// Time before the first scheduled fault, in which the cluster can start.
 const START_TIME: Duration = Duration::from_millis(200);
+/// Numbers of replicas, each as often as it is drawn. An even number allows ties, and seven allow three faults.
+const NODES: [usize; 16] = [1, 1, 2, 2, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 5, 7];
 
 /// Everything that is decided before a world begins.
 #[derive(Clone, Debug)]
@@ -30,7 +33,7 @@ pub struct Schedule {
     pub traffic: Traffic,
     /// Sessions that each replica remembers.
     pub sessions_max: usize,
-    /// Length of the fault phase. Then everything is healed, and the world must converge.
+    /// Length of the fault phase. Then some faults may last; at the end everything is healed, and the world must converge.
     pub fault_phase: Duration,
     /// Kinds of faults that can happen.
     pub faults: FaultSet,
@@ -113,7 +116,7 @@ impl Schedule {
         // A random stream that differs from the world's own.
         let mut chance = Pcg32::seed_from_u64(seed ^ 0x5CED_u64 << 40);
         let faults = choice.draw(&mut chance);
-        let nodes = nodes([1, 2, 3, 3, 3, 3, 5, 5][chance.random_range(0..8)]);
+        let nodes = nodes(pick(&mut chance, &NODES));
         let fault_phase = Duration::from_millis(chance.random_range(1_000..6_000));
         let traffic = Traffic::drawn(&mut chance);
         let mut schedule = Self {

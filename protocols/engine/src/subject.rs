@@ -10,6 +10,7 @@ use qlab_system::{Byzantine, Keys, System};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg32;
 
+use crate::connectivity::Connectivity;
 use crate::laws::Laws;
 #[cfg(feature = "mutants")]
 use crate::mutants::mutant::Mutant;
@@ -71,13 +72,25 @@ pub trait Subject: Protocol + 'static {
         Duration::from_secs(10)
     }
 
+    /// The links under which it answers every request within [`convergence_timeout`](Self::convergence_timeout) while other faults
+    /// last; `None` if it promises answers only after all faults have ended.
+    fn progress(_nodes: usize, _config: &Self::Config) -> Option<Connectivity> {
+        None
+    }
+
+    /// The longest time that replicas wait before they replace a leader. If it is given, a correct leader on a timely network must stay
+    /// for several times as long.
+    fn leader_timeout(_nodes: usize, _config: &Self::Config) -> Option<Duration> {
+        None
+    }
+
     /// Largest difference between the rates of two clocks that is safe, in parts per million. `None` if safety does not depend on
     /// clocks; otherwise no clock jumps.
     fn clock_drift_ppm_max(_config: &Self::Config) -> Option<u32> {
         None
     }
 
-    /// Number of replicas in a world for which `drawn` was drawn.
+    /// Number of replicas in a world for which `drawn` was drawn, which is 1 to 5, or 7.
     fn nodes(drawn: usize) -> usize {
         drawn
     }
@@ -98,7 +111,8 @@ pub trait Subject: Protocol + 'static {
         (nodes - 1) / 2
     }
 
-    /// Whether the state may exceed its limit. Then replicas refuse writes, and a world need not converge.
+    /// Whether the state may exceed its limit. Then replicas refuse writes. A world must converge all the same if the protocol
+    /// promises [`progress`](Self::progress): each write is executed or refused, and each read is answered.
     fn may_fill(_config: &Self::Config) -> bool {
         false
     }

@@ -1,13 +1,19 @@
 //! The random world: virtual time, one event queue, and a cluster.
 //!
-//! A world has two phases. In the fault phase, everything that its [`Schedule`] says goes wrong, and every law must hold after
-//! every burst. Then everything is healed. Within [`Subject::convergence_timeout`] every request must be answered and every replica must
-//! have applied the same entries. At last every key is read once more, and the results must fit the clients' history.
+//! A world has up to three phases, and every law must hold after every burst.
+//!
+//! 1. In the fault phase, everything that its [`Schedule`] says goes wrong.
+//! 2. In some worlds, faults then last: links stay cut and replicas stay down, as far as [`Subject::progress`] allows. Clients make new
+//!    requests, and all must be answered.
+//! 3. Everything is healed. Within [`Subject::convergence_timeout`] every request must be answered and every replica must have applied
+//!    the same entries. A correct leader must then stay. At last every key is read once more, and the results must fit the clients' history.
 
 mod changing;
 mod handing_over;
 mod healing;
 mod hosting;
+mod keeping_leader;
+mod lasting;
 mod locking;
 mod own_laws;
 mod traffic;
@@ -53,7 +59,7 @@ const ATTACKS_START: Duration = Duration::from_millis(50);
 pub(crate) const CLOCKS_START: Range<u64> = 1 << 39..1 << 40;
 /// Largest difference between two wall clocks, whatever happens to the monotonic clocks that cores use.
 pub const WALL_CLOCKS_APART_MAX: Duration = Duration::from_millis(10);
-/// How long a healed world goes on if its replicas may be full.
+/// How long a healed world goes on if its replicas may be full, and promise no progress.
 const FULL_STATE_TIME: Duration = Duration::from_secs(1);
 /// Largest number of events in a world: hundreds of times the usual number. A world with more is in an endless loop.
 const EVENTS_MAX: u64 = 10_000_000;
@@ -127,6 +133,8 @@ pub(crate) struct Process<S: Subject> {
     wall_ahead: Duration,
     /// The process cannot rejoin under its identity: its disk was replaced, or has damage that the replica refuses.
     pub(crate) lost: bool,
+    /// The process is not started until the lasting faults end.
+    pub(crate) stays_down: bool,
     starts: u64,
     inbox: Vec<Input<S::Message>>,
     /// The process is paused until then.
@@ -202,7 +210,7 @@ impl<'a, S: Subject> World<'a, S> {
             lock_clients: Vec::new(),
             client_state,
             byzantine_clients: Vec::new(),
-            clients_active: true,
+            clients_active: false,
             common: Common::new(S::MODEL == Model::Kv),
             lock_laws: LockLaws::default(),
             output: Output::default(),
@@ -290,6 +298,7 @@ impl<'a, S: Subject> World<'a, S> {
             clock,
             wall_ahead: below(&mut self.chance, WALL_CLOCKS_APART_MAX),
             lost: false,
+            stays_down: false,
             starts: 0,
             inbox: Vec::new(),
             paused_until: Time(0),
@@ -308,13 +317,7 @@ impl<'a, S: Subject> World<'a, S> {
             self.start(process)?;
         }
         self.note_initial_voters();
-        let places = if self.lock_clients.is_empty() { self.schedule.traffic.in_flight } else { 1 };
-        for client in 0..(self.clients.len() + self.lock_clients.len()) as u64 {
-            for place in 0..places {
-                let after = below(&mut self.chance, Duration::from_millis(20));
-                self.schedule_in(after, WorldEvent::Ask { client, place });
-            }
-        }
+        self.start_clients(Duration::from_millis(20));
         for process in (0..self.processes.len()).filter(|_| S::ACTS) {
             self.act_later(process);
         }
@@ -324,16 +327,17 @@ impl<'a, S: Subject> World<'a, S> {
         for (number, injection) in self.schedule.injections.iter().enumerate() {
             self.schedule_at(injection.at, WorldEvent::Inject { number });
         }
-        let healing = Time(1) + self.schedule.fault_phase;
-        self.run_until(healing)?;
+        self.run_until(Time(1) + self.schedule.fault_phase)?;
+        self.check_lasting_faults()?;
         self.heal();
-        if S::may_fill(&self.config) {
+        if S::may_fill(&self.config) && S::progress(self.schedule.nodes, &self.config).is_none() {
             // Full replicas refuse writes, so that not every request can be answered.
-            self.run_until(healing + FULL_STATE_TIME)?;
+            self.run_until(self.now + FULL_STATE_TIME)?;
             return self.check_history();
         }
         self.complete_changes()?;
         self.converge(S::convergence_timeout(&self.config))?;
+        self.check_leader_stays()?;
         self.check_handover()?;
         self.read_all_keys()?;
         // Late messages may still have been in flight.
@@ -352,14 +356,19 @@ impl<'a, S: Subject> World<'a, S> {
 
     fn finish(mut self, verdict: Result<(), Violation>) -> Outcome {
         self.outcome.simulated = Duration::from_nanos(self.now.0);
-        self.outcome.operations =
-            self.client_state.history.operations().len() as u64 + self.lock_laws.answers();
+        self.outcome.operations = self.operations();
+        self.outcome.marks.add("writes that a full store refused", self.client_state.refused);
         self.outcome.marks.add("requests asked again", self.client_state.retries);
         self.outcome.marks.add("sessions expired", self.client_state.expired);
         if let Err(violation) = &verdict {
             self.trace.log(self.now, || format!("BROKEN: {}: {}", violation.law, violation.what));
         }
         Outcome { violation: verdict.err(), trace: self.trace.take(), ..self.outcome }
+    }
+
+    /// Operations that clients have completed or given up.
+    fn operations(&self) -> u64 {
+        self.client_state.history.operations().len() as u64 + self.lock_laws.answers()
     }
 
     pub(crate) fn schedule_in(&mut self, after: Duration, event: WorldEvent<S::Message>) {

@@ -7,12 +7,11 @@ mod mutants;
 use std::time::Duration;
 
 use bytes::Bytes;
-use qlab_engine::draw::limits;
+use qlab_engine::draw::{limits, may_fill};
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
-use qlab_engine::{Schedule, Subject, pick};
+use qlab_engine::{Connectivity, Schedule, Subject, pick};
 use qlab_kernel::Time;
-use qlab_parts::Limits;
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
@@ -37,15 +36,22 @@ impl Subject for GossipStore {
 
     const ACTS: bool = true;
 
-    /// Batches and windows are small, so that exchanges have several batches and slow the clients. The store never fills: the
-    /// laws are about the state in which replicas end.
+    /// Batches and windows are small, so that exchanges have several batches and slow the clients.
     fn config(chance: &mut Pcg32, nodes: usize) -> kv::Config {
         kv::Config {
             node: Gossip::config(chance, nodes),
             batch_bytes: pick(chance, &[1, 300, 128 << 10]),
             window_bytes: pick(chance, &[1, 1000, 4 << 20]),
-            limits: Limits { store_bytes_max: Limits::default().store_bytes_max, ..limits(chance) },
+            limits: limits(chance),
         }
+    }
+
+    fn progress(_: usize, _: &kv::Config) -> Option<Connectivity> {
+        Some(Connectivity::Coordinator(1))
+    }
+
+    fn may_fill(config: &kv::Config) -> bool {
+        may_fill(&config.limits)
     }
 
     fn convergence_timeout(config: &kv::Config) -> Duration {

@@ -11,7 +11,7 @@ use qlab_engine::draw::{CHUNK_BYTES, limits, may_fill};
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::scenario::Scenarios;
-use qlab_engine::{Model, Schedule, Subject, Variant, pick};
+use qlab_engine::{Connectivity, Model, Schedule, Subject, Variant, pick};
 use qlab_kernel::limits::BATCH_BYTES_MAX;
 use rand_pcg::Pcg32;
 
@@ -70,6 +70,22 @@ impl Subject for MultiPaxos {
         (config.reads == multi::Reads::Lease).then_some(config.clock_drift_ppm)
     }
 
+    fn progress(nodes: usize, config: &multi::Config) -> Option<Connectivity> {
+        let quorum = nodes - Self::faulty_max(nodes, config);
+        Some(match config.election {
+            multi::Election::Canvass => Connectivity::Quorum(quorum),
+            multi::Election::Omni => Connectivity::Hub(quorum),
+        })
+    }
+
+    /// The election of Omni-Paxos takes three rounds: a replica finds itself connected, raises its ballot, and is elected.
+    fn leader_timeout(_: usize, config: &multi::Config) -> Option<Duration> {
+        Some(match config.election {
+            multi::Election::Canvass => config.election_timeout_max,
+            multi::Election::Omni => config.election_timeout_min * 3,
+        })
+    }
+
     /// The successor does not wait for an election timeout.
     fn handover_max(config: &multi::Config) -> Option<Duration> {
         Some(config.election_timeout_min)
@@ -111,6 +127,10 @@ impl Subject for Paxos {
         schedule.keys = schedule.keys.min(5);
     }
 
+    fn progress(nodes: usize, _: &single::Config) -> Option<Connectivity> {
+        Some(Connectivity::Coordinator(nodes / 2 + 1))
+    }
+
     fn may_fill(config: &single::Config) -> bool {
         may_fill(&config.limits)
     }
@@ -135,6 +155,10 @@ impl Subject for CasPaxos {
             back_off: Duration::from_micros(pick(chance, &[100, 1_000, 4_000])),
             limits: limits(chance),
         }
+    }
+
+    fn progress(nodes: usize, _: &cas::Config) -> Option<Connectivity> {
+        Some(Connectivity::Coordinator(nodes / 2 + 1))
     }
 
     fn may_fill(config: &cas::Config) -> bool {

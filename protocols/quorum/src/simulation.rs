@@ -9,7 +9,7 @@ use std::time::Duration;
 use qlab_engine::draw::{limits, may_fill};
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
-use qlab_engine::{Subject, pick};
+use qlab_engine::{Connectivity, Subject, pick};
 use rand_pcg::Pcg32;
 
 use self::laws::abd::AbdLaws;
@@ -42,6 +42,10 @@ impl Subject for Abd {
     fn faulty_max(nodes: usize, config: &abd::Config) -> usize {
         let Quorums { read, write } = config.quorums(nodes);
         nodes - read.max(write)
+    }
+
+    fn progress(nodes: usize, config: &abd::Config) -> Option<Connectivity> {
+        Some(Connectivity::Coordinator(nodes - Self::faulty_max(nodes, config)))
     }
 
     fn may_fill(config: &abd::Config) -> bool {
@@ -80,6 +84,19 @@ impl Subject for Dynamo {
             tombstone_grace: Duration::from_millis(pick(chance, &[50, 300, 600_000])),
             limits: limits(chance),
         }
+    }
+
+    /// The replicas must include R and W homes of every key. A sloppy quorum needs one home, from which a coordinator learns the key
+    /// before it writes; a coordinator that does not hold the key does not count itself in a read.
+    fn progress(nodes: usize, config: &dynamo::Config) -> Option<Connectivity> {
+        let (Quorums { read, write }, stand_ins) = (config.quorums(nodes), nodes - config.copies(nodes));
+        let quorum = read.max(write);
+        let is_sloppy = config.sloppy && stand_ins > 0;
+        Some(Connectivity::Coordinator(if is_sloppy {
+            stand_ins.max(quorum) + 1
+        } else {
+            stand_ins + quorum
+        }))
     }
 
     fn may_fill(config: &dynamo::Config) -> bool {

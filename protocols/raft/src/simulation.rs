@@ -11,7 +11,7 @@ use qlab_engine::draw::CHUNK_BYTES;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::scenario::Scenarios;
-use qlab_engine::{Schedule, Subject, Variant, pick};
+use qlab_engine::{Connectivity, Schedule, Subject, Variant, pick};
 use qlab_kernel::limits::BATCH_BYTES_MAX;
 use rand_pcg::Pcg32;
 
@@ -66,6 +66,20 @@ impl Subject for Raft {
 
     fn clock_drift_ppm_max(config: &Config) -> Option<u32> {
         (config.reads == Reads::Lease).then_some(config.clock_drift_ppm)
+    }
+
+    /// Without pre-vote, a replica that the leader does not reach can depose one leader after the other.
+    fn progress(nodes: usize, config: &Config) -> Option<Connectivity> {
+        let majority = (nodes - config.spares) / 2 + 1;
+        Some(if config.pre_vote {
+            Connectivity::Quorum(majority)
+        } else {
+            Connectivity::IsolatedQuorum(majority)
+        })
+    }
+
+    fn leader_timeout(_: usize, config: &Config) -> Option<Duration> {
+        Some(config.election_timeout_max)
     }
 
     /// The successor does not wait for an election timeout.

@@ -9,7 +9,7 @@ use qlab_engine::draw::CHUNK_BYTES;
 use qlab_engine::laws::NoLaws;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
-use qlab_engine::{Subject, pick};
+use qlab_engine::{Connectivity, Subject, pick};
 use qlab_kernel::limits::BATCH_BYTES_MAX;
 use rand_pcg::Pcg32;
 
@@ -28,6 +28,10 @@ impl Subject for Unreplicated {
             snapshot_log_bytes: pick(chance, &[300, 3_000, 1 << 20]),
             snapshot_chunk_bytes: pick(chance, CHUNK_BYTES),
         }
+    }
+
+    fn progress(_: usize, _: &Config) -> Option<Connectivity> {
+        Some(Connectivity::Quorum(1))
     }
 
     fn convergence_timeout(_: &Config) -> Duration {

@@ -24,6 +24,8 @@ pub(super) struct PendingRequest {
     /// The replica that was asked last; `None` if all of them were.
     pub(super) to: Option<NodeId>,
     pub(super) attempts: u32,
+    /// Whether it was redirected since its last timeout.
+    pub(super) is_redirected: bool,
     /// Changes with every attempt, so that only the timeout of the newest one counts.
     pub(super) attempt_number: u64,
 }
@@ -52,6 +54,7 @@ impl PendingRequest {
             home: None,
             to: None,
             attempts: 0,
+            is_redirected: false,
             attempt_number: 0,
         }
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use qlab_checker::{History, Model};
-use qlab_kernel::{SessionId, Time};
+use qlab_kernel::{NodeId, SessionId, Time};
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
@@ -35,6 +35,12 @@ pub(crate) struct SharedClientState {
     pub(super) attempts: u64,
     /// Clients give up requests in the fault phase; afterwards they retry until they are answered.
     pub(crate) may_give_up: bool,
+    /// Whether a write that is refused as busy counts as answered, because the store may be full.
+    pub(crate) accepts_refusals: bool,
+    /// Writes that ended in this way.
+    pub(crate) refused: u64,
+    /// The only replica that must answer while faults last. Every attempt after a timeout goes there.
+    pub(crate) coordinator: Option<NodeId>,
 }
 
 /// Properties of the service that clients depend on.
@@ -78,6 +84,9 @@ impl SharedClientState {
             operations: 0,
             attempts: 0,
             may_give_up: true,
+            accepts_refusals: false,
+            refused: 0,
+            coordinator: None,
         }
     }
 

@@ -1,7 +1,5 @@
 //! Changes of the voters: drawn in the fault phase, and required to complete in the healed world.
 
-use std::time::Duration;
-
 use qlab_kernel::{Members, NodeSet};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg32;
@@ -44,8 +42,7 @@ impl<S: Subject> World<'_, S> {
         }
         let remaining = self.remaining();
         // Late messages of a former leader can keep a voter from helping to elect another.
-        let conditions = &self.schedule.conditions;
-        let late = if conditions.late_percent > 0 { conditions.late_max } else { Duration::ZERO };
+        let late = self.late_max();
         for voters in [draw_subset(remaining, &mut self.chance), remaining] {
             // Even if they are the voters now, a leader may still work on an earlier request.
             self.ask_for(voters);
@@ -55,6 +52,12 @@ impl<S: Subject> World<'_, S> {
                 Ok((!world.has_voters(voters)).then(|| format!("the voters have not become {voters}")))
             })?;
             self.outcome.marks.add("changed the voters in a calm world", 1);
+            if voters != remaining {
+                // Removed replicas still run, and only these voters count.
+                self.voter_sets = vec![voters];
+                self.check_lasting_faults()?;
+                self.heal();
+            }
         }
         Ok(())
     }

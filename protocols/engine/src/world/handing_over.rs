@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use qlab_kernel::Input;
 
-use super::{World, WorldEvent};
+use super::World;
+use super::traffic::TIMELY_BURST_INPUTS;
 use crate::faults::Fault;
 use crate::laws::{Violation, broken};
 use crate::subject::Subject;
@@ -25,7 +26,7 @@ impl<S: Subject> World<'_, S> {
         let Some(within) = S::handover_max(&self.config).filter(|_| is_due && others > 0) else {
             return Ok(());
         };
-        self.start_clients();
+        self.start_fast_clients();
         self.run_until(self.now + WARM_UP)?;
         if let Some(old) = self.leader() {
             self.trace.log(self.now, || format!("process {old} is asked to transfer leadership"));
@@ -50,23 +51,18 @@ impl<S: Subject> World<'_, S> {
         self.converge(S::convergence_timeout(&self.config))
     }
 
-    fn start_clients(&mut self) {
+    fn start_fast_clients(&mut self) {
         let conditions = &mut self.network.conditions;
         for time in [&mut conditions.latency_max, &mut conditions.burst_wait_max, &mut conditions.sync_max] {
             *time = STEP_MAX.min(*time);
         }
         conditions.think_max = conditions.think_max.min(Duration::from_millis(1));
-        conditions.burst_inputs_max = conditions.burst_inputs_max.max(64);
-        self.clients_active = true;
-        for client in 0..self.clients.len() as u64 {
-            for place in 0..self.schedule.traffic.in_flight {
-                self.schedule_in(STEP_MAX, WorldEvent::Ask { client, place });
-            }
-        }
+        conditions.burst_inputs_max = conditions.burst_inputs_max.max(TIMELY_BURST_INPUTS);
+        self.start_clients(STEP_MAX);
     }
 
     /// How often processes were started, and how many are running.
-    fn starts(&self) -> (u64, usize) {
+    pub(super) fn starts(&self) -> (u64, usize) {
         let running = self.processes.iter().filter(|host| host.running.is_some());
         (self.processes.iter().map(|host| host.starts).sum(), running.count())
     }

@@ -1,10 +1,11 @@
-//! The second phase: all faults end, and the world must converge.
+//! The last phase: all faults end, and the world must converge.
 
 use std::time::Duration;
 
 use qlab_kernel::{NodeId, Time};
 
 use super::{Process, World, WorldEvent};
+use crate::connectivity::Connectivity;
 use crate::laws::{Laws, Violation, broken};
 use crate::process::Running;
 use crate::subject::Subject;
@@ -18,9 +19,16 @@ const LIVENESS: &str = "L replicas converge and answer all requests after the la
 impl<S: Subject> World<'_, S> {
     pub(super) fn heal(&mut self) {
         self.trace.log(self.now, || "all faults end".to_owned());
-        self.network.heal();
         self.clients_active = false;
+        self.end_faults();
+    }
+
+    /// Mends all links, clocks and disks, and starts the processes that are down. Clients give up no request from now on.
+    pub(super) fn end_faults(&mut self) {
+        self.network.heal();
         self.client_state.may_give_up = false;
+        self.client_state.accepts_refusals = S::may_fill(&self.config);
+        self.client_state.coordinator = None;
         self.heal_lock_clients();
         for process in 0..self.processes.len() {
             let host = &mut self.processes[process];
@@ -28,6 +36,7 @@ impl<S: Subject> World<'_, S> {
                 host.clock.set_drift(self.now, 0);
             }
             (host.paused_until, host.slow_until, host.stalled_until) = (Time(0), Time(0), Time(0));
+            host.stays_down = false;
             host.disk.set_capacity(None);
             host.disk.fail_reads(None);
             let starts = host.starts;
@@ -70,6 +79,12 @@ impl<S: Subject> World<'_, S> {
         Ok(())
     }
 
+    /// The longest time for which a message of the fault phase can still be on its way.
+    pub(super) fn late_max(&self) -> Duration {
+        let conditions = &self.schedule.conditions;
+        if conditions.late_percent > 0 { conditions.late_max } else { Duration::ZERO }
+    }
+
     /// Number of entries applied by all replicas together.
     fn applied(&self) -> u64 {
         self.correct_processes()
@@ -82,7 +97,22 @@ impl<S: Subject> World<'_, S> {
         if !self.have_applied_the_same() || !self.all_requests_answered() || !self.all_leases_ended() {
             return Ok(Some(self.describe_progress()));
         }
+        if let Some(stuck) = self.stuck_commands() {
+            return Ok(Some(stuck));
+        }
         self.laws.missing(&correct_replicas(&self.processes, self.now))
+    }
+
+    /// A coordinator must also finish the commands whose clients have turned to another replica. Otherwise they add up until its host
+    /// reads no further request.
+    fn stuck_commands(&self) -> Option<String> {
+        let Connectivity::Coordinator(_) = S::progress(self.schedule.nodes, &self.config)? else {
+            return None;
+        };
+        self.correct_processes().find_map(|(process, running)| {
+            let backlog = running?.core().backlog();
+            (backlog > 0).then(|| format!("{backlog} commands wait at process {process}"))
+        })
     }
 
     fn have_applied_the_same(&self) -> bool {
@@ -103,7 +133,7 @@ impl<S: Subject> World<'_, S> {
         processes.map(|(process, host)| (process, host.running.as_ref()))
     }
 
-    fn describe_progress(&self) -> String {
+    pub(super) fn describe_progress(&self) -> String {
         let waiting = self.clients.iter().filter(|client| client.is_waiting()).count()
             + self.lock_clients.iter().filter(|lock_client| lock_client.is_waiting()).count();
         let replicas: Vec<String> = self

@@ -28,7 +28,7 @@ impl<S: Subject> World<'_, S> {
         let members = NodeSet::first(self.schedule.nodes);
         let seed = self.chance.random();
         let host = &mut self.processes[process];
-        if host.running.is_some() || host.lost {
+        if host.running.is_some() || host.lost || host.stays_down {
             return Ok(());
         }
         host.starts += 1;

@@ -18,6 +18,10 @@ use crate::subject::Subject;
 
 /// Longest pause of a Byzantine client between two attacks.
 const ATTACK_WAIT_MAX: Duration = Duration::from_millis(100);
+/// Inputs that a timely process can take in one burst, at least. With fewer, heartbeats alone can overload it.
+pub(super) const TIMELY_BURST_INPUTS: usize = 64;
+/// Least upper end of a client's pause where replicas must be timely.
+const TIMELY_THINK_MAX: Duration = Duration::from_millis(20);
 const SESSIONS: &str = "G3 clients within their quota never lose a session to other clients";
 /// Old messages that a network may send again.
 const REMEMBERED_MAX: usize = 256;
@@ -77,6 +81,26 @@ impl<S: Subject> World<'_, S> {
             self.processes[from].running.as_ref().filter(|_| self.network.conditions.partitions_by_view);
         let view = sender.and_then(|sender| S::view_of(sender.core(), message));
         view.is_some_and(|view| self.view_partitions.separates(view, from, to))
+    }
+
+    /// Each client makes a request in each of its free places within this time, and continues to make requests.
+    pub(super) fn start_clients(&mut self, within: Duration) {
+        let was_active = std::mem::replace(&mut self.clients_active, true);
+        let places = if self.lock_clients.is_empty() { self.schedule.traffic.in_flight } else { 1 };
+        for client in (0..(self.clients.len() + self.lock_clients.len()) as u64).filter(|_| !was_active) {
+            for place in 0..places {
+                let after = below(&mut self.chance, within);
+                self.schedule_in(after, WorldEvent::Ask { client, place });
+            }
+        }
+    }
+
+    /// Clients make requests, and no more than the replicas can process in time.
+    pub(super) fn start_timely_clients(&mut self) {
+        let conditions = &mut self.network.conditions;
+        conditions.burst_inputs_max = conditions.burst_inputs_max.max(TIMELY_BURST_INPUTS);
+        conditions.think_max = conditions.think_max.max(TIMELY_THINK_MAX);
+        self.start_clients(TIMELY_THINK_MAX);
     }
 
     pub(super) fn ask(&mut self, client: ClientNumber, place: usize) {

@@ -1,0 +1,91 @@
+//! A correct leader on a timely network is not deposed, whatever Byzantine replicas do.
+//!
+//! The check begins in a world that has converged. Byzantine clients are excluded: a request that only some replicas can authenticate may
+//! cost a correct leader its view.
+
+use std::time::Duration;
+
+use super::healing::CHECK_INTERVAL;
+use super::{World, WorldEvent};
+use crate::laws::{Verdict, Violation, broken};
+use crate::network::percent;
+use crate::subject::Subject;
+
+const LAW: &str = "L a correct leader on a timely network is not deposed";
+/// Worlds with this check, in percent of those without a Byzantine replica. All others have it.
+const WORLDS_PERCENT: u32 = 20;
+/// Timeouts for which the leader is watched while clients make requests, and again without requests.
+const TIMEOUTS: u32 = 3;
+/// How often a leader may be deposed within its first timeout, by timers that began before the replicas agreed on it.
+const EARLY_CHANGES_MAX: usize = 2;
+
+impl<S: Subject> World<'_, S> {
+    pub(super) fn check_leader_stays(&mut self) -> Verdict {
+        let Some(timeout) = S::leader_timeout(self.schedule.nodes, &self.config) else { return Ok(()) };
+        let has_byzantine = self.processes.iter().any(|host| host.is_byzantine);
+        if !self.byzantine_clients.is_empty() || !has_byzantine && !percent(&mut self.chance, WORLDS_PERCENT)
+        {
+            return Ok(());
+        }
+        // Messages that a fault has delayed are lost, because the network is timely from now on.
+        let timely = self.now + self.network.conditions.latency_max * 2;
+        self.queue.remove_after(timely, |event| matches!(event, WorldEvent::Arrive { .. }));
+        self.trace.log(self.now, || "the network is timely".to_owned());
+        for early_changes in 0.. {
+            let Some(leader) = self.await_correct_leader(timeout * TIMEOUTS)? else { break };
+            let Some(after) = self.watch(leader, timeout, has_byzantine)? else { break };
+            if after > timeout || early_changes == EARLY_CHANGES_MAX {
+                let what =
+                    format!("process {leader} is deposed {after:?} after all correct replicas followed it");
+                return broken(LAW, what);
+            }
+        }
+        self.clients_active = false;
+        self.converge(S::convergence_timeout(&self.config))
+    }
+
+    /// The correct replica that all correct replicas follow; `None` if there is none within this time. A Byzantine leader may stay,
+    /// and a replica that has left a view alone may never return.
+    fn await_correct_leader(&mut self, within: Duration) -> Result<Option<usize>, Violation> {
+        let end = self.now + within;
+        loop {
+            let named: Vec<_> = self.correct_processes().map(|(_, it)| it?.core().leader()).collect();
+            let agreed = named.first().copied().flatten().filter(|_| named.iter().all(|it| *it == named[0]));
+            let leader = agreed.map(|leader| usize::from(leader.0));
+            if let Some(leader) = leader.filter(|leader| !self.processes[*leader].lost) {
+                return Ok(Some(leader).filter(|leader| !self.processes[*leader].is_byzantine));
+            }
+            if self.now >= end {
+                return Ok(None);
+            }
+            self.run_until(self.now + CHECK_INTERVAL)?;
+        }
+    }
+
+    /// The time after which the leader is deposed; `None` if it stays, or if a disk error that waited for a write ends a process.
+    fn watch(
+        &mut self,
+        leader: usize,
+        timeout: Duration,
+        has_byzantine: bool,
+    ) -> Result<Option<Duration>, Violation> {
+        let (began, starts, deposed) = (self.now, self.starts(), self.outcome.marks.count("deposed"));
+        self.start_timely_clients();
+        while self.now < began + timeout * 2 * TIMEOUTS {
+            self.clients_active = self.now < began + timeout * TIMEOUTS;
+            self.run_until(self.now + CHECK_INTERVAL)?;
+            if self.starts() != starts {
+                return Ok(None);
+            }
+            let host = &self.processes[leader];
+            let leads = host.running.as_ref().is_some_and(|it| it.core().leader() == Some(host.node));
+            // The count also shows a leader that was deposed and elected again between two checks.
+            if !leads || self.outcome.marks.count("deposed") > deposed {
+                return Ok(Some(self.now.since(began)));
+            }
+        }
+        self.outcome.marks.add("kept its leader on a timely network", 1);
+        self.outcome.marks.add("kept its leader beside Byzantine replicas", u64::from(has_byzantine));
+        Ok(None)
+    }
+}
