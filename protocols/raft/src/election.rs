@@ -257,9 +257,14 @@ impl Raft {
     }
 
     /// Starts an election at once, as the leader requests. This follower holds the leader's whole log (thesis §3.10).
-    pub(crate) fn on_take_over(&mut self, now: Time, effects: &mut Effects<Self>) {
-        if !self.is_leader() && !self.is_outside() {
-            self.campaign(now, Ballot::Transfer, effects);
+    pub(crate) fn on_take_over(&mut self, now: Time, from: NodeId, effects: &mut Effects<Self>) {
+        if self.is_leader() || self.is_outside() {
+            return;
+        }
+        self.campaign(now, Ballot::Transfer, effects);
+        if !self.memberships.latest().has_voter(from) {
+            // A leader that is removed gets no request for its vote. This makes it step down.
+            effects.send(from, Message::Stale { term: self.term });
         }
     }
 

@@ -63,6 +63,20 @@
 //!     the winner had acknowledged e, and an entry of that leader's term at or after it. The winner's log is at least as up to date, so by 3 and
 //!     the induction it holds e. Hence all winners of T use the last configuration committed before T or a step from it, and there is only one.
 //! 12. None of this depends on who starts an election, or in which later term. A candidate without a vote does not count itself.
+//! 13. Nor does it depend on when a leader steps down, how long it waits before a step of a change, or how many successors it asks to take
+//!     over. A leader gives up its lease before it asks the first one, and confirms every later read with a quorum.
+//!
+//! # When it makes progress
+//!
+//! With pre-vote, clients are answered if a majority of the voters all reach each other, whatever happens to the other links.
+//!
+//! 1. A leader stays only while a quorum *answers* its messages. An answer proves that the link works in both directions, so this leader
+//!    can commit. A request for a vote proves only one direction, and does not count.
+//! 2. While such a leader exists, every quorum contains a replica that follows it and grants no pre-vote. So no new term begins.
+//! 3. Without one, the replicas of the majority stop receiving heartbeats. The one with the most up-to-date log can then be elected.
+//!
+//! One replica that reaches a majority is not enough, because its log may be behind. Without pre-vote, the majority must also be cut off from
+//! replicas that cannot follow its leader, because these raise the term.
 //!
 //! # Where things are
 //!
@@ -109,7 +123,7 @@ mod system;
 
 use qlab_kernel::{
     Commit, Effects, Event, Index, Input, Lsn, Members, NodeId, NodeSet, Protocol, Refusal, Request, Seat,
-    Term, Ticket, Time,
+    Term, Ticket, Time, mutant,
 };
 use qlab_parts::{ElectionTimer, Images};
 
@@ -307,7 +321,9 @@ impl Raft {
         if !self.align_term(now, from, &message, effects) {
             return;
         }
-        if let Role::Leader(leader) = &mut self.role {
+        let is_support =
+            mutant!(message.answers_leader(), "raft: pre-votes count as support of a leader", true);
+        if is_support && let Role::Leader(leader) = &mut self.role {
             leader.record_message(from, now);
         }
         match message {
@@ -339,7 +355,7 @@ impl Raft {
             Message::InstallReply { index, have_bytes, .. } => {
                 self.on_install_reply(now, from, index, have_bytes)
             }
-            Message::TakeOver { .. } => self.on_take_over(now, effects),
+            Message::TakeOver { .. } => self.on_take_over(now, from, effects),
             Message::Stale { .. } => {}
         }
     }

@@ -147,6 +147,17 @@ pub enum Message {
 }
 
 impl Message {
+    /// Whether it answers a message of a leader. Only such a message shows that the leader reaches its sender.
+    pub(crate) const fn answers_leader(&self) -> bool {
+        matches!(
+            self,
+            Self::Matched { .. }
+                | Self::Conflict { .. }
+                | Self::HeartbeatReply { .. }
+                | Self::InstallReply { .. }
+        )
+    }
+
     /// The term that the message carries.
     #[must_use]
     pub const fn term(&self) -> Term {

@@ -34,6 +34,7 @@ pub(crate) struct Peer {
     conflict_round: u64,
     /// Whether to send a probe: the follower has received every entry sent, but an acknowledgement is missing.
     probe_due: bool,
+    /// When its last answer arrived; before the first one, when this leader began to send to it.
     pub(crate) last_message_at: Time,
 }
 
@@ -108,6 +109,11 @@ impl Peer {
 
     pub(crate) fn progress(&self) -> Follower {
         Follower { node: self.node, acknowledged: self.matched, last_message_at: self.last_message_at }
+    }
+
+    /// Whether the follower has acknowledged entries to this leader, and has answered within `timeout`.
+    pub(crate) fn is_responsive(&self, now: Time, timeout: Duration) -> bool {
+        self.matched > Index::ZERO && self.last_message_at + timeout >= now
     }
 
     /// Whether the follower needs a snapshot that the state machine has not made yet.

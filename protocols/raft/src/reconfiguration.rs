@@ -3,14 +3,16 @@
 //! A change takes up to three entries. The leader appends each only after the one before it is committed.
 //!
 //! 1. The replicas that join become learners. They receive the log, and the cluster does not wait for them.
-//! 2. Once they have caught up, a joint configuration holds the old and the new voters.
+//! 2. Once they have caught up, and while a majority of the new voters answers, a joint configuration holds the old and the new voters.
+//!    It is in use at once and cannot be withdrawn, so without that majority it would stop the cluster.
 //! 3. The new voters stand alone. Any leader that finds a committed joint configuration appends this entry.
 //!
 //! A leader that is not among the new voters leads until the third entry is committed, without counting itself. Then it asks one of
-//! them to take over, and steps down.
+//! them to take over, and steps down when it learns of the next term. If that takes half of the shortest election timeout, it chooses a
+//! successor again: the first one may have failed. It appends nothing meanwhile.
 //!
-//! A learner that never catches up holds its change up until another one is requested. A follower that is removed is not told: it continues
-//! to ask for votes, and [`election`](crate::election) ignores it.
+//! A learner that never catches up, or new voters without a majority that answers, hold a change up until another one is requested. A follower
+//! that is removed is not told: it continues to ask for votes, and [`election`](crate::election) ignores it.
 
 use std::time::Duration;
 
@@ -88,12 +90,15 @@ impl Raft {
         if learners != current.learners {
             return Some(Membership { learners, ..current });
         }
+        let joint = Membership { outgoing: current.voters, ..Membership::of(wanted) };
+        if !leader.has_quorum(joint, |peer| peer.is_responsive(now, self.config.election_timeout_max)) {
+            return None;
+        }
         let of_learners = leader.peers().iter().filter(|peer| learners.contains(peer.node));
         let last = self.log.last_index();
         let matched = of_learners.map(|peer: &Peer| peer.matched).min().unwrap_or(last);
         let timeout = self.config.election_timeout_min;
         leader.change.take_if(|change| change.have_caught_up(now, matched, last, timeout))?;
-        let joint = Membership { outgoing: current.voters, ..Membership::of(wanted) };
         mutant!(
             "raft: the new voters take over without a joint configuration",
             joint = Membership::of(wanted)

@@ -262,7 +262,14 @@ impl Raft {
     fn ask_successor(&mut self, now: Time, is_heartbeat_due: bool, effects: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let (last, progress) = (self.log.last_index(), leader.peers.iter().map(Peer::progress));
-        let deadline = now + self.config.election_timeout_max;
+        // A leader that is removed does not resume but asks another successor, well before its followers would start an election.
+        let is_removed = !self.memberships.latest().has_voter(self.seat.me);
+        let deadline = now
+            + if is_removed {
+                self.config.election_timeout_min / 2
+            } else {
+                self.config.election_timeout_max
+            };
         if let Some(successor) = leader.handover.request(last, progress, deadline, is_heartbeat_due) {
             // From now on, the successor can be elected before the lease ends, even long after this leader has resumed.
             leader.requests.reads.give_up_lease();
@@ -271,10 +278,6 @@ impl Raft {
             mutant!("raft: a leader appends new writes while its successor is being elected", {
                 leader.handover = Handover::default();
             });
-            if self.is_outside() {
-                // The successor asks only voters, so this replica would not hear of the next term.
-                self.become_follower(now, self.term, effects);
-            }
         }
     }
 
@@ -340,11 +343,15 @@ impl Leader {
         }
     }
 
-    /// Check-quorum (thesis §6.2): a leader that receives no messages from a majority steps down, so that clients look for another leader.
+    /// Check-quorum (thesis §6.2): a leader that receives no answers from a majority steps down, so that clients look for another leader.
     pub(crate) fn has_lost_quorum(&self, now: Time, membership: Membership, timeout: Duration) -> bool {
-        let active =
-            self.peers.iter().filter(|peer| peer.last_message_at + timeout >= now).map(|peer| peer.node);
-        !membership.is_quorum(active.chain([self.me]).collect())
+        !self.has_quorum(membership, |peer| peer.last_message_at + timeout >= now)
+    }
+
+    /// Whether this leader and the followers that `count` are a quorum.
+    pub(crate) fn has_quorum(&self, membership: Membership, counts: impl Fn(&Peer) -> bool) -> bool {
+        let counted = self.peers.iter().filter(|peer| counts(peer)).map(|peer| peer.node);
+        membership.is_quorum(counted.chain([self.me]).collect())
     }
 
     /// The largest value that a quorum has reached. `own` is the leader's value, which counts only if it votes. `of` gives a follower's.

@@ -19,6 +19,7 @@ pub(crate) const MUTANTS: &[Mutant<Raft>] = &[
         .within(500),
     mutant("raft: a leader does not step down when it learns of a later term", &["R1", "panic"]),
     mutant("raft: a restarted replica forgets its vote", &["R8", "R11"]),
+    mutant("raft: pre-votes count as support of a leader", &["L"]).under("one-way").within(1_500),
     // Replication.
     mutant("raft: a leader commits entries of earlier terms by counting replicas", &["R6"]),
     mutant("raft: quorum is half", &["R6"]),

@@ -1,20 +1,17 @@
 //! Changes of the voters: their steps, the replicas that they leave behind, and elections that only a replica without a vote can win.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_driver::cluster::{Cluster, reliable};
-use qlab_kernel::{Event, Index, Input, Members, NodeId, NodeSet, Protocol, Term, Wire};
+use qlab_kernel::{Event, Index, Input, Members, NodeId, Protocol, Term, Wire};
 use qlab_parts::snapshot::Chunk;
 use qlab_raft::{Config, Membership, Message, Raft, Record};
 
-use crate::{LEADER, cluster_of, write};
+use crate::{LEADER, cluster_of, nodes, write};
 
 const LONG: Duration = Duration::from_secs(5);
-
-fn nodes(numbers: &[u16]) -> NodeSet {
-    numbers.iter().copied().map(NodeId).collect()
-}
 
 /// Three voters, of which the first one leads, and a spare.
 fn with_spare(pre_vote: bool) -> Cluster<Raft> {
@@ -67,6 +64,36 @@ fn a_leader_that_is_removed_hands_over_without_a_timeout() {
     cluster.members[LEADER].restart();
     cluster.pass(LONG);
     assert!(cluster.members[1..].iter().all(|member| member.core().term() == Term(2)));
+}
+
+#[test]
+fn a_leader_that_is_removed_asks_another_successor_if_the_first_has_failed() {
+    let mut cluster = with_spare(true);
+    let failed = Cell::new(None);
+    cluster.network = Box::new(move |from, to, message| {
+        if matches!(message, Message::TakeOver { .. }) && failed.get().is_none() {
+            failed.set(Some(to));
+        }
+        (failed.get() != Some(from) && failed.get() != Some(to)).then_some(message)
+    });
+    cluster.members[LEADER].change_members(nodes(&[1, 2, 3]));
+    cluster.settle();
+    cluster.pass(Config::default().election_timeout_min - Duration::from_millis(1));
+    assert!(matches!(leaders(&cluster)[..], [1..=3]), "{:?} lead", leaders(&cluster));
+}
+
+#[test]
+fn a_change_waits_until_a_majority_of_the_new_voters_answers_a_new_leader() {
+    let mut cluster = cluster_of(3, &Config::default());
+    cluster.disconnected = nodes(&[2]);
+    cluster.members[LEADER].give(Input::Yield { to: Some(NodeId(1)) });
+    cluster.settle();
+    cluster.members[1].change_members(nodes(&[1, 2]));
+    cluster.pass(LONG);
+    assert_eq!((leaders(&cluster), configurations(&cluster, 1)), (vec![1], Vec::new()));
+    cluster.disconnected = nodes(&[]);
+    cluster.pass(LONG);
+    assert_eq!(configurations(&cluster, 2), ["{0, 1, 2} and {1, 2}", "{1, 2}"]);
 }
 
 #[test]
