@@ -1,4 +1,13 @@
 //! Clients' requests at a replica that coordinates each command by itself, without a log.
+//!
+//! # A full store
+//!
+//! The limit of the store applies in one place: a coordinator refuses a write that does not fit into its own store. A replica never
+//! refuses or ignores what a peer has admitted. Otherwise that write would wait for a quorum for ever, and with it the reads of its key.
+//!
+//! This is safe, because no protocol relies on a message being lost. A store can exceed its limit by the writes that are in progress
+//! when it fills, and by what peers admit before they are full, too. Each replica that stores all keys admits at most its limit and the writes
+//! in progress. So n replicas that are cut off from each other can admit n times that.
 
 use bytes::Bytes;
 use qlab_kernel::command::{ABSENT, KEY_BYTES_MAX};
@@ -11,6 +20,7 @@ use crate::ConfigError;
 use crate::config::in_range;
 use crate::own_sessions::Client;
 pub use crate::own_sessions::ClientWrite;
+use crate::rewriting::RECORD_BYTES;
 
 /// Limits of a replica.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
@@ -22,7 +32,8 @@ pub struct Limits {
     /// Single-decree Paxos needs no sessions.
     #[serde(skip)]
     pub sessions_max: usize,
-    /// Maximum memory for all keys and values, in bytes. Beyond it, the replica refuses writes.
+    /// Maximum memory for all keys and values, in bytes. The replica refuses a client's write that does not fit. It still stores the writes
+    /// that are in progress and those that other replicas have admitted.
     pub store_bytes_max: usize,
     /// Bytes of records after which all keys and values are rewritten, so that older records can be released. If the keys and
     /// values themselves are larger than this, their size counts instead.
@@ -47,6 +58,13 @@ impl Limits {
         in_range("sessions_max", self.sessions_max, 1..=SESSIONS_MAX)?;
         in_range("store_bytes_max", self.store_bytes_max, 1 << 10..=1 << 40)?;
         in_range("rewrite_log_bytes", self.rewrite_log_bytes, 1..=1 << 32)
+    }
+
+    /// Bytes at which a record with several items is complete. Simulations rewrite often, and so have many ends of records.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn record_bytes(&self) -> usize {
+        RECORD_BYTES.min(self.rewrite_log_bytes)
     }
 }
 
@@ -73,7 +91,11 @@ pub trait Coordinator: Protocol {
         let (Request::Write(batch) | Request::Read(batch)) = request;
         let (waiting, store_bytes) = self.load();
         let is_crowded = waiting > 0 && waiting + batch.commands() > self.limits().commands_max;
-        if is_crowded || is_write && store_bytes > self.limits().store_bytes_max {
+        // Sessions have a limit of their own, and a client opens one before it reads.
+        let is_full = is_write
+            && store_bytes + batch.len() > self.limits().store_bytes_max
+            && !batch.bursts().all(|burst| burst.opens_session());
+        if is_crowded || is_full {
             effects.refuse(ticket, batch, Refusal::Busy);
             return;
         }

@@ -98,20 +98,33 @@ impl Rewriting {
     /// table has `places` places. The rewrite is complete once all are written: items that are added later are written as changes.
     pub fn write<'a, P: Protocol, T: Wire>(
         &mut self,
+        items: impl Iterator<Item = (usize, &'a [u8], impl Borrow<T>)>,
+        places: usize,
+        record: impl FnOnce(Items<T>) -> P::Record,
+        effects: &mut Effects<P>,
+    ) {
+        self.write_up_to(RECORD_BYTES, items, places, record, effects);
+    }
+
+    /// The same with a record that is complete at `record_bytes`.
+    #[doc(hidden)]
+    pub fn write_up_to<'a, P: Protocol, T: Wire>(
+        &mut self,
+        record_bytes: usize,
         mut items: impl Iterator<Item = (usize, &'a [u8], impl Borrow<T>)>,
         places: usize,
         record: impl FnOnce(Items<T>) -> P::Record,
         effects: &mut Effects<P>,
     ) {
         let Phase::InProgress { from, next, pace, .. } = self.phase else { return };
-        let (mut next, mut written) = (next, ItemsBuilder::with_capacity(RECORD_BYTES + SPARE_BYTES));
-        while written.bytes() < RECORD_BYTES
+        let (mut next, mut written) = (next, ItemsBuilder::with_capacity(record_bytes + SPARE_BYTES));
+        while written.bytes() < record_bytes
             && let Some((place, key, item)) = items.next()
         {
             next = place + 1;
             written.push(key, item.borrow());
         }
-        let is_full = written.bytes() >= RECORD_BYTES;
+        let is_full = written.bytes() >= record_bytes;
         if written.bytes() > 0 {
             effects.persist(record(written.finish()));
         }

@@ -128,7 +128,7 @@ impl Protocol for CasPaxos {
             }
         });
         let waits = (config.retry_interval, config.back_off);
-        let instances = Instances::recover(seat, waits, acceptors, effects.last());
+        let instances = Instances::recover(seat, waits, &config.limits, acceptors, effects.last());
         Self { instances, config: config.clone(), sessions }
     }
 

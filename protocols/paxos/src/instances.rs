@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use qlab_kernel::readings::{Decisions, Readings};
 use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, Protocol, Seat, Time};
-use qlab_parts::{Coordinator, Outbox};
+use qlab_parts::{Coordinator, Limits, Outbox};
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
@@ -49,10 +49,11 @@ impl<V: Stored, C> Instances<V, C> {
     pub(crate) fn recover(
         seat: Seat,
         (retry_interval, back_off): (Duration, Duration),
+        limits: &Limits,
         records: impl Iterator<Item = Record<V>>,
         durable: Lsn,
     ) -> Self {
-        let (journal, registers) = Journal::recover(records, durable);
+        let (journal, registers) = Journal::recover(records, durable, limits.record_bytes());
         Self {
             seat,
             quorum: seat.members.majority(),
@@ -80,6 +81,12 @@ impl<V: Stored, C> Instances<V, C> {
     pub(crate) fn decided(&self, key: &[u8]) -> Option<(Place, &V)> {
         let place = self.registers.place(key)?;
         Some((place, self.registers.get(place).decided()?))
+    }
+
+    /// Whether `value` would take the registers above their limit.
+    #[allow(dead_code, reason = "seeded bugs use it, whenever any crate turns those on")]
+    pub(crate) fn lacks_space(&self, value: &V, limits: &Limits) -> bool {
+        self.registers.weight_bytes() + value.size_bytes() > limits.store_bytes_max
     }
 
     /// Sends a step without waiting for the disk. The callers state why that is safe.

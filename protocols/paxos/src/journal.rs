@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use qlab_kernel::{Effects, Lsn, Protocol, mutant};
 use qlab_parts::Incarnation;
-use qlab_parts::rewriting::{RECORD_BYTES, Rewriting, Task};
+use qlab_parts::rewriting::{Rewriting, Task};
 
 use crate::record::{Change, ITEM_BYTES, Record, Stored};
 use crate::registers::Registers;
@@ -17,13 +17,19 @@ pub(crate) struct Journal<V> {
     durable: Lsn,
     /// Changes of the acceptor that have no record yet.
     changes: Vec<(Bytes, Change<V>)>,
+    /// Bytes at which a record is complete.
+    record_bytes: usize,
     rewriting: Rewriting,
 }
 
 impl<V: Stored> Journal<V> {
     /// Reads the records of earlier incarnations, of which `durable` is the last. The highest ballots count, so the order of
     /// records and repeated records do not matter.
-    pub(crate) fn recover(records: impl Iterator<Item = Record<V>>, durable: Lsn) -> (Self, Registers<V>) {
+    pub(crate) fn recover(
+        records: impl Iterator<Item = Record<V>>,
+        durable: Lsn,
+        record_bytes: usize,
+    ) -> (Self, Registers<V>) {
         let mut registers = Registers::default();
         let (mut incarnation, mut rewriting) = (Incarnation::default(), Rewriting::default());
         for record in records {
@@ -46,7 +52,7 @@ impl<V: Stored> Journal<V> {
                 }
             }
         }
-        (Self { incarnation, durable, changes: Vec::new(), rewriting }, registers)
+        (Self { incarnation, durable, changes: Vec::new(), record_bytes, rewriting }, registers)
     }
 
     /// Whether the record of this incarnation is durable. Every message waits for that.
@@ -76,7 +82,7 @@ impl<V: Stored> Journal<V> {
         for (key, change) in self.changes.drain(..) {
             bytes += change_bytes(&key, &change);
             changes.push((key, change));
-            if bytes >= RECORD_BYTES {
+            if bytes >= self.record_bytes {
                 self.rewriting.grew(std::mem::take(&mut bytes));
                 effects.persist(Record::Changes { changes: std::mem::take(&mut changes) }.into());
             }
@@ -107,7 +113,7 @@ impl<V: Stored> Journal<V> {
                 let next = registers.from(next);
                 let images = next.map(|(place, register)| (place, &register.key[..], register.image()));
                 let record = |images| Record::Images { images }.into();
-                self.rewriting.write(images, registers.len(), record, effects);
+                self.rewriting.write_up_to(self.record_bytes, images, registers.len(), record, effects);
             }
         }
         task == Some(Task::Begin)

@@ -115,7 +115,7 @@ impl Protocol for Paxos {
     ) -> Self {
         let (waits, records) = ((config.retry_interval, config.back_off), records.map(|(_, record)| record));
         Self {
-            instances: Instances::recover(seat, waits, records, effects.last()),
+            instances: Instances::recover(seat, waits, &config.limits, records, effects.last()),
             config: config.clone(),
             floor: match config.first_ballot {
                 FirstBallot::Prepare => Ballot::ZERO,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use qlab_causality::{HybridClock, HybridTime, Order, VectorClock};
 use qlab_kernel::eventual::{Holding, KeyTag};
 use qlab_kernel::{Effects, Lsn, Seat, Time, WallTime, mutant};
-use qlab_parts::rewriting::{Items, ItemsBuilder, RECORD_BYTES, Rewriting, Task};
+use qlab_parts::rewriting::{Items, ItemsBuilder, Rewriting, Task};
 use qlab_parts::{Configuration, OwnSessions};
 
 use super::feed::Position;
@@ -62,7 +62,7 @@ impl Journal {
 impl GossipStore {
     /// A write wins in its register: it is recorded in this burst, and observers are told.
     pub(super) fn note_winner(&mut self, key: &[u8], write: &Write, effects: &mut Effects<Self>) {
-        if self.journal.unrecorded.bytes() >= RECORD_BYTES {
+        if self.journal.unrecorded.bytes() >= self.config.limits.record_bytes() {
             self.journal.record_writes(effects);
         }
         self.journal.unrecorded.push(key, write);
@@ -119,7 +119,8 @@ impl GossipStore {
             }
             Some(Task::Write { next }) => {
                 let record = |writes| Record::Store(Change::Rewritten { writes });
-                self.journal.rewriting.write(
+                self.journal.rewriting.write_up_to(
+                    self.config.limits.record_bytes(),
                     self.registers.from(next),
                     self.registers.places(),
                     record,

@@ -4,12 +4,10 @@ use qlab_kernel::{NodeId, mutant};
 
 use super::{CasPaxos, State, Step, successor};
 use crate::Ballot;
-use crate::record::Stored;
-use crate::registers::Place;
 
 impl CasPaxos {
     pub(super) fn on_prepare(&mut self, from: NodeId, key: &[u8], ballot: Ballot) {
-        let Some(place) = self.place_for(from, key, 0) else { return };
+        let place = self.instances.registers.get_or_create(key);
         let register = self.instances.registers.get(place);
         let promised = register.promised;
         if ballot < promised {
@@ -28,7 +26,13 @@ impl CasPaxos {
     }
 
     pub(super) fn on_accept(&mut self, from: NodeId, key: &[u8], ballot: Ballot, state: &State) {
-        let Some(place) = self.place_for(from, key, state.size_bytes()) else { return };
+        // Even a full replica accepts, because the proposer has admitted the commands and waits for a quorum.
+        mutant!("caspaxos: a full acceptor ignores proposals", {
+            if from != self.instances.seat.me && self.instances.lacks_space(state, &self.config.limits) {
+                return;
+            }
+        });
+        let place = self.instances.registers.get_or_create(key);
         let register = self.instances.registers.get(place);
         // A repeated proposal is confirmed again, although a higher ballot is promised since.
         if register.accepted_in() != ballot {
@@ -56,19 +60,5 @@ impl CasPaxos {
             }
         });
         self.instances.answer(from, place, Step::Accepted { ballot });
-    }
-
-    /// The register of a key in a step. `None` if there is no room for the step: it is then ignored, as if it were lost. A replica
-    /// always has room for its own proposals, because it admitted their commands. Otherwise it could use a ballot twice.
-    fn place_for(&mut self, from: NodeId, key: &[u8], value_bytes: usize) -> Option<Place> {
-        let has_room =
-            self.instances.registers.weight_bytes() + value_bytes <= self.config.limits.store_bytes_max;
-        if has_room || from == self.instances.seat.me {
-            return Some(self.instances.registers.get_or_create(key));
-        }
-        let place = self.instances.registers.place(key)?;
-        let held = self.instances.registers.get(place).accepted.as_ref();
-        let held_bytes = held.map_or(0, |accepted| accepted.value.size_bytes());
-        (value_bytes <= held_bytes).then_some(place)
     }
 }

@@ -9,7 +9,7 @@ use crate::registers::Place;
 
 impl Paxos {
     pub(super) fn on_prepare(&mut self, from: NodeId, key: &[u8], ballot: Ballot) {
-        let Some(place) = self.place_for(key, 0) else { return };
+        let place = self.instances.registers.get_or_create(key);
         let register = self.instances.registers.get(place);
         if let Some(value) = register.decided() {
             let value = value.clone();
@@ -32,7 +32,13 @@ impl Paxos {
     }
 
     pub(super) fn on_accept(&mut self, from: NodeId, key: &[u8], ballot: Ballot, value: &Value) {
-        let Some(place) = self.place_for(key, value.bytes.len()) else { return };
+        // Even a full replica accepts: only its own register shows that it has used the first ballot.
+        mutant!("paxos: a proposer uses the first ballot without space to store its value", {
+            if from == self.instances.seat.me && self.instances.lacks_space(value, &self.config.limits) {
+                return;
+            }
+        });
+        let place = self.instances.registers.get_or_create(key);
         let register = self.instances.registers.get(place);
         if let Some(value) = register.decided() {
             let value = value.clone();
@@ -67,20 +73,6 @@ impl Paxos {
             }
             None => self.instances.answer_reader(from, key, round),
         }
-    }
-
-    /// The register of a key in a peer's message. `None` if there is no room for it: the message is then ignored, as if it were lost.
-    fn place_for(&mut self, key: &[u8], value_bytes: usize) -> Option<Place> {
-        if self.has_room(value_bytes) {
-            Some(self.instances.registers.get_or_create(key))
-        } else {
-            self.instances.registers.place(key).filter(|_| value_bytes == 0)
-        }
-    }
-
-    /// Whether there is room to accept a value of `value_bytes` bytes.
-    pub(super) fn has_room(&self, value_bytes: usize) -> bool {
-        self.instances.registers.weight_bytes() + value_bytes <= self.config.limits.store_bytes_max
     }
 
     fn send_decided(&mut self, to: NodeId, place: Place, value: Value) {

@@ -33,7 +33,7 @@ impl RegisterProtocol for Paxos {
     fn propose(&mut self, now: Time, place: Place) {
         let claim = self.instances.attempts.get(place).and_then(|attempt| attempt.commands.claim.clone());
         match claim {
-            Some(value) if self.owns_first_ballot(place) && self.may_accept_first(&value) => {
+            Some(value) if self.owns_first_ballot(place) => {
                 let incarnation = self.instances.journal.incarnation.number();
                 let ballot = Ballot::ZERO.next_of(self.instances.seat.me).of_incarnation(incarnation);
                 // Not early: the use of the first ballot must be durable before any other replica learns of it. Otherwise this
@@ -115,16 +115,6 @@ impl Paxos {
         self.config.first_ballot == FirstBallot::Promised
             && register.is_untouched()
             && first_owner(&register.key, self.instances.seat.members) == self.instances.seat.me
-    }
-
-    /// Whether this replica has room to accept the value itself. Only its own register shows that the first ballot is used.
-    /// Without room, the ballot would be used again for another value.
-    fn may_accept_first(&self, value: &Value) -> bool {
-        mutant!(
-            self.has_room(value.bytes.len()),
-            "paxos: a proposer uses the first ballot without space to store its value",
-            true
-        )
     }
 }
 

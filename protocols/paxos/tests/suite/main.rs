@@ -7,8 +7,8 @@ mod omni;
 mod single;
 
 use bytes::Bytes;
-use qlab_driver::cluster::Member;
-use qlab_kernel::{Command, Event, Input, NodeId, Outcome, Protocol, ReplyBody, command};
+use qlab_driver::cluster::{Cluster, Member};
+use qlab_kernel::{Command, Event, Input, NodeId, Outcome, Protocol, Refusal, ReplyBody, command};
 use qlab_paxos::message::{KeyedStep, Message, Step};
 
 const KEY: &[u8] = b"key";
@@ -39,4 +39,25 @@ fn receive<V, P: Protocol<Message = Message<V>>>(member: &mut Member<P>, key: &[
 
 fn misbehaved<P: Protocol>(member: &Member<P>) -> usize {
     member.events.iter().filter(|event| matches!(event, Event::Misbehaved(_))).count()
+}
+
+/// Of three replicas with a limit of 1 KiB, two fill up while the first is cut off.
+fn check_full_acceptors<P: Protocol>(cluster: &mut Cluster<P>) {
+    let value = [7; 700];
+    cluster.disconnected.insert(NodeId(0));
+    cluster.members[1].ask(1, 1, Command::Put { key: b"other", value: &value });
+    cluster.settle();
+    assert_eq!(cluster.answer(), Some(STORED));
+    cluster.members[1].ask(1, 2, put(&value));
+    assert_eq!(cluster.members[1].refusals, [Refusal::Busy], "the write does not fit");
+    cluster.disconnected.remove(NodeId(0));
+    cluster.members[0].ask(0, 1, put(&value));
+    cluster.settle();
+    assert_eq!(cluster.answer(), Some(STORED));
+    cluster.members[1].open(9);
+    cluster.settle();
+    assert_eq!(cluster.answer(), Some(written(Outcome::OPENED)));
+    cluster.members[1].ask(9, 1, GET);
+    cluster.settle();
+    assert_eq!(cluster.answer(), Some(found(&value)));
 }

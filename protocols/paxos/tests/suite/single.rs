@@ -143,3 +143,9 @@ fn the_interval_between_repetitions_grows_across_phases() {
     }
     assert_eq!(intervals_ms, [100, 100, 200, 100, 800, 1600, 3200, 3200]);
 }
+
+#[test]
+fn full_acceptors_accept_a_write_that_its_coordinator_has_admitted() {
+    let limits = Limits { store_bytes_max: 1 << 10, ..Limits::default() };
+    super::check_full_acceptors(&mut Cluster::<Paxos>::new(3, &Config { limits, ..Config::default() }));
+}

@@ -25,7 +25,8 @@ impl Abd {
                 let registers = self.registers.from(next);
                 let images = registers.map(|(place, register)| (place, &register.key[..], &register.version));
                 let places = self.registers.len();
-                self.rewriting.write(images, places, |images| Record::Images { images }, effects);
+                let (bytes, record) = (self.config.limits.record_bytes(), |images| Record::Images { images });
+                self.rewriting.write_up_to(bytes, images, places, record, effects);
             }
         }
     }

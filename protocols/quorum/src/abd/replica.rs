@@ -27,12 +27,6 @@ impl Abd {
         version: &Version,
         effects: &mut Effects<Self>,
     ) {
-        // Without space, the request is ignored as if the message had been lost. Deleting a key that is held needs no space.
-        let is_full =
-            self.registers.weight_bytes() + version.value_bytes() > self.config.limits.store_bytes_max;
-        if is_full && (version.value.is_some() || self.registers.get(key).is_none()) {
-            return;
-        }
         let lsn = self.hold(key, version, effects);
         self.send_after(from, lsn, Step::Stored { round, tag: version.tag });
     }

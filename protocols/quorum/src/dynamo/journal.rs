@@ -30,7 +30,8 @@ impl Dynamo {
             Some(Task::Write { next }) => {
                 let images = self.store.from(next).map(|(place, entry)| (place, &*entry.key, &entry.state));
                 let places = self.store.len();
-                self.rewriting.write(images, places, |images| Record::Images { images }, effects);
+                let (bytes, record) = (self.config.limits.record_bytes(), |images| Record::Images { images });
+                self.rewriting.write_up_to(bytes, images, places, record, effects);
             }
         }
     }

@@ -5,7 +5,7 @@ use qlab_kernel::eventual::{Holding, KeyTag, Version};
 use qlab_kernel::{Effects, Lsn, NodeId, NodeSet, Time, mutant};
 
 use super::Dynamo;
-use super::content::{State, is_tombstone, values_bytes};
+use super::content::{State, is_tombstone};
 use super::digest::Digest;
 use super::message::Step;
 use super::record::{Record, item_bytes};
@@ -34,11 +34,6 @@ impl Dynamo {
         state: &State,
         effects: &mut Effects<Self>,
     ) {
-        // Without space, the request is ignored as if the message had been lost. Deleting a key that is held needs no space.
-        let is_full = self.store.weight_bytes() + values_bytes(state) > self.config.limits.store_bytes_max;
-        if is_full && !(is_tombstone(state) && self.store.get(&key).is_some()) {
-            return;
-        }
         self.absorb(now, &key, state, effects);
         let (_, _, lsn) = self.held(&key);
         self.send_after(lsn, from, Step::Stored { round, key });

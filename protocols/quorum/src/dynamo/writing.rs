@@ -204,7 +204,8 @@ impl Dynamo {
         }
     }
 
-    /// A home has reported its state, so the write can take place. If its siblings leave no room, the homes are asked again later.
+    /// A home has reported its state, so the write can take place. If its siblings leave no room, it is answered `FULL`, as at a home:
+    /// it has no dot yet, so it never takes effect.
     pub(super) fn continue_write(
         &mut self,
         now: Time,
@@ -219,12 +220,16 @@ impl Dynamo {
         else {
             return;
         };
-        if self.expected_outcome(&key, write).is_ok() {
-            let (client, write) = (*client, write.clone());
-            self.operations.remove(&round);
-            self.end_learning(&key);
-            self.write(now, client, key, write, effects);
-        }
+        let (client, write) = (*client, write.clone());
+        self.operations.remove(&round);
+        self.end_learning(&key);
+        let Err(full) = self.expected_outcome(&key, &write) else {
+            return self.write(now, client, key, write, effects);
+        };
+        self.sessions.complete_with(client, full);
+        // Early: a rejected write has no effect, now or after a crash.
+        effects.reply_early(client.0, client.1, ReplyBody::Written(full));
+        self.forget_if_handed_off(&key, effects);
     }
 
     fn end_learning(&mut self, key: &[u8]) {

@@ -180,9 +180,20 @@ fn a_full_replica_refuses_requests_as_busy() {
     cluster.members[0].ask(8, 2, GET);
     assert_eq!(cluster.members[0].refusals, [Refusal::Busy]);
     let mut cluster = with(Limits { store_bytes_max: 1 << 10, ..Limits::default() });
-    write(&mut cluster, 0, 7, &[0; 1000]);
+    write(&mut cluster, 0, 7, &[0; 950]);
     cluster.members[0].ask(7, 2, put(b"more"));
     assert_eq!(cluster.members[0].refusals, [Refusal::Busy]);
+}
+
+#[test]
+fn full_replicas_store_a_write_that_its_coordinator_has_admitted() {
+    let limits = Limits { store_bytes_max: 1 << 10, ..Limits::default() };
+    let mut cluster = Cluster::new(3, &Config { limits, ..Config::default() });
+    cluster.disconnected.insert(NodeId(0));
+    write(&mut cluster, 1, 7, &[1; 700]);
+    cluster.disconnected.remove(NodeId(0));
+    write(&mut cluster, 0, 8, &[2; 700]);
+    assert_eq!(ask(&mut cluster, 1, (9, 1), GET), found(&[2; 700]));
 }
 
 #[test]

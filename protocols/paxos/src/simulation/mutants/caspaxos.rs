@@ -15,4 +15,5 @@ pub(crate) const MUTANTS: &[Mutant<CasPaxos>] = &[
     mutant("caspaxos: a read returns an accepted state without a quorum", &["K4"]),
     mutant("caspaxos: a read uses replies to requests sent before it", &["K4", "G1"]).within(500),
     mutant("caspaxos: a repeated change is applied twice", &["G1"]),
+    mutant("caspaxos: a full acceptor ignores proposals", &["L"]),
 ];
