@@ -366,13 +366,12 @@ impl Client {
         }
     }
 
-    /// Asks the leader that was named, at once. After many attempts it does so only once for each timeout, because two replicas may
-    /// each name the other.
+    /// Asks the leader that was named, at once. The number of attempts is limited, because two replicas may each name the other. A client
+    /// that cannot give up still follows one redirection after each timeout.
     fn redirect(&mut self, place: usize, leader: NodeId, shared: &mut SharedClientState) -> Option<NextStep> {
         let pending = self.pending[place].as_mut()?;
-        if pending.to.is_none_or(|to| to == leader)
-            || pending.attempts >= ATTEMPTS_MAX && pending.is_redirected
-        {
+        let is_exhausted = pending.attempts >= ATTEMPTS_MAX && (shared.may_give_up || pending.is_redirected);
+        if pending.to.is_none_or(|to| to == leader) || is_exhausted {
             return None;
         }
         pending.is_redirected = true;

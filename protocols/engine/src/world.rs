@@ -93,6 +93,8 @@ pub(crate) struct World<'a, S: Subject> {
     pub(crate) setup: &'a Setup<S>,
     pub(crate) config: S::Config,
     pub(crate) chance: Pcg32,
+    /// Decides which checks follow the fault phase, and their faults. These then stay the same when a failing world is reduced.
+    phase_chance: Pcg32,
     pub(crate) now: Time,
     queue: EventQueue<WorldEvent<S::Message>>,
     pub(crate) processes: Vec<Process<S>>,
@@ -200,6 +202,7 @@ impl<'a, S: Subject> World<'a, S> {
             voter_sets: Vec::new(),
             laws: setup.checks_own_laws.then(|| S::Laws::new(nodes, &config)),
             config,
+            phase_chance: Pcg32::seed_from_u64(schedule.seed ^ 0x1A57_u64 << 40),
             now: Time(1),
             queue: EventQueue::default(),
             processes: Vec::new(),

@@ -43,7 +43,8 @@ impl Subject for MultiPaxos {
     fn config(chance: &mut Pcg32, nodes: usize) -> multi::Config {
         let election_timeout_min = Duration::from_millis(pick(chance, &[100, 150]));
         let majority = nodes / 2 + 1;
-        let phase_1 = pick(chance, &[majority, majority, majority + 1]).min(nodes);
+        let phase_1 = pick(chance, &[majority, majority, majority, majority - 1, majority + 1, majority + 1])
+            .clamp(1, nodes);
         multi::Config {
             election_timeout_min,
             election_timeout_max: election_timeout_min + Duration::from_millis(pick(chance, &[50, 150])),

@@ -123,7 +123,7 @@ mod system;
 
 use qlab_kernel::{
     Commit, Effects, Event, Index, Input, Lsn, Members, NodeId, NodeSet, Protocol, Refusal, Request, Seat,
-    Term, Ticket, Time, mutant,
+    Term, Ticket, Time,
 };
 use qlab_parts::{ElectionTimer, Images};
 
@@ -321,9 +321,9 @@ impl Raft {
         if !self.align_term(now, from, &message, effects) {
             return;
         }
-        let is_support =
-            mutant!(message.answers_leader(), "raft: pre-votes count as support of a leader", true);
-        if is_support && let Role::Leader(leader) = &mut self.role {
+        if message.answers_leader()
+            && let Role::Leader(leader) = &mut self.role
+        {
             leader.record_message(from, now);
         }
         match message {

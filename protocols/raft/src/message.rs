@@ -1,6 +1,6 @@
 //! Messages between Raft replicas.
 
-use qlab_kernel::{Batch, Index, Lane, NodeSet, Term, wire};
+use qlab_kernel::{Batch, Index, Lane, NodeSet, Term, mutant, wire};
 use qlab_parts::snapshot::Chunk;
 
 use crate::membership::Membership;
@@ -148,14 +148,15 @@ pub enum Message {
 
 impl Message {
     /// Whether it answers a message of a leader. Only such a message shows that the leader reaches its sender.
-    pub(crate) const fn answers_leader(&self) -> bool {
-        matches!(
-            self,
-            Self::Matched { .. }
-                | Self::Conflict { .. }
-                | Self::HeartbeatReply { .. }
-                | Self::InstallReply { .. }
-        )
+    pub(crate) fn answers_leader(&self) -> bool {
+        match self {
+            Self::Matched { .. } | Self::Conflict { .. } | Self::InstallReply { .. } => true,
+            Self::HeartbeatReply { .. } => {
+                mutant!(true, "raft: heartbeat replies do not count as support of a leader", false)
+            }
+            Self::Vote { .. } => mutant!(false, "raft: pre-votes count as support of a leader", true),
+            _ => false,
+        }
     }
 
     /// The term that the message carries.

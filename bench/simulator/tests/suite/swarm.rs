@@ -1,6 +1,6 @@
 //! Small campaigns: no law is broken, every fault takes effect, and equal seeds give equal worlds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use qlab_clocks::sync::Clock;
@@ -55,6 +55,11 @@ const JOURNAL_EVENTS: &[&str] = &[
 const LEADER_EVENTS: &[&str] =
     &["campaigned", "deposed", "elected", "installed a snapshot", "queries answered", "restored a snapshot"];
 
+/// Further events in the worlds of systems that promise progress while faults last.
+const LASTING_EVENTS: &[&str] = &["made progress while faults lasted", "lasting cuts", "replicas kept down"];
+/// Further events in the worlds of Raft and Multi-Paxos.
+const CALM_EVENTS: &[&str] = &["handed over in a calm world", "kept its leader on a timely network"];
+
 fn expect_events<S: Subject>(summary: &Summary, events: &[&str]) {
     for event in events {
         assert!(summary.marks.count(event) > 0, "{}: event {event:?} never happened", S::NAME);
@@ -86,12 +91,16 @@ fn swarm_with_leaders<S: Subject>(seeds: Range<u64>, operations: u64, events: &[
 
 #[test]
 fn raft_breaks_no_law_in_a_swarm_and_every_fault_and_event_occurs() {
-    swarm_with_leaders::<Raft>(0..500, 20_000, &["truncated its log", "handed over in a calm world"]);
+    swarm_with_leaders::<Raft>(
+        0..500,
+        20_000,
+        &[LASTING_EVENTS, CALM_EVENTS, &["truncated its log"]].concat(),
+    );
 }
 
 #[test]
 fn multi_paxos_breaks_no_law_in_a_swarm_and_every_fault_and_event_occurs() {
-    swarm_with_leaders::<MultiPaxos>(0..500, 20_000, &["handed over in a calm world"]);
+    swarm_with_leaders::<MultiPaxos>(0..500, 20_000, &[LASTING_EVENTS, CALM_EVENTS].concat());
 }
 
 fn swarm_of_variant<S: Subject>(variant: &'static str, seeds: Range<u64>) -> Summary {
@@ -100,7 +109,7 @@ fn swarm_of_variant<S: Subject>(variant: &'static str, seeds: Range<u64>) -> Sum
     let summary = campaign(seeds, &world, &|_| ());
     assert!(summary.failures.is_empty(), "{} {variant}: {:#?}", S::NAME, summary.failures);
     expect_faults_except::<S>(&[], &summary);
-    expect_events::<S>(&summary, &[JOURNAL_EVENTS, LEADER_EVENTS, &["handed over in a calm world"]].concat());
+    expect_events::<S>(&summary, &[JOURNAL_EVENTS, LEADER_EVENTS, LASTING_EVENTS, CALM_EVENTS].concat());
     summary
 }
 
@@ -161,7 +170,10 @@ fn systems_without_a_leader_break_no_law_in_a_swarm_and_every_fault_and_event_oc
 fn swarm_without_leader<S: Subject>() {
     let summary = swarm::<S>(0..500);
     expect_faults_except::<S>(&[], &summary);
-    expect_events::<S>(&summary, JOURNAL_EVENTS);
+    expect_events::<S>(
+        &summary,
+        &[JOURNAL_EVENTS, LASTING_EVENTS, &["writes that a full store refused"]].concat(),
+    );
     if S::LOCAL_SESSIONS {
         expect_events::<S>(&summary, &["sessions expired"]);
     }
@@ -253,6 +265,12 @@ fn check_without_faults<S: Subject>() {
     assert!(summary.failures.is_empty(), "{:#?}", summary.failures);
     assert!(Fault::ALL.into_iter().zip(summary.tally.iter()).all(|(_, (_, times))| times == 0));
     assert_eq!(summary.marks.count("deposed"), 0, "a leader stepped down without a fault");
+}
+
+#[test]
+fn worlds_have_even_and_large_numbers_of_replicas() {
+    let sizes: BTreeSet<usize> = (0..100).map(|seed| schedule::<Raft>(seed, Choice::Swarm).nodes).collect();
+    assert_eq!(Vec::from_iter(sizes), [1, 2, 3, 4, 5, 7]);
 }
 
 #[test]

@@ -10,7 +10,8 @@ use crate::setup::Setup;
 pub struct Mutant<P: Protocol> {
     /// Its name in [`mutant!`](qlab_kernel::mutant!).
     pub name: &'static str,
-    /// Numbers of laws: that of the specification first, then others that it leads to. One of them must find the bug.
+    /// Numbers of laws: that of the specification first, then others that it leads to. One of them must find the bug. A number with its
+    /// name stands for only that check.
     pub laws: &'static [&'static str],
     /// Faults of the worlds: the swarm, or only some faults where the swarm needs too many seeds.
     pub faults: &'static str,

@@ -19,10 +19,14 @@ const RANGE_SEEDS: u64 = 1_000_000;
 /// The first seed of a range in which a mutant was found, and the law that it broke.
 struct Kill {
     seed: u64,
-    law: String,
+    law: &'static str,
 }
 
 impl Kill {
+    fn number(&self) -> &'static str {
+        self.law.split(' ').next().expect("a law begins with its number")
+    }
+
     /// Number of worlds that were run to find the mutant.
     const fn seeds(&self) -> u64 {
         self.seed % RANGE_SEEDS + 1
@@ -63,14 +67,12 @@ impl<P: Subject> Search<'_, P> {
     }
 
     fn is_expected(&self, kill: &Kill) -> bool {
-        self.0.laws.contains(&kill.law.as_str())
+        self.0.laws.contains(&kill.number()) || self.0.laws.contains(&kill.law)
     }
 
-    fn broken_law(&self, seed: u64) -> Option<String> {
+    fn broken_law(&self, seed: u64) -> Option<&'static str> {
         let schedule = schedule_of_variant::<P>(seed, self.choice(), self.0.variant);
-        let violation = attempt(&schedule, &self.setup()).violation?;
-        let number = violation.law.split(' ').next().expect("a law begins with its number");
-        Some(number.to_owned())
+        Some(attempt(&schedule, &self.setup()).violation?.law)
     }
 
     /// Describes the failure if a range did not find the mutant or if no expected law was broken.
@@ -81,13 +83,13 @@ impl<P: Subject> Search<'_, P> {
         }
         // In some worlds another law is broken first, for example L (liveness).
         let breaks_expected_law = found.iter().any(|kill| self.is_expected(kill));
-        let laws: Vec<&str> = found.iter().map(|kill| kill.law.as_str()).collect();
+        let laws: Vec<&str> = found.iter().map(|kill| kill.law).collect();
         (!breaks_expected_law)
             .then(|| format!("{}: breaks {laws:?}, but none of {:?}", self.0.name, self.0.laws))
     }
 
     fn row(&self, kills: &[Option<Kill>]) -> String {
-        let mut laws: Vec<&str> = kills.iter().flatten().map(|kill| kill.law.as_str()).collect();
+        let mut laws: Vec<&str> = kills.iter().flatten().map(Kill::number).collect();
         laws.sort_unstable();
         laws.dedup();
         let mut seeds: Vec<u64> =

@@ -23,7 +23,8 @@ impl<S: Subject> World<'_, S> {
     pub(super) fn check_leader_stays(&mut self) -> Verdict {
         let Some(timeout) = S::leader_timeout(self.schedule.nodes, &self.config) else { return Ok(()) };
         let has_byzantine = self.processes.iter().any(|host| host.is_byzantine);
-        if !self.byzantine_clients.is_empty() || !has_byzantine && !percent(&mut self.chance, WORLDS_PERCENT)
+        if !self.byzantine_clients.is_empty()
+            || !has_byzantine && !percent(&mut self.phase_chance, WORLDS_PERCENT)
         {
             return Ok(());
         }

@@ -43,7 +43,7 @@ impl<S: Subject> World<'_, S> {
     pub(super) fn check_lasting_faults(&mut self) -> Verdict {
         let Some(connectivity) = S::progress(self.schedule.nodes, &self.config) else { return Ok(()) };
         let has_clients = !self.clients.is_empty() || !self.lock_clients.is_empty();
-        if !has_clients || !percent(&mut self.chance, WORLDS_PERCENT) {
+        if !has_clients || !percent(&mut self.phase_chance, WORLDS_PERCENT) {
             return Ok(());
         }
         let Some(faults) = self.draw_lasting_faults(connectivity) else { return Ok(()) };
@@ -83,7 +83,7 @@ impl<S: Subject> World<'_, S> {
         let quorum = self.draw_quorum(connectivity.replicas())?;
         let kills = [Fault::Kill, Fault::PowerLoss, Fault::Blackout].iter().any(|kind| kinds.contains(*kind));
         let outside = (0..nodes).filter(|node| kills && !quorum.contains(node));
-        let down: Vec<usize> = outside.filter(|_| percent(&mut self.chance, DOWN_PERCENT)).collect();
+        let down: Vec<usize> = outside.filter(|_| percent(&mut self.phase_chance, DOWN_PERCENT)).collect();
         let cut = self.draw_cut(connectivity, &quorum);
         let has_faulty = self.processes.iter().any(|host| host.lost || host.is_byzantine);
         (has_faulty || !down.is_empty() || cut.is_some()).then_some(LastingFaults { quorum, down, cut })
@@ -92,9 +92,9 @@ impl<S: Subject> World<'_, S> {
     /// At least `count` correct replicas in random order, with a majority of each set of voters.
     fn draw_quorum(&mut self, count: usize) -> Option<Vec<usize>> {
         let nodes = self.schedule.nodes;
-        let mut correct = some_of(&mut self.chance, nodes, nodes);
+        let mut correct = some_of(&mut self.phase_chance, nodes, nodes);
         correct.retain(|node| !self.processes[*node].lost && !self.processes[*node].is_byzantine);
-        let last = self.leader().filter(|_| percent(&mut self.chance, LEADER_OUTSIDE_PERCENT));
+        let last = self.leader().filter(|_| percent(&mut self.phase_chance, LEADER_OUTSIDE_PERCENT));
         correct.sort_by_key(|node| Some(*node) == last);
         let is_enough = |count: &usize| {
             let quorum: NodeSet = correct[..*count].iter().map(|node| NodeId(*node as u16)).collect();
@@ -110,9 +110,9 @@ impl<S: Subject> World<'_, S> {
         let nodes = self.schedule.nodes;
         let mut kinds = vec![Fault::Partition, Fault::OneWay, Fault::Partial];
         kinds.retain(|kind| self.schedule.faults.contains(*kind));
-        let fault = *kinds.get(self.chance.random_range(0..kinds.len().max(1)))?;
-        let share = [30, 50, 50, 100][self.chance.random_range(0..4)];
-        let drawn: Vec<bool> = (0..nodes * nodes).map(|_| percent(&mut self.chance, share)).collect();
+        let fault = *kinds.get(self.phase_chance.random_range(0..kinds.len().max(1)))?;
+        let share = [30, 50, 50, 100][self.phase_chance.random_range(0..4)];
+        let drawn: Vec<bool> = (0..nodes * nodes).map(|_| percent(&mut self.phase_chance, share)).collect();
         let is_cut = |from: usize, to: usize| match fault {
             Fault::Partition => quorum.contains(&from) != quorum.contains(&to),
             Fault::OneWay => drawn[from * nodes + to],

@@ -7,6 +7,9 @@ use qlab_engine::mutants::{LEADERS_CHANGE, Mutant, mutant};
 use super::MEMBERSHIP;
 use crate::{Config, Raft, Reads};
 
+const LASTING_FAULTS: &str = "L requests are answered while faults last, if the promised links work";
+const LEADER_STAYS: &str = "L a correct leader on a timely network is not deposed";
+
 pub(crate) const MUTANTS: &[Mutant<Raft>] = &[
     // Elections.
     mutant("raft: a voter accepts a candidate whose log is not up to date", &["R4"]),
@@ -19,7 +22,8 @@ pub(crate) const MUTANTS: &[Mutant<Raft>] = &[
         .within(500),
     mutant("raft: a leader does not step down when it learns of a later term", &["R1", "panic"]),
     mutant("raft: a restarted replica forgets its vote", &["R8", "R11"]),
-    mutant("raft: pre-votes count as support of a leader", &["L"]).under("one-way").within(1_500),
+    mutant("raft: pre-votes count as support of a leader", &[LASTING_FAULTS]).under("one-way").within(1_500),
+    mutant("raft: heartbeat replies do not count as support of a leader", &[LEADER_STAYS]).under("none"),
     // Replication.
     mutant("raft: a leader commits entries of earlier terms by counting replicas", &["R6"]),
     mutant("raft: quorum is half", &["R6"]),
