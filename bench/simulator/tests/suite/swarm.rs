@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use qlab_clocks::sync::Clock;
 use qlab_engine::campaign::{schedule, schedule_of_variant};
-use qlab_engine::{Choice, Fault, Setup, Subject, Summary, attempt, campaign};
+use qlab_engine::{Choice, Fault, Schedule, Setup, Subject, Summary, attempt, campaign};
 use qlab_gossip::GossipStore;
 use qlab_kernel::Protocol;
 use qlab_machines::MachineKind;
@@ -38,7 +38,8 @@ fn pbft_converges_after_a_flood_of_requests() {
 /// In this world the successor lacks 200 chosen slots when it is asked to take over.
 #[test]
 fn multi_paxos_transfers_leadership_in_time_to_a_lagging_successor() {
-    swarm::<MultiPaxos>(1_798_291_035_713..1_798_291_035_714);
+    let world = Schedule::of(1_798_291_035_713, Choice::Swarm, |_| 3);
+    assert_eq!(attempt::<MultiPaxos>(&world, &Setup::default()).violation, None);
 }
 
 /// Events in the worlds of all systems whose replicas keep their state in a journal.
