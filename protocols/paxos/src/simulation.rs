@@ -24,6 +24,9 @@ use crate::{CasPaxos, MultiPaxos, Paxos, cas, multi};
 /// The worlds in which Multi-Paxos has the election of Omni-Paxos.
 const OMNI: &str = "omni";
 
+/// Time in which Paxos and CASPaxos must answer: six of the longest back-offs, which last 6.4 s.
+const REGISTERS_TIMEOUT: Duration = Duration::from_secs(40);
+
 impl Subject for MultiPaxos {
     type Laws = MultiPaxosLaws;
 
@@ -79,11 +82,12 @@ impl Subject for MultiPaxos {
         })
     }
 
-    /// The election of Omni-Paxos takes three rounds: a replica finds itself connected, raises its ballot, and is elected.
+    /// The election of Omni-Paxos can depose a leader three and a half rounds after the last lost message. The leader reports that it
+    /// is not connected for one and a half; a replica takes one to raise its ballot, and one to elect it.
     fn leader_timeout(_: usize, config: &multi::Config) -> Option<Duration> {
         Some(match config.election {
             multi::Election::Canvass => config.election_timeout_max,
-            multi::Election::Omni => config.election_timeout_min * 3,
+            multi::Election::Omni => config.election_timeout_min * 4,
         })
     }
 
@@ -137,8 +141,7 @@ impl Subject for Paxos {
     }
 
     fn convergence_timeout(_: &single::Config) -> Duration {
-        // Time for about fifty requests and as many pauses, each of the longest kind.
-        Duration::from_secs(20)
+        REGISTERS_TIMEOUT
     }
 }
 
@@ -167,7 +170,6 @@ impl Subject for CasPaxos {
     }
 
     fn convergence_timeout(_: &cas::Config) -> Duration {
-        // Like Paxos.
-        Duration::from_secs(20)
+        REGISTERS_TIMEOUT
     }
 }

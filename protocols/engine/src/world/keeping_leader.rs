@@ -32,10 +32,13 @@ impl<S: Subject> World<'_, S> {
         let timely = self.now + self.network.conditions.latency_max * 2;
         self.queue.remove_after(timely, |event| matches!(event, WorldEvent::Arrive { .. }));
         self.trace.log(self.now, || "the network is timely".to_owned());
-        for early_changes in 0.. {
-            let Some(leader) = self.await_correct_leader(timeout * TIMEOUTS)? else { break };
-            let Some(after) = self.watch(leader, timeout, has_byzantine)? else { break };
-            if after > timeout || early_changes == EARLY_CHANGES_MAX {
+        let (settled_at, mut early_changes) = (self.now + timeout, 0);
+        while let Some(leader) = self.await_correct_leader(timeout * TIMEOUTS)?
+            && let Some(after) = self.watch(leader, timeout, has_byzantine)?
+        {
+            // In the first timeout, any number of elections may end that began while there were faults.
+            early_changes += usize::from(self.now > settled_at);
+            if after > timeout || early_changes > EARLY_CHANGES_MAX {
                 let what =
                     format!("process {leader} is deposed {after:?} after all correct replicas followed it");
                 return broken(LAW, what);
