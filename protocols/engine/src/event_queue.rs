@@ -40,13 +40,18 @@ impl<T> EventQueue<T> {
         self.keys.push(Reverse(Key { at, tie, number: self.added, place }));
     }
 
-    /// Removes the events after `end` that are `unwanted`.
-    pub(crate) fn remove_after(&mut self, end: Time, unwanted: impl Fn(&T) -> bool) {
+    /// Takes out the events after `end` that are `chosen`, each with its time.
+    pub(crate) fn take_after(&mut self, end: Time, chosen: impl Fn(&T) -> bool) -> Vec<(Time, T)> {
+        let mut taken = Vec::new();
         self.keys.retain(|Reverse(key)| {
-            let removed = self.events[key.place].take_if(|event| key.at > end && unwanted(event));
-            self.free.extend(removed.is_some().then_some(key.place));
-            removed.is_none()
+            let Some(event) = self.events[key.place].take_if(|event| key.at > end && chosen(event)) else {
+                return true;
+            };
+            self.free.push(key.place);
+            taken.push((key.at, event));
+            false
         });
+        taken
     }
 
     /// Removes the next event up to `end`. Returns its time, its number in order of insertion, and the event.
@@ -74,7 +79,7 @@ mod tests {
         queue.add(Time(3), 0, "third");
         assert_eq!(queue.events.len(), 3);
         queue.add(Time(4), 0, "fourth");
-        queue.remove_after(Time(1), |event| event.starts_with('f'));
+        assert_eq!(queue.take_after(Time(1), |event| event.starts_with('f')), [(Time(4), "fourth")]);
         let rest: Vec<_> =
             std::iter::from_fn(|| queue.next_until(Time(9))).map(|(_, _, event)| event).collect();
         assert_eq!(rest, ["first, later", "second", "third"]);

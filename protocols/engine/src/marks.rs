@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use qlab_checker::{Function, History};
 use qlab_kernel::Event;
 
 use crate::lock_clients::LockEvent;
@@ -44,6 +45,20 @@ impl Marks {
                 Done::Captured { .. } => {}
                 Done::Restored { .. } => self.add("restored a snapshot", 1),
             }
+        }
+    }
+
+    /// Counts the writes that a store with a small limit has refused. Faults can fill it before any write is answered, so only a
+    /// campaign can show that it does not refuse everything.
+    pub(crate) fn refusals(&mut self, refused: u64, history: &History) {
+        let has_written =
+            || history.operations().iter().any(|it| it.function != Function::Get && !it.is_unknown());
+        self.add("writes that a full store refused", refused);
+        if refused > 0 {
+            self.add(
+                if has_written() { "refused writes and executed others" } else { "executed no write" },
+                1,
+            );
         }
     }
 

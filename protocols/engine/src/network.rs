@@ -53,10 +53,9 @@ impl Network {
         self.cuts.retain(|cut| cut.id != id);
     }
 
-    /// Ends all faults of the network.
+    /// Mends all links.
     pub(crate) fn heal(&mut self) {
         self.cuts.clear();
-        self.conditions = self.conditions.without_faults();
         // The connections are new: messages do not wait for late ones on the old connections.
         self.last_arrivals.fill(Time(0));
     }

@@ -360,7 +360,7 @@ impl<'a, S: Subject> World<'a, S> {
     fn finish(mut self, verdict: Result<(), Violation>) -> Outcome {
         self.outcome.simulated = Duration::from_nanos(self.now.0);
         self.outcome.operations = self.operations();
-        self.outcome.marks.add("writes that a full store refused", self.client_state.refused);
+        self.outcome.marks.refusals(self.client_state.refused, &self.client_state.history);
         self.outcome.marks.add("requests asked again", self.client_state.retries);
         self.outcome.marks.add("sessions expired", self.client_state.expired);
         if let Err(violation) = &verdict {

@@ -4,16 +4,20 @@
 //!
 //! The limit of the store applies in one place: a coordinator refuses a write that does not fit into its own store. A replica never
 //! refuses or ignores what a peer has admitted. Otherwise that write would wait for a quorum for ever, and with it the reads of its key.
+//! A full replica still opens sessions, answers retries, and deletes keys that it holds.
 //!
 //! This is safe, because no protocol relies on a message being lost. A store can exceed its limit by the writes that are in progress
 //! when it fills, and by what peers admit before they are full, too. Each replica that stores all keys admits at most its limit and the writes
 //! in progress. So n replicas that are cut off from each other can admit n times that.
+//!
+//! A coordinator that stores only some keys, as in Dynamo with fewer copies than replicas, sees only its own share. If keys spread evenly, it
+//! fills together with its peers. If it coordinates only keys that it does not store, nothing limits the stores of their homes.
 
 use bytes::Bytes;
 use qlab_kernel::command::{ABSENT, KEY_BYTES_MAX};
 use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_MAX};
 use qlab_kernel::{
-    Command, Effects, Outcome, Protocol, Refusal, ReplyBody, Request, SessionId, Ticket, Time,
+    Batch, Command, Effects, Outcome, Protocol, Refusal, ReplyBody, Request, SessionId, Ticket, Time,
 };
 
 use crate::ConfigError;
@@ -85,16 +89,21 @@ pub trait Coordinator: Protocol {
     /// Takes a read of a valid key, which may be a retry.
     fn take_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>);
 
+    /// Whether a full replica takes this write all the same: it is a retry, or it deletes a key that the replica holds.
+    #[doc(hidden)]
+    fn fits_full_store(&self, _write: ClientWrite<'_>) -> bool {
+        false
+    }
+
     /// Takes a request, or refuses it as busy.
     fn on_request(&mut self, now: Time, ticket: Ticket, request: Request, effects: &mut Effects<Self>) {
         let is_write = matches!(request, Request::Write(_));
         let (Request::Write(batch) | Request::Read(batch)) = request;
         let (waiting, store_bytes) = self.load();
         let is_crowded = waiting > 0 && waiting + batch.commands() > self.limits().commands_max;
-        // Sessions have a limit of their own, and a client opens one before it reads.
         let is_full = is_write
             && store_bytes + batch.len() > self.limits().store_bytes_max
-            && !batch.bursts().all(|burst| burst.opens_session());
+            && needs_space(self, &batch);
         if is_crowded || is_full {
             effects.refuse(ticket, batch, Refusal::Busy);
             return;
@@ -114,6 +123,16 @@ pub trait Coordinator: Protocol {
             }
         }
     }
+}
+
+/// Whether any write of the batch can make the store grow. Sessions have a limit of their own, and a client opens one before it reads.
+fn needs_space<P: Coordinator>(replica: &P, batch: &Batch) -> bool {
+    batch.bursts().filter(|burst| !burst.opens_session()).any(|burst| {
+        burst.commands().any(|(sequence, command)| {
+            let write = ClientWrite { client: (burst.session, sequence), settled: burst.settled, command };
+            !replica.fits_full_store(write)
+        })
+    })
 }
 
 fn parse_read<P: Coordinator>(

@@ -142,6 +142,13 @@ impl OwnSessions {
         }
     }
 
+    /// Whether this write was admitted before, so that it is not executed again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_retry(&self, (session, sequence): Client) -> bool {
+        self.open.has_outcome(session, sequence)
+    }
+
     /// Admits a read, which needs no session. Returns false if it is in progress: a retry is answered together with it.
     pub fn admit_read(&mut self, client: Client) -> bool {
         self.waiting.insert(client)

@@ -92,6 +92,14 @@ impl Sessions {
         forgotten.into_iter().map(|(_, id)| id).collect()
     }
 
+    /// Whether the session holds the outcome of this command.
+    pub(crate) fn has_outcome(&self, id: SessionId, sequence: Sequence) -> bool {
+        self.table.get(&id).is_some_and(|session| {
+            let offset = sequence.0.checked_sub(session.settled.0).and_then(|at| usize::try_from(at).ok());
+            offset.and_then(|offset| *session.answers.get(offset)?).is_some()
+        })
+    }
+
     /// Forgets the answers below `settled` and returns the session, for [`OpenSession::once`]; `None` if the session is unknown
     /// or was forgotten.
     pub fn enter(&mut self, id: SessionId, settled: Sequence) -> Option<OpenSession<'_>> {

@@ -68,7 +68,8 @@
 //!
 //! # When it makes progress
 //!
-//! With pre-vote, clients are answered if a majority of the voters all reach each other, whatever happens to the other links.
+//! With pre-vote, clients are answered if a majority of the voters all reach each other, whatever happens to the other links. The disks must
+//! work: a replica whose disk stalls still answers heartbeats.
 //!
 //! 1. A leader stays only while a quorum *answers* its messages. An answer proves that the link works in both directions, so this leader
 //!    can commit. A request for a vote proves only one direction, and does not count.

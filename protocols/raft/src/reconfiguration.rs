@@ -3,13 +3,14 @@
 //! A change takes up to three entries. The leader appends each only after the one before it is committed.
 //!
 //! 1. The replicas that join become learners. They receive the log, and the cluster does not wait for them.
-//! 2. Once they have caught up, and while a majority of the new voters answers, a joint configuration holds the old and the new voters.
+//! 2. Once they have caught up, and a majority of the new voters has too and still answers, a joint configuration holds the old and the new voters.
 //!    It is in use at once and cannot be withdrawn, so without that majority it would stop the cluster.
 //! 3. The new voters stand alone. Any leader that finds a committed joint configuration appends this entry.
 //!
 //! A leader that is not among the new voters leads until the third entry is committed, without counting itself. Then it asks one of
 //! them to take over, and steps down when it learns of the next term. If that takes half of the shortest election timeout, it chooses a
-//! successor again: the first one may have failed. It appends nothing meanwhile.
+//! successor again: the first one may have failed. It appends nothing meanwhile. If the first one is only slow, the two can split
+//! the vote, which costs an election timeout.
 //!
 //! A learner that never catches up, or new voters without a majority that answers, hold a change up until another one is requested. A follower
 //! that is removed is not told: it continues to ask for votes, and [`election`](crate::election) ignores it.
@@ -32,7 +33,7 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    /// Whether the learners, which all hold the entries up to `matched`, have caught up. They catch up in rounds, each to the end that
+    /// Whether the learners and a quorum, which all hold the entries up to `matched`, have caught up. They catch up in rounds, each to the end that
     /// the log had when it began. After a round shorter than `timeout`, they lack too little to delay a commit for long (thesis §4.2.1).
     fn have_caught_up(&mut self, now: Time, matched: Index, last: Index, timeout: Duration) -> bool {
         let (goal, began) = *self.round.get_or_insert((last, now));
@@ -97,6 +98,8 @@ impl Raft {
         let of_learners = leader.peers().iter().filter(|peer| learners.contains(peer.node));
         let last = self.log.last_index();
         let matched = of_learners.map(|peer: &Peer| peer.matched).min().unwrap_or(last);
+        // A voter that the new majority needs may be as far behind as a learner.
+        let matched = matched.min(leader.quorum_of(last, joint, |peer| peer.matched));
         let timeout = self.config.election_timeout_min;
         leader.change.take_if(|change| change.have_caught_up(now, matched, last, timeout))?;
         mutant!(

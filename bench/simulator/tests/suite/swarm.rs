@@ -175,6 +175,9 @@ fn swarm_without_leader<S: Subject>() {
         &summary,
         &[JOURNAL_EVENTS, LASTING_EVENTS, &["writes that a full store refused"]].concat(),
     );
+    let [some, none] =
+        ["refused writes and executed others", "executed no write"].map(|it| summary.marks.count(it));
+    assert!(some > 2 * none, "{}: small stores execute writes in {some} worlds, and none in {none}", S::NAME);
     if S::LOCAL_SESSIONS {
         expect_events::<S>(&summary, &["sessions expired"]);
     }

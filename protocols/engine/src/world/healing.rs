@@ -26,6 +26,7 @@ impl<S: Subject> World<'_, S> {
     /// Mends all links, clocks and disks, and starts the processes that are down. Clients give up no request from now on.
     pub(super) fn end_faults(&mut self) {
         self.network.heal();
+        self.network.conditions = self.schedule.conditions.without_faults();
         self.client_state.may_give_up = false;
         self.client_state.accepts_refusals = S::may_fill(&self.config);
         self.client_state.coordinator = None;

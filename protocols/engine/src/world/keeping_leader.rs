@@ -28,12 +28,12 @@ impl<S: Subject> World<'_, S> {
         {
             return Ok(());
         }
-        // Messages that a fault has delayed are lost, because the network is timely from now on.
-        let timely = self.now + self.network.conditions.latency_max * 2;
-        self.queue.remove_after(timely, |event| matches!(event, WorldEvent::Arrive { .. }));
+        // Messages that a fault has delayed wait until the check is over.
+        let (began, timely) = (self.now, self.now + self.network.conditions.latency_max * 2);
+        let late = self.queue.take_after(timely, |event| matches!(event, WorldEvent::Arrive { .. }));
         self.trace.log(self.now, || "the network is timely".to_owned());
         let (settled_at, mut early_changes) = (self.now + timeout, 0);
-        while let Some(leader) = self.await_correct_leader(timeout * TIMEOUTS)?
+        while let Some(leader) = self.await_correct_leader(timeout)?
             && let Some(after) = self.watch(leader, timeout, has_byzantine)?
         {
             // In the first timeout, any number of elections may end that began while there were faults.
@@ -45,13 +45,19 @@ impl<S: Subject> World<'_, S> {
             }
         }
         self.clients_active = false;
+        self.network.conditions = self.schedule.conditions.without_faults();
+        for (at, event) in late {
+            self.schedule_in(at.since(began), event);
+        }
         self.converge(S::convergence_timeout(&self.config))
     }
 
-    /// The correct replica that all correct replicas follow; `None` if there is none within this time. A Byzantine leader may stay,
-    /// and a replica that has left a view alone may never return.
-    fn await_correct_leader(&mut self, within: Duration) -> Result<Option<usize>, Violation> {
-        let end = self.now + within;
+    /// The correct replica that all correct replicas follow; `None` only in a protocol that tolerates Byzantine replicas. There, a
+    /// Byzantine leader may stay, and a replica that has left a view alone may never return.
+    fn await_correct_leader(&mut self, timeout: Duration) -> Result<Option<usize>, Violation> {
+        let may_disagree = S::TOLERATES_BYZANTINE_REPLICAS;
+        let end =
+            self.now + if may_disagree { timeout * TIMEOUTS } else { S::convergence_timeout(&self.config) };
         loop {
             let named: Vec<_> = self.correct_processes().map(|(_, it)| it?.core().leader()).collect();
             let agreed = named.first().copied().flatten().filter(|_| named.iter().all(|it| *it == named[0]));
@@ -60,6 +66,9 @@ impl<S: Subject> World<'_, S> {
                 return Ok(Some(leader).filter(|leader| !self.processes[*leader].is_byzantine));
             }
             if self.now >= end {
+                if !may_disagree {
+                    broken(LAW, format!("the replicas follow no common leader: {named:?}"))?;
+                }
                 return Ok(None);
             }
             self.run_until(self.now + CHECK_INTERVAL)?;

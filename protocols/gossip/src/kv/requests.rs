@@ -51,6 +51,11 @@ impl Coordinator for GossipStore {
         }
     }
 
+    fn fits_full_store(&self, write: ClientWrite<'_>) -> bool {
+        let deletes = matches!(Command::parse(write.command), Ok(Command::Delete { key }) if self.registers.get(key).is_some());
+        deletes || self.sessions.is_retry(write.client)
+    }
+
     fn take_read(&mut self, _: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
         let register = self.registers.get(key);
         let body = match register.and_then(|register| register.write.value.clone()) {

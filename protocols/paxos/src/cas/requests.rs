@@ -35,6 +35,11 @@ impl Coordinator for CasPaxos {
         }
     }
 
+    fn fits_full_store(&self, write: ClientWrite<'_>) -> bool {
+        let deletes = matches!(Command::parse(write.command), Ok(Command::Delete { key }) if self.instances.registers.place(key).is_some());
+        deletes || self.sessions.is_retry(write.client)
+    }
+
     fn take_read(&mut self, now: Time, client: Client, key: &[u8], _: &mut Effects<Self>) {
         if self.sessions.admit_read(client) {
             self.add(now, key, Waiting { client, write: None });

@@ -50,6 +50,14 @@ impl Coordinator for Paxos {
         effects.reply(client.0, client.1, ReplyBody::Written(Outcome::of(status)));
     }
 
+    /// A register with a chosen value does not change.
+    fn fits_full_store(&self, write: ClientWrite<'_>) -> bool {
+        matches!(
+            Command::parse(write.command),
+            Ok(Command::Put { key, .. } | Command::CompareAndSet { key, .. }) if self.instances.decided(key).is_some()
+        )
+    }
+
     fn take_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
         let last_round = self.instances.journal.incarnation.last_round();
         let after = mutant!(last_round, "paxos: a read uses replies to requests sent before it", 0);

@@ -54,6 +54,9 @@ fn check_full_acceptors<P: Protocol>(cluster: &mut Cluster<P>) {
     cluster.members[0].ask(0, 1, put(&value));
     cluster.settle();
     assert_eq!(cluster.answer(), Some(STORED));
+    cluster.members[0].ask(0, 1, put(&value));
+    cluster.settle();
+    assert_eq!(cluster.answer(), Some(STORED), "a retry needs no space");
     cluster.members[1].open(9);
     cluster.settle();
     assert_eq!(cluster.answer(), Some(written(Outcome::OPENED)));

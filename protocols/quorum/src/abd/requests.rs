@@ -32,6 +32,11 @@ impl Coordinator for Abd {
         }
     }
 
+    fn fits_full_store(&self, write: ClientWrite<'_>) -> bool {
+        let deletes = matches!(Command::parse(write.command), Ok(Command::Delete { key }) if self.registers.get(key).is_some());
+        deletes || self.sessions.is_retry(write.client)
+    }
+
     fn take_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
         if self.sessions.admit_read(client) {
             self.begin_read(now, client, key, effects);

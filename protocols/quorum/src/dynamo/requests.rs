@@ -35,6 +35,11 @@ impl Coordinator for Dynamo {
         }
     }
 
+    fn fits_full_store(&self, write: ClientWrite<'_>) -> bool {
+        let deletes = |(key, write): (Bytes, Write)| write.value.is_none() && self.store.get(&key).is_some();
+        self.parse_write(write.command).is_ok_and(deletes) || self.sessions.is_retry(write.client)
+    }
+
     fn take_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
         if self.sessions.admit_read(client) {
             self.begin_read(now, client, key, effects);

@@ -183,6 +183,8 @@ fn a_full_replica_refuses_requests_as_busy() {
     write(&mut cluster, 0, 7, &[0; 950]);
     cluster.members[0].ask(7, 2, put(b"more"));
     assert_eq!(cluster.members[0].refusals, [Refusal::Busy]);
+    assert_eq!(ask(&mut cluster, 0, (7, 3), Command::Delete { key: b"key" }), written(DELETED));
+    assert_eq!(ask(&mut cluster, 0, (7, 4), put(b"more")), written(STORED));
 }
 
 #[test]
@@ -194,6 +196,7 @@ fn full_replicas_store_a_write_that_its_coordinator_has_admitted() {
     cluster.disconnected.remove(NodeId(0));
     write(&mut cluster, 0, 8, &[2; 700]);
     assert_eq!(ask(&mut cluster, 1, (9, 1), GET), found(&[2; 700]));
+    assert_eq!(ask(&mut cluster, 0, (8, 1), put(&[2; 700])), written(STORED), "a retry needs no space");
 }
 
 #[test]

@@ -97,6 +97,23 @@ fn a_change_waits_until_a_majority_of_the_new_voters_answers_a_new_leader() {
 }
 
 #[test]
+fn a_change_waits_for_a_voter_that_it_needs_and_that_answers_but_is_far_behind() {
+    let mut cluster = cluster_of(3, &Config::default());
+    cluster.network = Box::new(|_, to, message| {
+        (to != NodeId(2) || matches!(message, Message::Heartbeat { .. })).then_some(message)
+    });
+    write(&mut cluster, 1);
+    cluster.members[LEADER].change_members(nodes(&[0, 2]));
+    cluster.pass(LONG);
+    write(&mut cluster, 2);
+    cluster.settle();
+    assert_eq!(cluster.members[LEADER].state.index, Index(3), "both writes are committed");
+    cluster.network = reliable();
+    cluster.pass(LONG);
+    assert_eq!(configurations(&cluster, 2), ["{0, 1, 2} and {0, 2}", "{0, 2}"]);
+}
+
+#[test]
 fn a_removed_replica_changes_no_term_even_while_there_is_no_leader() {
     for pre_vote in [true, false] {
         let mut cluster = with_spare(pre_vote);
