@@ -84,6 +84,11 @@ pub trait Subject: Protocol + 'static {
         None
     }
 
+    /// Whether a correct replica takes full part in the protocol. A leader need not stay while one does not.
+    fn takes_part(_core: &Self) -> bool {
+        true
+    }
+
     /// Largest difference between the rates of two clocks that is safe, in parts per million. `None` if safety does not depend on
     /// clocks; otherwise no clock jumps.
     fn clock_drift_ppm_max(_config: &Self::Config) -> Option<u32> {

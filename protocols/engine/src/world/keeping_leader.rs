@@ -18,6 +18,8 @@ const WORLDS_PERCENT: u32 = 20;
 const TIMEOUTS: u32 = 3;
 /// How often a leader may be deposed within its first timeout, by timers that began before the replicas agreed on it.
 const EARLY_CHANGES_MAX: usize = 2;
+/// Messages or syncs that fit into a timeout beside Byzantine replicas, which may keep the leader busy with old requests.
+const STEPS_PER_TIMEOUT: u32 = 200;
 
 impl<S: Subject> World<'_, S> {
     pub(super) fn check_leader_stays(&mut self) -> Verdict {
@@ -31,6 +33,14 @@ impl<S: Subject> World<'_, S> {
         // Messages that a fault has delayed wait until the check is over.
         let (began, timely) = (self.now, self.now + self.network.conditions.latency_max * 2);
         let late = self.queue.take_after(timely, |event| matches!(event, WorldEvent::Arrive { .. }));
+        if has_byzantine {
+            let conditions = &mut self.network.conditions;
+            for step in
+                [&mut conditions.latency_max, &mut conditions.burst_wait_max, &mut conditions.sync_max]
+            {
+                *step = (*step).min(timeout / STEPS_PER_TIMEOUT);
+            }
+        }
         self.trace.log(self.now, || "the network is timely".to_owned());
         let (settled_at, mut early_changes) = (self.now + timeout, 0);
         while let Some(leader) = self.await_correct_leader(timeout)?
@@ -58,8 +68,9 @@ impl<S: Subject> World<'_, S> {
         let may_disagree = S::TOLERATES_BYZANTINE_REPLICAS;
         let end =
             self.now + if may_disagree { timeout * TIMEOUTS } else { S::convergence_timeout(&self.config) };
+        let leader_of = |core: &S| core.leader().filter(|_| S::takes_part(core));
         loop {
-            let named: Vec<_> = self.correct_processes().map(|(_, it)| it?.core().leader()).collect();
+            let named: Vec<_> = self.correct_processes().map(|(_, it)| leader_of(it?.core())).collect();
             let agreed = named.first().copied().flatten().filter(|_| named.iter().all(|it| *it == named[0]));
             let leader = agreed.map(|leader| usize::from(leader.0));
             if let Some(leader) = leader.filter(|leader| !self.processes[*leader].lost) {
