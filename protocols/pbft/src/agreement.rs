@@ -34,11 +34,11 @@ impl Pbft {
 
     /// Proposes waiting requests, as far as the windows allow.
     pub(crate) fn propose(&mut self, now: Time, effects: &mut Effects<Self>) {
-        let bytes_max = if self.config.batching { self.config.entry_bytes } else { 1 };
         while self.may_propose() && self.batch_deadline().is_none_or(|deadline| deadline <= now) {
-            let taken = self.backlog.take(bytes_max, |client| self.standing.is_bad(client));
+            let taken = self.take_for_entry();
             taken.iter().for_each(|request| effects.batches(request.batch()));
             let requests = Requests::new(taken);
+            self.relaying.remove_received(&requests);
             let (view, seq) = (self.view, self.next);
             let signature = self.sign(&acceptance_statement(view, seq, requests.digest()));
             let pre_prepare = PrePrepare { view, seq, requests, signature };
@@ -51,7 +51,8 @@ impl Pbft {
 
     /// Whether this replica is the primary, and has requests and room in the windows for an entry.
     fn may_propose(&self) -> bool {
-        self.is_primary() && self.may_prepare(self.next) && self.has_window() && !self.backlog.is_idle()
+        let has_requests = || !self.backlog.is_idle() || self.relaying.has_confirmed();
+        self.is_primary() && self.may_prepare(self.next) && self.has_window() && has_requests()
     }
 
     /// Until when the next entry waits for more requests; `None` if it does not wait.
@@ -98,11 +99,12 @@ impl Pbft {
             self.accept(now, pre_prepare, effects);
             return;
         }
-        for (peer, request) in
-            doubts.iter().flat_map(|doubt| self.seat.peers().iter().map(move |peer| (peer, *doubt)))
-        {
-            // To all peers, because the next primary must know which requests are doubted. Early: a doubt is no vote on this entry.
-            effects.send_early(peer, Message::Doubt { request });
+        for request in doubts {
+            // Early: a doubt is no vote on this entry.
+            effects.send_early(
+                self.quorum.primary(self.view),
+                Message::Doubt { request: request.copy_digest() },
+            );
         }
         self.burst.touched.insert(pre_prepare.seq);
         let slot = self.slots.at(pre_prepare.seq);

@@ -69,6 +69,7 @@ impl Pbft {
         self.recent = Recent::after_image(index);
         self.next = self.next.max(index.next());
         self.backlog.forget_all();
+        self.relaying.forget_demands();
         self.checkpoints.reset_counts();
         // Before the last piece, because recovery ignores a snapshot without the hash of its history.
         let reached = self.record_history(effects);

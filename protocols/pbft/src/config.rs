@@ -92,6 +92,11 @@ impl Config {
         }
     }
 
+    /// Bytes of requests that may share an entry. A larger request gets an entry of its own.
+    pub(crate) const fn entry_bytes_max(&self) -> usize {
+        if self.batching { self.entry_bytes } else { 1 }
+    }
+
     /// This configuration with the window that so many replicas use.
     pub(crate) fn for_replicas(&self, replicas: usize) -> Self {
         Self { log_window: self.log_window.min(log_window_max(replicas)), ..self.clone() }

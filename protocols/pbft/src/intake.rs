@@ -1,9 +1,8 @@
 //! Requests that wait for execution. Each client's requests are proposed in order of arrival, and clients take turns.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::time::Duration;
 
-use qlab_kernel::{NodeId, NodeSet, Time};
+use qlab_kernel::Time;
 use qlab_keys::Digest;
 
 use crate::config::Config;
@@ -20,7 +19,7 @@ pub(crate) enum Added {
     Full,
 }
 
-/// Requests that are not executed yet, with a limit in bytes for each client and in total.
+/// Requests that this replica has from their clients and has not executed yet, with a limit in bytes for each client and in total.
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
     /// Nothing may depend on the order of this map: it differs from run to run.
@@ -39,12 +38,8 @@ pub(crate) struct Backlog {
 struct Known {
     request: ClientRequest,
     at: Time,
-    /// Whether it is in its client's queue, and not in a proposal.
+    /// Whether it is in its client's queue, and not in a proposal or demand.
     queued: bool,
-    /// Whether this replica has relayed it to all peers.
-    is_relayed: bool,
-    /// The peers that have doubted it.
-    doubters: NodeSet,
 }
 
 impl Backlog {
@@ -54,33 +49,18 @@ impl Backlog {
         }
         let bytes = request.len();
         let of_client = self.client_bytes.entry(request.client()).or_default();
-        if self.bytes + bytes > config.intake_bytes_max || *of_client + bytes > config.client_bytes_max {
+        // The first request of a client always has room. Otherwise faulty clients could hide from a backup that the primary censors it.
+        let is_full = self.bytes + bytes > config.intake_bytes_max && *of_client > 0;
+        if is_full || *of_client + bytes > config.client_bytes_max {
             return Added::Full;
         }
         *of_client += bytes;
         self.bytes += bytes;
         self.arrivals.push_back((now, *request.digest()));
         self.queues.entry(request.client()).or_default().push_back(*request.digest());
-        let known = Known { request, at: now, queued: true, is_relayed: false, doubters: NodeSet::EMPTY };
+        let known = Known { request, at: now, queued: true };
         self.known.insert(*known.request.digest(), known);
         Added::New
-    }
-
-    /// Notes that a request is relayed to all peers. Returns it unless it has been before.
-    pub(crate) fn relay_once(&mut self, digest: &Digest) -> Option<ClientRequest> {
-        let known = self.known.get_mut(digest)?;
-        (!std::mem::replace(&mut known.is_relayed, true)).then(|| known.request.clone())
-    }
-
-    /// Notes a peer's doubt. Returns the request's client and the number of peers that doubt it; `None` if it is not here.
-    pub(crate) fn doubt(&mut self, digest: &Digest, peer: NodeId) -> Option<(u16, usize)> {
-        let known = self.known.get_mut(digest)?;
-        known.doubters.insert(peer);
-        Some((known.request.client(), known.doubters.len()))
-    }
-
-    pub(crate) fn is_doubted(&self, digest: &Digest) -> bool {
-        self.known.get(digest).is_some_and(|known| !known.doubters.is_empty())
     }
 
     /// Discards all requests: they were executed elsewhere, or their clients will retry.
@@ -108,29 +88,38 @@ impl Backlog {
         fronts.filter_map(|digest| self.known.get(digest)).map(|known| known.at).min()
     }
 
-    /// The requests for the next entry, one from each client in turn: at least one, and as many as fit into `bytes_max`. A
-    /// request that a peer doubts, or whose client `is_bad`, gets an entry of its own. If several of them shared an entry, each replica
-    /// could doubt a different one, and the entry would stall although enough replicas accept each request.
-    pub(crate) fn take(&mut self, bytes_max: usize, is_bad: impl Fn(u16) -> bool) -> Vec<ClientRequest> {
+    /// The requests for the next entry, one from each client in turn: at least one, and as many as fit into `bytes_max`.
+    pub(crate) fn take(&mut self, bytes_max: usize) -> Vec<ClientRequest> {
         let (mut taken, mut bytes) = (Vec::new(), 0);
         while taken.len() < REQUESTS_MAX
-            && let Some((client, digest)) = self.front()
+            && let Some(request) = self.take_next_if(|next| bytes == 0 || bytes + next.len() <= bytes_max)
         {
-            let known = self.known.get_mut(&digest).expect("every queued request is known");
-            let is_alone = !known.doubters.is_empty() || is_bad(client);
-            if !taken.is_empty() && (is_alone || bytes + known.request.len() > bytes_max) {
-                break;
-            }
-            bytes += known.request.len();
-            known.queued = false;
-            taken.push(known.request.clone());
-            self.turn = client;
-            self.drop_front(client);
-            if is_alone {
-                break;
-            }
+            bytes += request.len();
+            taken.push(request);
         }
         taken
+    }
+
+    /// Takes the oldest queued request of the next client from its queue, if it `fits`.
+    pub(crate) fn take_next_if(&mut self, fits: impl Fn(&ClientRequest) -> bool) -> Option<ClientRequest> {
+        let (client, digest) = self.front()?;
+        let known = self.known.get_mut(&digest).expect("every queued request is known");
+        let request = fits(&known.request).then(|| known.request.clone())?;
+        known.queued = false;
+        self.turn = client;
+        self.drop_front(client);
+        Some(request)
+    }
+
+    /// Whether a request is in a proposal or demand.
+    pub(crate) fn is_taken(&self, digest: &Digest) -> bool {
+        self.known.get(digest).is_some_and(|known| !known.queued)
+    }
+
+    /// The requests in proposals or demands, oldest first.
+    pub(crate) fn taken(&self) -> impl Iterator<Item = &ClientRequest> {
+        let known = self.arrivals.iter().filter_map(|(_, digest)| self.known.get(digest));
+        known.filter(|known| !known.queued).map(|known| &known.request)
     }
 
     /// The oldest queued request of the next client.
@@ -159,7 +148,8 @@ impl Backlog {
 
     fn unqueue(&mut self, client: u16, digest: &Digest) {
         if let Some(queue) = self.queues.get_mut(&client) {
-            queue.retain(|waiting| waiting != digest);
+            // Mostly the oldest one.
+            queue.iter().position(|waiting| waiting == digest).and_then(|place| queue.remove(place));
             if queue.is_empty() {
                 self.queues.remove(&client);
             }
@@ -200,19 +190,7 @@ impl Backlog {
         withdrawn
     }
 
-    /// The requests that have waited for at least `waits`, oldest first.
-    pub(crate) fn waiting_since(&self, now: Time, waits: Duration) -> impl Iterator<Item = &ClientRequest> {
-        let arrived = self.arrivals.iter().take_while(move |(at, _)| *at + waits <= now);
-        let known = arrived.filter_map(|(at, digest)| self.known.get(digest).filter(|known| known.at == *at));
-        known.map(|known| &known.request)
-    }
-
-    /// When the oldest request arrived.
-    pub(crate) fn oldest(&self) -> Option<Time> {
-        self.arrivals.front().map(|(at, _)| *at)
-    }
-
-    /// Queues all requests again, in order of arrival: proposals of the old view no longer count.
+    /// Queues all requests again, in order of arrival: proposals and demands of the old view no longer count.
     pub(crate) fn requeue(&mut self) {
         self.queues.clear();
         self.known.values_mut().for_each(|known| known.queued = false);
@@ -224,22 +202,6 @@ impl Backlog {
                 self.queues.entry(known.request.client()).or_default().push_back(*digest);
             }
         }
-    }
-
-    /// Keeps the oldest requests that fit into `bytes_max`, and discards the others. Returns those that are kept.
-    pub(crate) fn keep_oldest(&mut self, bytes_max: usize) -> Vec<ClientRequest> {
-        let (mut kept, mut discarded, mut bytes) = (Vec::new(), Vec::new(), 0);
-        for (at, digest) in &self.arrivals {
-            let Some(known) = self.known.get(digest).filter(|known| known.at == *at) else { continue };
-            bytes += known.request.len();
-            if bytes <= bytes_max {
-                kept.push(known.request.clone());
-            } else {
-                discarded.push(*digest);
-            }
-        }
-        discarded.iter().for_each(|digest| self.remove(digest));
-        kept
     }
 
     pub(crate) fn check(&self) {

@@ -1,9 +1,9 @@
-//! Requests that have left the backlog a short time ago. Peers may still relay them.
+//! What has happened to requests a short time ago: their execution, or a peer's opinion of their proofs.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
-use qlab_kernel::Time;
+use qlab_kernel::{NodeId, NodeSet, Time};
 use qlab_keys::Digest;
 
 use crate::request::{ClientRequest, Requests};
@@ -60,5 +60,24 @@ impl Lately {
         }
         self.requests_in_entries = 0;
         self.added_at.get(digest).is_some_and(|at| now < *at + memory)
+    }
+}
+
+/// The latest copies of requests that each peer has vouched for, or has doubted. No peer displaces the opinions of another.
+#[derive(Debug, Default)]
+pub(crate) struct Opinions(BTreeMap<NodeId, Lately>);
+
+impl Opinions {
+    pub(crate) fn add(&mut self, now: Time, peer: NodeId, copy: Digest) {
+        self.0.entry(peer).or_default().add(now, copy);
+    }
+
+    /// The peers that have this opinion of a copy.
+    pub(crate) fn of(&self, copy: &Digest) -> NodeSet {
+        self.0.iter().filter(|(_, copies)| copies.remembers(copy)).map(|(peer, _)| *peer).collect()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 }

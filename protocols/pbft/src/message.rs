@@ -140,14 +140,14 @@ pub enum Message {
         /// Digest of the requests of each entry.
         digests: Vec<Digest>,
     },
-    /// The client's proof in a relayed or proposed request is invalid at the sender, or the primary withholds the request.
+    /// The client's proof in a proposed request is invalid at the sender. Sent to the primary.
     Doubt {
-        /// Digest of the request.
+        /// Digest of the request together with its proof.
         request: Digest,
     },
-    /// The client's proof in a relayed request is valid at the sender. Sent to the primary.
+    /// From a backup: the client's proof in a relayed request is valid at the sender. From the primary: it will propose the request.
     Vouch {
-        /// Digest of the request.
+        /// Digest of the request together with its proof.
         request: Digest,
     },
 }

@@ -215,7 +215,7 @@ impl Pbft {
         self.next = plan.last().next();
         self.accept_planned(now, effects);
         effects.event(Event::ViewEntered(view));
-        self.hand_over_backlog(effects);
+        self.hand_over_backlog(now, effects);
         self.replay_ahead(now, effects);
     }
 

@@ -62,6 +62,19 @@ impl ClientRequest {
         &self.proof
     }
 
+    /// Identifies the request together with its proof. A replica that relays a request can change the proof.
+    pub(crate) fn copy_digest(&self) -> Digest {
+        let mut hasher = Hasher::new("copy");
+        self.digest.encode(&mut hasher);
+        put_bytes(&mut hasher, &self.proof);
+        hasher.finish()
+    }
+
+    /// The same request with another proof, as a Byzantine replica can make it.
+    pub(crate) fn with_proof(&self, proof: Bytes) -> Self {
+        Self { proof, ..self.clone() }
+    }
+
     /// The commands of the request.
     #[must_use]
     pub const fn batch(&self) -> &Batch {

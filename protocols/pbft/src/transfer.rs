@@ -22,8 +22,6 @@ const RESENT_ENTRIES: usize = 64;
 const REPORTED_ENTRIES: usize = 512;
 /// Maximum bytes of requests that are sent to it again, or that it will fetch.
 const RESENT_BYTES: usize = 4 << 20;
-/// Maximum number of requests relayed to the primary again at a time.
-const RELAYED_REQUESTS: usize = 4;
 
 /// The progress of the peers, and which of them to ask for missing data.
 #[derive(Debug, Default)]
@@ -67,7 +65,7 @@ impl Pbft {
         self.send_vote(effects);
         self.views.collected.ask_again();
         self.send_checkpoints(effects);
-        self.relay_to_primary(now, effects);
+        self.repeat_demands(now, effects);
         let makes_no_progress =
             std::mem::replace(&mut self.transfer.executed, self.executed) == self.executed;
         if !makes_no_progress || self.is_behind() {
@@ -180,23 +178,6 @@ impl Pbft {
                     // Early: the message only asks for data.
                     effects.send_early(from, Message::FetchBody { seq, digest });
                 }
-            }
-        }
-    }
-
-    /// Relays requests again that have waited for long. The primary may not have received them, or may have discarded them as executed.
-    fn relay_to_primary(&self, now: Time, effects: &mut Effects<Self>) {
-        if !self.active || self.is_primary() || self.is_behind() {
-            return;
-        }
-        let primary = self.quorum.primary(self.view);
-        let waits = self.config.status_interval;
-        for request in self.backlog.waiting_since(now, waits).take(RELAYED_REQUESTS) {
-            if self.backlog.is_doubted(request.digest()) {
-                self.relay_to_all(request, effects);
-            } else {
-                // Early: the client made the request, and relaying it promises nothing.
-                effects.send_early(primary, Message::Relay(request.clone()));
             }
         }
     }

@@ -104,7 +104,7 @@ impl Pbft {
         }
         (self.view, self.active, self.resigns) = (view, false, false);
         self.view_timer.leave();
-        self.mark_bad_clients();
+        self.mark_bad_clients(now);
         self.slots.leave_view();
         self.burst = Default::default();
         self.certified.clear();

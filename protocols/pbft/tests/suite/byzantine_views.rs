@@ -154,7 +154,8 @@ fn a_replica_whose_journal_lacks_the_end_of_the_plan_signs_nothing_in_that_view(
 fn a_stored_vote_with_short_certificates_is_made_again() {
     let mut world = World::new(config());
     write(&mut world, 1);
-    world.disconnected = NodeSet::first(4);
+    world.disconnected = NodeSet::first(1);
+    lose(&mut world, |_, _, message| matches!(message, Message::ViewChange(_)));
     world.write_to_all(1);
     world.run_until(5 * SECOND, |world| (1..4).all(|place| !world.core(place).is_active()));
     for member in &mut world.members[1..] {
@@ -162,7 +163,7 @@ fn a_stored_vote_with_short_certificates_is_made_again() {
         Arc::make_mut(vote).prepared[0].signatures.truncate(2);
         member.restart();
     }
-    world.disconnected = [NodeId(0)].into_iter().collect();
+    lose(&mut world, |_, _, _| false);
     world.run_until(SECOND, |world| (1..4).all(|place| world.core(place).is_active()));
     assert_eq!(world.core(1).view(), Term(1));
 }

@@ -7,13 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use qlab_driver::cluster::reliable;
 use qlab_kernel::limits::SNAPSHOT_CHUNK_BYTES;
-use qlab_kernel::{Batch, Event, Index, Lsn, NodeId, NodeSet, Request, Term};
+use qlab_kernel::{Event, Index, Lsn, NodeId, NodeSet, Request, Term};
 use qlab_keys::{Digest, MAC_BYTES};
 use qlab_pbft::message::{Message, PrePrepare, acceptance_statement};
 use qlab_pbft::request::{ClientRequest, Requests};
 use qlab_pbft::{Config, Record};
 
-use crate::world::{SECOND, World, config, lose};
+use crate::world::{SECOND, World, config, lose, signed};
 
 /// Frequent checkpoints and snapshots, and no executed entries kept for replicas that are behind.
 fn small() -> Config {
@@ -54,11 +54,6 @@ fn body(requests: &[(Request, Bytes)]) -> Requests {
     Requests::new(requests.iter().map(one).collect())
 }
 
-/// Number of commands that a replica has executed.
-fn commands(world: &World, place: usize) -> usize {
-    world.executed(place).iter().map(Batch::commands).sum()
-}
-
 /// A signed proposal of a Byzantine primary.
 fn proposal(world: &World, from: u16, view: u64, seq: u64, requests: Requests) -> Message {
     let (view, seq) = (Term(view), Index(seq));
@@ -97,7 +92,7 @@ fn a_primary_with_conflicting_proposals_is_replaced_and_replicas_agree() {
     world.ask_all(one);
     world.ask_all(two);
     // The next primary has both requests executed, in one entry or two.
-    world.run_until(10 * SECOND, |world| (1..4).all(|place| commands(world, place) == 2));
+    world.run_until(10 * SECOND, |world| (1..4).all(|place| world.commands(place) == 2));
     assert!(world.core(1).view() > Term(0));
 }
 
@@ -226,7 +221,7 @@ fn requests_doubted_by_different_replicas_cost_at_most_one_view() {
     world.write_to_all(0);
     world.pass(5 * SECOND);
     assert!(world.core(1).view() <= Term(1), "{}", world.summary());
-    assert!((0..4).all(|place| commands(&world, place) == 4), "{}", world.summary());
+    assert!((0..4).all(|place| world.commands(place) == 4), "{}", world.summary());
 }
 
 #[test]
@@ -367,9 +362,9 @@ fn a_request_that_is_neither_vouched_for_nor_doubted_enough_costs_no_view() {
     }
 }
 
-/// More requests wait for vouchers than the primary can withhold.
+/// More requests wait for vouchers than a backup demands at a time, or a primary keeps.
 #[test]
-fn relays_end_although_the_table_of_withheld_requests_overflows() {
+fn relays_end_although_no_request_gets_enough_vouchers() {
     let mut world = World::new(config());
     let stalling = partial(&mut world, 3, &[0]);
     world.ask(0, stalling);
@@ -378,56 +373,37 @@ fn relays_end_although_the_table_of_withheld_requests_overflows() {
     world.run_until(10 * SECOND, |world| world.core(1).is_primary());
     world.pass(SECOND);
 
-    let requests = 1_500;
+    let requests = 5_000;
     let relays = Rc::new(Cell::new(0));
     let counted = Rc::clone(&relays);
     lose(&mut world, move |from, _, message| {
         counted.set(counted.get() + u32::from(matches!(message, Message::Relay(_))));
-        assert!(counted.get() <= 6 * requests, "relays cause relays");
+        assert!(counted.get() <= 7 * requests, "relays cause relays");
         from.0 == 0 || from.0 == 3
     });
     for _ in 0..requests {
         let request = partial(&mut world, 3, &[1, 2]);
+        world.ask(1, request.clone());
         world.ask(2, request);
     }
-    world.settle();
-    assert!(relays.get() >= 3 * requests, "{}", world.summary());
+    world.pass(5 * SECOND);
+    assert!(relays.replace(0) >= 6 * requests, "{}", world.summary());
+    world.pass(SECOND);
+    assert_eq!((relays.get(), world.core(2).view()), (0, Term(1)));
 }
 
-/// Replica 1 has vouched for the request, so the primary may count on its support.
 #[test]
-fn a_backup_accepts_a_dismissed_request_with_a_corrupted_proof() {
+fn a_backup_accepts_a_corrupted_copy_of_a_request_that_it_has_from_the_client() {
     let mut world = World::new(config());
     lose(&mut world, |from, to, _| from.0 >= 2 || to.0 >= 2 || from.0 == 1);
     let (request, proof) = world.write(1);
-    let doubt = Message::Doubt { request: qlab_keys::request_statement(&request) };
     world.ask(1, (request.clone(), proof.clone()));
     world.settle();
-    [2, 3].into_iter().for_each(|from| world.receive(1, from, doubt.clone()));
     let mut corrupted = proof.to_vec();
-    corrupted[qlab_keys::MAC_BYTES] ^= 1;
+    corrupted[MAC_BYTES] ^= 1;
     world.ask(0, (request, corrupted.into()));
     world.settle();
-    assert!(world.core(1).accepted_at(qlab_kernel::Index(1)).is_some(), "{}", world.summary());
-}
-
-#[test]
-fn doubts_remove_a_request_from_a_backup_only_once() {
-    let mut world = World::new(config());
-    // The primary ignores the request and doubts it. So does a late message of an earlier, correct primary.
-    lose(&mut world, |_, to, message| to.0 == 0 && matches!(message, Message::Relay(_)));
-    let request = world.write(1);
-    let doubt = Message::Doubt { request: qlab_keys::request_statement(&request.0) };
-    for doubters in [&[0, 3][..], &[0]] {
-        [1, 2].into_iter().for_each(|backup| world.ask(backup, request.clone()));
-        world.settle();
-        for (backup, from) in
-            [1, 2].into_iter().flat_map(|backup| doubters.iter().map(move |from| (backup, *from)))
-        {
-            world.receive(backup, from, doubt.clone());
-        }
-    }
-    world.run_until(10 * SECOND, |world| world.have_executed(1..4, 1));
+    assert!(world.core(1).accepted_at(Index(1)).is_some(), "{}", world.summary());
 }
 
 #[test]
@@ -478,7 +454,8 @@ fn a_view_change_verifies_each_signature_of_a_certificate_once() {
 
 #[test]
 fn a_replica_that_alone_left_the_view_catches_up() {
-    let mut world = World::new(config());
+    // With MACs, its timer would not start without vouchers.
+    let mut world = World::new(signed());
     world.disconnected = [NodeId(3)].into_iter().collect();
     world.write_to(3, 1);
     world.pass(SECOND);

@@ -131,8 +131,9 @@ fn a_request_to_a_silent_primary_is_executed_in_the_next_view() {
 #[test]
 fn two_consecutive_silent_primaries_are_replaced() {
     let mut world = World::new(config());
-    let view_changes_only =
-        |message: &Message| matches!(message, Message::ViewChange(_) | Message::Status { .. });
+    let view_changes_only = |message: &Message| {
+        matches!(message, Message::ViewChange(_) | Message::Status { .. } | Message::Vouch { .. })
+    };
     // The second primary takes part in the view change, and sends no proposals afterwards.
     world.disconnected.insert(NodeId(0));
     lose(&mut world, move |from, _, message| {

@@ -1,4 +1,4 @@
-//! Four replicas and their clients.
+//! Four or seven replicas, and their clients.
 
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
@@ -46,6 +46,12 @@ impl World {
         Self { cluster: Cluster::new(REPLICAS, &config), config, next_sequence: 1 }
     }
 
+    /// Seven replicas, of which two may be faulty.
+    pub(crate) fn of_seven(config: Config) -> Self {
+        let config = Config { keys: Keyring::simulated(7, CLIENTS, 7), ..config };
+        Self { cluster: Cluster::new(7, &config), config, next_sequence: 1 }
+    }
+
     pub(crate) fn core(&self, place: usize) -> &Pbft {
         self.members[place].core()
     }
@@ -62,6 +68,11 @@ impl World {
     /// Whether these replicas have executed at least so many entries since they started, without null requests.
     pub(crate) fn have_executed(&self, mut places: impl Iterator<Item = usize>, entries: usize) -> bool {
         places.all(|place| self.executed(place).len() >= entries)
+    }
+
+    /// Number of commands that a replica has executed since it started.
+    pub(crate) fn commands(&self, place: usize) -> usize {
+        self.executed(place).iter().map(Batch::commands).sum()
     }
 
     pub(crate) fn receive(&mut self, place: usize, from: u16, message: Message) {
@@ -99,7 +110,7 @@ impl World {
 
     /// A client sends a request to all replicas.
     pub(crate) fn ask_all(&mut self, (request, proof): (Request, Bytes)) {
-        for place in 0..REPLICAS {
+        for place in 0..self.members.len() {
             self.ask(place, (request.clone(), proof.clone()));
         }
     }
@@ -121,7 +132,7 @@ impl World {
                 (core.view(), core.is_active(), core.stable(), core.executed());
             format!("\n{place}: {view} active {active} stable {stable} executed {executed} records {records}")
         };
-        (0..REPLICAS).map(line).collect()
+        (0..self.members.len()).map(line).collect()
     }
 }
 

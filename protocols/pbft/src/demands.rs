@@ -1,0 +1,126 @@
+//! The requests that one replica has relayed and that are not executed yet. See `relaying`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use qlab_kernel::{NodeSet, Time};
+use qlab_keys::Digest;
+
+use crate::request::ClientRequest;
+
+/// A relayed copy of a request.
+#[derive(Debug)]
+pub(crate) struct Demand {
+    pub(crate) request: ClientRequest,
+    /// See [`ClientRequest::copy_digest`].
+    pub(crate) copy: Digest,
+    /// Whether this replica has the copy from its client.
+    pub(crate) is_direct: bool,
+    /// The peers at which the proof of this copy is valid.
+    pub(crate) vouchers: NodeSet,
+    pub(crate) at: Time,
+}
+
+#[derive(Debug)]
+struct Entry {
+    demand: Demand,
+    confirmed_at: Option<Time>,
+}
+
+/// Demands in order of arrival, with at most one copy of each request.
+#[derive(Debug, Default)]
+pub(crate) struct Demands {
+    entries: BTreeMap<u64, Entry>,
+    last: u64,
+    by_request: BTreeMap<Digest, u64>,
+    by_copy: BTreeMap<Digest, u64>,
+    /// The confirmed demands, in order of confirmation.
+    confirmed: BTreeSet<(Time, u64)>,
+    bytes: usize,
+}
+
+impl Demands {
+    /// Adds a demand in place of any other for the same request. If that one is confirmed, it stays instead.
+    pub(crate) fn insert(&mut self, demand: Demand) {
+        let digest = *demand.request.digest();
+        if self.is_confirmed(&digest) {
+            return;
+        }
+        self.remove(&digest);
+        self.last += 1;
+        self.bytes += demand.request.len();
+        self.by_request.insert(digest, self.last);
+        self.by_copy.insert(demand.copy, self.last);
+        self.entries.insert(self.last, Entry { demand, confirmed_at: None });
+    }
+
+    pub(crate) fn remove(&mut self, request: &Digest) -> Option<Demand> {
+        let number = self.by_request.remove(request)?;
+        let Entry { demand, confirmed_at } = self.entries.remove(&number)?;
+        self.by_copy.remove(&demand.copy);
+        self.bytes -= demand.request.len();
+        if let Some(at) = confirmed_at {
+            self.confirmed.remove(&(at, number));
+        }
+        Some(demand)
+    }
+
+    pub(crate) fn remove_oldest(&mut self) -> Option<Demand> {
+        let oldest = *self.iter().next()?.request.digest();
+        self.remove(&oldest)
+    }
+
+    pub(crate) fn get(&self, request: &Digest) -> Option<&Demand> {
+        Some(&self.entries.get(self.by_request.get(request)?)?.demand)
+    }
+
+    /// Adds vouchers to a copy, and confirms it if `is_enough` then holds. Returns whether this call has confirmed it.
+    pub(crate) fn vouch(
+        &mut self,
+        now: Time,
+        copy: &Digest,
+        vouchers: NodeSet,
+        is_enough: impl Fn(&Demand) -> bool,
+    ) -> bool {
+        let Some(&number) = self.by_copy.get(copy) else { return false };
+        let entry = self.entries.get_mut(&number).expect("every indexed demand has an entry");
+        entry.demand.vouchers = entry.demand.vouchers.union(vouchers);
+        let confirms = entry.confirmed_at.is_none() && is_enough(&entry.demand);
+        if confirms {
+            entry.confirmed_at = Some(now);
+            self.confirmed.insert((now, number));
+        }
+        confirms
+    }
+
+    pub(crate) fn is_confirmed(&self, request: &Digest) -> bool {
+        let entry = self.by_request.get(request).and_then(|number| self.entries.get(number));
+        entry.is_some_and(|entry| entry.confirmed_at.is_some())
+    }
+
+    /// When the first of the confirmed demands was confirmed.
+    pub(crate) fn confirmed_since(&self) -> Option<Time> {
+        self.confirmed.first().map(|(at, _)| *at)
+    }
+
+    /// The confirmed demands, in order of confirmation.
+    pub(crate) fn confirmed(&self) -> impl Iterator<Item = &Demand> {
+        self.confirmed.iter().map(|(_, number)| &self.entries[number].demand)
+    }
+
+    /// All demands, oldest first.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Demand> {
+        self.entries.values().map(|entry| &entry.demand)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+}

@@ -1,0 +1,318 @@
+//! Requests that pass a backup: a correct primary stays whatever others relay, and one that censors is replaced.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use qlab_kernel::{Batch, NodeId, Request, Term};
+use qlab_keys::MAC_BYTES;
+use qlab_pbft::message::{PrePrepare, acceptance_statement};
+use qlab_pbft::request::{ClientRequest, Requests};
+use qlab_pbft::{Config, Message};
+
+use crate::world::{SECOND, World, config, lose, signed};
+
+const BYZANTINE: u16 = 3;
+
+/// Client 0 has so many requests executed. Every backup has seen them, with their proofs, in the pre-prepares.
+fn old_requests(world: &mut World, count: usize) -> Vec<ClientRequest> {
+    let requests: Vec<_> = (0..count).map(|_| world.write(0)).collect();
+    requests.iter().for_each(|request| world.ask(0, request.clone()));
+    world.settle();
+    world.pass(SECOND + Duration::from_millis(50));
+    assert_eq!(world.commands(1), count);
+    requests.into_iter().map(|(request, proof)| ClientRequest::new(request, proof).unwrap()).collect()
+}
+
+/// Replica 3 relays these requests to the correct backups, and not to the primary.
+fn replay(world: &mut World, requests: &[ClientRequest]) {
+    for place in 0..3 {
+        if !world.core(place).is_primary() {
+            requests.iter().for_each(|it| world.receive(place, BYZANTINE, Message::Relay(it.clone())));
+        }
+    }
+    world.settle();
+}
+
+fn view_after_replaying(count: usize) -> Term {
+    let mut world = World::new(config());
+    let old = old_requests(&mut world, count);
+    replay(&mut world, &old);
+    world.pass(3 * SECOND);
+    world.core(1).view()
+}
+
+#[test]
+fn sixteen_replayed_requests_cost_no_view() {
+    assert_eq!(view_after_replaying(16), Term(0));
+}
+
+#[test]
+fn a_backup_cannot_depose_a_correct_primary_by_relaying_old_requests() {
+    assert_eq!(view_after_replaying(17), Term(0), "the correct primary 0 was deposed");
+}
+
+/// Each lost view would double the timeout. Replica 3 replays requests in three views, and proposes nothing in its own.
+#[test]
+fn a_backup_cannot_lengthen_the_time_for_which_it_may_stall_as_primary() {
+    let mut world = World::new(config());
+    let old = old_requests(&mut world, 3000);
+    for view in 0..4 {
+        if view != BYZANTINE {
+            replay(&mut world, &old[usize::from(view) % 2 * 1500..][..1500]);
+            world.pass(2 * SECOND);
+            world.write_to_all(2);
+            world.settle();
+        }
+        assert_eq!(world.core(1).view(), Term(view.into()), "{}", world.summary());
+        lose(&mut world, move |from, _, message| from.0 == view && matches!(message, Message::PrePrepare(_)));
+        let request = world.write(1);
+        world.ask_all(request.clone());
+        let limit = if view == BYZANTINE { SECOND + Duration::from_millis(20) } else { SECOND };
+        world.run_until(limit, |world| has_executed(world, 1, &request.0));
+    }
+}
+
+fn has_executed(
+    world: &World,
+    place: usize,
+    (Request::Write(batch) | Request::Read(batch)): &Request,
+) -> bool {
+    let first = |batch: &Batch| batch.bursts().map(|it| (it.session, it.first)).collect::<Vec<_>>();
+    world.executed(place).iter().any(|entry| first(entry).contains(&first(batch)[0]))
+}
+
+/// Entries that 64 simultaneous requests of client 0 need.
+fn entries_for_a_burst(world: &mut World) -> u64 {
+    let primary = (0..4).find(|place| world.core(*place).is_primary()).unwrap();
+    let (entries, before) = (world.core(1).executed().0, world.commands(1));
+    (0..64).for_each(|_| world.write_to(primary, 0));
+    world.run_until(SECOND, |world| world.commands(1) == before + 64);
+    world.core(1).executed().0 - entries
+}
+
+#[test]
+fn a_backup_cannot_put_a_correct_client_in_bad_standing_for_good() {
+    let mut world = World::new(config());
+    let old = old_requests(&mut world, 1).remove(0);
+    let entries_before = entries_for_a_burst(&mut world);
+
+    // One message: an old request, with only the primary's MAC intact. Replica 3 is correct from now on.
+    world.receive(0, BYZANTINE, Message::Relay(valid_at(&old, |place| place == 0)));
+    world.settle();
+    world.write_to_all(1);
+    world.pass(600 * SECOND);
+
+    let bad = [0, 1, 2].map(|place| world.core(place).is_in_bad_standing(0));
+    let seen = (world.core(1).view(), bad, entries_for_a_burst(&mut world));
+    assert_eq!(seen, (Term(0), [false; 3], entries_before), "view, bad standing, entries for 64 requests");
+}
+
+/// A copy of the request in which only some MACs are intact.
+fn valid_at(request: &ClientRequest, is_valid: impl Fn(usize) -> bool) -> ClientRequest {
+    let mut proof = request.proof().to_vec();
+    proof.chunks_mut(MAC_BYTES).enumerate().filter(|(at, _)| !is_valid(*at)).for_each(|(_, mac)| mac.fill(0));
+    ClientRequest::new(Request::Write(request.batch().clone()), proof.into()).unwrap()
+}
+
+fn as_sent(request: &ClientRequest) -> (Request, Bytes) {
+    (Request::Write(request.batch().clone()), request.proof().clone())
+}
+
+fn new_requests(world: &mut World, client: u16, count: usize) -> Vec<ClientRequest> {
+    let one = |(request, proof)| ClientRequest::new(request, proof).unwrap();
+    (0..count).map(|_| one(world.write(client))).collect()
+}
+
+/// Each message takes 10 ms, so that the primary orders only so many entries within a timeout.
+fn pass_slowly(world: &mut World, time: Duration) {
+    for _ in 0..time.as_millis() / 10 {
+        for member in &mut world.members {
+            member.pass(Duration::from_millis(10));
+            while member.sync() {}
+        }
+        world.deliver();
+    }
+}
+
+/// The last f replicas send nothing but what a test gives in their name. Returns the number of the others.
+fn silence_faulty(world: &mut World) -> usize {
+    let correct = world.members.len() - world.members.len() / 3;
+    lose(world, move |from, _, _| usize::from(from.0) >= correct);
+    correct
+}
+
+#[track_caller]
+fn assert_first_view(world: &World, correct: usize, case: &str) {
+    let stays = |place| world.core(place).view() == Term(0) && !world.core(place).is_in_bad_standing(0);
+    assert!((0..correct).all(stays), "{case}: {}", world.summary());
+}
+
+/// One request in each entry, and one entry at a time.
+fn narrow(config: Config) -> Config {
+    Config { batching: false, window_entries: 1, ..config }
+}
+
+#[test]
+fn more_requests_than_the_primary_can_order_in_time_cost_no_view_and_starve_no_client() {
+    for (config, is_from_client) in [(config(), false), (config(), true), (signed(), false), (signed(), true)]
+    {
+        let mut world = World::new(narrow(config));
+        for (number, request) in new_requests(&mut world, 0, 600).into_iter().enumerate() {
+            // The primary has a long queue of its own, and each backup has other requests.
+            let place = number % 4;
+            if is_from_client || place == 0 {
+                world.ask(place, as_sent(&request));
+            } else {
+                world.receive(place % 2 + 1, BYZANTINE, Message::Relay(request));
+            }
+        }
+        let (to_primary, to_backup) = (world.write(1), world.write(2));
+        world.ask(0, to_primary.clone());
+        world.ask(1, to_backup.clone());
+        pass_slowly(&mut world, 2 * SECOND);
+        assert!(world.commands(1) < 100, "the primary is not overloaded");
+        assert!(has_executed(&world, 1, &to_primary.0) && has_executed(&world, 1, &to_backup.0));
+        assert_first_view(&world, 3, "overload");
+    }
+}
+
+#[test]
+fn a_backup_cannot_displace_the_demands_of_another() {
+    let mut world = World::new(config());
+    let flood = new_requests(&mut world, 0, 10_000);
+    let request = world.write(1);
+    world.ask(1, request.clone());
+    world.deliver();
+    flood.iter().for_each(|it| world.receive(0, BYZANTINE, Message::Relay(valid_at(it, |place| place == 0))));
+    world.settle();
+    assert!(has_executed(&world, 1, &request.0));
+}
+
+/// Every faulty backup relays the copy, which also is its vouch. It does so to some replicas only, and never supports an entry.
+#[test]
+fn no_copy_of_a_request_costs_a_view_wherever_it_is_valid_and_whoever_gets_it() {
+    for mut world in [World::new(config()), World::of_seven(config())] {
+        let correct = silence_faulty(&mut world);
+        for valid in 0..1 << correct {
+            for receivers in [0b1, 0b10, 0b11, 0b110, !0b1, !0] {
+                for request in new_requests(&mut world, 0, 1) {
+                    let copy = valid_at(&request, |place| valid >> place & 1 == 1);
+                    for to in (0..correct).filter(|to| receivers >> to & 1 == 1) {
+                        for from in correct..world.members.len() {
+                            world.receive(to, from as u16, Message::Relay(copy.clone()));
+                        }
+                    }
+                }
+            }
+            world.pass(SECOND);
+            assert_first_view(&world, correct, &format!("valid at {valid:b}"));
+        }
+    }
+}
+
+#[test]
+fn copies_that_different_backups_vouch_for_do_not_share_an_entry() {
+    let mut world = World::new(Config { window_entries: 1, ..config() });
+    silence_faulty(&mut world);
+    // The first entry keeps the window closed until the other two are confirmed.
+    for (request, voucher) in new_requests(&mut world, 0, 3).iter().zip([1, 1, 2]) {
+        let copy = Message::Relay(valid_at(request, |place| place == voucher));
+        world.receive(0, BYZANTINE, copy.clone());
+        world.receive(voucher, BYZANTINE, copy);
+    }
+    // Only the demands of replica 3 reach the primary.
+    lose(&mut world, |from, _, message| from.0 == BYZANTINE || matches!(message, Message::Relay(_)));
+    world.pass(2 * SECOND);
+    assert_first_view(&world, 3, "different vouchers");
+    assert_eq!(world.commands(1), 3);
+}
+
+#[test]
+fn a_faulty_client_cannot_depose_the_primary_through_the_backups() {
+    let mut world = World::new(config());
+    silence_faulty(&mut world);
+    for valid in 0..8 {
+        let copy = valid_at(&new_requests(&mut world, 0, 1)[0], |place| valid >> place & 1 == 1);
+        for backup in [1, 2] {
+            world.ask(backup, as_sent(&copy));
+            world.receive(backup, BYZANTINE, Message::Relay(copy.clone()));
+        }
+        world.pass(2 * SECOND);
+        assert_first_view(&world, 3, &format!("valid at {valid:b}"));
+    }
+}
+
+#[test]
+fn a_request_that_is_replayed_at_any_time_after_its_execution_costs_no_view() {
+    let mut world = World::new(Config { status_interval: Duration::from_millis(250), ..config() });
+    for age_ms in (0..=600).step_by(50) {
+        let request = new_requests(&mut world, 0, 1);
+        world.ask(0, as_sent(&request[0]));
+        pass_slowly(&mut world, Duration::from_millis(age_ms));
+        replay(&mut world, &request);
+        pass_slowly(&mut world, SECOND);
+        assert_first_view(&world, 3, &format!("after {age_ms} ms"));
+    }
+}
+
+/// Primary 0 orders all requests but one of client 0. Meanwhile it gives the backups corrupted copies of that one, and older requests of the
+/// same client. With seven replicas, a faulty backup does that as well.
+#[test]
+fn a_primary_that_censors_one_request_is_replaced_whatever_is_relayed() {
+    let configs = [config(), narrow(config()), signed()];
+    for mut world in configs.into_iter().flat_map(|it| [World::new(it.clone()), World::of_seven(it)]) {
+        let old = old_requests(&mut world, 50);
+        let censored = new_requests(&mut world, 0, 1).remove(0);
+        let (digest, last) = (*censored.digest(), world.members.len() - 1);
+        let faulty = if last == 6 { 6 } else { 0 };
+        lose(&mut world, move |from, to, message| match message {
+            Message::Relay(request) => to.0 == 0 && *request.digest() == digest,
+            Message::Vouch { .. } => from.0 == 0 || from.0 == faulty,
+            _ => false,
+        });
+        for backup in 1..=last.min(5) {
+            world.receive(backup, faulty, Message::Relay(valid_at(&censored, |place| place == backup)));
+            old.iter().for_each(|it| world.receive(backup, faulty, Message::Relay(it.clone())));
+            world.ask(backup, as_sent(&censored));
+        }
+        for _ in 0..13 {
+            world.write_to(0, 1);
+            world.pass(Duration::from_millis(100));
+        }
+        assert_eq!(world.core(2).view(), Term(1), "{}", world.summary());
+        assert!(has_executed(&world, 2, &as_sent(&censored).0));
+    }
+}
+
+#[test]
+fn backups_follow_a_primary_that_has_left_its_view_although_one_of_them_is_down() {
+    let mut world = World::new(config());
+    world.write_to(0, 0);
+    world.settle();
+    world.disconnected.insert(NodeId(3));
+    world.members[0].restart();
+    world.pass(SECOND);
+    world.write_to_all(1);
+    world.run_until(SECOND, |world| world.commands(1) == 2);
+}
+
+#[test]
+fn a_client_whose_proof_a_primary_has_corrupted_regains_its_standing() {
+    let mut world = World::new(config());
+    let entries_before = entries_for_a_burst(&mut world);
+    let requests = Requests::new(vec![valid_at(&new_requests(&mut world, 0, 1)[0], |_| false)]);
+    let (view, seq) = (Term(0), world.core(1).executed().next());
+    let signature = world.config.keys.sign(NodeId(0), &acceptance_statement(view, seq, requests.digest()));
+    let proposal = Message::PrePrepare(PrePrepare { view, seq, requests, signature });
+    world.disconnected.insert(NodeId(0));
+    (1..4).for_each(|backup| world.receive(backup, 0, proposal.clone()));
+    world.write_to_all(1);
+    world.run_until(SECOND, |world| world.commands(1) == 65);
+    world.disconnected.remove(NodeId(0));
+    world.pass(SECOND);
+    assert!(world.core(1).is_in_bad_standing(0));
+    assert!(entries_for_a_burst(&mut world) < 32, "its requests no longer share entries");
+    world.pass(8 * SECOND);
+    assert!((0..4).all(|place| !world.core(place).is_in_bad_standing(0)));
+    assert_eq!(entries_for_a_burst(&mut world), entries_before);
+}
