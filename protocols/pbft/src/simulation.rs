@@ -13,7 +13,7 @@ use qlab_engine::draw::CHUNK_BYTES;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::scenario::Scenarios;
-use qlab_engine::{Schedule, Subject, pick};
+use qlab_engine::{Connectivity, Schedule, Subject, pick};
 use qlab_kernel::limits::BATCH_BYTES_MAX;
 use qlab_kernel::{NodeId, Request, Term};
 use qlab_keys::{Authentication, Keyring};
@@ -75,6 +75,19 @@ impl Subject for Pbft {
     fn convergence_timeout(config: &Config) -> Duration {
         let waits = Duration::from_secs(6).max(config.view_timeout * 2);
         waits * (1 + 2 + 4 + 8 + 16 + 32 + 64)
+    }
+
+    fn progress(nodes: usize, config: &Config) -> Option<Connectivity> {
+        Some(Connectivity::Quorum(nodes - Self::faulty_max(nodes, config)))
+    }
+
+    fn leader_timeout(_: usize, config: &Config) -> Option<Duration> {
+        Some(config.view_timeout)
+    }
+
+    /// A restarted replica sends no prepares for one window of entries, so a silent Byzantine replica is then one too many.
+    fn takes_part(core: &Self) -> bool {
+        core.may_prepare(core.executed.next())
     }
 
     fn nodes(drawn: usize) -> usize {

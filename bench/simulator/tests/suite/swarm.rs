@@ -128,7 +128,8 @@ fn multi_paxos_breaks_no_law_with_the_election_of_omni_paxos() {
 
 #[test]
 fn pbft_breaks_no_law_in_a_swarm_with_byzantine_replicas_and_clients() {
-    swarm_with_leaders::<Pbft>(0..300, 5_000, &["saw misbehaviour", "view entered"]);
+    let events = ["saw misbehaviour", "view entered", "kept its leader beside Byzantine replicas"];
+    swarm_with_leaders::<Pbft>(0..300, 5_000, &[LASTING_EVENTS, &events].concat());
 }
 
 #[test]

@@ -7,10 +7,12 @@
 //! |---|---|
 //! | `knowledge` | what the adversary has seen, and the certificates that follow from it |
 //! | `tactics` | the choices that last for a view or longer |
+//! | `budgets` | how many old requests it proposes and relays |
 //! | `view_changes` | votes and new-view messages |
 //! | `arbitrary` | messages of any kind, view and sequence number |
 
 mod arbitrary;
+mod budgets;
 mod knowledge;
 pub(super) mod tactics;
 #[cfg(test)]
@@ -29,14 +31,12 @@ use super::{Forger, edit};
 use crate::Pbft;
 use crate::message::{Message, NUMBERS_MAX, PrePrepare};
 use crate::request::{ClientRequest, Requests};
+use budgets::Budgets;
 use knowledge::Knowledge;
 use tactics::{Tactics, VotedView};
 
 /// Largest number of entries for which a backup gets proposals in one turn.
 const PROPOSALS_MAX: u64 = 8;
-/// Largest number of entries that the adversary proposes in one view, and of requests that it relays in all. Old requests are
-/// ordered again like new ones. Without these limits, a cluster would never be idle, and its replicas could not be compared.
-const ENTRIES_MAX: usize = 16;
 
 /// A Byzantine replica that sends what it can build from the signatures that it has seen and its own key, to replicas of its choice.
 #[derive(Debug)]
@@ -44,6 +44,7 @@ pub struct Adversary {
     forger: Forger,
     knowledge: Knowledge,
     tactics: Tactics,
+    budgets: Budgets,
     /// Probability that the tactics are drawn again when a higher view is seen, in percent. Tactics under which nothing was
     /// executed in a whole view are kept.
     change_percent: u32,
@@ -61,8 +62,6 @@ pub struct Adversary {
     accepted: Vec<(NodeId, Place)>,
     /// What the adversary has supported. It does so once, for the same reason.
     supported: BTreeSet<(NodeId, Place)>,
-    /// Number of requests that it has relayed in arbitrary messages.
-    relayed: usize,
     /// The adversary's proposals as a primary. Backups must get equal ones, or no certificate could result.
     proposals: BTreeMap<Term, BTreeMap<Index, Requests>>,
     /// The first new-view message of each of its views, with the votes that it names.
@@ -80,11 +79,12 @@ struct Progress {
 }
 
 impl Adversary {
-    /// Signs with the keys of `forger`. Draws its tactics, and how often it changes them: never, in some views, or in each view.
+    /// Signs with the keys of `forger`. Draws its budgets, its tactics, and how often it changes them: never, in some views, or in each view.
     #[must_use]
     pub fn drawn(forger: Forger, chance: &mut Pcg32) -> Self {
         let tactics = Tactics::drawn(forger.peers(), chance);
-        Self { change_percent: pick(chance, &[0, 0, 50, 100]), ..Self::with(forger, tactics) }
+        let change_percent = pick(chance, &[0, 0, 50, 100]);
+        Self { change_percent, budgets: Budgets::drawn(chance), ..Self::with(forger, tactics) }
     }
 
     /// An adversary that never changes its tactics.
@@ -93,6 +93,7 @@ impl Adversary {
             forger,
             knowledge: Knowledge::new(),
             tactics,
+            budgets: Budgets::FIXED,
             change_percent: 0,
             view: Term::ZERO,
             executed: Index::ZERO,
@@ -101,7 +102,6 @@ impl Adversary {
             voters: NodeSet::EMPTY,
             accepted: Vec::new(),
             supported: BTreeSet::new(),
-            relayed: 0,
             proposals: BTreeMap::new(),
             new_views: BTreeMap::new(),
         }
@@ -199,7 +199,7 @@ impl Adversary {
         let propose = |seq| {
             let other = self.any_body(chance);
             let proposals = self.proposals.entry(view).or_default();
-            if proposals.len() < ENTRIES_MAX {
+            if proposals.len() < self.budgets.entries {
                 proposals.entry(seq).or_insert_with(|| other.clone());
             }
             let common = proposals.get(&seq)?.clone();
@@ -248,13 +248,14 @@ impl Byzantine<Pbft> for Adversary {
         Some(input)
     }
 
-    fn rewrite(&mut self, _: Time, effects: &mut Effects<Pbft>, chance: &mut Pcg32) {
+    fn rewrite(&mut self, now: Time, effects: &mut Effects<Pbft>, chance: &mut Pcg32) {
         self.change_tactics(chance);
         edit(effects, |to, message| {
             self.knowledge.record(&self.forger, self.forger.me, &message);
             self.tactics.passes(to, &message).then_some(message)
         });
         self.support(effects);
+        self.flood(now, effects, chance);
         for to in std::mem::take(&mut self.turns).iter() {
             self.turn(to, chance).into_iter().for_each(|message| effects.send_early(to, message));
         }

@@ -97,13 +97,7 @@ fn with_invalid_proof(request: &ClientRequest, chance: &mut Pcg32) -> ClientRequ
     let mut proof = request.proof().to_vec();
     let place = chance.random_range(0..proof.len().max(1));
     proof.get_mut(place).into_iter().for_each(|byte| *byte ^= 1);
-    let batch = request.batch().clone();
-    let changed = if request.is_read() {
-        qlab_kernel::Request::Read(batch)
-    } else {
-        qlab_kernel::Request::Write(batch)
-    };
-    ClientRequest::new(changed, Bytes::from(proof)).expect("the owner of the request is unchanged")
+    request.with_proof(Bytes::from(proof))
 }
 
 /// Executes nothing for some committed entries. From then on its answers to clients and its snapshots are wrong.

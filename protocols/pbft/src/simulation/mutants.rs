@@ -11,6 +11,7 @@ use crate::{Config, Pbft};
 
 /// Faults that make replicas forget what is not durable.
 const RESTARTS: &str = "kill,power-loss,blackout,partition";
+const PRIMARY_STAYS: &str = "L a correct leader on a timely network is not deposed";
 
 pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
     // The three phases.
@@ -33,6 +34,15 @@ pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
         .among("one adversary", one_adversary)
         .within(1_500),
     mutant("pbft: the view-change timeout is never doubled", &["B13"]).under(LEADERS_CHANGE),
+    // Relayed requests.
+    mutant("pbft: a backup waits for relayed requests that it has not passed on", &[PRIMARY_STAYS])
+        .under("none")
+        .among("one adversary", one_adversary)
+        .within(1_500),
+    mutant("pbft: one voucher is enough for a relayed request", &[PRIMARY_STAYS])
+        .under("none")
+        .among("one adversary", one_adversary)
+        .within(1_500),
     // Checkpoints, restarts.
     mutant("pbft: f + 1 replicas are enough to make a checkpoint stable", &["B7"]),
     mutant("pbft: one replica is enough to confirm a part of the state", &["G5", "R15", "panic"])

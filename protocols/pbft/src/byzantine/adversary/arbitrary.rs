@@ -9,7 +9,7 @@ use rand::RngExt;
 use rand_pcg::Pcg32;
 
 use super::tactics::Evidence;
-use super::{Adversary, ENTRIES_MAX, Progress, pick};
+use super::{Adversary, Progress, pick};
 use crate::byzantine::any_digest;
 use crate::message::{Message, ViewChange};
 use crate::request::Requests;
@@ -22,7 +22,7 @@ impl Adversary {
             return self.new_view(view, chance);
         }
         let message = self.arbitrary_at(view, seq, chance);
-        self.relayed += usize::from(matches!(message, Some(Message::Relay(_))));
+        self.budgets.relays -= usize::from(matches!(message, Some(Message::Relay(_))));
         message.into_iter().collect()
     }
 
@@ -46,11 +46,9 @@ impl Adversary {
             8 => Message::NewView(Arc::clone(any_of(&knowledge.new_views, chance)?.1)),
             9 => Message::Executed { first: seq, digests: vec![digest, self.digest_at(seq.next(), chance)] },
             10 => Message::Body { seq, requests: self.any_body(chance) },
-            11 if self.relayed < ENTRIES_MAX => {
-                Message::Relay(any_of(&knowledge.requests, chance)?.1.clone())
-            }
-            11 | 12 => Message::Doubt { request: *any_of(&knowledge.requests, chance)?.0 },
-            13 => Message::Vouch { request: *any_of(&knowledge.requests, chance)?.0 },
+            11 if self.budgets.relays > 0 => Message::Relay(any_of(&knowledge.requests, chance)?.1.clone()),
+            11 | 12 => Message::Doubt { request: any_of(&knowledge.requests, chance)?.1.copy_digest() },
+            13 => Message::Vouch { request: any_of(&knowledge.requests, chance)?.1.copy_digest() },
             14 => Message::FetchVotes { view },
             15 => Message::FetchBody { seq, digest },
             16 => {

@@ -71,6 +71,7 @@ impl Knowledge {
     }
 
     fn record_body(&mut self, seq: Index, requests: &Requests) {
+        requests.iter().for_each(|request| self.record_request(request));
         self.bodies.entry((seq, *requests.digest())).or_insert_with(|| requests.clone());
     }
 
