@@ -14,6 +14,7 @@ use qlab_report::objective::Objective;
 use self::help::{CAPACITY_EXAMPLES, EXAMPLES, RUN_EXAMPLES};
 use crate::ab::AbArgs;
 use crate::check::CheckArgs;
+use crate::clean::CleanArgs;
 use crate::common::cores::Cores;
 use crate::common::flags::{names, path};
 use crate::plan::{Draft, MAIN_JOB, Plan, PlanError, RunningArgs, Scalar, System};
@@ -46,6 +47,8 @@ pub enum Verb {
     Run(Box<RunArgs>),
     /// Find the highest rate at which systems keep a latency objective.
     Capacity(Box<CapacityArgs>),
+    /// Remove the keys that a killed run has left in a cluster that already runs.
+    Clean(Box<CleanArgs>),
     /// Measure whether a new version is slower than an old one, in alternation on this host machine.
     Ab(AbArgs),
     /// Compare two finished runs of the same plan.
@@ -210,7 +213,7 @@ pub struct CellArgs {
     #[arg(long, value_name = "NAME", value_parser = names(MachineKind::ALL.map(MachineKind::name)))]
     pub machine: Option<String>,
     /// Number of replicas, 1 to 63 [default: 3, for pbft 4]; the unreplicated server always has one.
-    #[arg(long, value_name = "N,…")]
+    #[arg(long, value_name = "N,…", conflicts_with = "endpoints")]
     pub replicas: Vec<String>,
     /// Durability of an acknowledged write: with fdatasync it survives a power failure, with buffered the end of the process,
     /// with memory neither [default: fdatasync].
@@ -267,6 +270,9 @@ pub struct MeasurementArgs {
     /// Seed of the order of cells and of the load [default: 7].
     #[arg(long)]
     pub seed: Option<String>,
+    /// Most operations per second that any load offers: a search ends there, and a higher or closed load is refused [default: no limit].
+    #[arg(long, value_name = "RATE", value_parser = qlab_input::rate)]
+    pub max_rate: Option<f64>,
     /// Host machines: names separated by commas, a file with one in each line, or a .toml file. Each replica needs one, but clocks and the plan gossip share them.
     /// Load generators run on those after the replicas', or on this one if there are none [default: everything runs on this one].
     #[arg(long, value_name = "NAMES|FILE")]
@@ -384,6 +390,8 @@ impl RunArgs {
         let mut plan = draft.finish()?;
         let applied = self.running.apply(&mut plan);
         applied.map_err(|reason| PlanError::Invalid { place: "--endpoints".to_owned(), reason })?;
+        let limited = self.measurement.max_rate.map_or(Ok(()), |max_per_s| plan.limit_rates(max_per_s));
+        limited.map_err(|reason| PlanError::Invalid { place: "--max-rate".to_owned(), reason })?;
         Ok(plan)
     }
 

@@ -10,7 +10,7 @@
 //! | [`disturbance`] | what faults do to links and disks |
 //! | [`used`] | the resources that a replica has used |
 
-mod borrowed;
+pub(crate) mod borrowed;
 pub mod disturbance;
 pub mod fleet;
 mod routed;
@@ -24,7 +24,7 @@ use qlab_host::control::Status;
 use qlab_products::client::{Failure, in_time};
 use qlab_products::contact::{Contact, Endpoint};
 use qlab_products::product::State;
-use qlab_report::{Durability, Interference};
+use qlab_report::{Cell, Durability, Interference};
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
@@ -77,6 +77,11 @@ pub trait Cluster {
         Ok(Interference::default())
     }
 
+    /// The ids of its processes on this host machine that the laboratory has not started.
+    fn foreign_processes(&self) -> &[i32] {
+        &[]
+    }
+
     /// The laboratory's own replicas, which can be probed and compared.
     fn fleet(&mut self) -> Option<&mut Fleet> {
         None
@@ -108,6 +113,35 @@ pub struct Claims {
     pub version: Option<String>,
     /// What a write survives, if the plan cannot know it.
     pub durability: Option<Durability>,
+    /// What was seen of it, if it already runs.
+    pub seen: Option<Seen>,
+}
+
+/// What was seen of a cluster that already runs.
+#[derive(Clone, Debug, Default)]
+pub struct Seen {
+    /// The number of its members, if it says so.
+    pub members: Option<u32>,
+    /// Whether it lost its leader during the measurement.
+    pub has_lost_leader: bool,
+    /// Whether members may run on this host machine whose processes were not found, and so count as other programs.
+    pub has_hidden_processes: bool,
+    /// What the user should know of the cluster.
+    pub notes: Vec<String>,
+    /// What happened to it during the measurement.
+    pub events: Vec<String>,
+    /// Why it must get no further load, if it must not.
+    pub alarm: Option<String>,
+}
+
+impl Claims {
+    /// Lets the row of a cluster that already runs state only what the cluster has said.
+    pub fn correct(&self, cell: &mut Cell) {
+        if let Some(seen) = &self.seen {
+            cell.replicas = seen.members.unwrap_or(0);
+            cell.set_durability(self.durability);
+        }
+    }
 }
 
 /// Starts the cluster of a measurement, unless the user interrupts. `clocks` are those of its host machines.

@@ -11,12 +11,14 @@
 //! | [`work`], [`folder`] | the temporary folder of replicas, and its removal |
 //! | [`files`] | how plans, matrices and hosts files are found and read |
 //! | [`flags`], [`exit`] | the values of flags, and exit codes |
+//! | [`child`], [`listeners`] | programs that this one starts; the local processes behind endpoints |
 //! | [`console`] | output at the terminal |
 //! | [`log`] | the log of a replica or an agent |
 //! | [`echo`] | the cost of a request and its answer without any protocol |
 //! | [`interrupt`] | signals that end a command |
 
 pub mod cgroups;
+pub mod child;
 pub mod clock;
 pub mod code;
 pub mod console;
@@ -28,6 +30,7 @@ pub mod flags;
 pub mod folder;
 pub mod interference;
 pub mod interrupt;
+pub mod listeners;
 pub mod log;
 pub mod machine;
 pub mod processors;

@@ -70,7 +70,7 @@ pub enum Verdict {
 /// Runs all checks, which takes some seconds. Writes and removes one file of 4 MiB in `data_dir`.
 pub fn examine(data_dir: &Path) -> Diagnosis {
     let machine = machine(data_dir);
-    let start = ProcessorTime::read();
+    let start = ProcessorTime::read(&[]);
     let checks = vec![
         processors(machine.effective_cpus),
         socket_buffer("UDP receive buffer", "rmem", socket_buffer_bytes().map(|[receive, _]| receive)),
@@ -133,7 +133,7 @@ fn processors(effective: u32) -> Check {
 
 /// The processor time that other programs used during the other checks.
 fn other_programs(start: Option<ProcessorTime>) -> Check {
-    let share = ProcessorTime::read().zip(start).and_then(|(now, start)| now.foreign_share_since(start));
+    let share = ProcessorTime::read(&[]).zip(start).and_then(|(now, start)| now.foreign_share_since(start));
     let value = share.map_or_else(
         || "unknown".to_owned(),
         |share| format!("{:.0} % of the processor time", 100.0 * share),

@@ -10,6 +10,7 @@
 //! | [`measure`] | one measurement: load, faults, probes, verdict, row |
 //! | [`cluster`] | the processes under test, and what they use |
 //! | [`hosts`] | other host machines, for replicas and load generators |
+//! | [`clean`] | `qlab clean`: removes the keys that a killed run has left in a cluster |
 //! | [`ab`] | `qlab ab`: whether a version is slower than another |
 //! | [`results`] | `qlab report`, `compare`, `results validate`: stored runs |
 //! | [`sim`] | `qlab sim`: simulations with faults |
@@ -28,6 +29,7 @@
 pub mod ab;
 pub mod agent;
 pub mod check;
+pub mod clean;
 pub mod cli;
 pub mod cluster;
 pub mod common;

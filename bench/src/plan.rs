@@ -11,6 +11,7 @@
 //! | `notes` | parameters that do not have the effect which their values suggest |
 //! | `size` | whether a cell fits into stores, queues and windows |
 //! | `load` | `closed:64`, `open:20000/constant`, `capacity:p99=10ms` |
+//! | `max_rate` | the limit of all rates |
 //! | `machine` | the replicated state machine: a store or locks |
 //! | `sites`, `distances` | the sites of replicas and clients, and the round-trip times between them |
 //! | `gossip`, `clocks` | the tables `[cell.gossip]` and `[cell.clock]` |
@@ -25,6 +26,7 @@ mod faults;
 mod gossip;
 mod load;
 mod machine;
+mod max_rate;
 mod notes;
 mod outside;
 mod point;
@@ -51,7 +53,7 @@ pub use gossip::GossipSetup;
 pub use load::Load;
 pub use machine::Machine;
 pub use point::{Point, Subject};
-pub use running::{Running, RunningArgs};
+pub use running::{ClusterArgs, Running, RunningArgs};
 pub use scalar::{Scalar, in_range};
 pub use sites::{Placement, Sites};
 pub use system::System;
@@ -122,6 +124,8 @@ pub struct Plan {
     pub seed: u64,
     /// Whether each round has its own order; by default it has.
     pub shuffle: bool,
+    /// The highest rate that any load may offer, in operations per second; `None` if there is no limit.
+    pub max_rate_per_s: Option<f64>,
     /// The points to measure in each round.
     pub points: Vec<Point>,
     /// The plan as TOML, exactly as it runs.

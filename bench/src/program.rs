@@ -29,7 +29,7 @@ use crate::plan::{MAIN_JOB, System};
 use crate::registry::Registry;
 use crate::run::preview::{self, Preview};
 use crate::run::{self, Summary};
-use crate::{ab, agent, journal, results, sim, study};
+use crate::{ab, agent, clean, journal, results, sim, study};
 
 /// Runs the command line of this process with these systems. Replicas are further processes of the same program, so call this at once in
 /// `main`.
@@ -49,6 +49,7 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         None => run(&RunArgs::main_job()),
         Some(Verb::Run(args)) => run(&args),
         Some(Verb::Capacity(args)) => run(&args.into_run()),
+        Some(Verb::Clean(args)) => clean::run(&args),
         Some(Verb::Ab(args)) => Ok(ab::run(&args).unwrap_or_else(|error| {
             console::fail(&error);
             // Not 1, which means that the new version is slower.

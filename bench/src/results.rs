@@ -1,7 +1,7 @@
 //! The commands for stored results: `qlab report`, `qlab compare` and `qlab results validate`.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
 use anyhow::Context;
 use qlab_report::capacity;
@@ -15,6 +15,7 @@ use qlab_report::{
 };
 
 use crate::cli::OUT;
+use crate::common::child;
 use crate::common::console::{self, print};
 use crate::common::exit::{self, FAILED, UNKNOWN};
 
@@ -61,6 +62,7 @@ pub fn report(stored: &Path, open: bool) -> anyhow::Result<ExitCode> {
     if !is_unchanged(&run)? {
         return Ok(ExitCode::from(FAILED));
     }
+    run.manifest.remarks.iter().for_each(console::note);
     print(&tables(&run.cells))?;
     let page = page::write(&dir)?;
     print(&format!("{}\n", page.display()))?;
@@ -72,7 +74,7 @@ pub fn report(stored: &Path, open: bool) -> anyhow::Result<ExitCode> {
 
 /// Shows a page in the user's browser.
 pub fn show(page: &Path) {
-    if !Command::new("xdg-open").arg(page).status().is_ok_and(|status| status.success()) {
+    if !child::command("xdg-open").arg(page).status().is_ok_and(|status| status.success()) {
         console::note("no browser could be started: open the page yourself");
     }
 }

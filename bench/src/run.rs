@@ -31,6 +31,7 @@ use qlab_report::{Cell, Design, EchoCosts, Health, Manifest, Reason, RunWriter, 
 
 use self::rest::Rest;
 use self::search::Search;
+use crate::cluster::{Seen, borrowed};
 use crate::common::clock::{Stopwatch, milliseconds, wait};
 use crate::common::interrupt::Interrupt;
 use crate::common::machine::{self, HealthProbe};
@@ -40,7 +41,7 @@ use crate::hosts::{Agent, reach};
 use crate::measure::generators::Generators;
 use crate::measure::live::Live;
 use crate::measure::{self, Measurement, judge, load, row, validity, verdict};
-use crate::plan::{MAIN_JOB, Plan, Point, Slot, Subject};
+use crate::plan::{MAIN_JOB, OVERLOAD, Plan, Point, Slot, Subject};
 use crate::trial::Trial;
 
 /// A run that takes this long says so when it begins.
@@ -217,7 +218,7 @@ impl<'a> Runner<'a> {
             }
             (_, Some(_)) => self.search_capacity(&trial),
             _ if point.percent_of.is_some() => self.measure_relative(&trial, step),
-            _ => self.measure(&trial, step),
+            _ => self.measure(&trial, step).map(drop),
         }
     }
 
@@ -232,23 +233,33 @@ impl<'a> Runner<'a> {
             return Ok(());
         };
         let point = Point { load: trial.point.load.relative_to(lowest_per_s), ..trial.point.clone() };
-        self.measure(&Trial { point: &point, dir: trial.dir.clone(), ..*trial }, step)
+        self.measure(&Trial { point: &point, dir: trial.dir.clone(), ..*trial }, step).map(drop)
     }
 
     /// Measures rates until the system's capacity is found, and in the first round also how it behaves when it is overloaded.
     fn search_capacity(&mut self, trial: &Trial<'_>) -> anyhow::Result<()> {
-        let place = trial.slot.point;
+        let (place, max_per_s, running) = (trial.slot.point, self.plan.max_rate_per_s, &trial.point.running);
         let last = self.searches.get(&place).and_then(|rounds| rounds.last());
-        let mut search = last.map_or_else(Search::default, Search::next_round);
+        let mut search = last.map_or_else(|| Search::new(max_per_s, running.is_some()), Search::next_round);
         self.search(trial, &mut search)?;
-        let passed_per_s = search.passed_per_s();
+        let (passed_per_s, has_lost_leader) = (search.passed_per_s(), search.has_lost_leader());
         self.searches.entry(place).or_default().push(search);
-        match passed_per_s.filter(|_| trial.slot.round == 1 && !self.interrupt.is_requested()) {
-            Some(capacity_per_s) => {
-                self.measure_variant(trial, &trial.point.overloaded(capacity_per_s)).map(drop)
-            }
-            None => Ok(()),
-        }
+        let is_wanted =
+            trial.slot.round == 1 && running.as_ref().is_none_or(|running| running.allows_overload);
+        let Some(capacity_per_s) = passed_per_s.filter(|_| is_wanted && !self.interrupt.is_requested())
+        else {
+            return Ok(());
+        };
+        let overloaded = trial.point.overloaded(capacity_per_s);
+        let is_too_high =
+            overloaded.load.rate_per_s().zip(max_per_s).is_some_and(|(per_s, max)| OVERLOAD * per_s > max);
+        let reason = match (is_too_high, has_lost_leader) {
+            (true, _) => "it would exceed --max-rate",
+            (_, true) => "the search has already cost the cluster its leader",
+            _ => return self.measure_variant(trial, &overloaded).map(drop),
+        };
+        self.remark(format!("{}: no overload is measured, because {reason}", trial.point.system));
+        Ok(())
     }
 
     /// Measures the rates that a search asks for.
@@ -258,22 +269,26 @@ impl<'a> Runner<'a> {
             if again {
                 self.wait_for_rest();
             }
-            let measured = self.measure_variant(trial, &trial.point.at_rate(rate_per_s, again))?;
-            search.note(&measured, objective);
+            let (cell, seen) = self.measure_variant(trial, &trial.point.at_rate(rate_per_s, again))?;
+            if seen.has_lost_leader {
+                search.note_lost_leader(&cell, objective);
+            } else {
+                search.note(&cell, objective);
+            }
         }
         Ok(())
     }
 
     /// Measures a point that the plan does not list, with a cluster of its own.
-    fn measure_variant(&mut self, trial: &Trial<'_>, point: &Point) -> anyhow::Result<Cell> {
+    fn measure_variant(&mut self, trial: &Trial<'_>, point: &Point) -> anyhow::Result<(Cell, Seen)> {
         let step = step(trial.slot, point);
         self.progress.set_message(format!("round {step}"));
         let dir = trial.dir.with_extension(self.writer.cells().len().to_string());
-        self.measure(&Trial { point, dir, ..*trial }, step)?;
-        self.writer.cells().last().cloned().context("the point was not measured")
+        self.measure(&Trial { point, dir, ..*trial }, step)
     }
 
-    fn measure(&mut self, trial: &Trial<'_>, step: String) -> anyhow::Result<()> {
+    /// Returns the row, and what was seen of a cluster that already runs.
+    fn measure(&mut self, trial: &Trial<'_>, step: String) -> anyhow::Result<(Cell, Seen)> {
         let spec = load::spec(trial);
         judge::warning(trial.point, &spec, &Generators::of(trial))
             .into_iter()
@@ -284,7 +299,11 @@ impl<'a> Runner<'a> {
         let started = self.since.elapsed();
         let mut live = Live::new(&self.progress, &step, self.is_live, trial.point.generators);
         let measured = measure::measure(trial, &spec, &mut live).with_context(|| step.clone())?;
-        let cell = row::cell(trial, &measured);
+        let mut cell = row::cell(trial, &measured);
+        measured.claims.correct(&mut cell);
+        let seen = measured.claims.seen.clone().unwrap_or_default();
+        borrowed::note_writes(trial.point, measured.outcome.next_value_id);
+        seen.notes.iter().for_each(|note| self.remark(note.clone()));
         if let Some(version) = &measured.claims.version {
             self.writer.note_version(&cell.system, version);
         }
@@ -292,19 +311,21 @@ impl<'a> Runner<'a> {
         self.writer.note_order(step.clone());
         self.keep(&cell, &measured, started)?;
         if cell.reasons.contains(&Reason::MachineBusy) {
-            self.remark(
-                "other programs use a host machine of this run: end them, or expect suspect figures"
-                    .to_owned(),
-            );
+            let others =
+                if seen.has_hidden_processes { "those that are not members of the cluster" } else { "them" };
+            self.remark(format!(
+                "other programs use a host machine of this run: end {others}, or expect suspect figures"
+            ));
         }
-        let remarks = measured.remarks.iter().cloned().chain(validity::remarks(&cell, &measured));
+        let remarks = measured.remarks.iter().chain(&seen.events).cloned();
+        let remarks = remarks.chain(validity::remarks(&cell, &measured));
         let remarks = remarks.chain(logs::keep(trial, &cell, self.writer.dir()));
         let round_trip = reach::longest_round_trip(self.hosts, trial.point.placement.as_ref());
         for remark in remarks.chain(remarks::of_row(&cell, round_trip)) {
             self.remark(format!("{step}: {remark}"));
         }
         ensure!(!measured.has_left_keys, "the run ends here, so that it leaves no further keys");
-        Ok(())
+        seen.alarm.clone().map_or(Ok((cell, seen)), |alarm| Err(anyhow!("{step}: {alarm}")))
     }
 
     fn wait_for_rest(&self) {

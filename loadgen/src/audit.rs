@@ -228,7 +228,7 @@ mod tests {
             "{}",
             many.len()
         );
-        assert_eq!(audited_ns(&mut auditor(0, Some(0..SECOND), Share::WHOLE), 1_000), []);
+        assert!(audited_ns(&mut auditor(0, Some(0..SECOND), Share::WHOLE), 1_000).is_empty());
     }
 
     #[test]

@@ -37,6 +37,12 @@ pub trait Target {
         false
     }
 
+    /// Most operations that may be outstanding while every key is written or read once.
+    #[doc(hidden)]
+    fn sweep_outstanding_max(&self) -> u32 {
+        u32::MAX
+    }
+
     /// Number of connections. They are made by [`receive`](Self::receive) and announced by [`Event::Up`].
     fn links(&self) -> usize;
 

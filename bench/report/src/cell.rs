@@ -17,6 +17,10 @@ use crate::{
 /// The switch in which the rows of a search for a capacity name their objective.
 pub const OBJECTIVE: &str = "objective";
 
+/// The switch of a row whose durability is unknown, with its value.
+#[doc(hidden)]
+pub const UNKNOWN_DURABILITY: (&str, &str) = ("durability", "unknown");
+
 /// Ends an open loop whose operations have equal distances.
 const CONSTANT: &str = "/constant";
 
@@ -35,9 +39,10 @@ pub struct Cell {
     /// The round of this measurement, from 1. Systems are compared within a round.
     pub round: u32,
 
-    /// Number of replica processes.
+    /// Number of replica processes; 0 for a cluster that already runs and does not say how many members it has.
     pub replicas: u32,
-    /// What a write survives once it is acknowledged.
+    /// What a write survives once it is acknowledged. If a cluster that already runs does not say so, this is the class that promises
+    /// nothing, the switch `durability` is `unknown`, and tables, `cells.csv` and `--json` show `unknown` here.
     pub durability: Durability,
     /// Bytes of one value; 0 without a load.
     pub value_bytes: u64,
@@ -218,7 +223,26 @@ impl Cell {
 
     /// The JSON form, in which metrics have their places.
     pub(crate) fn to_json(&self) -> serde_json::Value {
-        serde_json::to_value(self).expect("a cell can always be written as JSON")
+        let mut json = serde_json::to_value(self).expect("a cell can always be written as JSON");
+        if !self.knows_durability() {
+            json[UNKNOWN_DURABILITY.0] = UNKNOWN_DURABILITY.1.into();
+        }
+        json
+    }
+
+    pub(crate) fn knows_durability(&self) -> bool {
+        !self.switches.contains_key(UNKNOWN_DURABILITY.0)
+    }
+
+    /// Sets what a write survives; `None` if that is unknown.
+    #[doc(hidden)]
+    pub fn set_durability(&mut self, durability: Option<Durability>) {
+        let (name, value) = UNKNOWN_DURABILITY;
+        self.durability = durability.unwrap_or(Durability::Memory);
+        match durability {
+            Some(_) => self.switches.remove(name),
+            None => self.switches.insert(name.to_owned(), value.to_owned()),
+        };
     }
 
     /// Identifies this row within its run.
@@ -323,6 +347,7 @@ pub enum Durability {
     /// The end of the process: the kernel has the write.
     Buffered,
     /// Nothing: the write is only in the memory of the process.
+    #[serde(alias = "unknown")]
     Memory,
 }
 
@@ -519,7 +544,22 @@ pub struct Output {
     /// The folder written; `None` if no results were kept.
     pub run_dir: Option<PathBuf>,
     /// All rows.
+    #[serde(serialize_with = "printed")]
     pub cells: Vec<Cell>,
+}
+
+/// Writes rows with the values that `cells.csv` has.
+fn printed<S: serde::Serializer>(cells: &[Cell], serializer: S) -> Result<S::Ok, S::Error> {
+    /// The fields of a cell keep their order, which those of a JSON value do not.
+    #[derive(Serialize)]
+    #[serde(untagged)]
+    enum Row<'a> {
+        Whole(&'a Cell),
+        Changed(serde_json::Value),
+    }
+    let row =
+        |cell| if Cell::knows_durability(cell) { Row::Whole(cell) } else { Row::Changed(cell.to_json()) };
+    serializer.collect_seq(cells.iter().map(row))
 }
 
 #[cfg(test)]

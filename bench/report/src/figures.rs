@@ -24,7 +24,13 @@ type Column = (Metric, fn(&Rounds<'_>, &Metric) -> Entry);
 
 /// The columns in order. One appears if any row has a value for it.
 const COLUMNS: &[Column] = &[
-    (REPLICAS, |it, _| number(it.row.first.replicas.to_string())),
+    (REPLICAS, |it, _| {
+        number(if it.row.first.replicas == 0 {
+            "unknown".to_owned()
+        } else {
+            it.row.first.replicas.to_string()
+        })
+    }),
     (DURABILITY, text),
     (LOAD, text),
     (VERDICT, |it, _| Entry {

@@ -38,8 +38,8 @@ metrics! {
     SYSTEM = stored("system", Text, "system under test").shown("system");
     CELL = stored("cell", Text, "the plan's cell, with the values that vary in it; systems are compared within it").shown("cell");
     ROUND = stored("round", Count, "round, from 1");
-    REPLICAS = stored("replicas", Count, "replica processes").shown("replicas");
-    DURABILITY = stored("durability", Text, "what an acknowledged write survives: with fdatasync a loss of power, with buffered the end of the process, with memory neither").shown("durability");
+    REPLICAS = stored("replicas", Count, "replica processes, or the members that a cluster that already runs reports; 0 if it reports none").shown("replicas");
+    DURABILITY = stored("durability", Text, "what an acknowledged write survives: with fdatasync a loss of power, with buffered the end of the process, with memory neither; unknown if a cluster that already runs does not say").shown("durability");
     VALUE_BYTES = stored("value_bytes", Bytes, "size of one value").shown("value");
     READ_FRACTION = stored("read_fraction", Share, "reads among the operations").shown("reads");
     KEYS = stored("keys", Count, "keys that the load uses").shown("keys");

@@ -2,7 +2,7 @@
 
 use crate::{
     Cell,
-    cell::OBJECTIVE,
+    cell::{OBJECTIVE, UNKNOWN_DURABILITY},
     metrics::{self, Metric},
     numbers::{bytes, count},
 };
@@ -96,8 +96,14 @@ fn switch(cell: &Cell, name: &str) -> String {
 
 fn switches(cell: &Cell) -> String {
     let others = cell.switches.iter().filter(|(name, _)| {
-        ![metrics::REPLICA_SITES.id, metrics::CLIENT_SITE.id, metrics::DISTANCES.id, OBJECTIVE]
-            .contains(&&name[..])
+        ![
+            metrics::REPLICA_SITES.id,
+            metrics::CLIENT_SITE.id,
+            metrics::DISTANCES.id,
+            OBJECTIVE,
+            UNKNOWN_DURABILITY.0,
+        ]
+        .contains(&&name[..])
     });
     others.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
 }

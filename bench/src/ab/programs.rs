@@ -2,10 +2,10 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context, anyhow, ensure};
 
+use crate::common::child;
 use crate::common::code::git;
 use crate::common::console;
 use crate::common::work::WorkDir;
@@ -92,7 +92,7 @@ fn build(commit: &str, root: &Path, program: &Path) -> anyhow::Result<()> {
     let source = work.path().join("source");
     let source_text = source.to_str().context("the path of the repository is not valid UTF-8")?;
     git(&["worktree", "add", "--detach", source_text, commit])?;
-    let status = Command::new("cargo")
+    let status = child::command("cargo")
         .args(["build", "--release", "--bin", "qlab", "--target-dir"])
         .arg(&target)
         .current_dir(&source)
@@ -116,7 +116,7 @@ fn copy_build(release: &Path, partial: &Path, target: &Path) -> anyhow::Result<(
     fs::create_dir(partial)?;
     // Unlike `fs::copy`, this keeps the modification times, which cargo compares.
     let status =
-        Command::new("cp").arg("-RLp").arg(release).arg(partial).status().context("cannot start cp")?;
+        child::command("cp").arg("-RLp").arg(release).arg(partial).status().context("cannot start cp")?;
     ensure!(status.success(), "cannot copy {} to {}", release.display(), partial.display());
     Ok(fs::rename(partial, target)?)
 }

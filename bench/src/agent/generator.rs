@@ -2,6 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
@@ -18,10 +19,12 @@ use qlab_loadgen::targets::typed::{Errors, Typed};
 use qlab_loadgen::targets::voting::Voting;
 use qlab_node::keys::Credentials;
 use qlab_products::contact;
+use qlab_products::internal::{Allowance, Guard, let_close};
 use qlab_transport::{
     ClientEndpoint, Fingerprint, Identity, LinkControl, Options, ReplicaEntry, Roster, RosterError, Socket,
 };
 use serde::{Deserialize, Serialize};
+use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
 use super::Report;
@@ -51,6 +54,15 @@ pub enum Target {
     Fleet(Box<Contact>),
     /// A system from outside.
     Outside(Box<contact::Contact>),
+    /// A product that already runs.
+    Running {
+        /// How it is reached.
+        contact: Box<contact::Contact>,
+        /// What each load generator may do to it.
+        allowance: Allowance,
+        /// Further writes for the generator that writes every key before the load.
+        preload_writes: u64,
+    },
 }
 
 /// What a client must know of a cluster.
@@ -119,20 +131,72 @@ impl Load {
     ) -> anyhow::Result<Outcome> {
         let runtime = offer::runtime()?;
         let _entered = runtime.enter();
-        let run = |connections| {
-            offer_audited(&runtime, connections, &self.spec, &self.audit, &mut observe, pin!(stop))
-        };
         match &self.target {
-            Target::Fleet(contact) => Ok(run(self.connect(contact)?)?),
-            Target::Outside(contact) => {
-                let system = &contact.system;
-                let outsider = qlab_products::find(system)
-                    .with_context(|| format!("{system} is no system from outside"))?;
-                let typed = Typed::start(outsider, (**contact).clone(), self.connections);
-                let errors = typed.errors();
-                run(Connections::Typed(typed)).map_err(|error| explained(error, system, &errors))
+            Target::Fleet(contact) => {
+                let connections = self.connect(contact)?;
+                Ok(offer_audited(&runtime, connections, &self.spec, &self.audit, &mut observe, pin!(stop))?)
+            }
+            Target::Outside(contact) => self.offer_outside(&runtime, contact, None, observe, stop),
+            Target::Running { contact, allowance, preload_writes } => {
+                let writes_max =
+                    allowance.writes_max.saturating_add(if self.spec.preload { *preload_writes } else { 0 });
+                let guard = Guard::new(&contact.system, Allowance { writes_max, ..allowance.clone() });
+                self.offer_guarded(
+                    &runtime,
+                    contact,
+                    &guard.context("the system is no product")?,
+                    observe,
+                    stop,
+                )
             }
         }
+    }
+
+    /// Fails if the guard ends the load.
+    fn offer_guarded(
+        &self,
+        runtime: &Runtime,
+        contact: &contact::Contact,
+        guard: &Arc<Guard>,
+        mut observe: impl FnMut(Moment, u64),
+        stop: impl Future<Output = ()>,
+    ) -> anyhow::Result<Outcome> {
+        let observe = |moment, now_ns| {
+            match moment {
+                Moment::Connected => guard.set_sweeping(self.spec.preload),
+                Moment::Preloaded => guard.set_sweeping(false),
+                Moment::Drained => guard.set_sweeping(true),
+                _ => {}
+            }
+            observe(moment, now_ns);
+        };
+        let stop = async {
+            tokio::select! {
+                () = stop => {}
+                () = guard.ended() => {}
+            }
+        };
+        let outcome = self.offer_outside(runtime, contact, Some(guard.clone()), observe, stop);
+        guard.reason().map_or(outcome, |reason| Err(reason.into()))
+    }
+
+    fn offer_outside(
+        &self,
+        runtime: &Runtime,
+        contact: &contact::Contact,
+        guard: Option<Arc<Guard>>,
+        mut observe: impl FnMut(Moment, u64),
+        stop: impl Future<Output = ()>,
+    ) -> anyhow::Result<Outcome> {
+        let system = &contact.system;
+        let outsider =
+            qlab_products::find(system).with_context(|| format!("{system} is no system from outside"))?;
+        let typed = Typed::guarded(outsider, contact.clone(), self.connections, guard);
+        let errors = typed.errors();
+        let connections = Connections::Typed(typed);
+        let outcome = offer_audited(runtime, connections, &self.spec, &self.audit, &mut observe, pin!(stop));
+        let_close(runtime);
+        outcome.map_err(|error| explained(error, system, &errors))
     }
 
     fn connect(&self, contact: &Contact) -> anyhow::Result<Connections> {

@@ -24,6 +24,7 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 
 use super::spinning::Spinning;
 use super::{Order, Report, Signal, Start};
+use crate::common::child;
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::interference::KernelCounters;
 use crate::common::usage::Usage;
@@ -132,7 +133,7 @@ impl Processes {
         // An absolute path, which also shows in a list of processes where a replica belongs.
         let path = std::path::absolute(dir.join(format!("replica-{node}.json")))?;
         fs::write(&path, serde_json::to_string_pretty(config)?)?;
-        let mut command = Command::new(&self.program);
+        let mut command = child::command(&self.program);
         command
             .arg(if *is_byzantine { "byzantine-replica" } else { "replica" })
             .arg(path)
@@ -155,7 +156,7 @@ impl Processes {
             let path = dir.join(name);
             path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&path, content))?;
         }
-        let mut command = Command::new(&self.program);
+        let mut command = child::command(&self.program);
         command.arg("die-with-parent").args(&launch.command).current_dir(dir);
         command.stdin(Stdio::null()).stdout(open_log(&self.log_path(node))?);
         launch.hidden_variables.iter().for_each(|name| _ = command.env_remove(name));

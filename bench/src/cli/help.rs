@@ -34,11 +34,15 @@ The answer is an interval that contains the capacities of all rounds. Unless
 flags say otherwise, there are four rounds, and a rate is measured for 2s. A
 system then takes two to three minutes. The first round is the longest.
 
+A cluster that already runs gets a higher rate only after one that passed, never
+again a rate at which it lost its leader, and no overload without --overload.
+
 Examples:
   qlab capacity raft multi-paxos pbft abd
   qlab capacity raft --slo p99.9=50ms --read-fraction 0.5
   qlab capacity gossip raft --slo p99=50ms+visible=200ms
-  qlab capacity raft --replicas 3,5,7 --repeats 3";
+  qlab capacity raft --replicas 3,5,7 --repeats 3
+  qlab capacity etcd --endpoints 10.0.0.1,10.0.0.2,10.0.0.3 --max-rate 5k";
 
 pub(super) const RUN_EXAMPLES: &str = "\
 Without PLAN, flags that describe a cell define a plan with one cell for each

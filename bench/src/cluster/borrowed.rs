@@ -1,221 +1,163 @@
 //! A product that already runs. Each measurement writes under a prefix of its own, and removes the keys under it, however it ends.
+//!
+//! | module | what it holds |
+//! |---|---|
+//! | [`members`] | calls to the members, and the removal of keys |
+//! | [`examination`] | what is read before the first write, and the reasons not to measure |
+//! | [`budget`] | the space that a run may take |
+//! | [`watch`] | what happens to the cluster during a measurement |
+//! | [`marker`] | the names of the keys, and the proof whose they are |
+//! | [`advice`] | what a user can do about an error |
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
+mod advice;
+mod budget;
+mod examination;
+pub(crate) mod marker;
+pub(crate) mod members;
+mod watch;
 
-use anyhow::{anyhow, bail};
+use std::sync::atomic::Ordering;
+
+use anyhow::{anyhow, bail, ensure};
 use qlab_host::control::Status;
-use qlab_products::client::{Failure, Pending};
+use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
-use qlab_products::product::{Administrator, Product, State};
+use qlab_products::internal::{Condition, Steward};
+use qlab_products::product::{Product, State};
 
+use self::budget::Budget;
+pub(crate) use self::budget::note_writes;
+use self::examination::{Examination, apart};
+use self::members::{ANSWER_TIME_MAX, Members};
+use self::watch::Watch;
 use super::used::Used;
-use super::{Caller, Claims, Cluster, contact};
+use super::{Claims, Cluster, Seen};
 use crate::agent::Signal;
 use crate::agent::generator::Target;
-use crate::common::clock::{Stopwatch, wait};
-use crate::common::console;
+use crate::common::{console, listeners};
+use crate::measure::generators::Generators;
 use crate::plan::Running;
 use crate::trial::Trial;
 
-/// Longest time for reaching a member, and for one small request.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(4);
-/// Longest time for one attempt to remove the keys. It may have to walk through all keys of the cluster, and each of its steps has a limit of
-/// its own.
-const REMOVAL_TIME_MAX: Duration = Duration::from_secs(3600);
-/// Attempts that are made, however long they take.
-const ATTEMPTS_MIN: u32 = 3;
-/// Time after which no further attempt begins.
-const ATTEMPTS_TIME_MAX: Duration = Duration::from_secs(30);
-/// Pause between two removals, in which writes arrive that were on their way when the load ended.
-const REMOVAL_PAUSE: Duration = Duration::from_millis(200);
-/// Advice for the errors that contain these words; the first match counts.
-const ADVICE: [(&str, &str); 17] = [
-    ("Connection refused", "check its address and port, and that it runs"),
-    ("failed to lookup", "check its name"),
-    ("UnknownIssuer", "name the authority of its certificate with --cacert"),
-    ("BadSignature", "name the authority of its certificate with --cacert"),
-    ("not valid for name", "use a name or an address that its certificate has"),
-    ("received fatal alert", CLIENT_CERTIFICATE),
-    ("corrupt message", "it does not speak TLS: leave the certificates and the scheme out"),
-    ("user name is empty", PASSWORD),
-    ("uthentication", PASSWORD),
-    ("WRONGPASS", PASSWORD),
-    ("permission denied", PERMISSION),
-    ("NOPERM", PERMISSION),
-    ("node above", "create it, or choose another --key-prefix"),
-    ("READONLY", "list the primary among the endpoints"),
-    ("MOVED", "a cluster with several shards is not supported"),
-    ("WAITAOF", "turn its appendonly on, or choose that option"),
-    ("too few members", "list all members as endpoints, and let them sync their logs"),
-];
-const CLIENT_CERTIFICATE: &str = "give it a certificate that it trusts, with --cert and --key";
-const PASSWORD: &str = "check --user and the password";
-const PERMISSION: &str =
-    "choose a --key-prefix under which this user may read, write and delete, and in Valkey scan";
-
-/// Number of the last measurement of this process.
-static LAST_MEASUREMENT: AtomicU32 = AtomicU32::new(0);
-
 pub(super) struct Borrowed {
-    product: &'static Product,
-    contact: Arc<Contact>,
-    caller: Caller,
-    version: Option<String>,
-    /// Whether there may be keys under the prefix.
-    has_written: bool,
+    examination: Examination,
+    target: Target,
+    /// `None` once the keys are removed.
+    watch: Option<Watch>,
+    /// The number of endpoints on this host machine, and the processes that were found behind them.
+    local: (usize, Vec<i32>),
 }
 
 impl Borrowed {
-    /// Checks that every member can be reached, and that keys under the prefix can be written and removed.
+    /// Checks that every member can be reached and can take the load, and that keys under the prefix can be written and removed.
     pub(super) fn claim(
         trial: &Trial<'_>,
         product: &'static Product,
         running: &Running,
     ) -> anyhow::Result<Self> {
+        let number = running.ledger.measurement.fetch_add(1, Ordering::Relaxed) + 1;
         let contact = Contact {
-            prefix: format!("{}-{}/", running.prefix, LAST_MEASUREMENT.fetch_add(1, Ordering::Relaxed) + 1),
-            access: running.access.clone(),
-            ..contact(trial.point, running.endpoints.clone())
+            prefix: format!("{}-{number}/", running.contact.prefix),
+            options: trial.point.options().into_iter().chain(running.contact.options.clone()).collect(),
+            ..running.contact.clone()
         };
-        let mut cluster = Self {
-            product,
-            contact: Arc::new(contact),
-            caller: Caller::new()?,
-            version: None,
-            has_written: false,
+        let mut examination = Examination::of(&Members::new(product, contact)?)?;
+        examination.check(trial.point, running)?;
+        let budget = Budget::of(trial, running, &examination)?;
+        examination.notes.extend(budget.notes());
+        examination.admit(&Generators::of(trial))?;
+
+        let (members, leader) = (&examination.members, examination.leader());
+        // ZooKeeper checks the right to remove a node only if the node exists, so the second round is needed.
+        unmark(members, leader).and_then(|()| mark(members, leader))?;
+        unmark(members, leader).and_then(|()| mark(members, leader))?;
+        let local = members.contact.endpoints.iter().filter(|endpoint| listeners::is_local(&endpoint.host));
+        let ports: Vec<u16> = local.map(|endpoint| endpoint.port).collect();
+        let cluster = Self {
+            target: budget.target(trial, &members.contact),
+            watch: Some(Watch::start(&examination, budget.spaces)?),
+            local: (ports.len(), listeners::processes(&ports)),
+            examination,
         };
-        let mut states = Vec::new();
-        for (member, state) in cluster.states().into_iter().enumerate() {
-            states.push(state.map_err(|failure| cluster.refusal(member, "reach", &failure))?);
-        }
-        cluster.version =
-            states.iter().map(|state| state.version.clone()).find(|version| !version.is_empty());
-        let leaders: Vec<usize> = (0..states.len()).filter(|member| states[*member].leads).collect();
-        if let [first, second, ..] = leaders[..] {
-            let Contact { system, endpoints, .. } = &*cluster.contact;
-            bail!(
-                "both {} and {} lead: name the members of one {system} cluster only",
-                endpoints[first],
-                endpoints[second]
-            );
-        }
-        let leader = leaders.first().copied().unwrap_or(0);
-        cluster.write_once(leader)?;
-        if let Err(failure) = cluster.call([leader], REMOVAL_TIME_MAX, Administrator::remove_keys).remove(0) {
-            let verb = format!("remove the one key under {} from", cluster.contact.prefix);
-            return Err(cluster.refusal(leader, &verb, &failure));
-        }
-        cluster.write_once(leader)?;
-        cluster.has_written = true;
+        cluster.check_marker()?;
         Ok(cluster)
     }
 
-    fn write_once(&self, member: usize) -> anyhow::Result<()> {
-        self.call([member], ANSWER_TIME_MAX, Administrator::claim_prefix).remove(0).map_err(|failure| {
-            if let Failure::Unknown(_) = failure {
-                // The write may have taken effect. One attempt must do, because the user waits for the reason.
-                self.call([member], ANSWER_TIME_MAX, Administrator::remove_keys);
-            }
-            self.refusal(member, "write to", &failure)
-        })
+    fn members(&self) -> &Members {
+        &self.examination.members
     }
 
-    fn call<T: Send + 'static>(
-        &self,
-        members: impl IntoIterator<Item = usize>,
-        time_max: Duration,
-        task: fn(Arc<dyn Administrator>) -> Pending<T>,
-    ) -> Vec<Result<T, Failure>> {
-        let call = |member| {
-            let opened = (self.product.administer)(self.contact.clone(), member);
-            async move { task(opened.await?).await }
-        };
-        self.caller.all(time_max, members.into_iter().map(call))
-    }
-
-    /// The state of each member. A user who may not ask for it can still write.
-    fn states(&self) -> Vec<Result<State, Failure>> {
-        self.call(0..self.replicas(), ANSWER_TIME_MAX, |administrator| {
-            Box::pin(async {
-                administrator.state().await.or_else(|failure| match failure {
-                    Failure::Refused(_) => Ok(State::default()),
-                    other => Err(other),
-                })
-            })
-        })
-    }
-
-    fn refusal(&self, member: usize, verb: &str, failure: &Failure) -> anyhow::Error {
-        let (system, endpoint, reason) =
-            (&self.contact.system, &self.contact.endpoints[member], failure.to_string());
-        let advice = match ADVICE.iter().find(|(words, _)| reason.contains(words)) {
-            Some((_, advice)) => (*advice).to_owned(),
-            None if endpoint.is_tls => {
-                format!("check that {system} serves clients there, and {CLIENT_CERTIFICATE}")
-            }
-            None => {
-                format!("check that {system} serves clients there, and whether it needs TLS, with --cacert")
-            }
-        };
-        anyhow!("cannot {verb} {system} at {endpoint}: {reason}; {advice}")
-    }
-
-    /// Removes keys until none are found.
-    fn remove_keys(&mut self) -> anyhow::Result<()> {
-        if !std::mem::take(&mut self.has_written) {
-            return Ok(());
-        }
-        let (waited, mut attempts) = (Stopwatch::start(), 1);
-        while let Err(reason) = self.remove_once() {
-            if attempts >= ATTEMPTS_MIN && waited.elapsed() > ATTEMPTS_TIME_MAX {
-                let Contact { system, prefix, .. } = &*self.contact;
-                bail!(
-                    "keys that begin with {prefix} are left in {system}, so remove them yourself: {reason}"
-                );
-            }
-            attempts += 1;
-            wait(REMOVAL_PAUSE);
+    /// Where every member gets load, each must have the marker. That shows members of different clusters that have no ids.
+    fn check_marker(&self) -> anyhow::Result<()> {
+        let (members, leader) = (self.members(), self.examination.leader());
+        let Contact { system, endpoints, .. } = &*members.contact;
+        for member in
+            (0..members.count()).filter(|member| *member != leader && !members.product.serves_at_leader)
+        {
+            let marker = members.call(member, ANSWER_TIME_MAX, Steward::marker);
+            let marker = marker.map_err(|failure| members.refusal(member, "read from", &failure))?;
+            ensure!(marker.is_some(), apart(system, [&endpoints[leader], &endpoints[member]]));
         }
         Ok(())
     }
 
-    /// Lets every member that answers and that may have got writes remove the keys. Succeeds if none has found any.
-    fn remove_once(&self) -> Result<(), Failure> {
-        let states = self.states();
-        let those = |is: fn(&State) -> bool| -> Vec<usize> {
-            (0..states.len()).filter(|member| states[*member].as_ref().is_ok_and(is)).collect()
-        };
-        let leaders = if self.product.serves_at_leader { those(|state| state.leads) } else { Vec::new() };
-        // Members may refuse to report their state.
-        let candidates = [leaders, those(|state| state.has_leader), those(|_| true)];
-        let members = candidates.into_iter().find(|members| !members.is_empty()).unwrap_or_default();
-        if members.is_empty() {
-            return states[0].clone().map(drop);
-        }
-        members.into_iter().try_for_each(|member| {
-            match self.call([member], REMOVAL_TIME_MAX, Administrator::remove_keys).remove(0)? {
-                0 => Ok(()),
-                _ => Err(Failure::Busy("new ones keep arriving".into())),
-            }
+    /// The conditions of the members that answer, with their numbers.
+    fn conditions(&self) -> impl Iterator<Item = (usize, Condition)> {
+        self.members()
+            .conditions()
+            .into_iter()
+            .enumerate()
+            .filter_map(|(member, it)| Some((member, it.ok()?)))
+    }
+
+    fn remove_keys(&mut self) -> anyhow::Result<()> {
+        let Some(watch) = self.watch.take() else { return Ok(()) };
+        // It would write the marker again.
+        drop(watch);
+        let Contact { system, prefix, .. } = &*self.members().contact;
+        self.members().remove_keys().map(drop).map_err(|reason| {
+            anyhow!(
+                "keys that begin with {prefix} are left in {system}, so remove them with qlab clean: {reason}"
+            )
         })
     }
 }
 
+fn mark(members: &Members, member: usize) -> anyhow::Result<()> {
+    let text = marker::text(&members.contact.prefix, 0);
+    members.call(member, ANSWER_TIME_MAX, |steward| steward.mark(text.into())).map_err(|failure| {
+        if let Failure::Unknown(_) = failure {
+            // The write may have taken effect. One attempt must do, because the user waits for the reason.
+            let _ = unmark(members, member);
+        }
+        members.refusal(member, "write to", &failure)
+    })
+}
+
+fn unmark(members: &Members, member: usize) -> anyhow::Result<()> {
+    let verb = format!("remove keys under {} from", members.contact.prefix);
+    members
+        .call(member, ANSWER_TIME_MAX, Steward::unmark)
+        .map_err(|failure| members.refusal(member, &verb, &failure))
+}
+
 impl Cluster for Borrowed {
     fn target(&self) -> Target {
-        Target::Outside(Box::new((*self.contact).clone()))
+        self.target.clone()
     }
 
     fn replicas(&self) -> usize {
-        self.contact.endpoints.len()
+        self.members().count()
     }
 
     fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
-        let states: Vec<(u16, State)> =
-            (0..).zip(self.states()).filter_map(|(node, state)| Some((node, state.ok()?))).collect();
-        Ok(super::statuses(&states))
+        let state = |(member, Condition { leads, lacks_leader, term, .. })| {
+            (
+                member as u16,
+                State { leads, has_leader: !lacks_leader, term: term.unwrap_or(0), ..State::default() },
+            )
+        };
+        Ok(super::statuses(&Vec::from_iter(self.conditions().map(state))))
     }
 
     fn used(&mut self) -> anyhow::Result<Vec<Used>> {
@@ -234,13 +176,34 @@ impl Cluster for Borrowed {
         Ok(true)
     }
 
-    /// Its outages are results of the measurement.
+    /// Fails if it must get no further load. Its outages are results of the measurement.
     fn expect_alive(&mut self) -> anyhow::Result<()> {
-        Ok(())
+        self.watch
+            .as_ref()
+            .and_then(|watch| watch.findings().alarm)
+            .map_or(Ok(()), |alarm| Err(anyhow!(alarm)))
+    }
+
+    fn foreign_processes(&self) -> &[i32] {
+        &self.local.1
     }
 
     fn claims(&self) -> Claims {
-        Claims { version: self.version.clone(), ..Claims::default() }
+        let examination = &self.examination;
+        let seen = self.watch.as_ref().map(|watch| {
+            self.conditions().for_each(|(member, condition)| watch.note(member, condition));
+            let (findings, (endpoints, processes)) = (watch.findings(), &self.local);
+            Seen {
+                members: examination.size(),
+                has_lost_leader: findings.has_lost_leader,
+                has_hidden_processes: *endpoints > 0
+                    && processes.len() < examination.size().map_or(*endpoints, |size| size as usize),
+                notes: examination.notes.clone(),
+                events: watch.events(),
+                alarm: findings.alarm,
+            }
+        });
+        Claims { version: examination.version(), durability: examination.durability(), seen }
     }
 
     fn stop(mut self: Box<Self>) -> anyhow::Result<()> {
@@ -248,8 +211,10 @@ impl Cluster for Borrowed {
     }
 }
 
+/// A measurement that has failed has no row with remarks, so they are printed here.
 impl Drop for Borrowed {
     fn drop(&mut self) {
+        self.watch.iter().flat_map(Watch::events).for_each(console::note);
         if let Err(error) = self.remove_keys() {
             console::note(format!("{error:#}"));
         }

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Child;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,6 +28,7 @@ use super::{Caller, Claims, Cluster, contact};
 use crate::agent;
 use crate::agent::generator::Target;
 use crate::agent::processes::last_lines;
+use crate::common::child;
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::folder;
 use crate::common::interrupt::Interrupt;
@@ -141,7 +142,7 @@ impl Routed {
         let ((reading, input), (output, writing), (errors, logging)) =
             (std::io::pipe()?, std::io::pipe()?, std::io::pipe()?);
         let (program, arguments) = &self.command;
-        let mut command = Command::new(program);
+        let mut command = child::command(program);
         command.args(arguments).env(DATA_DIR, data).stdin(reading).stdout(writing).stderr(logging);
         let child = command
             .process_group(0)

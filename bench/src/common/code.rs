@@ -1,9 +1,9 @@
 //! The code behind a result: its commit, and the compiler and profile of the build.
 
-use std::process::Command;
-
 use anyhow::{Context, ensure};
 use qlab_report::Code;
+
+use crate::common::child;
 
 /// These facts of this program. If it was built neither from a checkout nor from a package, the commit is empty and counts as changed.
 pub fn code() -> Code {
@@ -18,7 +18,7 @@ pub fn code() -> Code {
 
 /// Runs git in the working directory, and returns what it prints.
 pub fn git(arguments: &[&str]) -> anyhow::Result<String> {
-    let output = Command::new("git").args(arguments).output().context("cannot start git")?;
+    let output = child::command("git").args(arguments).output().context("cannot start git")?;
     let error = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "git {}: {}", arguments.join(" "), error.trim());
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())

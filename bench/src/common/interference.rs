@@ -18,8 +18,13 @@ pub struct KernelCounters {
 impl KernelCounters {
     /// Reads the present values.
     pub fn read() -> Self {
+        Self::read_with(&[])
+    }
+
+    /// The same where these processes belong to the measurement, too.
+    pub fn read_with(members: &[i32]) -> Self {
         Self {
-            processors: ProcessorTime::read(),
+            processors: ProcessorTime::read(members),
             throttled_ns: Cgroups::own().throttled_ns(),
             dropped_datagrams: dropped_datagrams(&fs::read_to_string("/proc/net/snmp").unwrap_or_default()),
         }

@@ -23,8 +23,8 @@ pub struct ProcessorTime {
 }
 
 impl ProcessorTime {
-    /// Reads the present values; `None` if the kernel does not provide them.
-    pub fn read() -> Option<Self> {
+    /// Reads the present values; `None` if the kernel does not provide them. The processes `members` count as this program's.
+    pub fn read(members: &[i32]) -> Option<Self> {
         let machine = CpuTicks::of_processors(&fs::read_to_string("/proc/stat").ok()?, &Cores::allowed())?;
         let stats = fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| {
             entry.file_name().to_str()?.parse::<u32>().ok()?;
@@ -32,8 +32,9 @@ impl ProcessorTime {
             ProcessTicks::parse(&fs::read_to_string(entry.path().join("stat")).ok()?)
         });
         let me = getpid().as_raw_pid();
-        let own =
-            stats.filter(|process| process.id == me || process.parent == me).map(|process| process.ticks);
+        let own = stats
+            .filter(|process| process.id == me || process.parent == me || members.contains(&process.id))
+            .map(|process| process.ticks);
         Some(Self { machine, own: own.sum() })
     }
 
@@ -97,11 +98,11 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn processor_time_of_this_process_is_its_own() {
-        let start = ProcessorTime::read().unwrap();
+        let start = ProcessorTime::read(&[]).unwrap();
         let mut sum = 0_u64;
-        while ProcessorTime::read().unwrap().own < start.own + 5 {
+        while ProcessorTime::read(&[]).unwrap().own < start.own + 5 {
             sum = std::hint::black_box(sum + 1);
         }
-        assert!(ProcessorTime::read().unwrap().machine.total > start.machine.total);
+        assert!(ProcessorTime::read(&[]).unwrap().machine.total > start.machine.total);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::process::CommandExt;
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -14,6 +14,7 @@ use qlab_report::Machine;
 
 use super::{Host, PLACEHOLDER};
 use crate::agent::{CONTINUE_INTERVAL, Order, Report, copies};
+use crate::common::child;
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::resources::Resources;
 
@@ -220,7 +221,7 @@ impl Connection {
     fn open(name: &str, launcher: &[String]) -> anyhow::Result<Self> {
         let words: Vec<String> = launcher.iter().map(|word| word.replace(PLACEHOLDER, name)).collect();
         let [program, arguments @ ..] = &words[..] else { bail!("the launcher is empty") };
-        let mut command = Command::new(program);
+        let mut command = child::command(program);
         if std::env::var_os("SSH_ASKPASS").is_none() {
             // A launcher cannot read from the terminal. With these, SSH fails with its reason instead of waiting for an answer,
             // also without BatchMode.

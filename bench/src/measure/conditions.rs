@@ -41,14 +41,17 @@ impl ConditionWatch {
 
     /// The window begins.
     pub fn begin(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
-        self.at_start = self.is_used_here.then(KernelCounters::read);
+        self.at_start = self.is_used_here.then(|| KernelCounters::read_with(cluster.foreign_processes()));
         // Begins the period of the next such question.
         cluster.interference().map(drop)
     }
 
     /// The window ends.
     pub fn end(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
-        let here = self.at_start.map(|start| KernelCounters::read().since(start)).unwrap_or_default();
+        let here = self
+            .at_start
+            .map(|start| KernelCounters::read_with(cluster.foreign_processes()).since(start))
+            .unwrap_or_default();
         self.interference = here.and(cluster.interference()?);
         Ok(())
     }

@@ -273,6 +273,7 @@ impl Draft {
             measure,
             seed,
             shuffle: self.header("shuffle", true, Scalar::boolean)?,
+            max_rate_per_s: None,
             points,
             source: self.source.clone().unwrap_or_else(|| self.to_toml()),
             notes: self.notes,

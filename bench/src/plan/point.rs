@@ -9,7 +9,7 @@ use qlab_loadgen::mix::Mix;
 use qlab_loadgen::values::ValueSizes;
 use qlab_machines::MachineKind;
 use qlab_node::entry::{Configured, Entry};
-use qlab_report::cell::OBJECTIVE;
+use qlab_report::cell::{OBJECTIVE, UNKNOWN_DURABILITY};
 use qlab_report::objective::Objective;
 use qlab_report::place::{Place, Step};
 use qlab_report::{Durability, Verdict};
@@ -422,6 +422,8 @@ impl Point {
         let of_load = [
             ("program", self.program.as_deref().map(as_one_word)),
             ("cluster", self.running.as_ref().map(|_| "running".to_owned())),
+            // Until the cluster has said what it is.
+            (UNKNOWN_DURABILITY.0, self.running.as_ref().map(|_| UNKNOWN_DURABILITY.1.to_owned())),
             ("workload", self.workload.as_ref().map(|workload| as_one_word(&workload.name))),
             ("rmw_fraction", share(self.mix.modify_fraction())),
             ("insert_fraction", share(self.mix.insert_fraction())),

@@ -65,8 +65,8 @@ impl Preview<'_> {
             json!({
                 "cell": point.cell,
                 "system": point.system.name(),
-                "replicas": point.replicas,
-                "durability": point.durability,
+                "replicas": if point.running.is_some() { 0 } else { point.replicas },
+                "durability": unless_running(point, point.durability.name()),
                 "load": point.has_load().then(|| point.load.to_string()),
                 "value_bytes": point.has("value_bytes").then_some(point.values.mean()),
                 "read_fraction": point.has("read_fraction").then_some(point.mix.read_fraction()),
@@ -157,6 +157,11 @@ pub(super) fn in_words(time: Duration) -> String {
     }
 }
 
+/// A dry run does not ask a cluster that already runs for its properties.
+fn unless_running<'a>(point: &Point, planned: &'a str) -> &'a str {
+    if point.running.is_some() { "unknown" } else { planned }
+}
+
 fn row(point: &Point) -> Vec<qlab_report::layout::Entry> {
     let shown = |key, text: String| if point.has(key) { text } else { String::new() };
     let switches = point.all_switches().into_iter().map(|(name, value)| format!("{name}={value}"));
@@ -165,8 +170,8 @@ fn row(point: &Point) -> Vec<qlab_report::layout::Entry> {
     vec![
         word(&point.cell),
         word(point.system.name()),
-        number(point.replicas.to_string()),
-        word(point.durability.name()),
+        number(unless_running(point, &point.replicas.to_string())),
+        word(unless_running(point, point.durability.name())),
         word(shown("load", point.load.to_string())),
         number(shown("value_bytes", bytes(point.values.mean().into()))),
         number(shown("read_fraction", format!("{} %", count(100.0 * point.mix.read_fraction())))),

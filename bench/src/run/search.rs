@@ -4,6 +4,9 @@
 //! At a higher rate more operations share each disk sync, so the latency may be lower again. If only the latency of a rate is too
 //! high, the search therefore tries the doubled rate before it bisects. Later rounds begin at the capacity that the last one found.
 //! A round that ends far below the others was probably disturbed, and is searched once more at the end of the run.
+//!
+//! A gentle search is for a cluster that has other clients. It offers a higher rate only after one that passed, and never again a rate at
+//! which the cluster has lost its leader.
 
 use qlab_report::Cell;
 use qlab_report::capacity::{Objective, Obstacle};
@@ -11,6 +14,8 @@ use qlab_report::capacity::{Objective, Obstacle};
 /// The preferred numbers of a decade, each about 12 % above the last (ISO 3, series R20).
 const DECADE: [u32; 20] =
     [100, 112, 125, 140, 160, 180, 200, 224, 250, 280, 315, 355, 400, 450, 500, 560, 630, 710, 800, 900];
+/// The lowest rate of a search, in operations per second.
+pub const RATE_PER_S_MIN: f64 = DECADE[0] as f64;
 /// Steps of a climb: six of them double the rate.
 const CLIMB: usize = 6;
 /// The step of the first rate, 1,000 per second.
@@ -33,7 +38,7 @@ pub fn repeats(rounds: &[Search]) -> Vec<(usize, Search)> {
     (0..rounds.len())
         .filter(is_far_below)
         .filter(is_correct)
-        .map(|place| (place, Search::around(median)))
+        .map(|place| (place, rounds[rounds.len() - 1].around(median)))
         .collect()
 }
 
@@ -54,6 +59,11 @@ pub struct Search {
     beyond: Option<usize>,
     /// Whether a guarantee was violated at some rate. No disturbance explains that.
     has_violation: bool,
+    /// The lowest step that must not be measured.
+    end: usize,
+    is_gentle: bool,
+    /// Whether the cluster has lost its leader at some rate.
+    has_lost_leader: bool,
 }
 
 impl Default for Search {
@@ -66,19 +76,37 @@ impl Default for Search {
             again: false,
             beyond: None,
             has_violation: false,
+            end: LAST + 1,
+            is_gentle: false,
+            has_lost_leader: false,
         }
     }
 }
 
 impl Search {
+    /// The search of the first round, which offers at most `max_per_s`.
+    pub fn new(max_per_s: Option<f64>, is_gentle: bool) -> Self {
+        let end = (0..=LAST).take_while(|step| max_per_s.is_none_or(|max| rate_per_s(*step) <= max)).count();
+        Self { end, is_gentle, ..Self::default() }.beginning_at(FIRST, CLIMB)
+    }
+
     /// The search of the next round.
     #[must_use]
     pub fn next_round(&self) -> Self {
-        self.passed.map_or_else(Self::default, Self::around)
+        match self.passed {
+            Some(step) => self.around(step),
+            None => self.beginning_at(if self.is_gentle { 0 } else { FIRST }, CLIMB),
+        }
     }
 
-    fn around(step: usize) -> Self {
-        Self { first: step, stride: 1, ..Self::default() }
+    fn around(&self, step: usize) -> Self {
+        self.beginning_at(step, 1)
+    }
+
+    /// A new search with the same limits.
+    fn beginning_at(&self, step: usize, stride: usize) -> Self {
+        let Self { end, is_gentle, .. } = *self;
+        Self { first: step.min(end.saturating_sub(1)), stride, end, is_gentle, ..Self::default() }
     }
 
     /// The next rate to measure, and whether it has failed once; `None` if the capacity is found.
@@ -89,6 +117,20 @@ impl Search {
     /// The highest rate that passed.
     pub fn passed_per_s(&self) -> Option<f64> {
         self.passed.map(rate_per_s)
+    }
+
+    /// Takes the result of the next rate, at which the cluster has lost its leader. That rate is not measured again, nor any higher one.
+    pub fn note_lost_leader(&mut self, cell: &Cell, objective: Objective) {
+        let Some(step) = self.step() else { return };
+        // As if it had failed once before.
+        self.again = true;
+        self.note(cell, objective);
+        (self.end, self.has_lost_leader) = (step, true);
+    }
+
+    /// Whether the cluster has lost its leader in this round.
+    pub const fn has_lost_leader(&self) -> bool {
+        self.has_lost_leader
     }
 
     /// Takes the result of the next rate.
@@ -120,7 +162,8 @@ impl Search {
             Some(obstacle) => {
                 let climbs = self.passed.is_some() && self.failed.is_none() && answered >= CLEAR_FAILURE;
                 let is_late = matches!(obstacle, Obstacle::Latency | Obstacle::HostMachine);
-                let may_recover = self.first == FIRST && climbs && is_late && step + CLIMB <= LAST;
+                let may_recover =
+                    !self.is_gentle && self.first == FIRST && climbs && is_late && step + CLIMB < self.end;
                 self.beyond = may_recover.then_some(step + CLIMB);
                 (self.failed, self.again) = (Some(step), false);
                 self.lengthen_stride(step);
@@ -140,10 +183,12 @@ impl Search {
             return self.beyond;
         }
         match (self.passed, self.failed) {
-            (None, None) => Some(self.first),
-            (Some(passed), None) => (passed < LAST).then(|| LAST.min(passed + self.stride)),
+            (None, None) => (self.first < self.end).then_some(self.first),
+            (Some(passed), None) => (passed + 1 < self.end).then(|| (self.end - 1).min(passed + self.stride)),
             (None, Some(failed)) => (failed > 0).then(|| failed.saturating_sub(self.stride)),
-            (Some(passed), Some(failed)) => (failed > passed + 1).then(|| usize::midpoint(passed, failed)),
+            (Some(passed), Some(failed)) => {
+                (failed.min(self.end) > passed + 1).then(|| usize::midpoint(passed, failed))
+            }
         }
     }
 }
@@ -210,6 +255,15 @@ mod tests {
         assert_eq!(begins, [(1, Some((100e3, false)))]);
     }
 
+    #[test]
+    fn a_search_ends_at_the_highest_rate_within_its_limit() {
+        for (max_per_s, highest_per_s) in [(100.0, 100.0), (600.0, 560.0), (5_000.0, 5_000.0)] {
+            let mut search = Search::new(Some(max_per_s), false);
+            finish(&mut search, 1e6);
+            assert_eq!(search.passed_per_s(), Some(highest_per_s));
+        }
+    }
+
     /// Searches to the end. Returns the number of measurements.
     fn finish(search: &mut Search, capacity_per_s: f64) -> usize {
         let mut measurements = 0;
@@ -221,6 +275,35 @@ mod tests {
     }
 
     proptest! {
+        /// Each measurement has any of these results: it passes, is late, is not answered, or passes or fails with a lost leader.
+        #[test]
+        fn a_gentle_search_rises_only_after_a_pass_and_stays_below_its_limits(
+            max_per_s in 100.0..50e3_f64,
+            results in prop::collection::vec(0..5_u8, 60),
+        ) {
+            let (mut search, mut results) = (Search::new(Some(max_per_s), true), results.into_iter());
+            let (mut deposed_per_s, mut highest_passed_per_s) = (f64::MAX, 0.0_f64);
+            let mut last: Option<(f64, bool)> = None;
+            for _ in 0..4 {
+                while let Some(((rate_per_s, _), result)) = search.next().zip(results.next()) {
+                    prop_assert!(rate_per_s <= max_per_s && rate_per_s < deposed_per_s);
+                    prop_assert!(last.is_none_or(|(before, passed)| passed || rate_per_s <= before.max(highest_passed_per_s)));
+                    let passes = result == 0 || result == 3;
+                    let mut cell = measured(rate_per_s, if passes { rate_per_s } else { 0.0 });
+                    cell.throughput_per_s = Some(if result == 2 { 0.0 } else { rate_per_s });
+                    if result >= 3 {
+                        search.note_lost_leader(&cell, Objective::default());
+                        deposed_per_s = rate_per_s;
+                    } else {
+                        search.note(&cell, Objective::default());
+                    }
+                    highest_passed_per_s = highest_passed_per_s.max(if passes { rate_per_s } else { 0.0 });
+                    last = Some((rate_per_s, passes));
+                }
+                search = search.next_round();
+            }
+        }
+
         #[test]
         fn the_search_ends_at_the_capacity(capacity_per_s in 150.0..6e6_f64, change in 0.7..1.4_f64) {
             let check = |search: &Search, capacity_per_s: f64| {

@@ -181,7 +181,10 @@ fn a_run_keeps_the_keys_and_columns_of_each_release() {
         }
     }
     let later = Run::read_all(&stored("later").join("results")).unwrap();
-    let sample = later.iter().find(|run| run.manifest.format == FORMAT).expect("each format has a sample");
+    let sample = later
+        .iter()
+        .find(|run| run.manifest.format == FORMAT && run.cells[0].system == "raft")
+        .expect("each format has a sample");
     for file in ["cells.csv", "slices.csv", "faults.csv"] {
         assert_eq!(
             columns(&today.join(file)),
@@ -223,7 +226,7 @@ fn the_other_commands_keep_their_keys() {
 
 #[test]
 fn the_results_of_each_format_are_sound_and_have_a_page() {
-    let counts = ["1 runs, 1 campaigns, 8 studies", "1 runs, 1 campaigns", "4 runs, 0 campaigns"];
+    let counts = ["1 runs, 1 campaigns, 8 studies", "1 runs, 1 campaigns", "6 runs, 0 campaigns"];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
         let dir = copy(release);
         assert_eq!(printed_in(dir.path(), "results validate"), format!("{counts}, 0 problems\n"));
@@ -264,6 +267,20 @@ fn stored_figures_are_read_as_they_were_printed() {
     assert_eq!(
         (gossip.visible_ns.p50, gossip.convergence.after_fault_ns),
         (Some(79_298_559), Some(61_266_251))
+    );
+}
+
+#[test]
+fn an_unknown_durability_stays_unknown_in_files_and_promises_nothing_in_programs() {
+    let runs = Run::read_all(&stored("later").join("results")).unwrap();
+    let running = runs.iter().find(|run| run.cells[0].system == "etcd").unwrap();
+    let printed =
+        serde_json::to_value(qlab_report::Output { run_dir: None, cells: running.cells.clone() }).unwrap();
+    assert!(running.manifest.format == 6 && printed["cells"][0]["durability"] == "unknown", "{printed}");
+    let read: qlab_report::Output = serde_json::from_value(printed).unwrap();
+    assert_eq!(
+        (read.cells[0].durability, &read.cells[0].switches),
+        (qlab_report::Durability::Memory, &running.cells[0].switches)
     );
 }
 

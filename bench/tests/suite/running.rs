@@ -1,102 +1,18 @@
 //! Clusters that already run. The tests start them with the products' own programs, with TLS and passwords.
 
+mod clean;
+mod etcd;
+mod servers;
+mod valkey;
+mod zookeeper;
+
 use std::fs;
 use std::net::TcpListener;
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::{ClusterDir, qlab, refusal, text, wait_until};
-
-const PASSWORD: &str = "hidden-4711";
-const TLS: &str = "--cacert ca.pem --cert own.pem --key own.key";
-const LOAD: &str = "--workload f --keys 50 --load open:200 --warmup 200ms";
-/// Makes an authority, a certificate from it for servers and clients, and a second authority.
-const CERTIFICATES: &str = "new='openssl req -x509 -days 2 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256'
-    for name in ca other; do $new -subj /CN=$name -keyout $name.key -out $name.pem; done
-    $new -subj /CN=tester -keyout own.key -out own.pem -CA ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE \
-        -addext subjectAltName=IP:127.0.0.1
-    cat own.key own.pem > both.pem";
-
-/// Servers with their files.
-struct Servers {
-    dir: ClusterDir,
-    processes: Vec<Child>,
-}
-
-impl Servers {
-    fn new() -> Self {
-        let servers = Self { dir: ClusterDir::new(), processes: Vec::new() };
-        servers.sh(CERTIFICATES).unwrap();
-        servers
-    }
-
-    fn start(&mut self, command: &str) {
-        let mut shell = Command::new("sh");
-        shell.args(["-c", &format!("exec {command}")]).current_dir(self.dir.path());
-        self.processes.push(shell.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
-    }
-
-    /// What a script prints, or its errors if it fails.
-    fn sh(&self, script: &str) -> Result<String, String> {
-        let output = Command::new("sh").args(["-ec", script]).current_dir(self.dir.path()).output().unwrap();
-        if output.status.success() {
-            Ok(text(&output.stdout).into())
-        } else {
-            Err(text(&output.stderr).into())
-        }
-    }
-
-    fn qlab(&self, flags: &str) -> Command {
-        let mut command = qlab(&format!("run {flags} {LOAD} --json"), Path::new("out"));
-        command.current_dir(self.dir.path()).env("QLAB_PASSWORD", PASSWORD);
-        command
-    }
-
-    /// Expects that the cluster is measured and judged, and that `listing` prints the same afterwards, also after Ctrl-C.
-    fn expect_untouched(&self, flags: &str, verdict: &str, listing: &str) {
-        let before = self.sh(listing).unwrap();
-        let output = self.qlab(&format!("{flags} --measure 1s")).output().unwrap();
-        let notes = text(&output.stderr);
-        assert!(output.status.success() && notes.contains("only under keys that begin with"), "{notes}");
-        let cell = &serde_json::from_slice::<Value>(&output.stdout).unwrap()["cells"][0];
-        assert!(cell["verdict"] == verdict && cell["judged_ops"].as_u64() > Some(200), "{cell}");
-        assert_eq!(self.sh(listing).unwrap(), before);
-
-        let child = self.qlab(&format!("{flags} --measure 100s")).spawn().unwrap();
-        wait_until("the keys of the load", || self.sh(listing).unwrap().contains("00000007"));
-        kill_process(Pid::from_child(&child), Signal::INT).unwrap();
-        let interrupted = child.wait_with_output().unwrap();
-        assert_eq!((interrupted.status.code(), self.sh(listing).unwrap()), (Some(1), before));
-
-        let printed = [output.stdout, output.stderr, interrupted.stdout, interrupted.stderr].concat();
-        assert!(!text(&printed).contains(PASSWORD));
-        assert_eq!(self.sh(&format!("grep -rl {PASSWORD} out")), Err(String::new()));
-    }
-
-    fn expect_refusals(&self, common: &str, cases: &[(&str, &str)]) {
-        fs::write(self.dir.path().join("wrong"), "another\n").unwrap();
-        for (flags, reason) in cases {
-            let error = refusal(&mut self.qlab(&format!("{common} {flags}")));
-            assert!(error.contains(reason) && !error.contains(PASSWORD), "{flags}: {error}");
-        }
-    }
-}
-
-impl Drop for Servers {
-    fn drop(&mut self) {
-        for process in &mut self.processes {
-            process.kill().unwrap();
-            process.wait().unwrap();
-        }
-    }
-}
-
-fn free_addresses<const N: usize>() -> [std::net::SocketAddr; N] {
-    [(); N].map(|()| TcpListener::bind("127.0.0.1:0").unwrap()).each_ref().map(|it| it.local_addr().unwrap())
-}
+use self::servers::{PASSWORD, Servers, TLS, free_addresses};
+use crate::{qlab, refusal, wait_until};
 
 #[test]
 #[ignore = "needs the products"]
@@ -132,8 +48,10 @@ fn etcd_with_certificates_and_users_holds_exactly_its_own_keys_afterwards() {
         ("--cacert ca.pem --cert own.pem --key ca.key", "do not make a pair"),
     ];
     servers.expect_refusals(&common, &cases);
-    servers
-        .expect_refusals("--system etcd --endpoints", &[(&clients[0].to_string(), "whether it needs TLS")]);
+    servers.expect_refusals(
+        "--system etcd --user me --endpoints",
+        &[(&clients[0].to_string(), "whether it needs TLS")],
+    );
 }
 
 #[test]
@@ -159,16 +77,12 @@ fn valkey_with_certificates_and_a_password_holds_exactly_its_own_keys_afterwards
 #[test]
 #[ignore = "needs the products"]
 fn an_outage_of_a_running_cluster_is_reported() {
-    let (mut servers, [address]) = (Servers::new(), free_addresses());
-    servers.start(&format!("valkey-server --bind 127.0.0.1 --port {} --save ''", address.port()));
-    let cli = format!("valkey-cli -e -p {}", address.port());
-    wait_until("Valkey", || servers.sh(&format!("{cli} ping")).is_ok());
+    let mut servers = Servers::new();
+    let (address, cli) = servers.valkey("");
     let flags =
         format!("--system valkey --option valkey.settings=defaults --endpoints {address} --measure 5s");
     let child = servers.qlab(&flags).env_remove("QLAB_PASSWORD").spawn().unwrap();
-    wait_until("the keys of the load", || {
-        servers.sh(&format!("{cli} keys '*'")).unwrap().contains("00000007")
-    });
+    servers.await_load(&format!("{cli} keys '*'"));
     servers.sh(&format!("sleep 0.5; {cli} client pause 1500")).unwrap();
     let printed: Value = serde_json::from_slice(&child.wait_with_output().unwrap().stdout).unwrap();
     let outage = &printed["cells"][0]["faults"][0];
@@ -182,21 +96,18 @@ fn an_outage_of_a_running_cluster_is_reported() {
 #[test]
 #[ignore = "needs the products"]
 fn a_cluster_that_could_not_be_cleaned_gets_no_load() {
-    let (mut servers, addresses) = (Servers::new(), free_addresses::<2>());
-    for port in addresses.map(|address| address.port()) {
-        let users = format!(
-            "--user limited on '>{PASSWORD}' '~*' +@all -@dangerous --user keeper on '>{PASSWORD}' '~*' +@all -del"
-        );
-        servers.start(&format!("valkey-server --bind 127.0.0.1 --port {port} --save '' {users}"));
-        wait_until("Valkey", || servers.sh(&format!("valkey-cli -e -p {port} ping")).is_ok());
-    }
-    let [first, second] = addresses;
+    let mut servers = Servers::new();
+    let users = format!(
+        "--user limited on '>{PASSWORD}' '~*' +@all -@dangerous --user keeper on '>{PASSWORD}' '~*' +@all -del"
+    );
+    let [(first, cli), (second, _)] = [(); 2].map(|()| servers.valkey(&users));
     let cases = [
         (&format!("{first},{second} --user limited")[..], "name the members of one valkey cluster only"),
-        (&format!("{first} --user keeper"), "cannot remove the one key under qlab-"),
+        (&format!("{first} --user keeper"), "cannot remove keys under qlab-"),
+        (&format!("{first} --user limited"), "cannot read its maxmemory-policy"),
     ];
     servers.expect_refusals("--system valkey --option valkey.settings=defaults --endpoints", &cases);
-    assert_eq!(servers.sh(&format!("valkey-cli -p {} dbsize", first.port())).unwrap(), "1\n");
+    assert_eq!(servers.sh(&format!("{cli} dbsize")).unwrap(), "0\n");
 }
 
 #[test]
@@ -229,6 +140,25 @@ fn zookeeper_with_certificates_and_a_user_holds_exactly_its_own_nodes_afterwards
 }
 
 #[test]
+fn no_program_that_a_run_starts_inherits_the_password() {
+    let out = tempfile::tempdir().unwrap();
+    let seen = out.path().join("environment");
+    let script = format!("sh -c 'env > {}' {{host}}", seen.display());
+    for flags in [
+        "--hosts 127.0.0.1 --replicas 1 --system raft --launcher",
+        "--system maelstrom --replicas 1 --program",
+    ] {
+        let mut command = qlab("run", out.path());
+        refusal(
+            command.args(flags.split(' ')).arg(&script).env("QLAB_PASSWORD", PASSWORD).env("KEPT", "yes"),
+        );
+        let environment = fs::read_to_string(&seen).unwrap();
+        assert!(environment.contains("KEPT=yes") && !environment.contains(PASSWORD), "{flags}");
+        fs::remove_file(&seen).unwrap();
+    }
+}
+
+#[test]
 fn wrong_flags_and_endpoints_are_refused_with_the_cause() {
     let (out, [closed]) = (tempfile::tempdir().unwrap(), free_addresses());
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -244,6 +174,17 @@ fn wrong_flags_and_endpoints_are_refused_with_the_cause() {
         (format!("{closed} --system etcd --cacert /dev/null"), "no certificate in PEM"),
         (format!("{closed} --system valkey --key-prefix a*"), "only letters"),
         (format!("{closed},{closed} --system etcd"), "listed twice"),
+        (format!("{closed}/1,localhost:1/2 --system valkey"), "different databases"),
+        (format!("{closed}/1 --system etcd"), "leave out the part after the port"),
+        (format!("{closed} --system etcd --replicas 3"), "cannot be used with"),
+        (format!("{closed} --system etcd --max-rate 1k"), "closed:64 has no fixed rate"),
+        (format!("{closed} --system etcd --max-rate 1k --load open:500,open:30k"), "offers up to 30000"),
+        (
+            format!("{closed} --system etcd --max-rate 1k --load open:600 --faults overload@1s"),
+            "offers up to 1200",
+        ),
+        (format!("{closed} --system etcd --max-rate 50 --load capacity:p99=1s"), "at least 100"),
+        (format!("{closed} --system etcd --max-rate 10 --load open:10"), "lower --keys"),
     ] {
         let error =
             refusal(qlab(&format!("run --endpoints {flags}"), out.path()).env_remove("QLAB_PASSWORD"));

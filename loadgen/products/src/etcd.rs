@@ -2,8 +2,12 @@
 //!
 //! All connections lead to the leader, as those to the laboratory's own replicas do. Any other member would forward the requests.
 
+mod channel;
 mod client;
 mod message;
+mod metrics;
+mod steward;
+mod token;
 
 use std::time::Duration;
 
@@ -11,6 +15,7 @@ use qlab_system::{About, Keys, Leader, Options};
 use serde::Deserialize;
 
 use self::client::Connection;
+use crate::internal::Care;
 use crate::product::{Launch, Member, Product, Site, is_on_path, words};
 use crate::{Guarantee, Members, Outsider, Settings, Setup, read};
 
@@ -47,6 +52,19 @@ pub static ETCD: Outsider = Outsider {
     }),
     setup,
     connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
+};
+
+pub(crate) static CARE: Care = Care {
+    limit: "quota",
+    usual_limit_bytes: Some(QUOTA_BYTES_MIN),
+    keeps_history: true,
+    // A revision has a key and a header of its own, and may leave as much of its last page unused as it fills. Large ones also
+    // leave gaps between pages.
+    stored_bytes: |bytes| bytes + bytes / 8 + 128 + (bytes + 128).min(4096),
+    no_space: "database space exceeded",
+    recovery: "To make room, discard the history of all keys: `etcdctl compact REVISION` with the revision that `etcdctl endpoint status \
+               -w json` shows, then `etcdctl defrag --cluster`, and after an alarm `etcdctl alarm disarm`",
+    open: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
 };
 
 /// The options of etcd.

@@ -2,7 +2,7 @@
 //!
 //! Each is an [`Outsider`]: its properties as data, and a few functions. The load generator has one adapter for all
 //! [clients](client::Client), and the laboratory one kind of cluster for each kind of [`Members`]. To add a product, write a module like
-//! [`valkey`] and list it in [`ALL`].
+//! [`valkey`], and list it in [`ALL`] and in the module `internal`, which holds what a cluster that already runs needs.
 //!
 //! | module | what it holds |
 //! |---|---|
@@ -12,13 +12,15 @@
 //! | [`etcd`], [`zookeeper`], [`valkey`] | the products |
 //! | [`maelstrom`] | any program that speaks Maelstrom's protocol |
 //!
-//! No client sends a write twice: a repeated write could take effect twice, and the history would be wrong.
+//! No client sends a write again that may have been executed: a repeated write could take effect twice, and the history would be wrong.
 
 #![forbid(unsafe_code)]
 
 pub mod client;
 pub mod contact;
 pub mod etcd;
+#[doc(hidden)]
+pub mod internal;
 pub mod maelstrom;
 pub mod product;
 mod stream;

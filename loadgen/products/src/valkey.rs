@@ -1,6 +1,8 @@
 //! Valkey 8.1 or newer: one primary and its replicas. No replica replaces a primary that fails.
 
 mod client;
+mod link;
+mod steward;
 
 use std::time::Duration;
 
@@ -8,6 +10,9 @@ use qlab_system::{About, Keys, Leader, Options};
 use serde::Deserialize;
 
 use self::client::Connection;
+use crate::client::Failure;
+use crate::contact::Contact;
+use crate::internal::{Care, DATABASE};
 use crate::product::{Launch, Member, Product, Site, is_on_path, words};
 use crate::{Guarantee, Members, Outsider, Settings, Setup, read};
 
@@ -29,7 +34,7 @@ pub static VALKEY: Outsider = Outsider {
         default_port: 6379,
         ports: 1,
         serves_at_leader: true,
-        leftover: "a server with a limit of memory may evict other keys to make room",
+        leftover: "every write stays in the append-only files, until they are rewritten",
         launch,
         administer: |contact, member| {
             Box::pin(async move { Ok(Connection::to_administer(contact, member).await? as _) })
@@ -37,6 +42,19 @@ pub static VALKEY: Outsider = Outsider {
     }),
     setup,
     connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
+};
+
+pub(crate) static CARE: Care = Care {
+    limit: "limit of memory",
+    usual_limit_bytes: None,
+    keeps_history: false,
+    // The allocator rounds up by at most a quarter.
+    stored_bytes: |bytes| bytes + bytes / 4 + 128,
+    no_space: "OOM ",
+    recovery: "To make room, raise its maxmemory or remove keys",
+    open: |contact, member| {
+        Box::pin(async move { Ok(Connection::to_administer(contact, member).await? as _) })
+    },
 };
 
 /// The options of Valkey.
@@ -65,6 +83,15 @@ pub enum Reads {
 impl Default for Config {
     fn default() -> Self {
         Self { settings: Settings::Comparable, reads: Reads::Primary, guarantee: Guarantee::Ordered }
+    }
+}
+
+impl Config {
+    /// The options in a contact, which may also name a database.
+    fn of(contact: &Contact) -> Result<Self, Failure> {
+        let mut options = contact.options.clone();
+        options.remove(DATABASE);
+        read(&options).map_err(Failure::Refused)
     }
 }
 

@@ -4,15 +4,17 @@
 
 mod client;
 mod session;
+mod steward;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use qlab_system::{About, Keys, Leader, Options};
 use serde::Deserialize;
 
-use self::client::{Administration, Connection};
+use self::client::Connection;
+use self::steward::Administration;
+use crate::internal::Care;
 use crate::product::{Launch, Member, Product, Site, is_on_path, words};
 use crate::{Guarantee, Members, Outsider, Settings, Setup, read};
 
@@ -41,12 +43,21 @@ pub static ZOOKEEPER: Outsider = Outsider {
         serves_at_leader: false,
         leftover: "every write stays in the transaction logs, until they are purged",
         launch,
-        administer: |contact, member| {
-            Box::pin(async move { Ok(Arc::new(Administration { contact, member }) as _) })
-        },
+        administer: |contact, member| Box::pin(async move { Ok(Administration::new(contact, member) as _) }),
     }),
     setup,
     connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
+};
+
+pub(crate) static CARE: Care = Care {
+    limit: "heap",
+    // That of zkServer.sh.
+    usual_limit_bytes: Some(1000 << 20),
+    keeps_history: false,
+    stored_bytes: |bytes| bytes + 512,
+    no_space: "quota exceeded",
+    recovery: "To make room, remove nodes, or raise its heap or the quota of the path",
+    open: |contact, member| Box::pin(async move { Ok(Administration::new(contact, member) as _) }),
 };
 
 /// The options of ZooKeeper.

@@ -16,6 +16,7 @@ use qlab_kernel::{NodeId, Request};
 use qlab_products::Outsider;
 use qlab_products::client::{Failure, Read, in_time};
 use qlab_products::contact::Contact;
+use qlab_products::internal::Guard;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
@@ -45,6 +46,7 @@ pub struct Typed {
 struct Shared {
     outsider: &'static Outsider,
     contact: Arc<Contact>,
+    guard: Option<Arc<Guard>>,
     leader: LeaderWatch,
     errors: Errors,
     last_reads: LastReads,
@@ -96,6 +98,18 @@ impl Typed {
     /// If there is no endpoint.
     #[must_use]
     pub fn start(outsider: &'static Outsider, contact: Contact, links: usize) -> Self {
+        Self::guarded(outsider, contact, links, None)
+    }
+
+    /// The same with a guard for a cluster that already runs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn guarded(
+        outsider: &'static Outsider,
+        contact: Contact,
+        links: usize,
+        guard: Option<Arc<Guard>>,
+    ) -> Self {
         assert!(!contact.endpoints.is_empty(), "connections to no member");
         let (contact, mut tasks, (sender, reports)) =
             (Arc::new(contact), JoinSet::new(), mpsc::unbounded_channel());
@@ -103,6 +117,7 @@ impl Typed {
             leader: LeaderWatch::start(outsider, &contact, &mut tasks),
             outsider,
             contact,
+            guard,
             errors: Errors::default(),
             last_reads: LastReads::default(),
             reports: sender,
@@ -140,6 +155,10 @@ impl Typed {
 impl Target for Typed {
     fn retry(&self) -> Retry {
         Retry::ReadsOnly
+    }
+
+    fn sweep_outstanding_max(&self) -> u32 {
+        self.shared.guard.as_ref().map_or(u32::MAX, |guard| guard.sweep_outstanding_max())
     }
 
     fn links(&self) -> usize {
@@ -195,6 +214,7 @@ impl Shared {
     /// Reports answers until the connection ends.
     async fn connect_and_serve(&self, member: usize, report: impl Fn(What)) -> Result<Infallible, Failure> {
         let client = in_time(CONNECT_TIME_MAX, (self.outsider.connect)(self.contact.clone(), member)).await?;
+        let client = self.guard.iter().fold(client, |client, guard| guard.around(client));
         let (sender, mut requests) = mpsc::unbounded_channel();
         report(What::Up(sender));
         let mut calls = Calls::new(client.clone(), self.errors.clone());

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::ROUNDS_MIN;
+use crate::cell::UNKNOWN_DURABILITY;
 use crate::{
     Cell,
     objective::Objective,
@@ -64,9 +65,12 @@ pub(super) fn check(side: Side<'_>, runs: [&[Cell]; 2]) -> Result<(), String> {
     let find = |cells: &[Cell]| {
         cells.iter().find(|cell| cell.cell == side.cell && cell.system == side.system).map(parameters)
     };
+    let differ = |(_, before): &(&str, Value), (_, after): &(&str, Value)| {
+        before != after && ![before, after].contains(&&Value::from(UNKNOWN_DURABILITY.1))
+    };
     match runs.map(find) {
         [Some(before), Some(after)] => {
-            match before.into_iter().zip(after).find(|(before, after)| before != after) {
+            match before.into_iter().zip(after).find(|(before, after)| differ(before, after)) {
                 Some(((name, before), (_, after))) => Err(format!("{name} changed from {before} to {after}")),
                 None => Ok(()),
             }
@@ -75,19 +79,21 @@ pub(super) fn check(side: Side<'_>, runs: [&[Cell]; 2]) -> Result<(), String> {
     }
 }
 
-/// The names and values of the row's parameters.
+/// The names and values of the row's parameters. One that is unknown is taken to be unchanged.
 fn parameters(cell: &Cell) -> [(&'static str, Value); 11] {
+    let (mut switches, unknown) = (cell.switches.clone(), || json!(UNKNOWN_DURABILITY.1));
+    switches.remove(UNKNOWN_DURABILITY.0);
     [
         ("load", json!(cell.load)),
-        ("replicas", json!(cell.replicas)),
-        ("durability", json!(cell.durability)),
+        ("replicas", if cell.replicas == 0 { unknown() } else { json!(cell.replicas) }),
+        ("durability", if cell.knows_durability() { json!(cell.durability) } else { unknown() }),
         ("value_bytes", json!(cell.value_bytes)),
         ("read_fraction", json!(cell.read_fraction)),
         ("keys", json!(cell.keys)),
         ("key_distribution", json!(cell.key_distribution)),
         ("connections", json!(cell.connections)),
         ("measure_ms", json!(cell.measure_ms)),
-        ("switches", json!(cell.switches)),
+        ("switches", json!(switches)),
         ("fault_schedule", json!(cell.fault_schedule)),
     ]
 }
@@ -95,4 +101,21 @@ fn parameters(cell: &Cell) -> [(&'static str, Value); 11] {
 /// What distinguishes the base: the system, or the cell.
 pub(super) fn name_of_base<'a>(side: Side<'_>, base: Side<'a>) -> &'a str {
     if base.cell == side.cell { base.system } else { base.cell }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Durability;
+
+    #[test]
+    fn a_parameter_that_is_unknown_in_one_run_has_not_changed() {
+        let side = Side { cell: "", system: "" };
+        let before = [Cell { replicas: 3, ..Cell::default() }];
+        let mut after = [Cell::default()];
+        after[0].set_durability(None);
+        assert_eq!(check(side, [&before, &after]), Ok(()));
+        after[0].set_durability(Some(Durability::Memory));
+        assert!(check(side, [&before, &after]).is_err_and(|reason| reason.starts_with("durability changed")));
+    }
 }

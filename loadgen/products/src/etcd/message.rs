@@ -24,12 +24,20 @@ pub(super) enum Method {
     DeleteRange,
     Status,
     Authenticate,
+    MemberList,
 }
 
 impl Method {
     /// Every method, in the order of its number.
-    pub(super) const ALL: [Self; 6] =
-        [Self::Range, Self::Put, Self::Txn, Self::DeleteRange, Self::Status, Self::Authenticate];
+    pub(super) const ALL: [Self; 7] = [
+        Self::Range,
+        Self::Put,
+        Self::Txn,
+        Self::DeleteRange,
+        Self::Status,
+        Self::Authenticate,
+        Self::MemberList,
+    ];
 
     /// Its name on the wire.
     pub(super) const fn path(self) -> &'static str {
@@ -40,12 +48,13 @@ impl Method {
             Self::DeleteRange => "/etcdserverpb.KV/DeleteRange",
             Self::Status => "/etcdserverpb.Maintenance/Status",
             Self::Authenticate => "/etcdserverpb.Auth/Authenticate",
+            Self::MemberList => "/etcdserverpb.Cluster/MemberList",
         }
     }
 }
 
 /// A request whose fields are these bytes, numbered from 1. `Range` has the key, and is linearizable by default. `Put` has key and value,
-/// `DeleteRange` key and end, `Authenticate` name and password, and `Status` nothing.
+/// `DeleteRange` key and end, `Authenticate` name and password, and `Status` and `MemberList` nothing.
 pub(super) fn request(fields: &[&[u8]]) -> Bytes {
     let mut message = BytesMut::zeroed(PREFIX_BYTES);
     (1..).zip(fields).for_each(|(number, bytes)| put_bytes(&mut message, number, bytes));
@@ -60,9 +69,27 @@ pub(super) fn first_keys(start: &[u8], end: &[u8], limit: u64) -> Bytes {
     prefixed(message)
 }
 
-/// The last key in a RangeResponse (kvs 2; KeyValue: key 1); empty if it has none.
-pub(super) fn last_key(message: &[u8]) -> Option<&[u8]> {
-    bytes_of(bytes_of(unprefixed(message)?, 2)?, 1)
+/// The request for a key that a member answers from its own state. RangeRequest: serializable 7.
+pub(super) fn local_read(key: &[u8]) -> Bytes {
+    let mut message = BytesMut::from(request(&[key]));
+    put_varint_field(&mut message, 7, 1);
+    prefixed(message)
+}
+
+/// The keys in a RangeResponse (kvs 2; KeyValue: key 1).
+pub(super) fn keys(message: &[u8]) -> Option<Vec<&[u8]>> {
+    all_of(unprefixed(message)?, 2)?.into_iter().map(|pair| bytes_of(pair, 1)).collect()
+}
+
+/// The number of members in a MemberListResponse (members 2).
+pub(super) fn members(message: &[u8]) -> Option<usize> {
+    Some(all_of(unprefixed(message)?, 2)?.len())
+}
+
+/// The id of the cluster and the term in any response (header 1; ResponseHeader: cluster_id 1, raft_term 4).
+pub(super) fn cluster_and_term(message: &[u8]) -> Option<(u64, u64)> {
+    let header = bytes_of(unprefixed(message)?, 1)?;
+    Some((varint_of(header, 1)?, varint_of(header, 4)?))
 }
 
 /// The request of a transaction that puts several keys, each of them once.
@@ -106,14 +133,8 @@ fn put_operation(message: &mut BytesMut, key: &[u8], value: &[u8]) {
 /// The value in a RangeResponse (kvs 2; KeyValue: value 5): `Some(None)` if the key is absent, `None` if the message is
 /// malformed.
 pub(super) fn range_response(message: &[u8]) -> Option<Option<&[u8]>> {
-    let mut found = None;
-    let mut fields = Fields(unprefixed(message)?);
-    while let Some((number, field)) = fields.next()? {
-        if let (2, Field::Bytes(pair)) = (number, field) {
-            found = Some(bytes_of(pair, 5)?);
-        }
-    }
-    Some(found)
+    let pair = bytes_of(unprefixed(message)?, 2)?;
+    if pair.is_empty() { Some(None) } else { bytes_of(pair, 5).map(Some) }
 }
 
 /// The number after the header of a response: whether the comparison of a transaction held, or how many keys were deleted.
@@ -138,16 +159,50 @@ pub(super) fn state(message: &[u8]) -> Option<State> {
     })
 }
 
+/// What a StatusResponse says about the member's database.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Database {
+    /// The size of its file, to which the quota applies.
+    pub(super) bytes: u64,
+    /// 0 before etcd 3.6.
+    pub(super) quota_bytes: u64,
+    /// Whether any member has raised the alarm `NOSPACE`.
+    pub(super) is_full: bool,
+}
+
+/// StatusResponse: dbSize 3, errors 8, dbSizeQuota 12.
+pub(super) fn database(message: &[u8]) -> Option<Database> {
+    let status = unprefixed(message)?;
+    Some(Database {
+        bytes: varint_of(status, 3)?,
+        // A negative quota means none.
+        quota_bytes: varint_of(status, 12)?.cast_signed().max(0).cast_unsigned(),
+        is_full: all_of(status, 8)?.iter().any(|error| String::from_utf8_lossy(error).contains("NOSPACE")),
+    })
+}
+
+/// The bytes in all fields of this number; `None` if the message is malformed.
+fn all_of(message: &[u8], wanted: u64) -> Option<Vec<&[u8]>> {
+    let mut found = Vec::new();
+    each_of(message, wanted, |bytes| found.push(bytes))?;
+    Some(found)
+}
+
 /// The bytes in the last field of this number, empty if it is absent; `None` if the message is malformed.
 fn bytes_of(message: &[u8], wanted: u64) -> Option<&[u8]> {
     let mut found = &[][..];
+    each_of(message, wanted, |bytes| found = bytes)?;
+    Some(found)
+}
+
+fn each_of<'a>(message: &'a [u8], wanted: u64, mut take: impl FnMut(&'a [u8])) -> Option<()> {
     let mut fields = Fields(message);
     while let Some((number, field)) = fields.next()? {
         if let (true, Field::Bytes(bytes)) = (number == wanted, field) {
-            found = bytes;
+            take(bytes);
         }
     }
-    Some(found)
+    Some(())
 }
 
 /// The number in a field, 0 if it is absent; `None` if the message is malformed.
@@ -278,12 +333,20 @@ mod tests {
         assert_eq!(state(&request(&[])), Some(State::default()), "neither a member nor a leader is named");
     }
 
+    #[test]
+    fn a_status_has_the_size_the_alarms_and_from_version_3_6_the_quota() {
+        let status = b"\0\0\0\0\x15\x18\x80\x01\x42\x0dalarm:NOSPACE\x60\x80\x02";
+        assert_eq!(database(status), Some(Database { bytes: 128, quota_bytes: 256, is_full: true }));
+        assert_eq!(database(&request(&[])), Some(Database { bytes: 0, quota_bytes: 0, is_full: false }));
+    }
+
     proptest! {
         #[test]
         fn decoding_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
             let len = u32::try_from(bytes.len()).unwrap().to_be_bytes();
             let message = [&[0][..], &len, &bytes].concat();
             let _ = (range_response(&message), number(&message), state(&message), range_response(&bytes));
+            let _ = (keys(&message), members(&message), cluster_and_term(&message), database(&message));
         }
     }
 }

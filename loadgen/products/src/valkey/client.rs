@@ -3,21 +3,20 @@
 //! `WAITAOF` blocks its connection. So reads have a connection of their own, and the writes that arrive while others are
 //! outstanding are sent together, and share one wait.
 
-use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use redis::aio::MultiplexedConnection;
-use redis::{AsyncConnectionConfig, Cmd, Pipeline, RedisConnectionInfo, Value, cmd};
+use redis::{Cmd, Pipeline, Value, cmd};
 use tokio::sync::{mpsc, oneshot};
 
+use super::link::{call, checked, dial};
 use super::{Config, Reads};
-use crate::client::{Client, Failure, Lifetime, Pending, Read, in_time};
+use crate::Settings;
+use crate::client::{Client, Failure, Lifetime, Pending, Read};
 use crate::contact::Contact;
-use crate::product::{Administrator, REMOVAL_STEP_MAX, State, field};
-use crate::{Settings, stream};
 
 /// Longest wait for the syncs of a write. Its outcome is unknown after that.
 const WAIT_MS: u64 = 5_000;
@@ -25,10 +24,8 @@ const WAIT_MS: u64 = 5_000;
 const SHORT_WAIT_MS: u64 = 1_500;
 /// Most writes that share a wait.
 const GROUP_MAX: usize = 4096;
-/// Keys that one step of a scan visits.
-const SCAN_COUNT: u32 = 1000;
-/// Errors of a server that cannot execute a command now.
-const BUSY: [&str; 5] = ["LOADING", "BUSY", "MASTERDOWN", "TRYAGAIN", "READONLY"];
+/// Why an older server refuses a compare-and-set.
+pub(super) const NO_CAS: &str = "compare-and-set needs SET with IFEQ, which Valkey has from version 8.1";
 
 /// A write, and who waits for it.
 type Write = (Cmd, oneshot::Sender<Result<Value, Failure>>);
@@ -41,8 +38,8 @@ struct Wait {
 }
 
 pub(super) struct Connection {
-    contact: Arc<Contact>,
-    primary: MultiplexedConnection,
+    pub(super) contact: Arc<Contact>,
+    pub(super) primary: MultiplexedConnection,
     /// The connection for usual reads, unless the primary answers them.
     replica: Option<MultiplexedConnection>,
     /// Takes the writes for another connection to the primary.
@@ -54,7 +51,7 @@ impl Connection {
     pub(super) async fn open(contact: Arc<Contact>, member: usize) -> Result<Arc<Self>, Failure> {
         /// Distributes the connections over the replicas.
         static TURN: AtomicUsize = AtomicUsize::new(0);
-        let config: Config = crate::read(&contact.options).map_err(Failure::Refused)?;
+        let config = Config::of(&contact)?;
         let others = contact.endpoints.len() - 1;
         let replica = match config.reads {
             Reads::Primary => None,
@@ -78,12 +75,15 @@ impl Connection {
         reader: Option<usize>,
         wait_ms: u64,
     ) -> Result<Arc<Self>, Failure> {
-        let config: Config = crate::read(&contact.options).map_err(Failure::Refused)?;
+        let config = Config::of(&contact)?;
         let mut lifetime = Lifetime::default();
         let primary = dial(&contact, member, &mut lifetime).await?;
         let mut replica = None;
         if let Some(reader) = reader {
-            replica = Some(dial(&contact, reader, &mut lifetime).await?);
+            let connection = dial(&contact, reader, &mut lifetime).await?;
+            // In cluster mode, a replica answers reads only after this. Other servers may refuse it.
+            let _ = call(&connection, &cmd("READONLY")).await;
+            replica = Some(connection);
         }
         let wait = (config.settings == Settings::Comparable)
             .then(|| Wait { replicas: contact.endpoints.len() / 2, ms: wait_ms });
@@ -97,7 +97,7 @@ impl Connection {
     }
 
     /// A command on a key, with room for this many bytes of values.
-    fn command(&self, name: &str, key: &[u8], value_bytes: usize) -> Cmd {
+    pub(super) fn command(&self, name: &str, key: &[u8], value_bytes: usize) -> Cmd {
         let key = self.contact.key(key);
         let mut command = Cmd::with_capacity(5, 8 + key.len() + value_bytes);
         command.arg(name).arg(&key[..]);
@@ -110,40 +110,6 @@ impl Connection {
         let _ = self.writes.send((command, caller));
         async { result.await.map_err(|_| Failure::closed())? }
     }
-}
-
-async fn dial(
-    contact: &Contact,
-    member: usize,
-    lifetime: &mut Lifetime,
-) -> Result<MultiplexedConnection, Failure> {
-    let mut info = RedisConnectionInfo::default().set_skip_set_lib_name();
-    if let Some(user) = &contact.access.user {
-        info = info.set_username(user);
-    }
-    if let Some(password) = &contact.access.password {
-        info = info.set_password(password);
-    }
-    let config = AsyncConnectionConfig::new().set_response_timeout(None);
-    let stream = stream::open(contact, member, &[]).await?;
-    let (connection, serving) =
-        MultiplexedConnection::new_with_config(&info, stream, config).await.map_err(Failure::unknown)?;
-    lifetime.spawn(async {
-        serving.await;
-        Failure::closed()
-    });
-    Ok(connection)
-}
-
-async fn call(connection: &MultiplexedConnection, command: &Cmd) -> Result<Value, Failure> {
-    checked(connection.clone().send_packed_command(command).await.map_err(Failure::unknown)?)
-}
-
-/// A command that a server answers with an error was not executed.
-fn checked(answer: Value) -> Result<Value, Failure> {
-    let Value::ServerError(error) = answer else { return Ok(answer) };
-    let reason = format!("{} {}", error.code(), error.details().unwrap_or_default());
-    Err(if BUSY.contains(&error.code()) { Failure::Busy(reason) } else { Failure::Refused(reason) })
 }
 
 /// Sends the writes that have arrived as one pipeline, and answers them after the wait.
@@ -189,18 +155,6 @@ fn are_synced(answer: Value, replicas: usize) -> Result<(), Failure> {
     }
 }
 
-/// The state by the answer to `HELLO`, which a user may send who may not send `INFO`. It does not say whether a replica follows.
-fn greeted(answer: Value) -> Result<State, Failure> {
-    let fields: HashMap<String, Value> = redis::from_redis_value(answer).map_err(Failure::unknown)?;
-    let text = |name| {
-        fields
-            .get(name)
-            .and_then(|value| redis::from_redis_value_ref::<String>(value).ok())
-            .unwrap_or_default()
-    };
-    Ok(State { leads: text("role") == "master", has_leader: true, term: 0, version: text("version") })
-}
-
 impl Client for Connection {
     fn get(self: Arc<Self>, key: &[u8], read: Read) -> Pending<Option<Bytes>> {
         let command = self.command("GET", key, 0);
@@ -229,63 +183,18 @@ impl Client for Connection {
             None => command.arg(value).arg("NX"),
         };
         let written = self.write(command);
-        Box::pin(async { Ok(written.await? != Value::Nil) })
+        Box::pin(async {
+            match written.await {
+                Err(Failure::Refused(reason)) if reason.contains("syntax error") => {
+                    Err(Failure::Refused(NO_CAS.into()))
+                }
+                answer => Ok(answer? != Value::Nil),
+            }
+        })
     }
 
     fn lifetime(&self) -> &Lifetime {
         &self.lifetime
-    }
-}
-
-impl Administrator for Connection {
-    fn state(self: Arc<Self>) -> Pending<State> {
-        Box::pin(async move {
-            let report = match call(&self.primary, &cmd("INFO")).await {
-                Ok(Value::BulkString(report)) => report,
-                Ok(_) => return Err(Failure::malformed()),
-                Err(Failure::Refused(_)) => return greeted(call(&self.primary, &cmd("HELLO")).await?),
-                Err(failure) => return Err(failure),
-            };
-            let report = String::from_utf8_lossy(&report);
-            let is = |name, value| field(&report, name) == Some(value);
-            let leads = is("role", "master");
-            // A replica that has received the primary's state writes its log anew, and syncs nothing until then.
-            let is_ready = is("loading", "0") && (leads || is("aof_rewrite_in_progress", "0"));
-            Ok(State {
-                leads,
-                has_leader: is_ready && (leads || is("master_link_status", "up")),
-                term: 0,
-                version: field(&report, "valkey_version").unwrap_or_default().to_owned(),
-            })
-        })
-    }
-
-    fn claim_prefix(self: Arc<Self>) -> Pending<()> {
-        Box::pin(async move {
-            // This read gets the reason why a handshake has failed, and no key is left if it has.
-            self.clone().get(b"claim", Read::Latest).await?;
-            self.clone().put(&[(b"claim", b"")]).await
-        })
-    }
-
-    fn remove_keys(self: Arc<Self>) -> Pending<u64> {
-        Box::pin(async move {
-            let (pattern, mut cursor, mut count) = (self.contact.key(b"*"), 0_u64, 0);
-            loop {
-                let mut scan = cmd("SCAN");
-                scan.arg(cursor).arg("MATCH").arg(&pattern[..]).arg("COUNT").arg(SCAN_COUNT);
-                let found =
-                    redis::from_redis_value(in_time(REMOVAL_STEP_MAX, call(&self.primary, &scan)).await?);
-                let (next, keys): (u64, Vec<Vec<u8>>) = found.map_err(Failure::unknown)?;
-                if !keys.is_empty() {
-                    in_time(REMOVAL_STEP_MAX, call(&self.primary, cmd("DEL").arg(&keys))).await?;
-                }
-                (cursor, count) = (next, count + keys.len() as u64);
-                if cursor == 0 {
-                    return Ok(count);
-                }
-            }
-        })
     }
 }
 

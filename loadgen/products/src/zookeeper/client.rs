@@ -3,15 +3,13 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::Config;
 use super::session::Field::{Bool, Buffer, Int};
 use super::session::{Answer, Session, take_buffer};
+use crate::Settings;
 use crate::client::{Client, Failure, Lifetime, Pending, Read};
 use crate::contact::Contact;
-use crate::product::{Administrator, State, field};
-use crate::{Settings, stream};
 
 // Types of requests.
 const CREATE: i32 = 1;
@@ -35,13 +33,11 @@ const ALL_PERMISSIONS: i32 = 31;
 const PERSISTENT: i32 = 0;
 /// Bytes of a node's `Stat` before its version: two transactions and two times.
 const BEFORE_VERSION_BYTES: usize = 32;
-/// The longest answer to `srvr` that is read.
-const REPORT_BYTES_MAX: u64 = 4096;
 
 pub(super) struct Connection {
     session: Session,
     /// The node above all keys; empty for the root.
-    parent: String,
+    pub(super) parent: String,
     syncs_reads: bool,
 }
 
@@ -53,12 +49,12 @@ impl Connection {
         Ok(Arc::new(Self { session, parent, syncs_reads: config.settings == Settings::Comparable }))
     }
 
-    fn path(&self, key: &[u8]) -> Vec<u8> {
+    pub(super) fn path(&self, key: &[u8]) -> Vec<u8> {
         [self.parent.as_bytes(), b"/", key].concat()
     }
 
     /// The value of a node, with its version.
-    async fn read(&self, path: &[u8], read: Read) -> Result<Option<(Bytes, i32)>, Failure> {
+    pub(super) async fn read(&self, path: &[u8], read: Read) -> Result<Option<(Bytes, i32)>, Failure> {
         // The member holds the read back until the sync is done.
         let synced =
             (self.syncs_reads || read == Read::Latest).then(|| self.session.request(SYNC, &[Buffer(path)]));
@@ -85,25 +81,30 @@ impl Connection {
         Ok(unless(answer, &[NO_NODE, BAD_VERSION])?.is_some())
     }
 
-    /// Removes the parent and its children. Returns the number of these nodes.
-    async fn remove_all(&self) -> Result<u64, Failure> {
-        let parent = self.parent.as_bytes();
-        let synced = self.session.request(SYNC, &[Buffer(parent)]);
-        let listed = self.session.request(GET_CHILDREN, &[Buffer(parent), Bool(false)]).await?;
+    /// The names of the children of a node; none if it does not exist.
+    pub(super) async fn children(&self, path: &[u8]) -> Result<Vec<Bytes>, Failure> {
+        let synced = self.session.request(SYNC, &[Buffer(path)]);
+        let listed = self.session.request(GET_CHILDREN, &[Buffer(path), Bool(false)]).await?;
         synced.await?.map_err(failure)?;
-        let Some(mut children) = unless(listed, &[NO_NODE])? else { return Ok(0) };
-        let delete = |path: &[u8]| self.session.request(DELETE, &[Buffer(path), Int(ANY_VERSION)]);
-        let mut deletions = Vec::new();
-        for _ in 0..children.try_get_i32().map_err(|_| Failure::malformed())? {
-            deletions.push(delete(&self.path(&take_buffer(&mut children)?)));
-        }
-        deletions.push(delete(parent));
-        let count = deletions.len() as u64;
-        for deletion in deletions {
-            // A write that was still on its way is removed by the next call.
-            unless(deletion.await?, &[NO_NODE, NOT_EMPTY])?;
+        let Some(mut body) = unless(listed, &[NO_NODE])? else { return Ok(Vec::new()) };
+        (0..body.try_get_i32().map_err(|_| Failure::malformed())?).map(|_| take_buffer(&mut body)).collect()
+    }
+
+    /// Deletes nodes, except those that have children. Returns how many were deleted.
+    pub(super) async fn delete(&self, paths: impl Iterator<Item = Vec<u8>>) -> Result<u64, Failure> {
+        let delete = |path: Vec<u8>| self.session.request(DELETE, &[Buffer(&path), Int(ANY_VERSION)]);
+        let mut count = 0;
+        for deletion in Vec::from_iter(paths.map(delete)) {
+            count += u64::from(unless(deletion.await?, &[NO_NODE, NOT_EMPTY])?.is_some());
         }
         Ok(count)
+    }
+
+    /// Stores a value in a node, which need not exist.
+    pub(super) async fn store(&self, path: &[u8], value: &[u8]) -> Result<(), Failure> {
+        // A request that fails has no effect, so exactly one writes the value.
+        while !self.set(path, value, ANY_VERSION).await? && !self.create(path, value).await? {}
+        Ok(())
     }
 }
 
@@ -133,11 +134,7 @@ impl Client for Connection {
 
     fn put(self: Arc<Self>, pairs: &[(&[u8], &[u8])]) -> Pending<()> {
         let (path, value) = (self.path(pairs[0].0), pairs[0].1.to_vec());
-        Box::pin(async move {
-            // A request that fails has no effect, so exactly one writes the value.
-            while !self.set(&path, &value, ANY_VERSION).await? && !self.create(&path, &value).await? {}
-            Ok(())
-        })
+        Box::pin(async move { self.store(&path, &value).await })
     }
 
     /// ZooKeeper compares versions, not values. No value returns, so another version has another value.
@@ -154,51 +151,5 @@ impl Client for Connection {
 
     fn lifetime(&self) -> &Lifetime {
         &self.session.lifetime
-    }
-}
-
-/// The state of a member is asked without a session, so each task opens what it needs.
-pub(super) struct Administration {
-    pub(super) contact: Arc<Contact>,
-    pub(super) member: usize,
-}
-
-impl Administrator for Administration {
-    fn state(self: Arc<Self>) -> Pending<State> {
-        Box::pin(async move {
-            let mut stream = stream::open(&self.contact, self.member, &[]).await?;
-            stream.write_all(b"srvr").await?;
-            stream.flush().await?;
-            let mut report = Vec::new();
-            // A member may close its stream without the last message of TLS.
-            let _ = stream.take(REPORT_BYTES_MAX).read_to_end(&mut report).await;
-            Ok(state(&String::from_utf8_lossy(&report)))
-        })
-    }
-
-    fn claim_prefix(self: Arc<Self>) -> Pending<()> {
-        Box::pin(async move {
-            let connection = Connection::open(self.contact.clone(), self.member).await?;
-            connection.lifetime().within(connection.create(connection.parent.as_bytes(), b"")).await.map(drop)
-        })
-    }
-
-    fn remove_keys(self: Arc<Self>) -> Pending<u64> {
-        Box::pin(async move {
-            let connection = Connection::open(self.contact.clone(), self.member).await?;
-            connection.lifetime().within(connection.remove_all()).await
-        })
-    }
-}
-
-/// Reads the answer to `srvr`. A member without a leader reports no mode.
-fn state(report: &str) -> State {
-    let mode = field(report, "Mode");
-    let version = field(report, "Zookeeper version").and_then(|version| version.split(['-', ',']).next());
-    State {
-        leads: matches!(mode, Some("leader" | "standalone")),
-        has_leader: mode.is_some(),
-        term: 0,
-        version: version.unwrap_or_default().to_owned(),
     }
 }

@@ -16,6 +16,7 @@ use tokio::time::sleep;
 
 use crate::client::{Failure, Lifetime, in_time};
 use crate::contact::Contact;
+use crate::internal::CLOSE_TIME_MAX;
 use crate::stream::{self, Outbox, lock};
 
 /// The timeout of the session that the client asks for.
@@ -29,6 +30,9 @@ const FRAME_BYTES_MAX: u32 = 128 << 20;
 /// The id and the type of a ping, and of an authentication. Their answers may overtake others.
 const PING: (i32, i32) = (-2, 11);
 const AUTHENTICATION: (i32, i32) = (-4, 100);
+
+/// The type of the request that ends a session.
+const CLOSE: i32 = -11;
 
 /// The error of a request that succeeded.
 const NO_ERROR: i32 = 0;
@@ -47,7 +51,7 @@ pub(super) enum Field<'a> {
 
 pub(super) struct Session {
     shared: Arc<Shared>,
-    pub(super) lifetime: Lifetime,
+    pub(super) lifetime: Arc<Lifetime>,
 }
 
 #[derive(Default)]
@@ -94,7 +98,7 @@ impl Session {
                 never = serving.ping() => match never {},
             }
         });
-        Ok(Self { shared, lifetime })
+        Ok(Self { shared, lifetime: Arc::new(lifetime) })
     }
 
     /// Sends a request at once. Its answer never comes if the session ends.
@@ -110,6 +114,16 @@ impl Session {
         waiting.callers.push_back((id, caller));
         self.shared.send((id, kind), fields);
         async { answer.await.map_err(|_| Failure::closed()) }
+    }
+}
+
+/// Closes the session, which the cluster would otherwise keep until it expires.
+impl Drop for Session {
+    fn drop(&mut self) {
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            let (closed, lifetime) = (self.request(CLOSE, &[]), self.lifetime.clone());
+            runtime.spawn(async move { in_time(CLOSE_TIME_MAX, lifetime.within(closed)).await });
+        }
     }
 }
 

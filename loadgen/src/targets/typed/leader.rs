@@ -40,8 +40,8 @@ impl Leader {
     /// Takes the report of a member. Returns whether that changes who leads.
     fn note(&mut self, member: usize, state: &State) -> bool {
         let before = self.member;
-        // A leader that was paused first reports the term in which it was deposed.
-        if state.leads && state.term >= self.term {
+        // A leader that was paused first reports the term in which it was deposed. A term has one leader, which several proxies may report.
+        if state.leads && (state.term > self.term || self.term == 0) {
             *self = Self { member: Some(member), term: state.term };
         }
         self.member != before
@@ -114,6 +114,7 @@ mod tests {
         assert!(!leader.note(1, &State::default()), "it does not lead");
         assert!(leader.note(1, &leads(2)));
         assert!(!leader.note(1, &leads(2)), "the same member still leads");
+        assert!(!leader.note(0, &leads(2)), "another endpoint leads to the same member");
         assert!(leader.note(2, &leads(3)));
         assert!(!leader.note(1, &leads(2)), "its term has ended");
         assert_eq!((leader.member, leader.term), (Some(2), 3));

@@ -1,0 +1,224 @@
+//! An etcd that already runs: its quota, its tokens, its members and its leader.
+
+use std::net::SocketAddr;
+use std::process::Command;
+
+use serde_json::Value;
+
+use super::servers::{PASSWORD, Servers, etcd_member, expect_failure, free_addresses, proxy, succeeded};
+use crate::hosts::{LOGIN, hosts};
+use crate::{text, wait_until};
+
+const QUOTA_BYTES: u64 = 8_000_000;
+const RECOVERY: [&str; 3] = ["etcdctl compact", "etcdctl defrag", "etcdctl alarm disarm"];
+
+/// One member of etcd.
+struct Member<'a>(&'a Servers, SocketAddr);
+
+impl Member<'_> {
+    fn ctl(&self, arguments: &str) -> Result<String, String> {
+        self.0.sh(&format!("etcdctl --endpoints {} {arguments}", self.1))
+    }
+
+    fn status(&self) -> Value {
+        serde_json::from_str::<Value>(&self.ctl("endpoint status -w json").unwrap()).unwrap()[0]["Status"]
+            .take()
+    }
+
+    fn leads(&self) -> bool {
+        let status = self.status();
+        status["leader"] == status["header"]["member_id"]
+    }
+
+    fn run(&self, flags: &str) -> Command {
+        self.0.plain(&format!("run --system etcd --endpoints {} --warmup 300ms --json {flags}", self.1))
+    }
+
+    fn await_load(&self, flags: &str) {
+        self.0.await_load(&format!("etcdctl --endpoints {} {flags} get --prefix --keys-only qlab-", self.1));
+    }
+
+    /// Expects that the cluster has no keys and no alarm, and that about half of its quota is free.
+    fn expect_unharmed(&self) {
+        assert_eq!(self.ctl("get --prefix --keys-only ''").unwrap() + &self.ctl("alarm list").unwrap(), "");
+        let status = self.status();
+        assert!(status["dbSize"].as_u64().unwrap() < QUOTA_BYTES * 52 / 100, "{status}");
+    }
+}
+
+fn with_small_quota(servers: &mut Servers) -> Member<'_> {
+    let [address] = servers.etcd(&format!("--quota-backend-bytes {QUOTA_BYTES}"));
+    Member(servers, address)
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn a_load_or_a_preload_that_would_fill_the_quota_writes_nothing() {
+    let mut servers = Servers::new();
+    let etcd = with_small_quota(&mut servers);
+    for flags in [
+        "--load open:200 --value-bytes 16k --measure 4s --keys 50",
+        "--read-fraction 1 --value-bytes 1k --keys 10k",
+    ] {
+        expect_failure(
+            etcd.run(flags).output().unwrap(),
+            &["stopped at its budget, before", "quota of 8 MB"],
+        );
+    }
+    assert_eq!(etcd.status()["header"]["revision"], 1);
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn a_closed_loop_stops_at_the_budget_also_with_generators_on_other_host_machines() {
+    let mut servers = Servers::new();
+    let etcd = with_small_quota(&mut servers);
+    let hosts = hosts(etcd.0.dir.path(), LOGIN);
+    // The outstanding writes alone are twice the quota.
+    let flags = format!(
+        "--load closed:128 --value-bytes 128KiB --keys 4 --measure 60s --generators 2 --hosts {hosts}"
+    );
+    expect_failure(etcd.run(&flags).output().unwrap(), &["stopped at its budget, during the load"]);
+    etcd.expect_unharmed();
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn the_measurements_of_a_run_share_one_budget() {
+    let mut servers = Servers::new();
+    let etcd = with_small_quota(&mut servers);
+    // Each measurement leaves 1.3 MB of revisions.
+    let flags = "--load open:20 --read-fraction 1 --value-bytes 16k --keys 80 --measure 100ms --repeats 10";
+    expect_failure(
+        etcd.run(flags).output().unwrap(),
+        &["stopped at its budget", "the rows measured before are in"],
+    );
+    etcd.expect_unharmed();
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn a_run_stops_when_another_client_fills_the_space_of_its_budget() {
+    let mut servers = Servers::new();
+    let etcd = with_small_quota(&mut servers);
+    let child = etcd.run("--load open:10 --keys 10 --measure 60s").spawn().unwrap();
+    etcd.await_load("");
+    etcd.0.sh("yes | head -c 1000000 > value").unwrap();
+    (0..5).for_each(|_| _ = etcd.ctl("put own < value").unwrap());
+    expect_failure(child.wait_with_output().unwrap(), &["stopped at its budget, because a member has grown"]);
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn a_quota_that_cannot_be_read_is_stated_or_the_first_error_for_lack_of_space_ends_the_run() {
+    let mut servers = Servers::new();
+    let etcd = with_small_quota(&mut servers);
+    let hidden = Member(etcd.0, proxy(etcd.1, ["/metrics", "/nothing"]));
+    let flags = "--load closed:4 --value-bytes 128KiB --keys 4 --measure 60s";
+    expect_failure(hidden.run(&format!("{flags} --quota 8MB")).output().unwrap(), &["stopped at its budget"]);
+    etcd.expect_unharmed();
+
+    let advice = |first| [&[first][..], &RECOVERY].concat();
+    expect_failure(hidden.run(flags).output().unwrap(), &advice("no space left, so qlab stopped at once"));
+    assert_eq!(etcd.ctl("get --prefix --keys-only ''").unwrap(), "");
+    expect_failure(etcd.run(flags).output().unwrap(), &advice("refuses all writes"));
+
+    // The advice works.
+    let compact = format!("compact --physical {}", etcd.status()["header"]["revision"]);
+    [&compact, "defrag --cluster", "alarm disarm"].iter().for_each(|step| _ = etcd.ctl(step).unwrap());
+    let (_, notes) = succeeded(hidden.run("--load open:50 --keys 4 --measure 200ms").output().unwrap());
+    assert!(notes.contains("does not name its quota: qlab assumes 2.15 GB"), "{notes}");
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn tokens_that_expire_or_become_old_fail_no_operation() {
+    let mut servers = Servers::new();
+    servers.sh("printf test-only > key").unwrap();
+    let [address] = servers.etcd("--bcrypt-cost 4 --auth-token jwt,priv-key=key,sign-method=HS256,ttl=2s");
+    let etcd = Member(&servers, address);
+    for step in [&format!("user add root:{PASSWORD}"), "user grant-role root root", "auth enable"] {
+        etcd.ctl(step).unwrap();
+    }
+    let mut run = etcd.run("--user root --load open:200/constant --read-fraction 0.5 --measure 5s --keys 50");
+    let (child, root) =
+        (run.env("QLAB_PASSWORD", PASSWORD).spawn().unwrap(), format!("--user root:{PASSWORD}"));
+    etcd.await_load(&root);
+    let revision = || {
+        etcd.ctl(&format!("{root} get x -w json")).map_or(0, |answer| {
+            serde_json::from_str::<Value>(&answer).unwrap()["header"]["revision"].as_u64().unwrap()
+        })
+    };
+    wait_until("the measured window", || revision() > 120);
+    wait_until("a new user", || etcd.ctl(&format!("{root} user add colleague:other")).is_ok());
+    let (printed, notes) = succeeded(child.wait_with_output().unwrap());
+    let cell = &printed["cells"][0];
+    assert!(cell["verdict"] == "linearizable" && cell["errors"] == 0 && cell["unknown"] == 0, "{cell}");
+    assert!(cell["refusals"] == 0 && !notes.contains("with the error"), "{cell} {notes}");
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn a_row_has_the_members_of_the_cluster_and_no_durability_and_a_lost_leader_is_reported() {
+    let mut servers = Servers::new();
+    let (three, [alone]) = (servers.etcd::<3>(""), servers.etcd("--max-txn-ops 2"));
+    let mut members = three.map(|address| Member(&servers, address));
+    members.sort_by_key(Member::leads);
+    let [follower, _, leader] = &members;
+    let child = follower.run("--load open:100 --keys 10 --measure 3s").spawn().unwrap();
+    follower.await_load("");
+    leader
+        .ctl(&format!("move-leader {:x}", follower.status()["header"]["member_id"].as_u64().unwrap()))
+        .unwrap();
+    let (printed, notes) = succeeded(child.wait_with_output().unwrap());
+    let cell = &printed["cells"][0];
+    assert!(cell["replicas"] == 3 && cell["durability"] == "unknown", "{cell}");
+    servers.sh(&format!("grep ,3,unknown, {}/cells.csv", printed["run_dir"])).unwrap();
+    assert!(
+        notes.contains("has 3 members, and --endpoints names 1") && notes.contains("lost its leader"),
+        "{notes}"
+    );
+    let report = servers.plain(&format!("report {}", printed["run_dir"])).output().unwrap();
+    assert!(text(&report.stderr).contains("lost its leader during the measurement (term"));
+    assert!(text(&report.stdout).contains("unknown") && !text(&report.stdout).contains("memory"));
+
+    let run = |endpoints: String, flags| {
+        servers
+            .plain(&format!("run --system etcd --endpoints {endpoints} --keys 200 {flags}"))
+            .output()
+            .unwrap()
+    };
+    expect_failure(run(format!("{},{alone}", leader.1), ""), &["belong to different clusters"]);
+    let packed = run(alone.to_string(), "--pack 64 --connections 1 --warmup 0s --measure 200ms").stderr;
+    assert!(text(&packed).contains("lower --pack"), "{}", text(&packed));
+    // Behind two proxies, the leader answers twice. The preload on one connection would make long transactions.
+    let [first, second] = [(); 2].map(|()| proxy(alone, ["same", "same"]));
+    let (printed, notes) = succeeded(run(
+        format!("{first},{second}"),
+        "--load open:50 --connections 1 --warmup 0s --measure 200ms --json",
+    ));
+    assert!(printed["cells"][0]["replicas"] == 1 && !notes.contains("lost its leader"), "{notes}");
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn a_learner_gets_no_load() {
+    let mut servers = Servers::new();
+    let ([voter], [learner, peer]) = (servers.etcd("--bcrypt-cost 4"), free_addresses());
+    let added = Member(&servers, voter)
+        .ctl(&format!("member add learner --learner --peer-urls http://{peer}"))
+        .unwrap();
+    let cluster = added.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).unwrap();
+    let member = etcd_member("learner", learner, peer);
+    servers.start(&format!("{member} --initial-cluster {cluster} --initial-cluster-state existing"));
+    wait_until("the learner", || Member(&servers, learner).ctl("endpoint status").is_ok());
+    for step in [&format!("user add root:{PASSWORD}"), "user grant-role root root", "auth enable"] {
+        Member(&servers, voter).ctl(step).unwrap();
+    }
+    let flags = format!("--system etcd --endpoints {learner},{voter} --user root --measure 200ms");
+    let (printed, notes) = succeeded(servers.qlab(&flags).output().unwrap());
+    assert!(
+        printed["cells"][0]["replicas"] == 2 && notes.contains(&format!("{learner} is a learner")),
+        "{notes}"
+    );
+}

@@ -1,0 +1,216 @@
+//! A Valkey that already runs: its memory, its modes, its syncs and its password.
+
+use std::net::SocketAddr;
+use std::process::Command;
+use std::time::Duration;
+
+use laboratory::common::clock::Stopwatch;
+
+use super::servers::{PASSWORD, Servers, expect_failure, free_addresses, proxy, succeeded};
+use crate::{text, wait_until};
+
+const UNSYNCED: &str = "--option valkey.settings=defaults";
+const SHORT: &str = "--load open:100 --keys 20 --measure 200ms";
+
+fn run(servers: &Servers, endpoints: impl std::fmt::Display, flags: &str) -> Command {
+    servers.plain(&format!("run --system valkey --endpoints {endpoints} --warmup 100ms --json {flags}"))
+}
+
+/// Starts a server of 12 MB with this policy, and stores 5,000 values of 1 kB in it.
+fn half_full(servers: &mut Servers, policy: &str) -> (SocketAddr, String) {
+    let (address, cli) = servers.valkey(&format!("--maxmemory 12mb --maxmemory-policy {policy}"));
+    let script = "for key = 1, 5000 do redis.call('set', 'user:' .. key, string.rep('x', 1000)) end";
+    servers.sh(&format!("{cli} eval \"{script}\" 0")).unwrap();
+    (address, cli)
+}
+
+fn keys(servers: &Servers, cli: &str) -> u64 {
+    servers.sh(&format!("{cli} dbsize")).unwrap().trim().parse().unwrap()
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn a_cache_is_refused_unless_it_may_lose_keys() {
+    let mut servers = Servers::new();
+    let (address, cli) = half_full(&mut servers, "allkeys-lru");
+    let flags = format!("{UNSYNCED} --workload a --keys 10000 --load open:500 --measure 200ms");
+    expect_failure(run(&servers, address, &flags).output().unwrap(), &["allkeys-lru", "--allow-eviction"]);
+    assert_eq!(keys(&servers, &cli), 5000);
+    let allowed = run(&servers, address, &format!("{flags} --allow-eviction")).output().unwrap();
+    assert!(text(&allowed.stderr).contains("valkey evicted"), "{}", text(&allowed.stderr));
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn a_server_that_does_not_evict_keeps_room_for_its_other_clients() {
+    let mut servers = Servers::new();
+    let (address, cli) = half_full(&mut servers, "noeviction");
+    for (flags, when) in
+        [("--keys 10000", "before"), ("--keys 10 --key-distribution fresh --load closed:4", "")]
+    {
+        let output =
+            run(&servers, address, &format!("{UNSYNCED} --value-bytes 1k --measure 60s {flags}")).output();
+        expect_failure(output.unwrap(), &[&format!("stopped at its budget, {when}")]);
+    }
+    assert!(
+        keys(&servers, &cli) == 5000
+            && !servers.sh(&format!("{cli} info errorstats")).unwrap().contains("OOM")
+    );
+
+    // Values that replace others take no further space, although these are more than the limit together.
+    let flags = format!("{UNSYNCED} --value-bytes 16k --keys 10 --connections 2 --load open:500/constant");
+    succeeded(run(&servers, address, &format!("{flags} --measure 2s")).output().unwrap());
+
+    let child = run(&servers, address, &format!("{flags} --measure 60s")).spawn().unwrap();
+    servers.await_load(&format!("{cli} keys 'qlab*'"));
+    servers.sh(&format!("{cli} config set maxmemory 1mb")).unwrap();
+    expect_failure(
+        child.wait_with_output().unwrap(),
+        &["no space left, so qlab stopped at once", "raise its maxmemory"],
+    );
+    assert_eq!(keys(&servers, &cli), 5000);
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn in_cluster_mode_one_shard_with_all_slots_is_measured_and_keeps_no_key() {
+    let (mut servers, [bus]) = (Servers::new(), free_addresses());
+    let (address, cli) = servers.valkey(&format!(
+        "--cluster-enabled yes --cluster-port {} --cluster-require-full-coverage no --appendonly yes",
+        bus.port()
+    ));
+    servers.sh(&format!("{cli} cluster addslotsrange 0 16000")).unwrap();
+    wait_until("the shard", || {
+        servers.sh(&format!("{cli} cluster info")).unwrap().contains("cluster_state:ok")
+    });
+    expect_failure(run(&servers, address, SHORT).output().unwrap(), &["one shard must have all slots"]);
+    servers.sh(&format!("{cli} cluster addslotsrange 16001 16383")).unwrap();
+    let (printed, notes) =
+        succeeded(run(&servers, address, "--load open:100 --measure 1s --keys 50").output().unwrap());
+    assert_eq!(keys(&servers, &cli), 0);
+    // It syncs once a second.
+    assert!(
+        printed["cells"][0]["durability"] == "unknown" && notes.contains("set appendfsync always"),
+        "{notes}"
+    );
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn a_row_has_the_durability_and_the_members_that_the_servers_report() {
+    let mut servers = Servers::new();
+    let users = format!("--user limited on '>{PASSWORD}' '~*' +@all -@dangerous");
+    let (primary, cli) = servers
+        .valkey(&format!("--appendonly yes --appendfsync always --repl-diskless-sync-delay 0 {users}"));
+    let (replica, _) = servers.valkey(&format!("--replicaof 127.0.0.1 {}", primary.port()));
+    wait_until("the replica", || {
+        servers.sh(&format!("{cli} info replication")).unwrap().contains("state=online")
+    });
+    let (alone, _) = servers.valkey("");
+    for (endpoints, flags, expected) in [
+        (primary.to_string(), "", (2, "fdatasync")),
+        (format!("{replica},{primary}"), UNSYNCED, (2, "unknown")),
+        (alone.to_string(), UNSYNCED, (1, "memory")),
+        (primary.to_string(), "--user limited --password-file password --allow-eviction", (0, "unknown")),
+    ] {
+        servers.sh(&format!("echo {PASSWORD} > password")).unwrap();
+        let (printed, _) =
+            succeeded(run(&servers, &endpoints, &format!("{SHORT} {flags}")).output().unwrap());
+        let cell = &printed["cells"][0];
+        assert!(
+            cell["replicas"] == expected.0 && cell["durability"] == expected.1,
+            "{endpoints} {flags}: {cell}"
+        );
+    }
+    let apart = run(&servers, format!("{replica},{alone}"), UNSYNCED).output().unwrap();
+    expect_failure(apart, &["belong to different clusters"]);
+
+    let child = run(
+        &servers,
+        format!("{primary},{replica}"),
+        &format!("{UNSYNCED} --load open:50 --keys 20 --measure 2s"),
+    )
+    .spawn()
+    .unwrap();
+    servers.await_load(&format!("{cli} keys '*'"));
+    servers.sh(&format!("{cli} failover")).unwrap();
+    let notes = child.wait_with_output().unwrap().stderr;
+    assert!(text(&notes).contains("valkey lost its leader"), "{}", text(&notes));
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn servers_that_cannot_take_the_load_are_refused_with_the_reason() {
+    let mut servers = Servers::new();
+    let (address, cli) = servers.valkey("--rename-command AUTH '' --maxclients 60");
+    let (older, [sentinel]) = (proxy(address, ["IFEQ", "IFXX"]), free_addresses());
+    servers.sh(&format!("printf 'bind 127.0.0.1\\nport {}\\n' > sentinel.conf", sentinel.port())).unwrap();
+    servers.start("valkey-server sentinel.conf --sentinel");
+    wait_until("the Sentinel", || servers.sh(&format!("valkey-cli -e -p {} ping", sentinel.port())).is_ok());
+    for (endpoint, flags, reason) in [
+        (address.to_string(), "--connections 25", "accepts 60 clients (maxclients)"),
+        (older.to_string(), "--workload f", "from version 8.1"),
+        (format!("{address},{older}"), "", "lead to the same server"),
+        (sentinel.to_string(), "", "it is a Sentinel"),
+        (format!("{address}/99"), "", "choose another number"),
+    ] {
+        let output = run(&servers, endpoint, &format!("{UNSYNCED} {flags}")).output().unwrap();
+        assert!(!text(&output.stderr).contains("TLS"));
+        expect_failure(output, &[reason]);
+    }
+    // The server repeats the arguments of an unknown command, and cuts off long ones.
+    let output = run(&servers, address, UNSYNCED).env("QLAB_PASSWORD", PASSWORD.repeat(20)).output().unwrap();
+    assert!(!text(&output.stderr).contains(PASSWORD));
+    expect_failure(output, &["it takes no password"]);
+    assert!(
+        !servers.sh(&format!("{cli} info commandstats")).unwrap().contains("cmdstat_del"),
+        "nothing was written"
+    );
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn the_endpoints_choose_the_database() {
+    let mut servers = Servers::new();
+    let (address, cli) = servers.valkey("");
+    for database in [0, 3] {
+        let mut command = run(&servers, format!("redis://{address}/{database}"), UNSYNCED);
+        let child = command.args("--load open:50 --keys 20 --measure 2s".split(' ')).spawn().unwrap();
+        servers.await_load(&format!("{cli} -n {database} keys '*'"));
+        succeeded(child.wait_with_output().unwrap());
+        assert_eq!(keys(&servers, &format!("{cli} -n {database}")), 0);
+    }
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn no_rate_exceeds_the_limit_and_an_overload_must_be_asked_for() {
+    let mut servers = Servers::new();
+    let (address, _) = servers.valkey("");
+    let waited = Stopwatch::start();
+    succeeded(
+        run(
+            &servers,
+            address,
+            &format!("{UNSYNCED} --load open:50 --measure 100ms --keys 1000 --max-rate 500"),
+        )
+        .output()
+        .unwrap(),
+    );
+    assert!(waited.elapsed() > Duration::from_secs(4), "writing and reading every key takes 2 s each");
+
+    let search = format!("{UNSYNCED} --load capacity:p50=5s --measure 1s --keys 20 --max-rate 600");
+    for flag in ["", "--overload"] {
+        let (printed, notes) =
+            succeeded(run(&servers, address, &format!("{search} {flag}")).output().unwrap());
+        let cells = printed["cells"].as_array().unwrap();
+        let offered = |cell: &serde_json::Value| {
+            cell["offered_per_s"].as_f64().unwrap() * if cell["fault_schedule"].is_null() { 1.0 } else { 2.0 }
+        };
+        assert!(offered(&cells[0]) == 560.0 && cells.iter().all(|cell| offered(cell) <= 600.0), "{printed}");
+        // On a busy host machine, the capacity may be so low that its overload is within the limit.
+        let has_tried = notes.contains("no overload is measured")
+            || cells.iter().any(|cell| !cell["fault_schedule"].is_null());
+        assert_eq!(has_tried, !flag.is_empty(), "{notes}");
+    }
+}

@@ -1,0 +1,150 @@
+//! What the laboratory needs to measure a cluster that already runs without harming it. This may change in any release.
+
+mod guard;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::runtime::Runtime;
+
+pub use self::guard::{Allowance, Guard};
+use crate::client::Pending;
+use crate::contact::Contact;
+use crate::{etcd, valkey, zookeeper};
+
+/// The key among [`Contact::options`] that holds the number of Valkey's database.
+pub const DATABASE: &str = "database";
+/// The key below a prefix that holds its marker. In ZooKeeper, the node of the prefix holds it.
+pub(crate) const MARKER: &[u8] = b"claim";
+/// Longest time for closing a session.
+pub(crate) const CLOSE_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// How a product runs out of space, and how a cluster of it is examined.
+#[derive(Debug)]
+pub struct Care {
+    /// What limits the data of a member, in words.
+    pub limit: &'static str,
+    /// That limit in a cluster with the default settings.
+    pub usual_limit_bytes: Option<u64>,
+    /// Whether a value still takes space after its key was written again or removed.
+    pub keeps_history: bool,
+    /// An upper estimate of the space that a key and a value of so many bytes take.
+    pub stored_bytes: fn(u64) -> u64,
+    /// Part of the error with which a full cluster refuses a write.
+    pub no_space: &'static str,
+    /// What an operator does then, in a sentence.
+    pub recovery: &'static str,
+    /// Opens a connection to the endpoint with this index.
+    pub open: fn(Arc<Contact>, usize) -> Pending<Arc<dyn Steward>>,
+}
+
+impl Care {
+    /// That of the product with this name.
+    #[must_use]
+    pub fn of(system: &str) -> Option<&'static Self> {
+        let all = [
+            (&etcd::ETCD, &etcd::CARE),
+            (&valkey::VALKEY, &valkey::CARE),
+            (&zookeeper::ZOOKEEPER, &zookeeper::CARE),
+        ];
+        all.into_iter().find(|(outsider, _)| outsider.about.name == system).map(|(_, care)| care)
+    }
+}
+
+/// Chooses keys. It gets them without the prefix.
+pub type Choice = fn(&[u8]) -> bool;
+/// Returns the length of the first part of a key that names a run, if the key has one. It gets the key without the prefix.
+pub type Naming = fn(&[u8]) -> Option<usize>;
+
+/// A connection to a member of a cluster that already runs. "The prefix" is that of its [`Contact`].
+pub trait Steward: Send + Sync {
+    /// Reads what must be known before the first write.
+    fn survey(self: Arc<Self>) -> Pending<Survey>;
+
+    /// Reads what changes under a load.
+    fn condition(self: Arc<Self>) -> Pending<Condition>;
+
+    /// Fails with [`Refused`](crate::client::Failure::Refused) if a load with this number of connections from so many host machines would
+    /// leave other clients fewer than `reserve`.
+    fn admit(self: Arc<Self>, connections: u32, hosts: u32, reserve: u32) -> Pending<()>;
+
+    /// The marker of the prefix, as fresh as the system can read it.
+    fn marker(self: Arc<Self>) -> Pending<Option<Bytes>>;
+
+    /// Writes the marker as the load will write its keys. That makes the prefix ready for them.
+    fn mark(self: Arc<Self>, marker: Bytes) -> Pending<()>;
+
+    /// Removes the marker, after showing that the keys under the prefix can be listed.
+    fn unmark(self: Arc<Self>) -> Pending<()>;
+
+    /// Removes the chosen keys under the prefix, but not the marker. Returns how many there were.
+    fn remove(self: Arc<Self>, is_chosen: Choice) -> Pending<u64>;
+
+    /// The names of the runs that have keys under the prefix, each at least once.
+    fn runs(self: Arc<Self>, naming: Naming) -> Pending<Vec<Vec<u8>>>;
+}
+
+/// What a member says about itself and its cluster. `None` is what it does not say, or not to this user.
+#[derive(Clone, Debug, Default)]
+pub struct Survey {
+    /// Its condition before the load.
+    pub condition: Condition,
+    /// The version of its program.
+    pub version: Option<String>,
+    /// Equal for the members of one cluster, and different for others.
+    pub cluster: Option<String>,
+    /// The number of members of the cluster, with those that do not vote.
+    pub members: Option<u32>,
+    /// Whether it has synced a write when the client gets the acknowledgement. If not, the write is in its memory only.
+    pub is_synced: Option<bool>,
+    /// The value of [`Care::limit`].
+    pub limit_bytes: Option<u64>,
+    /// Why it may remove keys to make room; `None` if it never does.
+    pub eviction: Option<String>,
+    /// Why it cannot take any load, and what to do; `None` if it can.
+    pub obstacle: Option<String>,
+    /// Why it cannot compare and set; `None` if it can.
+    pub no_cas: Option<String>,
+    /// Whether it does not tell the load generators who leads.
+    pub hides_leader: bool,
+    /// What the reader of its figures should know.
+    pub notes: Vec<String>,
+}
+
+/// The state of a member at one moment.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Condition {
+    /// Whether it says that it leads.
+    pub leads: bool,
+    /// Whether it says that it knows no leader.
+    pub lacks_leader: bool,
+    /// A number that grows with every election; `None` if the product has none.
+    pub term: Option<u64>,
+    /// How much of [`Care::limit`] is used.
+    pub used_bytes: Option<u64>,
+    /// Whether it refuses writes for lack of space.
+    pub is_full: bool,
+    /// Keys that it has removed to make room since it started.
+    pub evicted_keys: u64,
+}
+
+/// Removes all keys under the prefix of a connection, and then its marker. Returns their number.
+pub(crate) fn remove_all(steward: Arc<dyn Steward>) -> Pending<u64> {
+    Box::pin(async move {
+        let count = steward.clone().remove(|_| true).await?;
+        let is_marked = steward.clone().marker().await?.is_some();
+        steward.unmark().await?;
+        Ok(count + u64::from(is_marked))
+    })
+}
+
+/// Lets the connections that were dropped in a runtime close their sessions.
+pub fn let_close(runtime: &Runtime) {
+    let closed = async {
+        while runtime.metrics().num_alive_tasks() > 0 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    let _ = runtime.block_on(async { tokio::time::timeout(CLOSE_TIME_MAX, closed).await });
+}
