@@ -17,7 +17,7 @@ pub mod conditions;
 pub mod convergence;
 pub mod effects;
 pub mod eventual;
-mod evidence;
+pub(crate) mod evidence;
 pub mod expected;
 pub mod generators;
 pub mod judge;

@@ -20,7 +20,7 @@ const WATCHED_WRITES_ONE_IN: u32 = 32;
 const AROUND_KILL: Duration = Duration::from_millis(100);
 
 /// The audit of a point whose window begins after `warmup`.
-pub(super) fn audit(point: &Point, warmup: Duration) -> Audit {
+pub(crate) fn audit(point: &Point, warmup: Duration) -> Audit {
     let kills = point.faults.faults().iter().filter(|fault| fault.kind.kills());
     let around = |at: Duration| nanoseconds(at.saturating_sub(AROUND_KILL))..nanoseconds(at + AROUND_KILL);
     Audit {

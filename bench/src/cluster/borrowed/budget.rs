@@ -18,6 +18,7 @@ use qlab_report::numbers::bytes;
 
 use super::examination::Examination;
 use crate::agent::generator::Target;
+use crate::measure::evidence;
 use crate::plan::{Load, Point, Running};
 use crate::trial::Trial;
 
@@ -164,9 +165,14 @@ impl Budget {
     fn writes_of_load(&self, trial: &Trial<'_>) -> f64 {
         let point = trial.point;
         let is_each_new = self.care.keeps_history || point.key_distribution == KeyDistribution::Fresh;
-        let share = if is_each_new { 1.0 - point.mix.read_fraction() } else { point.mix.insert_fraction() };
-        let time = point.warmup(trial.plan.warmup) + trial.measure();
-        share * point.load.rate_per_s().unwrap_or_default() * time.as_secs_f64()
+        let warmup = point.warmup(trial.plan.warmup);
+        let operations =
+            point.load.rate_per_s().unwrap_or_default() * (warmup + trial.measure()).as_secs_f64();
+        let writes = operations * (1.0 - point.mix.read_fraction());
+        if is_each_new {
+            return writes;
+        }
+        operations * point.mix.insert_fraction() + evidence::audit(point, warmup).keys(writes as u64) as f64
     }
 }
 

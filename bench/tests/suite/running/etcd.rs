@@ -155,6 +155,7 @@ fn tokens_that_expire_or_become_old_fail_no_operation() {
     let cell = &printed["cells"][0];
     assert!(cell["verdict"] == "linearizable" && cell["errors"] == 0 && cell["unknown"] == 0, "{cell}");
     assert!(cell["refusals"] == 0 && !notes.contains("with the error"), "{cell} {notes}");
+    assert!(cell["faults"].as_array().unwrap().is_empty(), "an outage: {cell}");
 }
 
 #[test]

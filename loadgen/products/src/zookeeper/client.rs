@@ -29,6 +29,8 @@ const QUOTA_EXCEEDED: i32 = -125;
 const THROTTLED: i32 = -127;
 
 const ANY_VERSION: i32 = -1;
+/// No run writes a node so often.
+const UNREACHED_VERSION: i32 = i32::MAX;
 const ALL_PERMISSIONS: i32 = 31;
 const PERSISTENT: i32 = 0;
 /// Bytes of a node's `Stat` before its version: two transactions and two times.
@@ -137,15 +139,14 @@ impl Client for Connection {
         Box::pin(async move { self.store(&path, &value).await })
     }
 
-    /// ZooKeeper compares versions, not values. No value returns, so another version has another value.
+    /// ZooKeeper compares versions, not values. No value returns, so another version has another value. If the value is not the expected
+    /// one, the member is asked all the same, with a wrong version. Otherwise the verdict would judge this comparison instead of ZooKeeper's.
     fn cas(self: Arc<Self>, key: &[u8], expected: Option<&[u8]>, value: &[u8]) -> Pending<bool> {
         let (path, expected, value) = (self.path(key), expected.map(<[u8]>::to_vec), value.to_vec());
         Box::pin(async move {
             let Some(expected) = expected else { return self.create(&path, &value).await };
-            match self.read(&path, Read::Usual).await? {
-                Some((present, version)) if present == expected => self.set(&path, &value, version).await,
-                _ => Ok(false),
-            }
+            let found = self.read(&path, Read::Usual).await?.filter(|(present, _)| *present == expected);
+            self.set(&path, &value, found.map_or(UNREACHED_VERSION, |(_, version)| version)).await
         })
     }
 
