@@ -1,6 +1,7 @@
 //! The requests that one replica has relayed and that are not executed yet. See `relaying`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use qlab_kernel::{NodeSet, Time};
 use qlab_keys::Digest;
@@ -67,6 +68,16 @@ impl Demands {
     pub(crate) fn remove_oldest(&mut self) -> Option<Demand> {
         let oldest = *self.iter().next()?.request.digest();
         self.remove(&oldest)
+    }
+
+    /// Removes the demands that have this age and are not confirmed.
+    pub(crate) fn remove_unconfirmed(&mut self, now: Time, age: Duration) -> Vec<Demand> {
+        let old = self.entries.values().take_while(|entry| entry.demand.at + age <= now);
+        let late: Vec<Digest> = old
+            .filter(|entry| entry.confirmed_at.is_none())
+            .map(|entry| *entry.demand.request.digest())
+            .collect();
+        late.iter().filter_map(|request| self.remove(request)).collect()
     }
 
     pub(crate) fn get(&self, request: &Digest) -> Option<&Demand> {

@@ -1,5 +1,7 @@
 //! Requests that pass a backup: a correct primary stays whatever others relay, and one that censors is replaced.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -225,6 +227,58 @@ fn copies_that_different_backups_vouch_for_do_not_share_an_entry() {
     world.pass(2 * SECOND);
     assert_first_view(&world, 3, "different vouchers");
     assert_eq!(world.commands(1), 3);
+}
+
+#[test]
+fn late_vouches_for_discarded_demands_do_not_delay_an_open_one() {
+    let mut world = World::new(narrow(config()));
+    silence_faulty(&mut world);
+    let mut discarded = Vec::new();
+    for _ in 0..30 {
+        for backup in [1, 2] {
+            let copy = valid_at(&new_requests(&mut world, 0, 1)[0], |place| place == backup);
+            world.receive(backup, BYZANTINE, Message::Relay(copy.clone()));
+            discarded.push(copy);
+        }
+        world.pass(SECOND);
+    }
+    // A relay counts as a vouch.
+    discarded.into_iter().for_each(|copy| world.receive(0, BYZANTINE, Message::Relay(copy)));
+    let intact = new_requests(&mut world, 0, 1).remove(0);
+    [1, 2].into_iter().for_each(|backup| world.receive(backup, BYZANTINE, Message::Relay(intact.clone())));
+    pass_slowly(&mut world, 2 * SECOND);
+    assert_first_view(&world, 3, "late vouches");
+    assert!(has_executed(&world, 1, &as_sent(&intact).0));
+}
+
+/// That happens if a backup enters the view later than the others.
+#[test]
+fn vouches_that_miss_the_primary_cost_no_view() {
+    let mut world = World::new(config());
+    let old = old_requests(&mut world, 1000);
+    lose(&mut world, |from, to, _| from.0 == BYZANTINE || (from.0, to.0) == (2, 0));
+    old.iter().for_each(|request| world.receive(1, BYZANTINE, Message::Relay(request.clone())));
+    world.settle();
+    silence_faulty(&mut world);
+    world.pass(2 * SECOND);
+    assert_first_view(&world, 3, "missed vouches");
+}
+
+/// Each of these copies could have other vouchers, and need an entry of its own.
+#[test]
+fn a_backup_demands_one_copy_of_its_peers_at_a_time() {
+    let (mut world, relays) = (World::of_seven(config()), Rc::new(Cell::new(0)));
+    let counted = Rc::clone(&relays);
+    lose(&mut world, move |from, to, message| {
+        counted
+            .set(counted.get() + u32::from((from.0, to.0) == (1, 0) && matches!(message, Message::Relay(_))));
+        from.0 == 0
+    });
+    for (request, from) in new_requests(&mut world, 0, 10).into_iter().zip([5, 6].into_iter().cycle()) {
+        world.receive(1, from, Message::Relay(request));
+    }
+    world.settle();
+    assert_eq!(relays.get(), 1);
 }
 
 #[test]
