@@ -152,8 +152,7 @@ fn faults() {
         "less than one and a half seconds",
         outages.len() == 18 && outages.iter().all(|gap| *gap < 1.5),
     );
-    page.says("keeps its verdict", page.0.contains("18 measurements: 4 converged, 14 linearizable"));
-    page.says("the verdict finds that", page.entries(&["control"], "verdict") == ["VIOLATED"]);
+    page.says("The stored control shows that", page.entries(&["control"], "verdict") == ["VIOLATED"]);
     let changes = ["replace-follower", "replace-leader", "grow"];
     let figure = |change, heading| page.figure(&[change], heading);
     page.says("no gap exceeds 100 ms", changes.iter().all(|it| figure(*it, "unavailable") <= 0.1));

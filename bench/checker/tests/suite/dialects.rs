@@ -69,7 +69,8 @@ fn unknown_fields_need_a_flag_only_if_they_may_hold_a_missing_field() {
     assert_eq!(judge(&STALE.replace('}', r#", "host": "a"}"#)), Ok(Verdict::Invalid));
     let file = "{:process 1 :type :invoke :f :write :value 3 :index 0 :node \"n1\" :final? true :note nil}
         {:process :nemesis :type :info :f :kill :target 2}
-        {:process 1 :type :ok :f :write :value 3 :latency 17}";
+        {:process 1 :type :ok :f :write :value 3 :latency 17}
+        {:process 1 :type :invoke :f :read} {:process 1 :type :ok :f :read :value 3}";
     assert_eq!(judge(file), Ok(Verdict::Valid));
     let with_host = file.replace(":node", ":host");
     let reason = judge(&with_host).unwrap_err().reason;

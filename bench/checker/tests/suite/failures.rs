@@ -28,6 +28,7 @@ fn by_default(file: &str) -> (Verdict, Option<Verdict>) {
 /// A cas fails although the register has the expected value. The failed read before it is left out.
 fn refused_cas(fields: &str) -> String {
     operation("write", "[9 4]", "ok")
+        + &operation("read", "[9 nil]", "ok :value [9 4]")
         + &operation("read", "[9 nil]", "fail")
         + &operation("cas", "[9 [4 5]]", &format!("fail {fields}"))
 }
@@ -93,7 +94,9 @@ fn further_errors_can_name_a_mismatch() {
 
 #[test]
 fn a_verdict_that_holds_with_both_meanings_does_not_depend_on_them() {
-    let differs = operation("write", "4", "ok") + &operation("cas", "[3 5]", "fail :error :busy");
+    let differs = operation("write", "4", "ok")
+        + &operation("read", "nil", "ok :value 4")
+        + &operation("cas", "[3 5]", "fail :error :busy");
     assert_eq!(by_default(&differs), (Valid, None));
     let phantom = refused_cas("") + &operation("read", "[9 nil]", "ok :value [9 8]");
     assert_eq!(by_default(&phantom), (Invalid, None));
