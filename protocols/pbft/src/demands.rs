@@ -84,6 +84,10 @@ impl Demands {
         Some(&self.entries.get(self.by_request.get(request)?)?.demand)
     }
 
+    pub(crate) fn of_copy(&self, copy: &Digest) -> Option<&Demand> {
+        Some(&self.entries.get(self.by_copy.get(copy)?)?.demand)
+    }
+
     /// Adds vouchers to a copy, and confirms it if `is_enough` then holds. Returns whether this call has confirmed it.
     pub(crate) fn vouch(
         &mut self,

@@ -81,8 +81,9 @@ impl Subject for Pbft {
         Some(Connectivity::Quorum(nodes - Self::faulty_max(nodes, config)))
     }
 
+    /// A backup drops a proposal beyond its window, and gets it again within two status intervals. A timeout must outlast that.
     fn leader_timeout(_: usize, config: &Config) -> Option<Duration> {
-        Some(config.view_timeout)
+        (config.view_timeout > config.status_interval * 2).then_some(config.view_timeout)
     }
 
     /// A restarted replica sends no prepares for one window of entries, so a silent Byzantine replica is then one too many.

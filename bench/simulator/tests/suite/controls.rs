@@ -180,7 +180,8 @@ fn correct_replicas_disagree_with_f_plus_one_twins_under_partitions() {
 fn one_byzantine_replica_breaks_a_cluster_of_three_but_not_of_four() {
     Control::<Pbft> {
         nodes: [3, 4],
-        with_defect: || equivocating(1, 0),
+        // The laws of PBFT on its quorums would end most worlds before replicas disagree.
+        with_defect: || Setup { checks_own_laws: false, ..equivocating(1, 0) },
         without_defect: || equivocating(1, 0),
         faults: "loss",
         seeds: 20,

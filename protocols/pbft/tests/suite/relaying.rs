@@ -254,14 +254,38 @@ fn late_vouches_for_discarded_demands_do_not_delay_an_open_one() {
 /// That happens if a backup enters the view later than the others.
 #[test]
 fn vouches_that_miss_the_primary_cost_no_view() {
-    let mut world = World::new(config());
-    let old = old_requests(&mut world, 1000);
-    lose(&mut world, |from, to, _| from.0 == BYZANTINE || (from.0, to.0) == (2, 0));
-    old.iter().for_each(|request| world.receive(1, BYZANTINE, Message::Relay(request.clone())));
-    world.settle();
-    silence_faulty(&mut world);
-    world.pass(2 * SECOND);
-    assert_first_view(&world, 3, "missed vouches");
+    for is_from_client in [false, true] {
+        let mut world = World::new(config());
+        lose(&mut world, |from, to, _| from.0 == BYZANTINE || (from.0, to.0) == (2, 0));
+        for request in new_requests(&mut world, 0, 500) {
+            if is_from_client {
+                world.ask(1, as_sent(&request));
+            }
+            world.receive(1, BYZANTINE, Message::Relay(request));
+        }
+        world.settle();
+        silence_faulty(&mut world);
+        pass_slowly(&mut world, 2 * SECOND);
+        assert_first_view(&world, 3, &format!("from the client: {is_from_client}"));
+    }
+}
+
+/// Primary 0 orders a copy that is valid at only one backup. In the next view, it must not count as a voucher of that copy.
+#[test]
+fn what_a_primary_has_confirmed_costs_no_later_view() {
+    for voucher in [1, 2] {
+        let mut world = World::new(config());
+        let copy = Message::Relay(valid_at(&new_requests(&mut world, 0, 1)[0], |place| place == voucher));
+        [voucher, 0].into_iter().for_each(|place| world.receive(place, BYZANTINE, copy.clone()));
+        world.settle();
+        lose(&mut world, |from, _, message| from.0 == 0 && matches!(message, Message::PrePrepare(_)));
+        world.write_to_all(1);
+        world.pass(3 * SECOND);
+        assert_eq!((world.core(2).view(), world.commands(2)), (Term(1), 2));
+        world.receive(voucher, BYZANTINE, copy);
+        world.pass(3 * SECOND);
+        assert!((0..3).all(|place| world.core(place).view() == Term(1)), "{}", world.summary());
+    }
 }
 
 /// Each of these copies could have other vouchers, and need an entry of its own.
