@@ -378,8 +378,8 @@ fn relays_end_although_no_request_gets_enough_vouchers() {
     let counted = Rc::clone(&relays);
     lose(&mut world, move |from, _, message| {
         counted.set(counted.get() + u32::from(matches!(message, Message::Relay(_))));
-        // To three peers: once by the primary, and by the backup in each of the five status intervals of a timeout.
-        assert!(counted.get() <= 3 * (1 + 5) * requests, "relays cause relays");
+        // To three peers: once by the primary, and by the backup in each of the ten status intervals of its doubled timeout.
+        assert!(counted.get() <= 3 * (1 + 10) * requests, "relays cause relays");
         from.0 == 0 || from.0 == 3
     });
     for _ in 0..requests {
