@@ -86,9 +86,10 @@ impl Subject for Pbft {
         (config.view_timeout > config.status_interval * 2).then_some(config.view_timeout)
     }
 
-    /// A restarted replica sends no prepares for one window of entries, so a silent Byzantine replica is then one too many.
+    /// A restarted replica sends no prepares for one window of entries, and one that is behind a stable checkpoint sends none until it has
+    /// the state. A silent Byzantine replica is then one too many.
     fn takes_part(core: &Self) -> bool {
-        core.may_prepare(core.executed.next())
+        core.may_prepare(core.executed.next()) && !core.is_behind()
     }
 
     fn nodes(drawn: usize) -> usize {

@@ -86,7 +86,8 @@ impl<S: Subject> World<'_, S> {
         }
     }
 
-    /// The time after which the leader is deposed; `None` if it stays, or if a disk error that waited for a write ends a process.
+    /// The time after which the leader is deposed; `None` if it stays, or if a correct replica drops out. That happens if a disk error
+    /// that waited for a write ends its process. Beside Byzantine replicas, it is enough that it falls behind.
     fn watch(
         &mut self,
         leader: usize,
@@ -94,11 +95,14 @@ impl<S: Subject> World<'_, S> {
         has_byzantine: bool,
     ) -> Result<Option<Duration>, Violation> {
         let (began, starts, deposed) = (self.now, self.starts(), self.outcome.marks.count("deposed"));
+        let installed = self.outcome.marks.count("installed a snapshot");
         self.start_timely_clients();
         while self.now < began + timeout * 2 * TIMEOUTS {
             self.clients_active = self.now < began + timeout * TIMEOUTS;
             self.run_until(self.now + CHECK_INTERVAL)?;
-            if self.starts() != starts {
+            let is_one_behind = self.outcome.marks.count("installed a snapshot") > installed
+                || self.correct_processes().any(|(_, it)| it.is_some_and(|it| !S::takes_part(it.core())));
+            if self.starts() != starts || has_byzantine && is_one_behind {
                 return Ok(None);
             }
             let host = &self.processes[leader];
