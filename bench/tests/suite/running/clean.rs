@@ -23,10 +23,14 @@ struct Endless {
 type Listing<'a> = &'a dyn Fn() -> Vec<String>;
 
 impl Endless {
-    /// Returns once its keys are written.
+    /// Returns once its keys are written. It only reads, so it gets no further ones.
     fn start(servers: &Servers, flags: &str, count: usize, keys: Listing<'_>) -> Self {
-        let (before, run) =
-            (keys(), format!("run {flags} --load open:20 --keys {count} --connections 2 --measure 200s"));
+        let (before, run) = (
+            keys(),
+            format!(
+                "run {flags} --load open:20 --read-fraction 1 --keys {count} --connections 2 --measure 200s"
+            ),
+        );
         let mut endless = Self { child: servers.plain(&run).spawn().unwrap(), prefix: String::new() };
         wait_until("the keys of a run", || {
             let mut new = keys();

@@ -61,7 +61,7 @@ fn a_server_that_does_not_evict_keeps_room_for_its_other_clients() {
     let flags = format!("{UNSYNCED} --value-bytes 16k --keys 10 --connections 2 --load open:500/constant");
     succeeded(run(&servers, address, &format!("{flags} --measure 2s")).output().unwrap());
 
-    let child = run(&servers, address, &format!("{flags} --measure 60s")).spawn().unwrap();
+    let child = run(&servers, address, &format!("{flags} --measure 15s")).spawn().unwrap();
     servers.await_load(&format!("{cli} keys 'qlab*'"));
     servers.sh(&format!("{cli} config set maxmemory 1mb")).unwrap();
     expect_failure(
