@@ -81,9 +81,10 @@ impl Subject for Pbft {
         Some(Connectivity::Quorum(nodes - Self::faulty_max(nodes, config)))
     }
 
-    /// A backup drops a proposal beyond its window, and gets it again within two status intervals. A timeout must outlast that.
+    /// Under the premises of the argument in `relaying`. The defaults keep them.
     fn leader_timeout(_: usize, config: &Config) -> Option<Duration> {
-        (config.view_timeout > config.status_interval * 2).then_some(config.view_timeout)
+        let has_room = config.log_window >= config.checkpoint_entries + 2 * config.window_entries;
+        (has_room && config.view_timeout > config.status_interval * 2).then_some(config.view_timeout)
     }
 
     /// A restarted replica sends no prepares for one window of entries, and one that is behind a stable checkpoint sends none until it has

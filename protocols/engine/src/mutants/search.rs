@@ -126,7 +126,9 @@ impl Matrix {
         self.failures.extend(search.failure(&kills));
         let seeds: Vec<u64> = kills.iter().flatten().map(|kill| kill.seed).collect();
         let clean = |seed: &u64| {
-            search.broken_law(*seed).map(|law| format!("seed {seed} breaks {law} without a mutant"))
+            search
+                .broken_law(*seed)
+                .map(|law| format!("{}: seed {seed} breaks {law} without it", mutant.name))
         };
         self.failures.par_extend(seeds.par_iter().filter_map(clean));
     }
