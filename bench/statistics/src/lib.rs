@@ -6,6 +6,9 @@ pub mod spread;
 
 use std::ops::RangeInclusive;
 
+use rand::{SeedableRng, seq::SliceRandom};
+use rand_pcg::Pcg64;
+
 use crate::spread::Spread;
 
 /// Probability of an error that tests and intervals allow.
@@ -14,6 +17,9 @@ const ALPHA: f64 = 0.05;
 pub const DIFFERENCES_MAX: usize = 20;
 /// Steps in which the ends of an interval are bisected: the interval is precise to a thousandth of the largest difference.
 const BISECTIONS: usize = 12;
+/// Most pairs of values for which the rank-sum test counts orders. Beyond it, the normal distribution is close, with this quantile.
+const EXACT_PAIRS_MAX: usize = 225;
+const Z_95: f64 = 1.96;
 
 /// An estimate with its interval of 95 %.
 #[derive(Clone, Debug, PartialEq)]
@@ -98,6 +104,10 @@ pub fn shift(before: &[f64], after: &[f64]) -> Option<Estimate> {
 /// The number of smallest values of the rank-sum statistic that the test rejects on one side: together they have a probability of at
 /// most half of [`ALPHA`].
 fn rejected_rank_sums(few: usize, many: usize) -> usize {
+    let (product, sum) = ((few * many) as f64, (few + many) as f64);
+    if few * many > EXACT_PAIRS_MAX {
+        return (product / 2.0 - Z_95 * (product * (sum + 1.0) / 12.0).sqrt() + 0.5) as usize;
+    }
     // The number of orders of the values for each value of the statistic, by the recurrence of Mann and Whitney.
     let mut orders = vec![vec![vec![0.0_f64; few * many + 1]; many + 1]; few + 1];
     for a in 0..=few {
@@ -133,30 +143,49 @@ pub fn joint_p(quantities: &[Samples]) -> Vec<f64> {
     let (before, all) = (first[0].len(), first[0].len() + first[1].len());
     let observed: Vec<f64> = quantities.iter().map(|samples| statistic(samples, &|at| at < before)).collect();
     let mut at_least = vec![0_u32; quantities.len()];
-    let mut assignments = 0_u32;
-    // Each set of `before` rounds, as a mask.
-    for mask in (0_u32..1 << all).filter(|mask| mask.count_ones() as usize == before) {
-        let largest = quantities.iter().map(|samples| statistic(samples, &|at| mask >> at & 1 == 1));
+    let assignments = assignments(before, all);
+    for is_before in &assignments {
+        let largest = quantities.iter().map(|samples| statistic(samples, &|at| is_before[at]));
         let largest = largest.fold(0.0, f64::max);
-        assignments += 1;
         for (count, observed) in at_least.iter_mut().zip(&observed) {
             *count += u32::from(largest >= observed * (1.0 - 1e-9));
         }
     }
-    at_least.iter().map(|count| f64::from(*count) / f64::from(assignments)).collect()
+    at_least.iter().map(|count| f64::from(*count) / assignments.len() as f64).collect()
 }
 
-/// Most rounds of both samples together that [`joint_p`] can assign.
+/// Most rounds of both samples together for which [`joint_p`] may try every assignment.
 pub const ROUNDS_MAX: usize = 20;
+/// Most assignments that [`joint_p`] tries. With so many random ones, a probability of 5 % has a standard error of 0.35 points.
+const ASSIGNMENTS_MAX: usize = 4000;
+
+/// For each assignment, which of `all` rounds are among the `before` of the first sample. If there are too many, they are the true one and
+/// random ones, which are the same in every call.
+fn assignments(before: usize, all: usize) -> Vec<Vec<bool>> {
+    let count = (0..before).fold(1.0, |count, chosen| count * (all - chosen) as f64 / (chosen + 1) as f64);
+    if all <= ROUNDS_MAX && count <= ASSIGNMENTS_MAX as f64 {
+        let masks = (0_u32..1 << all).filter(|mask| mask.count_ones() as usize == before);
+        return masks.map(|mask| (0..all).map(|at| mask >> at & 1 == 1).collect()).collect();
+    }
+    let mut chance = Pcg64::seed_from_u64(0);
+    let shuffled = |earlier: &Vec<bool>| {
+        let mut next = earlier.clone();
+        next.shuffle(&mut chance);
+        Some(next)
+    };
+    std::iter::successors(Some((0..all).map(|at| at < before).collect()), shuffled)
+        .take(ASSIGNMENTS_MAX)
+        .collect()
+}
 
 /// Welch's t, without its sign.
 fn statistic(samples: &Samples, is_before: &dyn Fn(usize) -> bool) -> f64 {
     let of = |wanted: bool| {
         let values = samples.iter().flatten().enumerate().filter(|(at, _)| is_before(*at) == wanted);
-        let values: Vec<f64> = values.filter_map(|(_, value)| *value).collect();
-        let count = values.len() as f64;
-        let mean = values.iter().sum::<f64>() / count;
-        let variance = values.iter().map(|value| (value - mean).powi(2)).sum::<f64>() / (count - 1.0);
+        let values = values.filter_map(|(_, value)| *value);
+        let (count, sum) = values.clone().fold((0.0, 0.0), |(count, sum), value| (count + 1.0, sum + value));
+        let mean = sum / count;
+        let variance = values.map(|value| (value - mean).powi(2)).sum::<f64>() / (count - 1.0);
         (mean, variance / count)
     };
     let ((before, before_error), (after, after_error)) = (of(true), of(false));
@@ -192,7 +221,9 @@ mod tests {
     #[test]
     fn critical_values_of_the_rank_sum_test_are_those_of_its_tables() {
         // Two-sided, 5 %. The statistic begins at 0, so the largest value that is rejected is one less.
-        for (few, many, rejected) in [(4, 4, 1), (5, 5, 3), (6, 6, 6), (5, 8, 7), (8, 8, 14), (3, 3, 0)] {
+        for (few, many, rejected) in
+            [(4, 4, 1), (5, 5, 3), (6, 6, 6), (5, 8, 7), (8, 8, 14), (3, 3, 0), (20, 20, 128)]
+        {
             assert_eq!(rejected_rank_sums(few, many), rejected, "{few} and {many}");
         }
     }
