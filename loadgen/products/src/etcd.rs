@@ -64,6 +64,9 @@ pub(crate) static CARE: Care = Care {
     no_space: "database space exceeded",
     recovery: "To make room, discard the history of all keys: `etcdctl compact REVISION` with the revision that `etcdctl endpoint status \
                -w json` shows, then `etcdctl defrag --cluster`, and after an alarm `etcdctl alarm disarm`",
+    meters: Some(|contact, member| {
+        Box::pin(async move { Ok(metrics::Metrics::read(&contact, member).await.reading()) })
+    }),
     open: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
 };
 

@@ -1,6 +1,7 @@
 //! What the laboratory needs to measure a cluster that already runs without harming it. This may change in any release.
 
 mod guard;
+mod reading;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use bytes::Bytes;
 use tokio::runtime::Runtime;
 
 pub use self::guard::{Allowance, Guard};
+pub use self::reading::{Reading, Times};
 use crate::client::Pending;
 use crate::contact::Contact;
 use crate::{etcd, valkey, zookeeper};
@@ -35,6 +37,8 @@ pub struct Care {
     pub no_space: &'static str,
     /// What an operator does then, in a sentence.
     pub recovery: &'static str,
+    /// Reads the meters of the endpoint with this index, which may not serve them; `None` if the product has none.
+    pub meters: Option<ReadMeters>,
     /// Opens a connection to the endpoint with this index.
     pub open: fn(Arc<Contact>, usize) -> Pending<Arc<dyn Steward>>,
 }
@@ -52,6 +56,8 @@ impl Care {
     }
 }
 
+/// See [`Care::meters`].
+pub type ReadMeters = fn(Arc<Contact>, usize) -> Pending<Option<Reading>>;
 /// Chooses keys. It gets them without the prefix.
 pub type Choice = fn(&[u8]) -> bool;
 /// Returns the length of the first part of a key that names a run, if the key has one. It gets the key without the prefix.

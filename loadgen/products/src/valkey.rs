@@ -52,6 +52,7 @@ pub(crate) static CARE: Care = Care {
     stored_bytes: |bytes| bytes + bytes / 4 + 128,
     no_space: "OOM ",
     recovery: "To make room, raise its maxmemory or remove keys",
+    meters: None,
     open: |contact, member| {
         Box::pin(async move { Ok(Connection::to_administer(contact, member).await? as _) })
     },

@@ -57,6 +57,7 @@ pub(crate) static CARE: Care = Care {
     stored_bytes: |bytes| bytes + 512,
     no_space: "quota exceeded",
     recovery: "To make room, remove nodes, or raise its heap or the quota of the path",
+    meters: None,
     open: |contact, member| Box::pin(async move { Ok(Administration::new(contact, member) as _) }),
 };
 

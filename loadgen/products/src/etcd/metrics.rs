@@ -6,6 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::client::in_time;
 use crate::contact::Contact;
+use crate::internal::{Reading, Times};
 use crate::stream;
 
 /// Longest time for reading the page.
@@ -34,12 +35,39 @@ impl Metrics {
 
     /// The value of a metric without labels, if it is above 0. A proxy reports 0 for what only a member knows.
     pub(super) fn positive(&self, name: &str) -> Option<u64> {
-        let value: f64 = self.after(name, " ")?.parse().ok()?;
+        let value = self.real(name)?;
         (value > 0.0).then_some(value as u64)
     }
 
     pub(super) fn version(&self) -> Option<String> {
         Some(self.after("etcd_server_version", "{server_version=\"")?.split('"').next()?.to_owned())
+    }
+
+    /// The meters; `None` unless this is the page of a member, which has synced its log when it started.
+    pub(super) fn reading(&self) -> Option<Reading> {
+        let syncs = self.times("etcd_disk_wal_fsync_duration_seconds");
+        syncs.count().map(|_| Reading {
+            syncs,
+            commits: self.times("etcd_disk_backend_commit_duration_seconds"),
+            cpu_s: self.real("process_cpu_seconds_total"),
+            leader_changes: self.positive("etcd_server_leader_changes_seen_total").unwrap_or(0),
+            started: self.positive("process_start_time_seconds"),
+        })
+    }
+
+    fn times(&self, name: &str) -> Times {
+        let beginning = format!("{name}_bucket{{le=\"");
+        let bucket = |line: &str| {
+            let (bound, count) = line.strip_prefix(&beginning)?.split_once("\"} ")?;
+            Some((bound.parse().ok()?, count.parse::<f64>().ok()? as u64))
+        };
+        // The sum follows the buckets, so without it they may have been cut off.
+        let with_sum = |sum_s| Times { sum_s, buckets: self.0.lines().filter_map(bucket).collect() };
+        self.real(&format!("{name}_sum")).map(with_sum).unwrap_or_default()
+    }
+
+    fn real(&self, name: &str) -> Option<f64> {
+        self.after(name, " ")?.parse().ok()
     }
 
     /// The rest of the first line that begins so. A line without an end may have been cut off.
@@ -52,6 +80,22 @@ impl Metrics {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_times_of_a_window_are_the_growth_of_the_buckets() {
+        let reading = |[fast, slow]: [u32; 2], sum_s: f64, started: u32| {
+            let name = "etcd_disk_wal_fsync_duration_seconds";
+            let buckets = [("0.001", fast), ("0.002", slow), ("+Inf", slow)];
+            let buckets =
+                buckets.map(|(bound, count)| format!("{name}_bucket{{le=\"{bound}\"}} {count}\n")).concat();
+            Metrics(format!("{buckets}{name}_sum {sum_s}\nprocess_start_time_seconds {started}\n")).reading()
+        };
+        let before = reading([1000, 1000], 0.5, 7).unwrap();
+        let syncs = reading([1098, 1100], 0.75, 7).unwrap().since(&before).unwrap().syncs;
+        assert_eq!((syncs.mean_s(), syncs.p99_s()), (Some(0.0025), Some(0.002)));
+        assert_eq!(reading([2000, 2000], 1.0, 8).unwrap().since(&before), None, "the member has restarted");
+        assert_eq!(reading([0, 0], 0.0, 7), None, "a proxy syncs nothing");
+    }
 
     #[test]
     fn only_whole_lines_with_the_exact_name_count() {
