@@ -10,7 +10,9 @@
 //! | `workload` | the workloads of YCSB and Maelstrom |
 //! | `notes` | parameters that do not have the effect which their values suggest |
 //! | `size` | whether a cell fits into stores, queues and windows |
+//! | `duration` | about how long a plan takes |
 //! | `load` | `closed:64`, `open:20000/constant`, `capacity:p99=10ms` |
+//! | `slo` | `p99=10ms,failed=0,throughput=20k` |
 //! | `max_rate` | the limit of all rates |
 //! | `machine` | the replicated state machine: a store or locks |
 //! | `sites`, `distances` | the sites of replicas and clients, and the round-trip times between them |
@@ -21,6 +23,7 @@
 mod clocks;
 mod distances;
 mod draft;
+mod duration;
 mod earlier;
 mod faults;
 mod gossip;
@@ -34,6 +37,7 @@ mod running;
 mod scalar;
 mod sites;
 mod size;
+mod slo;
 mod system;
 mod workload;
 
@@ -48,6 +52,7 @@ use rand_pcg::Pcg64;
 pub use clocks::ClockSetup;
 pub use distances::Distances;
 pub use draft::{Draft, PLAN_KEYS, PlanError, flag};
+pub(crate) use duration::{HEAVY_BYTES, REST};
 pub use faults::{Change, End, Fault, Kind, OVERLOAD, Random, Schedule, Victim};
 pub use gossip::GossipSetup;
 pub use load::Load;
@@ -56,6 +61,7 @@ pub use point::{Point, Subject};
 pub use running::{ClusterArgs, Running, RunningArgs};
 pub use scalar::{Scalar, in_range};
 pub use sites::{Placement, Sites};
+pub use slo::Slo;
 pub use system::System;
 pub use workload::Workload;
 
@@ -97,15 +103,6 @@ const EMBEDDED: [(&str, &str); 27] = [
 
 /// The longest warm-up and the longest measurement.
 const TIME_MAX: Duration = Duration::from_secs(3600);
-/// About how many measurements a search for a capacity takes in the first round.
-const SEARCH_FIRST: u32 = 14;
-/// About how many it takes in each later round.
-const SEARCH_LATER: u32 = 6;
-/// The pause between a heavy measurement and one of latency. With the start of the replicas and the warm-up, it covers the stalls that
-/// follow the first.
-pub(crate) const REST: Duration = Duration::from_millis(3_500);
-/// Time to start and end processes, and to judge the history.
-const BETWEEN_MEASUREMENTS: Duration = Duration::from_secs(1);
 
 /// An experiment, checked and expanded.
 #[derive(Clone, Debug)]
@@ -173,6 +170,11 @@ impl Plan {
         names.into_iter().collect()
     }
 
+    /// Whether any point has objectives to keep.
+    pub fn has_slo(&self) -> bool {
+        self.points.iter().any(|point| !point.slo.is_empty())
+    }
+
     /// The parameters that have several values in a cell.
     pub fn varied(&self) -> Vec<String> {
         let keys: BTreeSet<&String> =
@@ -222,19 +224,6 @@ impl Plan {
     pub fn system_names(&self) -> Vec<&'static str> {
         let names: BTreeSet<&str> = self.points.iter().map(|point| point.system.name()).collect();
         names.into_iter().collect()
-    }
-
-    /// About how long the plan takes, without simulated worlds.
-    pub fn duration(&self) -> Duration {
-        let searched = SEARCH_FIRST + SEARCH_LATER * (self.rounds - 1);
-        let measurements = |point: &Point| if point.objective.is_some() { searched } else { self.rounds };
-        let time = |point: &Point| {
-            (point.warmup(self.warmup) + self.measure + BETWEEN_MEASUREMENTS) * measurements(point)
-        };
-        let all: Duration = self.points.iter().filter(|point| !point.subject.is_simulated()).map(time).sum();
-        // A search rests about once in each round.
-        let rests = self.points.iter().filter(|point| point.objective.is_some()).count() as u32 * self.rounds;
-        all + REST * rests
     }
 
     /// All measurements in order, round by round. The plan's seed shuffles each round if the plan wants that.

@@ -1,6 +1,7 @@
 //! A plan's text: read with line numbers, changed by the command line, and written again.
 
 pub(super) mod earlier_plans;
+mod expansion;
 mod reader;
 
 use std::{
@@ -10,9 +11,10 @@ use std::{
 
 use qlab_report::manifest::FLAGS;
 
+use self::expansion::{SIZES, Surroundings};
 use self::reader::Reader;
 use super::point::option_table;
-use super::{Plan, Point, Scalar, Sites, Subject, System, TIME_MAX, Workload, earlier};
+use super::{Plan, Point, Scalar, Subject, System, TIME_MAX, Workload, earlier};
 
 /// Highest number of rounds of a plan.
 const ROUNDS_MAX: i64 = 100;
@@ -90,6 +92,14 @@ impl Setting {
 
     /// Gives its values the form that results have.
     fn normalise(&mut self, key: &str) -> Result<(), PlanError> {
+        if SIZES.contains(&key) {
+            self.spell_out_ranges().map_err(|reason| self.invalid(key, &reason))?;
+        }
+        // All of them must hold, so they make no further rows.
+        if key == "slo" {
+            self.values =
+                vec![Scalar::Text(Vec::from_iter(self.values.iter().map(Scalar::to_string)).join(","))];
+        }
         let values: Result<_, _> = self.values.iter().map(|value| Point::normal(key, value)).collect();
         self.values = values.map_err(|reason| self.invalid(key, &reason))?;
         Ok(())
@@ -142,6 +152,13 @@ impl Draft {
     }
 
     fn list(&mut self, flag: &str, text: &str) -> Result<Vec<Scalar>, PlanError> {
+        // A share such as 0,5 has a decimal comma. As one value, it is refused with that reason.
+        let is_digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
+        if flag.ends_with("-fraction")
+            && text.split_once(',').is_some_and(|(a, b)| is_digits(a) && is_digits(b.trim_end_matches('%')))
+        {
+            return Ok(vec![Scalar::Text(text.to_owned())]);
+        }
         let values =
             qlab_input::list(text).map_err(|reason| invalid(flag.to_owned(), &reason.to_string()))?;
         if let Some(number) = qlab_input::grouped_number(text) {
@@ -159,6 +176,9 @@ impl Draft {
         for cell in &mut self.cells {
             if key == "load" && !given.values.iter().any(|load| load.to_string().contains('%')) {
                 cell.parameters.remove("percent_of");
+            }
+            if SIZES.contains(&key) {
+                cell.parameters.retain(|key, own| own.place.starts_with("--") || !SIZES.contains(&&key[..]));
             }
             if key == "workload" {
                 cell.parameters
@@ -247,7 +267,8 @@ impl Draft {
         let mut cells = Vec::new();
         for cell in &self.cells {
             cell.check_parameters()?;
-            cell.expand(&self.file, seed, given_measure, &mut points)?;
+            let plan = Surroundings { file: &self.file, seed, measure: given_measure };
+            self.notes.extend(cell.expand(&plan, &mut points)?);
             cells.resize(points.len(), cell);
         }
         let file = || self.file.clone();
@@ -365,50 +386,6 @@ impl DraftCell {
             _ if file == COMMAND_LINE => invalid(flags, &reason),
             _ => invalid(format!("{file}:{} with {flags}", self.line), &reason),
         }
-    }
-
-    /// Adds the cross product of all lists to `points`. The name of each point contains the values that vary, except the system.
-    fn expand(
-        &self,
-        file: &str,
-        seed: u64,
-        measure: Option<Duration>,
-        points: &mut Vec<Point>,
-    ) -> Result<(), PlanError> {
-        // Counted before any point is made, because the product can be huge.
-        let lists = self.parameters.values().map(|given| given.values.len());
-        let count = lists.fold(1, usize::saturating_mul);
-        if points.len().saturating_add(count) > POINTS_MAX {
-            let reason = format!(
-                "the lists multiply to {count} points; a plan has at most {POINTS_MAX}: shorten the lists"
-            );
-            return Err(self.invalid(file, &reason));
-        }
-        let mut expanded = vec![Point::new(self.name.clone())];
-        for (key, given) in &self.parameters {
-            given.check_distinct().map_err(|reason| given.invalid(key, &reason))?;
-            let mut next = Vec::new();
-            for point in &expanded {
-                for value in &given.values {
-                    let mut point = point.clone();
-                    let set = point.set(key, value);
-                    set.map_err(|reason| given.invalid(key, &reason))?;
-                    if given.values.len() > 1 && key != "system" {
-                        point.vary(key, value);
-                    }
-                    next.push(point);
-                }
-            }
-            expanded = next;
-        }
-        for point in &mut expanded {
-            point.choose_defaults(|key| self.parameters.contains_key(key), &self.systems());
-            let is_of_sites = |key: &str| Sites::KEYS.contains(&key);
-            point.sites.place(1).map_err(|reason| self.invalid_among(file, is_of_sites, &reason))?;
-            point.complete(seed, measure).map_err(|reason| self.invalid(file, &reason))?;
-        }
-        points.append(&mut expanded);
-        Ok(())
     }
 }
 

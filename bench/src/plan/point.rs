@@ -20,8 +20,8 @@ use super::gossip::{STUDY_LOAD, UPDATE_BYTES, suits_a_study};
 use super::scalar::option_value;
 use super::workload::{key_distribution, range, value_sizes};
 use super::{
-    ClockSetup, Fault, GossipSetup, Kind, Load, Machine, Placement, Running, Scalar, Schedule, Sites, System,
-    Workload, earlier, outside,
+    ClockSetup, Fault, GossipSetup, Kind, Load, Machine, Placement, Running, Scalar, Schedule, Sites, Slo,
+    System, Workload, earlier, outside,
 };
 use crate::registry::Registry;
 
@@ -29,6 +29,8 @@ use crate::registry::Registry;
 const NOT_IN_NAMES: [char; 4] = [' ', ',', '|', '\n'];
 /// Highest number of replicas of one system.
 pub(super) const REPLICAS_MAX: i64 = 63;
+/// The key that gives the number of replicas by the faults that they tolerate.
+pub(super) const TOLERATE: &str = "tolerate";
 /// Stands for the system's default number of replicas until the point is complete.
 const REPLICAS_UNSET: u32 = 0;
 /// Highest number of keys.
@@ -102,6 +104,8 @@ pub struct Point {
     pub switches: BTreeMap<String, String>,
     /// The verdict that a control must have, such as `VIOLATED`; `None` if a guarantee must hold.
     pub expected: Option<Verdict>,
+    /// What every measurement must keep.
+    pub slo: Slo,
     /// The command that starts a replica of the user's program.
     pub program: Option<String>,
     /// The cluster, if it already runs.
@@ -214,10 +218,11 @@ impl Point {
     }
 
     /// The keys of a cell besides its name and the tables of switches.
-    pub const KEYS: [&'static str; 23] = [
+    pub const KEYS: [&'static str; 25] = [
         "system",
         "program",
         "replicas",
+        TOLERATE,
         "durability",
         "workload",
         "value_bytes",
@@ -232,6 +237,7 @@ impl Point {
         "generators",
         "faults",
         "expected",
+        "slo",
         Machine::KEYS[0],
         Machine::KEYS[1],
         Machine::KEYS[2],
@@ -267,6 +273,7 @@ impl Point {
             random: None,
             switches: BTreeMap::new(),
             expected: None,
+            slo: Slo::default(),
             program: None,
             running: None,
             subject: Subject::Service,
@@ -283,7 +290,7 @@ impl Point {
             "faults" => text.split_whitespace().collect(),
             "value_bytes" if range(text).is_some() => value_sizes(value)?.to_string(),
             "workload" => Workload::read(text)?.name,
-            "expected" | "percent_of" | "program" => text.clone(),
+            "expected" | "percent_of" | "program" | "slo" => text.clone(),
             key if Sites::KEYS.contains(&key) => Sites::normal(key, text),
             key => return Scalar::typed(key, text),
         }))
@@ -294,6 +301,13 @@ impl Point {
         match key {
             "system" => self.system = value.word()?,
             "replicas" => self.replicas = value.whole((1, REPLICAS_MAX))?,
+            // The key `system` sorts before this one.
+            TOLERATE => {
+                let for_each = if self.system.about().tolerates_byzantine { 3 } else { 2 };
+                self.replicas =
+                    for_each * value.whole::<u32>((0, (REPLICAS_MAX - 1) / i64::from(for_each)))? + 1;
+            }
+            "slo" => self.slo = value.word()?,
             "durability" => self.durability = durability(value)?,
             "program" => self.program = Some(value.word()?),
             "workload" => self.workload = Some(Workload::read(&value.word::<String>()?)?),
@@ -448,8 +462,6 @@ impl Point {
         if self.system == self.system.floor() || self.replicas == REPLICAS_UNSET {
             self.replicas = self.system.about().replicas;
         }
-        let own = format!("{}.", self.system);
-        self.switches.retain(|name, _| name.starts_with(&own));
         let is_study = self.is_study();
         self.subject = Subject::of(self.system.name(), self.own_switches())?;
         if let Subject::Gossip(setup) = &mut self.subject {
@@ -479,6 +491,15 @@ impl Point {
         };
         if self.objective.is_some() && !self.faults.is_empty() {
             return Err(format!("faults have no meaning with load {}: choose one rate", self.load));
+        }
+        if self.objective.is_some() && !self.slo.is_empty() {
+            return Err(format!(
+                "slo has no meaning with load {}, which has an objective of its own: choose one rate",
+                self.load
+            ));
+        }
+        if !self.has("slo") {
+            self.slo = Slo::default();
         }
         if matches!(self.load, Load::Relative { .. }) != self.percent_of.is_some() {
             return Err(

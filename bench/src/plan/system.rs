@@ -13,7 +13,7 @@ use super::gossip::STUDY_KEYS;
 use crate::registry::Registry;
 
 /// The parameters that every system has.
-const COMMON_KEYS: [&str; 4] = ["system", "replicas", "durability", "expected"];
+const COMMON_KEYS: [&str; 5] = ["system", "replicas", "tolerate", "durability", "expected"];
 
 /// A system that can be measured: one of the registry, or one from outside.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

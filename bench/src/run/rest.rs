@@ -8,10 +8,7 @@ use std::time::Duration;
 
 use qlab_report::Cell;
 
-use crate::plan::REST;
-
-/// Fewest bytes of values, on all replicas together, that make a measurement heavy.
-const HEAVY_BYTES: f64 = 32e6;
+use crate::plan::{HEAVY_BYTES, REST};
 
 /// When the host machine has rested. Times count from the beginning of the run.
 #[derive(Clone, Copy, Debug, Default)]

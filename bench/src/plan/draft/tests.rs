@@ -50,15 +50,15 @@ fn a_switch_applies_only_to_its_own_system() {
             .unwrap();
     let switched = plan.points.iter().filter(|point| point.switches.contains_key("raft.reads"));
     assert!(switched.clone().all(|point| point.system == System::DEFAULT));
-    assert_eq!((switched.count(), plan.points.len()), (2, 4));
+    assert_eq!((switched.count(), plan.points.len()), (2, 3));
 }
 
 #[test]
 fn errors_for_unknown_keys_name_the_line_and_the_valid_keys() {
     assert_eq!(
         error("replcas = 3"),
-        "plans/x.toml:5: unknown key \"replcas\"; valid keys: name, system, program, replicas, durability, workload, value_bytes, \
-         read_fraction, keys, key_distribution, load, percent_of, connections, pack, spin_us, generators, faults, expected, machine, lease_ms, \
+        "plans/x.toml:5: unknown key \"replcas\"; valid keys: name, system, program, replicas, tolerate, durability, workload, value_bytes, \
+         read_fraction, keys, key_distribution, load, percent_of, connections, pack, spin_us, generators, faults, expected, slo, machine, lease_ms, \
          holder_dies_every, sites, client_site, distances, "
             .to_owned()
             + &System::names().join(", ")
