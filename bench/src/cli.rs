@@ -18,6 +18,7 @@ use crate::clean::CleanArgs;
 use crate::common::cores::Cores;
 use crate::common::flags::{names, path};
 use crate::plan::{Draft, MAIN_JOB, Plan, PlanError, RunningArgs, Scalar, System};
+use crate::results::{CompareArgs, TrendArgs};
 use crate::sim::SimArgs;
 use crate::study::StudyArgs;
 
@@ -51,23 +52,21 @@ pub enum Verb {
     Clean(Box<CleanArgs>),
     /// Measure whether a new version is slower than an old one, in alternation on this host machine.
     Ab(AbArgs),
-    /// Compare two finished runs of the same plan.
-    Compare {
-        /// Folder of the first run.
-        #[arg(value_parser = path())]
-        before: PathBuf,
-        /// Folder of the second run.
-        #[arg(value_parser = path())]
-        after: PathBuf,
-    },
-    /// Print the tables of a stored run and make its page, or print a stored study.
+    /// Compare the cells that two finished runs have in common.
+    Compare(CompareArgs),
+    /// Show the figures of a plan over the git commits that stored its runs.
+    Trend(TrendArgs),
+    /// Print the tables of a stored run and make its page, export its charts and tables, or print a stored study.
     Report {
-        /// Folder of the run, or file of the study.
+        /// Folder of the run, which may be unfinished, or file of the study.
         #[arg(value_name = "RUN", value_parser = path())]
         stored: PathBuf,
         /// Show the page in a browser.
-        #[arg(long)]
+        #[arg(long, conflicts_with = "export")]
         open: bool,
+        /// Instead, write each chart into this folder as an SVG for one column of a paper, and the tables as CSV, Markdown and LaTeX.
+        #[arg(long, value_name = "DIR", value_parser = path())]
+        export: Option<PathBuf>,
     },
     /// Test a system in simulations with random faults; each is reproducible by its seed.
     Sim(SimArgs),
@@ -142,10 +141,10 @@ pub struct RunArgs {
     /// Faults to inject during the measurement, such as kill-leader@2s,partition@5s/500ms; see below.
     #[arg(long, value_name = "FAULTS")]
     pub faults: Option<String>,
-    /// Option of a protocol, such as raft.batching=true,false; each value makes a row; may be given several times. An unknown name
-    /// lists all.
-    #[arg(long, value_name = "SYSTEM.OPTION=VALUE,…")]
-    pub option: Vec<String>,
+    /// What every measurement must keep, such as p99=10ms, failed=0, failed=0.1% or throughput=20k, separated by commas. The exit code
+    /// is 1 if a row misses one of them or is INVALID.
+    #[arg(long, value_name = "OBJECTIVE,…")]
+    pub slo: Vec<String>,
     /// The other parameters of the cell.
     #[command(flatten)]
     pub cell: CellArgs,
@@ -212,9 +211,16 @@ pub struct CellArgs {
     /// kv].
     #[arg(long, value_name = "NAME", value_parser = names(MachineKind::ALL.map(MachineKind::name)))]
     pub machine: Option<String>,
-    /// Number of replicas, 1 to 63 [default: 3, for pbft 4]; the unreplicated server always has one.
+    /// Option of a protocol, such as raft.batching=true,false; each value makes a row of that system; may be given several times. An
+    /// unknown name lists all.
+    #[arg(long, value_name = "SYSTEM.OPTION=VALUE,…")]
+    pub option: Vec<String>,
+    /// Number of replicas, 1 to 63, or a range such as 3..15. Of several, a system skips those that it cannot have [default: 3, for pbft 4]; the unreplicated server always has one.
     #[arg(long, value_name = "N,…", conflicts_with = "endpoints")]
     pub replicas: Vec<String>,
+    /// Instead of replicas, the number f of faults that are tolerated: 2f + 1 replicas, or 3f + 1 for a Byzantine protocol.
+    #[arg(long, value_name = "F,…", conflicts_with_all = ["endpoints", "replicas"])]
+    pub tolerate: Vec<String>,
     /// Durability of an acknowledged write: with fdatasync it survives a power failure, with buffered the end of the process,
     /// with memory neither [default: fdatasync].
     #[arg(long, value_parser = names(Durability::ALL.map(Durability::name)))]
@@ -223,8 +229,8 @@ pub struct CellArgs {
     #[arg(long, value_name = "BYTES,…")]
     pub value_bytes: Vec<String>,
     /// Share of reads, 0 to 1 [default: 0].
-    #[arg(long, value_name = "SHARE")]
-    pub read_fraction: Option<String>,
+    #[arg(long, value_name = "SHARE,…")]
+    pub read_fraction: Vec<String>,
     /// Number of keys that the load uses [default: 10000; for maelstrom 100].
     #[arg(long, value_name = "N")]
     pub keys: Option<String>,
@@ -369,7 +375,7 @@ impl RunArgs {
     /// The plan that these flags describe.
     pub fn plan(&self) -> Result<Plan, PlanError> {
         let (lists, singles) = (self.list_flags(), self.cell_flags());
-        let has_cell_flags = !(lists.is_empty() && singles.is_empty() && self.option.is_empty());
+        let has_cell_flags = !(lists.is_empty() && singles.is_empty() && self.cell.option.is_empty());
         let describes_cell = self.plan.is_none() && has_cell_flags;
         let mut draft = match &self.plan {
             Some(plan) => Plan::draft(plan)?,
@@ -386,7 +392,7 @@ impl RunArgs {
         if describes_cell && draft.compares_systems() && self.measurement.repeats.is_none() {
             draft.assume("rounds", vec![Scalar::Integer(COMPARED_ROUNDS)]);
         }
-        self.option.iter().try_for_each(|option| draft.set_option(option))?;
+        self.cell.option.iter().try_for_each(|option| draft.set_option(option))?;
         let mut plan = draft.finish()?;
         let applied = self.running.apply(&mut plan);
         applied.map_err(|reason| PlanError::Invalid { place: "--endpoints".to_owned(), reason })?;
@@ -401,6 +407,9 @@ impl RunArgs {
         let flags = [
             ("system", &self.system),
             ("replicas", &cell.replicas),
+            ("tolerate", &cell.tolerate),
+            ("read_fraction", &cell.read_fraction),
+            ("slo", &self.slo),
             ("value_bytes", &cell.value_bytes),
             ("workload", &cell.workload),
             ("load", &self.load),
@@ -417,7 +426,6 @@ impl RunArgs {
             ("program", &cell.program),
             ("machine", &cell.machine),
             ("durability", &cell.durability),
-            ("read_fraction", &cell.read_fraction),
             ("keys", &cell.keys),
             ("key_distribution", &cell.key_distribution),
             ("pack", &cell.pack),

@@ -6,6 +6,7 @@
 //! | `started` | the members of a product that the laboratory starts |
 //! | `borrowed` | a product that already runs |
 //! | `routed` | the nodes of a program that speaks Maelstrom's protocol |
+//! | `meters` | what the members of a product count themselves |
 //! | `stations` | the host machines of replicas and members |
 //! | [`disturbance`] | what faults do to links and disks |
 //! | [`used`] | the resources that a replica has used |
@@ -13,6 +14,7 @@
 pub(crate) mod borrowed;
 pub mod disturbance;
 pub mod fleet;
+mod meters;
 mod routed;
 mod started;
 mod stations;
@@ -24,6 +26,7 @@ use qlab_host::control::Status;
 use qlab_products::client::{Failure, in_time};
 use qlab_products::contact::{Contact, Endpoint};
 use qlab_products::product::State;
+use qlab_report::internal::Server;
 use qlab_report::{Cell, Durability, Interference};
 use serde_json::Value;
 use tokio::runtime::Runtime;
@@ -54,6 +57,9 @@ pub trait Cluster {
 
     /// Resources that every replica has used so far; none if that is unknown.
     fn used(&mut self) -> anyhow::Result<Vec<Used>>;
+
+    /// Called when the window begins, and when it ends.
+    fn note_edge(&mut self) {}
 
     /// Kills, pauses or continues the process of a replica.
     fn signal(&mut self, node: usize, signal: Signal) -> anyhow::Result<()>;
@@ -113,6 +119,8 @@ pub struct Claims {
     pub version: Option<String>,
     /// What a write survives, if the plan cannot know it.
     pub durability: Option<Durability>,
+    /// What they have counted during the window.
+    pub server: Option<Server>,
     /// What was seen of it, if it already runs.
     pub seen: Option<Seen>,
 }

@@ -12,7 +12,7 @@
 //! | [`hosts`] | other host machines, for replicas and load generators |
 //! | [`clean`] | `qlab clean`: removes the keys that a killed run has left in a cluster |
 //! | [`ab`] | `qlab ab`: whether a version is slower than another |
-//! | [`results`] | `qlab report`, `compare`, `results validate`: stored runs |
+//! | [`results`] | `qlab report`, `compare`, `trend`, `results validate`: stored runs |
 //! | [`sim`] | `qlab sim`: simulations with faults |
 //! | [`study`] | `qlab study`: logical clocks, replicated data types and the spread of gossip, without processes |
 //! | [`check`] | `qlab check`: verdicts on history files |

@@ -10,6 +10,7 @@
 //! | [`judge`], [`verdict`], [`eventual`], [`convergence`], [`ordered`], [`sets`] | verdicts on the correctness of runs |
 //! | `evidence` | the operations without which a verdict could not fail |
 //! | [`row`], [`validity`] | its row, and the doubts about it |
+//! | `sample` | some of its operations, for a chart |
 //! | [`tail`] | where the time of its requests went |
 //! | [`expected`] | cost and latency by the protocol's formulas |
 
@@ -27,6 +28,7 @@ pub mod nemesis;
 pub mod ordered;
 pub mod probes;
 pub mod row;
+mod sample;
 pub mod sets;
 pub mod tail;
 pub mod validity;
@@ -37,6 +39,7 @@ use std::time::Duration;
 use qlab_host::trace::Trace;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::run::{Moment, Outcome, Spec};
+use qlab_report::internal::Sampled;
 use qlab_report::{Freshness, Interference, Verdict};
 use qlab_system::Eventual;
 use tokio::sync::watch;
@@ -71,6 +74,8 @@ pub struct Measurement {
     pub interference: Interference,
     /// Where the time of the requests went; `None` if the replicas are not the laboratory's own, or if there is no load.
     pub explained: Option<Explained>,
+    /// Some of the operations of the window.
+    pub sample: Vec<Sampled>,
     /// The course of each fault of the cell's schedule.
     pub strikes: Vec<Strike>,
     /// The verdict on correctness.
@@ -118,6 +123,7 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
         let operations = outcome.history.len();
         remarks.push(format!("the load ended early with {operations} operations in memory: {why_full}"));
     }
+    let sample = sample::of(&outcome.history, outcome.recorder.window());
     let (mut judgement, freshness) = watcher.judge(&mut *cluster, judge, &mut outcome)?;
     if point.has_load() && spec.verify && !outcome.verified {
         judgement.mark_incomplete("not every key could be read after the load");
@@ -154,6 +160,7 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
         explained: traces.map(|traces| explain(trial, &outcome, traces, &conditions, &strikes)),
         outcome,
         clock_error_ns,
+        sample,
         used,
         interference: conditions.interference,
         strikes,
@@ -276,12 +283,14 @@ impl<'a> Watcher<'a> {
                 self.condition_watch.begin(cluster)?;
                 self.nemesis.begin(now_ns);
                 self.edges.push(cluster.used()?);
+                cluster.note_edge();
             }
             Moment::MeasureEnd => {
                 self.condition_watch.end(cluster)?;
                 self.nemesis.heal(cluster)?;
                 cluster.fleet().into_iter().for_each(Fleet::wait_for_all);
                 self.edges.push(cluster.used()?);
+                cluster.note_edge();
             }
             Moment::Progress(progress) => live.note(progress, |second| {
                 let leader = self.trial.point.system.has_leader().then(|| leader(cluster)).transpose()?;

@@ -13,7 +13,8 @@ use qlab_node::entry::{self, Entry};
 use qlab_products::maelstrom::floor;
 use qlab_report::book::{self, Mode};
 use qlab_report::page::PAGE_FILE;
-use qlab_report::{Output, Verdict, side_by_side};
+use qlab_report::{Output, Verdict, internal};
+use serde::Serialize;
 
 use crate::check::{self, CheckArgs};
 use crate::cli::{
@@ -55,8 +56,9 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
             // Not 1, which means that the new version is slower.
             ExitCode::from(USAGE)
         })),
-        Some(Verb::Compare { before, after }) => results::compare(&before, &after),
-        Some(Verb::Report { stored, open }) => results::report(&stored, open),
+        Some(Verb::Compare(args)) => results::compare(&args),
+        Some(Verb::Trend(args)) => results::trend(&args),
+        Some(Verb::Report { stored, open, export }) => results::report(&stored, open, export.as_deref()),
         Some(Verb::Sim(args)) => sim::run(&args),
         Some(Verb::Study(args)) => study::run(&args),
         Some(Verb::Agent { data, cores }) => child(|| agent::serve(&data, cores.as_ref())),
@@ -111,11 +113,11 @@ fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     let page = summary.run_dir.join(PAGE_FILE);
     let text = if *json {
         let output = Output { run_dir: Some(summary.run_dir.clone()), cells: summary.cells.clone() };
-        serde_json::to_string(&output)? + "\n"
+        let slo_misses = plan.has_slo().then_some(&summary.misses[..]);
+        serde_json::to_string(&Printed { output, slo_misses })? + "\n"
     } else {
-        let comparison = side_by_side::text(&summary.cells, console::columns(&std::io::stdout()));
-        let tables =
-            comparison.filter(|_| plan.name == MAIN_JOB).unwrap_or_else(|| results::tables(&summary.cells));
+        let brief = internal::brief(&summary.cells, console::width()).filter(|_| plan.name == MAIN_JOB);
+        let tables = brief.unwrap_or_else(|| internal::tables(&summary.cells, console::width()));
         format!("{tables}{}\n", page.display())
     };
     print(&text)?;
@@ -131,15 +133,34 @@ fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
             None => "interrupted: nothing was measured".to_owned(),
         });
     }
+    match &summary.misses[..] {
+        [] if plan.has_slo() && !summary.interrupted => console::note("every row keeps its objectives"),
+        [] => {}
+        [only] => console::note(format!("an objective is missed: {only}")),
+        all @ [first, ..] => {
+            console::note(format!("objectives are missed {} times, first: {first}", all.len()))
+        }
+    }
+    internal::invalid_rows(&summary.cells).into_iter().for_each(console::note);
     Ok(verdict_code(&summary))
 }
 
-/// 0 only when every verdict holds, and every control has the verdict that it must have.
+/// The output of `--json`.
+#[derive(Serialize)]
+struct Printed<'a> {
+    #[serde(flatten)]
+    output: Output,
+    /// Absent if the plan has no objectives.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    slo_misses: Option<&'a [String]>,
+}
+
+/// 0 only when every objective is kept, every verdict holds, and every control has the verdict that it must have.
 fn verdict_code(summary: &Summary) -> ExitCode {
     let unexpected: Vec<_> = summary.cells.iter().filter(|cell| !cell.is_as_expected()).collect();
     let has_failed =
         unexpected.iter().any(|cell| cell.verdict == Verdict::Violated || cell.expected.is_some());
-    if has_failed || summary.interrupted {
+    if has_failed || summary.interrupted || !summary.misses.is_empty() {
         ExitCode::from(FAILED)
     } else if summary.cells.is_empty() || !unexpected.is_empty() {
         ExitCode::from(UNKNOWN)

@@ -1,50 +1,34 @@
-//! The commands for stored results: `qlab report`, `qlab compare` and `qlab results validate`.
+//! The commands for stored results: `qlab report`, `qlab compare`, `qlab trend` and `qlab results validate`.
+
+mod compare;
+mod history;
+mod trend;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context;
-use qlab_report::capacity;
-use qlab_report::comparison::{self, Change};
-use qlab_report::objective::Objective;
-use qlab_report::ratio_table::{self, RatioTable};
-use qlab_report::run_dir::MANIFEST_FILE;
+use qlab_report::internal::{self, read_any};
+use qlab_report::run_dir::{MANIFEST_FILE, PARTIAL_SUFFIX};
 use qlab_report::validate::{Inventory, changed_files, validate_all};
-use qlab_report::{
-    Cell, Run, Study, book, cell::doubts, charts::load, counters, fault_table, layout::Layout, page, tail,
-};
+use qlab_report::{Run, Status, Study, book};
 
+pub use self::compare::{CompareArgs, compare};
+pub use self::trend::{TrendArgs, trend};
 use crate::cli::OUT;
 use crate::common::child;
 use crate::common::console::{self, print};
-use crate::common::exit::{self, FAILED, UNKNOWN};
+use crate::common::exit::{self, FAILED};
 
-/// The tables of a run for the terminal, the answers last. A search for a capacity has dozens of rows: the page of the run shows them,
-/// and the terminal only those with an unexpected verdict.
-pub fn tables(cells: &[Cell]) -> String {
-    let is_listed = |cell: &&Cell| Objective::of(cell).is_none() || !cell.is_as_expected();
-    let listed: Vec<Cell> = cells.iter().filter(is_listed).cloned().collect();
-    let rows = (!listed.is_empty()).then(|| Layout::of(&listed));
-    let answers = [fault_table::layout(cells), load::layout(cells), capacity::layout(cells)];
-    let ratios = ratio_table::of_run(cells).iter().map(RatioTable::layout).collect::<Vec<_>>();
-    let tables =
-        rows.into_iter().chain(counters::layouts(&listed)).chain(ratios).chain(answers.into_iter().flatten());
-    let text: String = tables.map(|layout| console::table(&layout) + "\n").collect();
-    match &(tail::sentences(&listed) + &doubts(&listed))[..] {
-        "" if listed.len() < cells.len() => {
-            format!("{text}{}\n", capacity::verdicts_in_words(cells))
-        }
-        "" => text,
-        remarks => format!("{text}{remarks}\n"),
-    }
-}
-
-/// Prints the tables of a stored run and writes its page, or prints the table of a stored study.
-pub fn report(stored: &Path, open: bool) -> anyhow::Result<ExitCode> {
+/// Prints the tables of a stored run and writes its page, or exports it; or prints the table of a stored study.
+pub fn report(stored: &Path, open: bool, export: Option<&Path>) -> anyhow::Result<ExitCode> {
     if stored.is_file()
         && stored.extension().is_some_and(|end| end == "json")
         && !stored.ends_with(MANIFEST_FILE)
     {
+        if export.is_some() {
+            return Ok(exit::usage("--export needs a run, and this is the file of a study"));
+        }
         let study = Study::read(stored)?;
         print(&console::table(&study.layout()))?;
         let problems = study.problems();
@@ -54,21 +38,31 @@ pub fn report(stored: &Path, open: bool) -> anyhow::Result<ExitCode> {
     // A run prints the path of its page, so that is what people have at hand.
     let dir = if stored.is_file() { stored.with_file_name(".") } else { stored.to_owned() };
     let dir: PathBuf = dir.components().collect();
-    if !dir.join(MANIFEST_FILE).exists() {
-        let advice = format!("name the folder of a finished run, such as {OUT}/runs/PLAN/MACHINE/RUN");
+    let is_unfinished = dir.canonicalize().is_ok_and(|dir| dir.to_string_lossy().ends_with(PARTIAL_SUFFIX));
+    if !dir.join(MANIFEST_FILE).exists() && !is_unfinished {
+        let advice = format!("name the folder of a run, such as {OUT}/runs/PLAN/MACHINE/RUN");
         return Ok(exit::usage(format!("{}: found no {MANIFEST_FILE}; {advice}", dir.display())));
     }
-    let run = Run::read(&dir)?;
+    let run = read_any(&dir)?;
     if !is_unchanged(&run)? {
         return Ok(ExitCode::from(FAILED));
     }
+    if run.manifest.status == Status::Interrupted {
+        console::note("this run did not end, so it may lack rounds and cells");
+    }
+    if let Some(export) = export {
+        let paths = internal::export(&run, export)?;
+        print(&paths.iter().map(|path| format!("{}\n", path.display())).collect::<String>())?;
+        return Ok(ExitCode::SUCCESS);
+    }
     run.manifest.remarks.iter().for_each(console::note);
-    print(&tables(&run.cells))?;
-    let page = page::write(&dir)?;
+    print(&internal::tables(&run.cells, console::width()))?;
+    let page = internal::write_page(&run)?;
     print(&format!("{}\n", page.display()))?;
     if open {
         show(&page);
     }
+    internal::invalid_rows(&run.cells).into_iter().for_each(console::note);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -79,43 +73,11 @@ pub fn show(page: &Path) {
     }
 }
 
-/// Prints the differences between two runs. Fails if something became worse.
-pub fn compare(before: &Path, after: &Path) -> anyhow::Result<ExitCode> {
-    let (before, after) = (Run::read(before)?, Run::read(after)?);
-    if !(is_unchanged(&before)? & is_unchanged(&after)?) {
-        return Ok(ExitCode::from(UNKNOWN));
-    }
-    let comparison = match comparison::compare(&before, &after) {
-        Ok(comparison) => comparison,
-        Err(reason) => {
-            console::note(reason);
-            return Ok(ExitCode::from(UNKNOWN));
-        }
-    };
-    let lines = |title: &str, lines: &[String]| {
-        lines.iter().map(|line| format!("{title}{line}\n")).collect::<String>()
-    };
-    print(&format!(
-        "{}{}{}\n{}{}\n",
-        lines("conditions of the second run: ", &comparison.controls),
-        lines("changes that mean nothing: ", &comparison.noise),
-        lines("not compared: ", &comparison.left_out),
-        if comparison.figures.is_empty() {
-            String::new()
-        } else {
-            console::table(&comparison.layout()) + "\n"
-        },
-        comparison.answer()
-    ))?;
-    Ok(ExitCode::from(match comparison.figures.first().map(|figure| figure.change) {
-        None => UNKNOWN,
-        Some(Change::Worse) => FAILED,
-        Some(_) => 0,
-    }))
-}
-
-/// Whether the files of a run are as it wrote them. Names those that are not.
+/// Whether the files of a run are as it wrote them. Names those that are not. A lone table and an unfinished run have no hashes.
 fn is_unchanged(run: &Run) -> anyhow::Result<bool> {
+    if !run.dir.join(MANIFEST_FILE).exists() {
+        return Ok(true);
+    }
     let changed = changed_files(run)?;
     changed.iter().for_each(|what| console::note(format!("{}: {what}", run.dir.display())));
     Ok(changed.is_empty())

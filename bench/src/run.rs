@@ -63,6 +63,8 @@ pub struct Summary {
     pub cells: Vec<Cell>,
     /// Remarks for the user on what was wrong or left out.
     pub remarks: Vec<String>,
+    /// Each miss of an objective, in words.
+    pub misses: Vec<String>,
     /// Whether the user interrupted it.
     pub interrupted: bool,
 }
@@ -105,6 +107,7 @@ struct Runner<'a> {
     /// Whether each second of a measurement is shown.
     is_live: bool,
     remarks: Vec<String>,
+    misses: Vec<String>,
     /// The search for a capacity in each round so far, by the point's place in the plan.
     searches: BTreeMap<usize, Vec<Search>>,
     /// The sections of the page [`VIOLATION_PAGE`].
@@ -150,6 +153,7 @@ impl<'a> Runner<'a> {
             rest: Rest::default(),
             progress,
             remarks: Vec::new(),
+            misses: Vec::new(),
             searches: BTreeMap::new(),
             is_live,
             violations: Vec::new(),
@@ -206,6 +210,7 @@ impl<'a> Runner<'a> {
             console::note(format!("{} of {all}: {} {}", done + 1, point.system, point.load));
         }
         if let Some(reason) = preview::left_out(point, (!self.hosts.is_empty()).then_some(self.hosts)) {
+            self.misses.extend((!point.slo.is_empty()).then(|| format!("{step}: it was not measured")));
             self.remark(reason);
             return Ok(());
         }
@@ -230,6 +235,7 @@ impl<'a> Runner<'a> {
             self.writer.cells().iter().filter(is_reference).filter_map(|row| row.throughput_per_s);
         let Some(lowest_per_s) = throughputs.min_by(f64::total_cmp) else {
             self.remark(format!("{step}: left out, because the cell of percent_of has no throughput"));
+            self.misses.extend((!trial.point.slo.is_empty()).then(|| format!("{step}: it was not measured")));
             return Ok(());
         };
         let point = Point { load: trial.point.load.relative_to(lowest_per_s), ..trial.point.clone() };
@@ -320,6 +326,12 @@ impl<'a> Runner<'a> {
         let remarks = measured.remarks.iter().chain(&seen.events).cloned();
         let remarks = remarks.chain(validity::remarks(&cell, &measured));
         let remarks = remarks.chain(logs::keep(trial, &cell, self.writer.dir()));
+        let misses = match &trial.point.slo {
+            slo if slo.is_empty() => Vec::new(),
+            slo => slo.misses(&cell, &measured.outcome.recorder.total().response),
+        };
+        self.misses.extend(misses.iter().map(|miss| format!("{step}: {miss}")));
+        let remarks = remarks.chain(misses);
         let round_trip = reach::longest_round_trip(self.hosts, trial.point.placement.as_ref());
         for remark in remarks.chain(remarks::of_row(&cell, round_trip)) {
             self.remark(format!("{step}: {remark}"));
@@ -342,6 +354,7 @@ impl<'a> Runner<'a> {
         }
         self.writer.append_slices(&row::slices(cell, &measured.outcome.recorder))?;
         row::course(cell, measured).map_or(Ok(()), |course| self.writer.append_course(&course))?;
+        row::sample(cell, measured).map_or(Ok(()), |sample| self.writer.append_sample(&sample))?;
         if cell.verdict == Verdict::Violated {
             self.keep_violation(cell, measured)?;
         }
@@ -396,7 +409,9 @@ impl<'a> Runner<'a> {
             console::note(format!("the page of the run could not be written: {error}"));
         }
         match (failure, kept) {
-            (None, kept) => Ok(Summary { run_dir: kept?, cells, remarks: self.remarks, interrupted }),
+            (None, kept) => {
+                Ok(Summary { run_dir: kept?, cells, remarks: self.remarks, misses: self.misses, interrupted })
+            }
             (Some(failure), kept) => {
                 let rows = kept
                     .ok()

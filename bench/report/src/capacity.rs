@@ -194,6 +194,15 @@ impl Capacity<'_> {
         self.median().pass
     }
 
+    /// The measurement of the lowest rate that failed in the same search.
+    pub(crate) fn first_failed(&self) -> Option<&Cell> {
+        self.median().fail
+    }
+
+    pub(crate) const fn rounds(&self) -> usize {
+        self.searches.len()
+    }
+
     /// The interval that contains the capacities of all rounds: `12.5k–14.0k`.
     pub fn interval(&self) -> String {
         let passed = self.searches.iter().map(Search::passed_per_s).collect::<Option<Vec<f64>>>();

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Activity, Clock, FaultEffect, Gossip, Interference, Place, Quantiles,
+    added::{Added, is_counter},
     tail::{Cause, Tail},
 };
 
@@ -129,7 +130,8 @@ pub struct Cell {
     /// What all replicas together did during the window; `None` like the memory.
     #[serde(default)]
     pub activity: Option<Activity>,
-    /// The growth of the counters that the protocol declares, of all replicas together during the window.
+    /// The growth of the counters that the protocol declares, of all replicas together during the window. In Rust, the map also has
+    /// the figures of `read_ns`, `write_ns` and `server`, under keys such as `read_ns.p99`.
     #[serde(default)]
     pub counters: BTreeMap<String, u64>,
 
@@ -223,7 +225,7 @@ impl Cell {
 
     /// The JSON form, in which metrics have their places.
     pub(crate) fn to_json(&self) -> serde_json::Value {
-        let mut json = serde_json::to_value(self).expect("a cell can always be written as JSON");
+        let mut json = serde_json::to_value(Printed::of(self)).expect("a cell can always be written as JSON");
         if !self.knows_durability() {
             json[UNKNOWN_DURABILITY.0] = UNKNOWN_DURABILITY.1.into();
         }
@@ -548,17 +550,39 @@ pub struct Output {
     pub cells: Vec<Cell>,
 }
 
+/// A cell with its added figures beside its fields.
+#[derive(Serialize)]
+struct Printed {
+    #[serde(flatten)]
+    cell: Cell,
+    #[serde(flatten)]
+    added: Added,
+}
+
+impl Printed {
+    fn of(cell: &Cell) -> Self {
+        let mut printed = Self { cell: cell.clone(), added: Added::of(cell) };
+        printed.cell.counters.retain(|key, _| is_counter(key));
+        printed
+    }
+}
+
 /// Writes rows with the values that `cells.csv` has.
 fn printed<S: serde::Serializer>(cells: &[Cell], serializer: S) -> Result<S::Ok, S::Error> {
     /// The fields of a cell keep their order, which those of a JSON value do not.
     #[derive(Serialize)]
     #[serde(untagged)]
-    enum Row<'a> {
-        Whole(&'a Cell),
+    enum Row {
+        Whole(Box<Printed>),
         Changed(serde_json::Value),
     }
-    let row =
-        |cell| if Cell::knows_durability(cell) { Row::Whole(cell) } else { Row::Changed(cell.to_json()) };
+    let row = |cell| {
+        if Cell::knows_durability(cell) {
+            Row::Whole(Box::new(Printed::of(cell)))
+        } else {
+            Row::Changed(cell.to_json())
+        }
+    };
     serializer.collect_seq(cells.iter().map(row))
 }
 

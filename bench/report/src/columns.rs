@@ -8,7 +8,8 @@ use std::io;
 
 use serde_json::{Map, Value};
 
-use crate::metrics::{FORMAT_1, LATER, Metric, Unit};
+use crate::added::Added;
+use crate::metrics::{ADDED, FORMAT_1, LATER, Metric, Unit};
 use crate::{Cell, Manifest};
 
 /// Systems with their own columns, which appear only in runs that measure these systems.
@@ -60,7 +61,7 @@ impl Family {
 
 /// The columns whose names are the same in all runs, in the order of the file.
 pub fn fixed() -> impl Iterator<Item = Column> {
-    FORMAT_1.iter().chain(LATER).flat_map(columns)
+    FORMAT_1.iter().chain(LATER).chain(ADDED).flat_map(columns)
 }
 
 /// The column of a metric, or those of its parts.
@@ -163,7 +164,7 @@ impl<W: io::Write> CellsWriter<W> {
         let first = FORMAT_1.iter().flat_map(columns).filter(is_used);
         let switches = switch_names.iter().map(|name| SWITCHES.column(name));
         let columns: Vec<Column> =
-            first.chain(switches).chain(LATER.iter().flat_map(columns)).chain(last).collect();
+            first.chain(switches).chain(LATER.iter().chain(ADDED).flat_map(columns)).chain(last).collect();
         csv.write_record(columns.iter().map(|column| &column.name))?;
         csv.flush().map_err(csv::Error::from)?;
         Ok(Self { csv, columns, switch_names: switch_names.to_vec() })
@@ -212,7 +213,11 @@ fn read_row(record: &csv::StringRecord, columns: &[Option<Column>]) -> Result<Ce
         })?;
         column.place(&mut json, value);
     }
-    serde_json::from_value(json.into()).map_err(|reason| ColumnsError::Row { line, reason })
+    let no_cell = |reason| ColumnsError::Row { line, reason };
+    let added = Added::take(&mut json).map_err(no_cell)?;
+    let mut cell = serde_json::from_value(json.into()).map_err(no_cell)?;
+    added.store(&mut cell);
+    Ok(cell)
 }
 
 impl Column {
@@ -277,14 +282,11 @@ mod tests {
             value.as_object().map_or(1, |object| object.values().map(leaves).sum())
         }
         let (gossip, clock) = own_figures();
-        let mut json = serde_json::to_value(Cell {
-            gossip,
-            clock,
-            tail: Some(tail()),
-            activity: Some(Activity::default()),
-            ..cell()
-        })
-        .unwrap();
+        let mut cell =
+            Cell { gossip, clock, tail: Some(tail()), activity: Some(Activity::default()), ..cell() };
+        let server = Some(crate::added::Server { leader_changes: Some(0), ..Default::default() });
+        Added { server, ..Added::default() }.store(&mut cell);
+        let mut json = cell.to_json();
         for other in ["switches", "faults"] {
             json.as_object_mut().unwrap().remove(other);
         }

@@ -1,39 +1,44 @@
-//! Compares two runs of the same plan, such as those of two versions, or of two months.
+//! Compares two runs, such as those of two versions, or of two months.
 //!
-//! Host machines and their load differ between runs, so figures are not compared directly. Each figure is divided by that of a base in
-//! the same round, and the logarithms of these ratios are compared. The base is the floor. In plans without it, the base is the same
-//! system in the cell `default`, or with the first value of an option. Capacities have another base if that of the floor is
-//! unknown. A figure has changed if the test for all figures together rejects that the runs are equal, its own
-//! interval excludes 0, and the change exceeds the noise.
+//! Each figure is compared twice. Its *absolute* change is what a user sees, but the host machine may have caused it. Its *relative* change
+//! is that of its ratio to a base in the same round, which the host machine hardly moves. The base is the floor. In plans without it, the
+//! base is the same system in the cell `default`, or with the first value of an option. Capacities have another base if that of the floor
+//! is unknown.
+//!
+//! A time or a rate has changed if the test for all figures together rejects that the runs are equal, its own interval excludes 0, and the
+//! change exceeds the threshold. It has not changed if its interval lies within the threshold. Counts are compared by their values.
 
 mod base;
+pub(crate) mod outcome;
+mod quantity;
+mod shift;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use self::base::{base, check, name_of_base, side};
+pub(crate) use self::quantity::Quantity;
+use self::{
+    base::{base, changed_parameter, difference, name_of_base, side},
+    shift::Shift,
+};
 use crate::{
-    Cell, Run, Validity,
+    Cell, Manifest, Run, Validity,
     capacity::summarised,
-    layout::{Layout, number, word},
-    objective::Objective,
-    ratio_table::{DEFAULT, base_setting},
-    ratios::{FLOOR, Metric, Side, floor_of},
-    rows::rows,
+    ratio_table::base_setting,
+    ratios::{Side, floor_of},
+    rows::order,
     spread::Spread,
-    statistics::{Estimate, ROUNDS_MAX, Samples, joint_p, percent, shift},
+    statistics::{Samples, joint_p, percent},
 };
 
 /// Fewest rounds of each run with which a change can be shown.
 pub const ROUNDS_MIN: usize = 4;
-/// Two runs of the same program have differed by up to this much: a smaller change means nothing.
+/// The default threshold. Two runs of the same program have differed by up to this much.
 const NOISE: f64 = 0.11;
-/// The same for capacities. The rates of a search are about 12 % apart. So the ratio of two capacities can change by one step, which is up
+/// The least threshold for capacities. The rates of a search are about 12 % apart. So the ratio of two capacities can change by one step, which is up
 /// to 15.8 % because rates are rounded, although neither system has changed.
 const CAPACITY_NOISE: f64 = 0.16;
-/// Highest probability with which equal runs may be called different.
-const P_MAX: f64 = 0.05;
-/// The kinds of figures that are compared.
-const METRICS: [Metric; 4] = [Metric::Throughput, Metric::P50, Metric::CpuPerOp, Metric::Capacity];
+/// Most rows that a sentence names.
+const NAMED_MAX: usize = 6;
 
 /// The result for one figure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,39 +51,29 @@ pub enum Change {
     None,
 }
 
-impl Change {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Worse => "WORSE",
-            Self::Better => "BETTER",
-            Self::None => "no change",
-        }
-    }
-}
-
 /// One figure of one system in one cell.
 #[derive(Clone, Debug)]
 pub struct Figure {
-    cell: String,
-    system: String,
-    metric: Metric,
-    /// The system or the cell to which the figure is relative.
-    base: String,
-    /// The logarithms of the ratios in each round.
-    samples: Samples,
-    /// The change of the ratio, as a logarithm.
-    shift: Estimate,
-    p: f64,
-    /// Whether it changed.
+    pub(crate) cell: String,
+    pub(crate) system: String,
+    pub(crate) quantity: Quantity,
+    pub(crate) absolute: Shift,
+    /// The system or the cell that is its base, and the change of the ratio.
+    relative: Option<(String, Shift)>,
+    /// Whether it is a count that the host machine does not move.
+    is_exact: bool,
+    /// The logarithm of the largest absolute change that means nothing.
+    threshold: f64,
+    /// Whether it changed, whatever the host machine did: relative to its base, or as an exact count.
     pub change: Change,
 }
 
 /// The differences between two runs.
 #[derive(Clone, Debug)]
 pub struct Comparison {
-    /// How much the controls differ, in words: the conditions of the runs.
+    /// How the floor, the products and the host machines differ, in words: the conditions of the runs.
     pub controls: Vec<String>,
-    /// For each kind of figure, the changes that mean nothing, and why.
+    /// The changes that mean nothing, and why.
     pub noise: Vec<String>,
     /// Cells that cannot be compared, and why.
     pub left_out: Vec<String>,
@@ -86,386 +81,267 @@ pub struct Comparison {
     pub figures: Vec<Figure>,
 }
 
-/// Compares two runs; the error says why they are not comparable.
-pub fn compare(before: &Run, after: &Run) -> Result<Comparison, String> {
-    let plans = [before, after].map(|run| &run.manifest.plan[..]);
-    if plans[0] != plans[1] {
-        return Err(format!(
-            "the runs have different plans, {} and {}: compare runs of one plan",
-            plans[0], plans[1]
-        ));
-    }
-    let rounds = [before, after].map(|run| rounds(&run.cells));
-    if let Some(count) = rounds.iter().map(Vec::len).find(|count| *count < ROUNDS_MIN) {
-        return Err(format!(
-            "cannot tell: a run has {count} rounds, and a change needs at least {ROUNDS_MIN} in each; repeat it with --repeats"
-        ));
-    }
-    if rounds.iter().map(Vec::len).sum::<usize>() > ROUNDS_MAX {
-        return Err(format!("the runs have more than {ROUNDS_MAX} rounds together"));
-    }
-    // The code of a product does not change with this repository. Two versions of it say nothing about the conditions.
-    let systems = before.cells.iter().map(|cell| &cell.system[..]);
-    let products: BTreeSet<&str> = systems.filter(|system| before.manifest.is_product(system)).collect();
-    let versions = [before, after].map(|run| run.manifest.all_versions());
-    let is_same =
-        |product: &&str| versions[0].get(product).is_some_and(|it| versions[1].get(product) == Some(it));
-    let (same, changed): (Vec<&str>, Vec<&str>) = products.into_iter().partition(is_same);
-    let cells = [before, after].map(|run| {
-        let mut cells = summarised(&run.cells);
-        cells.retain(|cell| !changed.contains(&&cell.system[..]));
-        cells
-    });
-    let runs = [&cells[0][..], &cells[1][..]];
-    let (figures, mut left_out) = figures(runs, &rounds, &same);
-    left_out.extend(changed.iter().map(|product| format!("{product}: its versions differ or are unknown")));
-    let (of_products, mut figures): (Vec<_>, Vec<_>) =
-        figures.into_iter().partition(|figure| same.contains(&&figure.system[..]));
-    decide(&mut figures, &of_products);
-    let is_compared = |metric: &Metric| figures.iter().any(|figure| figure.metric == *metric);
-    let noise = METRICS.into_iter().filter(is_compared).map(|metric| noise(metric, &of_products).1).collect();
-    Ok(Comparison { controls: controls(runs, &same), noise, left_out, figures })
+/// A run with one row for each search.
+pub(crate) struct Measured<'a> {
+    manifest: &'a Manifest,
+    cells: Vec<Cell>,
+    rounds: BTreeSet<u32>,
+    /// The places in `cells` of the rounds of each cell and system.
+    rows: BTreeMap<(String, String), Vec<usize>>,
 }
 
-fn rounds(cells: &[Cell]) -> Vec<u32> {
-    BTreeSet::from_iter(cells.iter().map(|cell| cell.round)).into_iter().collect()
-}
+impl<'a> Measured<'a> {
+    pub(crate) fn of(run: &'a Run) -> Self {
+        Self::with(&run.manifest, summarised(&run.cells))
+    }
 
-/// All figures that can be compared, and the cells that cannot, with the reason.
-fn figures(runs: [&[Cell]; 2], rounds: &[Vec<u32>; 2], products: &[&str]) -> (Vec<Figure>, Vec<String>) {
-    let has_floor = runs[0].iter().any(|cell| cell.system == floor_of(&cell.system));
-    let setting = base_setting(runs[0]).filter(|_| !has_floor);
-    let (mut figures, mut left_out) = (Vec::new(), Vec::new());
-    for row in rows(runs[0]) {
-        let side = side(row.first);
-        let results = match base(row.first, runs, setting.as_deref(), products) {
-            Ok(base) if base == side => Vec::new(),
-            Ok(base) => {
-                let of = |metric: &Metric| Figure::of([side, base], *metric, runs, rounds);
-                metrics(row.first).iter().map(of).collect()
-            }
-            Err(reason) => vec![Err(reason)],
-        };
-        for result in results {
-            match result {
-                Ok(figure) => figures.push(figure),
-                Err(reason) => left_out.push(format!("{} in {}: {reason}", side.system, side.cell)),
+    fn with(manifest: &'a Manifest, cells: Vec<Cell>) -> Self {
+        let mut rows = BTreeMap::<_, Vec<_>>::new();
+        for (place, cell) in cells.iter().enumerate() {
+            rows.entry((cell.cell.clone(), cell.system.clone())).or_default().push(place);
+        }
+        Self { manifest, rounds: cells.iter().map(|cell| cell.round).collect(), cells, rows }
+    }
+
+    /// This run with the names that `other` has for the same rows; `None` if no name differs. The name of a cell changes when its plan gains
+    /// a list, or is written as flags.
+    fn named_as(&self, other: &Self) -> Option<Self> {
+        let lacking = |run: &Self, cell: &Cell| run.rounds_of(side(cell)).next().is_none();
+        let (mut own, mut others) = (self.firsts(), other.firsts());
+        own.retain(|cell| lacking(other, cell));
+        others.retain(|cell| lacking(self, cell));
+        let mut cells = None;
+        for own in own {
+            let is_same =
+                |other: &&Cell| other.system == own.system && changed_parameter(own, other).is_none();
+            let Some(other) = others.iter().position(is_same).map(|place| others.remove(place)) else {
+                continue;
+            };
+            let cells = cells.get_or_insert_with(|| self.cells.clone());
+            for place in &self.rows[&(own.cell.clone(), own.system.clone())] {
+                (cells[*place].cell, cells[*place].place) = (other.cell.clone(), other.place.clone());
             }
         }
+        Some(Self::with(self.manifest, cells?))
     }
-    (figures, left_out)
+
+    /// The first round of each cell and system, in the order of tables.
+    pub(crate) fn firsts(&self) -> Vec<&Cell> {
+        let mut firsts = Vec::from_iter(self.rows.values().map(|places| &self.cells[places[0]]));
+        firsts.sort_by_cached_key(|cell| (order(&cell.cell), cell.system != floor_of(&cell.system)));
+        firsts
+    }
+
+    fn rounds_of(&self, side: Side<'_>) -> impl Iterator<Item = &Cell> + Clone {
+        let places = self.rows.get(&(side.cell.to_owned(), side.system.to_owned()));
+        places.into_iter().flatten().map(|place| &self.cells[*place])
+    }
+
+    /// The figure in each round; `None` where the round has no result.
+    pub(crate) fn values(&self, side: Side<'_>, quantity: Quantity) -> Vec<Option<f64>> {
+        let results =
+            self.rounds_of(side).filter(|cell| cell.verdict.holds() && cell.validity != Validity::Invalid);
+        let value = |round: &u32| quantity.of(results.clone().find(|cell| cell.round == *round)?);
+        self.rounds
+            .iter()
+            .map(|round| value(round).filter(|value| *value > 0.0 || quantity.is_count()))
+            .collect()
+    }
+
+    /// Its rows in words.
+    fn contents(&self) -> String {
+        listed(&Vec::from_iter(self.firsts().into_iter().map(|cell| name(side(cell)))))
+    }
 }
 
-/// The figures that mean something under this load: the result of a search, throughput in a closed loop, latency at an offered rate.
-fn metrics(cell: &Cell) -> &'static [Metric] {
-    if Objective::of(cell).is_some() {
-        &[Metric::Capacity]
-    } else if cell.is_closed_loop() {
-        &[Metric::Throughput, Metric::CpuPerOp]
-    } else {
-        &[Metric::P50, Metric::CpuPerOp]
+/// Compares the cells that both runs have; the error says why there are none.
+pub fn compare(before: &Run, after: &Run) -> Result<Comparison, String> {
+    within(before, after, None)
+}
+
+/// The same with a threshold, as a share. For the crates of the laboratory only.
+#[doc(hidden)]
+pub fn within(before: &Run, after: &Run, threshold: Option<f64>) -> Result<Comparison, String> {
+    between([&Measured::of(before), &Measured::of(after)], threshold)
+}
+
+pub(crate) fn between(runs: [&Measured<'_>; 2], threshold: Option<f64>) -> Result<Comparison, String> {
+    let renamed = runs[0].named_as(runs[1]);
+    let runs = [renamed.as_ref().unwrap_or(runs[0]), runs[1]];
+    // The code of a product does not change with this repository. Two versions of it say nothing about the conditions.
+    let versions = runs.map(|run| run.manifest.all_versions());
+    let systems = BTreeSet::from_iter(runs[0].cells.iter().map(|cell| &cell.system[..]));
+    let products = systems.into_iter().filter(|system| runs[0].manifest.is_product(system));
+    let is_same =
+        |product: &&str| versions[0].get(product).is_some_and(|it| versions[1].get(product) == Some(it));
+    let (same, changed): (Vec<&str>, Vec<&str>) = products.partition(is_same);
+    let (mut figures, left_out) = figures(runs, &same, &changed);
+    if figures.is_empty() {
+        let is_common = runs[0].rows.keys().any(|row| runs[1].rows.contains_key(row));
+        return Err(match is_common {
+            true => format!("the runs have no comparable cell: {}", left_out.join("; ")),
+            false => format!(
+                "the runs have no common cell: the first has {}, and the second has {}",
+                runs[0].contents(),
+                runs[1].contents()
+            ),
+        });
     }
+    let noise = decide(&mut figures, &same, threshold);
+    let mut controls = controls(&figures, &same);
+    controls.extend(changed.iter().map(|product| format!("{product}: its versions differ or are unknown")));
+    let machines = runs.map(|run| &run.manifest.machine);
+    if machines.iter().all(|machine| machine.cores > 0) && machines[0].key() != machines[1].key() {
+        controls.push(format!(
+            "another host machine: {} instead of {}",
+            machines[1].processors(),
+            machines[0].processors()
+        ));
+    }
+    Ok(Comparison { controls, noise, left_out, figures })
+}
+
+/// All figures that can be compared, and the rows that cannot, by reason. A product of another version has no base.
+fn figures(runs: [&Measured<'_>; 2], same: &[&str], changed: &[&str]) -> (Vec<Figure>, Vec<String>) {
+    let has_floor = runs[0].cells.iter().any(|cell| cell.system == floor_of(&cell.system));
+    let setting = if has_floor { None } else { base_setting(&runs[0].cells) };
+    let (mut figures, mut left_out) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
+    let only_second =
+        runs[1].firsts().into_iter().filter(|cell| runs[0].rounds_of(side(cell)).next().is_none());
+    for own in runs[0].firsts().into_iter().chain(only_second) {
+        let count = figures.len();
+        let reason = difference(side(own), runs).or_else(|| {
+            let base = base(own, runs, setting.as_deref(), same, changed);
+            figures.extend(
+                Quantity::of_load(own).iter().filter_map(|quantity| Figure::of(own, base, *quantity, runs)),
+            );
+            (figures.len() == count).then(|| without_figures(side(own), runs))
+        });
+        reason.into_iter().for_each(|reason| left_out.entry(reason).or_default().push(name(side(own))));
+    }
+    (figures, left_out.into_iter().map(|(reason, names)| format!("{}: {reason}", listed(&names))).collect())
+}
+
+/// Why a row that both runs have has no figures.
+fn without_figures(side: Side<'_>, runs: [&Measured<'_>; 2]) -> String {
+    let flaw = |cell: &Cell| match cell.verdict.holds() {
+        true => (cell.validity == Validity::Invalid).then(|| cell.validity.name()),
+        false => Some(cell.verdict.name()),
+    };
+    let of_run = |(run, which): (&Measured<'_>, &str)| {
+        let flaws: BTreeSet<&str> = run.rounds_of(side).map(flaw).collect::<Option<_>>()?;
+        Some(format!("every round of the {which} run is {}", Vec::from_iter(flaws).join(" or ")))
+    };
+    let flawed = [(runs[1], "second"), (runs[0], "first")].into_iter().find_map(of_run);
+    flawed.unwrap_or_else(|| "a run has no figure of it, or only a bound".to_owned())
 }
 
 impl Figure {
-    /// A figure of the first side relative to the second one. The error says why nothing can be shown.
-    fn of(
-        sides: [Side<'_>; 2],
-        metric: Metric,
-        runs: [&[Cell]; 2],
-        rounds: &[Vec<u32>; 2],
-    ) -> Result<Self, String> {
-        let samples = [0, 1].map(|run| {
-            let of_round = |round: &u32| log_ratio(runs[run], sides, metric, *round);
-            rounds[run].iter().map(of_round).collect::<Vec<_>>()
+    fn of(own: &Cell, base: Option<Side<'_>>, quantity: Quantity, runs: [&Measured<'_>; 2]) -> Option<Self> {
+        let side = side(own);
+        let values: Samples = runs.map(|run| run.values(side, quantity));
+        let mut absolute = Shift::of(&values).filter(|shift| shift.medians != [0.0; 2])?;
+        let relative = base.filter(|_| !quantity.is_count()).and_then(|base| {
+            let ratio = |(own, base): (&Option<f64>, Option<f64>)| Some((*own)? / base?);
+            let ratios = [0, 1]
+                .map(|run| values[run].iter().zip(runs[run].values(base, quantity)).map(ratio).collect());
+            Some((name_of_base(side, base).to_owned(), Shift::of(&ratios)?))
         });
-        let known = |run: usize| samples[run].iter().copied().flatten().collect::<Vec<f64>>();
-        let [side, base] = sides;
-        let base = name_of_base(side, base).to_owned();
-        let name = metric.name();
-        let shift = shift(&known(0), &known(1)).ok_or_else(|| {
-            format!("its {name} and that of {base} are known in fewer than {ROUNDS_MIN} rounds of a run")
-        })?;
-        let (cell, system) = (side.cell.to_owned(), side.system.to_owned());
-        Ok(Self { cell, system, metric, base, samples, shift, p: 1.0, change: Change::None })
-    }
-}
-
-/// The logarithm of a figure's ratio to the base in one round; `None` if one of them is no result.
-fn log_ratio(cells: &[Cell], sides: [Side<'_>; 2], metric: Metric, round: u32) -> Option<f64> {
-    let [value, base] = sides.map(|side| {
-        let is_it =
-            |cell: &&Cell| cell.cell == side.cell && cell.system == side.system && cell.round == round;
-        let cell = cells
-            .iter()
-            .find(is_it)
-            .filter(|cell| cell.verdict.holds() && cell.validity != Validity::Invalid)?;
-        metric.of(cell).filter(|value| *value > 0.0)
-    });
-    Some((value? / base?).ln())
-}
-
-/// The largest change that means nothing, as a logarithm, and in words with its reason. A product has not changed, so its largest change is
-/// noise of these two runs, or a change of the base.
-fn noise(metric: Metric, of_products: &[Figure]) -> (f64, String) {
-    let (least, reason) = match metric {
-        Metric::Capacity => (CAPACITY_NOISE, "a capacity is only known to one step of its search"),
-        _ => (NOISE, "two runs of the same program have differed by as much"),
-    };
-    let size = |figure: &Figure| figure.shift.value.abs();
-    let larger = of_products.iter().filter(|figure| figure.metric == metric && size(figure) > least.ln_1p());
-    let (noise, reason) = match larger.max_by(|a, b| size(a).total_cmp(&size(b))) {
-        None => (least.ln_1p(), reason.to_owned()),
-        Some(Figure { cell, system, base, shift, .. }) => {
-            let change = percent(shift.value);
-            (shift.value.abs(), format!("the same {system} changed by {change} relative to {base} in {cell}"))
+        // One operation at a time shares nothing, unless a store exchanges its writes in rounds.
+        let is_unshared =
+            own.load == "closed:1" && own.freshness.promise.is_none() && own.fault_schedule.is_none();
+        let is_exact = quantity.is_count() && is_unshared;
+        if quantity.is_count() {
+            absolute.decide_count(quantity, &values, is_exact);
         }
-    };
-    (noise, format!("{} {} to {}: {reason}", metric.name(), percent(-noise), percent(noise)))
-}
-
-/// Decides which figures have changed, and sorts these to the front.
-fn decide(figures: &mut [Figure], of_products: &[Figure]) {
-    let samples: Vec<Samples> = figures.iter().map(|figure| figure.samples.clone()).collect();
-    for (figure, p) in figures.iter_mut().zip(joint_p(&samples)) {
-        let shift = &figure.shift;
-        let has_changed =
-            p <= P_MAX && shift.is_significant() && shift.value.abs() > noise(figure.metric, of_products).0;
-        let more_is_better = matches!(figure.metric, Metric::Throughput | Metric::Capacity);
-        figure.p = p;
-        figure.change = match has_changed {
-            false => Change::None,
-            true if (shift.value > 0.0) == more_is_better => Change::Better,
-            true => Change::Worse,
-        };
+        let change = if is_exact { absolute.finding.change() } else { Change::None };
+        let (cell, system) = (own.cell.clone(), own.system.clone());
+        Some(Self { cell, system, quantity, absolute, relative, is_exact, threshold: 0.0, change })
     }
-    figures.sort_by(|a, b| a.change.cmp(&b.change).then(a.p.total_cmp(&b.p)));
 }
 
-/// How much the floor and the products differ between the runs, as the median over the cells that both runs measured with the same parameters.
-fn controls(runs: [&[Cell]; 2], products: &[&str]) -> Vec<String> {
-    let change = |system: &str, metric: Metric| {
-        let median = |cells: &[Cell], cell: &str| {
-            let own = cells.iter().filter(|row| row.cell == cell && row.system == system);
-            Some(Spread::of(own.filter_map(|row| metric.of(row)))?.median)
-        };
-        let names: BTreeSet<&str> = runs[0]
-            .iter()
-            .filter(|row| row.system == system && metrics(row).contains(&metric))
-            .filter(|row| check(side(row), runs).is_ok())
-            .map(|row| &row.cell[..])
-            .collect();
-        let changes =
-            names.into_iter().filter_map(|cell| Some(median(runs[1], cell)? / median(runs[0], cell)?));
-        Some(format!("{} {}", metric.name(), percent(Spread::of(changes)?.median.ln())))
-    };
-    let of_system = |system: &str| {
-        let figures: Vec<String> = METRICS.into_iter().filter_map(|metric| change(system, metric)).collect();
-        (!figures.is_empty()).then(|| format!("{system}: {}", figures.join(", ")))
-    };
-    [FLOOR].iter().chain(products).copied().filter_map(of_system).collect()
-}
-
-impl Comparison {
-    /// Number of figures with this result.
-    pub fn count(&self, change: Change) -> usize {
-        self.figures.iter().filter(|figure| figure.change == change).count()
-    }
-
-    /// The result in one sentence.
-    pub fn answer(&self) -> String {
-        let (worse, better) = (self.count(Change::Worse), self.count(Change::Better));
-        match (worse, better, self.figures.len()) {
-            (_, _, 0) => format!(
-                "Cannot tell: the runs have no comparable cells. Run the same plan twice, with {FLOOR} or a cell {DEFAULT}; \
-                 for capacities, with more systems or rounds."
-            ),
-            (0, 0, all) => {
-                format!("No change: none of {all} figures differs by more than chance and noise explain.")
+/// Decides which times and rates have changed, and sorts the changed figures to the front. Returns the thresholds in words.
+fn decide(figures: &mut [Figure], products: &[&str], given: Option<f64>) -> Vec<String> {
+    let is_product = |figure: &Figure| products.contains(&&figure.system[..]);
+    test(figures.iter_mut().filter(|it| !it.quantity.is_count()).map(|it| &mut it.absolute));
+    test(figures.iter_mut().filter(|it| !is_product(it)).filter_map(|it| Some(&mut it.relative.as_mut()?.1)));
+    let range = |threshold: f64| format!("{} to {}", percent(-threshold), percent(threshold));
+    let usual = given.unwrap_or(NOISE).ln_1p();
+    let reason = if given.is_some() { "" } else { ", by which runs of one program have differed" };
+    let mut noise = vec![format!("{}{reason}", range(usual))];
+    for quantity in BTreeSet::from_iter(figures.iter().map(|it| it.quantity).filter(|it| !it.is_count())) {
+        let least = if quantity == Quantity::Capacity { usual.max(CAPACITY_NOISE.ln_1p()) } else { usual };
+        // A product has not changed, so its largest change is noise of these two runs, or a change of the base.
+        let of_products = figures.iter().filter(|it| it.quantity == quantity && is_product(it));
+        let of_products = of_products.filter_map(|it| Some((it, it.relative.as_ref()?)));
+        let largest = of_products.max_by(|(_, a), (_, b)| a.1.value.abs().total_cmp(&b.1.value.abs()));
+        let largest = largest.filter(|(_, (_, shift))| shift.value.abs() > least);
+        let relative = largest.map_or(least, |(_, (_, shift))| shift.value.abs());
+        let reason = largest.map(|(Figure { system, cell, .. }, (base, shift))| {
+            format!(
+                "because the same {system} changed by {} relative to {base} in {cell}",
+                percent(shift.value)
+            )
+        });
+        let reason = reason.or_else(|| (least > usual).then(|| "because a search has steps".to_owned()));
+        noise.extend(reason.map(|reason| format!("for {} {}, {reason}", quantity.name(), range(relative))));
+        for figure in figures.iter_mut().filter(|figure| figure.quantity == quantity) {
+            figure.threshold = least;
+            figure.absolute.decide(quantity, least);
+            if let Some((_, shift)) = &mut figure.relative {
+                shift.decide(quantity, relative);
+                figure.change = shift.finding.change();
             }
-            (_, _, all) => format!("Changed: of {all} figures, worse {worse}, better {better}."),
         }
     }
+    figures.sort_by_key(|figure| figure.change);
+    noise
+}
 
-    /// All figures as a table.
-    pub fn layout(&self) -> Layout {
-        let row = |figure: &Figure| {
-            vec![
-                word(figure.change.name()),
-                word(&figure.system),
-                word(&figure.cell),
-                word(figure.metric.name()),
-                word(&figure.base),
-                number(percent(figure.shift.value)),
-                number(figure.shift.interval_in_percent()),
-                number(format!("{:.3}", figure.p)),
-            ]
-        };
-        Layout {
-            headings: ["result", "system", "cell", "figure", "relative to", "change", "interval", "p"]
-                .map(String::from)
-                .into(),
-            rows: self.figures.iter().map(row).collect(),
-            caption: "change of the ratio within a round, with its interval of 95 %; p: probability of such a change in any figure of \
-                      equal runs"
-                .to_owned(),
+/// Tests together those of these shifts that have enough rounds.
+fn test<'a>(shifts: impl Iterator<Item = &'a mut Shift>) {
+    let shifts: Vec<&mut Shift> = shifts.filter(|shift| shift.estimate.is_some()).collect();
+    let p = joint_p(&Vec::from_iter(shifts.iter().map(|shift| shift.samples.clone())));
+    shifts.into_iter().zip(p).for_each(|(shift, p)| shift.p = Some(p));
+}
+
+/// How much the floors and the products differ between the runs, as the median over their cells.
+fn controls(figures: &[Figure], products: &[&str]) -> Vec<String> {
+    let mut changes: BTreeMap<(bool, &str), BTreeMap<Quantity, Vec<f64>>> = BTreeMap::new();
+    let has_others = figures.iter().any(|figure| figure.system != figures[0].system);
+    for Figure { system, quantity, absolute, .. } in
+        figures.iter().filter(|it| has_others && !it.quantity.is_count())
+    {
+        let is_product = products.contains(&&system[..]);
+        if is_product || system == floor_of(system) {
+            changes
+                .entry((is_product, system))
+                .or_default()
+                .entry(*quantity)
+                .or_default()
+                .push(absolute.value);
         }
+    }
+    let of_quantity = |(quantity, values): (Quantity, Vec<f64>)| {
+        Some(format!("{} {}", quantity.name(), percent(Spread::of(values.into_iter())?.median)))
+    };
+    let of_system = |((_, system), changes): ((bool, &str), BTreeMap<_, _>)| {
+        format!("{system}: {}", Vec::from_iter(changes.into_iter().filter_map(of_quantity)).join(", "))
+    };
+    changes.into_iter().map(of_system).collect()
+}
+
+fn name(side: Side<'_>) -> String {
+    format!("{} in {}", side.system, side.cell)
+}
+
+fn listed(names: &[String]) -> String {
+    match names.split_at_checked(NAMED_MAX) {
+        _ if names.is_empty() => "no rows".to_owned(),
+        Some((first, rest @ [_, _, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => names.join(", "),
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{
-        Reason,
-        testing::{cell_of, searched, write_run},
-    };
-
-    /// A run of this many rounds in which raft has this share of the floor's throughput.
-    fn run(results: &std::path::Path, rounds: u32, share: f64, speed: f64) -> Run {
-        let round = |round: u32| {
-            let noise = 1.0 + f64::from(round % 3) / 50.0;
-            [cell_of(FLOOR, round, 1_000.0 * speed * noise), cell_of("raft", round, 1_000.0 * speed * share)]
-        };
-        let cells: Vec<Cell> = (1..=rounds).flat_map(round).collect();
-        Run::read(&write_run(results, "floor", &cells)).unwrap()
-    }
-
-    #[test]
-    fn a_slower_host_machine_is_no_change_and_a_slower_system_is() {
-        let results = tempfile::tempdir().unwrap();
-        let run = |share, speed| run(results.path(), 5, share, speed);
-        let slower_machine = compare(&run(0.5, 1.0), &run(0.5, 0.8)).unwrap();
-        assert!(slower_machine.answer().starts_with("No change"), "{}", slower_machine.answer());
-        assert!(slower_machine.controls[0].contains("throughput -20 %"), "{:?}", slower_machine.controls);
-        let slower_system = compare(&run(0.5, 1.0), &run(0.3, 1.0)).unwrap();
-        assert_eq!((slower_system.count(Change::Worse), slower_system.count(Change::Better)), (1, 0));
-        assert_eq!(slower_system.layout().rows[0][5].value, "-40 %");
-        assert_eq!(compare(&run(0.3, 1.0), &run(0.5, 1.0)).unwrap().count(Change::Better), 1);
-    }
-
-    #[test]
-    fn runs_that_cannot_be_compared_are_refused() {
-        let results = tempfile::tempdir().unwrap();
-        let short = run(results.path(), 3, 0.5, 1.0);
-        assert!(compare(&short, &short).unwrap_err().starts_with("cannot tell: a run has 3 rounds"));
-        let mut other = run(results.path(), 5, 0.5, 1.0);
-        other.manifest.plan = "quorum".into();
-        assert!(compare(&short, &other).unwrap_err().contains("different plans, floor and quorum"));
-    }
-
-    #[test]
-    fn cells_with_other_parameters_are_left_out() {
-        let results = tempfile::tempdir().unwrap();
-        let run = run(results.path(), 5, 0.5, 1.0);
-        let mut other = run.clone();
-        other.cells.iter_mut().for_each(|cell| cell.value_bytes = 1);
-        let comparison = compare(&run, &other).unwrap();
-        assert_eq!(comparison.left_out, ["raft in saturated: value_bytes changed from 256 to 1"]);
-        assert!(comparison.answer().starts_with("Cannot tell"));
-        assert!(comparison.answer().contains("Run the same plan twice"));
-    }
-
-    #[test]
-    fn controls_have_the_same_parameters_in_both_runs() {
-        let results = tempfile::tempdir().unwrap();
-        let mut before = run(results.path(), 5, 0.5, 1.0);
-        let other = Cell { cell: "other".into(), ..cell_of(FLOOR, 1, 1_000.0) };
-        before.cells.push(other.clone());
-        let mut after = before.clone();
-        *after.cells.last_mut().unwrap() =
-            Cell { load: "closed:1".into(), throughput_per_s: Some(1.0), ..other };
-        let comparison = compare(&before, &after).unwrap();
-        assert_eq!(comparison.controls, ["unreplicated: throughput +0 %, CPU/op +0 %"]);
-    }
-
-    #[test]
-    fn a_change_must_exceed_that_of_the_same_etcd() {
-        let results = tempfile::tempdir().unwrap();
-        let run = |share, etcd_per_s| {
-            let mut run = run(results.path(), 5, share, 1.0);
-            run.cells.extend((1..=5).map(|round| cell_of("etcd", round, etcd_per_s)));
-            run
-        };
-        let before = run(0.5, 100.0);
-        assert_eq!(before.manifest.etcd_version.as_deref(), Some("3.5.30"));
-        let noisy = compare(&before, &run(0.4, 70.0)).unwrap();
-        assert_eq!((noisy.figures[0].change, noisy.figures.len()), (Change::None, 2));
-        let reason = "the same etcd changed by -30 % relative to unreplicated in saturated";
-        assert_eq!(noisy.noise[0], format!("throughput -30 % to +43 %: {reason}"));
-        assert_eq!(compare(&before, &run(0.3, 70.0)).unwrap().count(Change::Worse), 1);
-        let mut newer = run(0.4, 70.0);
-        newer.manifest.etcd_version = Some("3.6.0".into());
-        let newer = compare(&before, &newer).unwrap();
-        assert_eq!(newer.count(Change::Worse), 1);
-        assert!(newer.noise[0].starts_with("throughput -10 % to +11 %: "), "{}", newer.noise[0]);
-    }
-
-    #[test]
-    fn capacities_are_compared_with_a_system_whose_capacity_is_known() {
-        let results = tempfile::tempdir().unwrap();
-        // Unless the capacity of the floor is known, the load generator is the bottleneck there.
-        let run = |pbft_per_s: f64, is_floor_known: bool| {
-            let search = |(system, round, per_s): (&str, u32, f64)| {
-                let mut cells = [searched(per_s, 1), searched(2.0 * per_s, 90)];
-                cells.iter_mut().for_each(|cell| (cell.system, cell.round) = (system.into(), round));
-                if system == FLOOR && !is_floor_known {
-                    cells[1].reasons.push(Reason::GeneratorBound);
-                }
-                cells
-            };
-            let systems =
-                |round| [(FLOOR, round, 9_000.0), ("raft", round, 5_000.0), ("pbft", round, pbft_per_s)];
-            let cells = (1..=4).flat_map(systems).flat_map(search).collect();
-            Run { cells, ..run(results.path(), 1, 0.5, 1.0) }
-        };
-        let result = |before, after| {
-            let comparison = compare(&before, &after).unwrap();
-            let figures = comparison.figures.iter().map(|figure| {
-                assert_eq!(figure.metric, Metric::Capacity);
-                format!("{} ÷ {}: {}", figure.system, figure.base, figure.change.name())
-            });
-            (figures.collect::<Vec<_>>().join(", "), comparison.left_out.join(", "))
-        };
-        let known = result(run(1_000.0, true), run(500.0, true));
-        assert_eq!(
-            known,
-            ("pbft ÷ unreplicated: WORSE, raft ÷ unreplicated: no change".into(), String::new())
-        );
-        let (figures, left_out) = result(run(1_000.0, true), run(500.0, false));
-        assert_eq!(figures, "pbft ÷ raft: WORSE");
-        assert!(
-            left_out
-                .starts_with("unreplicated in capacity: its capacity and that of raft are known in fewer")
-        );
-        let one_step = result(run(1_000.0, false), run(1_120.0, false));
-        assert_eq!(one_step.0, "pbft ÷ raft: no change");
-    }
-
-    #[test]
-    fn without_a_floor_the_effects_of_settings_are_compared() {
-        let results = tempfile::tempdir().unwrap();
-        let run = |share: f64, speed: f64| {
-            let round = |round: u32| {
-                let cell = |name: &str, share: f64| Cell {
-                    cell: name.into(),
-                    read_fraction: f64::from(u8::from(name == "reads")),
-                    ..cell_of("raft", round, share * speed)
-                };
-                [cell(DEFAULT, 1_000.0), cell("no-batching", 1_000.0 * share), cell("reads", 1_000.0)]
-            };
-            Run { cells: (1..=5).flat_map(round).collect(), ..run(results.path(), 1, 0.5, 1.0) }
-        };
-        assert!(compare(&run(0.5, 1.0), &run(0.5, 0.3)).unwrap().answer().starts_with("No change"));
-        let comparison = compare(&run(0.5, 1.0), &run(0.3, 1.0)).unwrap();
-        let changed = &comparison.figures[0];
-        assert_eq!(
-            (&changed.cell[..], &changed.base[..], changed.change),
-            ("no-batching", DEFAULT, Change::Worse)
-        );
-        assert_eq!(
-            comparison.left_out,
-            ["raft in reads: default lacks this system, or has another load or share of reads"]
-        );
-    }
-}
+mod tests;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{
     Cell,
+    added::is_counter,
     layout::{Entry, Layout, number, word},
     metrics::{CELL, SYSTEM, headings},
     numbers::{count, or_absent},
@@ -13,7 +14,7 @@ use crate::{
 /// A table for each system whose rows have counters.
 pub fn layouts(cells: &[Cell]) -> Vec<Layout> {
     let rows = rows(cells);
-    let counted = cells.iter().filter(|cell| !cell.counters.is_empty());
+    let counted = cells.iter().filter(|cell| cell.counters.keys().any(|key| is_counter(key)));
     let systems: BTreeSet<&str> = counted.map(|cell| &cell.system[..]).collect();
     let of = |system| layout(&rows.iter().filter(|row| row.first.system == system).collect::<Vec<_>>());
     systems.into_iter().map(of).collect()
@@ -21,7 +22,8 @@ pub fn layouts(cells: &[Cell]) -> Vec<Layout> {
 
 fn layout(rows: &[&Row<'_>]) -> Layout {
     let cells = rows.iter().flat_map(|row| &row.cells);
-    let names: BTreeSet<&String> = cells.flat_map(|cell| cell.counters.keys()).collect();
+    let names: BTreeSet<&String> =
+        cells.flat_map(|cell| cell.counters.keys()).filter(|key| is_counter(key)).collect();
     let entries = |row: &&Row<'_>| {
         let labels = [word(&row.first.cell), word(&row.first.system)];
         labels.into_iter().chain(names.iter().map(|name| entry(row, name))).collect()

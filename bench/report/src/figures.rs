@@ -44,6 +44,10 @@ const COLUMNS: &[Column] = &[
     (P50, |it, metric| over_floor(latency(it, metric), it.row.p50_over_floor)),
     (P99, latency),
     (P999, latency),
+    (READ_P50, of_mix),
+    (READ_P99, of_mix),
+    (WRITE_P50, of_mix),
+    (WRITE_P99, of_mix),
     (VISIBLE_P99, figure),
     (CPU, figure),
     (FSYNCS, figure),
@@ -198,6 +202,12 @@ fn figure(it: &Rounds<'_>, metric: &Metric) -> Entry {
 /// In a closed loop, latency follows from the throughput: it would show the same fact a second time.
 fn latency(it: &Rounds<'_>, metric: &Metric) -> Entry {
     entry(it.spread(metric).filter(|_| !it.row.first.is_closed_loop()), metric.unit.form())
+}
+
+/// The latency of one kind of operation, if the load has both.
+fn of_mix(it: &Rounds<'_>, metric: &Metric) -> Entry {
+    let is_mixed = it.row.first.read_fraction > 0.0 && it.row.first.read_fraction < 1.0;
+    entry(it.spread(metric).filter(|_| is_mixed), metric.unit.form())
 }
 
 /// A count that is usually 0. It is absent then, so that most tables do without its column.

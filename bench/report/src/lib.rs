@@ -9,9 +9,11 @@
 //! | [`cell`] | [`Cell`]: one row, its parameters, its measurements, its verdict and its validity |
 //! | [`metrics`] | id, unit, meaning and heading of everything in a row or a table |
 //! | [`place`], [`activity`] | where in its plan a row stands; what its replicas did |
+//! | `added`, `server` | figures for which a cell has no field; the table of those that a product reports |
 //! | [`faults`] | [`FaultEffect`]: the effect of one fault, and `faults.csv` |
 //! | [`slices`] | [`Slice`]: measurements of a short part of a window, and `slices.csv` |
 //! | [`tail`] | where the time of requests went, and `courses.jsonl` |
+//! | `operations` | samples of operations, and `operations.jsonl` |
 //! | [`quantiles`] | quantiles of a histogram, absent if there are too few samples |
 //! | [`columns`] | the flat CSV form of a cell |
 //! | [`hlog`] | latency histograms as an HdrHistogram interval log (V2) |
@@ -23,17 +25,19 @@
 //! | [`ratios`], [`ratio_table`] | ratios between two systems or settings, paired by round, and their table |
 //! | [`capacity`], [`objective`] | the highest rate at which a system keeps a latency objective |
 //! | [`comparison`], [`statistics`] | whether two runs differ by more than chance and noise explain |
+//! | `trend` | the figures of a plan over the commits that stored its runs |
 //! | [`rows`], [`spread`] | cells to table rows: median and min–max over repeats, and ranks where the data supports them |
 //! | [`layout`], `metric_table` | a table as text; with the metric of each column |
 //! | `figures`, `parameters` | the table of all figures |
 //! | [`counters`] | the table of the counters that a protocol declares |
 //! | [`side_by_side`] | one short row for each system, from a saturating load and a common rate |
 //! | `summary` | the overview of all systems: one row for each |
-//! | [`table`], [`markdown`] | a layout as terminal text and as Markdown |
+//! | `joined`, `answer` | the short table of joined rounds; the result in one sentence |
+//! | [`table`], [`markdown`], `latex` | a layout as terminal text, as Markdown and for LaTeX |
 //! | [`numbers`] | numbers in short form: `12.3k`, `184 µs` |
 //! | [`fault_table`] | the effects of faults, as a table |
 //! | [`charts`] | charts of runs |
-//! | [`page`] | a run as a page for browsers |
+//! | [`page`], `terminal`, `export` | a run as a page for browsers, as text, and as files for a paper |
 //! | `regions` | latency by the site of clients, as a table and as a chart |
 //! | [`book`] | the generated blocks in README files and the charts, and whether they are stale |
 //! | [`campaign`] | campaigns of simulated worlds: their files and tables |
@@ -45,6 +49,8 @@
 //! and has every parameter as a column. This makes it wide, and no other source is needed.
 
 pub mod activity;
+mod added;
+mod answer;
 pub mod book;
 pub mod campaign;
 pub mod capacity;
@@ -55,13 +61,18 @@ pub mod columns;
 pub mod comparison;
 mod compat;
 pub mod counters;
+mod export;
 pub mod fault_table;
 pub mod faults;
 mod figures;
 pub mod files;
 pub mod gossip;
 pub mod hlog;
+#[doc(hidden)]
+pub mod internal;
+mod joined;
 mod ladder;
+mod latex;
 pub mod layout;
 pub mod limits;
 pub mod manifest;
@@ -70,6 +81,7 @@ mod metric_table;
 pub mod metrics;
 pub mod numbers;
 pub mod objective;
+mod operations;
 pub mod page;
 mod parameters;
 pub mod place;
@@ -79,15 +91,18 @@ pub mod ratios;
 mod regions;
 pub mod rows;
 pub mod run_dir;
+mod server;
 pub mod side_by_side;
 pub mod slices;
 pub mod study;
 mod summary;
 pub mod table;
 pub mod tail;
+mod terminal;
 #[cfg(test)]
 #[path = "../tests/common/mod.rs"]
 mod testing;
+mod trend;
 pub mod utc;
 pub mod validate;
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Cell, Limits, Validity, numbers::bytes};
 
 /// Version of the file format.
-pub const FORMAT: u32 = 6;
+pub const FORMAT: u32 = 7;
 /// The plan's name if flags describe the cells.
 pub const FLAGS: &str = "command-line";
 

@@ -23,6 +23,21 @@ pub fn table(layout: &Layout) -> String {
     lines.join("\n") + "\n"
 }
 
+/// The same for a layout with names that users chose: nothing in it is markup.
+pub(crate) fn table_of_text(layout: &Layout) -> String {
+    let mut layout = layout.clone();
+    let entries = layout.rows.iter_mut().flatten().flat_map(|entry| [&mut entry.value, &mut entry.detail]);
+    entries.chain(&mut layout.headings).chain([&mut layout.caption]).for_each(|text| *text = plain(text));
+    table(&layout)
+}
+
+/// A text that Markdown shows as it is.
+pub(crate) fn plain(text: &str) -> String {
+    let escaped =
+        |character| "\\`*_[]<>&~$#@".contains(character).then_some('\\').into_iter().chain([character]);
+    text.chars().flat_map(escaped).collect()
+}
+
 fn line(entries: impl Iterator<Item = String>) -> String {
     format!("| {} |", entries.collect::<Vec<_>>().join(" | "))
 }

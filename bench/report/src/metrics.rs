@@ -4,8 +4,11 @@
 //! [`FORMAT`](crate::manifest::FORMAT). Tables name their metrics, and take headings and the form of numbers from here. The counters that
 //! a protocol declares need no entry: see [`counters`](crate::counters).
 
+#[rustfmt::skip]
+mod added;
 mod metric;
 
+pub(crate) use self::added::*;
 pub use self::metric::{Metric, Unit, headings};
 use self::metric::{Names, derived, stored};
 use Unit::{Bytes, Count, Microseconds, Milliseconds, Nanoseconds, Number, PerSecond, Share, Text, Words};
@@ -29,7 +32,7 @@ macro_rules! metrics {
 
 /// All metrics: first those of `cells.csv` in its order, then those that only tables have.
 pub fn all() -> impl Iterator<Item = &'static Metric> {
-    [FORMAT_1, LATER, SHOWN].into_iter().flatten()
+    [FORMAT_1, LATER, ADDED, SHOWN, ADDED_SHOWN].into_iter().flatten()
 }
 
 metrics! {

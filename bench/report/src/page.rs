@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt::Write as _,
     io,
     path::{Path, PathBuf},
 };
@@ -10,30 +9,27 @@ use std::{
 use qlab_input::text::Escaped;
 
 use crate::{
-    Cell, Machine, Run, RunError, capacity,
+    Machine, Run, RunError, Status, answer, capacity,
     cell::doubts,
-    charts::{self, ChartError, common_rate},
-    counters, fault_table, figures, files,
+    charts::{ChartError, catalogue, sheet::Sheet},
+    counters, fault_table, figures, files, joined,
     layout::{Entry, Layout, on_one_line},
     manifest::FLAGS,
     metric_table::MetricTable,
     ratio_table::{self, RatioTable},
-    ratios::Metric,
-    regions, tail,
+    run_dir::at,
+    server, tail,
 };
 
 /// File name of the page in a run's folder. It is derived from the other files, so it is neither hashed nor published.
 pub const PAGE_FILE: &str = "report.html";
-
-/// Most rows whose latency a page divides into stages. Beyond it, only those of one cell are shown.
-const EXPLAINED_ROWS_MAX: usize = 16;
 
 const STYLE: &str = "\
 :root{color-scheme:light dark;--ink:#1b1f24;--paper:#fff;--faint:#d0d7de;--quiet:#57606a}
 @media(prefers-color-scheme:dark){:root{--ink:#e6edf3;--paper:#0d1117;--faint:#30363d;--quiet:#8b949e}svg{filter:invert(1) hue-rotate(180deg) brightness(1.1)}}
 body{margin:2rem auto;max-width:66rem;padding:0 1rem;font:15px/1.5 system-ui,sans-serif;color:var(--ink);background:var(--paper)}
 h1,h2{line-height:1.2}h1,p{overflow-wrap:anywhere}h2{margin-top:2.5rem}svg{display:block;width:100%;min-width:40rem;height:auto}
-.wide{overflow-x:auto}table{border-collapse:collapse;font-variant-numeric:tabular-nums}
+.answer{font-size:1.2rem}.wide{overflow-x:auto}table{border-collapse:collapse;font-variant-numeric:tabular-nums}
 td,th{padding:.25rem .8rem .25rem 0;text-align:left;vertical-align:top;border-bottom:1px solid var(--faint)}
 .number{text-align:right;white-space:nowrap}small,.quiet{color:var(--quiet)}td small{display:block}
 pre{overflow-x:auto;padding:.6rem;border:1px solid var(--faint);border-radius:6px}summary{cursor:pointer}
@@ -52,10 +48,14 @@ pub enum PageError {
 
 /// Writes the page of a run into its folder. Returns its path.
 pub fn write(run_dir: &Path) -> Result<PathBuf, PageError> {
-    let run = Run::read(run_dir)?;
-    let path = run_dir.join(PAGE_FILE);
-    replace(&path, &title(&run), &section(&run)?)
-        .map_err(|reason| RunError::Io { path: path.clone(), reason })?;
+    write_of(&Run::read(run_dir)?)
+}
+
+/// The same for a run that was read, and may be unfinished. For the crates of the laboratory only.
+#[doc(hidden)]
+pub fn write_of(run: &Run) -> Result<PathBuf, PageError> {
+    let path = run.dir.join(PAGE_FILE);
+    replace(&path, &title(run), &section(run)?).map_err(at(&path))?;
     Ok(path)
 }
 
@@ -86,79 +86,73 @@ fn title(run: &Run) -> String {
     systems.into_iter().collect::<Vec<_>>().join(", ")
 }
 
-/// The verdicts, the charts and the tables of a run.
+/// The answer, the tables behind it, the charts, all figures, and last the remarks.
 pub(crate) fn section(run: &Run) -> Result<String, PageError> {
-    let (manifest, cells) = (&run.manifest, &run.cells);
-    let mut text = format!(
-        "<h1>{}</h1>\n<p>{}.</p>\n<pre>{}</pre>\n<p class=\"quiet\">{} on {}, {}</p>\n",
-        Escaped(&title(run)),
-        Escaped(&capacity::verdicts_in_words(cells)),
-        Escaped(&manifest.command),
-        Escaped(&manifest.run),
-        Escaped(&manifest.conditions(Machine::details)),
-        Escaped(&manifest.code.profile)
-    );
-    let rate = common_rate(cells);
-    let latencies = run.latencies()?;
-    let spectrum = rate.map_or(Ok(None), |cell| charts::spectrum::draw(cell, &latencies))?;
-    let costs = rate.or(cells.first().map(|cell| &cell.cell[..]));
-    let costs = costs.map_or(Ok(None), |cell| charts::cost::draw(cell, cells))?;
-    let over_load = |quantile| charts::load::draw_merged(cells, &latencies, quantile);
-    let comparison = |comparison: &RatioTable| {
-        Ok::<_, ChartError>(
-            charts::effects::draw(comparison)?.unwrap_or_default() + &table(&comparison.layout()),
-        )
+    let (manifest, cells, latencies) = (&run.manifest, &run.cells, run.latencies()?);
+    let interruption = match manifest.status {
+        Status::Complete => "",
+        Status::Interrupted => "<p><b>This run did not end, so it may lack rounds and cells.</b></p>\n",
     };
-    let comparisons = ratio_table::of_run(cells).iter().map(comparison).collect::<Result<String, _>>()?;
-    let explained = explained(cells);
-    let stages = charts::stages::draw(&explained)?;
-    let figures = [
-        (
-            "Remarks",
-            (!manifest.remarks.is_empty()).then(|| format!("<p>{}</p>", lines(&manifest.remarks.join("\n")))),
-        ),
-        ("Capacity", capacity::layout(cells).map(|layout| table(&layout))),
-        ("Median latency over load", over_load(Metric::P50)?),
-        ("99th percentile over load", over_load(Metric::P99)?),
-        ("99.9th percentile over load", over_load(Metric::P999)?),
-        (
-            "Where the time went",
-            stages.map(|bars| format!("{bars}<p>{}</p>", lines(&tail::sentences(&explained)))),
-        ),
-        ("The slowest request over time", charts::course::draw(&explained, &run.courses()?)?),
-        ("Effect of a parameter", charts::sweep::draw(cells)?),
-        ("Comparison", (!comparisons.is_empty()).then_some(comparisons)),
-        ("Stale reads", charts::staleness::draw(cells)?),
-        ("Effects of faults", fault_table::table(cells).map(|it| with_meanings(&it))),
-        ("Throughput and latency over time", charts::recovery::draw(cells, &run.slices()?)?),
-        ("Latency by site of the clients", regions::draw(cells)?),
-        ("Rounds over the number of nodes", charts::spread::draw(cells)?),
-        ("Latency over percentiles", spectrum),
-        ("Cost of an operation", costs),
-        ("Counters of the protocols", own_counters(run)),
-        (
-            "All rows",
-            Some(with_meanings(&figures::all(cells)) + &format!("<p>{}</p>", lines(&doubts(cells)))),
-        ),
-    ];
-    for (heading, figure) in figures {
-        if let Some(figure) = figure {
-            write!(text, "<h2>{heading}</h2>\n<div class=\"wide\">{figure}</div>\n")
-                .expect("writing to a string does not fail");
-        }
+    let mut text = format!(
+        "<h1>{}</h1>\n<p class=\"answer\">{}</p>\n{interruption}",
+        Escaped(&title(run)),
+        Escaped(&answer::sentence(cells))
+    );
+    let joined = joined::layout(&joined::of(cells, &latencies));
+    for layout in [capacity::layout(cells), joined].iter().flatten() {
+        text += &wide(&table(layout));
     }
-    Ok(text)
+    let mut parts = vec![
+        ("Effects of faults", fault_table::table(cells).map(|it| with_meanings(&it)).unwrap_or_default()),
+        ("What the members report", server::layout(cells).iter().map(table).collect()),
+    ];
+    let mut add = |heading, content: String| match parts.iter_mut().find(|(known, _)| *known == heading) {
+        Some((_, known)) => *known += &content,
+        None => parts.push((heading, content)),
+    };
+    catalogue::draw(run, &latencies, Sheet::PAGE)?
+        .into_iter()
+        .for_each(|chart| add(chart.heading, chart.svg));
+    add(catalogue::STAGES, paragraph(&tail::sentences(&catalogue::explained(cells))));
+    ratio_table::of_run(cells)
+        .iter()
+        .map(RatioTable::layout)
+        .for_each(|it| add(catalogue::RATIOS, table(&it)));
+    add("Counters of the protocols", own_counters(run).unwrap_or_default());
+    add("All rows", with_meanings(&figures::all(cells)));
+    // An unfinished run of an earlier release has no manifest.
+    if manifest.machine.cores > 0 {
+        let conditions = format!(
+            "{} on {}, {}",
+            manifest.run,
+            manifest.conditions(Machine::details),
+            manifest.code.profile
+        );
+        add(
+            "How it was measured",
+            format!("<pre>{}</pre>\n{}", Escaped(&manifest.command), paragraph(&conditions)),
+        );
+    }
+    let remarks = [capacity::verdicts_in_words(cells), doubts(cells), manifest.remarks.join("\n")];
+    add("Remarks", remarks.iter().map(|text| paragraph(text)).collect());
+    parts.retain(|(_, content)| !content.is_empty());
+    Ok(text + &parts.iter().map(|(heading, content)| part(heading, content)).collect::<String>())
 }
 
-/// The rows whose latency is explained: all, or those of the common rate or of the first cell if they are too many.
-fn explained(cells: &[Cell]) -> Vec<Cell> {
-    let is_few = tail::rounds(cells).len() <= EXPLAINED_ROWS_MAX;
-    let chosen = common_rate(cells).or(cells.first().map(|cell| &cell.cell[..]));
-    cells.iter().filter(|cell| is_few || Some(&cell.cell[..]) == chosen).cloned().collect()
+/// A heading, and content that is HTML.
+pub(crate) fn part(heading: &str, content: &str) -> String {
+    format!("<h2>{}</h2>\n{}", Escaped(heading), wide(content))
 }
 
-fn lines(text: &str) -> String {
-    text.lines().map(|line| format!("{}<br>", Escaped(line))).collect()
+/// Content that may scroll sideways.
+pub(crate) fn wide(content: &str) -> String {
+    format!("<div class=\"wide\">{content}</div>\n")
+}
+
+/// A text with its lines; nothing if it is empty.
+fn paragraph(text: &str) -> String {
+    let lines: String = text.lines().map(|line| format!("{}<br>", Escaped(line))).collect();
+    if lines.is_empty() { lines } else { format!("<p>{lines}</p>") }
 }
 
 /// The tables of the counters that protocols declare, and their meanings.
@@ -185,7 +179,7 @@ fn meaning_line(name: &str, meaning: &str) -> String {
 }
 
 /// A layout as an HTML table.
-fn table(layout: &Layout) -> String {
+pub(crate) fn table(layout: &Layout) -> String {
     let headings: String =
         layout.headings.iter().map(|heading| format!("<th>{}", Escaped(&on_one_line(heading)))).collect();
     let entry = |entry: &Entry| {
@@ -223,6 +217,9 @@ mod tests {
         {
             assert!(page.contains(heading), "{heading} is missing");
         }
+        let places =
+            ["class=\"answer\"", "<table>", "<svg", "<h2>Remarks"].map(|part| page.find(part).unwrap());
+        assert!(places.is_sorted() && page.rfind("<h2>") == Some(places[3]), "{places:?}");
         assert!(!page.contains("<script") && !page.contains("src="), "{page}");
         assert_eq!(validate(&run_dir), [], "the page is not a file of the run");
     }

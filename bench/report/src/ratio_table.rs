@@ -9,7 +9,7 @@ use crate::{
     metrics::{CELL, SETTING, SYSTEM, SYSTEMS},
     numbers::{ABSENT, range, ratio},
     objective::Objective,
-    ratios::{FLOOR, Metric, Ratio, Side, floor_of, paired},
+    ratios::{FLOOR, Metric, Ratio, Side, counterpart, floor_of, paired},
     rows::{order, rows},
     statistics::Estimate,
 };
@@ -101,7 +101,7 @@ pub(crate) fn systems(cells: &[Cell], base: &str) -> RatioTable {
     let cells = &comparable(cells);
     let compared = |own: &Cell| {
         let base = Some(floor_of(&own.system)).filter(|floor| *floor != floor_of(base)).unwrap_or(base);
-        let other = cells.iter().find(|row| row.cell == own.cell && row.system == base)?;
+        let other = counterpart(cells, own, base)?;
         (own.system != base).then(|| ([own.cell.clone(), format!("{} ÷ {base}", own.system)], other))
     };
     compare(

@@ -21,6 +21,23 @@ pub fn floor_of(system: &str) -> &'static str {
     if ROUTED.contains(&system) { ROUTED[1] } else { FLOOR }
 }
 
+/// The row of another system with which a row is compared: in the same cell, or in the one that lacks the row's own options. Options of
+/// the same name must agree.
+pub(crate) fn counterpart<'a>(cells: &'a [Cell], own: &Cell, system: &str) -> Option<&'a Cell> {
+    let values = |cell: &Cell| -> Vec<(String, String)> {
+        let name = |key: &str| key.split_once('.').map_or(key, |(_, option)| option).to_owned();
+        cell.place().varied.iter().map(|(key, value)| (name(key), value.clone())).collect()
+    };
+    let (place, rows) = (own.place(), cells.iter().filter(|row| row.system == system));
+    rows.clone().find(|row| row.cell == own.cell).or_else(|| {
+        let own_values = place.systems_with_options().next().map(|_| values(own))?;
+        rows.filter(|row| {
+            row.load == own.load && (&row.place().cell, &row.place().steps) == (&place.cell, &place.steps)
+        })
+        .find(|row| values(row).iter().all(|value| own_values.contains(value)))
+    })
+}
+
 /// The quantity that is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Metric {

@@ -3,20 +3,18 @@
 
 use std::collections::BTreeMap;
 
-use plotters::{coord::Shift, prelude::*};
-
 use crate::{
     Cell,
-    charts::{COLOURS, ChartError, FONT, Failure, svg},
+    charts::{
+        ChartError,
+        bars::{self, Bars},
+        sheet::Sheet,
+    },
     layout::{Entry, Layout, number, word},
     metrics::{CLIENT_SITE, EXPECTED_P50, LEADER_SITE, P50, P99, SYSTEM, headings},
     numbers::{nanoseconds, or_absent},
     rows::{Row, rows},
 };
-
-/// Size of the chart for one site of clients, in pixels.
-const WIDTH: u32 = 480;
-const HEIGHT: u32 = 300;
 
 /// The rows by the site of their clients, the fastest systems first.
 fn by_site(cells: &[Cell]) -> BTreeMap<&str, Vec<Row<'_>>> {
@@ -55,71 +53,19 @@ pub(crate) fn table(cells: &[Cell]) -> Layout {
 }
 
 /// The chart as SVG, with a part for each site of clients; `None` if the run has no sites. The same run yields the same bytes.
-pub(crate) fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
+pub(crate) fn draw(sheet: Sheet, cells: &[Cell]) -> Result<Option<String>, ChartError> {
     let sites = by_site(cells);
-    let Ok(parts @ 1..) = u32::try_from(sites.len()) else { return Ok(None) };
-    svg((WIDTH * parts, HEIGHT), |root| draw_sites(root, &sites)).map(Some)
-}
-
-fn draw_sites(
-    root: &DrawingArea<SVGBackend<'_>, Shift>,
-    sites: &BTreeMap<&str, Vec<Row<'_>>>,
-) -> Result<(), Failure> {
-    let slowest = sites.values().flatten().map(|row| measured_ms(row).max(expected_ms(row).unwrap_or(0.0)));
-    let top = slowest.fold(1.0, f64::max) * 1.05;
-    for ((site, rows), area) in sites.iter().zip(root.split_evenly((1, sites.len()))) {
-        draw_site(&area, site, rows, top)?;
-    }
-    Ok(())
-}
-
-/// A bar for each system, and a line across it at the expected latency.
-fn draw_site(
-    area: &DrawingArea<SVGBackend<'_>, Shift>,
-    site: &str,
-    rows: &[Row<'_>],
-    top: f64,
-) -> Result<(), Failure> {
-    let mut builder = ChartBuilder::on(area);
-    builder.margin(10).x_label_area_size(36).y_label_area_size(90);
-    builder.caption(format!("clients in {site}"), (FONT, 18));
-    let mut chart = builder.build_cartesian_2d(0.0..top, (0..rows.len() - 1).into_segmented())?;
-    let name = |place: &SegmentValue<usize>| match place {
-        SegmentValue::CenterOf(place) if *place < rows.len() => rows[*place].first.system.clone(),
-        _ => String::new(),
+    let measured_ns = |row: &Row<'_>| row.p50_ns.map_or(0.0, |spread| spread.median);
+    let expected_ns = |row: &Row<'_>| row.first.expected_p50_ns.map(|ns| ns as f64);
+    let all = sites.values().flatten().flat_map(|row| [Some(measured_ns(row)), expected_ns(row)]);
+    let length_min = all.flatten().fold(1.0, f64::max);
+    let figure = |(site, rows): (&&str, &Vec<Row<'_>>)| {
+        let title = format!("p50 of clients in {site}; black lines: expected");
+        let bars = rows.iter().map(|row| (row.first.system.clone(), vec![measured_ns(row)])).collect();
+        let crossed_at = rows.iter().map(expected_ns).collect();
+        Bars { crossed_at, length_min, ..Bars::new(title, &[], bars, nanoseconds) }
     };
-    chart
-        .configure_mesh()
-        .disable_y_mesh()
-        .light_line_style(TRANSPARENT)
-        .bold_line_style(BLACK.mix(0.12))
-        .x_desc("p50 in ms; black lines: expected")
-        .x_label_formatter(&|ms| format!("{ms:.0}"))
-        .y_labels(rows.len())
-        .y_label_formatter(&name)
-        .label_style((FONT, 13))
-        .draw()?;
-    let bars = rows.iter().enumerate().map(|(place, row)| {
-        let corners = [(0.0, SegmentValue::Exact(place)), (measured_ms(row), SegmentValue::Exact(place + 1))];
-        let mut bar = Rectangle::new(corners, COLOURS[0].mix(0.6).filled());
-        bar.set_margin(4, 4, 0, 0);
-        bar
-    });
-    chart.draw_series(bars)?;
-    let lines = rows.iter().enumerate().filter_map(|(place, row)| {
-        let ms = expected_ms(row)?;
-        let ends = [(ms, SegmentValue::Exact(place)), (ms, SegmentValue::Exact(place + 1))];
-        Some(PathElement::new(ends, BLACK.stroke_width(2)))
-    });
-    chart.draw_series(lines).map(drop)
-}
-
-fn measured_ms(row: &Row<'_>) -> f64 {
-    row.p50_ns.map_or(0.0, |spread| spread.median / 1e6)
-}
-
-fn expected_ms(row: &Row<'_>) -> Option<f64> {
-    row.first.expected_p50_ns.map(|ns| ns as f64 / 1e6)
+    bars::draw(&Vec::from_iter(sites.iter().map(figure)), sheet)
 }
 
 #[cfg(test)]
@@ -139,11 +85,11 @@ mod tests {
         let table = table(&cells);
         let sites: Vec<&str> = table.rows.iter().map(|row| &row[0].value[..]).collect();
         assert_eq!(sites, ["ireland", "ireland", "virginia"]);
-        let svg = draw(&cells).unwrap().unwrap();
+        let svg = draw(Sheet::PAGE, &cells).unwrap().unwrap();
         assert!(
             ["clients in ireland", "clients in virginia", "raft", "abd"].iter().all(|it| svg.contains(it))
         );
-        assert_eq!(draw(&cells).unwrap().unwrap(), svg);
-        assert_eq!(draw(&[cell_of("raft", 1, 250.0)]).unwrap(), None);
+        assert_eq!(draw(Sheet::PAGE, &cells).unwrap().unwrap(), svg);
+        assert_eq!(draw(Sheet::PAGE, &[cell_of("raft", 1, 250.0)]).unwrap(), None);
     }
 }

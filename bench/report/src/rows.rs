@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use crate::compat::rows::*;
 use crate::{
     Cell, Quantiles, Reason, Validity, Verdict,
-    ratios::{FLOOR, Metric, Side, floor_of, paired},
+    ratios::{FLOOR, Metric, Side, counterpart, floor_of, paired},
 };
 
 /// Number of rounds that a comparison needs before systems are ranked.
@@ -136,7 +136,8 @@ fn row<'a>(all: &[Cell], repeats: &[&'a Cell]) -> Row<'a> {
     };
     let over_floor = |metric| {
         let side = Side { cell: &first.cell, system: &first.system };
-        let floor = Side { system: floor_of(side.system), ..side };
+        let floor = counterpart(all, first, floor_of(side.system))?;
+        let floor = Side { cell: &floor.cell, system: &floor.system };
         paired(all, side, floor, metric).spread.filter(|_| side != floor).map(|ratio| ratio.median)
     };
     Row {

@@ -1,8 +1,10 @@
 //! A run's folder: written under a temporary name, renamed when it is complete.
 //!
 //! `results/runs/PLAN/MACHINE_KEY/UTC-GIT8-ID6/` is written as `….partial` and renamed after its manifest, the last file, is on
-//! disk. A folder without the suffix is therefore complete. A folder with the suffix was left behind by a killed run, and readers
-//! ignore it.
+//! disk. A folder without the suffix is therefore complete. A folder with the suffix was left behind by a killed run, and is read only
+//! if it is named.
+
+pub(crate) mod stored;
 
 use std::{
     ffi::OsStr,
@@ -20,8 +22,10 @@ use crate::{
     faults::{FaultRow, attach, correct_backlogs, count_failures, read_faults},
     hlog::{HlogError, HlogWriter, read_hlog},
     manifest::{FORMAT, Summary, to_sorted_json},
+    operations::Sample,
+    page::PAGE_FILE,
     slices::read_slices,
-    tail::{Course, read_courses, write_course},
+    tail::Course,
     utc,
 };
 
@@ -41,6 +45,10 @@ pub const SLICES_FILE: &str = "slices.csv";
 pub const FAULTS_FILE: &str = "faults.csv";
 /// File name of the courses of the measurements. The file exists only if a row has one.
 pub const COURSES_FILE: &str = "courses.jsonl";
+/// File name of the samples of operations. The file exists only if a row has one.
+const SAMPLES_FILE: &str = "operations.jsonl";
+/// The manifest as it was when the run began. Only an unfinished run has it.
+const BEGUN_FILE: &str = "begun.json";
 
 /// Why a run's folder could not be written or read.
 #[derive(Debug, thiserror::Error)]
@@ -133,6 +141,7 @@ impl RunWriter {
         fs::create_dir_all(&parent).map_err(at(&parent))?;
         fs::create_dir(&partial).map_err(at(&partial))?;
         write_file(&partial.join(PLAN_FILE), plan_toml.as_bytes())?;
+        write_json(&partial.join(BEGUN_FILE), &Manifest { status: Status::Interrupted, ..manifest.clone() })?;
         let cells =
             CellsWriter::of_run(new_file(&partial.join(CELLS_FILE))?, systems, switch_names, &manifest)
                 .map_err(columns(&partial))?;
@@ -156,9 +165,13 @@ impl RunWriter {
 
     /// Appends the course of a measurement. The first one creates the file.
     pub fn append_course(&mut self, course: &Course) -> Result<(), RunError> {
-        let path = self.partial.join(COURSES_FILE);
-        let file = File::options().append(true).create(true).open(&path);
-        file.and_then(|file| write_course(file, course)).map_err(at(&path))
+        append_line(&self.partial.join(COURSES_FILE), course)
+    }
+
+    /// Appends a sample of the operations of a measurement. For the crates of the laboratory only.
+    #[doc(hidden)]
+    pub fn append_sample(&mut self, sample: &Sample) -> Result<(), RunError> {
+        append_line(&self.partial.join(SAMPLES_FILE), sample)
     }
 
     /// Records the next measurement, in the order of execution.
@@ -192,18 +205,29 @@ impl RunWriter {
         self.manifest.finished = utc::now();
         self.manifest.health_after = health_after;
         self.manifest.summary = Summary::of(&self.rows);
-        for path in files_of(&self.partial)? {
+        let begun = self.partial.join(BEGUN_FILE);
+        fs::remove_file(&begun).map_err(at(&begun))?;
+        // `qlab report` may have made a page meanwhile.
+        for path in files_of(&self.partial)?.into_iter().filter(|path| !path.ends_with(PAGE_FILE)) {
             File::open(&path).and_then(|file| file.sync_all()).map_err(at(&path))?;
             self.manifest.files.insert(file_name(&path), hash_file(&path)?);
         }
-        let path = self.partial.join(MANIFEST_FILE);
-        let json =
-            to_sorted_json(&self.manifest).map_err(|reason| RunError::Json { path: path.clone(), reason })?;
-        write_file(&path, json.as_bytes())?;
+        write_json(&self.partial.join(MANIFEST_FILE), &self.manifest)?;
         fs::rename(&self.partial, &self.complete).map_err(at(&self.partial))?;
         sync_parent(&self.complete)?;
         Ok(self.complete)
     }
+}
+
+fn write_json(path: &Path, manifest: &Manifest) -> Result<(), RunError> {
+    write_file(path, to_sorted_json(manifest).map_err(json_error(path))?.as_bytes())
+}
+
+/// Appends a line of JSON to a file, which the first line creates.
+fn append_line(path: &Path, value: &impl Serialize) -> Result<(), RunError> {
+    let line = serde_json::to_string(value).map_err(json_error(path))? + "\n";
+    let file = File::options().append(true).create(true).open(path);
+    file.and_then(|mut file| file.write_all(line.as_bytes())).map_err(at(path))
 }
 
 /// Appends rows to a file, which the first row creates.
@@ -234,6 +258,15 @@ struct Versioned {
     format: u32,
 }
 
+/// Reads a manifest of this format or an earlier one.
+fn manifest_of(path: &Path, bytes: &[u8]) -> Result<Manifest, RunError> {
+    let Versioned { format } = serde_json::from_slice(bytes).map_err(json_error(path))?;
+    if format > FORMAT {
+        return Err(RunError::Format { dir: path.parent().unwrap_or(path).to_owned(), found: format });
+    }
+    serde_json::from_slice(bytes).map_err(json_error(path))
+}
+
 /// One finished run, in memory.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Run {
@@ -251,13 +284,12 @@ impl Run {
         if is_partial(dir) {
             return Err(RunError::Partial(dir.to_owned()));
         }
-        let Versioned { format } = read_json(&dir.join(MANIFEST_FILE))?;
-        if format > FORMAT {
-            return Err(RunError::Format { dir: dir.to_owned(), found: format });
-        }
-        let manifest = read_json(&dir.join(MANIFEST_FILE))?;
-        let path = dir.join(CELLS_FILE);
-        let cells = read_cells(File::open(&path).map_err(at(&path))?).map_err(columns(dir))?;
+        let path = dir.join(MANIFEST_FILE);
+        Self::with_rows(dir, manifest_of(&path, &fs::read(&path).map_err(at(&path))?)?)
+    }
+
+    fn with_rows(dir: &Path, manifest: Manifest) -> Result<Self, RunError> {
+        let cells = read_cells(&read(&dir.join(CELLS_FILE))?[..]).map_err(columns(dir))?;
         let mut run = Self { dir: dir.to_owned(), manifest, cells };
         let faults = run.faults()?;
         attach(&mut run.cells, faults);
@@ -285,28 +317,27 @@ impl Run {
     /// Reads the run's time series; empty if the run recorded none.
     pub fn slices(&self) -> Result<Vec<Slice>, RunError> {
         let path = self.dir.join(SLICES_FILE);
-        let file = open_if_exists(&path)?;
-        file.map_or(Ok(Vec::new()), read_slices).map_err(csv_error(&path))
+        read_if_exists(&path)?.as_deref().map_or(Ok(Vec::new()), read_slices).map_err(csv_error(&path))
     }
 
     /// Reads the effects of faults from their file; empty if the run had no faults.
     pub fn faults(&self) -> Result<Vec<FaultRow>, RunError> {
         let path = self.dir.join(FAULTS_FILE);
-        let file = open_if_exists(&path)?;
-        file.map_or(Ok(Vec::new()), read_faults).map_err(csv_error(&path))
+        read_if_exists(&path)?.as_deref().map_or(Ok(Vec::new()), read_faults).map_err(csv_error(&path))
     }
 
     /// Reads the courses of the run's measurements; empty if it recorded none.
     pub fn courses(&self) -> Result<Vec<Course>, RunError> {
-        let path = self.dir.join(COURSES_FILE);
-        let file = open_if_exists(&path)?.map(io::BufReader::new);
-        file.map_or(Ok(Vec::new()), read_courses).map_err(|reason| RunError::Json { path, reason })
+        read_lines(&self.dir.join(COURSES_FILE))
+    }
+
+    pub(crate) fn samples(&self) -> Result<Vec<Sample>, RunError> {
+        read_lines(&self.dir.join(SAMPLES_FILE))
     }
 
     /// Reads the run's histograms.
     pub fn latencies(&self) -> Result<Vec<LatencyRecord>, RunError> {
-        let path = self.dir.join(HLOG_FILE);
-        read_hlog(&fs::read(&path).map_err(at(&path))?).map_err(hlog(&self.dir))
+        read_hlog(&read(&self.dir.join(HLOG_FILE))?).map_err(hlog(&self.dir))
     }
 }
 
@@ -353,7 +384,7 @@ pub(crate) fn entries_of(dir: &Path) -> Result<Vec<PathBuf>, RunError> {
 /// Reads a JSON file.
 pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, RunError> {
     let text = fs::read(path).map_err(at(path))?;
-    serde_json::from_slice(&text).map_err(|reason| RunError::Json { path: path.to_owned(), reason })
+    serde_json::from_slice(&text).map_err(json_error(path))
 }
 
 /// Writes a JSON file in `dir` that does not exist yet, and returns its path. Its name gets a number if `stem` is taken.
@@ -392,12 +423,29 @@ pub(crate) fn file_name(path: &Path) -> String {
     path.file_name().map(OsStr::to_string_lossy).unwrap_or_default().into_owned()
 }
 
-fn open_if_exists(path: &Path) -> Result<Option<File>, RunError> {
-    match File::open(path) {
-        Ok(file) => Ok(Some(file)),
-        Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(reason) => Err(at(path)(reason)),
+/// The content of a file of a run. In an unfinished one, a last line without its end is left out.
+fn read(path: &Path) -> Result<Vec<u8>, RunError> {
+    let mut bytes = fs::read(path).map_err(at(path))?;
+    if path.parent().is_some_and(is_partial) {
+        bytes.truncate(bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1));
     }
+    Ok(bytes)
+}
+
+fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>, RunError> {
+    match read(path) {
+        Err(RunError::Io { reason, .. }) if reason.kind() == io::ErrorKind::NotFound => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+/// Reads a file with a JSON value on each line; empty if there is none.
+fn read_lines<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, RunError> {
+    let bytes = read_if_exists(path)?.unwrap_or_default();
+    serde_json::Deserializer::from_slice(&bytes)
+        .into_iter()
+        .collect::<Result<_, _>>()
+        .map_err(json_error(path))
 }
 
 fn new_file(path: &Path) -> Result<File, RunError> {
@@ -417,6 +465,11 @@ fn sync_parent(path: &Path) -> Result<(), RunError> {
 pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> RunError {
     let path = path.to_owned();
     move |reason| RunError::Io { path, reason }
+}
+
+fn json_error(path: &Path) -> impl FnOnce(serde_json::Error) -> RunError {
+    let path = path.to_owned();
+    move |reason| RunError::Json { path, reason }
 }
 
 fn csv_error(path: &Path) -> impl FnOnce(csv::Error) -> RunError {

@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    Cell, Validity, Verdict, cell,
+    Cell, Validity, Verdict,
     layout::{Entry, Layout, number, word},
     metrics::{FAILED, GUARANTEE, OPERATIONS, P50, P99, SYSTEM, VERDICT, VISIBLE_BRIEF, headings},
     numbers::{count, nanoseconds, or_absent},
     parameters::shared_parameters,
     ratios::FLOOR,
     spread::Spread,
-    table::{render, wrapped_lines},
-    tail,
+    terminal,
 };
 
 /// Width of the table, in characters.
@@ -32,12 +31,14 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     systems.sort_by_key(|it| {
         (it.is_eventual(), it.0[0].system != FLOOR, -it.throughput().unwrap_or(0.0) as i64)
     });
+    let has_doubts = cells.iter().any(|cell| cell.validity != Validity::Valid);
+    let doubts = if has_doubts { " ?: suspect, see below." } else { "" };
     Some(Layout {
         headings: headings([SYSTEM, GUARANTEE, VERDICT, OPERATIONS, P50, P99, VISIBLE_BRIEF, FAILED]),
         rows: systems.iter().map(System::row).collect(),
         caption: format!(
             "ops/s with the load {}; p50, p99 and visible with {}. visible: p99 of the time until a read at any replica returns a \
-             write or a later one. failed: operations that were refused or given up. {}.",
+             write or a later one. failed: operations that were refused or given up.{doubts} {}.",
             saturating.load,
             common.load,
             capitalised(&shared_parameters(cells))
@@ -45,25 +46,9 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     })
 }
 
-/// The measurements that the table marks with `?`, what their reasons mean, and the causes of long tails.
+/// The reasons for which the table marks systems with `?`, and the causes of long tails.
 pub fn doubts(cells: &[Cell]) -> String {
-    doubts_within(cells, COLUMNS)
-}
-
-/// The table with its doubts, for a terminal of this width or for a pipe. For the crates of the laboratory only.
-#[doc(hidden)]
-pub fn text(cells: &[Cell], terminal: Option<u16>) -> Option<String> {
-    let width = terminal.unwrap_or(COLUMNS);
-    Some(render(&layout(cells)?, Some(width)) + &doubts_within(cells, width))
-}
-
-fn doubts_within(cells: &[Cell], width: u16) -> String {
-    let describe = |cell: &Cell| {
-        let reasons: Vec<&str> = cell.reasons.iter().map(|reason| reason.name()).collect();
-        format!("? {} with {}: {}\n", cell.system, cell.load, reasons.join(", "))
-    };
-    let marked: String = cells.iter().filter(|cell| cell.validity != Validity::Valid).map(describe).collect();
-    wrapped_lines(&(marked + &cell::doubts(cells) + &tail::sentences(cells)), width.into())
+    terminal::notes(cells, usize::MAX, Some(COLUMNS))
 }
 
 /// The rows of one system.
@@ -112,7 +97,7 @@ fn capitalised(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Reason, testing::cell_of};
+    use crate::{Reason, table::render, terminal::brief as text, testing::cell_of};
 
     fn measured(system: &str, throughput_per_s: f64) -> [Cell; 2] {
         let saturated = cell_of(system, 1, throughput_per_s);
@@ -168,7 +153,7 @@ mod tests {
                 "gossip eventual converged 90k 184 µs 1.23 ms 1.23 ms 0",
             ]
         );
-        assert!(doubts(&cells).starts_with("? raft with open:2000: LATE_SEND\n"));
+        assert!(doubts(&cells).starts_with("LATE_SEND (raft): requests were sent later"));
         assert!(layout(&cells[..1]).is_none(), "there is no common rate");
     }
 }

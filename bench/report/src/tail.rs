@@ -1,7 +1,7 @@
 //! Where the time of requests went: the stages of the median request and of the slowest 1 %, and the causes of the latter.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead};
+use std::io::BufRead;
 
 use serde::{Deserialize, Serialize};
 
@@ -201,11 +201,6 @@ pub fn read_courses(input: impl BufRead) -> Result<Vec<Course>, serde_json::Erro
     serde_json::Deserializer::from_reader(input).into_iter().collect()
 }
 
-/// Writes a line of `courses.jsonl`.
-pub(crate) fn write_course(mut output: impl io::Write, course: &Course) -> io::Result<()> {
-    output.write_all((serde_json::to_string(course)? + "\n").as_bytes())
-}
-
 /// The rounds of each cell and system that have a [`Tail`], in the order of tables.
 pub(crate) fn rounds(cells: &[Cell]) -> Vec<Vec<&Cell>> {
     let mut groups: BTreeMap<_, Vec<&Cell>> = BTreeMap::new();
@@ -218,24 +213,27 @@ pub(crate) fn rounds(cells: &[Cell]) -> Vec<Vec<&Cell>> {
 /// A sentence for each row of a table whose p99 is far above its median, one on each line. It is about the round with the median p99.
 /// Closed loops have none: their tables show no latency.
 pub fn sentences(cells: &[Cell]) -> String {
-    let sentence = |mut rounds: Vec<&Cell>| {
-        rounds.sort_by_key(|cell| cell.response_ns.p99);
-        let cell = rounds[rounds.len() / 2];
-        let (p50, p99) = cell.response_ns.p50.zip(cell.response_ns.p99)?;
-        let ranked = cell.tail?.shares.ranked();
-        let percent = |(cause, share): (Cause, f64)| (100.0 * share, Cause::ALL[cause as usize].1);
-        let [(first, what), (second, what_else)] = [ranked[0], ranked[1]].map(percent);
-        let rest = if first < 60.0 { format!(", {second:.0} % {what_else}") } else { String::new() };
-        let is_withheld = |share: &f64| ranked[0].0 == Cause::Processor && *share >= STOLEN_SHARE_MIN;
-        let stolen = cell.interference.stolen_share.filter(is_withheld);
-        let stolen =
-            stolen.map(|share| format!("; the hypervisor withheld {:.0} % of the time", 100.0 * share));
-        let rest = rest + &stolen.unwrap_or_default();
-        let (name, p99_text) = (format!("{} {}", cell.system, cell.cell), nanoseconds(p99 as f64));
-        (p99 >= FAR_ABOVE * p50 && !cell.is_closed_loop())
-            .then(|| format!("{name}: p99 {p99_text}: {first:.0} % of it {what}{rest}\n"))
+    let sentence = |(cell, causes): (&Cell, String)| {
+        let p99 = nanoseconds(cell.response_ns.p99? as f64);
+        Some(format!("{} {}: p99 {p99}: {causes}\n", cell.system, cell.cell))
     };
-    rounds(cells).into_iter().filter_map(sentence).collect()
+    rounds(cells).into_iter().filter_map(causes).filter_map(sentence).collect()
+}
+
+/// The round with the median p99, and the causes of that p99 in words, if it is far above the median of an open loop.
+pub(crate) fn causes(mut rounds: Vec<&Cell>) -> Option<(&Cell, String)> {
+    rounds.sort_by_key(|cell| cell.response_ns.p99);
+    let cell = rounds[rounds.len() / 2];
+    let (p50, p99) = cell.response_ns.p50.zip(cell.response_ns.p99)?;
+    let ranked = cell.tail?.shares.ranked();
+    let percent = |(cause, share): (Cause, f64)| (100.0 * share, Cause::ALL[cause as usize].1);
+    let [(first, what), (second, what_else)] = [ranked[0], ranked[1]].map(percent);
+    let rest = if first < 60.0 { format!(", {second:.0} % {what_else}") } else { String::new() };
+    let is_withheld = |share: &f64| ranked[0].0 == Cause::Processor && *share >= STOLEN_SHARE_MIN;
+    let stolen = cell.interference.stolen_share.filter(is_withheld);
+    let stolen = stolen.map(|share| format!("; the hypervisor withheld {:.0} % of the time", 100.0 * share));
+    let words = format!("{first:.0} % of it {what}{rest}{}", stolen.unwrap_or_default());
+    (p99 >= FAR_ABOVE * p50 && !cell.is_closed_loop()).then_some((cell, words))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use hdrhistogram::Histogram;
 
 use crate::{
     Campaign, Cell, CellKey, Freshness, LatencyKind, Quantiles, Run, RunError, Study, Validity, Verdict,
+    added::Added,
     campaign::CAMPAIGNS,
     manifest::{FORMAT, Summary},
     page::PAGE_FILE,
@@ -239,6 +240,8 @@ fn cell_problems(cell: &Cell) -> Vec<String> {
     let broken = broken.map(str::to_owned);
     let latencies = [
         ("response_ns", cell.response_ns),
+        ("read_ns", Added::of(cell).read_ns),
+        ("write_ns", Added::of(cell).write_ns),
         ("service_ns", cell.service_ns),
         ("lag_ns", cell.lag_ns),
         ("hand_off_ns", cell.hand_off_ns),

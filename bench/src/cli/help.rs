@@ -14,14 +14,16 @@ Examples:
   qlab capacity raft pbft               the highest rate with p99 within 50 ms
   qlab ab v1 HEAD                       is the newer revision slower?
   qlab compare RUN RUN                  do two finished runs differ?
+  qlab trend NAME                       a plan's figures over the git history
   qlab report RUN                       the tables and the page of a stored run
   qlab sim raft                         1,000 simulated runs with random faults
   qlab check history.jsonl --model kv   check a recorded history
   qlab doctor                           test this host machine
 
-Exit code: 0 when everything holds, 1 when a verdict is violated, a version is
-slower or the command failed, 2 when the command line is wrong or qlab ab
-failed, 3 when the answer is unknown.";
+Exit code: 0 when everything holds, 1 when a verdict is violated, --slo is
+missed, a version is slower or the command failed, 2 when the command line is
+wrong or qlab ab failed, 3 when the answer is unknown. Without --slo, an INVALID
+row alone does not change the code.";
 
 pub(super) const CAPACITY_EXAMPLES: &str = "\
 The rate is doubled until one fails, then bisected. A rate passes if the history
@@ -42,6 +44,7 @@ Examples:
   qlab capacity raft --slo p99.9=50ms --read-fraction 0.5
   qlab capacity gossip raft --slo p99=50ms+visible=200ms
   qlab capacity raft --replicas 3,5,7 --repeats 3
+  qlab capacity raft --option raft.batching=true,false
   qlab capacity etcd --endpoints 10.0.0.1,10.0.0.2,10.0.0.3 --max-rate 5k";
 
 pub(super) const RUN_EXAMPLES: &str = "\
@@ -114,6 +117,9 @@ Examples:
   qlab run my-plan.toml --json
   qlab run overview --dry-run
   qlab run --machine locks --keys 8
+  qlab run --system raft --load open:5k --slo p99=10ms,failed=0
+  qlab run --system raft,pbft --replicas 3..15 --read-fraction 0,0.9
+  qlab run --system raft,pbft --tolerate 1,2,3 --load closed:1,closed:64
   qlab run --system raft --read-fraction 0.95 --key-distribution zipf:0.99
   qlab run --load open:10000/constant --faults kill-leader@2s,loss@5s/500ms
   qlab run --sites virginia+ireland+tokyo --client-site ireland --load open:250

@@ -56,7 +56,10 @@ fn an_option_makes_a_cell_for_each_value() {
     let cells: Vec<&str> = plan.points.iter().map(|point| &point.cell[..]).collect();
     assert_eq!(cells, ["cell/raft.batching=false", "cell/raft.batching=true"]);
     let refusal = |option: &str| {
-        let args = RunArgs { option: vec![option.to_owned()], ..RunArgs::quick() };
+        let args = RunArgs {
+            cell: CellArgs { option: vec![option.to_owned()], ..CellArgs::default() },
+            ..RunArgs::quick()
+        };
         args.plan().expect_err(option).to_string()
     };
     assert!(refusal("pbft.batching=false").contains("add --system pbft"));

@@ -30,6 +30,7 @@ pub(crate) use self::budget::note_writes;
 use self::examination::{Examination, apart};
 use self::members::{ANSWER_TIME_MAX, Members};
 use self::watch::Watch;
+use super::meters::Meters;
 use super::used::Used;
 use super::{Claims, Cluster, Seen};
 use crate::agent::Signal;
@@ -46,6 +47,7 @@ pub(super) struct Borrowed {
     watch: Option<Watch>,
     /// The number of endpoints on this host machine, and the processes that were found behind them.
     local: (usize, Vec<i32>),
+    meters: Meters,
 }
 
 impl Borrowed {
@@ -77,6 +79,7 @@ impl Borrowed {
             target: budget.target(trial, &members.contact),
             watch: Some(Watch::start(&examination, budget.spaces)?),
             local: (ports.len(), listeners::processes(&ports)),
+            meters: Meters::default(),
             examination,
         };
         cluster.check_marker()?;
@@ -164,6 +167,11 @@ impl Cluster for Borrowed {
         Ok(Vec::new())
     }
 
+    fn note_edge(&mut self) {
+        let members = &self.examination.members;
+        self.meters.read(&members.contact, &members.caller);
+    }
+
     fn signal(&mut self, _: usize, _: Signal) -> anyhow::Result<()> {
         bail!("the processes of a cluster that already runs cannot be reached")
     }
@@ -203,7 +211,12 @@ impl Cluster for Borrowed {
                 alarm: findings.alarm,
             }
         });
-        Claims { version: examination.version(), durability: examination.durability(), seen }
+        Claims {
+            version: examination.version(),
+            durability: examination.durability(),
+            server: self.meters.server(),
+            seen,
+        }
     }
 
     fn stop(mut self: Box<Self>) -> anyhow::Result<()> {

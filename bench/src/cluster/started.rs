@@ -11,6 +11,7 @@ use qlab_products::product::{Member, Product, State};
 use qlab_report::Interference;
 
 use super::fleet::START_TIME_MAX;
+use super::meters::Meters;
 use super::stations::Stations;
 use super::used::Used;
 use super::{Caller, Claims, Cluster, contact};
@@ -35,6 +36,7 @@ pub(super) struct Started {
     addresses: Vec<Vec<SocketAddr>>,
     conditions: Vec<Condition>,
     version: Option<String>,
+    meters: Meters,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -60,6 +62,7 @@ impl Started {
             addresses,
             conditions: vec![Condition::Serving; count],
             version: None,
+            meters: Meters::default(),
         };
         (0..count).try_for_each(|node| cluster.launch(node))?;
         let (system, waited) = (trial.point.system, Stopwatch::start());
@@ -133,6 +136,10 @@ impl Cluster for Started {
         Ok(all.into_iter().map(|(_, usage)| usage.into()).collect())
     }
 
+    fn note_edge(&mut self) {
+        self.meters.read(&self.contact, &self.caller);
+    }
+
     fn signal(&mut self, node: usize, signal: Signal) -> anyhow::Result<()> {
         self.conditions[node] = match signal {
             Signal::Kill => Condition::Killed,
@@ -172,7 +179,7 @@ impl Cluster for Started {
     }
 
     fn claims(&self) -> Claims {
-        Claims { version: self.version.clone(), ..Claims::default() }
+        Claims { version: self.version.clone(), server: self.meters.server(), ..Claims::default() }
     }
 
     fn stop(self: Box<Self>) -> anyhow::Result<()> {

@@ -18,10 +18,15 @@ pub fn code() -> Code {
 
 /// Runs git in the working directory, and returns what it prints.
 pub fn git(arguments: &[&str]) -> anyhow::Result<String> {
+    Ok(String::from_utf8_lossy(&git_bytes(arguments)?).trim().to_owned())
+}
+
+/// The same, unchanged.
+pub fn git_bytes(arguments: &[&str]) -> anyhow::Result<Vec<u8>> {
     let output = child::command("git").args(arguments).output().context("cannot start git")?;
     let error = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "git {}: {}", arguments.join(" "), error.trim());
-    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    Ok(output.stdout)
 }
 
 #[cfg(test)]

@@ -48,12 +48,17 @@ pub fn progress(steps: u64, rest: &str) -> ProgressBar {
 
 /// Renders a table to fit the terminal, or in full width if standard output is a file or a pipe.
 pub fn table(layout: &Layout) -> String {
-    table::render(layout, columns(&io::stdout()))
+    table::render(layout, width())
 }
 
 /// Ends a paragraph with a line break, and breaks it between words to fit the terminal.
 pub fn paragraph(text: &str) -> String {
-    table::wrapped(text, columns(&io::stdout()).map_or(usize::MAX, usize::from)) + "\n"
+    table::wrapped(text, width().map_or(usize::MAX, usize::from)) + "\n"
+}
+
+/// The width of the terminal that shows the results; `None` for a file or a pipe.
+pub fn width() -> Option<u16> {
+    columns(&io::stdout())
 }
 
 /// The width of a terminal, if the stream is one and its width is known.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Recorder;
+use qlab_report::internal::{Added, Sample};
 use qlab_report::quantiles::{is_known, samples};
 use qlab_report::tail::Course;
 use qlab_report::{
@@ -52,6 +53,14 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         faults: if has_outage { Vec::from_iter(outage(recorder, kind)) } else { planned_faults },
         ..if point.has_load() { of_load(trial, measured) } else { trial.row() }
     };
+    let of_classes = |classes: &[Class]| {
+        let mut record = recorder.class(classes[0]).clone();
+        classes[1..].iter().for_each(|class| record.merge(recorder.class(*class)));
+        Quantiles::of_samples(&record.response, samples(record.response.len(), cell.operations_per_request))
+    };
+    let (read_ns, write_ns) =
+        (of_classes(&[Class::Read]), of_classes(&[Class::Write, Class::ReadModifyWrite]));
+    Added { read_ns, write_ns, server: measured.claims.server }.store(&mut cell);
     if cell.failed() > 0 {
         let slices = slices(&cell, recorder);
         qlab_report::faults::count_failures(&mut cell, &slices);
@@ -185,6 +194,19 @@ pub fn latencies(cell: &Cell, measured: &Measurement, start: Duration) -> Vec<La
 pub fn course(cell: &Cell, measured: &Measurement) -> Option<Course> {
     let course = measured.explained.as_ref().filter(|explained| explained.tail.is_some())?.course.clone();
     Some(Course { system: cell.system.clone(), cell: cell.cell.clone(), round: cell.round, ..course })
+}
+
+/// The sample of a row's operations. Only the first round of a fixed load has one, and later rounds in which operations failed.
+pub fn sample(cell: &Cell, measured: &Measurement) -> Option<Sample> {
+    let is_kept =
+        cell.place.steps.is_empty() && (cell.round == 1 || cell.failed() > 0) && !measured.sample.is_empty();
+    let Cell { system, cell, round, .. } = cell;
+    is_kept.then(|| Sample {
+        system: system.clone(),
+        cell: cell.clone(),
+        round: *round,
+        operations: measured.sample.clone(),
+    })
 }
 
 /// The time series behind a row.

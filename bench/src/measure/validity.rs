@@ -269,6 +269,7 @@ mod tests {
             strike
         };
         Measurement {
+            sample: Vec::new(),
             claims: Default::default(),
             has_left_keys: false,
             clock_error_ns: None,

@@ -21,6 +21,8 @@ mod run;
 mod running;
 mod schedules;
 mod sessions;
+mod stored;
+mod sweeps;
 mod tail;
 mod typed;
 mod work;

@@ -31,7 +31,7 @@ fn the_references_agree_with_the_code() {
 
 fn block(name: &str) -> String {
     let results = || {
-        let files = ["cell", "faults", "limits", "manifest", "slices", "tail"];
+        let files = ["cell", "faults", "limits", "manifest", "operations", "slices", "tail"];
         Source::read(&files.map(|file| format!("bench/report/src/{file}.rs")), "empty")
     };
     match name.split(' ').collect::<Vec<_>>()[..] {

@@ -116,7 +116,9 @@ impl Document<'_> {
             ["answer", cell] => return summary::answer(cells, cell),
             ["chart"] => return Ok(self.link(&name("load")).trim_end().to_owned() + "\n"),
             ["cost", cell] => return self.add(&name("cost"), charts::cost::draw(cell, cells)),
-            ["throughput"] => return self.add(&name("throughput"), totals::throughput(cells)),
+            ["throughput"] => {
+                return self.add(&name("throughput"), totals::throughput(charts::sheet::Sheet::PAGE, cells));
+            }
             ["errors"] => return self.add(&name("errors"), totals::clock_errors(cells)),
             ["headline"] => return Ok(markdown::table(&overview()?.headline(&run.manifest))),
             ["summary"] => (Some("load"), overview()?.table()),

@@ -57,7 +57,7 @@ impl Drawings {
             let drawn = [
                 ("spread", charts::spread::draw(&run.cells)),
                 ("load", over_load),
-                ("regions", regions::draw(&run.cells)),
+                ("regions", regions::draw(charts::sheet::Sheet::PAGE, &run.cells)),
                 ("effects", effects.map_or(Ok(None), |effects| charts::effects::draw(&effects))),
                 ("staleness", staleness),
             ];

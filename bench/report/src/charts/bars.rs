@@ -1,66 +1,125 @@
 //! Horizontal bars of several parts, one below the other, with a legend.
 
-use plotters::{coord::Shift, prelude::*};
+use plotters::style::{BLACK, RGBColor, WHITE};
 
-use super::{COLOURS, ChartError, FONT, Failure, svg};
+use super::{
+    ChartError, Failure,
+    sheet::{Canvas, Look, Pixel, Sheet},
+};
 
-const WIDTH: u32 = 960;
-const BAR_HEIGHT: u32 = 30;
-/// Height of the heading and the legend.
-const MARGIN_HEIGHT: u32 = 64;
-/// Space for the figure behind the longest bar.
-const FIGURE_WIDTH: i32 = 90;
-/// Width of a character, roughly.
-const CHARACTER_WIDTH: i32 = 7;
+const MARGIN: i32 = 8;
+const BAR_HEIGHT: i32 = 18;
+/// The colours of the parts. Dark and light ones alternate, and each pair has its own number of stripes, so that they differ in grey.
+const COLOURS: [RGBColor; 6] = [
+    RGBColor(31, 100, 160),
+    RGBColor(250, 190, 120),
+    RGBColor(30, 105, 45),
+    RGBColor(205, 180, 230),
+    RGBColor(110, 75, 60),
+    RGBColor(245, 170, 185),
+];
 
 /// Bars on one scale.
-pub(super) struct Bars<'a> {
-    pub title: String,
+pub(crate) struct Bars<'a> {
+    pub(crate) title: String,
     /// The names of the parts.
-    pub parts: &'a [&'a str],
+    pub(crate) parts: &'a [&'a str],
     /// Each bar's name, and the lengths of its parts.
-    pub bars: Vec<(String, Vec<f64>)>,
+    pub(crate) bars: Vec<(String, Vec<f64>)>,
     /// How the length of a bar is written.
-    pub form: fn(f64) -> String,
+    pub(crate) form: fn(f64) -> String,
+    /// For the first bars, the lengths at which a line crosses them.
+    pub(crate) crossed_at: Vec<Option<f64>>,
+    /// The scale has room for at least this length.
+    pub(crate) length_min: f64,
 }
 
-/// The SVG of these figures, one above the other.
-pub(super) fn draw(figures: &[Bars<'_>]) -> Result<String, ChartError> {
-    let height = |figure: &Bars<'_>| MARGIN_HEIGHT + BAR_HEIGHT * figure.bars.len() as u32;
-    svg((WIDTH, figures.iter().map(height).sum()), |root| {
-        let mut rest = root.clone();
-        for figure in figures {
-            let (area, below) = rest.split_vertically(height(figure));
-            draw_bars(&area, figure)?;
-            rest = below;
-        }
-        Ok(())
-    })
+/// What is drawn of bars.
+enum Item {
+    Text(Vec<String>, Pixel),
+    /// A part, by its number.
+    Part(usize, [Pixel; 2]),
+    Crossing(Pixel),
 }
 
-fn draw_bars(area: &DrawingArea<SVGBackend<'_>, Shift>, figure: &Bars<'_>) -> Result<(), Failure> {
-    let Bars { title, parts, bars, form } = figure;
-    let font = |size: u32| (FONT, size).into_font();
-    let width = |text: &str| CHARACTER_WIDTH * text.chars().count() as i32;
-    area.draw(&Text::new(&title[..], (10, 10), font(16)))?;
-    let mut x = 10;
-    for (part, colour) in parts.iter().zip(COLOURS) {
-        area.draw(&Rectangle::new([(x, 38), (x + 12, 50)], colour.filled()))?;
-        area.draw(&Text::new(*part, (x + 18, 39), font(13)))?;
-        x += width(part) + 36;
+/// The SVG of these figures, one above the other; `None` without bars.
+pub(crate) fn draw(figures: &[Bars<'_>], sheet: Sheet) -> Result<Option<String>, ChartError> {
+    if figures.iter().all(|figure| figure.bars.is_empty()) {
+        return Ok(None);
     }
-    let left = bars.iter().map(|(name, _)| width(name)).max().unwrap_or_default().min(WIDTH as i32 / 2) + 24;
-    let longest = bars.iter().map(|(_, parts)| parts.iter().sum::<f64>()).fold(f64::MIN_POSITIVE, f64::max);
-    let at = |length: f64| left + (length / longest * f64::from(WIDTH as i32 - left - FIGURE_WIDTH)) as i32;
-    for ((name, parts), row) in bars.iter().zip(0..) {
-        let top = (MARGIN_HEIGHT + BAR_HEIGHT * row) as i32;
-        area.draw(&Text::new(&name[..], (10, top + 5), font(14)))?;
-        let mut end = 0.0;
-        for (part, colour) in parts.iter().zip(COLOURS) {
-            area.draw(&Rectangle::new([(at(end), top), (at(end + part), top + 20)], colour.filled()))?;
-            end += part;
+    let mut items = Vec::new();
+    let height = figures.iter().fold(MARGIN, |top, figure| figure.lay_out(sheet, top, &mut items));
+    sheet.draw(height, |canvas| items.iter().try_for_each(|item| item.draw(canvas))).map(Some)
+}
+
+impl<'a> Bars<'a> {
+    pub(crate) fn new(
+        title: String,
+        parts: &'a [&'a str],
+        bars: Vec<(String, Vec<f64>)>,
+        form: fn(f64) -> String,
+    ) -> Self {
+        Self { title, parts, bars, form, crossed_at: Vec::new(), length_min: f64::MIN_POSITIVE }
+    }
+
+    /// Adds the items of this figure, and returns where it ends.
+    fn lay_out(&self, sheet: Sheet, mut y: i32, items: &mut Vec<Item>) -> i32 {
+        let (line, full) = (sheet.line(), sheet.width - 2 * MARGIN);
+        let paragraph = |text: &str, y: i32, items: &mut Vec<Item>| {
+            let lines = sheet.fold(text, full);
+            let end = y + line * lines.len() as i32;
+            items.push(Item::Text(lines, (MARGIN, y)));
+            end
+        };
+        y = paragraph(&self.title, y, items) + MARGIN;
+        // Long names stand above their bars.
+        let names_width = self.bars.iter().map(|(name, _)| sheet.width_of(name)).max().unwrap_or(0);
+        let are_above = 5 * names_width > 2 * sheet.width;
+        let left = if are_above { MARGIN } else { names_width + 2 * MARGIN };
+        let totals = self.bars.iter().map(|(_, parts)| parts.iter().sum::<f64>());
+        let longest = totals.chain(self.crossed_at.iter().flatten().copied()).fold(self.length_min, f64::max);
+        let room = sheet.width - left - 2 * MARGIN - sheet.width_of("00.0 ms");
+        let at = |length: f64| left + (length / longest * f64::from(room)) as i32;
+        for (row, (name, parts)) in self.bars.iter().enumerate() {
+            let below_name = paragraph(name, y + 4, items);
+            y = if are_above { below_name } else { y };
+            let mut end = 0.0;
+            for (number, part) in parts.iter().enumerate() {
+                let (from, to) = (at(end), at(end + part));
+                items.extend((from < to).then_some(Item::Part(number, [(from, y), (to, y + BAR_HEIGHT)])));
+                end += part;
+            }
+            let crossed = self.crossed_at.get(row).copied().flatten();
+            items.extend(crossed.map(|length| Item::Crossing((at(length), y))));
+            let behind = at(end.max(crossed.unwrap_or(0.0))) + MARGIN;
+            items.push(Item::Text(vec![(self.form)(end)], (behind, y + 4)));
+            y += BAR_HEIGHT + MARGIN;
         }
-        area.draw(&Text::new(form(end), (at(end) + 8, top + 5), font(14)))?;
+        let mut x = MARGIN;
+        for (number, part) in self.parts.iter().enumerate() {
+            let width = BAR_HEIGHT + 3 * MARGIN + sheet.width_of(part);
+            if x + width > sheet.width {
+                (x, y) = (MARGIN, y + BAR_HEIGHT + 4);
+            }
+            items.push(Item::Part(number, [(x, y), (x + BAR_HEIGHT, y + BAR_HEIGHT)]));
+            items.push(Item::Text(vec![(*part).to_owned()], (x + BAR_HEIGHT + MARGIN, y + 4)));
+            x += width;
+        }
+        y + MARGIN + if self.parts.is_empty() { 0 } else { BAR_HEIGHT + MARGIN }
     }
-    Ok(())
+}
+
+impl Item {
+    fn draw(&self, canvas: &Canvas<'_>) -> Result<(), Failure> {
+        match *self {
+            Self::Text(ref lines, at) => canvas.lines(lines, at),
+            Self::Crossing((x, y)) => canvas.path([(x, y - 3), (x, y + BAR_HEIGHT + 3)], Look::of(BLACK, 0)),
+            Self::Part(number, corners @ [(left, top), (right, _)]) => {
+                canvas.rectangle(corners, COLOURS[number % COLOURS.len()])?;
+                let (stripes, ink) = (number as i32 / 2, if number % 2 == 0 { WHITE } else { BLACK });
+                let mut heights = (1..=stripes).map(|stripe| top + stripe * BAR_HEIGHT / (stripes + 1));
+                heights.try_for_each(|y| canvas.path([(left, y), (right, y)], Look::thin(ink)))
+            }
+        }
+    }
 }

@@ -3,6 +3,7 @@
 use super::{
     ChartError,
     bars::{self, Bars},
+    sheet::Sheet,
 };
 use crate::{Cell, numbers::count, spread::Spread};
 
@@ -12,18 +13,19 @@ const ROLES: [&str; 3] = ["load generators", "leader", "followers"];
 
 /// The chart of one cell; `None` if no processor time was measured in it.
 pub fn draw(name: &str, cells: &[Cell]) -> Result<Option<String>, ChartError> {
+    draw_on(Sheet::PAGE, name, cells)
+}
+
+pub(super) fn draw_on(sheet: Sheet, name: &str, cells: &[Cell]) -> Result<Option<String>, ChartError> {
     let own: Vec<&Cell> = cells.iter().filter(|cell| cell.cell == name).collect();
     let mut systems: Vec<&str> = own.iter().map(|cell| &cell.system[..]).collect();
     systems.sort_unstable();
     systems.dedup();
     let mut bars: Vec<Bar<'_>> = systems.into_iter().filter_map(|system| bar(system, &own)).collect();
     bars.sort_by(|a, b| a.1.iter().sum::<f64>().total_cmp(&b.1.iter().sum()));
-    if bars.is_empty() {
-        return Ok(None);
-    }
     let bars = bars.into_iter().map(|(system, parts)| (system.to_owned(), parts.into())).collect();
     let title = format!("{name}: µs of processor time per operation");
-    bars::draw(&[Bars { title, parts: &ROLES, bars, form: count }]).map(Some)
+    bars::draw(&[Bars::new(title, &ROLES, bars, count)], sheet)
 }
 
 fn bar<'a>(system: &'a str, cells: &[&Cell]) -> Option<Bar<'a>> {

@@ -1,67 +1,70 @@
 //! Ratios with their intervals: a row for each pair that is compared, and a panel for each figure. The same run yields the same bytes.
 
-use plotters::{coord::Shift, prelude::*};
+use plotters::style::{RGBColor, text_anchor::HPos};
 
-use super::{COLOURS, ChartError, FONT, Failure, svg};
+use super::{
+    COLOURS, ChartError, Failure,
+    sheet::{Canvas, Look, Sheet},
+};
 use crate::{numbers::ratio, ratio_table::RatioTable, ratios::Ratio, statistics::Estimate};
 
-const WIDTH: i32 = 960;
-/// Where the panels begin, at least.
-const NAMES_WIDTH_MIN: i32 = 230;
-/// Approximate width of a letter.
-const LETTER_WIDTH: i32 = 6;
-const GAP: i32 = 20;
-/// Height of the headings.
-const TOP: i32 = 44;
-const ROW_HEIGHT: i32 = 20;
+const MARGIN: i32 = 8;
+/// Room beside each panel.
+const GAP: i32 = 14;
+const KEY: &str = "dark: the interval of 95 % excludes 1; hollow: a measurement is suspect";
+const UNCERTAIN: RGBColor = RGBColor(185, 185, 185);
 
 /// The chart of a comparison, as SVG; `None` if no ratio has an interval.
 pub fn draw(comparison: &RatioTable) -> Result<Option<String>, ChartError> {
-    let has_intervals =
-        comparison.rows.iter().flat_map(|(_, ratios)| ratios).any(|ratio| ratio.change.is_some());
-    let height = TOP + ROW_HEIGHT * (comparison.rows.len() as i32 + 1);
-    let size = (WIDTH as u32, height as u32);
-    has_intervals.then(|| svg(size, |root| draw_panels(root, comparison, height))).transpose()
+    draw_on(Sheet::PAGE, comparison)
 }
 
-fn draw_panels(
-    root: &DrawingArea<SVGBackend<'_>, Shift>,
-    comparison: &RatioTable,
-    height: i32,
-) -> Result<(), Failure> {
-    let text = |text: &str, place: (i32, i32)| root.draw(&Text::new(text.to_owned(), place, (FONT, 13)));
-    let middle = |row: usize| TOP + ROW_HEIGHT * row as i32 + ROW_HEIGHT / 2;
-    for (row, (names, _)) in comparison.rows.iter().enumerate() {
-        text(&names.join(" "), (8, middle(row) - 7))?;
+/// On a page the panels stand side by side, and in a column one above the other.
+pub(super) fn draw_on(sheet: Sheet, comparison: &RatioTable) -> Result<Option<String>, ChartError> {
+    if comparison.rows.iter().flat_map(|(_, ratios)| ratios).all(|ratio| ratio.change.is_none()) {
+        return Ok(None);
     }
-    let longest = comparison.rows.iter().map(|(names, _)| names.join(" ").chars().count()).max();
-    let names_width = NAMES_WIDTH_MIN.max(16 + LETTER_WIDTH * longest.unwrap_or(0) as i32);
-    let width = (WIDTH - names_width) / comparison.metrics.len().max(1) as i32;
-    for (column, metric) in comparison.metrics.iter().enumerate() {
-        let left = names_width + width * column as i32;
-        let tick = outer_tick(comparison.rows.iter().map(|(_, ratios)| &ratios[column]));
-        // The place of a ratio on the logarithmic scale. A longer interval ends at the edge of the panel.
-        let x = |ratio: f64| {
-            let share = (ratio.ln() / (2.0 * tick.ln())).clamp(-1.0, 1.0);
-            left + (f64::from(width - GAP) * f64::midpoint(share, 1.0)) as i32
-        };
-        text(metric.name(), (left, 6))?;
-        for tick in [1.0 / tick, 1.0, tick] {
-            let strength = if tick == 1.0 { 0.6 } else { 0.15 };
-            root.draw(&PathElement::new(
-                [(x(tick), TOP), (x(tick), height - ROW_HEIGHT)],
-                BLACK.mix(strength),
-            ))?;
-            text(&ratio(tick), (x(tick) - 14, TOP - 18))?;
+    let (line, panels) = (sheet.line(), comparison.metrics.len() as i32);
+    let columns = if sheet == Sheet::PAGE { panels } else { 1 };
+    let names = Vec::from_iter(
+        comparison.rows.iter().map(|(names, _)| sheet.fold(&names.join(" "), sheet.width / 2)),
+    );
+    let names_width = MARGIN + names.iter().flatten().map(|name| sheet.width_of(name)).max().unwrap_or(0);
+    // Where each row begins below the headings, and where the last one ends.
+    let mut tops = vec![2 * line + MARGIN];
+    names.iter().for_each(|name| tops.push(tops[tops.len() - 1] + line * name.len() as i32 + 4));
+    let (height, width) = (tops[names.len()] + MARGIN, (sheet.width - names_width) / columns);
+    let (key, key_top) = (sheet.fold(KEY, sheet.width - 2 * MARGIN), MARGIN + height * (panels / columns));
+    let drawn = sheet.draw(key_top + line * key.len() as i32 + MARGIN, |canvas| {
+        for ((panel, metric), number) in comparison.metrics.iter().enumerate().zip(0..) {
+            let (left, top) =
+                (names_width + width * (number % columns) + GAP, MARGIN + height * (number / columns));
+            let tick = outer_tick(comparison.rows.iter().map(|(_, ratios)| &ratios[panel]));
+            // The place of a ratio on the logarithmic scale. A longer interval ends at the edge of the panel.
+            let x = |ratio: f64| {
+                let share = (ratio.ln() / (2.0 * tick.ln())).clamp(-1.0, 1.0);
+                left + (f64::from(width - 2 * GAP) * f64::midpoint(share, 1.0)) as i32
+            };
+            canvas.aligned(metric.name(), (x(1.0), top), HPos::Center)?;
+            for (tick, grey) in [(1.0 / tick, 220), (1.0, 100), (tick, 220)] {
+                let ends = [tops[0] - 4, tops[names.len()]].map(|y| (x(tick), top + y));
+                canvas.path(ends, Look::thin(RGBColor(grey, grey, grey)))?;
+                canvas.aligned(
+                    &if tick == 1.0 { "1".to_owned() } else { ratio(tick) },
+                    (x(tick), top + line),
+                    HPos::Center,
+                )?;
+            }
+            for (((_, ratios), name), y) in comparison.rows.iter().zip(&names).zip(&tops) {
+                if number % columns == 0 {
+                    canvas.lines(name, (MARGIN, top + y))?;
+                }
+                draw_ratio(canvas, &ratios[panel], top + y + line / 3, x)?;
+            }
         }
-        for (row, (_, ratios)) in comparison.rows.iter().enumerate() {
-            draw_ratio(root, &ratios[column], middle(row), x)?;
-        }
-    }
-    text(
-        "dark: the interval of 95 % excludes 1; hollow: a measurement is suspect",
-        (names_width, height - 17),
-    )
+        canvas.lines(&key, (MARGIN, key_top))
+    });
+    drawn.map(Some)
 }
 
 /// The ratio halfway between 1 and the edge of a panel: the smallest power of two with which all these ratios are inside.
@@ -72,22 +75,11 @@ fn outer_tick<'a>(ratios: impl Iterator<Item = &'a Ratio>) -> f64 {
 }
 
 /// Draws a ratio as a dot on its interval.
-fn draw_ratio(
-    root: &DrawingArea<SVGBackend<'_>, Shift>,
-    ratio: &Ratio,
-    y: i32,
-    x: impl Fn(f64) -> i32,
-) -> Result<(), Failure> {
-    let Some(Estimate { value, interval }) = &ratio.change else { return Ok(()) };
-    let is_significant = ratio.change.as_ref().is_some_and(Estimate::is_significant);
-    let colour = if is_significant { COLOURS[0] } else { RGBColor(170, 170, 170) };
-    let ends = [interval.start(), interval.end()].map(|end| (x(end.exp()), y));
-    root.draw(&PathElement::new(ends, colour.stroke_width(2)))?;
-    root.draw(&Circle::new((x(value.exp()), y), 4, colour.filled()))?;
-    if !ratio.usable {
-        root.draw(&Circle::new((x(value.exp()), y), 2, WHITE.filled()))?;
-    }
-    Ok(())
+fn draw_ratio(canvas: &Canvas<'_>, ratio: &Ratio, y: i32, x: impl Fn(f64) -> i32) -> Result<(), Failure> {
+    let Some(change @ Estimate { value, interval }) = &ratio.change else { return Ok(()) };
+    let look = Look::of(if change.is_significant() { COLOURS[0] } else { UNCERTAIN }, 0);
+    canvas.path([interval.start(), interval.end()].map(|end| (x(end.exp()), y)), look)?;
+    canvas.mark((x(value.exp()), y), 4, !ratio.usable, look)
 }
 
 #[cfg(test)]

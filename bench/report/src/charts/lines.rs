@@ -1,20 +1,20 @@
-//! Lines over a parameter, with the range of each point, on logarithmic scales. The same lines yield the same bytes.
+//! Lines over a parameter, with the range of each point.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::collections::{BTreeMap, BTreeSet};
 
-use plotters::{
-    coord::{CoordTranslate, Shift},
-    prelude::*,
+use plotters::style::{BLACK, RGBColor};
+
+use super::{
+    COLOURS,
+    axis::Axis,
+    colours,
+    plot::{Chart, Figure, Mark, SERIES_MAX, Series},
+    sheet::Look,
 };
-
-use super::{ChartError, FONT, Failure, colours, log_labels, svg};
 use crate::{Cell, spread::Spread};
 
-const WIDTH: u32 = 960;
-const HEIGHT: u32 = 500;
-/// Room for a letter of a name, in pixels.
-const LETTER_WIDTH: u32 = 6;
-
+/// The colour of the lines of other figures.
+const OTHERS: RGBColor = RGBColor(200, 200, 200);
 /// Fewest points of a line.
 pub(super) const POINTS_MIN: usize = 2;
 
@@ -55,7 +55,7 @@ pub(super) fn lines(
     place: impl Fn(&Cell) -> Option<(String, f64)>,
     figure: impl Fn(&Cell) -> Option<f64>,
 ) -> Vec<Line<'_>> {
-    // Positive numbers have the order of their bits.
+    // Numbers that are not negative have the order of their bits.
     let mut groups: BTreeMap<(String, &str), BTreeMap<u64, Vec<&Cell>>> = BTreeMap::new();
     for cell in cells.iter().filter(|cell| cell.fault_schedule.is_none()) {
         if let Some((name, x)) = place(cell) {
@@ -85,105 +85,95 @@ pub(super) fn names(lines: &[Line<'_>]) -> Vec<String> {
     lines.iter().map(name).collect()
 }
 
-/// What an axis shows, and how its numbers are written.
-pub(super) struct Axis {
-    pub title: String,
-    pub form: fn(f64) -> String,
-}
-
-/// Draws lines that rise as SVG, and a limit of the figure if there is one.
-pub(super) fn draw(lines: &[Line<'_>], x: &Axis, y: &Axis, limit: Option<f64>) -> Result<String, ChartError> {
-    svg((WIDTH, HEIGHT), |root| draw_lines(root, lines, x, y, limit))
-}
-
-/// Draws several figures over the same parameter as one SVG, one above the other.
-pub(super) fn draw_stacked(figures: &[(Vec<Line<'_>>, Axis)], x: &Axis) -> Result<String, ChartError> {
-    svg((WIDTH, HEIGHT * figures.len() as u32), |root| {
-        let areas = root.split_evenly((figures.len(), 1));
-        figures.iter().zip(&areas).try_for_each(|((lines, y), area)| draw_lines(area, lines, x, y, None))
-    })
-}
-
-fn draw_lines(
-    root: &DrawingArea<SVGBackend<'_>, Shift>,
-    lines: &[Line<'_>],
-    x: &Axis,
-    y: &Axis,
-    limit: Option<f64>,
-) -> Result<(), Failure> {
-    let points = || lines.iter().flat_map(|line| &line.points);
-    let range = |low: fn(&Point) -> f64, high: fn(&Point) -> f64| {
-        let min = points().map(low).fold(f64::INFINITY, f64::min);
-        let max = points().map(high).fold(f64::MIN_POSITIVE, f64::max);
-        min * 0.8..max * 1.25
+/// The chart of lines over one parameter. Each plot has the same systems, and a limit of the first is drawn if there is one. Many lines are
+/// divided among figures, each of which has the others in grey.
+pub(super) fn chart(plots: &[(Vec<Line<'_>>, Axis)], x: &Axis, limit: Option<f64>) -> Chart {
+    let first = &plots[0].0;
+    let is_divided = first.len() > SERIES_MAX;
+    let is_by_system = first.iter().any(|line| line.system != first[0].system);
+    let (names, has_cells) = (names(first), first.iter().any(|line| line.cell != first[0].cell));
+    // The title of a line's figure, and its name there.
+    let place = |line: &Line<'_>| {
+        let number = first.iter().position(|it| (it.system, &it.cell) == (line.system, &line.cell))?;
+        Some(match (is_divided, is_by_system) {
+            (false, _) => (String::new(), names[number].clone()),
+            (true, true) => {
+                (line.system.to_owned(), if has_cells { line.cell.clone() } else { String::new() })
+            }
+            (true, false) => (names[number].clone(), String::new()),
+        })
     };
-    let (xs, ys) = (range(|point| point.x, |point| point.x), range(|point| point.y.min, |point| point.y.max));
-    let scale = |range: &Range<f64>| range.clone().log_scale().with_key_points(log_labels(range));
-    // The names stand beside the chart, where they hide no point.
-    let names = names(lines);
-    let letters = names.iter().map(|name| name.chars().count() as u32).max().unwrap_or_default();
-    let names_width = (48 + LETTER_WIDTH * letters).min(WIDTH / 2);
-    let mut builder = ChartBuilder::on(root);
-    builder
-        .margin(10)
-        .margin_bottom(30)
-        .margin_right(names_width)
-        .x_label_area_size(40)
-        .y_label_area_size(76);
-    let mut chart = builder.build_cartesian_2d(scale(&xs), scale(&ys))?;
-    chart
-        .configure_mesh()
-        .light_line_style(TRANSPARENT)
-        .bold_line_style(BLACK.mix(0.12))
-        .x_desc(&x.title)
-        .y_desc(&y.title)
-        .x_label_formatter(&|value| (x.form)(*value))
-        .y_label_formatter(&|value| (y.form)(*value))
-        .label_style((FONT, 13))
-        .draw()?;
-    if let Some(limit) = limit {
-        chart.draw_series([PathElement::new([(xs.start, limit), (xs.end, limit)], BLACK.mix(0.5))])?;
-    }
-    let colours = colours(lines.iter().map(|line| line.system));
-    for (((line, name), colour), row) in lines.iter().zip(names).zip(colours).zip(1..) {
-        let (style, left, top) = (colour.stroke_width(2), (WIDTH - names_width + 16) as i32, 18 * row);
-        chart.draw_series([PathElement::new(
-            line.points.iter().map(Point::place).collect::<Vec<_>>(),
-            style,
-        )])?;
-        draw_points(&mut chart, line, colour)?;
-        root.draw(&PathElement::new([(left, top + 4), (left + 16, top + 4)], style))?;
-        root.draw(&Text::new(name, (left + 24, top), (FONT, 13)))?;
-    }
-    root.draw(&Text::new(key(lines, limit), (86, HEIGHT as i32 - 20), (FONT, 13)))
+    let (titles, legend): (Vec<String>, Vec<String>) = first.iter().filter_map(place).unzip();
+    let (titles, legend) = (distinct(titles), distinct(legend));
+    let of_systems = colours(first.iter().map(|line| line.system));
+    let look = |line: &Line<'_>, name: &str| {
+        let number = legend.iter().position(|known| known == name).unwrap_or(0);
+        let colour = match (is_divided, name) {
+            (false, _) => of_systems[number],
+            (true, "") => colours([line.system].into_iter())[0],
+            (true, _) => COLOURS[number % COLOURS.len()],
+        };
+        Look::of(colour, number)
+    };
+    let figure = |title: &String| {
+        let plot = |(number, (lines, y)): (usize, &(Vec<Line<'_>>, Axis))| {
+            let placed = lines.iter().filter_map(|line| Some((line, place(line)?)));
+            let (own, others): (Vec<_>, Vec<_>) = placed.partition(|(_, (own, _))| own == title);
+            let others = others.iter().map(|(line, _)| line.points.iter().map(Point::place).collect());
+            let mut series = vec![Series { lines: others.collect(), ..Series::new("", Look::thin(OTHERS)) }];
+            series.extend(limit.filter(|_| number == 0).map(|limit| {
+                Series::line("objective", Look::thin(BLACK), vec![(0.0, limit), (f64::MAX, limit)])
+            }));
+            series.extend(own.iter().flat_map(|(line, (_, name))| line.series(name, look(line, name))));
+            (y.clone(), series)
+        };
+        let plots = plots.iter().enumerate().map(plot).collect();
+        Figure { title: title.clone(), x: x.clone(), shaded: Vec::new(), plots }
+    };
+    Chart { figures: titles.iter().map(figure).collect(), key: key(first, is_divided) }
+}
+
+fn distinct(names: Vec<String>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    names.into_iter().filter(|name| seen.insert(name.clone())).collect()
+}
+
+/// The values of the parameter in these lines.
+pub(super) fn xs(lines: &[Line<'_>]) -> impl Iterator<Item = f64> {
+    lines.iter().flat_map(|line| &line.points).map(|point| point.x)
+}
+
+/// The ends of the ranges of their figures.
+pub(super) fn ys(lines: &[Line<'_>]) -> impl Iterator<Item = f64> {
+    lines.iter().flat_map(|line| &line.points).flat_map(|point| [point.y.min, point.y.max])
 }
 
 /// The meaning of the marks that the chart has.
-fn key(lines: &[Line<'_>], limit: Option<f64>) -> String {
+fn key(lines: &[Line<'_>], is_divided: bool) -> String {
     let mut points = lines.iter().flat_map(|line| &line.points);
     let marks = [
         Some(match lines.iter().any(|line| line.is_merged) {
-            true => "dot: all rounds merged; bar: range of the rounds",
-            false => "dot and bar: median and range of all measurements",
+            true => "mark: all rounds merged; bar: range of the rounds",
+            false => "mark and bar: median and range of all measurements",
         }),
         points.any(|point| !point.is_usable).then_some("hollow: one is suspect"),
-        lines.iter().any(|line| line.marked.is_some()).then_some("large dot: capacity"),
-        limit.map(|_| "grey line: objective"),
+        lines.iter().any(|line| line.marked.is_some()).then_some("large mark: capacity"),
+        is_divided.then_some("grey: the other lines"),
     ];
     marks.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
-/// Draws the ranges and the medians: white inside if a measurement is suspect.
-fn draw_points<'b, C: CoordTranslate<From = (f64, f64)>>(
-    chart: &mut ChartContext<'_, SVGBackend<'b>, C>,
-    Line { points, marked, .. }: &Line<'_>,
-    colour: RGBColor,
-) -> Result<(), Failure> {
-    let range = |Point { x, y, .. }: &Point| PathElement::new([(*x, y.min), (*x, y.max)], colour);
-    chart.draw_series(points.iter().map(range))?;
-    chart.draw_series(points.iter().map(|point| Circle::new(point.place(), 3, colour.filled())))?;
-    let suspect = points.iter().filter(|point| !point.is_usable);
-    chart.draw_series(suspect.map(|point| Circle::new(point.place(), 2, WHITE.filled())))?;
-    chart.draw_series(marked.map(|place| Circle::new(place, 7, colour.filled())))?;
-    Ok(())
+impl Line<'_> {
+    /// The ranges, and the line with its marks.
+    fn series(&self, name: &str, look: Look) -> [Series; 2] {
+        let ranges = self.points.iter().filter(|point| point.y.min < point.y.max);
+        let ranges = ranges.map(|Point { x, y, .. }| vec![(*x, y.min), (*x, y.max)]).collect();
+        let mark = |point: &Point| Mark { at: point.place(), radius: 4, is_hollow: !point.is_usable };
+        let large = self.marked.map(|at| Mark { at, radius: 7, is_hollow: false });
+        let line = Series::line(name, look, self.points.iter().map(Point::place).collect());
+        [
+            Series { lines: ranges, ..Series::new("", Look::thin(look.colour)) },
+            Series { marks: self.points.iter().map(mark).chain(large).collect(), ..line },
+        ]
+    }
 }

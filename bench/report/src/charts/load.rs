@@ -5,7 +5,10 @@ use std::{collections::BTreeSet, iter};
 
 use super::{
     ChartError,
-    lines::{self, Axis, Line, Point, names},
+    axis::Axis,
+    lines::{self, Line, Point, names},
+    plot::Chart,
+    sheet::Sheet,
 };
 use crate::{
     Cell, LatencyRecord, Quantiles,
@@ -106,9 +109,13 @@ pub fn draw_merged(
     records: &[LatencyRecord],
     quantile: Metric,
 ) -> Result<Option<String>, ChartError> {
+    chart(cells, records, quantile).draw(Sheet::PAGE)
+}
+
+pub(super) fn chart(cells: &[Cell], records: &[LatencyRecord], quantile: Metric) -> Chart {
     let mut lines = curves(cells, records, quantile);
     if lines.is_empty() {
-        return Ok(None);
+        return Chart::default();
     }
     let capacities = capacities(cells);
     for line in &mut lines {
@@ -120,9 +127,11 @@ pub fn draw_merged(
     }
     let objective = capacities.iter().find(|capacity| capacity.cell == lines[0].cell).map(|it| it.objective);
     let objective = objective.filter(|objective| objective.quantile() == quantile.name());
-    let x = Axis { title: "operations offered per second".into(), form: count };
-    let y = Axis { title: format!("{} response time", quantile.name()), form: nanoseconds };
-    lines::draw(&lines, &x, &y, objective.map(|objective| objective.limit_ns() as f64)).map(Some)
+    let limit_ns = objective.map(|objective| objective.limit_ns() as f64);
+    let x = Axis::logarithmic("operations offered per second", count, lines::xs(&lines));
+    let title = format!("{} response time", quantile.name());
+    let y = Axis::logarithmic(title, nanoseconds, lines::ys(&lines).chain(limit_ns));
+    lines::chart(&[(lines, y)], &x, limit_ns)
 }
 
 /// The line of each system and cell whose rates vary.

@@ -1,43 +1,42 @@
 //! Throughput and p99 (p50 if slices are too small for p99) over time, with faults as shaded spans.
 //!
-//! Each cell has a figure, and each system a colour. Lines are medians over repeats, and the band around the throughput is their
-//! range. In a run with faults, only the cells with faults are drawn.
+//! Each cell has a figure, or one for each system if it has many. Lines are medians over repeats, and the band around the throughput is
+//! their range. In a run with faults, only the cells with faults are drawn.
 
 use std::collections::BTreeMap;
 
-use plotters::{
-    coord::{
-        Shift,
-        ranged1d::{Ranged, ValueFormatter},
-        types::RangedCoordf64,
-    },
-    prelude::*,
+use super::{
+    ChartError,
+    axis::{Axis, plain},
+    colours,
+    plot::{self, Chart, Series},
+    sheet::{Look, Sheet},
+};
+use crate::{
+    Cell, FaultEffect, Slice,
+    numbers::{count, nanoseconds},
+    rows::order,
+    spread::Spread,
 };
 
-use super::{ChartError, FONT, Failure, colours, draw_legend, draw_line, svg};
-use crate::{Cell, FaultEffect, Slice, rows::order, spread::Spread};
-
-/// Size of one figure, in pixels.
-const WIDTH: u32 = 960;
-const HEIGHT: u32 = 560;
-/// Height of the upper part of a figure, which shows throughput, in pixels.
-const THROUGHPUT_HEIGHT: u32 = 340;
-const FAULT_COLOUR: RGBColor = RGBColor(200, 30, 30);
-
-/// Most figures of a chart. A run with more cells has none.
-const FIGURES_MAX: usize = 12;
+/// Most cells of a chart. A run with more has none.
+const CELLS_MAX: usize = 12;
+/// Most systems in one figure. These lines lie on each other more than those of other charts.
+const SYSTEMS_MAX: usize = 3;
+/// Where the axis of the throughput ends at most, relative to the usual throughput. An overload fits; the answers to a backlog may not.
+const TOP_OVER_USUAL: f64 = 2.2;
 
 /// The figures, as SVG; `None` if there are no slices, or too many cells.
 pub fn draw(cells: &[Cell], slices: &[Slice]) -> Result<Option<String>, ChartError> {
-    let figures = figures(cells, slices);
-    if !(1..=FIGURES_MAX).contains(&figures.len()) {
-        return Ok(None);
-    }
-    let height = HEIGHT * u32::try_from(figures.len()).expect("there are few figures");
-    svg((WIDTH, height), |root| draw_figures(root, &figures)).map(Some)
+    chart(&figures(cells, slices)).draw(Sheet::PAGE)
 }
 
-/// The content of one figure.
+/// The chart of each cell, with its name.
+pub(super) fn charts(cells: &[Cell], slices: &[Slice]) -> Vec<(String, Chart)> {
+    figures(cells, slices).chunks(1).map(|one| (one[0].cell.to_owned(), chart(one))).collect()
+}
+
+/// The content of the figures of one cell.
 struct Figure<'a> {
     cell: &'a str,
     /// By system.
@@ -45,6 +44,8 @@ struct Figure<'a> {
     spans: Vec<Span<'a>>,
     /// The end of the window, in seconds.
     end_s: f64,
+    /// The highest rate that an open loop offers outside faults; 0 for a closed loop.
+    offered_per_s: f64,
 }
 
 /// One slice, combined over all repeats.
@@ -67,15 +68,15 @@ impl Figure<'_> {
         let points = || self.series.values().flatten();
         let with_p99 = points().filter(|point| point.p99_ms.is_some()).count();
         if 2 * with_p99 >= points().count() {
-            ("p99, ms", |point| point.p99_ms)
+            ("p99", |point| point.p99_ms)
         } else {
-            ("p50, ms", |point| point.p50_ms)
+            ("p50", |point| point.p50_ms)
         }
     }
 }
 
 /// A fault, from its earliest start to its latest end over all repeats.
-struct Span<'a> {
+pub(super) struct Span<'a> {
     kind: &'a str,
     from_s: f64,
     to_s: f64,
@@ -88,14 +89,19 @@ fn figures<'a>(cells: &'a [Cell], slices: &'a [Slice]) -> Vec<Figure<'a>> {
     }
     let has_faults = cells.iter().any(|cell| !cell.faults.is_empty());
     let figure = |(cell, systems): (&'a str, BTreeMap<&'a str, Vec<&Slice>>)| {
-        let spans = spans(cells, cell);
+        let spans = spans(cells.iter().filter(|row| row.cell == cell));
         let ends_ms =
             systems.values().flatten().map(|slice| slice.at_ms.saturating_add_unsigned(slice.length_ms));
         let end_s = ends_ms.max().unwrap_or(0) as f64 / 1000.0;
         let series = systems.into_iter().map(|(system, slices)| (system, points(&slices))).collect();
-        (has_faults != spans.is_empty() && end_s > 0.0).then_some(Figure { cell, series, spans, end_s })
+        let offered = cells.iter().filter(|row| row.cell == cell).filter_map(|row| row.offered_per_s);
+        Figure { cell, series, spans, end_s, offered_per_s: offered.fold(0.0, f64::max) }
     };
-    let mut figures: Vec<Figure<'a>> = by_cell.into_iter().filter_map(figure).collect();
+    by_cell.retain(|cell, _| has_faults != spans(cells.iter().filter(|row| row.cell == *cell)).is_empty());
+    if by_cell.len() > CELLS_MAX {
+        return Vec::new();
+    }
+    let mut figures: Vec<Figure<'a>> = by_cell.into_iter().map(figure).filter(|it| it.end_s > 0.0).collect();
     figures.sort_by_cached_key(|figure| order(figure.cell));
     figures
 }
@@ -118,11 +124,10 @@ fn points(slices: &[&Slice]) -> Vec<Point> {
     by_time.into_iter().filter_map(point).collect()
 }
 
-fn spans<'a>(cells: &'a [Cell], cell: &str) -> Vec<Span<'a>> {
+/// The faults of rows that have one schedule.
+pub(super) fn spans<'a>(rows: impl Iterator<Item = &'a Cell>) -> Vec<Span<'a>> {
     let mut spans: BTreeMap<usize, Span<'a>> = BTreeMap::new();
-    for (number, fault) in
-        cells.iter().filter(|row| row.cell == cell).flat_map(|row| row.faults.iter().enumerate())
-    {
+    for (number, fault) in rows.flat_map(|row| row.faults.iter().enumerate()) {
         let Some((from_s, to_s)) = start_and_end_s(fault) else { continue };
         let span = spans.entry(number).or_insert(Span { kind: &fault.kind, from_s, to_s });
         (span.from_s, span.to_s) = (span.from_s.min(from_s), span.to_s.max(to_s));
@@ -135,98 +140,92 @@ fn start_and_end_s(fault: &FaultEffect) -> Option<(f64, f64)> {
     Some((at_ns as f64 / 1e9, fault.until_ns.unwrap_or(at_ns) as f64 / 1e9))
 }
 
-type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
-type Chart<'a, 'b, Y> = ChartContext<'a, SVGBackend<'b>, Cartesian2d<RangedCoordf64, Y>>;
-
-fn draw_figures(root: &Area<'_>, figures: &[Figure<'_>]) -> Result<(), Failure> {
-    for (area, figure) in root.split_evenly((figures.len(), 1)).iter().zip(figures) {
-        let (upper, lower) = area.split_vertically(THROUGHPUT_HEIGHT);
-        draw_throughput(&upper, figure)?;
-        draw_latency(&lower, figure)?;
-    }
-    Ok(())
+/// The times of these faults, and their kinds in words; the words are empty without faults.
+pub(super) fn shading(spans: &[Span<'_>]) -> (Vec<(f64, f64)>, String) {
+    let kinds = Vec::from_iter(spans.iter().map(|span| span.kind)).join(", ");
+    let words = if spans.is_empty() { kinds } else { format!("; shaded: {kinds}") };
+    (spans.iter().map(|span| (span.from_s, span.to_s)).collect(), words)
 }
 
-fn draw_throughput(area: &Area<'_>, figure: &Figure<'_>) -> Result<(), Failure> {
-    let points = || figure.series.values().flatten();
-    let top = points().map(|point| point.throughput_per_s.max).fold(1.0, f64::max) * 1.08;
-    let mut chart =
-        builder(area).caption(figure.cell, (FONT, 18)).build_cartesian_2d(0.0..figure.end_s, 0.0..top)?;
-    draw_axes(&mut chart, "operations/s", "")?;
-    draw_spans(&mut chart, figure, (0.0, top))?;
-    for ((system, points), colour) in figure.series.iter().zip(colours(figure.series.keys().copied())) {
-        let edge = |of: fn(&Spread) -> f64| {
-            points.iter().map(move |point| (point.at_s, of(&point.throughput_per_s)))
-        };
-        let band: Vec<(f64, f64)> =
-            edge(|spread| spread.max).chain(edge(|spread| spread.min).rev()).collect();
-        chart.draw_series([Polygon::new(band, colour.mix(0.25))])?;
-        let line = edge(|spread| spread.median).collect();
-        draw_line(&mut chart, system, line, colour.stroke_width(2))?;
-    }
-    for span in &figure.spans {
-        chart.draw_series([Text::new(
-            span.kind.to_owned(),
-            (span.from_s, top * 0.99),
-            (FONT, 13).into_font(),
-        )])?;
-    }
-    draw_legend(&mut chart, SeriesLabelPosition::LowerRight)
-}
-
-fn draw_latency(area: &Area<'_>, figure: &Figure<'_>) -> Result<(), Failure> {
-    let (name, quantile) = figure.quantile();
-    let known = || figure.series.values().flatten().filter_map(quantile);
-    let bottom = known().fold(f64::INFINITY, f64::min).clamp(0.001, 1e6) / 2.0;
-    let top = known().fold(bottom * 10.0, f64::max) * 2.0;
-    let mut chart = builder(area).build_cartesian_2d(0.0..figure.end_s, (bottom..top).log_scale())?;
-    draw_axes(&mut chart, name, "seconds")?;
-    draw_spans(&mut chart, figure, (bottom, top))?;
-    for (points, colour) in figure.series.values().zip(colours(figure.series.keys().copied())) {
-        // The line has gaps where there were too few samples.
-        for piece in points.split(|point| quantile(point).is_none()) {
-            let line: Vec<(f64, f64)> =
-                piece.iter().filter_map(|point| Some((point.at_s, quantile(point)?))).collect();
-            chart.draw_series([PathElement::new(line, colour.stroke_width(2))])?;
+fn chart(cells: &[Figure<'_>]) -> Chart {
+    let mut systems: Vec<&str> = cells.iter().flat_map(|cell| cell.series.keys().copied()).collect();
+    systems.sort_unstable();
+    systems.dedup();
+    let colours = colours(systems.iter().copied());
+    let (mut figures, mut key) = (Vec::new(), "line and band: median and range of the rounds".to_owned());
+    for cell in cells {
+        let is_divided = cell.series.len() > SYSTEMS_MAX;
+        let (shaded, kinds) = shading(&cell.spans);
+        let of_cell = format!("{}{kinds}", cell.cell);
+        for shown in
+            Vec::from_iter(cell.series.keys().copied()).chunks(if is_divided { 1 } else { SYSTEMS_MAX })
+        {
+            let named = shown.iter().map(|system| {
+                let number = systems.binary_search(system).expect("all systems are listed");
+                let (name, dashes) = if is_divided { ("", 0) } else { (*system, number) };
+                (&cell.series[system][..], Series::new(name, Look::of(colours[number], dashes)))
+            });
+            let title = match (is_divided, cells.len()) {
+                (true, 1) => shown[0].to_owned(),
+                (true, _) => format!("{} {of_cell}", shown[0]),
+                (false, _) => of_cell.clone(),
+            };
+            let x = Axis::linear("seconds", plain, 0.0..cell.end_s);
+            let plots = vec![cell.throughput(named.clone()), cell.latency(named)];
+            figures.push(plot::Figure { title, x, shaded: shaded.clone(), plots });
+        }
+        if is_divided && cells.len() == 1 {
+            key = format!("{of_cell}; {key}");
         }
     }
-    Ok(())
+    if cells.iter().any(|cell| cell.top_per_s() < cell.highest_per_s()) {
+        key += "; bursts of late answers are cut at the top";
+    }
+    Chart { figures, key }
 }
 
-fn builder<'a, 'b>(area: &'a Area<'b>) -> ChartBuilder<'a, 'b, SVGBackend<'b>> {
-    let mut builder = ChartBuilder::on(area);
-    builder.margin(10).x_label_area_size(36).y_label_area_size(72);
-    builder
-}
+impl Figure<'_> {
+    fn highest_per_s(&self) -> f64 {
+        self.series.values().flatten().map(|point| point.throughput_per_s.max).fold(1.0, f64::max)
+    }
 
-fn draw_axes<Y>(chart: &mut Chart<'_, '_, Y>, y_name: &str, x_name: &str) -> Result<(), Failure>
-where
-    Y: Ranged<ValueType = f64> + ValueFormatter<f64>,
-{
-    chart
-        .configure_mesh()
-        .disable_x_mesh()
-        .light_line_style(TRANSPARENT)
-        .bold_line_style(BLACK.mix(0.12))
-        .y_desc(y_name)
-        .x_desc(x_name)
-        .label_style((FONT, 13))
-        .y_label_formatter(&|value| if *value < 1.0 { value.to_string() } else { format!("{value:.0}") })
-        .draw()
-}
+    /// The end of the axis. The usual throughput is the offered one, or the upper quartile of the fastest system.
+    fn top_per_s(&self) -> f64 {
+        let quartile = |points: &Vec<Point>| {
+            let mut rates = Vec::from_iter(points.iter().map(|point| point.throughput_per_s.median));
+            rates.sort_by(f64::total_cmp);
+            rates[rates.len() * 3 / 4]
+        };
+        let usual_per_s = Some(self.offered_per_s).filter(|per_s| *per_s > 0.0);
+        let usual_per_s =
+            usual_per_s.unwrap_or_else(|| self.series.values().map(quartile).fold(0.0, f64::max));
+        let top_per_s = 1.08 * self.highest_per_s();
+        if usual_per_s > 0.0 { top_per_s.min(TOP_OVER_USUAL * usual_per_s) } else { top_per_s }
+    }
 
-fn draw_spans<Y: Ranged<ValueType = f64>>(
-    chart: &mut Chart<'_, '_, Y>,
-    figure: &Figure<'_>,
-    (bottom, top): (f64, f64),
-) -> Result<(), Failure> {
-    let rectangle = |span: &Span<'_>| {
-        Rectangle::new(
-            [(span.from_s, bottom), (span.to_s.min(figure.end_s), top)],
-            FAULT_COLOUR.mix(0.12).filled(),
-        )
-    };
-    chart.draw_series(figure.spans.iter().map(rectangle)).map(drop)
+    fn throughput<'a>(&self, named: impl Iterator<Item = (&'a [Point], Series)>) -> (Axis, Vec<Series>) {
+        let series = named.map(|(points, mut series)| {
+            let edge =
+                |of: fn(&Spread) -> f64| points.iter().map(move |it| (it.at_s, of(&it.throughput_per_s)));
+            if points.iter().any(|point| point.throughput_per_s.min < point.throughput_per_s.max) {
+                series.band = edge(|spread| spread.max).chain(edge(|spread| spread.min).rev()).collect();
+            }
+            Series { lines: vec![edge(|spread| spread.median).collect()], ..series }
+        });
+        (Axis::linear("operations/s", count, 0.0..self.top_per_s()), series.collect())
+    }
+
+    fn latency<'a>(&self, named: impl Iterator<Item = (&'a [Point], Series)>) -> (Axis, Vec<Series>) {
+        let (name, quantile) = self.quantile();
+        let place = |point: &Point| Some((point.at_s, 1e6 * quantile(point)?));
+        let series = named.map(|(points, series)| {
+            // The line has gaps where there were too few samples.
+            let pieces = points.split(|point| quantile(point).is_none());
+            Series { lines: pieces.map(|piece| piece.iter().filter_map(place).collect()).collect(), ..series }
+        });
+        let known = self.series.values().flatten().filter_map(place).map(|(_, ns)| ns);
+        (Axis::logarithmic(name, nanoseconds, known), series.collect())
+    }
 }
 
 #[cfg(test)]
@@ -245,6 +244,28 @@ mod tests {
         let (cells, slices) = fault_run();
         assert!(figures(&[cell()], &slices)[0].spans.is_empty());
         assert!(draw(&cells, &[]).unwrap().is_none());
+    }
+
+    #[test]
+    fn the_answers_to_a_backlog_do_not_set_the_axis() {
+        let (cells, mut slices) = fault_run();
+        slices[9].operations *= 30;
+        let top_per_s = figures(&cells, &slices)[0].top_per_s();
+        assert!((20_000.0..23_000.0).contains(&top_per_s), "{top_per_s}");
+    }
+
+    #[test]
+    fn many_systems_have_a_figure_each() {
+        let (cells, slices) = fault_run();
+        let titles = |systems: &[&str]| {
+            let of_system = |system: &&str| {
+                Vec::from_iter(slices.iter().map(|it| Slice { system: (*system).into(), ..it.clone() }))
+            };
+            let slices: Vec<Slice> = systems.iter().flat_map(of_system).collect();
+            Vec::from_iter(chart(&figures(&cells, &slices)).figures.into_iter().map(|figure| figure.title))
+        };
+        assert_eq!(titles(&["a", "b", "c"]).len(), 1);
+        assert_eq!(titles(&["a", "b", "c", "d"]), ["a", "b", "c", "d"]);
     }
 
     #[test]

@@ -3,18 +3,25 @@
 use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
-use plotters::{coord::Shift, prelude::*};
 
-use super::{ChartError, FONT, Failure, colours, draw_legend, draw_line, svg};
+use super::{
+    ChartError,
+    axis::{Axis, plain},
+    colours,
+    plot::{Chart, Figure, SERIES_MAX, Series},
+    sheet::{Look, Sheet},
+};
 use crate::{LatencyKind, LatencyRecord, numbers::nanoseconds, quantiles::SAMPLES_BEYOND_MIN};
 
-const WIDTH: u32 = 960;
-const HEIGHT: u32 = 420;
 /// Points of a line for each factor of ten in rarity.
 const POINTS_PER_NINE: u32 = 20;
 
 /// The response times of the systems in one cell, all rounds together; `None` if there are none.
 pub fn draw(cell: &str, records: &[LatencyRecord]) -> Result<Option<String>, ChartError> {
+    chart(cell, records)?.draw(Sheet::PAGE)
+}
+
+pub(super) fn chart(cell: &str, records: &[LatencyRecord]) -> Result<Chart, ChartError> {
     let mut systems: BTreeMap<&str, Histogram<u64>> = BTreeMap::new();
     let responses =
         records.iter().filter(|record| record.kind == LatencyKind::Response && record.key.cell == cell);
@@ -26,10 +33,29 @@ pub fn draw(cell: &str, records: &[LatencyRecord]) -> Result<Option<String>, Cha
     }
     let lines: BTreeMap<&str, Vec<(f64, f64)>> =
         systems.iter().map(|(system, histogram)| (*system, line(histogram))).collect();
-    if lines.values().all(Vec::is_empty) {
-        return Ok(None);
+    let points = || lines.values().flatten();
+    if points().next().is_none() {
+        return Ok(Chart::default());
     }
-    svg((WIDTH, HEIGHT), |root| draw_lines(root, cell, &lines)).map(Some)
+    let rarest = points().map(|point| point.0).fold(10.0, f64::max);
+    let nines = (0..).map(|nines| 10_f64.powi(nines)).take_while(|rarity| *rarity <= rarest);
+    let x =
+        Axis::logarithmic("percentile", |rarity| plain(100.0 - 100.0 / rarity), [1.25, rarest].into_iter());
+    let (x, y) =
+        (x.labelled_at(nines), Axis::logarithmic("response time", nanoseconds, points().map(|it| it.1)));
+    let is_divided = lines.len() > SERIES_MAX;
+    let series = lines.iter().zip(colours(lines.keys().copied())).enumerate().map(
+        |(number, ((system, line), colour))| {
+            let (name, number) = if is_divided { ("", 0) } else { (*system, number) };
+            (*system, Series::line(name, Look::of(colour, number), line.clone()))
+        },
+    );
+    let figure = |title: &str, series| Figure::new(title, x.clone(), y.clone(), series);
+    let figures = match is_divided {
+        true => series.map(|(system, series)| figure(system, vec![series])).collect(),
+        false => vec![figure("", series.map(|(_, series)| series).collect())],
+    };
+    Ok(Chart { figures, key: format!("{cell}, all rounds merged") })
 }
 
 /// Latencies by rarity: 10 is the 90th percentile, 100 the 99th. The line ends where too few samples are left.
@@ -38,34 +64,6 @@ fn line(histogram: &Histogram<u64>) -> Vec<(f64, f64)> {
     let rarities = (0..).map(|step| 10_f64.powf(f64::from(step) / f64::from(POINTS_PER_NINE)));
     let point = |rarity: f64| (rarity, histogram.value_at_quantile(1.0 - 1.0 / rarity).max(1) as f64);
     rarities.take_while(|rarity| *rarity <= rarest).map(point).collect()
-}
-
-fn draw_lines(
-    root: &DrawingArea<SVGBackend<'_>, Shift>,
-    cell: &str,
-    lines: &BTreeMap<&str, Vec<(f64, f64)>>,
-) -> Result<(), Failure> {
-    let points = || lines.values().flatten();
-    let rarest = points().map(|point| point.0).fold(10.0, f64::max);
-    let slowest = points().map(|point| point.1).fold(1.0, f64::max) * 1.2;
-    let fastest = points().map(|point| point.1).fold(slowest, f64::min) * 0.8;
-    let mut builder = ChartBuilder::on(root);
-    builder.margin(10).margin_right(24).x_label_area_size(40).y_label_area_size(76).caption(cell, (FONT, 16));
-    let mut chart = builder.build_cartesian_2d((1.0..rarest).log_scale(), (fastest..slowest).log_scale())?;
-    chart
-        .configure_mesh()
-        .light_line_style(TRANSPARENT)
-        .bold_line_style(BLACK.mix(0.12))
-        .x_desc("percentile")
-        .y_desc("response time")
-        .x_label_formatter(&|rarity| format!("{}", ((1.0 - 1.0 / rarity) * 1e6).round() / 1e4))
-        .y_label_formatter(&|ns| nanoseconds(*ns))
-        .label_style((FONT, 13))
-        .draw()?;
-    for ((system, line), colour) in lines.iter().zip(colours(lines.keys().copied())) {
-        draw_line(&mut chart, system, line.clone(), colour.stroke_width(2))?;
-    }
-    draw_legend(&mut chart, SeriesLabelPosition::UpperLeft)
 }
 
 #[cfg(test)]

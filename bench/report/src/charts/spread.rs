@@ -1,14 +1,16 @@
 //! How many rounds updates need in gossip clusters of several sizes, as a chart. The same run yields the same bytes.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::collections::BTreeMap;
 
-use plotters::{coord::Shift, prelude::*};
+use plotters::style::BLACK;
 
-use super::{COLOURS, ChartError, FONT, Failure, draw_legend, draw_line, svg};
-use crate::{Cell, Gossip, Quartet};
-
-const WIDTH: u32 = 960;
-const HEIGHT: u32 = 460;
+use super::{
+    COLOURS, ChartError,
+    axis::{Axis, plain},
+    plot::{Chart, Figure, Series},
+    sheet::{Look, Sheet},
+};
+use crate::{Cell, Gossip, Quartet, numbers::count};
 
 /// The shares of nodes for which lines are drawn.
 const SHARES: [&str; 3] = ["100 %", "99 %", "50 %"];
@@ -40,6 +42,10 @@ impl<'a> Spread<'a> {
 /// The chart of the first cell of the plan that compares sizes, as SVG; `None` if there is none. Only the first round is drawn,
 /// because the others would be drawn over it.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
+    chart(cells).draw(Sheet::PAGE)
+}
+
+pub(super) fn chart(cells: &[Cell]) -> Chart {
     let spreads = || {
         cells
             .iter()
@@ -51,58 +57,33 @@ pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
             (&other_name, other.exchange) == (name, spread.exchange) && other.nodes != spread.nodes
         })
     };
-    let Some((name, _)) = spreads().find(has_sizes) else { return Ok(None) };
+    let Some((name, _)) = spreads().find(has_sizes) else { return Chart::default() };
     let mut spreads: Vec<Spread<'_>> =
         spreads().filter(|(other, _)| *other == name).map(|(_, spread)| spread).collect();
     spreads.sort_by(|a, b| a.nodes.total_cmp(&b.nodes));
-    svg((WIDTH, HEIGHT), |root| draw_rounds(root, &spreads)).map(Some)
-}
-
-fn draw_rounds(root: &DrawingArea<SVGBackend<'_>, Shift>, spreads: &[Spread<'_>]) -> Result<(), Failure> {
     let mut by_exchange: BTreeMap<&str, Vec<&Spread<'_>>> = BTreeMap::new();
     spreads.iter().for_each(|spread| by_exchange.entry(spread.exchange).or_default().push(spread));
-    let tops = spreads.iter().map(|spread| spread.rounds[0].p95.max(spread.expected));
-    let top = tops.fold(1.0, f64::max) * 1.1;
-    let areas = root.split_evenly((1, by_exchange.len().max(1)));
-    for ((exchange, spreads), area) in by_exchange.iter().zip(&areas) {
-        draw_exchange(area, exchange, spreads, 0.0..top)?;
-    }
-    Ok(())
+    let x = Axis::logarithmic("nodes", count, spreads.iter().map(|spread| spread.nodes));
+    let y = Axis::from_zero("rounds", plain, spreads.iter().map(|it| it.rounds[0].p95.max(it.expected)));
+    let figure =
+        |(exchange, spreads): (&str, Vec<_>)| Figure::new(exchange, x.clone(), y.clone(), series(&spreads));
+    let key =
+        "median rounds until this share of the nodes knows an update; band: 5th to 95th percentile for 100 %";
+    Chart { figures: by_exchange.into_iter().map(figure).collect(), key: key.to_owned() }
 }
 
-/// Draws one exchange: rounds to reach 50, 99 and 100 % of n nodes, over log n.
-fn draw_exchange(
-    area: &DrawingArea<SVGBackend<'_>, Shift>,
-    exchange: &str,
-    spreads: &[&Spread<'_>],
-    rounds: Range<f64>,
-) -> Result<(), Failure> {
-    let nodes =
-        |pick: fn(f64, f64) -> f64, start| spreads.iter().map(|spread| spread.nodes).fold(start, pick);
-    let range = nodes(f64::min, f64::INFINITY) * 0.9..nodes(f64::max, 1.0) * 1.1;
-    let mut builder = ChartBuilder::on(area);
-    builder.margin(10).x_label_area_size(36).y_label_area_size(44).caption(exchange, (FONT, 18));
-    let mut chart = builder.build_cartesian_2d(range.log_scale(), rounds)?;
-    chart
-        .configure_mesh()
-        .light_line_style(TRANSPARENT)
-        .bold_line_style(BLACK.mix(0.12))
-        .x_desc("nodes")
-        .y_desc("rounds")
-        .x_label_formatter(&|nodes| format!("{nodes:.0}"))
-        .label_style((FONT, 13))
-        .draw()?;
-    let last: Vec<(f64, f64)> = spreads.iter().map(|spread| (spread.nodes, spread.rounds[0].p95)).collect();
-    let first = spreads.iter().rev().map(|spread| (spread.nodes, spread.rounds[0].p05));
-    let band: Vec<(f64, f64)> = last.into_iter().chain(first).collect();
-    chart.draw_series([Polygon::new(band, COLOURS[0].mix(0.2))])?;
-    for ((share, name), colour) in SHARES.into_iter().enumerate().zip(COLOURS) {
-        let line = spreads.iter().map(|spread| (spread.nodes, spread.rounds[share].p50));
-        draw_line(&mut chart, name, line.collect(), colour.stroke_width(2))?;
-    }
-    let expected = spreads.iter().map(|spread| (spread.nodes, spread.expected));
-    draw_line(&mut chart, "100 %, expected", expected.collect(), BLACK.into())?;
-    draw_legend(&mut chart, SeriesLabelPosition::UpperLeft)
+/// The rounds to reach 50, 99 and 100 % of the nodes with one exchange. The thin line of the expected rounds lies on top.
+fn series(spreads: &[&Spread<'_>]) -> Vec<Series> {
+    let line = |of: &dyn Fn(&Spread<'_>) -> f64| Vec::from_iter(spreads.iter().map(|it| (it.nodes, of(it))));
+    let of_share =
+        |(share, name)| Series::line(name, Look::of(COLOURS[share], share), line(&|it| it.rounds[share].p50));
+    let mut series: Vec<Series> = SHARES.into_iter().enumerate().map(of_share).collect();
+    series[0].band = line(&|it| it.rounds[0].p95)
+        .into_iter()
+        .chain(line(&|it| it.rounds[0].p05).into_iter().rev())
+        .collect();
+    series.push(Series::line("100 %, expected", Look::thin(BLACK), line(&|it| it.expected)));
+    series
 }
 
 #[cfg(test)]
@@ -115,7 +96,7 @@ mod tests {
         let sizes = |exchange| [32, 10_000].map(|nodes| spread_cell("spread", exchange, nodes));
         let cells = [sizes("pull"), sizes("push")].concat();
         let svg = draw(&cells).unwrap().unwrap();
-        assert_eq!(svg.matches("expected").count(), 2, "{svg}");
+        assert_eq!(svg.matches("expected").count(), 1, "{svg}");
         assert!(["pull", "push", "99 %"].iter().all(|word| svg.contains(word)));
         assert_eq!(draw(&cells).unwrap().unwrap(), svg);
     }

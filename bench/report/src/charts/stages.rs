@@ -3,6 +3,7 @@
 use super::{
     ChartError,
     bars::{self, Bars},
+    sheet::Sheet,
 };
 use crate::{
     Cell,
@@ -12,6 +13,10 @@ use crate::{
 
 /// A bar for each cell and system in these rows, with the means over its rounds; `None` if no row has stages.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
+    draw_on(Sheet::PAGE, cells)
+}
+
+pub(super) fn draw_on(sheet: Sheet, cells: &[Cell]) -> Result<Option<String>, ChartError> {
     let groups = rounds(cells);
     let has_cells = groups.iter().any(|rounds| rounds[0].cell != groups[0][0].cell);
     let figure = |title: &str, stages: fn(Tail) -> Stages| {
@@ -24,13 +29,13 @@ pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
         };
         let cell = if has_cells { String::new() } else { format!("{}: ", groups[0][0].cell) };
         let title = format!("{cell}{title}, mean of all rounds");
-        Bars { title, parts: &Stages::NAMES, bars: groups.iter().map(bar).collect(), form: nanoseconds }
+        Bars::new(title, &Stages::NAMES, groups.iter().map(bar).collect(), nanoseconds)
     };
     if groups.is_empty() {
         return Ok(None);
     }
     let median = figure("the median request", |tail| tail.median_ns);
-    bars::draw(&[median, figure("the slowest 1 %", |tail| tail.slowest_ns)]).map(Some)
+    bars::draw(&[median, figure("the slowest 1 %", |tail| tail.slowest_ns)], sheet)
 }
 
 #[cfg(test)]

@@ -2,7 +2,10 @@
 
 use super::{
     ChartError,
-    lines::{self, Axis, Line, POINTS_MIN, Point},
+    axis::Axis,
+    lines::{self, Line, POINTS_MIN, Point},
+    plot::Chart,
+    sheet::Sheet,
 };
 use crate::{
     Cell, Freshness, Validity,
@@ -27,6 +30,10 @@ const FRESH: [(f64, FreshShare); 6] = [
 
 /// The chart of all cells without faults whose reads may be stale, as SVG; `None` if there are none.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
+    chart(cells).draw(Sheet::PAGE)
+}
+
+pub(super) fn chart(cells: &[Cell]) -> Chart {
     let rows = rows(cells);
     let may_be_stale = |row: &&Row<'_>| {
         let Cell { freshness, fault_schedule, .. } = row.first;
@@ -35,9 +42,10 @@ pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
     let lines = rows.iter().filter(may_be_stale).map(line);
     let lines: Vec<Line<'_>> = lines.filter(|line| line.points.len() >= POINTS_MIN).collect();
     let time = |ms: f64| if ms > 50.0 { "later".to_owned() } else { format!("{ms:.0} ms") };
-    let x = Axis { title: "time since the last write of the key was answered, at most".into(), form: time };
-    let y = Axis { title: "stale reads".into(), form: percent };
-    if lines.is_empty() { Ok(None) } else { lines::draw(&lines, &x, &y, None).map(Some) }
+    let title = "time since the last write of the key was answered, at most";
+    let x = Axis::logarithmic(title, time, lines::xs(&lines)).labelled_at(FRESH.iter().map(|(ms, _)| *ms));
+    let y = Axis::logarithmic("stale reads", percent, lines::ys(&lines));
+    lines::chart(&[(lines, y)], &x, None)
 }
 
 fn line<'a>(row: &Row<'a>) -> Line<'a> {

@@ -3,10 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    ChartError,
-    lines::{self, Axis},
-};
+use super::{ChartError, axis::Axis, lines, plot::Chart, sheet::Sheet};
 use crate::{
     Cell, Verdict,
     numbers::{count, nanoseconds},
@@ -14,40 +11,59 @@ use crate::{
     ratios::Metric,
 };
 
+/// A parameter gets a logarithmic axis if its values are further apart than this factor.
+const LINEAR_SPAN_MAX: f64 = 8.0;
+
 /// The chart of the first parameter with several numbers, as SVG; `None` if there is none.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
+    charts(cells).first().map_or(Ok(None), |(_, chart)| chart.draw(Sheet::PAGE))
+}
+
+/// The chart of each parameter with several numbers.
+pub(super) fn charts(cells: &[Cell]) -> Vec<(String, Chart)> {
     let cells: Vec<Cell> = cells.iter().filter(|cell| Objective::of(cell).is_none()).cloned().collect();
     let mut values: BTreeMap<String, BTreeSet<u64>> = BTreeMap::new();
     for (parameter, value) in cells.iter().flat_map(|cell| cell.place().into_owned().varied) {
         values.entry(parameter).or_default().extend(number(&value).map(f64::to_bits));
     }
-    let Some((parameter, _)) = values.iter().find(|(_, values)| values.len() > 1) else { return Ok(None) };
+    let of_parameter = |(parameter, values): (String, BTreeSet<u64>)| {
+        let values = Vec::from_iter(values.into_iter().map(f64::from_bits));
+        let [least, .., most] = values[..] else { return None };
+        let x = match least > 0.0 && most > LINEAR_SPAN_MAX * least {
+            true => Axis::logarithmic(&parameter, count, values.iter().copied()),
+            false => {
+                Axis::linear(&parameter, count, least - (most - least) / 25.0..most + (most - least) / 25.0)
+            }
+        };
+        let chart = chart(&cells, &parameter, &x.labelled_at(values.into_iter()))?;
+        Some((parameter, chart))
+    };
+    values.into_iter().filter_map(of_parameter).collect()
+}
+
+fn chart(cells: &[Cell], parameter: &str, x: &Axis) -> Option<Chart> {
     let place = |cell: &Cell| {
         let place = cell.place();
         Some((place.without(parameter).name(&cell.load), number(place.varied.get(parameter)?)?))
     };
-    let (metric, title, form): (_, _, fn(f64) -> String) =
-        if cells.iter().any(|cell| cell.is_closed_loop() && place(cell).is_some()) {
-            (Metric::Throughput, "operations per second", count)
-        } else {
-            (Metric::P50, "median response time", nanoseconds)
-        };
-    let lines = lines::lines(&cells, place, |cell| metric.of(cell));
-    if lines.is_empty() {
-        return Ok(None);
-    }
-    let mut figures = vec![(lines, Axis { title: title.to_owned(), form })];
-    let visible = lines::lines(&cells, place, |cell| cell.visible_ns.p99.map(|ns| ns as f64));
-    if !visible.is_empty() && cells.iter().any(|cell| cell.verdict == Verdict::Converged) {
-        figures.push((visible, Axis { title: "p99 of visibility".to_owned(), form: nanoseconds }));
-    }
-    lines::draw_stacked(&figures, &Axis { title: parameter.clone(), form: count }).map(Some)
+    let plot = |title: &str, form, figure: &dyn Fn(&Cell) -> Option<f64>| {
+        let lines = lines::lines(cells, place, figure);
+        let y = Axis::logarithmic(title, form, lines::ys(&lines));
+        (!lines.is_empty()).then_some((lines, y))
+    };
+    let first = match cells.iter().any(|cell| cell.is_closed_loop() && place(cell).is_some()) {
+        true => plot("operations per second", count, &|cell| Metric::Throughput.of(cell)),
+        false => plot("median response time", nanoseconds, &|cell| Metric::P50.of(cell)),
+    };
+    let visible = plot("p99 of visibility", nanoseconds, &|cell| cell.visible_ns.p99.map(|ns| ns as f64));
+    let visible = visible.filter(|_| cells.iter().any(|cell| cell.verdict == Verdict::Converged));
+    Some(lines::chart(&Vec::from_iter([first?].into_iter().chain(visible)), x, None))
 }
 
-/// The number in a value such as `5` or `closed:64`. The rates of open loops have [charts of their own](super::load). `None` for 0, which
-/// has no place on a logarithmic scale.
+/// The number in a value such as `5` or `closed:64`. The rates of open loops have [charts of their own](super::load).
 fn number(value: &str) -> Option<f64> {
-    value.strip_prefix("closed:").unwrap_or(value).parse().ok().filter(|number| *number > 0.0)
+    let number: f64 = value.strip_prefix("closed:").unwrap_or(value).parse().ok()?;
+    (number.is_finite() && number.is_sign_positive()).then_some(number)
 }
 
 #[cfg(test)]
@@ -66,6 +82,7 @@ mod tests {
             draw(&[cell("cell/raft.batching=true"), cell("cell/raft.batching=false")]).unwrap().is_none()
         );
         assert!(draw(&[cell("cell/replicas=3")]).unwrap().is_none());
+        assert!(draw(&[cell("cell/read_fraction=0"), cell("cell/read_fraction=0.9")]).unwrap().is_some());
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use super::{
     ChartError,
     bars::{self, Bars},
+    sheet::Sheet,
 };
 use crate::{
     Campaign, Cell,
@@ -17,15 +18,16 @@ pub(crate) fn draw(
     bars: Vec<(String, Vec<f64>)>,
     form: fn(f64) -> String,
 ) -> Result<Option<String>, ChartError> {
-    (!bars.is_empty()).then(|| bars::draw(&[Bars { title: title.to_owned(), parts, bars, form }])).transpose()
+    bars::draw(&[Bars::new(title.to_owned(), parts, bars, form)], Sheet::PAGE)
 }
 
 /// The median throughput of each system in each cell.
-pub(crate) fn throughput(cells: &[Cell]) -> Result<Option<String>, ChartError> {
+pub(crate) fn throughput(sheet: Sheet, cells: &[Cell]) -> Result<Option<String>, ChartError> {
     let bar = |row: &Row<'_>| {
         Some((format!("{}: {}", row.first.cell, row.first.system), vec![row.throughput_per_s?.median]))
     };
-    draw("operations per second", &[], rows(cells).iter().filter_map(bar).collect(), count)
+    let bars = rows(cells).iter().filter_map(bar).collect();
+    bars::draw(&[Bars::new("operations per second".to_owned(), &[], bars, count)], sheet)
 }
 
 /// The error of clocks within the bound that they claim.

@@ -31,7 +31,7 @@ pub(crate) struct Members {
     pub(super) product: &'static Product,
     pub(super) care: &'static Care,
     pub(crate) contact: Arc<Contact>,
-    caller: Caller,
+    pub(super) caller: Caller,
 }
 
 impl Members {

@@ -96,11 +96,8 @@ fn default(printed: &str, path: &[String]) -> Option<String> {
 }
 
 fn plan_with(system: &str, option: &str) -> Result<(), String> {
-    let mut args = RunArgs {
-        system: vec![system.into()],
-        option: vec![format!("{system}.{option}")],
-        ..RunArgs::quick()
-    };
+    let mut args = RunArgs { system: vec![system.into()], ..RunArgs::quick() };
+    args.cell.option = vec![format!("{system}.{option}")];
     args.cell.program = (system == System::PROGRAM.name()).then(|| "./node".into());
     args.plan().map(drop).map_err(|error| error.to_string())
 }

@@ -126,7 +126,8 @@ fn a_quota_that_cannot_be_read_is_stated_or_the_first_error_for_lack_of_space_en
     // The advice works.
     let compact = format!("compact --physical {}", etcd.status()["header"]["revision"]);
     [&compact, "defrag --cluster", "alarm disarm"].iter().for_each(|step| _ = etcd.ctl(step).unwrap());
-    let (_, notes) = succeeded(hidden.run("--load open:50 --keys 4 --measure 200ms").output().unwrap());
+    let (printed, notes) = succeeded(hidden.run("--load open:50 --keys 4 --measure 200ms").output().unwrap());
+    assert!(printed["cells"][0]["server"].is_null(), "{printed}");
     assert!(notes.contains("does not name its quota: qlab assumes 2.15 GB"), "{notes}");
 }
 
@@ -174,6 +175,12 @@ fn a_row_has_the_members_of_the_cluster_and_no_durability_and_a_lost_leader_is_r
     let (printed, notes) = succeeded(child.wait_with_output().unwrap());
     let cell = &printed["cells"][0];
     assert!(cell["replicas"] == 3 && cell["durability"] == "unknown", "{cell}");
+    let server = &cell["server"];
+    assert!(server["leader_changes"] == 1 && server["cpu_ns"].as_u64() > Some(0), "{server}");
+    assert!(
+        server["sync_mean_ns"].as_u64() > Some(0) && server["commit_p99_ns"].as_u64() > Some(0),
+        "{server}"
+    );
     servers.sh(&format!("grep ,3,unknown, {}/cells.csv", printed["run_dir"])).unwrap();
     assert!(
         notes.contains("has 3 members, and --endpoints names 1") && notes.contains("lost its leader"),
@@ -181,6 +188,7 @@ fn a_row_has_the_members_of_the_cluster_and_no_durability_and_a_lost_leader_is_r
     );
     let report = servers.plain(&format!("report {}", printed["run_dir"])).output().unwrap();
     assert!(text(&report.stderr).contains("lost its leader during the measurement (term"));
+    assert!(text(&report.stdout).contains("From the /metrics of etcd"));
     assert!(text(&report.stdout).contains("unknown") && !text(&report.stdout).contains("memory"));
 
     let run = |endpoints: String, flags| {

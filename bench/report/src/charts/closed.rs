@@ -1,0 +1,50 @@
+//! Latency over throughput, with a point for each number of outstanding operations.
+//!
+//! Papers often have this chart. Its clients wait for answers, so a stall delays few operations, and the latency is lower than that of
+//! users who arrive at the same rate. The chart says so.
+
+use super::{axis::Axis, lines, plot::Chart};
+use crate::{
+    Cell,
+    numbers::{count, nanoseconds},
+};
+
+pub(super) fn chart(cells: &[Cell]) -> Chart {
+    let place = |cell: &Cell| cell.series().zip(cell.load.strip_prefix("closed:")?.parse().ok());
+    let plot = |title: &str, quantile: fn(&Cell) -> Option<u64>| {
+        let both = |cell: &Cell| cell.throughput_per_s.zip(quantile(cell));
+        let mut latencies = lines::lines(cells, place, |cell| Some(both(cell)?.1 as f64));
+        for (line, rates) in latencies.iter_mut().zip(lines::lines(cells, place, |cell| Some(both(cell)?.0)))
+        {
+            line.points.iter_mut().zip(rates.points).for_each(|(point, rate)| point.x = rate.y.median);
+        }
+        let y = Axis::logarithmic(title, nanoseconds, lines::ys(&latencies));
+        (!latencies.is_empty()).then_some((latencies, y))
+    };
+    let Some(median) = plot("p50, closed loop", |cell| cell.response_ns.p50) else { return Chart::default() };
+    let x = Axis::from_zero("operations answered per second", count, lines::xs(&median.0));
+    let plots =
+        Vec::from_iter([median].into_iter().chain(plot("p99, closed loop", |cell| cell.response_ns.p99)));
+    let chart = lines::chart(&plots, &x, None);
+    let key =
+        format!("closed loops with more and more clients, which send nothing while they wait; {}", chart.key);
+    Chart { key, ..chart }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::cell_of;
+
+    #[test]
+    fn points_follow_the_clients_also_where_the_throughput_falls() {
+        let cells = [(64, 900.0), (1, 100.0), (512, 700.0)].map(|(clients, per_s)| {
+            let load = format!("closed:{clients}");
+            Cell { cell: format!("cell/load={load}"), load, ..cell_of("raft", 1, per_s) }
+        });
+        let Chart { figures, key } = chart(&cells);
+        let line = &figures[0].plots[0].1.last().unwrap().lines[0];
+        assert_eq!(Vec::from_iter(line.iter().map(|point| point.0)), [100.0, 900.0, 700.0]);
+        assert!(key.starts_with("closed loops") && chart(&cells[..1]).figures.is_empty());
+    }
+}

@@ -1,0 +1,220 @@
+//! Lays out series over two axes: figures side by side, and below them the legend, where it covers nothing.
+
+use plotters::{prelude::*, style::text_anchor::HPos};
+
+use super::{
+    ChartError, Failure,
+    axis::Axis,
+    sheet::{Canvas, Look, Pixel, Sheet},
+};
+
+/// Most series in one figure. More systems get a figure each.
+pub(super) const SERIES_MAX: usize = 4;
+const MARGIN: i32 = 6;
+/// Room for half of the last label of the horizontal axis.
+const RIGHT_MARGIN: i32 = 16;
+/// Length of a line in the legend.
+const SAMPLE_WIDTH: i32 = 30;
+const GRID: RGBColor = RGBColor(225, 225, 225);
+const SHADE: RGBColor = RGBColor(200, 30, 30);
+
+/// A value on each axis.
+pub(crate) type Value = (f64, f64);
+
+/// Figures whose horizontal axes show the same quantity.
+#[derive(Debug, Default)]
+pub(crate) struct Chart {
+    pub(crate) figures: Vec<Figure>,
+    /// What the marks mean, in words.
+    pub(crate) key: String,
+}
+
+/// Plots over one horizontal axis, one above the other.
+#[derive(Debug)]
+pub(crate) struct Figure {
+    pub(crate) title: String,
+    pub(crate) x: Axis,
+    /// The times of faults.
+    pub(crate) shaded: Vec<(f64, f64)>,
+    pub(crate) plots: Vec<(Axis, Vec<Series>)>,
+}
+
+/// What is drawn in one look.
+#[derive(Clone, Debug)]
+pub(crate) struct Series {
+    /// Its name in the legend; empty if it has none. Series with one name have one look.
+    pub(crate) name: String,
+    pub(crate) look: Look,
+    pub(crate) lines: Vec<Vec<Value>>,
+    /// The edge of a light area.
+    pub(crate) band: Vec<Value>,
+    pub(crate) marks: Vec<Mark>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Mark {
+    pub(crate) at: Value,
+    pub(crate) radius: i32,
+    pub(crate) is_hollow: bool,
+}
+
+impl Series {
+    pub(crate) fn new(name: impl Into<String>, look: Look) -> Self {
+        Self { name: name.into(), look, lines: Vec::new(), band: Vec::new(), marks: Vec::new() }
+    }
+
+    pub(crate) fn line(name: impl Into<String>, look: Look, line: Vec<Value>) -> Self {
+        Self { lines: vec![line], ..Self::new(name, look) }
+    }
+}
+
+impl Figure {
+    /// A figure with one plot.
+    pub(crate) fn new(title: impl Into<String>, x: Axis, y: Axis, series: Vec<Series>) -> Self {
+        Self { title: title.into(), x, shaded: Vec::new(), plots: vec![(y, series)] }
+    }
+}
+
+/// The size of each figure, in pixels.
+struct Grid {
+    columns: i32,
+    width: i32,
+    title_height: i32,
+    /// The height of the area of the first plot, and of later ones.
+    plot_heights: [i32; 2],
+    height: i32,
+}
+
+impl Chart {
+    /// The SVG; `None` without figures.
+    pub(crate) fn draw(&self, sheet: Sheet) -> Result<Option<String>, ChartError> {
+        let Some(first) = self.figures.first() else { return Ok(None) };
+        let (grid, line, text_width) = (self.grid(sheet), sheet.line(), sheet.width - 2 * MARGIN);
+        let axis_top = grid.height * (1 + (self.figures.len() as i32 - 1) / grid.columns);
+        let (x_title, key) = (sheet.fold(&first.x.title, text_width), sheet.fold(&self.key, text_width));
+        let (legend, key_top) = self.legend(sheet, axis_top + line * x_title.len() as i32 + MARGIN);
+        let drawn = sheet.draw(key_top + line * key.len() as i32 + MARGIN, |canvas| {
+            for (figure, number) in self.figures.iter().zip(0..) {
+                let corner = (grid.width * (number % grid.columns), grid.height * (number / grid.columns));
+                figure.draw(canvas, corner, &grid)?;
+            }
+            for (text, row) in x_title.iter().zip(0..) {
+                canvas.aligned(text, (sheet.width / 2, axis_top + line * row), HPos::Center)?;
+            }
+            for (series, name, (x, y)) in &legend {
+                series.draw_sample(canvas, (*x, y + line / 3))?;
+                canvas.lines(name, (x + SAMPLE_WIDTH + MARGIN, *y))?;
+            }
+            canvas.lines(&key, (MARGIN, key_top))
+        });
+        drawn.map(Some)
+    }
+
+    fn grid(&self, sheet: Sheet) -> Grid {
+        let columns = match (self.figures.len(), sheet == Sheet::PAGE) {
+            (1, _) | (2, false) => 1,
+            (2 | 4, true) | (_, false) => 2,
+            (_, true) => 3,
+        };
+        let width = sheet.width / columns;
+        let titles = self.figures.iter().map(|figure| figure.title_lines(sheet, width).len());
+        let title_height = MARGIN + sheet.line() * titles.max().unwrap_or(0) as i32;
+        let first = (width / 2).clamp(110, 340);
+        let plots = self.figures.iter().map(|figure| figure.plots.len()).max().unwrap_or(1) as i32;
+        let areas = first + (plots - 1) * (first * 2 / 3);
+        let height = title_height + areas + plots * 2 * (sheet.line() + MARGIN);
+        Grid { columns, width, title_height, plot_heights: [first, first * 2 / 3], height }
+    }
+
+    /// A series of each name with the lines of that name and its place, and the end of the legend.
+    fn legend(&self, sheet: Sheet, top: i32) -> (Vec<(&Series, Vec<String>, Pixel)>, i32) {
+        let all = self.figures.iter().flat_map(|figure| &figure.plots).flat_map(|(_, series)| series);
+        let (mut entries, mut x, mut y, mut end) = (Vec::<(&Series, _, _)>::new(), MARGIN, top, top);
+        for series in all.filter(|series| !series.name.is_empty()) {
+            if entries.iter().any(|(known, ..)| known.name == series.name) {
+                continue;
+            }
+            let width = SAMPLE_WIDTH + 3 * MARGIN + sheet.width_of(&series.name);
+            if x + width > sheet.width {
+                (x, y) = (MARGIN, end);
+            }
+            let name = sheet.fold(&series.name, sheet.width - SAMPLE_WIDTH - 3 * MARGIN);
+            end = y + sheet.line() * name.len() as i32 + 2;
+            entries.push((series, name, (x, y)));
+            x += width;
+        }
+        (entries, end)
+    }
+}
+
+impl Figure {
+    /// Bold letters are wider.
+    fn title_lines(&self, sheet: Sheet, width: i32) -> Vec<String> {
+        sheet.fold(&self.title, (width - 2 * MARGIN) * 9 / 10)
+    }
+
+    fn draw(&self, canvas: &Canvas<'_>, (x, y): Pixel, grid: &Grid) -> Result<(), Failure> {
+        let (sheet, line) = (canvas.sheet, canvas.sheet.line());
+        canvas.title(&self.title_lines(sheet, grid.width), (x + MARGIN, y + MARGIN))?;
+        let height = |number: usize| grid.plot_heights[number.min(1)];
+        let y_labels = Vec::from_iter(
+            self.plots
+                .iter()
+                .enumerate()
+                .map(|(number, (axis, _))| axis.labels(height(number), |_| line + 2)),
+        );
+        let widest = y_labels.iter().flatten().map(|(_, text)| sheet.width_of(text)).max().unwrap_or(0);
+        let left = x + 2 * MARGIN + widest;
+        let width = x + grid.width - RIGHT_MARGIN - left;
+        let x_labels = self.x.labels(width, |text| sheet.width_of(text) + MARGIN);
+        let mut top = y + grid.title_height;
+        for (number, ((axis, series), y_labels)) in self.plots.iter().zip(y_labels).enumerate() {
+            canvas.text(&axis.title, (x + MARGIN, top))?;
+            top += line + MARGIN;
+            let (height, right) = (height(number), left + width);
+            let bottom = top + height;
+            for (from, to) in &self.shaded {
+                let [from, to] = [from, to].map(|time| left + self.x.place(*time, width));
+                canvas.rectangle([(from, top), (to.max(from + 2), bottom)], SHADE.mix(0.15))?;
+            }
+            for (place, text) in y_labels {
+                canvas.path([(left, bottom - place), (right, bottom - place)], Look::thin(GRID))?;
+                canvas.aligned(&text, (left - MARGIN, bottom - place - line / 3), HPos::Right)?;
+            }
+            // One path has the two axes and the ticks.
+            let ticks =
+                x_labels.iter().flat_map(|(place, _)| [0, 3, 0].map(|down| (left + place, bottom + down)));
+            let frame = [(left, top), (left, bottom)].into_iter().chain(ticks).chain([(right, bottom)]);
+            canvas.path(frame, Look::thin(BLACK))?;
+            for (place, text) in x_labels.iter().filter(|_| number + 1 == self.plots.len()) {
+                let middle = (left + place).min(x + grid.width - sheet.width_of(text) / 2);
+                canvas.aligned(text, (middle, bottom + MARGIN), HPos::Center)?;
+            }
+            let pixel = |(x, y): &Value| (left + self.x.place(*x, width), bottom - axis.place(*y, height));
+            series.iter().try_for_each(|series| series.draw(canvas, pixel))?;
+            top = bottom + line + MARGIN;
+        }
+        Ok(())
+    }
+}
+
+impl Series {
+    fn draw(&self, canvas: &Canvas<'_>, pixel: impl Fn(&Value) -> Pixel + Copy) -> Result<(), Failure> {
+        if !self.band.is_empty() {
+            canvas.area(self.band.iter().map(pixel), self.look.colour.mix(0.25))?;
+        }
+        for line in self.lines.iter().filter(|line| line.len() > 1) {
+            canvas.path(line.iter().map(pixel), self.look)?;
+        }
+        self.marks.iter().try_for_each(|it| canvas.mark(pixel(&it.at), it.radius, it.is_hollow, self.look))
+    }
+
+    fn draw_sample(&self, canvas: &Canvas<'_>, (x, y): Pixel) -> Result<(), Failure> {
+        if !self.lines.is_empty() {
+            canvas.path([(x, y), (x + SAMPLE_WIDTH, y)], self.look)?;
+        }
+        let is_hollow = self.lines.is_empty() && self.marks.iter().all(|mark| mark.is_hollow);
+        let middle = (x + SAMPLE_WIDTH / 2, y);
+        self.marks.first().map_or(Ok(()), |_| canvas.mark(middle, 4, is_hollow, self.look))
+    }
+}

@@ -1,0 +1,16 @@
+//! What only the laboratory uses. This may change in any release.
+
+pub use crate::{
+    added::{Added, Server},
+    answer::{invalid_rows, sentence},
+    comparison::{
+        outcome::{Conclusion, conclusion, json, markdown, text},
+        within,
+    },
+    export::write as export,
+    operations::{Kind, Outcome, Sample, Sampled},
+    page::write_of as write_page,
+    run_dir::stored::{of_contents, read_any},
+    terminal::{brief, tables},
+    trend::{Stored, Trend},
+};

@@ -1,0 +1,46 @@
+//! What the members of a product count themselves, read at both edges of the window.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use qlab_products::contact::Contact;
+use qlab_products::internal::{Care, Reading};
+use qlab_report::internal::Server;
+
+use super::Caller;
+
+/// Longest time for a reading. A later one would not be of the edge.
+const READ_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// The readings of each member at each edge.
+#[derive(Default)]
+pub(super) struct Meters(Vec<Vec<Option<Reading>>>);
+
+impl Meters {
+    /// Reads all members, if their product has meters.
+    pub(super) fn read(&mut self, contact: &Arc<Contact>, caller: &Caller) {
+        let Some(read) = Care::of(&contact.system).and_then(|care| care.meters) else { return };
+        let calls = (0..contact.endpoints.len()).map(|member| read(contact.clone(), member));
+        self.0.push(caller.all(READ_TIME_MAX, calls).into_iter().map(|it| it.ok().flatten()).collect());
+    }
+
+    /// The highest figures of the members that were read twice and have not restarted; `None` if there is no such member.
+    pub(super) fn server(&self) -> Option<Server> {
+        let [before, after] = &self.0[..] else { return None };
+        let members = Vec::from_iter(
+            before.iter().zip(after).filter_map(|(before, after)| after.as_ref()?.since(before.as_ref()?)),
+        );
+        let highest_ns = |of: &dyn Fn(&Reading) -> Option<f64>| {
+            members.iter().filter_map(of).map(|s| (s * 1e9) as u64).max()
+        };
+        (!members.is_empty()).then(|| Server {
+            sync_mean_ns: highest_ns(&|it| it.syncs.mean_s()),
+            sync_p99_ns: highest_ns(&|it| it.syncs.p99_s()),
+            syncing_ns: highest_ns(&|it| Some(it.syncs.sum_s)),
+            commit_mean_ns: highest_ns(&|it| it.commits.mean_s()),
+            commit_p99_ns: highest_ns(&|it| it.commits.p99_s()),
+            cpu_ns: highest_ns(&|it| it.cpu_s),
+            leader_changes: members.iter().map(|it| it.leader_changes).max(),
+        })
+    }
+}

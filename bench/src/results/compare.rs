@@ -1,0 +1,98 @@
+//! `qlab compare`.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use qlab_report::internal::{self, Conclusion, read_any};
+use serde_json::json;
+
+use super::{history, is_unchanged};
+use crate::common::console::{self, print};
+use crate::common::exit::{self, FAILED, UNKNOWN};
+use crate::common::flags::path;
+
+const HELP: &str = "\
+Each figure has its absolute change, which the host machine may have caused, and
+the change of its ratio to the floor of the same run. A test needs four rounds
+in each run. \"No change\" needs an interval within the threshold; otherwise the
+result is \"cannot tell\", with the rounds that would decide. Messages, bytes and
+syncs are compared without a threshold.
+
+Exit code: 0 when no system is shown to be worse; 1 when one is worse relative
+to the floor, or in a count under closed:1; 2 when the command line is wrong; 3
+when no time could be tested, or when one is worse and the runs have no floor.
+
+Examples:
+  qlab compare old/cells.csv new/cells.csv
+  qlab compare --plan nightly v1.0 HEAD --markdown";
+
+/// Flags of `compare`.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = HELP)]
+pub struct CompareArgs {
+    /// The first run: its folder or its cells.csv; with --plan, a git revision.
+    #[arg(value_parser = path())]
+    before: PathBuf,
+    /// The second run.
+    #[arg(value_parser = path())]
+    after: PathBuf,
+    /// Compare the newest runs of this plan that two revisions of the git repository here have.
+    #[arg(long, value_name = "NAME")]
+    plan: Option<String>,
+    /// The largest change of a time or a rate that means nothing [default: 11%].
+    #[arg(long, value_name = "SHARE", value_parser = qlab_input::share)]
+    threshold: Option<f64>,
+    /// Print one JSON object instead of the table.
+    #[arg(long)]
+    json: bool,
+    /// Print Markdown instead of the table.
+    #[arg(long, conflicts_with = "json")]
+    markdown: bool,
+}
+
+/// Prints the differences between two runs. Fails if something became worse.
+pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
+    let [before, after] = match &args.plan {
+        None => [read_any(&args.before)?, read_any(&args.after)?],
+        Some(plan) => match history::pair(
+            plan,
+            [&args.before, &args.after].map(|it| it.to_string_lossy()).each_ref().map(|it| &it[..]),
+        ) {
+            Ok(runs) => runs,
+            Err(error) => return Ok(exit::usage(format!("{error:#}"))),
+        },
+    };
+    if args.plan.is_none() && !(is_unchanged(&before)? & is_unchanged(&after)?) {
+        return Ok(ExitCode::from(UNKNOWN));
+    }
+    if args.plan.is_some() && before.manifest.run == after.manifest.run {
+        console::note(format!(
+            "both revisions have the same run, {}: store a new one, or name an older revision",
+            after.manifest.run
+        ));
+        return Ok(ExitCode::from(UNKNOWN));
+    }
+    let comparison = match internal::within(&before, &after, args.threshold) {
+        Ok(comparison) => comparison,
+        Err(reason) => {
+            console::note(reason);
+            return Ok(ExitCode::from(UNKNOWN));
+        }
+    };
+    print(&if args.json {
+        let mut all = internal::json(&comparison);
+        (all["before"], all["after"]) =
+            (json!(before.dir.to_string_lossy()), json!(after.dir.to_string_lossy()));
+        format!("{all}\n")
+    } else if args.markdown {
+        internal::markdown(&comparison)
+    } else {
+        internal::text(&comparison, console::width())
+    })?;
+    Ok(ExitCode::from(match internal::conclusion(&comparison) {
+        Conclusion::NotWorse => 0,
+        Conclusion::Worse => FAILED,
+        Conclusion::Unknown => UNKNOWN,
+    }))
+}
