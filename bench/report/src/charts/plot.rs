@@ -75,6 +75,9 @@ impl Figure {
     }
 }
 
+/// A series, the lines of its name, and its place.
+type LegendEntry<'a> = (&'a Series, Vec<String>, Pixel);
+
 /// The size of each figure, in pixels.
 struct Grid {
     columns: i32,
@@ -126,10 +129,10 @@ impl Chart {
         Grid { columns, width, title_height, plot_heights: [first, first * 2 / 3], height }
     }
 
-    /// A series of each name with the lines of that name and its place, and the end of the legend.
-    fn legend(&self, sheet: Sheet, top: i32) -> (Vec<(&Series, Vec<String>, Pixel)>, i32) {
+    /// An entry for each name of a series, and the end of the legend.
+    fn legend(&self, sheet: Sheet, top: i32) -> (Vec<LegendEntry<'_>>, i32) {
         let all = self.figures.iter().flat_map(|figure| &figure.plots).flat_map(|(_, series)| series);
-        let (mut entries, mut x, mut y, mut end) = (Vec::<(&Series, _, _)>::new(), MARGIN, top, top);
+        let (mut entries, mut x, mut y, mut end) = (Vec::<LegendEntry<'_>>::new(), MARGIN, top, top);
         for series in all.filter(|series| !series.name.is_empty()) {
             if entries.iter().any(|(known, ..)| known.name == series.name) {
                 continue;
