@@ -51,7 +51,15 @@ pub fn report(stored: &Path, open: bool, export: Option<&Path>) -> anyhow::Resul
         console::note("this run did not end, so it may lack rounds and cells");
     }
     if let Some(export) = export {
+        anyhow::ensure!(
+            !run.cells.is_empty(),
+            "{}: this run has no rows, so there is nothing to export",
+            dir.display()
+        );
         let paths = internal::export(&run, export)?;
+        for path in internal::other_exports(export, &paths) {
+            console::note(format!("{} is of an earlier export, and not of this run", path.display()));
+        }
         print(&paths.iter().map(|path| format!("{}\n", path.display())).collect::<String>())?;
         return Ok(ExitCode::SUCCESS);
     }

@@ -27,7 +27,9 @@ use anyhow::{Context, anyhow, ensure};
 use indicatif::ProgressBar;
 use qlab_report::manifest::{FORMAT, Host};
 use qlab_report::place::Step;
-use qlab_report::{Cell, Design, EchoCosts, Health, Manifest, Reason, RunWriter, Status, Verdict, utc};
+use qlab_report::{
+    Cell, Design, EchoCosts, Health, Manifest, Reason, RunWriter, Status, Validity, Verdict, utc,
+};
 
 use self::rest::Rest;
 use self::search::Search;
@@ -326,10 +328,14 @@ impl<'a> Runner<'a> {
         let remarks = measured.remarks.iter().chain(&seen.events).cloned();
         let remarks = remarks.chain(validity::remarks(&cell, &measured));
         let remarks = remarks.chain(logs::keep(trial, &cell, self.writer.dir()));
-        let misses = match &trial.point.slo {
+        let mut misses = match &trial.point.slo {
             slo if slo.is_empty() => Vec::new(),
             slo => slo.misses(&cell, &measured.outcome.recorder.total().response),
         };
+        // The steps of a search may overload a system on purpose.
+        if self.plan.has_slo() && cell.validity == Validity::Invalid && trial.point.objective.is_none() {
+            misses.push("the row is INVALID".to_owned());
+        }
         self.misses.extend(misses.iter().map(|miss| format!("{step}: {miss}")));
         let remarks = remarks.chain(misses);
         let round_trip = reach::longest_round_trip(self.hosts, trial.point.placement.as_ref());

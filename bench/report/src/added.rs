@@ -104,6 +104,7 @@ mod tests {
 
         assert_eq!(counters::layouts(&[row.clone()]), []);
         let json = serde_json::to_value(Output { run_dir: None, cells: vec![row] }).unwrap();
+        assert_eq!(Added::of(&Output::deserialize(&json).unwrap().cells[0]), added);
         let printed = &json["cells"][0];
         assert_eq!(
             (&printed["read_ns"], &printed["write_ns"]["count"]),

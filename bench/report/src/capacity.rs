@@ -150,6 +150,11 @@ impl<'a> Search<'a> {
         Self { pass, fail, obstacle: fail.and_then(obstacle), overload, beyond, before_repeat_per_s }
     }
 
+    /// Whether a guarantee was violated at any rate.
+    fn is_violated(&self) -> bool {
+        self.beyond.iter().any(|cell| cell.verdict == Verdict::Violated)
+    }
+
     fn passed_per_s(&self) -> Option<f64> {
         self.pass?.offered_per_s
     }
@@ -199,6 +204,10 @@ impl Capacity<'_> {
         self.median().fail
     }
 
+    pub(crate) fn is_violated(&self) -> bool {
+        self.searches.iter().any(Search::is_violated)
+    }
+
     pub(crate) const fn rounds(&self) -> usize {
         self.searches.len()
     }
@@ -239,6 +248,7 @@ impl Capacity<'_> {
             place: row.place().without_rate()?,
             load: format!("{SEARCH_PREFIX}{}", self.objective),
             offered_per_s: search.failed_per_s().and(search.passed_per_s()),
+            verdict: if search.is_violated() { Verdict::Violated } else { row.verdict },
             ..row.clone()
         })
     }

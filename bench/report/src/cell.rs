@@ -546,12 +546,12 @@ pub struct Output {
     /// The folder written; `None` if no results were kept.
     pub run_dir: Option<PathBuf>,
     /// All rows.
-    #[serde(serialize_with = "printed")]
+    #[serde(serialize_with = "printed", deserialize_with = "parsed")]
     pub cells: Vec<Cell>,
 }
 
 /// A cell with its added figures beside its fields.
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 struct Printed {
     #[serde(flatten)]
     cell: Cell,
@@ -565,6 +565,14 @@ impl Printed {
         printed.cell.counters.retain(|key, _| is_counter(key));
         printed
     }
+}
+
+fn parsed<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Cell>, D::Error> {
+    let whole = |Printed { mut cell, added }| {
+        added.store(&mut cell);
+        cell
+    };
+    Ok(Vec::deserialize(deserializer)?.into_iter().map(whole).collect())
 }
 
 /// Writes rows with the values that `cells.csv` has.

@@ -1,7 +1,7 @@
 //! The CSV form of a cell: one row, whose columns are the stored [metrics](crate::metrics).
 //!
 //! A column refers to a field of the cell's JSON form, so the two forms cannot diverge. The plan's switches follow the columns of format 1
-//! as `switch.NAME`. The parameters that vary and the counters of protocols come last, as `varied.NAME` and `counter.NAME`.
+//! as `switch.NAME`. The parameters that vary and the counters of protocols follow those of format 6, as `varied.NAME` and `counter.NAME`.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -163,8 +163,12 @@ impl<W: io::Write> CellsWriter<W> {
         };
         let first = FORMAT_1.iter().flat_map(columns).filter(is_used);
         let switches = switch_names.iter().map(|name| SWITCHES.column(name));
-        let columns: Vec<Column> =
-            first.chain(switches).chain(LATER.iter().chain(ADDED).flat_map(columns)).chain(last).collect();
+        let columns: Vec<Column> = first
+            .chain(switches)
+            .chain(LATER.iter().flat_map(columns))
+            .chain(last)
+            .chain(ADDED.iter().flat_map(columns))
+            .collect();
         csv.write_record(columns.iter().map(|column| &column.name))?;
         csv.flush().map_err(csv::Error::from)?;
         Ok(Self { csv, columns, switch_names: switch_names.to_vec() })
@@ -313,14 +317,14 @@ mod tests {
     }
 
     #[test]
-    fn varied_parameters_and_counters_have_the_last_columns() {
+    fn varied_parameters_and_counters_keep_their_places_before_the_added_columns() {
         let mut cell = Cell { counters: [("passed".to_owned(), 7)].into(), ..cell() };
         cell.place.varied.insert("faults".into(), "loss@1s/1s,loss@3s/1s".into());
         let counters = [("mine".into(), [("passed".into(), "entries passed on".into())].into())].into();
         let manifest = Manifest { varied: vec!["faults".into()], counters, ..crate::testing::manifest("a") };
         let mut file = Vec::new();
         CellsWriter::of_run(&mut file, &[], &[], &manifest).unwrap().write(&cell).unwrap();
-        assert!(String::from_utf8_lossy(&file).contains(",varied.faults,counter.passed\n"));
+        assert!(String::from_utf8_lossy(&file).contains(",varied.faults,counter.passed,read_p50_ns,"));
         assert_eq!(read_cells(&file[..]).unwrap(), [cell]);
     }
 

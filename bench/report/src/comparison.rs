@@ -24,7 +24,7 @@ use crate::{
     Cell, Manifest, Run, Validity,
     capacity::summarised,
     ratio_table::base_setting,
-    ratios::{Side, floor_of},
+    ratios::{FLOOR, Side, floor_of},
     rows::order,
     spread::Spread,
     statistics::{Samples, joint_p, percent},
@@ -37,6 +37,8 @@ const NOISE: f64 = 0.11;
 /// The least threshold for capacities. The rates of a search are about 12 % apart. So the ratio of two capacities can change by one step, which is up
 /// to 15.8 % because rates are rounded, although neither system has changed.
 const CAPACITY_NOISE: f64 = 0.16;
+/// Begins the reason why a row is not compared, if only the first run has a result for it.
+const LOST: &str = "every round of the second run is";
 /// Most rows that a sentence names.
 const NAMED_MAX: usize = 6;
 
@@ -174,7 +176,15 @@ pub(crate) fn between(runs: [&Measured<'_>; 2], threshold: Option<f64>) -> Resul
     let products = systems.into_iter().filter(|system| runs[0].manifest.is_product(system));
     let is_same =
         |product: &&str| versions[0].get(product).is_some_and(|it| versions[1].get(product) == Some(it));
-    let (same, changed): (Vec<&str>, Vec<&str>) = products.partition(is_same);
+    let (mut same, changed): (Vec<&str>, Vec<&str>) = products.partition(is_same);
+    // Without another system beside them, products are no controls, but what is measured.
+    if runs[0]
+        .cells
+        .iter()
+        .all(|cell| cell.system == floor_of(&cell.system) || runs[0].manifest.is_product(&cell.system))
+    {
+        same.clear();
+    }
     let (mut figures, left_out) = figures(runs, &same, &changed);
     if figures.is_empty() {
         let is_common = runs[0].rows.keys().any(|row| runs[1].rows.contains_key(row));
@@ -228,11 +238,11 @@ fn without_figures(side: Side<'_>, runs: [&Measured<'_>; 2]) -> String {
         true => (cell.validity == Validity::Invalid).then(|| cell.validity.name()),
         false => Some(cell.verdict.name()),
     };
-    let of_run = |(run, which): (&Measured<'_>, &str)| {
+    let of_run = |(run, words): (&Measured<'_>, &str)| {
         let flaws: BTreeSet<&str> = run.rounds_of(side).map(flaw).collect::<Option<_>>()?;
-        Some(format!("every round of the {which} run is {}", Vec::from_iter(flaws).join(" or ")))
+        Some(format!("{words} {}", Vec::from_iter(flaws).join(" or ")))
     };
-    let flawed = [(runs[1], "second"), (runs[0], "first")].into_iter().find_map(of_run);
+    let flawed = [(runs[1], LOST), (runs[0], "every round of the first run is")].into_iter().find_map(of_run);
     flawed.unwrap_or_else(|| "a run has no figure of it, or only a bound".to_owned())
 }
 
@@ -247,9 +257,13 @@ impl Figure {
                 .map(|run| values[run].iter().zip(runs[run].values(base, quantity)).map(ratio).collect());
             Some((name_of_base(side, base).to_owned(), Shift::of(&ratios)?))
         });
-        // One operation at a time shares nothing, unless a store exchanges its writes in rounds.
-        let is_unshared =
-            own.load == "closed:1" && own.freshness.promise.is_none() && own.fault_schedule.is_none();
+        // One operation at a time shares nothing, unless a store exchanges its writes in rounds. A mix is drawn by chance, and a program
+        // may send messages by a timer.
+        let is_unshared = own.load == "closed:1"
+            && own.freshness.promise.is_none()
+            && own.fault_schedule.is_none()
+            && own.read_fraction.fract() == 0.0
+            && floor_of(&own.system) == FLOOR;
         let is_exact = quantity.is_count() && is_unshared;
         if quantity.is_count() {
             absolute.decide_count(quantity, &values, is_exact);

@@ -12,7 +12,7 @@ use crate::{
     charts::{self, catalogue, sheet::Sheet},
     fault_table, files, joined, latex, markdown,
     page::PageError,
-    run_dir::at,
+    run_dir::{at, entries_of},
     server,
 };
 
@@ -52,6 +52,16 @@ pub fn write(run: &Run, dir: &Path) -> Result<Vec<PathBuf>, PageError> {
     }
     all.iter().try_for_each(|(path, file)| fs::write(path, &file.text).map_err(at(path)))?;
     Ok(all.into_iter().map(|(path, _)| path).collect())
+}
+
+/// The files that earlier exports have left in `dir`, besides those `written`.
+pub fn others(dir: &Path, written: &[PathBuf]) -> Vec<PathBuf> {
+    let is_own = |text: &str| {
+        charts::is_chart(text) || [MARKDOWN_BEGINNING, LATEX_BEGINNING].iter().any(|it| text.starts_with(it))
+    };
+    let mut paths = entries_of(dir).unwrap_or_default();
+    paths.retain(|path| !written.contains(path) && files::is_removable(path, is_own));
+    paths
 }
 
 fn files_of(run: &Run) -> Result<Vec<File>, PageError> {
@@ -131,6 +141,7 @@ mod tests {
         let results = tempfile::tempdir().unwrap();
         let (run, dir) = (run(results.path()), results.path().join("paper"));
         let paths = write(&run, &dir).unwrap();
+        assert_eq!(others(&dir, &paths[..paths.len() - 1]), paths[paths.len() - 1..]);
         for path in write(&run, &dir).unwrap() {
             paths.iter().for_each(|path| _ = fs::remove_file(path));
             fs::write(&path, "mine").unwrap();

@@ -7,7 +7,7 @@ pub use crate::{
         outcome::{Conclusion, conclusion, json, markdown, text},
         within,
     },
-    export::write as export,
+    export::{others as other_exports, write as export},
     operations::{Kind, Outcome, Sample, Sampled},
     page::write_of as write_page,
     run_dir::stored::{of_contents, read_any},

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    Cell, LatencyKind, LatencyRecord, Quantiles, Validity,
+    Cell, LatencyKind, LatencyRecord, Quantiles, Validity, Verdict,
     capacity::capacities,
     figures, hlog,
     layout::{Entry, Layout, number, word},
@@ -137,6 +137,7 @@ pub(crate) fn csv(all: &[Joined<'_>], cells: &[Cell], records: &[LatencyRecord])
         for (name, value) in &mut fields {
             match &name[..] {
                 "cell" => *value = text(&capacity.cell),
+                "verdict" if capacity.is_violated() => *value = text(Verdict::Violated.name()),
                 "rounds" => *value = capacity.rounds().to_string(),
                 "load" => *value = text(&format!("{SEARCH_PREFIX}{}", capacity.objective)),
                 "capacity_per_s" => *value = real(capacity.passed_per_s()),
@@ -225,7 +226,13 @@ mod tests {
             let response_ns = Quantiles { p50: ns, p90: ns, p99: ns, p999: ns, max: ns, count: 10_000 };
             Cell { round, response_ns, ..measured_cell() }
         };
-        let cells = [round(1, 2), round(2, 40), round(3, 1), searched(1_000.0, 1), searched(2_000.0, 90)];
+        let cells = [
+            round(1, 2),
+            round(2, 40),
+            round(3, 1),
+            searched(1_000.0, 1),
+            Cell { verdict: Verdict::Violated, ..searched(2_000.0, 90) },
+        ];
         let records: Vec<LatencyRecord> = cells[..3].iter().flat_map(latencies).collect();
         let all = of(&cells, &records);
         let written = csv(&all, &cells, &records);
@@ -236,6 +243,7 @@ mod tests {
         let ms = |name: &str| (rows[0][name].parse::<f64>().unwrap() / 1e6).round();
         assert_eq!((ms("response_p50_ns"), ms("response_p99_ns"), &rows[0]["rounds"][..]), (2.0, 40.0, "3"));
         assert_eq!((rows.len(), &rows[1]["capacity_per_s"][..]), (2, "1000"));
+        assert_eq!(rows[1]["verdict"], "VIOLATED", "a rate above the capacity counts");
         assert_eq!(layout(&all).unwrap().rows.len(), 1);
     }
 

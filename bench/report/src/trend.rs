@@ -67,7 +67,7 @@ struct Point {
     median: f64,
     /// Whether the run before it on that machine has this figure, with the same parameters.
     continues: bool,
-    /// Its change since then as a logarithm, if one is shown, and whether the host machine cannot be the cause.
+    /// Its change since then as a logarithm, if one is shown, and whether that is its change relative to the floor.
     change: Option<(f64, bool)>,
 }
 
@@ -96,7 +96,10 @@ impl<'a> Trend<'a> {
                     let changed = figure.filter(|it| {
                         it.change != Change::None || it.absolute.finding.change() != Change::None
                     });
-                    let change = changed.map(|it| (it.absolute.value, it.change != Change::None));
+                    let change = changed.map(|it| match it.change {
+                        Change::None => (it.absolute.value, false),
+                        _ => (it.deciding().value, true),
+                    });
                     let course = trend
                         .courses
                         .entry((first.cell.clone(), first.system.clone(), quantity))
@@ -134,7 +137,7 @@ impl<'a> Trend<'a> {
         };
         let key = format!(
             "The course has the medians of the last {SHOWN_RUNS_MAX} runs, from 0, with a gap where parameters changed. Changes are the \
-             last {SHOWN_CHANGES_MAX} that qlab compare shows, each with its commit; ! marks one that is also relative to the floor."
+             last {SHOWN_CHANGES_MAX} that qlab compare shows, each with its commit; ! marks a change relative to the floor."
         );
         let paragraphs =
             [key, self.answer()].map(|text| wrapped(&text, width.map_or(usize::MAX, usize::from)) + "\n");
@@ -204,7 +207,7 @@ impl<'a> Trend<'a> {
         for of_cell in self.ordered().chunk_by(|(a, _), (b, _)| a.0 == b.0) {
             let figures =
                 of_cell.iter().map(|((_, system, quantity), course)| self.figure(system, *quantity, course));
-            let key = "large and hollow: a change since the run before; large and filled: also relative to the floor; a gap: other parameters";
+            let key = "large and hollow: a change since the run before; large and filled: one relative to the floor; a gap: other parameters";
             let svg = Chart { figures: figures.collect(), key: key.to_owned() }.draw(Sheet::PAGE)?;
             text += &page::part(
                 &of_cell[0].0.0,

@@ -4,9 +4,9 @@ use std::{fmt, str::FromStr};
 
 use hdrhistogram::Histogram;
 use qlab_input::{count, rate, share, written_number};
+use qlab_report::Cell;
 use qlab_report::numbers::{self, nanoseconds};
 use qlab_report::objective::Objective;
-use qlab_report::{Cell, Validity};
 
 const FAILED: &str = "failed";
 const THROUGHPUT: &str = "throughput";
@@ -33,15 +33,12 @@ impl Slo {
         self.0.is_empty()
     }
 
-    /// Each way in which a row misses them, in words. `responses` are its response times. A row that is no measurement keeps nothing.
+    /// Each way in which a row misses them, in words. `responses` are its response times.
     pub fn misses(&self, cell: &Cell, responses: &Histogram<u64>) -> Vec<String> {
-        let invalid =
-            (!self.is_empty() && cell.validity == Validity::Invalid).then(|| "the row is INVALID".to_owned());
-        let missed = self
-            .0
+        self.0
             .iter()
-            .filter_map(|term| Some(format!("{term} is missed: {}", term.miss(cell, responses)?)));
-        missed.chain(invalid).collect()
+            .filter_map(|term| Some(format!("{term} is missed: {}", term.miss(cell, responses)?)))
+            .collect()
     }
 }
 
@@ -104,6 +101,9 @@ impl FromStr for Term {
         };
         Ok(match (after(FAILED, ['=', '<', '≤']), after(THROUGHPUT, ['=', '>', '≥'])) {
             (Some(most), _) if most.ends_with('%') => Self::FailedShare(share(most)?),
+            (Some(bound), _) if text.contains('<') && !text.contains('=') => {
+                Self::Failed(count(bound)?.checked_sub(1).ok_or("no count is below 0")?)
+            }
             (Some(most), _) => Self::Failed(count(most)?),
             (_, Some(least)) => Self::Throughput(rate(least)?),
             _ if text.starts_with('p') => Self::Latency(text.parse()?, text.contains('+')),
@@ -129,14 +129,13 @@ mod tests {
 
     use super::*;
 
-    /// The misses of a valid row with so many answers of 1 ms, one of 50 ms, and two failures.
+    /// The misses of a row with so many answers of 1 ms, one of 50 ms, and two failures.
     fn misses(slo: &str, answers: u64) -> String {
         let mut responses = Histogram::new(3).unwrap();
         responses.record_n(1_000_000, answers).unwrap();
         responses.record(50_000_000).unwrap();
         let (response_ns, throughput_per_s) = (Quantiles::of(&responses), Some(20_000.0));
-        let cell =
-            Cell { response_ns, throughput_per_s, errors: 2, validity: Validity::Valid, ..Cell::default() };
+        let cell = Cell { response_ns, throughput_per_s, errors: 2, ..Cell::default() };
         slo.parse::<Slo>().unwrap().misses(&cell, &responses).join("; ")
     }
 
@@ -144,7 +143,7 @@ mod tests {
     fn each_term_is_kept_up_to_its_bound() {
         assert_eq!(misses("p99=2ms, P95 < 2ms, failed=2, failed<=0.1%, throughput>=20k", 1997), "");
         assert_eq!(misses("p50=999us", 1997), "p50=999us is missed: it is 1.00 ms");
-        assert_eq!(misses("failed=1", 1997), "failed=1 is missed: 2 operations failed");
+        assert_eq!(misses("failed<2", 1997), "failed=1 is missed: 2 operations failed");
         assert!(
             misses("failed=0.09%", 1997).contains("0.100 % of")
                 && misses("throughput=21k", 1997).contains("20k")
@@ -155,8 +154,6 @@ mod tests {
     fn nothing_is_kept_without_evidence() {
         assert!(misses("p99=2ms", 500).contains("too few") && misses("p99=60ms", 500).is_empty());
         assert!(misses("p99=2ms+visible=1s", 1997).ends_with("of the visibility, nothing was measured"));
-        let invalid = |slo: Slo| slo.misses(&Cell::default(), &Histogram::new(3).unwrap());
-        assert_eq!((invalid("failed=0".parse().unwrap()).len(), invalid(Slo::default()).len()), (1, 0));
     }
 
     #[test]

@@ -21,7 +21,8 @@ syncs are compared without a threshold.
 
 Exit code: 0 when no system is shown to be worse; 1 when one is worse relative
 to the floor, or in a count under closed:1; 2 when the command line is wrong; 3
-when no time could be tested, or when one is worse and the runs have no floor.
+when no time could be tested, when one is worse and has no floor, or when a row
+of the second run is no result.
 
 Examples:
   qlab compare old/cells.csv new/cells.csv

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    Change, Comparison, Figure, ROUNDS_MIN,
+    Change, Comparison, Figure, LOST, ROUNDS_MIN,
     shift::{Finding, Shift},
 };
 use crate::{
@@ -30,17 +30,22 @@ pub enum Conclusion {
     NotWorse,
     /// A system is worse, whatever the host machine did.
     Worse,
-    /// No time could be tested, or one is worse and nothing shows whether the host machine was slower.
+    /// No time of a system could be tested, a row is no result any more, or a time is worse and nothing shows whether the host machine was
+    /// slower.
     Unknown,
 }
 
 /// What a program should make of it.
 pub fn conclusion(comparison: &Comparison) -> Conclusion {
-    let mut times = comparison.times();
+    let has_only_floors =
+        comparison.left_out.is_empty() && comparison.figures.iter().all(Figure::is_of_floor);
+    let mut of_systems = comparison.times().filter(|figure| has_only_floors || !figure.is_of_floor());
     if comparison.count(Change::Worse) > 0 {
         Conclusion::Worse
-    } else if times.clone().all(|figure| figure.absolute.estimate.is_none())
-        || !comparison.has_bases() && times.any(|figure| figure.absolute.finding == Finding::Worse)
+    } else if comparison.lost().is_some()
+        || of_systems.clone().all(|figure| figure.absolute.estimate.is_none())
+        || of_systems
+            .any(|figure| comparison.stands_alone(figure) && figure.absolute.finding == Finding::Worse)
     {
         Conclusion::Unknown
     } else {
@@ -111,6 +116,9 @@ impl Comparison {
 
     /// The result in one sentence.
     pub fn answer(&self) -> String {
+        if let Some(lost) = self.lost().filter(|_| self.count(Change::Worse) == 0) {
+            return format!("Cannot tell: {lost}.");
+        }
         let times = self.times().count();
         let absolute = Vec::from_iter(
             self.times().map(|it| (it, &it.absolute)).filter(|(_, it)| it.finding.change() != Change::None),
@@ -137,7 +145,9 @@ impl Comparison {
                 open.len(),
                 rounds(*needed)
             ),
-            None if times == 0 => "Cannot tell: no time or rate was compared.".to_owned(),
+            None if conclusion(self) == Conclusion::Unknown => {
+                "Cannot tell: no time of a system was compared.".to_owned()
+            }
             None => "No change: the interval of every time and rate lies within the threshold.".to_owned(),
         }
     }
@@ -182,6 +192,24 @@ impl Comparison {
         self.figures.iter().filter(|figure| !figure.quantity.is_count())
     }
 
+    /// Rows for which only the first run has a result, in words.
+    fn lost(&self) -> Option<&String> {
+        self.left_out.iter().find(|reason| reason.contains(LOST))
+    }
+
+    /// Whether a figure has no base, and is none.
+    fn stands_alone(&self, figure: &Figure) -> bool {
+        let has_it_as_base = |other: &Figure| {
+            let Some((base, _)) = other.relative.as_ref().filter(|_| other.quantity == figure.quantity)
+            else {
+                return false;
+            };
+            (base, &other.system) == (&figure.cell, &figure.system)
+                || (base, &other.cell) == (&figure.system, &figure.cell)
+        };
+        figure.relative.is_none() && !self.figures.iter().any(has_it_as_base)
+    }
+
     fn has_bases(&self) -> bool {
         self.figures.iter().any(|figure| figure.relative.is_some())
     }
@@ -189,10 +217,11 @@ impl Comparison {
     /// What the reader must know besides the table.
     fn notes(&self) -> Vec<String> {
         let of_floor = || self.times().filter(|figure| figure.is_of_floor());
+        let lacks_floor = !self.has_bases()
+            || self.times().any(|figure| !figure.is_of_floor() && self.stands_alone(figure));
+        let without_floor = "Without a floor beside a system in both runs, a change of its times may be that of the host machine.";
         let on_floor = if !self.has_bases() {
-            Some(
-                "Without a floor beside a system in both runs, a change of its times may be that of the host machine.",
-            )
+            None
         } else if of_floor().any(|figure| figure.absolute.finding.change() != Change::None) {
             Some(
                 "The floor moved as well: either the host machine or the code that all systems share has changed.",
@@ -212,6 +241,7 @@ impl Comparison {
         };
         let notes = [
             on_floor.map(String::from),
+            lacks_floor.then(|| without_floor.to_owned()),
             titled("Conditions of the second run", &self.controls),
             self.figures.iter().any(is_batched).then(|| on_counts.to_owned()),
             titled("Thresholds", &self.noise),
@@ -246,7 +276,7 @@ impl Figure {
     }
 
     /// The relative change if it has one, otherwise the absolute one.
-    fn deciding(&self) -> &Shift {
+    pub(crate) fn deciding(&self) -> &Shift {
         self.relative.as_ref().map_or(&self.absolute, |(_, shift)| shift)
     }
 }

@@ -87,6 +87,39 @@ fn without_a_floor_a_change_may_be_that_of_the_host_machine() {
 }
 
 #[test]
+fn a_floor_that_has_not_changed_passes_no_system_that_was_lost_or_has_no_floor() {
+    let concluded = |edit: fn(&mut Cell)| {
+        let mut runs = [run(5, 0.5, 1.0), run(5, 0.5, 1.0)];
+        for run in &mut runs {
+            run.cells
+                .extend((1..=5).map(|round| Cell { cell: "faults".into(), ..cell_of("abd", round, 9.0) }));
+        }
+        runs[1].cells.iter_mut().for_each(edit);
+        conclusion(&compare(&runs[0], &runs[1]).unwrap())
+    };
+    assert_eq!(concluded(|_| ()), Conclusion::NotWorse);
+    let edits: [fn(&mut Cell); 3] = [
+        |cell| cell.verdict = if cell.system == "raft" { Verdict::Violated } else { cell.verdict },
+        |cell| cell.keys += u64::from(cell.system != FLOOR),
+        |cell| cell.throughput_per_s = if cell.system == "abd" { Some(1.0) } else { cell.throughput_per_s },
+    ];
+    assert_eq!(edits.map(concluded), [Conclusion::Unknown; 3]);
+}
+
+#[test]
+fn a_product_with_only_the_floor_beside_it_can_be_worse() {
+    let [before, after] = [0.5, 0.25].map(|share| {
+        let mut run = run(5, share, 1.0);
+        run.cells
+            .iter_mut()
+            .filter(|cell| cell.system == "raft")
+            .for_each(|cell| cell.system = "etcd".into());
+        run
+    });
+    assert_eq!(conclusion(&compare(&before, &after).unwrap()), Conclusion::Worse);
+}
+
+#[test]
 fn a_wide_interval_cannot_tell_and_the_rounds_that_it_asks_for_can() {
     let noisy = |rounds| alone([100.0, 125.0, 110.0, 90.0, 115.0].into_iter().cycle().take(rounds));
     let comparison = compare(&noisy(4), &noisy(4)).unwrap();
