@@ -1,10 +1,11 @@
 //! The result of a run in one sentence.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     Cell, Validity,
     capacity::{Capacity, capacities, verdicts_in_words},
+    layout::Entry,
     numbers::{count, nanoseconds, or_absent},
     objective::Objective,
     place::LOAD,
@@ -56,11 +57,14 @@ fn of_capacities(cells: &[Cell]) -> Option<String> {
     let objective = all.iter().map(|it| it.objective).max_by_key(|objective| objective.limit_ns())?;
     all.retain(|it| it.objective == objective);
     keep_comparable(&mut all, |it| it.passed());
-    keep_one_cell(&mut all, |it| &it.cell);
+    keep_one_setting(&mut all, |it| (it.system, &it.cell));
     all.sort_by(|a, b| b.passed_per_s().unwrap_or(0.0).total_cmp(&a.passed_per_s().unwrap_or(0.0)));
     let (highest, lowest) = (all.first()?, all.last()?);
     let names = names([highest, lowest].map(|it| (it.system, &it.cell[..])));
-    let rate = |it: &Capacity<'_>| it.entry().value;
+    let rate = |it: &Capacity<'_>| match it.entry() {
+        Entry { value, detail, .. } if detail.is_empty() => value,
+        Entry { value, detail, .. } => format!("{value} ({detail})"),
+    };
     let first = format!(
         "With {}, {} has a capacity of {} operations per second",
         objective.in_words(),
@@ -96,7 +100,7 @@ fn of_loads(cells: &[Cell]) -> Option<String> {
     let figure = |row: &Row<'_>| if is_closed { row.throughput_per_s } else { row.p50_ns };
     rows.retain(|row| figure(row).is_some_and(|spread| spread.median > 0.0));
     keep_comparable(&mut rows, |row| Some(row.first));
-    keep_one_cell(&mut rows, |row| &row.first.cell);
+    keep_one_setting(&mut rows, |row| (&row.first.system, &row.first.cell));
     let sign = if is_closed { -1.0 } else { 1.0 };
     rows.sort_by_key(|row| (sign * 1e3 * median(figure(row)).unwrap_or(0.0)) as i64);
     let (best, worst) = (rows.first()?, rows.last()?);
@@ -145,14 +149,25 @@ fn keep_comparable<T>(all: &mut Vec<T>, row: impl Fn(&T) -> Option<&Cell>) {
     }
 }
 
-/// Keeps only the first cell with the most systems, if one has several. Systems are not compared across the sizes of a sweep.
-fn keep_one_cell<T>(all: &mut Vec<T>, cell: impl Fn(&T) -> &String) {
-    let systems = |name: &String| all.iter().filter(|it| cell(it) == name).count();
-    if let Some(name) =
-        all.iter().rev().map(&cell).filter(|name| systems(name) > 1).max_by_key(|name| systems(name)).cloned()
-    {
-        all.retain(|it| *cell(it) == name);
+/// Keeps only the first setting with the most systems, if one has several. Systems are not compared across the sizes of a sweep, nor with
+/// different values of an option that each of them varies.
+fn keep_one_setting<T>(all: &mut Vec<T>, row: impl Fn(&T) -> (&str, &str)) {
+    for has_options in [true, false] {
+        let setting = |it: &T| setting(row(it), has_options);
+        let systems = |wanted: &BTreeSet<String>| {
+            BTreeSet::from_iter(all.iter().filter(|it| setting(it) == *wanted).map(|it| row(it).0)).len()
+        };
+        if let Some(wanted) = all.iter().rev().map(setting).filter(|it| systems(it) > 1).max_by_key(systems) {
+            return all.retain(|it| setting(it) == wanted);
+        }
     }
+}
+
+/// The parts of a cell's name. The options of its system lack that system's name, or are left out.
+fn setting((system, cell): (&str, &str), has_options: bool) -> BTreeSet<String> {
+    let prefix = format!("{system}.");
+    let parts = cell.split('/').filter(|part| has_options || !part.starts_with(&prefix));
+    parts.map(|part| part.strip_prefix(&prefix).unwrap_or(part).to_owned()).collect()
 }
 
 /// The names of two rows: their systems, and their cells if those differ.
@@ -196,6 +211,18 @@ mod tests {
                 },
             );
         assert!(sentence(&cells).contains("in cell/replicas=4, raft answers 60k"), "{}", sentence(&cells));
+    }
+
+    #[test]
+    fn systems_are_compared_with_one_value_of_an_option() {
+        let cells = [("raft", true, 9e4), ("raft", false, 6e4), ("pbft", true, 3e4), ("pbft", false, 1e3)]
+            .map(|(system, is_on, per_s)| Cell {
+                cell: format!("cell/{system}.batching={is_on}"),
+                ..cell_of(system, 1, per_s)
+            });
+        let said = sentence(&cells);
+        assert_eq!(said.matches("=true").count() % 2, 0, "{said}");
+        assert!(said.contains(" 3 times") || said.contains(" 60 times"), "{said}");
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! What the members of a product reported about themselves, as a table.
 
 use crate::{
-    Cell,
+    Cell, Validity,
     added::{Added, Server},
+    capacity::{Capacity, capacities},
     layout::{Layout, number, word},
     metrics::{
         CELL, COMMIT_MEAN, COMMIT_P99, LEADER_CHANGES, OPERATIONS, SERVER_CORES, SYNC_MEAN, SYNC_P99,
@@ -20,8 +21,11 @@ const COMMIT_P99_NS_MAX: f64 = 25e6;
 const SYNCING_SHARE_HIGH: f64 = 0.7;
 
 /// The table, with a sentence on the row with the highest load; `None` if no row has such figures. The measurements of one rate of a
-/// search are one row.
+/// search are one row, and its sentence is on the first rate beyond the capacity.
 pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
+    let first_failed = |it: &Capacity<'_>| it.first_failed()?.offered_per_s;
+    let limit_per_s =
+        capacities(cells).iter().filter_map(first_failed).reduce(f64::max).unwrap_or(f64::INFINITY);
     let with_figures = cells.iter().filter(|cell| Added::of(cell).server.is_some());
     let by_rate = |cell: &Cell| match Objective::of(cell) {
         Some(_) if cell.fault_schedule.is_some() => None,
@@ -31,12 +35,16 @@ pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
     let cells: Vec<Cell> = with_figures.filter_map(by_rate).collect();
     let rows = rows(&cells);
     let load = |row: &&Row<'_>| row.first.offered_per_s.or(row.first.throughput_per_s).unwrap_or(0.0);
-    let highest = rows.iter().max_by(|a, b| load(a).total_cmp(&load(b)))?;
+    let highest = rows
+        .iter()
+        .filter(|row| load(row) <= limit_per_s)
+        .max_by(|a, b| load(a).total_cmp(&load(b)))
+        .or(rows.first())?;
     let entries = |row: &Row<'_>| {
         let time = |of: fn(Server) -> Option<u64>| number(or_absent(median(row, of), nanoseconds));
         let changes: u64 = row.cells.iter().filter_map(|cell| Added::of(cell).server?.leader_changes).sum();
         vec![
-            word(&row.first.cell),
+            word(format!("{}{}", row.first.cell, doubt(row))),
             number(or_absent(row.throughput_per_s.map(|spread| spread.median), count)),
             time(|it| it.sync_mean_ns),
             time(|it| it.sync_p99_ns),
@@ -85,7 +93,12 @@ fn reading(row: &Row<'_>) -> String {
         format!("no member syncs more than {} of the time, so the disk has room", percent(syncing))
     };
     let cores = share(row, |it| it.cpu_ns).map(|cores| format!("; the busiest member uses {cores:.2} cores"));
-    format!("With {}, {disk}{}.", row.first.load, cores.unwrap_or_default())
+    let suspect = if row.validity == Validity::Valid { "" } else { " A row with ? is not VALID." };
+    format!("With {}{}, {disk}{}.{suspect}", row.first.load, doubt(row), cores.unwrap_or_default())
+}
+
+fn doubt(row: &Row<'_>) -> &'static str {
+    if row.validity == Validity::Valid { "" } else { "?" }
 }
 
 fn median(row: &Row<'_>, of: fn(Server) -> Option<u64>) -> Option<f64> {
@@ -104,7 +117,7 @@ fn percent(share: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::cell_of;
+    use crate::testing::{cell_of, searched};
 
     #[test]
     fn the_caption_says_whether_the_disk_is_the_limit() {
@@ -125,5 +138,16 @@ mod tests {
                 && caption(32, 200).contains("slower than etcd asks")
         );
         assert_eq!(layout(&[cell_of("raft", 1, 900.0)]), None);
+    }
+
+    #[test]
+    fn a_search_is_read_at_the_first_rate_that_failed() {
+        let mut cells = [searched(1_000.0, 1), searched(2_000.0, 90), searched(8_000.0, 900)];
+        for cell in &mut cells {
+            Added { server: Some(Server { cpu_ns: Some(1), ..Server::default() }), ..Added::default() }
+                .store(cell);
+        }
+        let caption = layout(&cells).unwrap().caption;
+        assert!(caption.contains(&format!("With {}", cells[1].load)), "{caption}");
     }
 }

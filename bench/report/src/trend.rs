@@ -118,7 +118,7 @@ impl<'a> Trend<'a> {
         let stored = format!("{} has {} stored runs", self.plan, self.stored.len());
         match changes.clone().map(|point| point.run).max() {
             Some(last) => format!(
-                "{stored}; figures changed {} times, last in commit {}.",
+                "{stored}; changes of figures: {}, the last in commit {}.",
                 changes.count(),
                 self.commit(last)
             ),
@@ -305,7 +305,7 @@ mod tests {
             |row: usize| Vec::from_iter(rows[row][..6].iter().map(|entry| &entry.value[..])).join(" | ");
         assert_eq!(shown(0), "raft | throughput | 50 | 50 | ▅▅█▅ | c4:+100% c5:-50%!");
         assert_eq!(shown(1), "raft | throughput | 5 | 5 | █ | ");
-        assert_eq!(trend.answer(), "floor has 5 stored runs; figures changed 3 times, last in commit c5.");
+        assert_eq!(trend.answer(), "floor has 5 stored runs; changes of figures: 3, the last in commit c5.");
         let page = tempfile::NamedTempFile::new().unwrap();
         trend.write_page(page.path()).unwrap();
         assert_eq!(std::fs::read_to_string(page.path()).unwrap().matches(" r=\"6\"").count(), 3);

@@ -136,7 +136,7 @@ impl Comparison {
             (_, true) => "none is shown to have changed relative to its base".to_owned(),
             (_, false) => "the host machine may be the cause".to_owned(),
         };
-        match open.get(open.len() / 2) {
+        let result = match open.get(open.len() / 2) {
             _ if of_times.is_some() || !own.is_empty() => {
                 format!("Changed: {}.", Vec::from_iter(of_times.into_iter().chain([of_systems])).join("; "))
             }
@@ -149,6 +149,10 @@ impl Comparison {
                 "Cannot tell: no time of a system was compared.".to_owned()
             }
             None => "No change: the interval of every time and rate lies within the threshold.".to_owned(),
+        };
+        match self.left_out.len() {
+            0 => result,
+            _ => format!("{}; some rows were not compared.", result.trim_end_matches('.')),
         }
     }
 
@@ -260,12 +264,7 @@ impl Figure {
     fn rows(&self) -> impl Iterator<Item = Vec<Entry>> {
         let row = |names: [&str; 2], shift: &Shift, form: fn(f64) -> String| {
             let values = shift.medians.map(form).map(number);
-            names
-                .map(word)
-                .into_iter()
-                .chain(values)
-                .chain(entries(shift, self.quantity.is_count()))
-                .collect()
+            names.map(word).into_iter().chain(values).chain(entries(shift, self)).collect()
         };
         let relative = self.relative.as_ref().map(|(base, shift)| {
             row(["", &format!("÷ {}", if base == floor_of(base) { "floor" } else { base })], shift, ratio)
@@ -296,7 +295,8 @@ fn tally(mut changed: Vec<(&Figure, &Shift)>) -> String {
 }
 
 /// A change with its interval, and the finding with the rounds that it needs.
-fn entries(shift: &Shift, is_count: bool) -> [Entry; 2] {
+fn entries(shift: &Shift, figure: &Figure) -> [Entry; 2] {
+    let is_count = figure.quantity.is_count();
     let interval = shift
         .estimate
         .as_ref()
@@ -306,9 +306,12 @@ fn entries(shift: &Shift, is_count: bool) -> [Entry; 2] {
     // Adding 0 removes the sign of a negative zero.
     let exact = format!("{:+.1} %", (1e3 * shift.value.exp_m1()).round() / 10.0 + 0.0);
     let value = if is_count && shift.value.is_finite() { exact } else { change(shift) };
+    // A count that follows the speed of the host machine is no judgement of the system.
+    let is_only_different = is_count && !figure.is_exact && shift.finding.change() != Change::None;
+    let result = if is_only_different { "differs" } else { shift.finding.name() };
     [
         Entry { detail: interval.unwrap_or_default(), ..number(value) },
-        Entry { detail: needed.unwrap_or_default(), ..word(shift.finding.name()) },
+        Entry { detail: needed.unwrap_or_default(), ..word(result) },
     ]
 }
 
