@@ -18,7 +18,7 @@ use crate::clean::CleanArgs;
 use crate::common::cores::Cores;
 use crate::common::flags::{names, path};
 use crate::plan::{Draft, MAIN_JOB, Plan, PlanError, RunningArgs, Scalar, System};
-use crate::results::{CompareArgs, TrendArgs};
+use crate::results::{CompareArgs, TrendArgs, condition};
 use crate::sim::SimArgs;
 use crate::study::StudyArgs;
 
@@ -67,6 +67,9 @@ pub enum Verb {
         /// Instead, write each chart into this folder as an SVG for one column of a paper, and the tables as CSV, Markdown and LaTeX.
         #[arg(long, value_name = "DIR", value_parser = path())]
         export: Option<PathBuf>,
+        /// Export only the rows with this system, cell or value of a varied parameter, such as batching=true. May be repeated.
+        #[arg(long, value_name = "NAME=VALUE", requires = "export", value_parser = condition)]
+        only: Vec<(String, String)>,
     },
     /// Test a system in simulations with random faults; each is reproducible by its seed.
     Sim(SimArgs),

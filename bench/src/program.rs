@@ -58,7 +58,9 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         })),
         Some(Verb::Compare(args)) => results::compare(&args),
         Some(Verb::Trend(args)) => results::trend(&args),
-        Some(Verb::Report { stored, open, export }) => results::report(&stored, open, export.as_deref()),
+        Some(Verb::Report { stored, open, export, only }) => {
+            results::report(&stored, open, export.as_deref(), &only)
+        }
         Some(Verb::Sim(args)) => sim::run(&args),
         Some(Verb::Study(args)) => study::run(&args),
         Some(Verb::Agent { data, cores }) => child(|| agent::serve(&data, cores.as_ref())),

@@ -20,8 +20,22 @@ use crate::common::child;
 use crate::common::console::{self, print};
 use crate::common::exit::{self, FAILED};
 
+/// Most rows of a table that fit one page of a paper.
+const PAGE_ROWS_MAX: usize = 40;
+
+/// Reads a value of `--only`.
+pub fn condition(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("write NAME=VALUE, such as system=raft")?;
+    Ok((name.trim().to_owned(), value.trim().to_owned()))
+}
+
 /// Prints the tables of a stored run and writes its page, or exports it; or prints the table of a stored study.
-pub fn report(stored: &Path, open: bool, export: Option<&Path>) -> anyhow::Result<ExitCode> {
+pub fn report(
+    stored: &Path,
+    open: bool,
+    export: Option<&Path>,
+    only: &[(String, String)],
+) -> anyhow::Result<ExitCode> {
     if stored.is_file()
         && stored.extension().is_some_and(|end| end == "json")
         && !stored.ends_with(MANIFEST_FILE)
@@ -38,10 +52,8 @@ pub fn report(stored: &Path, open: bool, export: Option<&Path>) -> anyhow::Resul
     // A run prints the path of its page, so that is what people have at hand.
     let dir = if stored.is_file() { stored.with_file_name(".") } else { stored.to_owned() };
     let dir: PathBuf = dir.components().collect();
-    let is_unfinished = dir.canonicalize().is_ok_and(|dir| dir.to_string_lossy().ends_with(PARTIAL_SUFFIX));
-    if !dir.join(MANIFEST_FILE).exists() && !is_unfinished {
-        let advice = format!("name the folder of a run, such as {OUT}/runs/PLAN/MACHINE/RUN");
-        return Ok(exit::usage(format!("{}: found no {MANIFEST_FILE}; {advice}", dir.display())));
+    if let Err(error) = check_is_run(&dir) {
+        return Ok(exit::usage(error.to_string()));
     }
     let run = read_any(&dir)?;
     if !is_unchanged(&run)? {
@@ -56,7 +68,17 @@ pub fn report(stored: &Path, open: bool, export: Option<&Path>) -> anyhow::Resul
             "{}: this run has no rows, so there is nothing to export",
             dir.display()
         );
-        let paths = internal::export(&run, export)?;
+        let selection = match internal::select(run, only) {
+            Ok(selection) => selection,
+            Err(reason) => return Ok(exit::usage(format!("--only: {reason}"))),
+        };
+        let paths = internal::export(&selection, export)?;
+        let rows = selection.rows();
+        if rows > PAGE_ROWS_MAX {
+            console::note(format!(
+                "{rows} rows are too many for one page of a paper: choose some with --only"
+            ));
+        }
         for path in internal::other_exports(export, &paths) {
             console::note(format!("{} is of an earlier export, and not of this run", path.display()));
         }
@@ -72,6 +94,17 @@ pub fn report(stored: &Path, open: bool, export: Option<&Path>) -> anyhow::Resul
     }
     internal::invalid_rows(&run.cells).into_iter().for_each(console::note);
     Ok(ExitCode::SUCCESS)
+}
+
+/// Fails unless this is the folder of a run, finished or not.
+fn check_is_run(dir: &Path) -> anyhow::Result<()> {
+    let is_unfinished = dir.canonicalize().is_ok_and(|dir| dir.to_string_lossy().ends_with(PARTIAL_SUFFIX));
+    anyhow::ensure!(
+        is_unfinished || dir.join(MANIFEST_FILE).exists(),
+        "{}: found no {MANIFEST_FILE}; name the folder of a run, such as {OUT}/runs/PLAN/MACHINE/RUN",
+        dir.display()
+    );
+    Ok(())
 }
 
 /// Shows a page in the user's browser.

@@ -8,11 +8,12 @@ use std::{
 };
 
 use crate::{
-    Run, capacity,
+    capacity,
     charts::{self, catalogue, sheet::Sheet},
     fault_table, files, joined, latex, markdown,
     page::PageError,
     run_dir::{at, entries_of},
+    selection::Selection,
     server,
 };
 
@@ -30,7 +31,8 @@ struct File {
 }
 
 /// Writes the files into `dir`, and returns their paths. If one would replace a file that no export wrote, none is written.
-pub fn write(run: &Run, dir: &Path) -> Result<Vec<PathBuf>, PageError> {
+pub fn write(selection: &Selection, dir: &Path) -> Result<Vec<PathBuf>, PageError> {
+    let run = &selection.run;
     let refusal = |path: &Path, kind, message: &str| Err(at(path)(io::Error::new(kind, message)).into());
     if dir.canonicalize().ok() == Some(run.dir.canonicalize().map_err(at(&run.dir))?) {
         return refusal(
@@ -39,7 +41,7 @@ pub fn write(run: &Run, dir: &Path) -> Result<Vec<PathBuf>, PageError> {
             "this is the folder of the run, which must stay as it is; name another",
         );
     }
-    let all = Vec::from_iter(files_of(run)?.into_iter().map(|file| (dir.join(&file.name), file)));
+    let all = Vec::from_iter(files_of(selection)?.into_iter().map(|file| (dir.join(&file.name), file)));
     fs::create_dir_all(dir).map_err(at(dir))?;
     for (path, file) in &all {
         if path.is_dir() || !files::is_replaceable(path, file.is_own).map_err(at(path))? {
@@ -64,10 +66,10 @@ pub fn others(dir: &Path, written: &[PathBuf]) -> Vec<PathBuf> {
     paths
 }
 
-fn files_of(run: &Run) -> Result<Vec<File>, PageError> {
-    let (cells, latencies) = (&run.cells, run.latencies()?);
-    let rows = joined::of(cells, &latencies);
-    let text = joined::csv(&rows, cells, &latencies);
+fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
+    let (cells, records) = (&selection.run.cells, selection.records()?);
+    let rows = joined::of(cells, &records.latencies);
+    let text = joined::csv(&rows, cells, &records.latencies);
     let mut files =
         vec![File { name: "table.csv".to_owned(), text, is_own: |it| it.starts_with(joined::CSV_BEGINNING) }];
     let tables = [
@@ -87,7 +89,7 @@ fn files_of(run: &Run) -> Result<Vec<File>, PageError> {
         files.push(File { name: format!("{stem}.tex"), text, is_own: |it| it.starts_with(LATEX_BEGINNING) });
     }
     let mut taken = BTreeSet::new();
-    for chart in catalogue::draw(run, &latencies, Sheet::COLUMN)? {
+    for chart in catalogue::draw(cells, &records, Sheet::COLUMN)? {
         let stem = stem(&chart.name);
         let names = (1..)
             .map(|number| if number == 1 { format!("{stem}.svg") } else { format!("{stem}-{number}.svg") });
@@ -109,15 +111,19 @@ fn stem(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{fault_run, write_run_with_slices};
+    use crate::{
+        Run,
+        selection::select,
+        testing::{fault_run, write_run_with_slices},
+    };
 
     const NAME: &str = "../<b>*\\x{$";
 
-    fn run(results: &Path) -> Run {
+    fn run(results: &Path) -> Selection {
         let (mut cells, mut slices) = fault_run();
         cells.iter_mut().for_each(|cell| (cell.cell, cell.system) = (NAME.into(), format!("={NAME}")));
         slices.iter_mut().for_each(|slice| (slice.cell, slice.system) = (NAME.into(), format!("={NAME}")));
-        Run::read(&write_run_with_slices(results, "faults", &cells, &slices)).unwrap()
+        select(Run::read(&write_run_with_slices(results, "faults", &cells, &slices)).unwrap(), &[]).unwrap()
     }
 
     #[test]
@@ -151,6 +157,6 @@ mod tests {
                 ("mine".into(), 1)
             );
         }
-        assert!(write(&run, &run.dir).is_err());
+        assert!(write(&run, &run.run.dir).is_err());
     }
 }

@@ -11,6 +11,7 @@ pub use crate::{
     operations::{Kind, Outcome, Sample, Sampled},
     page::write_of as write_page,
     run_dir::stored::{of_contents, read_any},
+    selection::select,
     terminal::{brief, tables},
     trend::{Stored, Trend},
 };

@@ -17,6 +17,7 @@ use crate::{
     manifest::FLAGS,
     metric_table::MetricTable,
     ratio_table::{self, RatioTable},
+    records::Records,
     run_dir::at,
     server, tail,
 };
@@ -88,7 +89,7 @@ fn title(run: &Run) -> String {
 
 /// The answer, the tables behind it, the charts, all figures, and last the remarks.
 pub(crate) fn section(run: &Run) -> Result<String, PageError> {
-    let (manifest, cells, latencies) = (&run.manifest, &run.cells, run.latencies()?);
+    let (manifest, cells, records) = (&run.manifest, &run.cells, Records::read(run)?);
     let interruption = match manifest.status {
         Status::Complete => "",
         Status::Interrupted => "<p><b>This run did not end, so it may lack rounds and cells.</b></p>\n",
@@ -98,7 +99,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         Escaped(&title(run)),
         Escaped(&answer::sentence(cells))
     );
-    let joined = joined::layout(&joined::of(cells, &latencies));
+    let joined = joined::layout(&joined::of(cells, &records.latencies));
     for layout in [capacity::layout(cells), joined].iter().flatten() {
         text += &wide(&table(layout));
     }
@@ -110,7 +111,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         Some((_, known)) => *known += &content,
         None => parts.push((heading, content)),
     };
-    catalogue::draw(run, &latencies, Sheet::PAGE)?
+    catalogue::draw(cells, &records, Sheet::PAGE)?
         .into_iter()
         .for_each(|chart| add(chart.heading, chart.svg));
     add(catalogue::STAGES, paragraph(&tail::sentences(&catalogue::explained(cells))));

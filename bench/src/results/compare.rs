@@ -7,7 +7,7 @@ use clap::Args;
 use qlab_report::internal::{self, Conclusion, read_any};
 use serde_json::json;
 
-use super::{history, is_unchanged};
+use super::{check_is_run, history, is_unchanged};
 use crate::common::console::{self, print};
 use crate::common::exit::{self, FAILED, UNKNOWN};
 use crate::common::flags::path;
@@ -55,7 +55,13 @@ pub struct CompareArgs {
 /// Prints the differences between two runs. Fails if something became worse.
 pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
     let [before, after] = match &args.plan {
-        None => [read_any(&args.before)?, read_any(&args.after)?],
+        None => {
+            [&args.before, &args.after]
+                .into_iter()
+                .filter(|it| it.is_dir())
+                .try_for_each(|it| check_is_run(it))?;
+            [read_any(&args.before)?, read_any(&args.after)?]
+        }
         Some(plan) => match history::pair(
             plan,
             [&args.before, &args.after].map(|it| it.to_string_lossy()).each_ref().map(|it| &it[..]),

@@ -4,7 +4,7 @@ use super::{
     ChartError, closed, common_rate, cost, course, effects, load, operations, recovery, sheet::Sheet,
     spectrum, spread, stages, staleness, sweep, totals,
 };
-use crate::{Cell, LatencyRecord, Run, page::PageError, ratio_table, ratios::Metric, regions, tail};
+use crate::{Cell, page::PageError, ratio_table, ratios::Metric, records::Records, regions, tail};
 
 /// Most rows whose latency is divided into stages. Beyond it, only those of one cell are shown.
 const EXPLAINED_ROWS_MAX: usize = 16;
@@ -22,8 +22,8 @@ pub(crate) struct Drawn {
 pub(crate) const RATIOS: &str = "Comparison";
 pub(crate) const STAGES: &str = "Where the time went";
 
-pub(crate) fn draw(run: &Run, latencies: &[LatencyRecord], sheet: Sheet) -> Result<Vec<Drawn>, PageError> {
-    let (cells, mut all) = (&run.cells[..], Vec::new());
+pub(crate) fn draw(cells: &[Cell], records: &Records, sheet: Sheet) -> Result<Vec<Drawn>, PageError> {
+    let (Records { latencies, slices, courses, samples }, mut all) = (records, Vec::new());
     let mut add = |name: &str, heading, svg: Result<Option<String>, ChartError>| {
         svg.map(|svg| all.extend(svg.map(|svg| Drawn { name: name.to_owned(), heading, svg })))
     };
@@ -52,20 +52,16 @@ pub(crate) fn draw(run: &Run, latencies: &[LatencyRecord], sheet: Sheet) -> Resu
     add("regions", "Latency by site of the clients", regions::draw(sheet, cells))?;
     add("stale-reads", "Stale reads", staleness::chart(cells).draw(sheet))?;
     add("gossip-rounds", "Rounds over the number of nodes", spread::chart(cells).draw(sheet))?;
-    for (cell, chart) in recovery::charts(cells, &run.slices()?) {
+    for (cell, chart) in recovery::charts(cells, slices) {
         add(&format!("over-time-{cell}"), "Throughput and latency over time", chart.draw(sheet))?;
     }
-    add("operations", "Operations over time", operations::chart(cells, &run.samples()?).draw(sheet))?;
+    add("operations", "Operations over time", operations::chart(cells, samples).draw(sheet))?;
     let (rate, explained) = (common_rate(cells), explained(cells));
     if let Some(cell) = rate {
         add("percentiles", "Latency over percentiles", spectrum::chart(cell, latencies)?.draw(sheet))?;
     }
     add("stages", STAGES, stages::draw_on(sheet, &explained))?;
-    add(
-        "slowest-request",
-        "The slowest request over time",
-        course::chart(&explained, &run.courses()?).draw(sheet),
-    )?;
+    add("slowest-request", "The slowest request over time", course::chart(&explained, courses).draw(sheet))?;
     if let Some(cell) = rate.or(cells.first().map(|cell| &cell.cell[..])) {
         add("cost", "Cost of an operation", cost::draw_on(sheet, cell, cells))?;
     }
