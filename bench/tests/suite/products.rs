@@ -86,7 +86,7 @@ fn reads_from_the_replicas_of_valkey_are_ordered_but_not_linearizable() {
 #[ignore = "needs etcd in the path, and writes 3 GB"]
 fn etcd_stores_more_than_its_default_quota() {
     let out = ClusterDir::new();
-    let flags = "--system etcd --replicas 1 --value-bytes 131072 --keys 100 --load open:600/constant --warmup 1s --measure 32s";
+    let flags = "--system etcd --replicas 1 --value-bytes 131072 --keys 100 --load open:250/constant --warmup 1s --measure 78s";
     let printed = run(flags, out.path());
     let cell = &printed["cells"][0];
     assert!(cell["judged_ops"].as_u64() > Some(18_000) && cell["unknown"] == 0, "{cell}");

@@ -167,8 +167,9 @@ fn a_row_has_the_members_of_the_cluster_and_no_durability_and_a_lost_leader_is_r
     let mut members = three.map(|address| Member(&servers, address));
     members.sort_by_key(Member::leads);
     let [follower, _, leader] = &members;
-    let child = follower.run("--load open:100 --keys 10 --measure 3s").spawn().unwrap();
-    follower.await_load("");
+    let child = follower.run("--load open:100 --keys 10 --measure 4s").spawn().unwrap();
+    // The preload and the warm-up write about 40 times.
+    wait_until("the window", || follower.status()["header"]["revision"].as_u64() > Some(120));
     leader
         .ctl(&format!("move-leader {:x}", follower.status()["header"]["member_id"].as_u64().unwrap()))
         .unwrap();
