@@ -139,6 +139,13 @@ fn the_lock_service_breaks_no_law_on_any_replicated_log() {
     swarm_with_locks::<Unreplicated>(0..100);
 }
 
+/// In this world the replies of six peers to heartbeats are more than the leader reads before the faults end.
+#[test]
+fn the_slowest_leader_of_seven_replicas_ends_all_leases() {
+    let seed = 1_798_354_279_474;
+    swarm_of::<MultiPaxos>(seed..seed + 1, || Setup { machine: MachineKind::Locks, ..Setup::default() });
+}
+
 fn swarm_with_locks<S: Subject>(seeds: Range<u64>) {
     let summary = swarm_of::<S>(seeds, || Setup { machine: MachineKind::Locks, ..Setup::default() });
     let events = [

@@ -14,6 +14,10 @@ use crate::subject::Subject;
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// A world that makes progress may take this many times its `timeout`.
 const TIMEOUT_FACTOR_MAX: u32 = 5;
+/// The slowest process reads 1,000 inputs per second, one in each burst. Heartbeats every 10 ms bring a leader up to 200 per second from
+/// each peer, so with more replicas than this, its inputs would queue for ever. A healed process then reads several in a burst.
+const FEW_NODES: usize = 5;
+const BURST_INPUTS_OF_MANY: usize = 4;
 const LIVENESS: &str = "L replicas converge and answer all requests after the last fault";
 
 impl<S: Subject> World<'_, S> {
@@ -27,6 +31,10 @@ impl<S: Subject> World<'_, S> {
     pub(super) fn end_faults(&mut self) {
         self.network.heal();
         self.network.conditions = self.schedule.conditions.without_faults();
+        if self.schedule.nodes > FEW_NODES {
+            let inputs_max = &mut self.network.conditions.burst_inputs_max;
+            *inputs_max = BURST_INPUTS_OF_MANY.max(*inputs_max);
+        }
         self.client_state.may_give_up = false;
         self.client_state.accepts_refusals = S::may_fill(&self.config);
         self.client_state.coordinator = None;
