@@ -23,6 +23,8 @@ const LOOPBACK: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0)
 const BURST_MAX: usize = 1024;
 /// Longest time for which an echoing side does not look whether it is to end.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// Time after which a bare datagram is taken as lost, which ends the benchmark.
+const LOST_AFTER: Duration = Duration::from_secs(10);
 /// Sizes of a put of 256 bytes and of its answer.
 const REQUEST: &[u8] = &[7; 280];
 const ANSWER: &[u8] = &[7; 60];
@@ -103,16 +105,20 @@ fn start_transport(
     });
     let mut client =
         ClientEndpoint::start(bind(), keys.client, roster, Options::default()).expect("a client starts");
-    let links: Vec<LinkId> =
-        (0..connections).map(|_| client.dial(NodeId(0)).expect("the replica is listed")).collect();
-    let (mut up, mut events) = (0, Vec::new());
-    while up < connections {
-        next_events(&mut client, &mut events);
-        up += events.iter().filter(|event| matches!(event, ClientEvent::Up(_))).count();
-    }
+    // A replica admits only some hundred handshakes of one client at once, and the others may miss their deadline.
+    let links = (0..connections).map(|_| connect(&mut client)).collect();
     (server, client, links)
 }
 
+fn connect(client: &mut ClientEndpoint) -> LinkId {
+    let (link, mut events) = (client.dial(NodeId(0)).expect("the replica is listed"), Vec::new());
+    while !events.contains(&ClientEvent::Up(link)) {
+        next_events(client, &mut events);
+    }
+    link
+}
+
+/// Replaces `events` by the next ones. Panics if a connection has ended, because its answers would be awaited for ever.
 fn next_events(client: &mut ClientEndpoint, events: &mut Vec<ClientEvent>) {
     events.clear();
     client.flush();
@@ -121,6 +127,9 @@ fn next_events(client: &mut ClientEndpoint, events: &mut Vec<ClientEvent>) {
         client.flush();
         client.wait(None, Duration::from_secs(1));
         client.receive(events);
+    }
+    if let Some(lost) = events.iter().find(|event| matches!(event, ClientEvent::Down { .. })) {
+        panic!("a connection is lost: {lost:?}");
     }
 }
 
@@ -133,9 +142,7 @@ fn round(client: &mut ClientEndpoint, links: &[LinkId]) {
     while answered < sent {
         next_events(client, &mut events);
         for event in &events {
-            let ClientEvent::Frame { from, frame } = event else {
-                panic!("the connection is lost: {event:?}")
-            };
+            let ClientEvent::Frame { from, frame } = event else { continue };
             black_box(frame);
             answered += 1;
             if sent < REQUESTS {
@@ -236,6 +243,7 @@ fn start_udp() -> (Server, UdpSocket) {
         socket.set_nonblocking(false).expect("the socket is open");
     }
     client.connect(socket.local_addr().expect("the socket is bound")).expect("the address is valid");
+    client.set_read_timeout(Some(LOST_AFTER)).expect("the time is not zero");
     let server = Server::start(move |stop| {
         socket.set_read_timeout(Some(CHECK_INTERVAL)).expect("the interval is not zero");
         let mut request = [0; REQUEST.len()];
