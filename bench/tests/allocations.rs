@@ -1,7 +1,7 @@
 //! After warm-up, a step makes no allocation, and packing an entry makes at most one. This test has a process of its own, because
 //! the allocations of the whole process are counted.
 
-#[path = "../checker/tests/unsafe_counting_allocator/mod.rs"]
+#[path = "../../protocols/simulation/checker/tests/unsafe_counting_allocator/mod.rs"]
 mod unsafe_counting_allocator;
 
 use bytes::Bytes;

@@ -131,7 +131,7 @@ fn keys(keys: &[&str]) -> String {
 }
 
 fn faults() -> String {
-    let files = ["bench/src/plan/faults/kind.rs", "protocols/system/src/byzantine.rs"].map(String::from);
+    let files = ["bench/src/plan/faults/kind.rs", "protocols/core/system/src/byzantine.rs"].map(String::from);
     let source = Source::read(&files, "not set");
     let doc = |kind: Kind| match kind {
         Kind::Byzantine(behaviour) => {

@@ -26,11 +26,11 @@ pub(super) fn all() -> String {
 /// The struct with the options of a system, and the files with it and its types.
 fn declaration(system: &str) -> (&'static str, Vec<String>) {
     let config =
-        |path: &str| vec![format!("protocols/{path}/config.rs"), "protocols/parts/src/coordinator.rs".into()];
+        |path: &str| vec![format!("protocols/{path}/config.rs"), "protocols/core/parts/src/coordinator.rs".into()];
     match system {
         "gossip" => ("GossipSetup", vec!["bench/src/plan/gossip.rs".into()]),
         "clock" => ("ClockSetup", vec!["bench/src/plan/clocks.rs".into()]),
-        "pbft" => ("Config", [config("pbft/src"), vec!["protocols/keys/src/lib.rs".into()]].concat()),
+        "pbft" => ("Config", [config("pbft/src"), vec!["protocols/core/keys/src/lib.rs".into()]].concat()),
         "multi-paxos" => ("Config", config("paxos/src/multi")),
         "paxos" => ("Config", config("paxos/src/single")),
         "caspaxos" => ("Config", config("paxos/src/cas")),

@@ -22,17 +22,17 @@ fn is_law(text: &str) -> bool {
 #[test]
 fn laws_in_the_document_and_in_the_source_files_are_the_same() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let source = fs::read_dir(root.join("../../protocols"))
+    let source = fs::read_dir(root.join("../../../protocols"))
         .unwrap()
         .map(|entry| entry.unwrap().path())
-        .map(|folder| folder.join(if folder.ends_with("engine") { "src" } else { "src/simulation" }))
+        .map(|folder| folder.join(if folder.ends_with("simulation") { "engine/src" } else { "src/simulation" }))
         .filter(|folder| folder.is_dir())
         .map(|folder| text_of(&folder))
         .collect::<String>();
     let strings = source.lines().flat_map(|line| line.split('"').skip(1).step_by(2));
     let in_source: BTreeSet<String> = strings.filter(|text| is_law(text)).map(str::to_owned).collect();
 
-    let document = fs::read_to_string(root.join("../../protocols/INVARIANTS.md")).unwrap();
+    let document = fs::read_to_string(root.join("../../../protocols/INVARIANTS.md")).unwrap();
     let rows = document.lines().filter_map(|line| line.strip_prefix("| "));
     let laws = rows.map(|row| row.split(" | ").take(2).collect::<Vec<_>>().join(" "));
     let in_document: BTreeSet<String> = laws.filter(|law| law != "code name").collect();
