@@ -40,7 +40,7 @@ Examples:
   qlab sim raft --seed 42 --shrink --trace
                                      print the trace of the smallest simulation
                                      found that breaks the same invariant
-  qlab sim --scenario bench/compat/simulator/scenarios/raft/figure-8-overwritten.txt
+  qlab sim --scenario protocols/raft/scenarios/figure-8-overwritten.txt
 
 Faults: loss duplicate replay reorder delay partition one-way partial kill
 power-loss blackout pause slow-node disk-stall disk-full sync-error read-error

@@ -1,4 +1,4 @@
-//! Every scenario under `scenarios/` must print the output in its text. `QLAB_REWRITE=1` writes the actual output into the files.
+//! Every scenario of a protocol must print the output in its text. `QLAB_REWRITE=1` writes the actual output into the files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,15 +7,19 @@ use qlab_simulator::scenario::{ScenarioOutput, run};
 
 /// The files of all systems.
 fn scenarios() -> Vec<PathBuf> {
-    let all = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    let mut files: Vec<PathBuf> = files_in(&all).iter().flat_map(|system| files_in(system)).collect();
+    let protocols = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../protocols");
+    let folders = fs::read_dir(protocols).unwrap().map(|protocol| protocol.unwrap().path().join("scenarios"));
+    let mut files: Vec<PathBuf> = folders.filter(|folder| folder.is_dir()).flat_map(files_in).collect();
     files.sort();
     assert!(!files.is_empty());
     files
 }
 
-fn files_in(folder: &Path) -> Vec<PathBuf> {
-    fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect()
+fn files_in(path: PathBuf) -> Vec<PathBuf> {
+    if path.is_file() {
+        return vec![path];
+    }
+    fs::read_dir(path).unwrap().flat_map(|entry| files_in(entry.unwrap().path())).collect()
 }
 
 /// Describes the failure of a scenario; `None` if it passes.

@@ -248,7 +248,7 @@ fn scenario_errors_name_the_line_and_the_reason() {
 
 #[test]
 fn a_broken_law_ends_the_scenario_at_the_command_that_broke_it() {
-    let text = include_str!("../../scenarios/raft/identity-reused.txt");
+    let text = include_str!("../../../../../protocols/raft/scenarios/identity-reused.txt");
     let broken = text.lines().position(|line| line == "expect broken R4").unwrap();
     let unexpected: String = text.lines().take(broken).map(|line| format!("{line}\n")).collect();
     let settle =
