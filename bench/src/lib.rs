@@ -26,25 +26,18 @@
 
 #![forbid(unsafe_code)]
 
-pub mod ab;
 pub mod agent;
-pub mod check;
-pub mod clean;
-pub mod cli;
 pub mod cluster;
+mod commands;
 pub mod common;
-pub mod doctor;
 pub mod hosts;
-pub mod journal;
 pub mod measure;
 pub mod plan;
 mod program;
 mod registry;
-pub mod results;
 pub mod run;
-pub mod sim;
-pub mod study;
 pub mod trial;
 
+pub use commands::{ab, check, clean, cli, doctor, journal, results, sim, study};
 pub use program::main;
 pub use registry::{Registry, builtin};

@@ -25,8 +25,9 @@ pub(super) fn all() -> String {
 
 /// The struct with the options of a system, and the files with it and its types.
 fn declaration(system: &str) -> (&'static str, Vec<String>) {
-    let config =
-        |path: &str| vec![format!("protocols/{path}/config.rs"), "protocols/core/parts/src/coordinator.rs".into()];
+    let config = |path: &str| {
+        vec![format!("protocols/{path}/config.rs"), "protocols/core/parts/src/coordinator.rs".into()]
+    };
     match system {
         "gossip" => ("GossipSetup", vec!["bench/src/plan/gossip.rs".into()]),
         "clock" => ("ClockSetup", vec!["bench/src/plan/clocks.rs".into()]),

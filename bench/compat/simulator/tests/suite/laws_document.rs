@@ -25,7 +25,9 @@ fn laws_in_the_document_and_in_the_source_files_are_the_same() {
     let source = fs::read_dir(root.join("../../../protocols"))
         .unwrap()
         .map(|entry| entry.unwrap().path())
-        .map(|folder| folder.join(if folder.ends_with("simulation") { "engine/src" } else { "src/simulation" }))
+        .map(|folder| {
+            folder.join(if folder.ends_with("simulation") { "engine/src" } else { "src/simulation" })
+        })
         .filter(|folder| folder.is_dir())
         .map(|folder| text_of(&folder))
         .collect::<String>();

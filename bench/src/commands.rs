@@ -1,0 +1,11 @@
+//! The command line, and a module for each of its verbs. `qlab run` and `qlab capacity` are in [`run`](crate::run).
+
+pub mod ab;
+pub mod check;
+pub mod clean;
+pub mod cli;
+pub mod doctor;
+pub mod journal;
+pub mod results;
+pub mod sim;
+pub mod study;
