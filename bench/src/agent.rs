@@ -28,11 +28,11 @@ use serde::{Deserialize, Serialize};
 use self::generator::{Generator, Load};
 use self::processes::Processes;
 use crate::common::cores::Cores;
+use crate::common::doctor::{self, Diagnosis};
 use crate::common::machine;
 use crate::common::resources::{self, Resources};
 use crate::common::usage::Usage;
 use crate::common::work::WorkDir;
-use crate::doctor::{self, Diagnosis};
 
 /// Interval at which the laboratory sends [`Order::Continue`].
 pub const CONTINUE_INTERVAL: Duration = Duration::from_secs(2);

@@ -4,7 +4,6 @@ pub mod ab;
 pub mod check;
 pub mod clean;
 pub mod cli;
-pub mod doctor;
 pub mod journal;
 pub mod results;
 pub mod sim;

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`clock`] | the one reader of monotonic time |
 //! | [`code`], [`machine`] | facts about program and hardware that every result records |
+//! | [`doctor`] | whether this host machine is suitable for measurements, and what to change |
 //! | [`cgroups`] | the limits that control groups set |
 //! | [`cores`] | the processors that a host machine's programs may use |
 //! | [`processors`], [`interference`] | processor time of this program and of others, and what else a kernel does to a measurement |
@@ -23,6 +24,7 @@ pub mod clock;
 pub mod code;
 pub mod console;
 pub mod cores;
+pub mod doctor;
 pub mod echo;
 pub mod exit;
 pub mod files;

@@ -38,6 +38,7 @@ mod registry;
 pub mod run;
 pub mod trial;
 
-pub use commands::{ab, check, clean, cli, doctor, journal, results, sim, study};
+pub use commands::{ab, check, clean, cli, journal, results, sim, study};
+pub use common::doctor;
 pub use program::main;
 pub use registry::{Registry, builtin};

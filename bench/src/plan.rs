@@ -57,6 +57,7 @@ pub use faults::{Change, End, Fault, Kind, OVERLOAD, Random, Schedule, Victim};
 pub use gossip::GossipSetup;
 pub use load::Load;
 pub use machine::Machine;
+pub(crate) use max_rate::RATE_PER_S_MIN;
 pub use point::{Point, Subject};
 pub use running::{ClusterArgs, Running, RunningArgs};
 pub use scalar::{Scalar, in_range};

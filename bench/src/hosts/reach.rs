@@ -8,7 +8,7 @@ use qlab_report::numbers::nanoseconds;
 
 use super::Agent;
 use crate::agent::{Order, Report, probe};
-use crate::doctor::{Check, Diagnosis};
+use crate::common::doctor::{Check, Diagnosis};
 use crate::plan::Placement;
 
 /// The shortest round trip of a datagram between two host machines; `None` if none came back.

@@ -1,8 +1,9 @@
 //! `--max-rate`: a limit for the rates of all loads of a plan.
 
 use super::{Load, OVERLOAD, Plan, Point};
-use crate::run::search::RATE_PER_S_MIN;
 
+/// The lowest rate of a search, in operations per second.
+pub(crate) const RATE_PER_S_MIN: f64 = 100.0;
 /// Longest time that writing every key may take at the limit, in seconds. A load generator allows five minutes.
 const SWEEP_S_MAX: f64 = 240.0;
 

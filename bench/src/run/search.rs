@@ -11,11 +11,12 @@
 use qlab_report::Cell;
 use qlab_report::capacity::{Objective, Obstacle};
 
+use crate::plan::RATE_PER_S_MIN;
+
 /// The preferred numbers of a decade, each about 12 % above the last (ISO 3, series R20).
 const DECADE: [u32; 20] =
     [100, 112, 125, 140, 160, 180, 200, 224, 250, 280, 315, 355, 400, 450, 500, 560, 630, 710, 800, 900];
-/// The lowest rate of a search, in operations per second.
-pub const RATE_PER_S_MIN: f64 = DECADE[0] as f64;
+const _: () = assert!(DECADE[0] as f64 == RATE_PER_S_MIN);
 /// Steps of a climb: six of them double the rate.
 const CLIMB: usize = 6;
 /// The step of the first rate, 1,000 per second.
