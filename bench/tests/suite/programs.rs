@@ -135,7 +135,11 @@ fn a_program_that_breaks_the_protocol_is_named_with_its_log_and_leaves_no_proces
         ("echo Starting; sleep 60".to_owned(), "", "printed \"Starting\", which is not a JSON object"),
         ("cat /dev/zero".to_owned(), "", "prints without end"),
         (format!("{INIT_OK}; yes {}", to("c7")), "", "prints without end"),
-        (format!("{INIT_OK}; echo {}; sleep 60", to("lin-kv")), "", "service lin-kv, which is not supported"),
+        (
+            format!("{INIT_OK}; echo {}; sleep 60", to("lin-kv").replace("n0", "")),
+            "",
+            "needs a src to answer",
+        ),
         (
             format!("{INIT_OK}; echo {}; sleep 60", to("n9")),
             "",

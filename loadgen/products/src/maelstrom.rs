@@ -9,6 +9,7 @@ pub mod floor;
 mod names;
 mod port;
 pub mod router;
+mod services;
 
 /// For the crates of the laboratory only. It may change in any release.
 #[doc(hidden)]

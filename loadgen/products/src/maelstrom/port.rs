@@ -71,6 +71,13 @@ impl Output {
         }
     }
 
+    /// Puts a line before those that are held.
+    pub(super) fn push_at_once(&mut self, line: &[u8]) {
+        let held = self.held.take();
+        self.push(line);
+        self.held = held;
+    }
+
     /// Keeps all further lines back until they are [released](Self::release).
     pub(super) fn hold(&mut self) {
         self.held.get_or_insert_default();

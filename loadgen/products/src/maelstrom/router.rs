@@ -1,6 +1,9 @@
 //! The network of the nodes: one thread that passes each line to its receiver, unchanged, unless the links lose or delay it.
 //!
-//! Messages to a node wait until it has answered `init`, because it may not know its name before.
+//! Messages to a node wait until it has answered `init`, because it may not know its name before. Answers of services do not
+//! wait, because a node may need them for `init`.
+//!
+//! As in Maelstrom, messages to and from a service are delayed and lost like those between nodes, but no partition cuts them off.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::File;
@@ -20,11 +23,10 @@ use super::envelope::{Envelope, shown};
 use super::names::Names;
 use super::now;
 use super::port::{Input, Log, Output};
+use super::services::{Service, Services};
 
 /// The client that sends `init`.
 const INITIALISER: &str = "c0";
-/// The services that Maelstrom itself offers to nodes.
-const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 /// The longest message.
 const LINE_BYTES_MAX: usize = 32 << 20;
 /// Bytes of all messages that are being delayed. Further ones are lost.
@@ -41,9 +43,9 @@ pub struct Links {
     pub between: Vec<Vec<Duration>>,
     /// Time of a message between the clients and a node; empty likewise.
     pub to_clients: Vec<Duration>,
-    /// Further time of each message between two nodes.
+    /// Further time of each message between two nodes, or between a node and a service.
     pub delay: Duration,
-    /// Share of the messages between two nodes that are lost.
+    /// Share of these messages that are lost.
     pub loss: f64,
     /// The senders and receivers between which all messages are lost.
     pub cut: BTreeSet<(usize, usize)>,
@@ -91,7 +93,7 @@ pub struct Router {
 type Job = Box<dyn FnOnce(&mut Network) + Send>;
 
 impl Router {
-    /// Starts the router for this number of nodes. `seed` chooses the messages that are lost.
+    /// Starts the router for this number of nodes. `seed` chooses the messages that are lost, and the stale answers of services.
     pub fn start(nodes: usize, links: Links, seed: u64) -> io::Result<Self> {
         Self::start_named(nodes, Names::default(), links, seed)
     }
@@ -110,10 +112,13 @@ impl Router {
             clients: HashMap::new(),
             links,
             chance: Pcg64Mcg::seed_from_u64(seed),
+            services: Services::new(!seed),
             delayed: BTreeMap::new(),
             delayed_bytes: 0,
             routed: 0,
+            between_nodes: 0,
             answers_left: UNASKED_MAX,
+            start: now(),
             now: now(),
             period_start: now(),
         };
@@ -156,6 +161,13 @@ impl Router {
         self.with(|network| network.nodes.iter().map(|node| node.state.clone()).collect())
     }
 
+    /// Messages so far that are neither from nor to a client, which Maelstrom counts as those of servers: also lost ones, those of a node
+    /// to itself, and those to and from services. For the crates of the laboratory only.
+    #[doc(hidden)]
+    pub fn messages_between_nodes(&self) -> io::Result<u64> {
+        self.with(|network| network.between_nodes)
+    }
+
     /// The end of a node's log.
     pub fn log_tail(&self, node: usize) -> io::Result<String> {
         self.with(move |network| network.nodes[node].log.tail())
@@ -177,12 +189,16 @@ struct Network {
     clients: HashMap<u64, usize>,
     links: Links,
     chance: Pcg64Mcg,
+    services: Services,
     /// By the time of their arrival, then in the order in which they were sent.
-    delayed: BTreeMap<(Instant, u64), (Party, Vec<u8>)>,
+    delayed: BTreeMap<(Instant, u64), (Target, Vec<u8>)>,
     delayed_bytes: usize,
     routed: u64,
+    /// See [`Router::messages_between_nodes`].
+    between_nodes: u64,
     /// Messages that nodes may still send to clients.
     answers_left: u64,
+    start: Instant,
     now: Instant,
     period_start: Instant,
 }
@@ -200,6 +216,16 @@ struct Node {
 enum Party {
     Node(usize),
     Connection(usize),
+}
+
+/// Where a message arrives.
+#[derive(Clone, Copy)]
+enum Target {
+    Party(Party),
+    /// A service, with the node that has written the request and the party that its `src` names.
+    Service(Service, usize, Option<Party>),
+    /// The party that has asked a service.
+    Asker(Party),
 }
 
 /// What the router waits for.
@@ -265,7 +291,7 @@ impl Network {
         while let Some(first) = self.delayed.first_entry().filter(|first| first.key().0 <= now) {
             let (to, line) = first.remove();
             self.delayed_bytes -= line.len();
-            self.output(to).push(&line);
+            self.arrive(to, &line);
         }
         if now >= self.period_start + ACTIVITY_PERIOD {
             self.period_start = now;
@@ -322,9 +348,12 @@ impl Network {
     fn route(&mut self, from: Party, line: &[u8]) -> Result<(), String> {
         let Envelope { src, dest, has_type } = Envelope::read(line)?;
         let number = |name: &str, letter| name.strip_prefix(letter)?.parse::<u64>().ok();
-        let node = self.names.node(&dest).filter(|node| *node < self.nodes.len());
+        let node = self.node(&dest);
         match (from, node, number(&dest, 'c')) {
-            (Party::Node(from), Some(to), _) => self.between_nodes(from, to, line),
+            (Party::Node(from), Some(to), _) => {
+                self.between_nodes += u64::from(!src.starts_with('c'));
+                self.between_nodes(from, to, line);
+            }
             (Party::Node(from), _, Some(_)) if dest == INITIALISER => return self.initialised(from, line),
             (Party::Node(_), _, Some(_)) if !has_type => {
                 return Err(format!("sent {:?} to a client, which needs a body with a type", shown(line)));
@@ -334,35 +363,52 @@ impl Network {
                 self.clients.extend(number(&src, 'c').map(|client| (client, connection)));
                 self.answers_left += self.nodes.len() as u64;
                 self.count(to, line);
-                self.deliver(
-                    Party::Node(to),
-                    line,
-                    self.links.to_clients.get(to).copied().unwrap_or_default(),
-                );
+                let time = self.links.to_clients.get(to).copied().unwrap_or_default();
+                self.deliver(Target::Party(Party::Node(to)), line, time);
             }
-            _ if SERVICES.contains(&&dest[..]) => {
-                return Err(format!(
-                    "addressed Maelstrom's service {dest}, which is not supported: nodes must keep their state themselves"
-                ));
+            (Party::Node(from), ..) => {
+                let service =
+                    Service::named(&dest).ok_or_else(|| self.names.unknown(&dest, self.nodes.len()))?;
+                let client = number(&src, 'c').map(|client| self.clients.get(&client).copied());
+                let sender = match (self.node(&src), client) {
+                    (Some(node), _) => Some(Party::Node(node)),
+                    (_, Some(connection)) => connection.map(Party::Connection),
+                    _ => {
+                        return Err(format!(
+                            "sent {:?} to a service, which needs a src to answer",
+                            shown(line)
+                        ));
+                    }
+                };
+                self.between_nodes += u64::from(client.is_none());
+                self.count(from, line);
+                self.transmit(Target::Service(service, from, sender), line, Duration::ZERO);
             }
             _ => return Err(self.names.unknown(&dest, self.nodes.len())),
         }
         Ok(())
     }
 
+    fn node(&self, name: &str) -> Option<usize> {
+        self.names.node(name).filter(|node| *node < self.nodes.len())
+    }
+
     fn between_nodes(&mut self, from: usize, to: usize, line: &[u8]) {
         self.count(from, line);
         if from == to {
-            return self.deliver(Party::Node(to), line, Duration::ZERO);
+            return self.deliver(Target::Party(Party::Node(to)), line, Duration::ZERO);
         }
         self.nodes[from].state.activity[0] += 1;
-        let Links { between, delay, loss, cut, .. } = &self.links;
-        if !cut.contains(&(from, to)) && !self.chance.random_bool(*loss) {
-            self.deliver(
-                Party::Node(to),
-                line,
-                *delay + between.get(from).map_or(Duration::ZERO, |row| row[to]),
-            );
+        if !self.links.cut.contains(&(from, to)) {
+            let distance = self.links.between.get(from).map_or(Duration::ZERO, |row| row[to]);
+            self.transmit(Target::Party(Party::Node(to)), line, distance);
+        }
+    }
+
+    /// Sends a message over a link that loses and delays.
+    fn transmit(&mut self, to: Target, line: &[u8], distance: Duration) {
+        if !self.chance.random_bool(self.links.loss) {
+            self.deliver(to, line, self.links.delay + distance);
         }
     }
 
@@ -373,7 +419,7 @@ impl Network {
         self.count(from, line);
         if let Some(connection) = self.clients.get(&client).copied() {
             let time = self.links.to_clients.get(from).copied().unwrap_or_default();
-            self.deliver(Party::Connection(connection), line, time);
+            self.deliver(Target::Party(Party::Connection(connection)), line, time);
         }
         Ok(())
     }
@@ -395,13 +441,27 @@ impl Network {
         (state.messages, state.bytes) = (state.messages + 1, state.bytes + line.len() as u64);
     }
 
-    fn deliver(&mut self, to: Party, line: &[u8], time: Duration) {
+    fn deliver(&mut self, to: Target, line: &[u8], time: Duration) {
         self.routed += 1;
         if time.is_zero() {
-            self.output(to).push(line);
+            self.arrive(to, line);
         } else if self.delayed_bytes < DELAYED_BYTES_MAX {
             self.delayed_bytes += line.len();
             self.delayed.insert((self.now + time, self.routed), (to, line.to_vec()));
+        }
+    }
+
+    fn arrive(&mut self, at: Target, line: &[u8]) {
+        match at {
+            Target::Party(party) => self.output(party).push(line),
+            Target::Asker(party) => self.output(party).push_at_once(line),
+            Target::Service(service, node, sender) => {
+                let answer = self.services.serve(service, node, line, self.now - self.start);
+                if let (Some(answer), Some(sender)) = (answer, sender) {
+                    self.between_nodes += u64::from(matches!(sender, Party::Node(_)));
+                    self.transmit(Target::Asker(sender), answer.as_bytes(), Duration::ZERO);
+                }
+            }
         }
     }
 }

@@ -90,3 +90,55 @@ fn messages_wait_in_their_order_until_a_node_has_answered_init_also_after_its_re
         }
     }
 }
+
+#[test]
+fn messages_of_services_are_delayed_and_lost_both_ways_but_not_cut_off() {
+    let delay = Duration::from_millis(40);
+    let links = Links { delay, cut: [(0, 1), (1, 0)].into(), ..Links::default() };
+    let router = Router::start(2, links, 7).unwrap();
+    let (mut first, before, ts) = (node(&router, 0), now(), json!({ "type": "ts", "msg_id": 5 }));
+    send_body(&first, "lin-tso", &ts);
+    let body = json!({ "type": "ts_ok", "ts": 0, "in_reply_to": 5 });
+    assert_eq!(receive(&mut first), json!({ "src": "lin-tso", "dest": "n0", "body": body }));
+    assert!(now() - before >= 2 * delay);
+
+    router.change_links(|links| (links.delay, links.loss) = (Duration::ZERO, 0.5)).unwrap();
+    (0..1000).for_each(|_| send_body(&first, "lin-tso", &ts));
+    send(&first, "n0", 0);
+    let answers: Vec<_> = std::iter::from_fn(|| receive(&mut first)["body"]["ts"].as_u64()).collect();
+    assert!((200..300).contains(&answers.len()) && (450..550).contains(answers.last().unwrap()));
+}
+
+#[test]
+fn all_messages_without_a_client_count_as_between_nodes_also_after_a_restart() {
+    let router = Router::start(2, Links { cut: [(0, 1)].into(), ..Links::default() }, 7).unwrap();
+    for life in 1..=2 {
+        let mut first = node(&router, 0);
+        writeln!(first.get_ref(), "{}", json!({ "src": "c1", "dest": "n1", "body": {} })).unwrap();
+        ["c1", "n1", "seq-kv", "n0"].iter().for_each(|dest| send(&first, dest, 0));
+        assert_eq!([(); 2].map(|()| receive(&mut first)["src"].take()), ["seq-kv", "n0"]);
+        assert_eq!(router.messages_between_nodes().unwrap(), 4 * life);
+    }
+}
+
+#[test]
+fn a_node_may_use_a_service_before_it_answers_init() {
+    let router = Router::start(1, Links::default(), 7).unwrap();
+    let mut first = started(&router, 0);
+    ["n0", "seq-kv"].iter().for_each(|dest| send(&first, dest, 0));
+    assert_eq!(receive(&mut first)["src"], "seq-kv");
+    send_body(&first, INITIALISER, &json!({ "type": "init_ok" }));
+    assert_eq!(receive(&mut first)["src"], "n0");
+}
+
+#[test]
+fn a_service_answers_the_client_whose_request_a_node_has_passed_on() {
+    let router = Router::start(1, Links::default(), 7).unwrap();
+    let (mut first, client) = (node(&router, 0), std::net::TcpStream::connect(router.address()).unwrap());
+    writeln!(&client, "{}", json!({ "src": "c1", "dest": "n0", "body": { "type": "ts" } })).unwrap();
+    let mut request = receive(&mut first);
+    request["dest"] = json!("lin-tso");
+    writeln!(first.get_ref(), "{request}").unwrap();
+    assert!(BufReader::new(client).lines().next().unwrap().unwrap().contains("ts_ok"));
+    assert_eq!(router.messages_between_nodes().unwrap(), 0);
+}
