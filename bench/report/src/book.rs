@@ -15,14 +15,10 @@ use std::{
 
 use self::blocks::Document;
 use self::drawings::Drawings;
-use crate::{
-    Run, RunError,
-    campaign::Campaign,
-    charts::ChartError,
-    files,
-    markdown::{BlockError, Blocks},
-    page,
-};
+use crate::format::{campaign::Campaign, files};
+use crate::pages::page;
+use crate::tables::markdown::{BlockError, Blocks};
+use crate::{Run, RunError, charts::ChartError};
 
 /// The front page, relative to the repository's root. It has generated blocks, like all `.md` files in the folder of results.
 const README: &str = "README.md";
@@ -193,8 +189,9 @@ fn latest<'a, T, B: Ord>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::analysis::capacity;
     use crate::testing::{cell_of, fault_run, sample_run, spread_cell, write_run, write_run_with_slices};
-    use crate::{Cell, FaultEffect, capacity};
+    use crate::{Cell, FaultEffect};
 
     fn book(readme: &str) -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();

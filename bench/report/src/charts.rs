@@ -44,7 +44,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use plotters::{drawing::DrawingAreaErrorKind, style::RGBColor};
 
 pub(crate) use self::sheet::is_chart;
-use crate::{Cell, objective::Objective};
+use crate::Cell;
+use crate::analysis::objective::Objective;
 
 /// The colours of all charts.
 pub(crate) const COLOURS: [RGBColor; 12] = [

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Cell, Manifest, figures, layout::Layout, metric_table::MetricTable, metrics};
+use crate::format::metrics;
+use crate::tables::{figures, layout::Layout, metric_table::MetricTable};
+use crate::{Cell, Manifest};
 
 pub(crate) mod capacity {
-    pub use crate::cell::OBJECTIVE;
-    pub use crate::objective::Objective;
-    pub use crate::place::SEARCH_PREFIX;
-    use crate::place::{Place, Step};
+    pub use crate::analysis::objective::Objective;
+    pub use crate::format::cell::OBJECTIVE;
+    pub use crate::format::place::SEARCH_PREFIX;
+    use crate::format::place::{Place, Step};
 
     /// The name of the row that measures a rate of `cell`; `again` for the second measurement of a rate that has failed once.
     pub fn name_at(cell: &str, load: &str, again: bool) -> String {

@@ -48,80 +48,40 @@
 //! Trade-offs: folders are append-only and small, so readers load a whole run into memory. The CSV is the source of all tables
 //! and has every parameter as a column. This makes it wide, and no other source is needed.
 
-pub mod activity;
-mod added;
-mod answer;
+mod analysis;
 pub mod book;
-pub mod campaign;
-pub mod capacity;
-pub mod cell;
 pub mod charts;
-pub mod clock;
-pub mod columns;
-pub mod comparison;
 mod compat;
-pub mod counters;
-mod export;
-pub mod fault_table;
-pub mod faults;
-mod figures;
-pub mod files;
-pub mod gossip;
-pub mod hlog;
+mod format;
 #[doc(hidden)]
 pub mod internal;
-mod joined;
-mod ladder;
-mod latex;
-pub mod layout;
-pub mod limits;
-pub mod manifest;
-pub mod markdown;
-mod metric_table;
-pub mod metrics;
-pub mod numbers;
-pub mod objective;
-mod operations;
-pub mod page;
-mod parameters;
-pub mod place;
-pub mod quantiles;
-pub mod ratio_table;
-pub mod ratios;
-mod records;
-mod regions;
-pub mod rows;
-pub mod run_dir;
-mod selection;
-mod server;
-pub mod side_by_side;
-pub mod slices;
-pub mod study;
-mod summary;
-pub mod table;
-pub mod tail;
-mod terminal;
+mod pages;
+mod tables;
 #[cfg(test)]
 #[path = "../tests/common/mod.rs"]
 mod testing;
-mod trend;
-pub mod utc;
-pub mod validate;
 
-pub use activity::Activity;
-pub use campaign::Campaign;
-pub use cell::{
+pub use analysis::{capacity, comparison, objective, ratios, rows};
+pub use format::activity::Activity;
+pub use format::campaign::Campaign;
+pub use format::cell::{
     Cell, CellKey, Convergence, CpuByRole, Durability, Freshness, Output, Reason, Validity, Verdict,
 };
-pub use clock::Clock;
-pub use faults::{FaultEffect, OUTAGE, OVERLOAD_KIND, TRANSFER_LEADER};
-pub use gossip::{Gossip, Quartet};
-pub use hlog::{LatencyKind, LatencyRecord};
-pub use limits::{Interference, Limits};
-pub use manifest::{Code, Design, EchoCosts, Health, Machine, Manifest, Status};
-pub use place::Place;
+pub use format::clock::Clock;
+pub use format::faults::{FaultEffect, OUTAGE, OVERLOAD_KIND, TRANSFER_LEADER};
+pub use format::gossip::{Gossip, Quartet};
+pub use format::hlog::{LatencyKind, LatencyRecord};
+pub use format::limits::{Interference, Limits};
+pub use format::manifest::{Code, Design, EchoCosts, Health, Machine, Manifest, Status};
+pub use format::place::Place;
+pub use format::quantiles::Quantiles;
+pub use format::run_dir::{Run, RunError, RunWriter};
+pub use format::slices::Slice;
+pub use format::study::Study;
+pub use format::{
+    activity, campaign, cell, clock, columns, faults, files, gossip, hlog, limits, manifest, metrics,
+    numbers, place, quantiles, run_dir, slices, study, tail, utc, validate,
+};
+pub use pages::page;
 pub use qlab_statistics::{self as statistics, spread};
-pub use quantiles::Quantiles;
-pub use run_dir::{Run, RunError, RunWriter};
-pub use slices::Slice;
-pub use study::Study;
+pub use tables::{counters, fault_table, layout, markdown, ratio_table, side_by_side, table};

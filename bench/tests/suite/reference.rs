@@ -32,7 +32,7 @@ fn the_references_agree_with_the_code() {
 fn block(name: &str) -> String {
     let results = || {
         let files = ["cell", "faults", "limits", "manifest", "operations", "slices", "tail"];
-        Source::read(&files.map(|file| format!("bench/report/src/{file}.rs")), "empty")
+        Source::read(&files.map(|file| format!("bench/report/src/format/{file}.rs")), "empty")
     };
     match name.split(' ').collect::<Vec<_>>()[..] {
         ["commands"] => commands(),

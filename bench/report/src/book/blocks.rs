@@ -29,19 +29,23 @@ use std::collections::BTreeSet;
 
 use super::drawings::{self, Drawings, has_faults};
 use super::{CHARTS, Found, newest, newest_runs, partitions, trials};
-use crate::{
-    Cell, Machine, Run, Status, Study, Validity, campaign, capacity,
-    charts::{self, ChartError, totals},
+use crate::analysis::{capacity, ratios::FLOOR};
+use crate::format::{
+    campaign,
+    metrics::{CELL, FAULT, SYSTEM, VALIDITY},
+    run_dir::CELLS_FILE,
+};
+use crate::tables::{
     fault_table, figures, ladder,
     layout::{Layout, word},
     markdown,
     metric_table::MetricTable,
-    metrics::{CELL, FAULT, SYSTEM, VALIDITY},
-    ratio_table,
-    ratios::FLOOR,
-    regions,
-    run_dir::CELLS_FILE,
+    ratio_table, regions,
     summary::{self, Overview},
+};
+use crate::{
+    Cell, Machine, Run, Status, Study, Validity,
+    charts::{self, ChartError, totals},
 };
 
 const UNKNOWN: &str = "unknown block; choose summary, headline, chart, capacity, overload, table, rows, throughput, errors, freshness, \

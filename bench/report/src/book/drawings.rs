@@ -7,10 +7,10 @@ use std::{
 };
 
 use super::{BookError, CHARTS, Found, Mode, Stale, newest_runs};
-use crate::{
-    Run, capacity, charts, files, objective::Objective, ratio_table, ratios::Metric, regions,
-    run_dir::file_name, summary,
-};
+use crate::analysis::{capacity, objective::Objective, ratios::Metric};
+use crate::format::{files, run_dir::file_name};
+use crate::tables::{ratio_table, regions, summary};
+use crate::{Run, charts};
 
 /// The kinds of charts, with which the names of their files end, and what each shows.
 pub(super) const KINDS: [(&str, &str); 11] = [

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::layout::{Entry, Layout, number, word};
-use crate::numbers::{ABSENT, nanoseconds};
+use crate::format::numbers::{ABSENT, nanoseconds};
 use crate::spread::Spread;
+use crate::tables::layout::{Entry, Layout, number, word};
 use crate::{Cell, FaultEffect};
 
 /// The names of the cells begin with these.

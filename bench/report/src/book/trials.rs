@@ -4,11 +4,13 @@ use std::{collections::BTreeMap, path::Path};
 
 use serde::Deserialize;
 
-use crate::{
-    charts::{ChartError, totals},
-    layout::{Entry, Layout, number, word},
+use crate::format::{
     metrics::{CHANGE, NOISE},
     numbers::range,
+};
+use crate::tables::layout::{Entry, Layout, number, word};
+use crate::{
+    charts::{ChartError, totals},
     spread::Spread,
 };
 
@@ -71,7 +73,12 @@ pub(super) fn draw(kinds: &Kinds) -> Result<Option<String>, ChartError> {
     let bar = |(name, trials): &(String, Vec<Trial>)| {
         (name.clone(), Vec::from(answers(trials).map(|count| count as f64)))
     };
-    totals::draw("trials by their answer", &ANSWERS, kinds.iter().map(bar).collect(), crate::numbers::count)
+    totals::draw(
+        "trials by their answer",
+        &ANSWERS,
+        kinds.iter().map(bar).collect(),
+        crate::format::numbers::count,
+    )
 }
 
 #[cfg(test)]

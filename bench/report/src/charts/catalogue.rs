@@ -4,7 +4,11 @@ use super::{
     ChartError, closed, common_rate, cost, course, effects, load, operations, recovery, sheet::Sheet,
     spectrum, spread, stages, staleness, sweep, totals,
 };
-use crate::{Cell, page::PageError, ratio_table, ratios::Metric, records::Records, regions, tail};
+use crate::Cell;
+use crate::analysis::ratios::Metric;
+use crate::format::{records::Records, tail};
+use crate::pages::page::PageError;
+use crate::tables::{ratio_table, regions};
 
 /// Most rows whose latency is divided into stages. Beyond it, only those of one cell are shown.
 const EXPLAINED_ROWS_MAX: usize = 16;

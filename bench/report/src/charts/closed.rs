@@ -4,10 +4,8 @@
 //! users who arrive at the same rate. The chart says so.
 
 use super::{axis::Axis, lines, plot::Chart};
-use crate::{
-    Cell,
-    numbers::{count, nanoseconds},
-};
+use crate::Cell;
+use crate::format::numbers::{count, nanoseconds};
 
 pub(super) fn chart(cells: &[Cell]) -> Chart {
     let place = |cell: &Cell| cell.series().zip(cell.load.strip_prefix("closed:")?.parse().ok());

@@ -5,7 +5,8 @@ use super::{
     bars::{self, Bars},
     sheet::Sheet,
 };
-use crate::{Cell, numbers::count, spread::Spread};
+use crate::format::numbers::count;
+use crate::{Cell, spread::Spread};
 
 /// One system: its name, and the median processor time of each of [`ROLES`], in microseconds.
 type Bar<'a> = (&'a str, [f64; ROLES.len()]);

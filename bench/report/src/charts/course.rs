@@ -9,8 +9,8 @@ use super::{
     plot::{Chart, Figure, Mark, Series},
     sheet::{Look, Sheet},
 };
-use crate::{
-    Cell,
+use crate::Cell;
+use crate::format::{
     numbers::nanoseconds,
     tail::{Course, MarkKind, rounds},
 };

@@ -6,7 +6,10 @@ use super::{
     COLOURS, ChartError, Failure,
     sheet::{Canvas, Look, Sheet},
 };
-use crate::{numbers::ratio, ratio_table::RatioTable, ratios::Ratio, statistics::Estimate};
+use crate::analysis::ratios::Ratio;
+use crate::format::numbers::ratio;
+use crate::statistics::Estimate;
+use crate::tables::ratio_table::RatioTable;
 
 const MARGIN: i32 = 8;
 /// Room beside each panel.
@@ -85,7 +88,8 @@ fn draw_ratio(canvas: &Canvas<'_>, ratio: &Ratio, y: i32, x: impl Fn(f64) -> i32
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Cell, ratio_table::settings, testing::cell_of};
+    use crate::tables::ratio_table::settings;
+    use crate::{Cell, testing::cell_of};
 
     #[test]
     fn each_setting_has_a_row_and_a_run_with_few_rounds_has_no_chart() {

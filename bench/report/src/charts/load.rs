@@ -10,15 +10,17 @@ use super::{
     plot::Chart,
     sheet::Sheet,
 };
-use crate::{
-    Cell, LatencyRecord, Quantiles,
+use crate::analysis::{
     capacity::{Capacity, capacities},
-    layout::{Entry, Layout, number},
-    metrics::OFFERED,
-    numbers::{ABSENT, count, nanoseconds},
     objective::Objective,
     ratios::Metric,
 };
+use crate::format::{
+    metrics::OFFERED,
+    numbers::{ABSENT, count, nanoseconds},
+};
+use crate::tables::layout::{Entry, Layout, number};
+use crate::{Cell, LatencyRecord, Quantiles};
 
 /// Longer latencies are shown as this one: the system did not keep up, so they depend on the duration of the measurement.
 const LATENCY_NS_MAX: f64 = 1e9;

@@ -9,8 +9,8 @@ use super::{
     recovery::{shading, spans},
     sheet::Look,
 };
-use crate::{
-    Cell,
+use crate::Cell;
+use crate::format::{
     numbers::nanoseconds,
     operations::{Outcome, Sample, Sampled},
 };

@@ -12,12 +12,9 @@ use super::{
     plot::{self, Chart, Series},
     sheet::{Look, Sheet},
 };
-use crate::{
-    Cell, FaultEffect, Slice,
-    numbers::{count, nanoseconds},
-    rows::order,
-    spread::Spread,
-};
+use crate::analysis::rows::order;
+use crate::format::numbers::{count, nanoseconds};
+use crate::{Cell, FaultEffect, Slice, spread::Spread};
 
 /// Most cells of a chart. A run with more has none.
 const CELLS_MAX: usize = 12;

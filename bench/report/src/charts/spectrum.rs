@@ -11,7 +11,8 @@ use super::{
     plot::{Chart, Figure, SERIES_MAX, Series},
     sheet::{Look, Sheet},
 };
-use crate::{LatencyKind, LatencyRecord, numbers::nanoseconds, quantiles::SAMPLES_BEYOND_MIN};
+use crate::format::{numbers::nanoseconds, quantiles::SAMPLES_BEYOND_MIN};
+use crate::{LatencyKind, LatencyRecord};
 
 /// Points of a line for each factor of ten in rarity.
 const POINTS_PER_NINE: u32 = 20;

@@ -10,7 +10,8 @@ use super::{
     plot::{Chart, Figure, Series},
     sheet::{Look, Sheet},
 };
-use crate::{Cell, Gossip, Quartet, numbers::count};
+use crate::format::numbers::count;
+use crate::{Cell, Gossip, Quartet};
 
 /// The shares of nodes for which lines are drawn.
 const SHARES: [&str; 3] = ["100 %", "99 %", "50 %"];

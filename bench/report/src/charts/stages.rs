@@ -5,8 +5,8 @@ use super::{
     bars::{self, Bars},
     sheet::Sheet,
 };
-use crate::{
-    Cell,
+use crate::Cell;
+use crate::format::{
     numbers::nanoseconds,
     tail::{Stages, Tail, rounds},
 };

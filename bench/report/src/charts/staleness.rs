@@ -7,12 +7,12 @@ use super::{
     plot::Chart,
     sheet::Sheet,
 };
-use crate::{
-    Cell, Freshness, Validity,
-    numbers::percent,
+use crate::analysis::{
     objective::Objective,
     rows::{Row, rows},
 };
+use crate::format::numbers::percent;
+use crate::{Cell, Freshness, Validity};
 
 /// Smaller shares are drawn as this one: a logarithmic scale has no zero.
 const SHARE_MIN: f64 = 1e-5;

@@ -4,12 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{ChartError, axis::Axis, lines, plot::Chart, sheet::Sheet};
-use crate::{
-    Cell, Verdict,
-    numbers::{count, nanoseconds},
-    objective::Objective,
-    ratios::Metric,
-};
+use crate::analysis::{objective::Objective, ratios::Metric};
+use crate::format::numbers::{count, nanoseconds};
+use crate::{Cell, Verdict};
 
 /// A parameter gets a logarithmic axis if its values are further apart than this factor.
 const LINEAR_SPAN_MAX: f64 = 8.0;

@@ -5,11 +5,9 @@ use super::{
     bars::{self, Bars},
     sheet::Sheet,
 };
-use crate::{
-    Campaign, Cell,
-    numbers::{count, nanoseconds},
-    rows::{Row, rows},
-};
+use crate::analysis::rows::{Row, rows};
+use crate::format::numbers::{count, nanoseconds};
+use crate::{Campaign, Cell};
 
 /// Bars with these parts; `None` if there are none.
 pub(crate) fn draw(

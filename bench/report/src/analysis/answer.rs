@@ -1,0 +1,250 @@
+//! The result of a run in one sentence.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::analysis::{
+    capacity::{Capacity, capacities, verdicts_in_words},
+    objective::Objective,
+    rows::{Row, rows},
+};
+use crate::format::{
+    numbers::{count, nanoseconds, or_absent},
+    place::LOAD,
+    tail,
+};
+use crate::tables::layout::Entry;
+use crate::{Cell, Validity, spread::Spread};
+
+/// A wrong verdict if there is one; otherwise the capacities, the longest outage, or the fastest and the slowest row under one load.
+pub fn sentence(cells: &[Cell]) -> String {
+    if cells.is_empty() {
+        return "Nothing was measured.".to_owned();
+    }
+    let said = of_verdicts(cells)
+        .or_else(|| of_capacities(cells))
+        .or_else(|| of_faults(cells))
+        .or_else(|| of_loads(cells));
+    said.unwrap_or_else(|| verdicts_in_words(cells)) + "."
+}
+
+/// The `INVALID` rows in a sentence; `None` if there are none. The steps of a search may overload a system on purpose, and do not count.
+pub fn invalid_rows(cells: &[Cell]) -> Option<String> {
+    let is_invalid = |cell: &&Cell| cell.validity == Validity::Invalid && Objective::of(cell).is_none();
+    let invalid: Vec<&Cell> = cells.iter().filter(is_invalid).collect();
+    let first = invalid.first()?;
+    let reasons = Vec::from_iter(first.reasons.iter().map(|reason| reason.name())).join(", ");
+    let row = format!("{} in {} ({reasons})", first.system, first.cell);
+    Some(match invalid.len() {
+        1 => format!("a row is INVALID, so its figures are no result: {row}"),
+        count => format!("{count} rows are INVALID, so their figures are no results; the first is {row}"),
+    })
+}
+
+fn of_verdicts(cells: &[Cell]) -> Option<String> {
+    let unexpected = cells.iter().filter(|cell| !cell.is_as_expected());
+    let Cell { system, cell, verdict, expected, .. } = unexpected.clone().max_by_key(|cell| cell.verdict)?;
+    let others = match unexpected.count() {
+        1 => String::new(),
+        count => format!("; {count} measurements have no verdict that holds"),
+    };
+    let consequence =
+        expected.map_or("so its figures are no result".to_owned(), |it| format!("but must be {}", it.name()));
+    Some(format!("The verdict of {system} in {cell} is {}, {consequence}{others}", verdict.name()))
+}
+
+fn of_capacities(cells: &[Cell]) -> Option<String> {
+    let mut all = capacities(cells);
+    // The most lenient objective shows most of the systems.
+    let objective = all.iter().map(|it| it.objective).max_by_key(|objective| objective.limit_ns())?;
+    all.retain(|it| it.objective == objective);
+    keep_comparable(&mut all, |it| it.passed());
+    keep_one_setting(&mut all, |it| (it.system, &it.cell));
+    all.sort_by(|a, b| b.passed_per_s().unwrap_or(0.0).total_cmp(&a.passed_per_s().unwrap_or(0.0)));
+    let (highest, lowest) = (all.first()?, all.last()?);
+    let names = names([highest, lowest].map(|it| (it.system, &it.cell[..])));
+    let rate = |it: &Capacity<'_>| match it.entry() {
+        Entry { value, detail, .. } if detail.is_empty() => value,
+        Entry { value, detail, .. } => format!("{value} ({detail})"),
+    };
+    let first = format!(
+        "With {}, {} has a capacity of {} operations per second",
+        objective.in_words(),
+        names[0],
+        rate(highest)
+    );
+    Some(if all.len() == 1 { first } else { format!("{first}, and {} of {}", names[1], rate(lowest)) })
+}
+
+fn of_faults(cells: &[Cell]) -> Option<String> {
+    let struck = cells.iter().filter(|cell| cell.fault_schedule.is_some());
+    let outages = struck
+        .flat_map(|cell| cell.faults.iter().filter_map(move |it| Some((it.unavailable_ns?, cell, &it.kind))));
+    let (ns, cell, kind) = outages.max_by_key(|(ns, ..)| *ns)?;
+    let time = nanoseconds(ns as f64);
+    Some(format!(
+        "Every verdict is as expected, and the longest time without an answer is {time}, of {} under {kind}",
+        cell.system
+    ))
+}
+
+/// Of the load with the most rows. Among those, a closed loop comes first, and then the highest throughput.
+fn of_loads(cells: &[Cell]) -> Option<String> {
+    let mut by_load: BTreeMap<&str, Vec<Row<'_>>> = BTreeMap::new();
+    for row in rows(cells).into_iter().filter(|row| row.first.keys > 0 && row.validity != Validity::Invalid) {
+        by_load.entry(&row.first.load).or_default().push(row);
+    }
+    let median = |spread: Option<Spread>| spread.map(|spread| spread.median);
+    let (load, mut rows) = by_load.into_iter().max_by_key(|(_, rows)| {
+        (rows.len(), rows[0].first.is_closed_loop(), median(rows[0].throughput_per_s).unwrap_or(0.0) as u64)
+    })?;
+    let is_closed = rows[0].first.is_closed_loop();
+    let figure = |row: &Row<'_>| if is_closed { row.throughput_per_s } else { row.p50_ns };
+    rows.retain(|row| figure(row).is_some_and(|spread| spread.median > 0.0));
+    keep_comparable(&mut rows, |row| Some(row.first));
+    keep_one_setting(&mut rows, |row| (&row.first.system, &row.first.cell));
+    let sign = if is_closed { -1.0 } else { 1.0 };
+    rows.sort_by_key(|row| (sign * 1e3 * median(figure(row)).unwrap_or(0.0)) as i64);
+    let (best, worst) = (rows.first()?, rows.last()?);
+    let [name, other] = names([best, worst].map(|row| (&row.first.system[..], &row.first.cell[..])));
+    let (own, others) = (figure(best)?, figure(worst)?);
+    let p99 = |row: &Row<'_>| or_absent(median(row.p99_ns), nanoseconds);
+    let with_p99 = |words: &str| best.p99_ns.map(|_| format!("{words}{}", p99(best))).unwrap_or_default();
+    let text = match (is_closed, rows.len()) {
+        (true, 1) => format!("{name} answers {} operations per second", count(own.median)),
+        (true, _) => format!(
+            "{name} answers {} operations per second, {} times as many as {other}",
+            count(own.median),
+            count(own.median / others.median)
+        ),
+        (false, 1) => {
+            let causes =
+                tail::causes(best.cells.clone()).map(|(_, causes)| format!(": {causes}")).unwrap_or_default();
+            format!("{name} has a p50 of {}{}{causes}", nanoseconds(own.median), with_p99(" and a p99 of "))
+        }
+        (false, _) => format!(
+            "the p50 is {} for {name} and {} for {other}",
+            nanoseconds(own.median),
+            nanoseconds(others.median)
+        ),
+    };
+    let doubt = match rows.len() {
+        1 => "",
+        _ if best.repeats == 1 => ", in a single round",
+        _ if own.overlaps(&others) => ", but their rounds overlap",
+        _ => "",
+    };
+    let is_one_of_many =
+        best.first.cell == worst.first.cell && best.first.place().varied.keys().any(|key| key != LOAD);
+    let place = if is_one_of_many { format!(" in {}", best.first.cell) } else { String::new() };
+    Some(format!("With {load}{place}, {text}{doubt}"))
+}
+
+/// Leaves out the floor and the stores with a weaker guarantee, if two others remain.
+fn keep_comparable<T>(all: &mut Vec<T>, row: impl Fn(&T) -> Option<&Cell>) {
+    let is_replicated = |cell: &Cell| cell.system != crate::analysis::ratios::floor_of(&cell.system);
+    let is_strong = |cell: &Cell| cell.freshness.promise.is_none();
+    for is_kept in [&is_replicated as &dyn Fn(&Cell) -> bool, &is_strong] {
+        if all.iter().filter(|it| row(it).is_none_or(is_kept)).count() >= 2 {
+            all.retain(|it| row(it).is_none_or(is_kept));
+        }
+    }
+}
+
+/// Keeps only the first setting with the most systems, if one has several. Systems are not compared across the sizes of a sweep, nor with
+/// different values of an option that each of them varies.
+fn keep_one_setting<T>(all: &mut Vec<T>, row: impl Fn(&T) -> (&str, &str)) {
+    for has_options in [true, false] {
+        let setting = |it: &T| setting(row(it), has_options);
+        let systems = |wanted: &BTreeSet<String>| {
+            BTreeSet::from_iter(all.iter().filter(|it| setting(it) == *wanted).map(|it| row(it).0)).len()
+        };
+        if let Some(wanted) = all.iter().rev().map(setting).filter(|it| systems(it) > 1).max_by_key(systems) {
+            return all.retain(|it| setting(it) == wanted);
+        }
+    }
+}
+
+/// The parts of a cell's name. The options of its system lack that system's name, or are left out.
+fn setting((system, cell): (&str, &str), has_options: bool) -> BTreeSet<String> {
+    let prefix = format!("{system}.");
+    let parts = cell.split('/').filter(|part| has_options || !part.starts_with(&prefix));
+    parts.map(|part| part.strip_prefix(&prefix).unwrap_or(part).to_owned()).collect()
+}
+
+/// The names of two rows: their systems, and their cells if those differ.
+fn names(rows: [(&str, &str); 2]) -> [String; 2] {
+    rows.map(
+        |(system, cell)| {
+            if rows[0].1 == rows[1].1 { system.to_owned() } else { format!("{system} in {cell}") }
+        },
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Reason, Verdict,
+        testing::{cell_of, fault_run, searched},
+    };
+
+    #[test]
+    fn the_fastest_and_the_slowest_system_with_one_guarantee_are_compared() {
+        let mut cells = [("unreplicated", 9e4), ("gossip", 8e4), ("raft", 6e4), ("abd", 3e4), ("pbft", 2e4)]
+            .map(|(system, per_s)| cell_of(system, 1, per_s));
+        cells[1].freshness.promise = Some("eventual".into());
+        let expected = "raft answers 60k operations per second, 3 times as many as pbft, in a single round.";
+        assert!(sentence(&cells).ends_with(expected), "{}", sentence(&cells));
+        cells[3].verdict = Verdict::Violated;
+        assert_eq!(
+            sentence(&cells),
+            "The verdict of abd in saturated is VIOLATED, so its figures are no result."
+        );
+    }
+
+    #[test]
+    fn in_a_sweep_systems_are_compared_at_one_size() {
+        let cells =
+            [("raft", 3, 9e4), ("raft", 4, 6e4), ("pbft", 4, 2e4), ("raft", 7, 3e4), ("pbft", 7, 1e3)].map(
+                |(system, replicas, per_s)| Cell {
+                    cell: format!("cell/replicas={replicas}"),
+                    ..cell_of(system, 1, per_s)
+                },
+            );
+        assert!(sentence(&cells).contains("in cell/replicas=4, raft answers 60k"), "{}", sentence(&cells));
+    }
+
+    #[test]
+    fn systems_are_compared_with_one_value_of_an_option() {
+        let cells = [("raft", true, 9e4), ("raft", false, 6e4), ("pbft", true, 3e4), ("pbft", false, 1e3)]
+            .map(|(system, is_on, per_s)| Cell {
+                cell: format!("cell/{system}.batching={is_on}"),
+                ..cell_of(system, 1, per_s)
+            });
+        let said = sentence(&cells);
+        assert_eq!(said.matches("=true").count() % 2, 0, "{said}");
+        assert!(said.contains(" 3 times") || said.contains(" 60 times"), "{said}");
+    }
+
+    #[test]
+    fn a_search_is_answered_by_its_capacity_and_a_fault_by_its_outage() {
+        let search = sentence(&[searched(1_000.0, 1), searched(2_000.0, 90)]);
+        assert!(search.ends_with("raft has a capacity of 1k–2k operations per second."), "{search}");
+        assert!(
+            sentence(&fault_run().0).ends_with("of raft under kill-leader."),
+            "{}",
+            sentence(&fault_run().0)
+        );
+    }
+
+    #[test]
+    fn an_invalid_row_is_named_unless_it_is_a_step_of_a_search() {
+        let invalid = |cell| Cell { validity: Validity::Invalid, reasons: vec![Reason::Errors], ..cell };
+        let said = invalid_rows(&[cell_of("abd", 1, 1.0), invalid(cell_of("raft", 1, 1.0))]);
+        assert_eq!(
+            said.unwrap(),
+            "a row is INVALID, so its figures are no result: raft in saturated (ERRORS)"
+        );
+        assert_eq!(invalid_rows(&[invalid(searched(2_000.0, 90))]), None);
+    }
+}

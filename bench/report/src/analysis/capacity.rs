@@ -1,0 +1,586 @@
+//! Capacity: the highest rate at which a system keeps a latency objective. It is derived from rows of open loops at several rates.
+//!
+//! A rate passes if its history is correct, goodput follows the offered load, errors are rare, the load generator is not the
+//! bottleneck, and the latency and the time until writes are visible are within the objective and do not grow.
+
+pub(crate) mod overload;
+mod steps;
+
+use std::collections::BTreeMap;
+
+pub use self::steps::verdicts_in_words;
+use crate::analysis::parameters::shared_parameters;
+pub use crate::compat::capacity::*;
+use crate::format::{
+    metrics::{self, headings},
+    numbers::{ABSENT, count, nanoseconds, or_absent, ratio},
+    place::Step,
+};
+use crate::tables::layout::{Entry, Layout, number, word};
+use crate::{Cell, FaultEffect, OVERLOAD_KIND, Reason, Verdict};
+
+/// Share of the operations due that a system must answer to keep up with an open loop.
+pub const GOODPUT_MIN: f64 = 0.98;
+/// Explains `sent late`.
+const HOST_LATE: &str = ". sent late: the host machine delayed the load generator too, so it cannot show whether the system keeps this \
+                         objective at higher rates (≥)";
+
+/// The 99th percentile of visibility, or the longest time if there were too few writes; `None` without writes.
+fn visible_p99_ns(cell: &Cell) -> Option<u64> {
+    cell.visible_ns.p99.or(cell.visible_ns.max)
+}
+
+/// Why a rate did not pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// A guarantee was violated.
+    Verdict,
+    /// The history was not checked, as in a search that was interrupted.
+    Unchecked,
+    /// The load generator was the bottleneck, so the system may reach a higher rate.
+    Generator,
+    /// Fewer operations were answered than were due, the throughput changed, or the latency grew.
+    Goodput,
+    /// Too many operations failed.
+    Errors,
+    /// The latency exceeded the objective.
+    Latency,
+    /// It did, but the load generator itself had to wait for the host machine, so the system may reach a higher rate.
+    HostMachine,
+    /// The time until writes were visible exceeded its bound, or grew.
+    Visibility,
+}
+
+impl Obstacle {
+    /// Why this row's rate did not pass; `None` if it passed.
+    pub fn of(cell: &Cell, objective: Objective) -> Option<Self> {
+        let has = |reason| cell.reasons.contains(&reason);
+        let is_late = objective.measured_ns(cell).is_none_or(|ns| ns > objective.limit_ns());
+        let checks = [
+            (cell.verdict == Verdict::Violated, Self::Verdict),
+            (!cell.verdict.holds(), Self::Unchecked),
+            (has(Reason::GeneratorBound), Self::Generator),
+            (has(Reason::Errors), Self::Errors),
+            (has(Reason::NotSteady) || has(Reason::Stopped), Self::Goodput),
+            (is_late, if has(Reason::LateSend) { Self::HostMachine } else { Self::Latency }),
+            (
+                has(Reason::FallsBehind) || visible_p99_ns(cell) > Some(objective.visible_ns()),
+                Self::Visibility,
+            ),
+        ];
+        checks.into_iter().find(|(fails, _)| *fails).map(|(_, obstacle)| obstacle)
+    }
+
+    /// Whether the system itself did not keep up with the load.
+    const fn is_of_system(self) -> bool {
+        !matches!(self, Self::Unchecked | Self::Generator | Self::HostMachine)
+    }
+
+    /// The obstacle with the figure that shows it.
+    fn in_words(self, cell: &Cell, objective: Objective) -> String {
+        match self {
+            Self::Verdict | Self::Unchecked => cell.verdict.name().to_owned(),
+            Self::Generator => "load generator is the bottleneck".to_owned(),
+            Self::Errors => format!("{} operations failed", count(cell.failed() as f64)),
+            Self::Goodput => {
+                let share = cell.throughput_per_s.unwrap_or(0.0) / cell.offered_per_s.unwrap_or(1.0);
+                if share < GOODPUT_MIN {
+                    format!("{:.0} % answered", 100.0 * share)
+                } else {
+                    "not steady".to_owned()
+                }
+            }
+            Self::Visibility if cell.reasons.contains(&Reason::FallsBehind) => {
+                "replicas fall behind".to_owned()
+            }
+            Self::Visibility => {
+                format!("visible p99 {}", or_absent(visible_p99_ns(cell).map(|ns| ns as f64), nanoseconds))
+            }
+            Self::Latency | Self::HostMachine => {
+                let measured = or_absent(objective.measured_ns(cell).map(|ns| ns as f64), nanoseconds);
+                let remark = if self == Self::HostMachine { ", sent late" } else { "" };
+                format!("{} {measured}{remark}", objective.quantile())
+            }
+        }
+    }
+}
+
+/// The search for one system's capacity in one round.
+#[derive(Clone, Debug)]
+struct Search<'a> {
+    /// The measurement of the highest rate that passed.
+    pass: Option<&'a Cell>,
+    /// The measurement of the lowest rate that failed; `None` if the search ended before.
+    fail: Option<&'a Cell>,
+    /// Why that rate failed.
+    obstacle: Option<Obstacle>,
+    /// The row of the overload and its effect; `None` if it was not measured.
+    overload: Option<(&'a Cell, &'a FaultEffect)>,
+    /// The rows above the highest rate that passed, and that of the overload.
+    beyond: Vec<&'a Cell>,
+    /// The highest rate that passed before the search was repeated; `None` if it was not.
+    before_repeat_per_s: Option<f64>,
+}
+
+impl<'a> Search<'a> {
+    /// A rate that was measured several times passes if one measurement did, and fails because of the system if all did.
+    fn of(cells: &[&'a Cell], objective: Objective) -> Self {
+        let at_rates = || cells.iter().copied().filter(|cell| cell.fault_schedule.is_none());
+        let rate = |cell: &Cell| cell.offered_per_s.unwrap_or(0.0);
+        let obstacle = |cell: &Cell| Obstacle::of(cell, objective);
+        let pass =
+            at_rates().filter(|cell| obstacle(cell).is_none()).max_by(|a, b| rate(a).total_cmp(&rate(b)));
+        let reached = pass.map_or(0.0, rate);
+        let is_of_system = |cell: &Cell| obstacle(cell).is_some_and(Obstacle::is_of_system);
+        let fail = at_rates()
+            .filter(|cell| rate(cell) > reached)
+            .min_by(|a, b| rate(a).total_cmp(&rate(b)).then(is_of_system(a).cmp(&is_of_system(b))));
+        let overload = cells.iter().find_map(|cell| {
+            cell.faults.iter().find(|fault| fault.kind == OVERLOAD_KIND).map(|fault| (*cell, fault))
+        });
+        let beyond = cells
+            .iter()
+            .copied()
+            .filter(|cell| rate(cell) > reached || cell.fault_schedule.is_some())
+            .collect();
+        let is_repeat = |cell: &Cell| cell.place().steps.contains(&Step::Repeat);
+        let first_passes = at_rates().filter(|cell| !is_repeat(cell) && obstacle(cell).is_none());
+        let before_repeat_per_s =
+            at_rates().any(is_repeat).then(|| first_passes.map(rate).fold(0.0, f64::max));
+        Self { pass, fail, obstacle: fail.and_then(obstacle), overload, beyond, before_repeat_per_s }
+    }
+
+    /// Whether a guarantee was violated at any rate.
+    fn is_violated(&self) -> bool {
+        self.beyond.iter().any(|cell| cell.verdict == Verdict::Violated)
+    }
+
+    fn passed_per_s(&self) -> Option<f64> {
+        self.pass?.offered_per_s
+    }
+
+    /// The rate at which the system failed; `None` if something else prevented a higher rate.
+    fn failed_per_s(&self) -> Option<f64> {
+        self.fail.filter(|_| self.obstacle.is_some_and(Obstacle::is_of_system))?.offered_per_s
+    }
+
+    /// The throughput during the overload, relative to the capacity that was known then.
+    fn under_overload(&self) -> Option<f64> {
+        Some(self.overload?.1.answered_per_s()? / self.before_repeat_per_s.or(self.passed_per_s())?)
+    }
+}
+
+/// The capacity of a system in one cell of a plan.
+#[derive(Clone, Debug)]
+pub struct Capacity<'a> {
+    /// The cell's name, without the rate.
+    pub cell: String,
+    /// The system's name.
+    pub system: &'a str,
+    /// The objective.
+    pub objective: Objective,
+    /// One search for each round, in the order of the rates that passed; at least one.
+    searches: Vec<Search<'a>>,
+}
+
+impl Capacity<'_> {
+    /// The search with the median capacity. Of an even number, it is the lower one of the two in the middle.
+    fn median(&self) -> &Search<'_> {
+        &self.searches[(self.searches.len() - 1) / 2]
+    }
+
+    /// The highest rate that passed, as the median of all rounds; `None` if there is none.
+    pub fn passed_per_s(&self) -> Option<f64> {
+        self.median().passed_per_s()
+    }
+
+    /// The measurement in which that rate passed.
+    pub(crate) fn passed(&self) -> Option<&Cell> {
+        self.median().pass
+    }
+
+    /// The measurement of the lowest rate that failed in the same search.
+    pub(crate) fn first_failed(&self) -> Option<&Cell> {
+        self.median().fail
+    }
+
+    pub(crate) fn is_violated(&self) -> bool {
+        self.searches.iter().any(Search::is_violated)
+    }
+
+    pub(crate) const fn rounds(&self) -> usize {
+        self.searches.len()
+    }
+
+    /// The interval that contains the capacities of all rounds: `12.5k–14.0k`.
+    pub fn interval(&self) -> String {
+        let passed = self.searches.iter().map(Search::passed_per_s).collect::<Option<Vec<f64>>>();
+        let failed = self.searches.iter().map(Search::failed_per_s).collect::<Option<Vec<f64>>>();
+        let lowest = passed.and_then(|rates| rates.into_iter().min_by(f64::total_cmp));
+        let highest = failed.and_then(|rates| rates.into_iter().max_by(f64::total_cmp));
+        match (lowest, highest) {
+            (Some(passed), Some(failed)) => format!("{}–{}", count(passed), count(failed)),
+            (Some(passed), None) => format!("≥ {}", count(passed)),
+            (None, Some(failed)) => format!("< {}", count(failed)),
+            (None, None) => ABSENT.to_owned(),
+        }
+    }
+
+    /// The median with the interval of all rounds, or the interval of a single round.
+    pub(crate) fn entry(&self) -> Entry {
+        let Some(median) = self.passed_per_s().filter(|_| self.searches.len() > 1) else {
+            return number(self.interval());
+        };
+        let bound = if self.median().failed_per_s().is_some() { "" } else { "≥ " };
+        Entry { detail: self.interval(), ..number(format!("{bound}{}", count(median))) }
+    }
+
+    /// Processor time per operation at the median capacity, in microseconds.
+    fn cpu_us_per_op(&self) -> Entry {
+        number(or_absent(self.passed().and_then(|cell| cell.cpu_us_per_op), count))
+    }
+
+    /// A search as one row; see [`summarised`].
+    fn summary(&self, search: &Search<'_>) -> Option<Cell> {
+        let row = search.pass.or(search.fail)?;
+        Some(Cell {
+            cell: self.cell.clone(),
+            place: row.place().without_rate()?,
+            load: format!("{SEARCH_PREFIX}{}", self.objective),
+            offered_per_s: search.failed_per_s().and(search.passed_per_s()),
+            verdict: if search.is_violated() { Verdict::Violated } else { row.verdict },
+            ..row.clone()
+        })
+    }
+
+    /// The 99th percentile of visibility at the median capacity.
+    fn visible(&self) -> Entry {
+        number(or_absent(self.passed().and_then(visible_p99_ns).map(|ns| ns as f64), nanoseconds))
+    }
+
+    /// Whether the system is an eventually consistent store whose visibility was measured.
+    fn has_visibility(&self) -> bool {
+        let Search { pass, fail, .. } = self.median();
+        pass.or(*fail).is_some_and(|cell| cell.freshness.promise.is_some() && cell.visible_ns.count > 0)
+    }
+
+    /// Operations without a result in the measurements that passed at the end of a search.
+    pub(crate) fn failed(&self) -> u64 {
+        self.searches.iter().filter_map(|search| search.pass).map(Cell::failed).sum()
+    }
+
+    fn row(&self) -> Vec<Entry> {
+        let Search { pass, fail, obstacle, .. } = self.median();
+        let p99 = pass.and_then(|cell| cell.response_ns.p99).map(|ns| ns as f64);
+        let beyond = fail.zip(*obstacle).map(|(cell, obstacle)| obstacle.in_words(cell, self.objective));
+        let drained = self.searches.iter().find_map(|search| search.overload);
+        vec![
+            word(self.system),
+            self.entry(),
+            number(or_absent(p99, nanoseconds)),
+            self.cpu_us_per_op(),
+            word(beyond.unwrap_or_default()),
+            number(or_absent(self.searches.iter().find_map(Search::under_overload), ratio)),
+            drained.map_or_else(
+                || number(ABSENT),
+                |(cell, fault)| {
+                    let failed =
+                        (cell.failed() > 0).then(|| format!("{} failed", count(cell.failed() as f64)));
+                    Entry { detail: failed.unwrap_or_default(), ..number(drained_after(cell, fault)) }
+                },
+            ),
+        ]
+    }
+}
+
+/// The time from the end of an overload until its backlog was answered: `1.20 s`, or `> 5.50 s` if the measurement ended before.
+fn drained_after(cell: &Cell, overload: &FaultEffect) -> String {
+    let (Some(began_ns), Some(ended_ns)) = (overload.at_ns, overload.until_ns) else {
+        return ABSENT.to_owned();
+    };
+    match overload.recovered_ns.map(|ns| (began_ns + ns).saturating_sub(ended_ns)) {
+        Some(0) => "at once".to_owned(),
+        Some(ns) => nanoseconds(ns as f64),
+        None => format!("> {}", nanoseconds((cell.measure_ms * 1_000_000).saturating_sub(ended_ns) as f64)),
+    }
+}
+
+/// The capacities that these rows show, in the order of cells, the highest first.
+pub fn capacities(cells: &[Cell]) -> Vec<Capacity<'_>> {
+    type Rounds<'a> = BTreeMap<u32, Vec<&'a Cell>>;
+    let mut groups: BTreeMap<(String, &str), (Objective, Rounds<'_>)> = BTreeMap::new();
+    for cell in cells {
+        let (Some(objective), Some(name)) = (Objective::of(cell), cell.series()) else { continue };
+        let (_, rounds) = groups.entry((name, &cell.system)).or_insert((objective, BTreeMap::new()));
+        rounds.entry(cell.round).or_default().push(cell);
+    }
+    let by_rate = |a: Option<f64>, b: Option<f64>| a.unwrap_or(0.0).total_cmp(&b.unwrap_or(0.0));
+    let mut capacities: Vec<Capacity<'_>> = groups
+        .into_iter()
+        .map(|((cell, system), (objective, rounds))| {
+            let mut searches: Vec<Search<'_>> =
+                rounds.values().map(|cells| Search::of(cells, objective)).collect();
+            searches.sort_by(|a, b| by_rate(a.passed_per_s(), b.passed_per_s()));
+            Capacity { cell, system, objective, searches }
+        })
+        .collect();
+    capacities.sort_by(|a, b| a.cell.cmp(&b.cell).then(by_rate(b.passed_per_s(), a.passed_per_s())));
+    capacities
+}
+
+/// These rows, with one for each search instead of those of its rates. Its offered rate is the capacity in that round: the highest rate
+/// that passed. It is `None` where the capacity has only one known end, because it may then be any higher or lower rate.
+pub(crate) fn summarised(cells: &[Cell]) -> Vec<Cell> {
+    let capacities = capacities(cells);
+    let searches = capacities
+        .iter()
+        .flat_map(|capacity| capacity.searches.iter().filter_map(|search| capacity.summary(search)));
+    let others = cells.iter().filter(|cell| Objective::of(cell).is_none()).cloned();
+    searches.chain(others).collect()
+}
+
+/// The place of the column of visibility in a table that has one.
+const VISIBLE_COLUMN: usize = 3;
+
+/// The capacities as a table; `None` if the rows show none.
+pub fn layout(cells: &[Cell]) -> Option<Layout> {
+    let capacities = capacities(cells);
+    let first = capacities.first()?;
+    let has_cells = capacities.iter().any(|capacity| capacity.cell != first.cell);
+    let mut columns = {
+        use metrics::*;
+        vec![SYSTEM, CAPACITY, P99, CPU, OBSTACLE, OVERLOAD, DRAINED]
+    };
+    let has_visibility = capacities.iter().any(Capacity::has_visibility);
+    if has_visibility {
+        columns.insert(VISIBLE_COLUMN, metrics::VISIBLE_P99);
+    }
+    if has_cells {
+        columns.insert(0, metrics::CELL);
+    }
+    let row = |capacity: &Capacity<'_>| {
+        let cell = has_cells.then(|| word(&capacity.cell));
+        let mut row = capacity.row();
+        if has_visibility {
+            row.insert(VISIBLE_COLUMN, capacity.visible());
+        }
+        cell.into_iter().chain(row).collect()
+    };
+    let obstacles = capacities.iter().flat_map(|capacity| &capacity.searches).map(|search| search.obstacle);
+    let is_host_late = obstacles.into_iter().any(|obstacle| obstacle == Some(Obstacle::HostMachine));
+    let layout = Layout {
+        headings: headings(columns),
+        rows: capacities.iter().map(row).collect(),
+        caption: format!(
+            "{}. p99, CPU: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
+             1.5 times its capacity for two seconds; the throughput meanwhile relative to that capacity, and the time until the backlog \
+             was answered or given up. Load: {}{}",
+            definition(&capacities),
+            shared_parameters(cells),
+            if is_host_late { HOST_LATE } else { "" }
+        ),
+    };
+    Some(layout.with_failures(capacities.iter().map(Capacity::failed)))
+}
+
+/// What the column `capacity` shows.
+pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
+    let mut objective = match capacities {
+        [first, others @ ..] if others.iter().all(|it| it.objective == first.objective) => {
+            first.objective.in_words()
+        }
+        _ => "a latency within the objective".to_owned(),
+    };
+    if let Some(eventual) = capacities.iter().find(|capacity| capacity.has_visibility()) {
+        objective += &format!(" and visible p99 ≤ {}", nanoseconds(eventual.objective.visible_ns() as f64));
+    }
+    let searches = capacities.iter().flat_map(|capacity| &capacity.searches);
+    let repeats = match searches.filter(|search| search.before_repeat_per_s.is_some()).count() {
+        0 => String::new(),
+        count => format!(" (searches that ended far below the median and were repeated: {count})"),
+    };
+    match capacities.iter().map(|capacity| capacity.searches.len()).max() {
+        None | Some(0 | 1) => {
+            format!("capacity: from the highest rate with {objective} to the lowest rate without")
+        }
+        Some(rounds) => format!(
+            "capacity: highest rate with {objective}, {}, and the interval that contains all of them{repeats}",
+            median_in_words(rounds)
+        ),
+    }
+}
+
+/// Which of this number of rounds gives the capacity.
+pub(crate) fn median_in_words(rounds: usize) -> String {
+    format!("the {}median of {rounds} rounds", if rounds.is_multiple_of(2) { "lower " } else { "" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Quantiles,
+        testing::{cell_of, fault, searched as at},
+    };
+
+    #[test]
+    fn a_repeated_search_counts_with_its_better_result_and_the_caption_says_so() {
+        let in_round = |round, cell| Cell { round, ..cell };
+        let repeated = Cell { cell: name_at("capacity/repeat", "open:2000", false), ..at(2_000.0, 1) };
+        let cells = [at(1_000.0, 1), at(2_000.0, 20), repeated, in_round(2, at(2_000.0, 1))];
+        let capacities = capacities(&cells);
+        assert_eq!((capacities.len(), capacities[0].passed_per_s()), (1, Some(2_000.0)));
+        assert!(definition(&capacities).contains("were repeated: 1"), "{}", definition(&capacities));
+    }
+
+    #[test]
+    fn an_objective_is_parsed_as_it_is_written() {
+        for text in ["p99=10ms", "p99.9=500us", "p50=2s", "p99=10ms+visible=200ms"] {
+            assert_eq!(text.parse::<Objective>().unwrap().to_string(), text);
+        }
+        for text in [
+            "",
+            "p99",
+            "q98=1ms",
+            "p99=ms",
+            "p99=0ms",
+            "p99=1d",
+            "p99=1s+visible=",
+            "p99=99999999999999999999s",
+        ] {
+            assert!(text.parse::<Objective>().unwrap_err().contains("such as p99=10ms"), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_capacity_lies_between_the_highest_pass_and_the_lowest_failure_above_it() {
+        let cells = [at(1_000.0, 2), at(2_000.0, 9), at(4_000.0, 90), at(2_800.0, 11)];
+        let capacities = capacities(&cells);
+        assert_eq!((capacities.len(), capacities[0].interval()), (1, "2k–2.80k".to_owned()));
+        let layout = layout(&cells).unwrap();
+        assert_eq!(layout.rows[0][4].value, "p99 11 ms");
+        assert!(layout.caption.contains("p99 ≤ 10 ms"), "{}", layout.caption);
+    }
+
+    #[test]
+    fn a_rate_that_failed_once_and_then_passed_has_passed() {
+        let again = Cell { cell: name_at("capacity", "open:2000", true), ..at(2_000.0, 3) };
+        assert_eq!(capacities(&[at(2_000.0, 30), again, at(4_000.0, 30)])[0].interval(), "2k–4k");
+    }
+
+    #[test]
+    fn rows_that_differ_only_in_their_rates_form_a_series() {
+        let series = |name: &str| Cell { cell: name.into(), ..cell_of("raft", 1, 1.0) }.series();
+        assert_eq!(series("a/load=open:9/replicas=5"), Some("a/replicas=5".into()));
+        assert_eq!(Cell { cell: name_at("a", "open:9", true), ..at(9.0, 1) }.series(), Some("a".into()));
+        assert_eq!(series("a/replicas=5"), None);
+    }
+
+    #[test]
+    fn searches_for_several_objectives_are_separate() {
+        let search = |objective: &str| {
+            let mut cells = [at(1_000.0, 3), at(2_000.0, 30)];
+            for cell in &mut cells {
+                cell.cell = name_at(&format!("a/load={SEARCH_PREFIX}{objective}"), &cell.load, false);
+                cell.switches.insert(OBJECTIVE.into(), objective.into());
+            }
+            cells
+        };
+        let cells = [search("p99=10ms"), search("p99=50ms")].concat();
+        let intervals: Vec<String> = capacities(&cells).iter().map(Capacity::interval).collect();
+        assert_eq!(intervals, ["1k–2k", "≥ 2k"]);
+    }
+
+    #[test]
+    fn several_rounds_give_one_interval_that_contains_all() {
+        let second = |mut cell: Cell| {
+            cell.round = 2;
+            cell
+        };
+        let cells = [at(2_000.0, 3), at(4_000.0, 30), second(at(4_000.0, 3)), second(at(5_000.0, 30))];
+        let entry = capacities(&cells)[0].entry();
+        assert_eq!((&entry.value[..], &entry.detail[..]), ("2k", "2k–5k"));
+    }
+
+    #[test]
+    fn a_search_without_a_pass_or_a_failure_gives_a_bound() {
+        assert_eq!(capacities(&[at(500.0, 30)])[0].interval(), "< 500");
+        assert_eq!(capacities(&[at(500.0, 3)])[0].interval(), "≥ 500");
+        let mut bound = at(1_000.0, 30);
+        bound.reasons.push(Reason::GeneratorBound);
+        assert_eq!(capacities(&[at(500.0, 3), bound])[0].interval(), "≥ 500", "the generator failed");
+        let interrupted = Cell { verdict: Verdict::Unknown, ..at(1_000.0, 3) };
+        assert_eq!(capacities(&[at(500.0, 3), interrupted])[0].interval(), "≥ 500", "interrupted");
+        let late = Cell { reasons: vec![Reason::LateSend], ..at(1_000.0, 30) };
+        let cells = [at(500.0, 3), at(1_000.0, 30), late];
+        assert_eq!(capacities(&cells)[0].interval(), "≥ 500", "the host machine was late");
+        let layout = layout(&cells).unwrap();
+        assert_eq!(layout.rows[0][4].value, "p99 30 ms, sent late");
+        assert!(layout.caption.contains("sent late: "), "{}", layout.caption);
+        assert!(super::layout(&[cell_of("raft", 1, 1.0)]).is_none());
+    }
+
+    #[test]
+    fn the_time_to_drain_counts_from_the_end_of_the_overload() {
+        let drained = |recovered_ms: Option<u64>| {
+            let ns = |ms| ms * 1_000_000;
+            let (at_ns, until_ns) = (Some(ns(500)), Some(ns(2_500)));
+            let kind = OVERLOAD_KIND.to_owned();
+            let fault = FaultEffect { kind, at_ns, until_ns, recovered_ns: recovered_ms.map(ns), ..fault() };
+            let overload = Cell { measure_ms: 8_000, faults: vec![fault], ..at(2_000.0, 30) };
+            layout(&[at(2_000.0, 3), overload]).unwrap().rows[0][6].value.clone()
+        };
+        assert_eq!(drained(Some(3_200)), "1.20 s");
+        assert_eq!(drained(Some(900)), "at once", "it kept up with the overload");
+        assert_eq!(drained(None), "> 5.50 s");
+    }
+
+    #[test]
+    fn a_summarised_search_has_a_capacity_only_if_both_ends_are_known() {
+        let capacity = |cells: &[Cell]| {
+            let [row] = &summarised(cells)[..] else { panic!("one search gives one row") };
+            assert_eq!((&row.cell[..], &row.load[..]), ("capacity", "capacity:p99=10ms"));
+            row.offered_per_s
+        };
+        assert_eq!(capacity(&[at(500.0, 3), at(1_000.0, 3), at(2_000.0, 30)]), Some(1_000.0));
+        assert_eq!(capacity(&[at(500.0, 30)]), None);
+        assert_eq!(capacity(&[at(500.0, 3)]), None);
+        let bound = Cell { reasons: vec![Reason::GeneratorBound], ..at(1_000.0, 30) };
+        assert_eq!(capacity(&[at(500.0, 3), bound]), None);
+        let other = cell_of("raft", 1, 1.0);
+        assert_eq!(summarised(std::slice::from_ref(&other)), [other]);
+    }
+
+    #[test]
+    fn a_rate_fails_for_each_of_these_reasons() {
+        let obstacle = |edit: fn(&mut Cell)| {
+            let mut cell = at(1_000.0, 2);
+            edit(&mut cell);
+            Obstacle::of(&cell, Objective::default())
+        };
+        assert_eq!(obstacle(|_| {}), None);
+        assert_eq!(obstacle(|cell| cell.verdict = Verdict::Violated), Some(Obstacle::Verdict));
+        assert_eq!(obstacle(|cell| cell.verdict = Verdict::Unchecked), Some(Obstacle::Unchecked));
+        assert_eq!(obstacle(|cell| cell.reasons.push(Reason::NotSteady)), Some(Obstacle::Goodput));
+        assert_eq!(obstacle(|cell| cell.reasons.push(Reason::Errors)), Some(Obstacle::Errors));
+        assert_eq!(obstacle(|cell| cell.reasons.push(Reason::GeneratorBound)), Some(Obstacle::Generator));
+        assert_eq!(obstacle(|cell| cell.response_ns = Quantiles::default()), Some(Obstacle::Latency));
+        let few = |cell: &mut Cell| (cell.response_ns.p99, cell.response_ns.max) = (None, Some(1_000_000));
+        assert_eq!(obstacle(few), None, "no response took too long");
+        assert_eq!(obstacle(|cell| cell.reasons.push(Reason::MachineBusy)), None);
+    }
+
+    #[test]
+    fn a_rate_fails_if_its_writes_become_visible_late_or_ever_later() {
+        let obstacle = |objective: &str, visible_ms: u64, reasons: &[Reason]| {
+            let mut cell = Cell { reasons: reasons.to_vec(), ..at(1_000.0, 2) };
+            cell.freshness.promise = Some("eventual".into());
+            cell.visible_ns = Quantiles { p99: Some(visible_ms * 1_000_000), ..cell.response_ns };
+            Obstacle::of(&cell, objective.parse().unwrap())
+        };
+        assert_eq!(obstacle("p99=10ms", 1_000, &[]), None);
+        assert_eq!(obstacle("p99=10ms", 1_001, &[]), Some(Obstacle::Visibility));
+        assert_eq!(obstacle("p99=10ms+visible=200ms", 201, &[]), Some(Obstacle::Visibility));
+        assert_eq!(obstacle("p99=10ms", 300, &[Reason::FallsBehind]), Some(Obstacle::Visibility));
+    }
+}

@@ -1,0 +1,363 @@
+//! Compares two runs, such as those of two versions, or of two months.
+//!
+//! Each figure is compared twice. Its *absolute* change is what a user sees, but the host machine may have caused it. Its *relative* change
+//! is that of its ratio to a base in the same round, which the host machine hardly moves. The base is the floor. In plans without it, the
+//! base is the same system in the cell `default`, or with the first value of an option. Capacities have another base if that of the floor
+//! is unknown.
+//!
+//! A time or a rate has changed if the test for all figures together rejects that the runs are equal, its own interval excludes 0, and the
+//! change exceeds the threshold. It has not changed if its interval lies within the threshold. Counts are compared by their values.
+
+mod base;
+pub(crate) mod outcome;
+mod quantity;
+mod shift;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) use self::quantity::Quantity;
+use self::{
+    base::{base, changed_parameter, difference, name_of_base, side},
+    shift::Shift,
+};
+use crate::analysis::{
+    capacity::summarised,
+    ratios::{FLOOR, Side, floor_of},
+    rows::order,
+};
+use crate::tables::ratio_table::base_setting;
+use crate::{
+    Cell, Manifest, Run, Validity,
+    spread::Spread,
+    statistics::{Samples, joint_p, percent},
+};
+
+/// Fewest rounds of each run with which a change can be shown.
+pub const ROUNDS_MIN: usize = 4;
+/// The default threshold. Two runs of the same program have differed by up to this much.
+const NOISE: f64 = 0.11;
+/// The least threshold for capacities. The rates of a search are about 12 % apart. So the ratio of two capacities can change by one step, which is up
+/// to 15.8 % because rates are rounded, although neither system has changed.
+const CAPACITY_NOISE: f64 = 0.16;
+/// Begins the reason why a row is not compared, if only the first run has a result for it.
+const LOST: &str = "every round of the second run is";
+/// Most rows that a sentence names.
+const NAMED_MAX: usize = 6;
+
+/// The result for one figure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Change {
+    /// The figure is worse in the second run.
+    Worse,
+    /// The figure is better in the second run.
+    Better,
+    /// No change can be shown.
+    None,
+}
+
+/// One figure of one system in one cell.
+#[derive(Clone, Debug)]
+pub struct Figure {
+    pub(crate) cell: String,
+    pub(crate) system: String,
+    pub(crate) quantity: Quantity,
+    pub(crate) absolute: Shift,
+    /// The system or the cell that is its base, and the change of the ratio.
+    relative: Option<(String, Shift)>,
+    /// Whether it is a count that the host machine does not move.
+    is_exact: bool,
+    /// The logarithm of the largest absolute change that means nothing.
+    threshold: f64,
+    /// Whether it changed, whatever the host machine did: relative to its base, or as an exact count.
+    pub change: Change,
+}
+
+/// The differences between two runs.
+#[derive(Clone, Debug)]
+pub struct Comparison {
+    /// How the floor, the products and the host machines differ, in words: the conditions of the runs.
+    pub controls: Vec<String>,
+    /// The changes that mean nothing, and why.
+    pub noise: Vec<String>,
+    /// Cells that cannot be compared, and why.
+    pub left_out: Vec<String>,
+    /// All compared figures; the changed ones first.
+    pub figures: Vec<Figure>,
+}
+
+/// A run with one row for each search.
+pub(crate) struct Measured<'a> {
+    manifest: &'a Manifest,
+    cells: Vec<Cell>,
+    rounds: BTreeSet<u32>,
+    /// The places in `cells` of the rounds of each cell and system.
+    rows: BTreeMap<(String, String), Vec<usize>>,
+}
+
+impl<'a> Measured<'a> {
+    pub(crate) fn of(run: &'a Run) -> Self {
+        Self::with(&run.manifest, summarised(&run.cells))
+    }
+
+    fn with(manifest: &'a Manifest, cells: Vec<Cell>) -> Self {
+        let mut rows = BTreeMap::<_, Vec<_>>::new();
+        for (place, cell) in cells.iter().enumerate() {
+            rows.entry((cell.cell.clone(), cell.system.clone())).or_default().push(place);
+        }
+        Self { manifest, rounds: cells.iter().map(|cell| cell.round).collect(), cells, rows }
+    }
+
+    /// This run with the names that `other` has for the same rows; `None` if no name differs. The name of a cell changes when its plan gains
+    /// a list, or is written as flags.
+    fn named_as(&self, other: &Self) -> Option<Self> {
+        let lacking = |run: &Self, cell: &Cell| run.rounds_of(side(cell)).next().is_none();
+        let (mut own, mut others) = (self.firsts(), other.firsts());
+        own.retain(|cell| lacking(other, cell));
+        others.retain(|cell| lacking(self, cell));
+        let mut cells = None;
+        for own in own {
+            let is_same =
+                |other: &&Cell| other.system == own.system && changed_parameter(own, other).is_none();
+            let Some(other) = others.iter().position(is_same).map(|place| others.remove(place)) else {
+                continue;
+            };
+            let cells = cells.get_or_insert_with(|| self.cells.clone());
+            for place in &self.rows[&(own.cell.clone(), own.system.clone())] {
+                (cells[*place].cell, cells[*place].place) = (other.cell.clone(), other.place.clone());
+            }
+        }
+        Some(Self::with(self.manifest, cells?))
+    }
+
+    /// The first round of each cell and system, in the order of tables.
+    pub(crate) fn firsts(&self) -> Vec<&Cell> {
+        let mut firsts = Vec::from_iter(self.rows.values().map(|places| &self.cells[places[0]]));
+        firsts.sort_by_cached_key(|cell| (order(&cell.cell), cell.system != floor_of(&cell.system)));
+        firsts
+    }
+
+    fn rounds_of(&self, side: Side<'_>) -> impl Iterator<Item = &Cell> + Clone {
+        let places = self.rows.get(&(side.cell.to_owned(), side.system.to_owned()));
+        places.into_iter().flatten().map(|place| &self.cells[*place])
+    }
+
+    /// The figure in each round; `None` where the round has no result.
+    pub(crate) fn values(&self, side: Side<'_>, quantity: Quantity) -> Vec<Option<f64>> {
+        let results =
+            self.rounds_of(side).filter(|cell| cell.verdict.holds() && cell.validity != Validity::Invalid);
+        let value = |round: &u32| quantity.of(results.clone().find(|cell| cell.round == *round)?);
+        self.rounds
+            .iter()
+            .map(|round| value(round).filter(|value| *value > 0.0 || quantity.is_count()))
+            .collect()
+    }
+
+    /// Its rows in words.
+    fn contents(&self) -> String {
+        listed(&Vec::from_iter(self.firsts().into_iter().map(|cell| name(side(cell)))))
+    }
+}
+
+/// Compares the cells that both runs have; the error says why there are none.
+pub fn compare(before: &Run, after: &Run) -> Result<Comparison, String> {
+    within(before, after, None)
+}
+
+/// The same with a threshold, as a share. For the crates of the laboratory only.
+#[doc(hidden)]
+pub fn within(before: &Run, after: &Run, threshold: Option<f64>) -> Result<Comparison, String> {
+    between([&Measured::of(before), &Measured::of(after)], threshold)
+}
+
+pub(crate) fn between(runs: [&Measured<'_>; 2], threshold: Option<f64>) -> Result<Comparison, String> {
+    let renamed = runs[0].named_as(runs[1]);
+    let runs = [renamed.as_ref().unwrap_or(runs[0]), runs[1]];
+    // The code of a product does not change with this repository. Two versions of it say nothing about the conditions.
+    let versions = runs.map(|run| run.manifest.all_versions());
+    let systems = BTreeSet::from_iter(runs[0].cells.iter().map(|cell| &cell.system[..]));
+    let products = systems.into_iter().filter(|system| runs[0].manifest.is_product(system));
+    let is_same =
+        |product: &&str| versions[0].get(product).is_some_and(|it| versions[1].get(product) == Some(it));
+    let (mut same, changed): (Vec<&str>, Vec<&str>) = products.partition(is_same);
+    // Without another system beside them, products are no controls, but what is measured.
+    if runs[0]
+        .cells
+        .iter()
+        .all(|cell| cell.system == floor_of(&cell.system) || runs[0].manifest.is_product(&cell.system))
+    {
+        same.clear();
+    }
+    let (mut figures, left_out) = figures(runs, &same, &changed);
+    if figures.is_empty() {
+        let is_common = runs[0].rows.keys().any(|row| runs[1].rows.contains_key(row));
+        return Err(match is_common {
+            true => format!("the runs have no comparable cell: {}", left_out.join("; ")),
+            false => format!(
+                "the runs have no common cell: the first has {}, and the second has {}",
+                runs[0].contents(),
+                runs[1].contents()
+            ),
+        });
+    }
+    let noise = decide(&mut figures, &same, threshold);
+    let mut controls = controls(&figures, &same);
+    controls.extend(changed.iter().map(|product| format!("{product}: its versions differ or are unknown")));
+    let machines = runs.map(|run| &run.manifest.machine);
+    if machines.iter().all(|machine| machine.cores > 0) && machines[0].key() != machines[1].key() {
+        controls.push(format!(
+            "another host machine: {} instead of {}",
+            machines[1].processors(),
+            machines[0].processors()
+        ));
+    }
+    Ok(Comparison { controls, noise, left_out, figures })
+}
+
+/// All figures that can be compared, and the rows that cannot, by reason. A product of another version has no base.
+fn figures(runs: [&Measured<'_>; 2], same: &[&str], changed: &[&str]) -> (Vec<Figure>, Vec<String>) {
+    let has_floor = runs[0].cells.iter().any(|cell| cell.system == floor_of(&cell.system));
+    let setting = if has_floor { None } else { base_setting(&runs[0].cells) };
+    let (mut figures, mut left_out) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
+    let only_second =
+        runs[1].firsts().into_iter().filter(|cell| runs[0].rounds_of(side(cell)).next().is_none());
+    for own in runs[0].firsts().into_iter().chain(only_second) {
+        let count = figures.len();
+        let reason = difference(side(own), runs).or_else(|| {
+            let base = base(own, runs, setting.as_deref(), same, changed);
+            figures.extend(
+                Quantity::of_load(own).iter().filter_map(|quantity| Figure::of(own, base, *quantity, runs)),
+            );
+            (figures.len() == count).then(|| without_figures(side(own), runs))
+        });
+        reason.into_iter().for_each(|reason| left_out.entry(reason).or_default().push(name(side(own))));
+    }
+    (figures, left_out.into_iter().map(|(reason, names)| format!("{}: {reason}", listed(&names))).collect())
+}
+
+/// Why a row that both runs have has no figures.
+fn without_figures(side: Side<'_>, runs: [&Measured<'_>; 2]) -> String {
+    let flaw = |cell: &Cell| match cell.verdict.holds() {
+        true => (cell.validity == Validity::Invalid).then(|| cell.validity.name()),
+        false => Some(cell.verdict.name()),
+    };
+    let of_run = |(run, words): (&Measured<'_>, &str)| {
+        let flaws: BTreeSet<&str> = run.rounds_of(side).map(flaw).collect::<Option<_>>()?;
+        Some(format!("{words} {}", Vec::from_iter(flaws).join(" or ")))
+    };
+    let flawed = [(runs[1], LOST), (runs[0], "every round of the first run is")].into_iter().find_map(of_run);
+    flawed.unwrap_or_else(|| "a run has no figure of it, or only a bound".to_owned())
+}
+
+impl Figure {
+    fn of(own: &Cell, base: Option<Side<'_>>, quantity: Quantity, runs: [&Measured<'_>; 2]) -> Option<Self> {
+        let side = side(own);
+        let values: Samples = runs.map(|run| run.values(side, quantity));
+        let mut absolute = Shift::of(&values).filter(|shift| shift.medians != [0.0; 2])?;
+        let relative = base.filter(|_| !quantity.is_count()).and_then(|base| {
+            let ratio = |(own, base): (&Option<f64>, Option<f64>)| Some((*own)? / base?);
+            let ratios = [0, 1]
+                .map(|run| values[run].iter().zip(runs[run].values(base, quantity)).map(ratio).collect());
+            Some((name_of_base(side, base).to_owned(), Shift::of(&ratios)?))
+        });
+        // One operation at a time shares nothing, unless a store exchanges its writes in rounds. A mix is drawn by chance, and a program
+        // may send messages by a timer.
+        let is_unshared = own.load == "closed:1"
+            && own.freshness.promise.is_none()
+            && own.fault_schedule.is_none()
+            && own.read_fraction.fract() == 0.0
+            && floor_of(&own.system) == FLOOR;
+        let is_exact = quantity.is_count() && is_unshared;
+        if quantity.is_count() {
+            absolute.decide_count(quantity, &values, is_exact);
+        }
+        let change = if is_exact { absolute.finding.change() } else { Change::None };
+        let (cell, system) = (own.cell.clone(), own.system.clone());
+        Some(Self { cell, system, quantity, absolute, relative, is_exact, threshold: 0.0, change })
+    }
+}
+
+/// Decides which times and rates have changed, and sorts the changed figures to the front. Returns the thresholds in words.
+fn decide(figures: &mut [Figure], products: &[&str], given: Option<f64>) -> Vec<String> {
+    let is_product = |figure: &Figure| products.contains(&&figure.system[..]);
+    test(figures.iter_mut().filter(|it| !it.quantity.is_count()).map(|it| &mut it.absolute));
+    test(figures.iter_mut().filter(|it| !is_product(it)).filter_map(|it| Some(&mut it.relative.as_mut()?.1)));
+    let range = |threshold: f64| format!("{} to {}", percent(-threshold), percent(threshold));
+    let usual = given.unwrap_or(NOISE).ln_1p();
+    let reason = if given.is_some() { "" } else { ", by which runs of one program have differed" };
+    let mut noise = vec![format!("{}{reason}", range(usual))];
+    for quantity in BTreeSet::from_iter(figures.iter().map(|it| it.quantity).filter(|it| !it.is_count())) {
+        let least = if quantity == Quantity::Capacity { usual.max(CAPACITY_NOISE.ln_1p()) } else { usual };
+        // A product has not changed, so its largest change is noise of these two runs, or a change of the base.
+        let of_products = figures.iter().filter(|it| it.quantity == quantity && is_product(it));
+        let of_products = of_products.filter_map(|it| Some((it, it.relative.as_ref()?)));
+        let largest = of_products.max_by(|(_, a), (_, b)| a.1.value.abs().total_cmp(&b.1.value.abs()));
+        let largest = largest.filter(|(_, (_, shift))| shift.value.abs() > least);
+        let relative = largest.map_or(least, |(_, (_, shift))| shift.value.abs());
+        let reason = largest.map(|(Figure { system, cell, .. }, (base, shift))| {
+            format!(
+                "because the same {system} changed by {} relative to {base} in {cell}",
+                percent(shift.value)
+            )
+        });
+        let reason = reason.or_else(|| (least > usual).then(|| "because a search has steps".to_owned()));
+        noise.extend(reason.map(|reason| format!("for {} {}, {reason}", quantity.name(), range(relative))));
+        for figure in figures.iter_mut().filter(|figure| figure.quantity == quantity) {
+            figure.threshold = least;
+            figure.absolute.decide(quantity, least);
+            if let Some((_, shift)) = &mut figure.relative {
+                shift.decide(quantity, relative);
+                figure.change = shift.finding.change();
+            }
+        }
+    }
+    figures.sort_by_key(|figure| figure.change);
+    noise
+}
+
+/// Tests together those of these shifts that have enough rounds.
+fn test<'a>(shifts: impl Iterator<Item = &'a mut Shift>) {
+    let shifts: Vec<&mut Shift> = shifts.filter(|shift| shift.estimate.is_some()).collect();
+    let p = joint_p(&Vec::from_iter(shifts.iter().map(|shift| shift.samples.clone())));
+    shifts.into_iter().zip(p).for_each(|(shift, p)| shift.p = Some(p));
+}
+
+/// How much the floors and the products differ between the runs, as the median over their cells.
+fn controls(figures: &[Figure], products: &[&str]) -> Vec<String> {
+    let mut changes: BTreeMap<(bool, &str), BTreeMap<Quantity, Vec<f64>>> = BTreeMap::new();
+    let has_others = figures.iter().any(|figure| figure.system != figures[0].system);
+    for Figure { system, quantity, absolute, .. } in
+        figures.iter().filter(|it| has_others && !it.quantity.is_count())
+    {
+        let is_product = products.contains(&&system[..]);
+        if is_product || system == floor_of(system) {
+            changes
+                .entry((is_product, system))
+                .or_default()
+                .entry(*quantity)
+                .or_default()
+                .push(absolute.value);
+        }
+    }
+    let of_quantity = |(quantity, values): (Quantity, Vec<f64>)| {
+        Some(format!("{} {}", quantity.name(), percent(Spread::of(values.into_iter())?.median)))
+    };
+    let of_system = |((_, system), changes): ((bool, &str), BTreeMap<_, _>)| {
+        format!("{system}: {}", Vec::from_iter(changes.into_iter().filter_map(of_quantity)).join(", "))
+    };
+    changes.into_iter().map(of_system).collect()
+}
+
+fn name(side: Side<'_>) -> String {
+    format!("{} in {}", side.system, side.cell)
+}
+
+fn listed(names: &[String]) -> String {
+    match names.split_at_checked(NAMED_MAX) {
+        _ if names.is_empty() => "no rows".to_owned(),
+        Some((first, rest @ [_, _, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,271 @@
+use super::{
+    outcome::{Conclusion, conclusion, json, markdown, text},
+    shift::Finding,
+    *,
+};
+use crate::analysis::ratios::FLOOR;
+use crate::tables::ratio_table::DEFAULT;
+use crate::{
+    Reason, Verdict,
+    testing::{cell_of, manifest, searched},
+};
+
+fn run_of(cells: impl IntoIterator<Item = Cell>) -> Run {
+    Run { dir: "run".into(), manifest: manifest("floor"), cells: cells.into_iter().collect() }
+}
+
+/// A run of this many rounds in which raft has this share of the floor's throughput.
+fn run(rounds: u32, share: f64, speed: f64) -> Run {
+    run_of((1..=rounds).flat_map(|round| {
+        let noise = 1.0 + f64::from(round % 3) / 50.0;
+        [cell_of(FLOOR, round, 1_000.0 * speed * noise), cell_of("raft", round, 1_000.0 * speed * share)]
+    }))
+}
+
+fn alone(throughputs_per_s: impl IntoIterator<Item = f64>) -> Run {
+    run_of((1..).zip(throughputs_per_s).map(|(round, per_s)| cell_of("raft", round, per_s)))
+}
+
+fn of_raft(comparison: &Comparison, quantity: Quantity) -> &Figure {
+    comparison.figures.iter().find(|it| it.system == "raft" && it.quantity == quantity).unwrap()
+}
+
+fn findings(comparison: &Comparison) -> (Finding, Option<Finding>) {
+    let figure = of_raft(comparison, Quantity::Throughput);
+    (figure.absolute.finding, figure.relative.as_ref().map(|(_, shift)| shift.finding))
+}
+
+#[test]
+fn a_change_that_the_floor_shares_is_shown_and_is_not_that_of_the_system() {
+    let comparison = compare(&run(5, 0.5, 1.0), &run(5, 0.5, 0.5)).unwrap();
+    assert_eq!(findings(&comparison), (Finding::Worse, Some(Finding::NoChange)));
+    assert_eq!((comparison.count(Change::Worse), conclusion(&comparison)), (0, Conclusion::NotWorse));
+    assert!(
+        comparison.controls[0].starts_with("unreplicated: throughput -50 %"),
+        "{:?}",
+        comparison.controls
+    );
+    let text = text(&comparison, None);
+    assert!(
+        text.contains("The floor moved as well") && text.contains("throughput of raft in saturated (-50 %)"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_slower_system_is_worse_and_the_same_one_has_no_change() {
+    let slower = compare(&run(5, 0.5, 1.0), &run(5, 0.3, 1.0)).unwrap();
+    assert_eq!((slower.count(Change::Worse), conclusion(&slower)), (1, Conclusion::Worse));
+    let first = &json(&slower)["figures"][0];
+    assert!(
+        first["absolute"]["before"] == 500.0
+            && first["absolute"]["after"] == 300.0
+            && first["relative"]["result"] == "worse",
+        "{first}"
+    );
+    assert!(
+        markdown(&slower).contains("| raft | throughput | 500 | 300 | -40 %<br>"),
+        "{}",
+        markdown(&slower)
+    );
+    assert_eq!(compare(&run(5, 0.3, 1.0), &run(5, 0.5, 1.0)).unwrap().count(Change::Better), 1);
+    assert!(compare(&run(5, 0.5, 1.0), &run(5, 0.5, 1.0)).unwrap().answer().starts_with("No change"));
+    assert_eq!(
+        conclusion(&within(&run(5, 0.5, 1.0), &run(5, 0.3, 1.0), Some(1.0)).unwrap()),
+        Conclusion::NotWorse
+    );
+}
+
+#[test]
+fn without_a_floor_a_change_may_be_that_of_the_host_machine() {
+    let comparison = compare(&alone([100.0, 101.0, 102.0, 103.0]), &alone([50.0, 51.0, 52.0, 53.0])).unwrap();
+    assert_eq!(
+        (findings(&comparison), conclusion(&comparison)),
+        ((Finding::Worse, None), Conclusion::Unknown)
+    );
+    assert!(text(&comparison, None).contains("may be that of the host machine"));
+}
+
+#[test]
+fn a_floor_that_has_not_changed_passes_no_system_that_was_lost_or_has_no_floor() {
+    let concluded = |edit: fn(&mut Cell)| {
+        let mut runs = [run(5, 0.5, 1.0), run(5, 0.5, 1.0)];
+        for run in &mut runs {
+            run.cells
+                .extend((1..=5).map(|round| Cell { cell: "faults".into(), ..cell_of("abd", round, 9.0) }));
+        }
+        runs[1].cells.iter_mut().for_each(edit);
+        conclusion(&compare(&runs[0], &runs[1]).unwrap())
+    };
+    assert_eq!(concluded(|_| ()), Conclusion::NotWorse);
+    let edits: [fn(&mut Cell); 3] = [
+        |cell| cell.verdict = if cell.system == "raft" { Verdict::Violated } else { cell.verdict },
+        |cell| cell.keys += u64::from(cell.system != FLOOR),
+        |cell| cell.throughput_per_s = if cell.system == "abd" { Some(1.0) } else { cell.throughput_per_s },
+    ];
+    assert_eq!(edits.map(concluded), [Conclusion::Unknown; 3]);
+}
+
+#[test]
+fn a_product_with_only_the_floor_beside_it_can_be_worse() {
+    let [before, after] = [0.5, 0.25].map(|share| {
+        let mut run = run(5, share, 1.0);
+        run.cells
+            .iter_mut()
+            .filter(|cell| cell.system == "raft")
+            .for_each(|cell| cell.system = "etcd".into());
+        run
+    });
+    assert_eq!(conclusion(&compare(&before, &after).unwrap()), Conclusion::Worse);
+}
+
+#[test]
+fn a_wide_interval_cannot_tell_and_the_rounds_that_it_asks_for_can() {
+    let noisy = |rounds| alone([100.0, 125.0, 110.0, 90.0, 115.0].into_iter().cycle().take(rounds));
+    let comparison = compare(&noisy(4), &noisy(4)).unwrap();
+    let (Finding::CannotTell(needed @ 5..=40), _) = findings(&comparison) else { panic!("{comparison:?}") };
+    assert!(
+        comparison.answer().starts_with("Cannot tell")
+            && comparison.answer().contains(&format!("{needed} rounds"))
+    );
+    for rounds in [needed, 100] {
+        assert_eq!(findings(&compare(&noisy(rounds), &noisy(rounds)).unwrap()).0, Finding::NoChange);
+    }
+}
+
+#[test]
+fn single_rounds_of_other_plans_show_their_figures() {
+    let mut other = run(1, 0.25, 1.0);
+    other.manifest.plan = "quorum".into();
+    other.cells.iter_mut().for_each(|cell| cell.cell = "renamed".into());
+    let comparison = compare(&run(1, 0.5, 1.0), &other).unwrap();
+    assert_eq!(
+        (of_raft(&comparison, Quantity::Throughput).absolute.medians, conclusion(&comparison)),
+        ([500.0, 250.0], Conclusion::Unknown)
+    );
+    assert_eq!(findings(&comparison).0, Finding::CannotTell(ROUNDS_MIN));
+}
+
+#[test]
+fn counts_are_compared_exactly_and_decide_where_operations_share_nothing() {
+    let compared = |load: &str, rounds, syncs: [f64; 2]| {
+        let [before, after] = syncs.map(|syncs| {
+            let round =
+                |round| Cell { load: load.into(), fsyncs_per_op: Some(syncs), ..cell_of("raft", round, 1.0) };
+            run_of((1..=rounds).map(round))
+        });
+        let comparison = compare(&before, &after).unwrap();
+        (of_raft(&comparison, Quantity::Syncs).absolute.finding, comparison.count(Change::Worse))
+    };
+    assert_eq!(compared("closed:1", 1, [3.0, 3.1]), (Finding::Worse, 1));
+    assert_eq!(compared("closed:1", 1, [0.0, 3.0]), (Finding::Worse, 1));
+    assert_eq!(compared("closed:1", 1, [3.0, 3.01]), (Finding::NoChange, 0));
+    assert_eq!(compared("closed:64", 4, [3.0, 3.1]), (Finding::Worse, 0));
+    assert_eq!(compared("closed:64", 1, [3.0, 3.1]), (Finding::CannotTell(ROUNDS_MIN), 0));
+}
+
+#[test]
+fn rows_that_are_not_compared_are_listed_with_the_reason() {
+    let (mut before, mut after) = (run(5, 0.5, 1.0), run(5, 0.5, 1.0));
+    before.cells.extend(["abd", "pbft", "gossip"].map(|system| cell_of(system, 1, 1.0)));
+    after.cells.extend([
+        cell_of("paxos", 1, 1.0),
+        Cell { value_bytes: 1, ..cell_of("pbft", 1, 1.0) },
+        Cell { verdict: Verdict::Violated, ..cell_of("gossip", 1, 1.0) },
+    ]);
+    let expected = [
+        "gossip in saturated: every round of the second run is VIOLATED",
+        "abd in saturated: only the first run has it",
+        "paxos in saturated: only the second run has it",
+        "pbft in saturated: value_bytes changed from 256 to 1",
+    ];
+    assert_eq!(compare(&before, &after).unwrap().left_out, expected);
+    assert_eq!(
+        compare(&alone([1.0]), &run_of([cell_of("abd", 1, 1.0)])).unwrap_err(),
+        "the runs have no common cell: the first has raft in saturated, and the second has abd in saturated"
+    );
+}
+
+#[test]
+fn a_change_must_exceed_that_of_the_same_etcd() {
+    let run = |share, etcd_per_s| {
+        let mut run = run(5, share, 1.0);
+        run.cells.extend((1..=5).map(|round| cell_of("etcd", round, etcd_per_s)));
+        run
+    };
+    let before = run(0.5, 100.0);
+    assert_eq!(before.manifest.etcd_version.as_deref(), Some("3.5.30"));
+    let noisy = compare(&before, &run(0.4, 70.0)).unwrap();
+    assert_eq!(noisy.count(Change::Worse), 0);
+    let reason = "because the same etcd changed by -30 % relative to unreplicated in saturated";
+    assert_eq!(noisy.noise[1], format!("for throughput -30 % to +43 %, {reason}"));
+    assert_eq!(compare(&before, &run(0.3, 70.0)).unwrap().count(Change::Worse), 1);
+    let mut newer = run(0.4, 70.0);
+    newer.manifest.etcd_version = Some("3.6.0".into());
+    let newer = compare(&before, &newer).unwrap();
+    assert_eq!((newer.count(Change::Worse), newer.noise.len()), (1, 1));
+}
+
+#[test]
+fn capacities_are_compared_with_a_system_whose_capacity_is_known() {
+    // Unless the capacity of the floor is known, the load generator is the bottleneck there.
+    let run = |pbft_per_s: f64, is_floor_known: bool| {
+        let search = |(system, round, per_s): (&str, u32, f64)| {
+            let mut cells = [searched(per_s, 1), searched(2.0 * per_s, 90)];
+            cells.iter_mut().for_each(|cell| (cell.system, cell.round) = (system.into(), round));
+            if system == FLOOR && !is_floor_known {
+                cells[1].reasons.push(Reason::GeneratorBound);
+            }
+            cells
+        };
+        let systems =
+            |round| [(FLOOR, round, 9_000.0), ("raft", round, 5_000.0), ("pbft", round, pbft_per_s)];
+        run_of((1..=4).flat_map(systems).flat_map(search))
+    };
+    let result = |before, after| {
+        let figures = compare(&before, &after).unwrap().figures.into_iter().filter_map(|figure| {
+            figure
+                .relative
+                .map(|(base, shift)| format!("{} ÷ {base}: {}", figure.system, shift.finding.name()))
+        });
+        figures.collect::<Vec<_>>().join(", ")
+    };
+    assert_eq!(
+        result(run(1_000.0, true), run(500.0, true)),
+        "pbft ÷ unreplicated: WORSE, raft ÷ unreplicated: no change"
+    );
+    assert_eq!(result(run(1_000.0, true), run(500.0, false)), "pbft ÷ raft: WORSE");
+    assert_eq!(result(run(1_000.0, false), run(1_120.0, false)), "pbft ÷ raft: no change");
+}
+
+#[test]
+fn without_a_floor_the_effects_of_settings_are_compared() {
+    let run = |share: f64, speed: f64| {
+        run_of((1..=5).flat_map(|round| {
+            let cell =
+                |name: &str, share: f64| Cell { cell: name.into(), ..cell_of("raft", round, share * speed) };
+            [cell(DEFAULT, 1_000.0), cell("no-batching", 1_000.0 * share)]
+        }))
+    };
+    assert_eq!(compare(&run(0.5, 1.0), &run(0.5, 0.3)).unwrap().count(Change::Worse), 0);
+    let changed = compare(&run(0.5, 1.0), &run(0.3, 1.0)).unwrap().figures.remove(0);
+    assert_eq!(
+        (&changed.cell[..], &changed.relative.unwrap().0[..], changed.change),
+        ("no-batching", DEFAULT, Change::Worse)
+    );
+}
+
+#[test]
+fn a_row_with_options_of_its_own_has_the_floor_of_its_cell() {
+    let run = |share| {
+        let mut run = run(5, share, 1.0);
+        run.cells
+            .iter_mut()
+            .filter(|cell| cell.system == "raft")
+            .for_each(|cell| cell.cell += "/raft.batching=false");
+        run
+    };
+    assert_eq!(compare(&run(0.5), &run(0.3)).unwrap().count(Change::Worse), 1);
+    let over_floor = crate::analysis::rows::rows(&run(0.5).cells)[1].throughput_over_floor;
+    assert!(over_floor.is_some_and(|ratio| (0.48..0.5).contains(&ratio)), "{over_floor:?}");
+}

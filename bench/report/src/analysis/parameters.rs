@@ -1,0 +1,114 @@
+//! The parameters of cells in tables: a column for each that varies, and a caption for the others.
+
+use crate::Cell;
+use crate::format::{
+    cell::{OBJECTIVE, UNKNOWN_DURABILITY},
+    metrics::{self, Metric},
+    numbers::{bytes, count},
+};
+
+/// A parameter that gets a column if it varies, and a place in the caption otherwise.
+pub(crate) struct Parameter {
+    pub(crate) metric: Metric,
+    pub(crate) read: fn(&Cell) -> String,
+    /// Text of the caption before and after the value.
+    caption: (&'static str, &'static str),
+}
+
+const PARAMETERS: &[Parameter] = &[
+    Parameter {
+        metric: metrics::VALUE_BYTES,
+        read: |cell| unless_zero(cell.value_bytes, || bytes(cell.value_bytes as f64)),
+        caption: ("values of ", ""),
+    },
+    Parameter {
+        metric: metrics::READ_FRACTION,
+        read: |cell| unless_zero(cell.keys, || format!("{} %", count(cell.read_fraction * 100.0))),
+        caption: ("", " reads"),
+    },
+    Parameter {
+        metric: metrics::KEYS,
+        read: |cell| unless_zero(cell.keys, || count(cell.keys as f64)),
+        caption: ("", " keys"),
+    },
+    Parameter {
+        metric: metrics::KEY_DISTRIBUTION,
+        read: |cell| cell.key_distribution.clone(),
+        caption: ("chosen ", ""),
+    },
+    Parameter {
+        metric: metrics::CONNECTIONS,
+        read: |cell| unless_zero(cell.connections.into(), || cell.connections.to_string()),
+        caption: ("", " connections"),
+    },
+    Parameter {
+        metric: metrics::FAULT_SCHEDULE,
+        read: |cell| cell.fault_schedule.clone().unwrap_or_default(),
+        caption: ("faults ", ""),
+    },
+    Parameter {
+        metric: metrics::REPLICA_SITES,
+        read: |cell| switch(cell, metrics::REPLICA_SITES.id),
+        caption: ("replicas at ", ""),
+    },
+    Parameter {
+        metric: metrics::CLIENT_SITE,
+        read: |cell| switch(cell, metrics::CLIENT_SITE.id),
+        caption: ("clients at ", ""),
+    },
+    Parameter {
+        metric: metrics::DISTANCES,
+        read: |cell| switch(cell, metrics::DISTANCES.id),
+        caption: ("distances of ", ""),
+    },
+    Parameter { metric: metrics::SWITCHES, read: switches, caption: ("", "") },
+];
+
+/// The parameters in which these cells differ.
+pub(crate) fn varying(cells: &[&Cell]) -> Vec<&'static Parameter> {
+    PARAMETERS.iter().filter(|parameter| !parameter.is_shared(cells)).collect()
+}
+
+/// The parameters that all these cells share, in words: `values of 256 B, 0 % reads, 10k keys`.
+pub(crate) fn shared_parameters<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> String {
+    let cells: Vec<&Cell> = cells.into_iter().collect();
+    let in_words = |parameter: &Parameter| {
+        let value = Some((parameter.read)(cells.first()?)).filter(|value| !value.is_empty())?;
+        Some(format!("{}{value}{}", parameter.caption.0, parameter.caption.1))
+    };
+    PARAMETERS
+        .iter()
+        .filter(|parameter| parameter.is_shared(&cells))
+        .filter_map(in_words)
+        .collect::<Vec<_>>()
+        .join(", ")
+}
+
+impl Parameter {
+    fn is_shared(&self, cells: &[&Cell]) -> bool {
+        cells.iter().all(|cell| (self.read)(cell) == (self.read)(cells[0]))
+    }
+}
+
+fn switch(cell: &Cell, name: &str) -> String {
+    cell.switches.get(name).cloned().unwrap_or_default()
+}
+
+fn switches(cell: &Cell) -> String {
+    let others = cell.switches.iter().filter(|(name, _)| {
+        ![
+            metrics::REPLICA_SITES.id,
+            metrics::CLIENT_SITE.id,
+            metrics::DISTANCES.id,
+            OBJECTIVE,
+            UNKNOWN_DURABILITY.0,
+        ]
+        .contains(&&name[..])
+    });
+    others.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
+}
+
+/// The text of a parameter; empty for systems that do not have it, where `value` is 0.
+fn unless_zero(value: u64, text: impl Fn() -> String) -> String {
+    if value == 0 { String::new() } else { text() }
+}

@@ -1,0 +1,26 @@
+//! The metrics of the [added figures](crate::format::added).
+
+use super::{Count, Metric, Nanoseconds, Number, QUANTILES, Share, derived, stored};
+
+const READ: Metric = stored("read", Nanoseconds, "quantiles of the response times of reads").at(&["read_ns"]).with(QUANTILES);
+const WRITE: Metric = stored("write", Nanoseconds, "quantiles of the response times of writes and read-modify-writes").at(&["write_ns"]).with(QUANTILES);
+pub(crate) const SYNC_MEAN: Metric = stored("server_sync_mean_ns", Nanoseconds, "mean time in which a member of etcd synced its log, by its /metrics; like the following, of the window, and the highest of any member").at(&["server", "sync_mean_ns"]).shown("sync\nmean");
+pub(crate) const SYNC_P99: Metric = stored("server_sync_p99_ns", Nanoseconds, "upper end of the bucket that has the p99 of these syncs; each is twice the one before").at(&["server", "sync_p99_ns"]).shown("sync\np99 ≤");
+const SYNCING: Metric = stored("server_syncing_ns", Nanoseconds, "time of these syncs together").at(&["server", "syncing_ns"]);
+pub(crate) const COMMIT_MEAN: Metric = stored("server_commit_mean_ns", Nanoseconds, "mean time in which a member committed its database").at(&["server", "commit_mean_ns"]).shown("commit\nmean");
+pub(crate) const COMMIT_P99: Metric = stored("server_commit_p99_ns", Nanoseconds, "upper end of the bucket that has the p99 of these commits").at(&["server", "commit_p99_ns"]).shown("commit\np99 ≤");
+const SERVER_CPU: Metric = stored("server_cpu_ns", Nanoseconds, "processor time of a member, for all its clients").at(&["server", "cpu_ns"]);
+pub(crate) const LEADER_CHANGES: Metric = stored("server_leader_changes", Count, "changes of the leader that a member saw").at(&["server", "leader_changes"]).shown("leader\nchanges");
+
+/// The columns of format 7.
+pub(crate) const ADDED: &[Metric] = &[READ, WRITE, SYNC_MEAN, SYNC_P99, SYNCING, COMMIT_MEAN, COMMIT_P99, SERVER_CPU, LEADER_CHANGES];
+
+pub(crate) const READ_P50: Metric = READ.part("p50", "read\np50");
+pub(crate) const READ_P99: Metric = READ.part("p99", "read\np99");
+pub(crate) const WRITE_P50: Metric = WRITE.part("p50", "write\np50");
+pub(crate) const WRITE_P99: Metric = WRITE.part("p99", "write\np99");
+pub(crate) const SYNCING_SHARE: Metric = derived("syncing", Share, "the part of the window in which a member of etcd synced its log", "syncing");
+pub(crate) const SERVER_CORES: Metric = derived("server_cores", Number, "the processors that a member of etcd used, on average", "CPU\ncores");
+
+/// What only tables have.
+pub(super) const ADDED_SHOWN: &[Metric] = &[READ_P50, READ_P99, WRITE_P50, WRITE_P99, SYNCING_SHARE, SERVER_CORES];

@@ -1,0 +1,567 @@
+//! A run's folder: written under a temporary name, renamed when it is complete.
+//!
+//! `results/runs/PLAN/MACHINE_KEY/UTC-GIT8-ID6/` is written as `….partial` and renamed after its manifest, the last file, is on
+//! disk. A folder without the suffix is therefore complete. A folder with the suffix was left behind by a killed run, and is read only
+//! if it is named.
+
+pub(crate) mod stored;
+
+use std::{
+    ffi::OsStr,
+    fs::{self, File},
+    hash::{BuildHasher, Hasher, RandomState},
+    io::{self, Write},
+    path::{Path, PathBuf},
+};
+
+use serde::{Serialize, de::DeserializeOwned};
+
+use crate::format::{
+    columns::{CellsWriter, ColumnsError, read_cells},
+    faults::{FaultRow, attach, correct_backlogs, count_failures, read_faults},
+    hlog::{HlogError, HlogWriter, read_hlog},
+    manifest::{FORMAT, Summary, to_sorted_json},
+    operations::Sample,
+    slices::read_slices,
+    tail::Course,
+    utc,
+};
+use crate::pages::page::PAGE_FILE;
+use crate::{Cell, Health, LatencyRecord, Manifest, Slice, Status};
+
+/// Suffix of a folder that is still being written.
+pub const PARTIAL_SUFFIX: &str = ".partial";
+/// The manifest's file name.
+pub const MANIFEST_FILE: &str = "run.json";
+/// The rows' file name.
+pub const CELLS_FILE: &str = "cells.csv";
+/// The plan's file name.
+pub const PLAN_FILE: &str = "plan.toml";
+/// The histograms' file name.
+pub const HLOG_FILE: &str = "latency.hlog";
+/// The time series' file name. The file exists only if the run recorded one.
+pub const SLICES_FILE: &str = "slices.csv";
+/// File name of the effects of faults. The file exists only if the run had faults.
+pub const FAULTS_FILE: &str = "faults.csv";
+/// File name of the courses of the measurements. The file exists only if a row has one.
+pub const COURSES_FILE: &str = "courses.jsonl";
+/// File name of the samples of operations. The file exists only if a row has one.
+const SAMPLES_FILE: &str = "operations.jsonl";
+/// The manifest as it was when the run began. Only an unfinished run has it.
+const BEGUN_FILE: &str = "begun.json";
+
+/// Why a run's folder could not be written or read.
+#[derive(Debug, thiserror::Error)]
+pub enum RunError {
+    /// A file or folder cannot be read or written.
+    #[error("{path}: {reason}")]
+    Io {
+        /// Path of the file or folder.
+        path: PathBuf,
+        /// The I/O error.
+        reason: io::Error,
+    },
+    /// A JSON file does not contain what it should.
+    #[error("{path}: {reason}")]
+    Json {
+        /// Path of the file.
+        path: PathBuf,
+        /// The parse error.
+        reason: serde_json::Error,
+    },
+    /// `cells.csv` cannot be read or written.
+    #[error("{dir}: {reason}")]
+    Columns {
+        /// The run's folder.
+        dir: PathBuf,
+        /// The cause.
+        reason: ColumnsError,
+    },
+    /// `slices.csv` or `faults.csv` cannot be read or written.
+    #[error("{path}: {reason}")]
+    Csv {
+        /// Path of the file.
+        path: PathBuf,
+        /// The cause.
+        reason: csv::Error,
+    },
+    /// `latency.hlog` cannot be read or written.
+    #[error("{dir}: {reason}")]
+    Hlog {
+        /// The run's folder.
+        dir: PathBuf,
+        /// The cause.
+        reason: HlogError,
+    },
+    /// A later version of the program wrote the run.
+    #[error(
+        "{dir}: this run has format {found}, and this program reads formats up to {FORMAT}; use a newer qlab"
+    )]
+    Format {
+        /// The run's folder.
+        dir: PathBuf,
+        /// Its format.
+        found: u32,
+    },
+    /// The run was never finished: delete its folder, or inspect it by hand.
+    #[error("{0}: this run was not finished; delete the folder, or inspect it by hand")]
+    Partial(PathBuf),
+}
+
+/// Writes one run's folder.
+///
+/// If it is dropped without [`finish`](Self::finish), the `.partial` folder remains, with every row appended so far.
+pub struct RunWriter {
+    partial: PathBuf,
+    complete: PathBuf,
+    manifest: Manifest,
+    rows: Vec<Cell>,
+    cells: CellsWriter<File>,
+    hlog: HlogWriter<File>,
+    slices: Option<csv::Writer<File>>,
+    faults: Option<csv::Writer<File>>,
+}
+
+impl RunWriter {
+    /// Creates the run's folder under `results`. This function and [`finish`](Self::finish) fill in `run`, `machine_key`,
+    /// `status`, `finished`, `summary` and `files` of the manifest. `plan_toml` is the plan exactly as run. `systems` and
+    /// `switch_names` are those of all its cells.
+    pub fn create(
+        results: &Path,
+        mut manifest: Manifest,
+        plan_toml: &str,
+        systems: &[&str],
+        switch_names: &[String],
+    ) -> Result<Self, RunError> {
+        manifest.machine_key = manifest.machine.key();
+        manifest.run = run_name(&manifest);
+        let parent = results.join("runs").join(&manifest.plan).join(&manifest.machine_key);
+        let (complete, partial) =
+            (parent.join(&manifest.run), parent.join(manifest.run.clone() + PARTIAL_SUFFIX));
+        fs::create_dir_all(&parent).map_err(at(&parent))?;
+        fs::create_dir(&partial).map_err(at(&partial))?;
+        write_file(&partial.join(PLAN_FILE), plan_toml.as_bytes())?;
+        write_json(&partial.join(BEGUN_FILE), &Manifest { status: Status::Interrupted, ..manifest.clone() })?;
+        let cells =
+            CellsWriter::of_run(new_file(&partial.join(CELLS_FILE))?, systems, switch_names, &manifest)
+                .map_err(columns(&partial))?;
+        let hlog = HlogWriter::new(new_file(&partial.join(HLOG_FILE))?).map_err(hlog(&partial))?;
+        Ok(Self { partial, complete, manifest, rows: Vec::new(), cells, hlog, slices: None, faults: None })
+    }
+
+    /// Appends one row, its histograms and the effects of its faults, and flushes them to the kernel.
+    pub fn append(&mut self, cell: &Cell, latencies: &[LatencyRecord]) -> Result<(), RunError> {
+        self.cells.write(cell).map_err(columns(&self.partial))?;
+        latencies.iter().try_for_each(|record| self.hlog.write(record)).map_err(hlog(&self.partial))?;
+        append_rows(&mut self.faults, &self.partial.join(FAULTS_FILE), &FaultRow::of(cell))?;
+        self.rows.push(cell.clone());
+        Ok(())
+    }
+
+    /// Appends slices of a time series. The first slice creates the file.
+    pub fn append_slices(&mut self, slices: &[Slice]) -> Result<(), RunError> {
+        append_rows(&mut self.slices, &self.partial.join(SLICES_FILE), slices)
+    }
+
+    /// Appends the course of a measurement. The first one creates the file.
+    pub fn append_course(&mut self, course: &Course) -> Result<(), RunError> {
+        append_line(&self.partial.join(COURSES_FILE), course)
+    }
+
+    /// Appends a sample of the operations of a measurement. For the crates of the laboratory only.
+    #[doc(hidden)]
+    pub fn append_sample(&mut self, sample: &Sample) -> Result<(), RunError> {
+        append_line(&self.partial.join(SAMPLES_FILE), sample)
+    }
+
+    /// Records the next measurement, in the order of execution.
+    pub fn note_order(&mut self, step: String) {
+        self.manifest.design.order.push(step);
+    }
+
+    /// Records a remark on the run.
+    pub fn note_remark(&mut self, remark: String) {
+        self.manifest.remarks.push(remark);
+    }
+
+    /// Records the version of a product that was measured.
+    pub fn note_version(&mut self, product: &str, version: &str) {
+        self.manifest.set_version(product, version);
+    }
+
+    /// The folder under its temporary name, for additional files. They are hashed with the others.
+    pub fn dir(&self) -> &Path {
+        &self.partial
+    }
+
+    /// The rows so far.
+    pub fn cells(&self) -> &[Cell] {
+        &self.rows
+    }
+
+    /// Writes the manifest, syncs all files and gives the folder its final name. Returns the folder.
+    pub fn finish(mut self, status: Status, health_after: Health) -> Result<PathBuf, RunError> {
+        self.manifest.status = status;
+        self.manifest.finished = utc::now();
+        self.manifest.health_after = health_after;
+        self.manifest.summary = Summary::of(&self.rows);
+        let begun = self.partial.join(BEGUN_FILE);
+        fs::remove_file(&begun).map_err(at(&begun))?;
+        // `qlab report` may have made a page meanwhile.
+        for path in files_of(&self.partial)?.into_iter().filter(|path| !path.ends_with(PAGE_FILE)) {
+            File::open(&path).and_then(|file| file.sync_all()).map_err(at(&path))?;
+            self.manifest.files.insert(file_name(&path), hash_file(&path)?);
+        }
+        write_json(&self.partial.join(MANIFEST_FILE), &self.manifest)?;
+        fs::rename(&self.partial, &self.complete).map_err(at(&self.partial))?;
+        sync_parent(&self.complete)?;
+        Ok(self.complete)
+    }
+}
+
+fn write_json(path: &Path, manifest: &Manifest) -> Result<(), RunError> {
+    write_file(path, to_sorted_json(manifest).map_err(json_error(path))?.as_bytes())
+}
+
+/// Appends a line of JSON to a file, which the first line creates.
+fn append_line(path: &Path, value: &impl Serialize) -> Result<(), RunError> {
+    let line = serde_json::to_string(value).map_err(json_error(path))? + "\n";
+    let file = File::options().append(true).create(true).open(path);
+    file.and_then(|mut file| file.write_all(line.as_bytes())).map_err(at(path))
+}
+
+/// Appends rows to a file, which the first row creates.
+fn append_rows(
+    file: &mut Option<csv::Writer<File>>,
+    path: &Path,
+    rows: &[impl Serialize],
+) -> Result<(), RunError> {
+    if file.is_none() && !rows.is_empty() {
+        *file = Some(csv::Writer::from_writer(new_file(path)?));
+    }
+    let Some(file) = file else { return Ok(()) };
+    let written = rows.iter().try_for_each(|row| file.serialize(row));
+    written.and_then(|()| Ok(file.flush()?)).map_err(csv_error(path))
+}
+
+/// `UTC-GIT8-ID6`: sorts by time. The last part distinguishes two runs that began in the same second.
+fn run_name(manifest: &Manifest) -> String {
+    let commit: String = manifest.code.git_commit.chars().take(8).collect();
+    let commit = if commit.is_empty() { "unknown".to_owned() } else { commit };
+    let id = RandomState::new().build_hasher().finish() & 0xff_ffff;
+    format!("{}-{commit}-{id:06x}", utc::compact(manifest.started))
+}
+
+/// What the manifests of all formats have.
+#[derive(serde::Deserialize)]
+struct Versioned {
+    format: u32,
+}
+
+/// Reads a manifest of this format or an earlier one.
+fn manifest_of(path: &Path, bytes: &[u8]) -> Result<Manifest, RunError> {
+    let Versioned { format } = serde_json::from_slice(bytes).map_err(json_error(path))?;
+    if format > FORMAT {
+        return Err(RunError::Format { dir: path.parent().unwrap_or(path).to_owned(), found: format });
+    }
+    serde_json::from_slice(bytes).map_err(json_error(path))
+}
+
+/// One finished run, in memory.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Run {
+    /// Its folder.
+    pub dir: PathBuf,
+    /// Its `run.json`.
+    pub manifest: Manifest,
+    /// Its rows.
+    pub cells: Vec<Cell>,
+}
+
+impl Run {
+    /// Reads a run's manifest and rows.
+    pub fn read(dir: &Path) -> Result<Self, RunError> {
+        if is_partial(dir) {
+            return Err(RunError::Partial(dir.to_owned()));
+        }
+        let path = dir.join(MANIFEST_FILE);
+        Self::with_rows(dir, manifest_of(&path, &fs::read(&path).map_err(at(&path))?)?)
+    }
+
+    fn with_rows(dir: &Path, manifest: Manifest) -> Result<Self, RunError> {
+        let cells = read_cells(&read(&dir.join(CELLS_FILE))?[..]).map_err(columns(dir))?;
+        let mut run = Self { dir: dir.to_owned(), manifest, cells };
+        let faults = run.faults()?;
+        attach(&mut run.cells, faults);
+        let has_failures = |cell: &Cell| cell.failed() > 0 && !cell.faults.is_empty();
+        let slices = if run.cells.iter().any(has_failures) { run.slices()? } else { Vec::new() };
+        for cell in run.cells.iter_mut().filter(|cell| has_failures(cell)) {
+            let key = cell.key();
+            let slices: Vec<Slice> = slices.iter().filter(|slice| slice.key() == key).cloned().collect();
+            count_failures(cell, &slices);
+            if run.manifest.format == 1 {
+                correct_backlogs(cell, &slices);
+            }
+        }
+        Ok(run)
+    }
+
+    /// Reads all finished runs under `results`, sorted by plan, then by time. Returns none if the folder does not exist.
+    pub fn read_all(results: &Path) -> Result<Vec<Self>, RunError> {
+        let mut runs: Vec<Self> =
+            run_dirs(results)?.iter().map(|dir| Self::read(dir)).collect::<Result<_, _>>()?;
+        runs.sort_by(|a, b| (&a.manifest.plan, &a.manifest.run).cmp(&(&b.manifest.plan, &b.manifest.run)));
+        Ok(runs)
+    }
+
+    /// Reads the run's time series; empty if the run recorded none.
+    pub fn slices(&self) -> Result<Vec<Slice>, RunError> {
+        let path = self.dir.join(SLICES_FILE);
+        read_if_exists(&path)?.as_deref().map_or(Ok(Vec::new()), read_slices).map_err(csv_error(&path))
+    }
+
+    /// Reads the effects of faults from their file; empty if the run had no faults.
+    pub fn faults(&self) -> Result<Vec<FaultRow>, RunError> {
+        let path = self.dir.join(FAULTS_FILE);
+        read_if_exists(&path)?.as_deref().map_or(Ok(Vec::new()), read_faults).map_err(csv_error(&path))
+    }
+
+    /// Reads the courses of the run's measurements; empty if it recorded none.
+    pub fn courses(&self) -> Result<Vec<Course>, RunError> {
+        read_lines(&self.dir.join(COURSES_FILE))
+    }
+
+    pub(crate) fn samples(&self) -> Result<Vec<Sample>, RunError> {
+        read_lines(&self.dir.join(SAMPLES_FILE))
+    }
+
+    /// Reads the run's histograms.
+    pub fn latencies(&self) -> Result<Vec<LatencyRecord>, RunError> {
+        read_hlog(&read(&self.dir.join(HLOG_FILE))?).map_err(hlog(&self.dir))
+    }
+}
+
+/// The folders of all finished runs under `results`: `runs/PLAN/MACHINE_KEY/RUN`.
+pub fn run_dirs(results: &Path) -> Result<Vec<PathBuf>, RunError> {
+    let mut level = vec![results.join("runs")];
+    if !level[0].exists() {
+        return Ok(Vec::new());
+    }
+    for _ in ["plan", "machine", "run"] {
+        let inner: Result<Vec<_>, _> = level.iter().map(|dir| folders_of(dir)).collect();
+        level = inner?.concat();
+    }
+    level.retain(|dir| !is_partial(dir));
+    Ok(level)
+}
+
+pub(crate) fn is_partial(dir: &Path) -> bool {
+    file_name(dir).ends_with(PARTIAL_SUFFIX)
+}
+
+fn folders_of(dir: &Path) -> Result<Vec<PathBuf>, RunError> {
+    Ok(entries_of(dir)?.into_iter().filter(|path| path.is_dir()).collect())
+}
+
+/// The files of a run's folder, sorted by name.
+pub(crate) fn files_of(dir: &Path) -> Result<Vec<PathBuf>, RunError> {
+    Ok(entries_of(dir)?.into_iter().filter(|path| path.is_file()).collect())
+}
+
+/// What a folder contains, sorted by name, without the files that file managers and editors leave behind.
+pub(crate) fn entries_of(dir: &Path) -> Result<Vec<PathBuf>, RunError> {
+    let entries = fs::read_dir(dir).map_err(at(dir))?;
+    let mut paths: Vec<PathBuf> =
+        entries.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>().map_err(at(dir))?;
+    paths.retain(|path| {
+        let name = file_name(path);
+        !name.starts_with('.') && !["Thumbs.db", "desktop.ini", "__MACOSX"].contains(&&name[..])
+    });
+    paths.sort();
+    Ok(paths)
+}
+
+/// Reads a JSON file.
+pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, RunError> {
+    let text = fs::read(path).map_err(at(path))?;
+    serde_json::from_slice(&text).map_err(json_error(path))
+}
+
+/// Writes a JSON file in `dir` that does not exist yet, and returns its path. Its name gets a number if `stem` is taken.
+pub(crate) fn write_new(dir: &Path, stem: &str, content: &impl Serialize) -> Result<PathBuf, RunError> {
+    fs::create_dir_all(dir).map_err(at(dir))?;
+    let (mut path, mut number) = (dir.join(format!("{stem}.json")), 1);
+    let mut file = loop {
+        match File::create_new(&path) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                number += 1;
+                path = dir.join(format!("{stem}-{number}.json"));
+            }
+            created => break created.map_err(at(&path))?,
+        }
+    };
+    let text = serde_json::to_string_pretty(content).expect("results can always be written as JSON") + "\n";
+    let written = file.write_all(text.as_bytes());
+    if written.is_err() {
+        // A partial file would make the whole folder unreadable.
+        let _ = fs::remove_file(&path);
+    }
+    written.map_err(at(&path))?;
+    Ok(path)
+}
+
+/// BLAKE3 of a file, in hexadecimal.
+pub(crate) fn hash_file(path: &Path) -> Result<String, RunError> {
+    let mut hasher = blake3::Hasher::new();
+    let copied = File::open(path).and_then(|mut file| io::copy(&mut file, &mut hasher));
+    copied.map_err(at(path))?;
+    Ok(hasher.finalize().to_hex().to_string())
+}
+
+/// The last part of a path.
+pub(crate) fn file_name(path: &Path) -> String {
+    path.file_name().map(OsStr::to_string_lossy).unwrap_or_default().into_owned()
+}
+
+/// The content of a file of a run. In an unfinished one, a last line without its end is left out.
+fn read(path: &Path) -> Result<Vec<u8>, RunError> {
+    let mut bytes = fs::read(path).map_err(at(path))?;
+    if path.parent().is_some_and(is_partial) {
+        bytes.truncate(bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1));
+    }
+    Ok(bytes)
+}
+
+fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>, RunError> {
+    match read(path) {
+        Err(RunError::Io { reason, .. }) if reason.kind() == io::ErrorKind::NotFound => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+/// Reads a file with a JSON value on each line; empty if there is none.
+fn read_lines<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, RunError> {
+    let bytes = read_if_exists(path)?.unwrap_or_default();
+    serde_json::Deserializer::from_slice(&bytes)
+        .into_iter()
+        .collect::<Result<_, _>>()
+        .map_err(json_error(path))
+}
+
+fn new_file(path: &Path) -> Result<File, RunError> {
+    File::create_new(path).map_err(at(path))
+}
+
+fn write_file(path: &Path, bytes: &[u8]) -> Result<(), RunError> {
+    let mut file = new_file(path)?;
+    file.write_all(bytes).and_then(|()| file.sync_all()).map_err(at(path))
+}
+
+fn sync_parent(path: &Path) -> Result<(), RunError> {
+    let parent = path.parent().expect("a run's folder has a parent");
+    File::open(parent).and_then(|dir| dir.sync_all()).map_err(at(parent))
+}
+
+pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> RunError {
+    let path = path.to_owned();
+    move |reason| RunError::Io { path, reason }
+}
+
+fn json_error(path: &Path) -> impl FnOnce(serde_json::Error) -> RunError {
+    let path = path.to_owned();
+    move |reason| RunError::Json { path, reason }
+}
+
+fn csv_error(path: &Path) -> impl FnOnce(csv::Error) -> RunError {
+    let path = path.to_owned();
+    move |reason| RunError::Csv { path, reason }
+}
+
+fn columns(dir: &Path) -> impl FnOnce(ColumnsError) -> RunError {
+    let dir = dir.to_owned();
+    move |reason| RunError::Columns { dir, reason }
+}
+
+fn hlog(dir: &Path) -> impl FnOnce(HlogError) -> RunError {
+    let dir = dir.to_owned();
+    move |reason| RunError::Hlog { dir, reason }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{cell, fault_run, manifest, write_run};
+
+    #[test]
+    fn a_finished_run_is_read_back_unchanged() {
+        let results = tempfile::tempdir().unwrap();
+        let dir = write_run(results.path(), "quick", &[cell()]);
+        let run = Run::read(&dir).unwrap();
+        assert_eq!(run.cells, [cell()]);
+        assert_eq!((run.manifest.status, run.manifest.summary.cells), (Status::Complete, 1));
+        assert_eq!(run.latencies().unwrap().len(), 3);
+        assert_eq!(Run::read_all(results.path()).unwrap(), [run]);
+    }
+
+    #[test]
+    fn the_path_of_a_run_contains_its_plan_and_machine() {
+        let results = tempfile::tempdir().unwrap();
+        let dir = write_run(results.path(), "quick", &[]);
+        let start = results.path().join("runs/quick").join(manifest("quick").machine.key());
+        assert_eq!(dir.parent().unwrap(), start);
+        let name = file_name(&dir);
+        assert!(name.starts_with("20010909T014640Z-0123abcd-") && name.len() == 32, "{name}");
+    }
+
+    #[test]
+    fn unfinished_runs_are_ignored() {
+        let results = tempfile::tempdir().unwrap();
+        let mut writer = RunWriter::create(results.path(), manifest("quick"), "", &[], &[]).unwrap();
+        writer.append(&cell(), &[]).unwrap();
+        let partial = writer.partial.clone();
+        drop(writer);
+        assert_eq!(read_cells(File::open(partial.join(CELLS_FILE)).unwrap()).unwrap(), [cell()]);
+        assert!(matches!(Run::read(&partial), Err(RunError::Partial(_))));
+        assert_eq!(Run::read_all(results.path()).unwrap(), []);
+    }
+
+    #[test]
+    fn an_interrupted_run_keeps_its_rows_and_is_marked_as_interrupted() {
+        let results = tempfile::tempdir().unwrap();
+        let mut writer = RunWriter::create(results.path(), manifest("quick"), "", &[], &[]).unwrap();
+        writer.append(&cell(), &[]).unwrap();
+        let dir = writer.finish(Status::Interrupted, Health::default()).unwrap();
+        let run = Run::read(&dir).unwrap();
+        assert_eq!(
+            (run.manifest.status, run.cells.len(), run.manifest.is_usable()),
+            (Status::Interrupted, 1, false)
+        );
+    }
+
+    #[test]
+    fn the_file_of_slices_is_created_with_the_first_slice() {
+        let results = tempfile::tempdir().unwrap();
+        let mut writer = RunWriter::create(results.path(), manifest("quick"), "", &[], &[]).unwrap();
+        writer.append_slices(&[]).unwrap();
+        assert!(!writer.partial.join(SLICES_FILE).exists());
+        let (cells, slices) = fault_run();
+        writer.append(&cells[0], &[]).unwrap();
+        slices.iter().for_each(|slice| writer.append_slices(std::slice::from_ref(slice)).unwrap());
+        let dir = writer.finish(Status::Complete, Health::default()).unwrap();
+        assert_eq!(Run::read(&dir).unwrap().slices().unwrap(), slices);
+    }
+
+    #[test]
+    fn effects_of_faults_are_written_to_their_own_file_and_read_back() {
+        let results = tempfile::tempdir().unwrap();
+        let (cells, _) = fault_run();
+        let dir = write_run(results.path(), "faults", &cells);
+        let run = Run::read(&dir).unwrap();
+        assert_eq!(run.cells, cells);
+        assert!(run.manifest.files.contains_key(FAULTS_FILE));
+        let without_faults = Run::read(&write_run(results.path(), "quick", &[cell()])).unwrap();
+        assert!(
+            without_faults.faults().unwrap().is_empty() && !without_faults.dir.join(FAULTS_FILE).exists()
+        );
+    }
+}

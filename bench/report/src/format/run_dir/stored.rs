@@ -1,0 +1,107 @@
+//! Runs as people have them at hand: unfinished, as a lone `cells.csv`, or as the contents of files in git.
+
+use std::path::Path;
+
+use super::{
+    BEGUN_FILE, CELLS_FILE, MANIFEST_FILE, Run, RunError, at, columns, file_name, is_partial, manifest_of,
+    read_if_exists,
+};
+use crate::Manifest;
+use crate::format::{
+    columns::read_cells,
+    manifest::{FORMAT, Summary},
+};
+
+/// Reads the run in a folder, finished or not. `path` may also be a file of that folder, or a table of cells without a folder.
+pub fn read_any(path: &Path) -> Result<Run, RunError> {
+    let dir = Some(path.with_file_name(".")).filter(|_| path.is_file()).unwrap_or_else(|| path.to_owned());
+    let dir: std::path::PathBuf = dir.components().collect();
+    // A table under another name is not that of the run beside it.
+    let is_other_table = path.extension().is_some_and(|end| end == "csv") && file_name(path) != CELLS_FILE;
+    if is_partial(&dir.canonicalize().map_err(at(&dir))?) && !is_other_table {
+        unfinished(&dir.canonicalize().map_err(at(&dir))?)
+    } else if path.is_file() && (is_other_table || !dir.join(MANIFEST_FILE).exists()) {
+        let text = qlab_input::text::read(path).map_err(at(path))?;
+        let cells = read_cells(text.as_bytes()).map_err(columns(path))?;
+        Ok(Run { dir: path.to_owned(), manifest: Manifest::default(), cells })
+    } else {
+        Run::read(&dir)
+    }
+}
+
+/// A run that was killed or is in progress. Releases up to 5b2630d8 wrote no manifest before the end.
+fn unfinished(dir: &Path) -> Result<Run, RunError> {
+    let path = dir.join(BEGUN_FILE);
+    let manifest = match read_if_exists(&path)? {
+        Some(bytes) => manifest_of(&path, &bytes)?,
+        None => {
+            let plan = dir.ancestors().nth(2).map(file_name).unwrap_or_default();
+            Manifest { format: FORMAT, run: file_name(dir), plan, ..Manifest::default() }
+        }
+    };
+    let mut run = Run::with_rows(dir, manifest)?;
+    run.manifest.summary = Summary::of(&run.cells);
+    Ok(run)
+}
+
+/// The run with this `run.json` and this `cells.csv`, without the effects of faults. `dir` names it in errors.
+pub fn of_contents(dir: &Path, manifest: &[u8], cells: &[u8]) -> Result<Run, RunError> {
+    let manifest = manifest_of(&dir.join(MANIFEST_FILE), manifest)?;
+    if manifest.files.get(CELLS_FILE).is_some_and(|hash| *hash != blake3::hash(cells).to_hex().as_str()) {
+        return Err(at(&dir.join(CELLS_FILE))(std::io::Error::other(
+            "changed since the run: its hash differs",
+        )));
+    }
+    Ok(Run { dir: dir.to_owned(), manifest, cells: read_cells(cells).map_err(columns(dir))? })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, io::Write};
+
+    use super::*;
+    use crate::format::run_dir::HLOG_FILE;
+    use crate::{
+        RunWriter, Status,
+        testing::{latencies, manifest, measured_cell, switch_names, write_run},
+    };
+
+    #[test]
+    fn a_killed_run_has_its_whole_lines_with_or_without_its_first_manifest() {
+        let (results, cell) = (tempfile::tempdir().unwrap(), measured_cell());
+        let mut writer =
+            RunWriter::create(results.path(), manifest("floor"), "", &[], &switch_names()).unwrap();
+        writer.append(&cell, &latencies(&cell)).unwrap();
+        let dir = writer.dir();
+        for file in [CELLS_FILE, HLOG_FILE] {
+            fs::File::options().append(true).open(dir.join(file)).unwrap().write_all(b"Tag=torn,1").unwrap();
+        }
+        for cores in [manifest("floor").machine.cores, 0] {
+            let run = read_any(dir).unwrap();
+            assert_eq!(
+                (&run.manifest.plan[..], run.manifest.status, run.manifest.machine.cores),
+                ("floor", Status::Interrupted, cores)
+            );
+            assert_eq!((run.cells.len(), run.latencies().unwrap().len()), (1, latencies(&cell).len()));
+            let _ = fs::remove_file(dir.join(BEGUN_FILE));
+        }
+    }
+
+    #[test]
+    fn a_table_is_read_with_its_folder_or_alone() {
+        let results = tempfile::tempdir().unwrap();
+        let dir = write_run(results.path(), "floor", &[measured_cell()]);
+        let (run, lone) = (Run::read(&dir).unwrap(), results.path().join("old.csv"));
+        assert_eq!(read_any(&dir.join(CELLS_FILE)).unwrap(), run);
+        fs::copy(dir.join(CELLS_FILE), &lone).unwrap();
+        assert_eq!(read_any(&lone).unwrap().cells, run.cells);
+        let [manifest, cells] = [MANIFEST_FILE, CELLS_FILE].map(|file| fs::read(dir.join(file)).unwrap());
+        assert_eq!(of_contents(&dir, &manifest, &cells).unwrap(), run);
+        assert!(
+            of_contents(&dir, &manifest, &cells[1..])
+                .unwrap_err()
+                .to_string()
+                .contains("changed since the run")
+        );
+    }
+}

@@ -1,0 +1,161 @@
+//! The charts and tables of a run as files, for a paper or another program.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::{self, ErrorKind},
+    path::{Path, PathBuf},
+};
+
+use crate::analysis::{capacity, selection::Selection};
+use crate::charts::{self, catalogue, sheet::Sheet};
+use crate::format::{
+    files,
+    run_dir::{at, entries_of},
+};
+use crate::pages::page::PageError;
+use crate::tables::{fault_table, joined, latex, markdown, server};
+
+/// The first lines, by which a later export recognises its files.
+const MARKDOWN_BEGINNING: &str = "<!-- Written by qlab report. -->\n\n";
+const LATEX_BEGINNING: &str = "% Written by qlab report. It needs \\usepackage{booktabs}.\n";
+/// Longest name of a chart's file, without its number and extension.
+const STEM_BYTES_MAX: usize = 100;
+
+/// A file, and what recognises an earlier one.
+struct File {
+    name: String,
+    text: String,
+    is_own: fn(&str) -> bool,
+}
+
+/// Writes the files into `dir`, and returns their paths. If one would replace a file that no export wrote, none is written.
+pub fn write(selection: &Selection, dir: &Path) -> Result<Vec<PathBuf>, PageError> {
+    let run = &selection.run;
+    let refusal = |path: &Path, kind, message: &str| Err(at(path)(io::Error::new(kind, message)).into());
+    if dir.canonicalize().ok() == Some(run.dir.canonicalize().map_err(at(&run.dir))?) {
+        return refusal(
+            dir,
+            ErrorKind::InvalidInput,
+            "this is the folder of the run, which must stay as it is; name another",
+        );
+    }
+    let all = Vec::from_iter(files_of(selection)?.into_iter().map(|file| (dir.join(&file.name), file)));
+    fs::create_dir_all(dir).map_err(at(dir))?;
+    for (path, file) in &all {
+        if path.is_dir() || !files::is_replaceable(path, file.is_own).map_err(at(path))? {
+            return refusal(
+                path,
+                ErrorKind::AlreadyExists,
+                "qlab did not write this, so nothing was exported; move it away, or name another folder",
+            );
+        }
+    }
+    all.iter().try_for_each(|(path, file)| fs::write(path, &file.text).map_err(at(path)))?;
+    Ok(all.into_iter().map(|(path, _)| path).collect())
+}
+
+/// The files that earlier exports have left in `dir`, besides those `written`.
+pub fn others(dir: &Path, written: &[PathBuf]) -> Vec<PathBuf> {
+    let is_own = |text: &str| {
+        charts::is_chart(text) || [MARKDOWN_BEGINNING, LATEX_BEGINNING].iter().any(|it| text.starts_with(it))
+    };
+    let mut paths = entries_of(dir).unwrap_or_default();
+    paths.retain(|path| !written.contains(path) && files::is_removable(path, is_own));
+    paths
+}
+
+fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
+    let (cells, records) = (&selection.run.cells, selection.records()?);
+    let rows = joined::of(cells, &records.latencies);
+    let text = joined::csv(&rows, cells, &records.latencies);
+    let mut files =
+        vec![File { name: "table.csv".to_owned(), text, is_own: |it| it.starts_with(joined::CSV_BEGINNING) }];
+    let tables = [
+        ("table", joined::layout(&rows)),
+        ("capacity", capacity::layout(cells)),
+        ("faults", fault_table::layout(cells)),
+        ("server", server::layout(cells)),
+    ];
+    for (stem, layout) in tables.into_iter().filter_map(|(stem, layout)| Some((stem, layout?))) {
+        let text = format!("{MARKDOWN_BEGINNING}{}", markdown::table_of_text(&layout));
+        files.push(File {
+            name: format!("{stem}.md"),
+            text,
+            is_own: |it| it.starts_with(MARKDOWN_BEGINNING),
+        });
+        let text = format!("{LATEX_BEGINNING}{}", latex::table(&layout));
+        files.push(File { name: format!("{stem}.tex"), text, is_own: |it| it.starts_with(LATEX_BEGINNING) });
+    }
+    let mut taken = BTreeSet::new();
+    for chart in catalogue::draw(cells, &records, Sheet::COLUMN)? {
+        let stem = stem(&chart.name);
+        let names = (1..)
+            .map(|number| if number == 1 { format!("{stem}.svg") } else { format!("{stem}-{number}.svg") });
+        let name = names.into_iter().find(|name| taken.insert(name.clone())).expect("numbers do not end");
+        files.push(File { name, text: chart.svg, is_own: charts::is_chart });
+    }
+    Ok(files)
+}
+
+/// A name in lower-case letters, digits and dashes, so that it is no path.
+fn stem(name: &str) -> String {
+    let words =
+        name.split(|character: char| !character.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    let mut stem = Vec::from_iter(words).join("-").to_lowercase();
+    stem.truncate(STEM_BYTES_MAX);
+    stem
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analysis::selection::select;
+    use crate::{
+        Run,
+        testing::{fault_run, write_run_with_slices},
+    };
+
+    const NAME: &str = "../<b>*\\x{$";
+
+    fn run(results: &Path) -> Selection {
+        let (mut cells, mut slices) = fault_run();
+        cells.iter_mut().for_each(|cell| (cell.cell, cell.system) = (NAME.into(), format!("={NAME}")));
+        slices.iter_mut().for_each(|slice| (slice.cell, slice.system) = (NAME.into(), format!("={NAME}")));
+        select(Run::read(&write_run_with_slices(results, "faults", &cells, &slices)).unwrap(), &[]).unwrap()
+    }
+
+    #[test]
+    fn names_stay_text_in_every_file() {
+        let results = tempfile::tempdir().unwrap();
+        let dir = results.path().join("paper");
+        assert!(write(&run(results.path()), &dir).unwrap().iter().all(|path| path.parent() == Some(&dir)));
+        for (file, name) in [
+            ("table.csv", "\"'=../<b>*\\x{$\""),
+            ("table.md", "=../\\<b\\>\\*\\\\x{\\$"),
+            ("faults.tex", "=../$<$b$>${*}\\textbackslash{}x\\{\\$"),
+            ("over-time-b-x.svg", "=../&lt;b&gt;*\\x{$"),
+        ] {
+            let text = fs::read_to_string(dir.join(file)).unwrap();
+            assert!(text.contains(name), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_export_replaces_only_an_earlier_one() {
+        let results = tempfile::tempdir().unwrap();
+        let (run, dir) = (run(results.path()), results.path().join("paper"));
+        let paths = write(&run, &dir).unwrap();
+        assert_eq!(others(&dir, &paths[..paths.len() - 1]), paths[paths.len() - 1..]);
+        for path in write(&run, &dir).unwrap() {
+            paths.iter().for_each(|path| _ = fs::remove_file(path));
+            fs::write(&path, "mine").unwrap();
+            assert!(write(&run, &dir).is_err());
+            assert_eq!(
+                (fs::read_to_string(&path).unwrap(), fs::read_dir(&dir).unwrap().count()),
+                ("mine".into(), 1)
+            );
+        }
+        assert!(write(&run, &run.run.dir).is_err());
+    }
+}

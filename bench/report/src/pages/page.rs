@@ -1,0 +1,248 @@
+//! A run as a page for browsers: one file that needs no network and no script.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    path::{Path, PathBuf},
+};
+
+use qlab_input::text::Escaped;
+
+use crate::analysis::{answer, capacity};
+use crate::format::{cell::doubts, files, manifest::FLAGS, records::Records, run_dir::at, tail};
+use crate::tables::{
+    counters, fault_table, figures, joined,
+    layout::{Entry, Layout, on_one_line},
+    metric_table::MetricTable,
+    ratio_table::{self, RatioTable},
+    server,
+};
+use crate::{
+    Machine, Run, RunError, Status,
+    charts::{ChartError, catalogue, sheet::Sheet},
+};
+
+/// File name of the page in a run's folder. It is derived from the other files, so it is neither hashed nor published.
+pub const PAGE_FILE: &str = "report.html";
+
+const STYLE: &str = "\
+:root{color-scheme:light dark;--ink:#1b1f24;--paper:#fff;--faint:#d0d7de;--quiet:#57606a}
+@media(prefers-color-scheme:dark){:root{--ink:#e6edf3;--paper:#0d1117;--faint:#30363d;--quiet:#8b949e}svg{filter:invert(1) hue-rotate(180deg) brightness(1.1)}}
+body{margin:2rem auto;max-width:66rem;padding:0 1rem;font:15px/1.5 system-ui,sans-serif;color:var(--ink);background:var(--paper)}
+h1,h2{line-height:1.2}h1,p{overflow-wrap:anywhere}h2{margin-top:2.5rem}svg{display:block;width:100%;min-width:40rem;height:auto}
+.answer{font-size:1.2rem}.wide{overflow-x:auto}table{border-collapse:collapse;font-variant-numeric:tabular-nums}
+td,th{padding:.25rem .8rem .25rem 0;text-align:left;vertical-align:top;border-bottom:1px solid var(--faint)}
+.number{text-align:right;white-space:nowrap}small,.quiet{color:var(--quiet)}td small{display:block}
+pre{overflow-x:auto;padding:.6rem;border:1px solid var(--faint);border-radius:6px}summary{cursor:pointer}
+";
+
+/// Why a page could not be written.
+#[derive(Debug, thiserror::Error)]
+pub enum PageError {
+    /// The run cannot be read, or the page cannot be written.
+    #[error(transparent)]
+    Run(#[from] RunError),
+    /// A chart cannot be drawn.
+    #[error(transparent)]
+    Chart(#[from] ChartError),
+}
+
+/// Writes the page of a run into its folder. Returns its path.
+pub fn write(run_dir: &Path) -> Result<PathBuf, PageError> {
+    write_of(&Run::read(run_dir)?)
+}
+
+/// The same for a run that was read, and may be unfinished. For the crates of the laboratory only.
+#[doc(hidden)]
+pub fn write_of(run: &Run) -> Result<PathBuf, PageError> {
+    let path = run.dir.join(PAGE_FILE);
+    replace(&path, &title(run), &section(run)?).map_err(at(&path))?;
+    Ok(path)
+}
+
+/// Writes a page with these sections. It replaces only an earlier page with this title.
+pub(crate) fn replace(path: &Path, title: &str, sections: &str) -> io::Result<()> {
+    let head = head(title);
+    let page = format!("{head}{STYLE}</style>\n</head>\n<body>\n{sections}</body>\n</html>\n");
+    files::replace(path, &page, |found| found.starts_with(&head))
+}
+
+/// The beginning of a page, by which later versions recognise it.
+fn head(title: &str) -> String {
+    let title = Escaped(title);
+    format!(
+        "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
+         <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\
+         <meta name=\"viewport\" content=\"width=device-width\">\n<title>{title}</title>\n\
+         <style>\n"
+    )
+}
+
+/// The plan's name, or the systems if flags describe the cells.
+fn title(run: &Run) -> String {
+    if run.manifest.plan != FLAGS {
+        return run.manifest.plan.clone();
+    }
+    let systems: BTreeSet<&str> = run.cells.iter().map(|cell| &cell.system[..]).collect();
+    systems.into_iter().collect::<Vec<_>>().join(", ")
+}
+
+/// The answer, the tables behind it, the charts, all figures, and last the remarks.
+pub(crate) fn section(run: &Run) -> Result<String, PageError> {
+    let (manifest, cells, records) = (&run.manifest, &run.cells, Records::read(run)?);
+    let interruption = match manifest.status {
+        Status::Complete => "",
+        Status::Interrupted => "<p><b>This run did not end, so it may lack rounds and cells.</b></p>\n",
+    };
+    let mut text = format!(
+        "<h1>{}</h1>\n<p class=\"answer\">{}</p>\n{interruption}",
+        Escaped(&title(run)),
+        Escaped(&answer::sentence(cells))
+    );
+    let joined = joined::layout(&joined::of(cells, &records.latencies));
+    for layout in [capacity::layout(cells), joined].iter().flatten() {
+        text += &wide(&table(layout));
+    }
+    let mut parts = vec![
+        ("Effects of faults", fault_table::table(cells).map(|it| with_meanings(&it)).unwrap_or_default()),
+        ("What the members report", server::layout(cells).iter().map(table).collect()),
+    ];
+    let mut add = |heading, content: String| match parts.iter_mut().find(|(known, _)| *known == heading) {
+        Some((_, known)) => *known += &content,
+        None => parts.push((heading, content)),
+    };
+    catalogue::draw(cells, &records, Sheet::PAGE)?
+        .into_iter()
+        .for_each(|chart| add(chart.heading, chart.svg));
+    add(catalogue::STAGES, paragraph(&tail::sentences(&catalogue::explained(cells))));
+    ratio_table::of_run(cells)
+        .iter()
+        .map(RatioTable::layout)
+        .for_each(|it| add(catalogue::RATIOS, table(&it)));
+    add("Counters of the protocols", own_counters(run).unwrap_or_default());
+    add("All rows", with_meanings(&figures::all(cells)));
+    // An unfinished run of an earlier release has no manifest.
+    if manifest.machine.cores > 0 {
+        let conditions = format!(
+            "{} on {}, {}",
+            manifest.run,
+            manifest.conditions(Machine::details),
+            manifest.code.profile
+        );
+        add(
+            "How it was measured",
+            format!("<pre>{}</pre>\n{}", Escaped(&manifest.command), paragraph(&conditions)),
+        );
+    }
+    let remarks = [capacity::verdicts_in_words(cells), doubts(cells), manifest.remarks.join("\n")];
+    add("Remarks", remarks.iter().map(|text| paragraph(text)).collect());
+    parts.retain(|(_, content)| !content.is_empty());
+    Ok(text + &parts.iter().map(|(heading, content)| part(heading, content)).collect::<String>())
+}
+
+/// A heading, and content that is HTML.
+pub(crate) fn part(heading: &str, content: &str) -> String {
+    format!("<h2>{}</h2>\n{}", Escaped(heading), wide(content))
+}
+
+/// Content that may scroll sideways.
+pub(crate) fn wide(content: &str) -> String {
+    format!("<div class=\"wide\">{content}</div>\n")
+}
+
+/// A text with its lines; nothing if it is empty.
+fn paragraph(text: &str) -> String {
+    let lines: String = text.lines().map(|line| format!("{}<br>", Escaped(line))).collect();
+    if lines.is_empty() { lines } else { format!("<p>{lines}</p>") }
+}
+
+/// The tables of the counters that protocols declare, and their meanings.
+fn own_counters(run: &Run) -> Option<String> {
+    let tables: String = counters::layouts(&run.cells).iter().map(table).collect();
+    let of_system = |(system, own): (&String, &BTreeMap<String, String>)| {
+        own.iter()
+            .map(|(name, meaning)| meaning_line(&format!("{name} of {system}"), meaning))
+            .collect::<String>()
+    };
+    let meanings: String = run.manifest.counters.iter().map(of_system).collect();
+    (!tables.is_empty()).then(|| format!("{tables}<p>{meanings}</p>"))
+}
+
+/// A table, and the meaning of each column on request.
+fn with_meanings(MetricTable { metrics, layout }: &MetricTable) -> String {
+    let meanings: String =
+        metrics.iter().map(|metric| meaning_line(&on_one_line(metric.heading), metric.meaning)).collect();
+    format!("{}<details><summary>What the columns mean</summary>{meanings}</details>\n", table(layout))
+}
+
+fn meaning_line(name: &str, meaning: &str) -> String {
+    format!("<b>{}</b>: {}<br>", Escaped(name), Escaped(&meaning.replace('`', "")))
+}
+
+/// A layout as an HTML table.
+pub(crate) fn table(layout: &Layout) -> String {
+    let headings: String =
+        layout.headings.iter().map(|heading| format!("<th>{}", Escaped(&on_one_line(heading)))).collect();
+    let entry = |entry: &Entry| {
+        let class = if entry.is_number { " class=\"number\"" } else { "" };
+        let detail = Escaped(&entry.detail);
+        let detail = if entry.detail.is_empty() { String::new() } else { format!("<small>{detail}</small>") };
+        format!("<td{class}>{}{detail}", Escaped(&entry.value))
+    };
+    let rows: String = layout
+        .rows
+        .iter()
+        .map(|row| format!("<tr>{}\n", row.iter().map(entry).collect::<String>()))
+        .collect();
+    format!("<table>\n<tr>{headings}\n{rows}</table>\n<p class=\"quiet\">{}</p>\n", Escaped(&layout.caption))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::format::validate::validate;
+    use crate::testing::{fault_run, measured_cell, write_run_with_slices};
+
+    #[test]
+    fn a_page_has_charts_and_tables_and_needs_no_other_file() {
+        let results = tempfile::tempdir().unwrap();
+        let (cells, slices) = fault_run();
+        let run_dir = write_run_with_slices(results.path(), "faults", &cells, &slices);
+        let page = fs::read_to_string(write(&run_dir).unwrap()).unwrap();
+        for heading in
+            ["Effects of faults", "Throughput and latency over time", "Cost of an operation", "All rows"]
+        {
+            assert!(page.contains(heading), "{heading} is missing");
+        }
+        let places =
+            ["class=\"answer\"", "<table>", "<svg", "<h2>Remarks"].map(|part| page.find(part).unwrap());
+        assert!(places.is_sorted() && page.rfind("<h2>") == Some(places[3]), "{places:?}");
+        assert!(!page.contains("<script") && !page.contains("src="), "{page}");
+        assert_eq!(validate(&run_dir), [], "the page is not a file of the run");
+    }
+
+    #[test]
+    fn text_is_escaped() {
+        let results = tempfile::tempdir().unwrap();
+        let run_dir = write_run_with_slices(results.path(), "floor", &[measured_cell()], &[]);
+        let mut run = Run::read(&run_dir).unwrap();
+        run.manifest.command = "qlab run <b>".into();
+        run.manifest.remarks = vec!["etcd said <i>".into()];
+        let section = section(&run).unwrap();
+        assert!(section.contains("qlab run &lt;b&gt;") && section.contains("etcd said &lt;i&gt;"));
+    }
+
+    #[test]
+    fn a_page_replaces_only_an_earlier_page() {
+        let results = tempfile::tempdir().unwrap();
+        let (cells, slices) = fault_run();
+        let run_dir = write_run_with_slices(results.path(), "faults", &cells, &slices);
+        let path = write(&run_dir).unwrap();
+        write(&run_dir).unwrap();
+        fs::write(&path, "mine").unwrap();
+        assert!(write(&run_dir).is_err());
+        assert_eq!(fs::read_to_string(path).unwrap(), "mine");
+    }
+}

@@ -1,0 +1,17 @@
+//! Tables, and their forms for the terminal, Markdown and LaTeX.
+
+pub mod counters;
+pub mod fault_table;
+pub(crate) mod figures;
+pub(crate) mod joined;
+pub(crate) mod ladder;
+pub(crate) mod latex;
+pub mod layout;
+pub mod markdown;
+pub(crate) mod metric_table;
+pub mod ratio_table;
+pub(crate) mod regions;
+pub(crate) mod server;
+pub mod side_by_side;
+pub(crate) mod summary;
+pub mod table;

@@ -1,0 +1,231 @@
+//! The effects of faults as a table: one row per cell, system and fault, over all repeats.
+
+use std::collections::BTreeMap;
+
+use crate::analysis::objective::Objective;
+use crate::format::{
+    metrics::{
+        CAUGHT_UP, CELL, DEGRADED, FAULT, MEANWHILE, P99_BEFORE, P99_MEANWHILE, RECOVERED, STRUCK_AT, SYSTEM,
+        UNAVAILABLE, VICTIM,
+    },
+    numbers::{ABSENT, count, nanoseconds, range},
+};
+use crate::tables::{
+    layout::{Entry, Layout, number, word},
+    metric_table::MetricTable,
+};
+use crate::{Cell, FaultEffect, OVERLOAD_KIND, TRANSFER_LEADER, spread::Spread};
+
+/// Identifies a fault over all repeats: the cell, the system, and the fault's index.
+type Key<'a> = (&'a str, &'a str, usize);
+
+/// The table of the faults of a run's cells; `None` if there were none.
+pub fn layout(cells: &[Cell]) -> Option<Layout> {
+    Some(table(cells)?.layout)
+}
+
+pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
+    let mut faults: BTreeMap<Key<'_>, Vec<&FaultEffect>> = BTreeMap::new();
+    // The overloads of a search for a capacity are in its own table.
+    for cell in cells.iter().filter(|cell| Objective::of(cell).is_none()) {
+        for (number, fault) in cell.faults.iter().enumerate() {
+            faults.entry((&cell.cell, &cell.system, number)).or_default().push(fault);
+        }
+    }
+    let repeats = faults.values().map(Vec::len).max()?;
+    let of_repeats =
+        if repeats == 1 { String::new() } else { format!(", median and min–max of {repeats} repeats") };
+    let mut metrics = vec![CELL, SYSTEM, FAULT, STRUCK_AT, VICTIM, UNAVAILABLE, DEGRADED, RECOVERED];
+    // Runs of format 1 may lack this.
+    let has_rate = faults.values().flatten().any(|fault| fault.answered.is_some());
+    metrics.extend(has_rate.then_some(MEANWHILE));
+    let has_changes = faults.values().flatten().any(|fault| fault.is_change());
+    metrics.extend([CAUGHT_UP, P99_BEFORE, P99_MEANWHILE].into_iter().filter(|_| has_changes));
+    let changes = if has_changes {
+        "; caught up: until the new replica voted; p99: of the operations due before the first fault, and until this one was over"
+    } else {
+        ""
+    };
+    let transfers = if faults.values().flatten().any(|fault| fault.kind == TRANSFER_LEADER) {
+        "replica: 0→1 if 0 handed leadership over to 1, 0→failed if the first election chose no successor; "
+    } else {
+        ""
+    };
+    let meanwhile =
+        if has_rate { "; meanwhile: throughput from when it struck until it was over" } else { "" };
+    let rows = faults.iter().map(|(key, repeats)| entries(*key, repeats, has_rate, has_changes)).collect();
+    let caption = format!(
+        "{transfers}unavailable: longest time without an answer; below half, recovered: against the throughput before the first \
+         fault{meanwhile}{changes}{of_repeats}"
+    );
+    let failed = faults.values().map(|repeats| repeats.iter().map(|fault| fault.failed).sum());
+    Some(MetricTable::new(metrics, rows, caption, failed))
+}
+
+fn entries(
+    (cell, system, _): Key<'_>,
+    repeats: &[&FaultEffect],
+    has_rate: bool,
+    has_changes: bool,
+) -> Vec<Entry> {
+    let nodes: Vec<String> = repeats.iter().map(|fault| replica(fault)).collect();
+    // Without answers before the first fault, there is no throughput to recover to. An overload needs none.
+    let can_recover = |fault: &&FaultEffect| {
+        fault.at_ns.is_some() && (fault.degraded_ns.is_some() || fault.kind == OVERLOAD_KIND)
+    };
+    let mut entries = vec![
+        word(cell),
+        word(system),
+        word(&repeats[0].kind),
+        time(repeats, |fault| fault.at_ns, "missed"),
+        Entry { is_number: true, ..word(nodes.join(" ")) },
+        time(repeats, |fault| fault.unavailable_ns, ABSENT),
+        time(repeats, |fault| fault.degraded_ns, ABSENT),
+        time(
+            repeats,
+            |fault| fault.recovered_ns,
+            if repeats.iter().any(can_recover) { "not" } else { ABSENT },
+        ),
+    ];
+    entries.extend(has_rate.then(|| spread(repeats, FaultEffect::answered_per_s, count, ABSENT)));
+    if has_changes {
+        entries.push(time(repeats, |fault| fault.caught_up_ns, ABSENT));
+        entries.push(time(repeats, |fault| fault.p99_before_ns, ABSENT));
+        entries.push(time(repeats, |fault| fault.p99_meanwhile_ns, ABSENT));
+    }
+    entries
+}
+
+/// The replica that the fault affected. For a leadership transfer, the old leader and the new one; for a change, the replicas that went and came.
+fn replica(fault: &FaultEffect) -> String {
+    match (fault.node, fault.successor) {
+        (None, None) => ABSENT.to_owned(),
+        (None, Some(added)) => format!("→{added}"),
+        (Some(node), Some(successor)) => format!("{node}→{successor}"),
+        (Some(node), None) if fault.kind == TRANSFER_LEADER => format!("{node}→failed"),
+        (Some(node), None) => node.to_string(),
+    }
+}
+
+fn time(repeats: &[&FaultEffect], of: fn(&FaultEffect) -> Option<u64>, none: &str) -> Entry {
+    spread(repeats, |fault| of(fault).map(|ns| ns as f64), nanoseconds, none)
+}
+
+/// Median and range of a value. `none` labels the repeats without a value, whose number is added.
+fn spread(
+    repeats: &[&FaultEffect],
+    of: impl Fn(&FaultEffect) -> Option<f64>,
+    form: fn(f64) -> String,
+    none: &str,
+) -> Entry {
+    let figures: Vec<f64> = repeats.iter().filter_map(|fault| of(fault)).collect();
+    let absent = repeats.len() - figures.len();
+    let spread = Spread::of(figures.into_iter());
+    let value = spread.map_or_else(|| none.to_owned(), |spread| form(spread.median));
+    let mut details: Vec<String> =
+        spread.map(|spread| range(spread.min, spread.max, form)).into_iter().collect();
+    details.retain(|detail| !detail.is_empty());
+    details.extend((absent > 0 && spread.is_some()).then(|| format!("{none} {absent}/{}", repeats.len())));
+    Entry { detail: details.join("\n"), ..number(value) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tables::markdown;
+    use crate::testing::{assert_golden, cell, fault, fault_run};
+
+    #[test]
+    fn the_table_of_faults_matches_its_golden_files() {
+        let (mut cells, _) = fault_run();
+        let missed = FaultEffect {
+            node: None,
+            at_ns: None,
+            unavailable_ns: None,
+            degraded_ns: None,
+            recovered_ns: None,
+            ..fault()
+        };
+        let links =
+            FaultEffect { kind: "loss".into(), node: None, unavailable_ns: Some(4_000_000), ..fault() };
+        cells.iter_mut().for_each(|cell| cell.faults.extend([missed.clone(), links.clone()]));
+        let layout = layout(&cells).unwrap();
+        assert_golden("faults.md", &markdown::table(&layout));
+        assert_golden("faults.txt", &crate::tables::table::render(&layout, None));
+    }
+
+    #[test]
+    fn failed_operations_are_in_the_rows_of_their_cell_and_their_fault_even_in_brief_tables() {
+        let (mut cells, _) = fault_run();
+        let last_column = |layout: Layout| {
+            (
+                layout.headings.last().unwrap().clone(),
+                layout.rows.iter().map(|row| row.last().unwrap().value.clone()).max(),
+            )
+        };
+        assert_ne!(last_column(Layout::of(&cells)).0, "failed");
+        (cells[0].errors, cells[0].unknown, cells[0].faults[0].failed) = (100, 20, 120);
+        for table in [Layout::of(&cells), layout(&cells).unwrap()] {
+            for table in [table.brief(), table] {
+                assert_eq!(last_column(table), ("failed".into(), Some("120".into())));
+            }
+        }
+    }
+
+    #[test]
+    fn a_system_has_not_recovered_only_if_its_throughput_before_is_known() {
+        let recovered = |degraded_ns| {
+            let faults = vec![FaultEffect { degraded_ns, recovered_ns: None, ..fault() }];
+            layout(&[Cell { faults, ..cell() }]).unwrap().rows[0][7].value.clone()
+        };
+        assert_eq!([recovered(Some(1)), recovered(None)], ["not", ABSENT]);
+    }
+
+    #[test]
+    fn throughput_during_faults_has_a_column_only_if_it_was_recorded() {
+        let (mut cells, _) = fault_run();
+        assert!(!layout(&cells).unwrap().headings.contains(&MEANWHILE.heading.to_owned()));
+        cells[0].faults[0].answered = Some(174);
+        cells[1].faults[0].answered = Some(348);
+        let layout = layout(&cells).unwrap();
+        assert_eq!(layout.headings.last().map(String::as_str), Some(MEANWHILE.heading));
+        // Over the 348 ms that it lasted.
+        let entry = layout.rows[0].last().unwrap();
+        assert_eq!((&entry.value[..], &entry.detail[..]), ("750", "500–1k\n– 1/3"));
+    }
+
+    #[test]
+    fn a_leadership_transfer_shows_both_leaders_or_its_failure() {
+        let (mut cells, _) = fault_run();
+        cells.iter_mut().for_each(|cell| TRANSFER_LEADER.clone_into(&mut cell.faults[0].kind));
+        (cells[0].faults[0].successor, cells[2].faults[0].successor) = (Some(2), Some(1));
+        let layout = layout(&cells).unwrap();
+        assert_eq!(layout.rows[0][4].value, "1→2 1→failed 0→1");
+        assert!(layout.caption.starts_with("replica: 0→1 if 0 handed leadership over to 1"));
+    }
+
+    #[test]
+    fn a_change_of_the_voters_shows_both_replicas_the_time_to_catch_up_and_the_tail() {
+        let (mut cells, _) = fault_run();
+        let (caught_up_ns, p99_before_ns, p99_meanwhile_ns) =
+            (Some(900_000_000), Some(2_000_000), Some(5_000_000));
+        let change = FaultEffect {
+            kind: "replace-follower".into(),
+            successor: Some(3),
+            caught_up_ns,
+            p99_before_ns,
+            p99_meanwhile_ns,
+            ..fault()
+        };
+        cells.truncate(1);
+        cells[0].faults = vec![change];
+        let values: Vec<String> =
+            layout(&cells).unwrap().rows.remove(0).into_iter().map(|entry| entry.value).collect();
+        assert_eq!((&values[4][..], values[8..].join(", ")), ("1→3", "900 ms, 2 ms, 5 ms".to_owned()));
+    }
+
+    #[test]
+    fn a_run_without_faults_has_no_table_of_faults() {
+        assert_eq!(layout(&[cell()]), None);
+    }
+}

@@ -1,0 +1,58 @@
+//! A layout as a table for LaTeX, with the rules of the package `booktabs`.
+
+use crate::tables::layout::{Layout, on_one_line};
+
+/// The table as a float across all columns, with its caption. Details are left out.
+pub(crate) fn table(layout: &Layout) -> String {
+    let layout = layout.clone().without_details();
+    let is_number = |column: usize| layout.rows.iter().any(|row| row[column].is_number);
+    let alignment: String =
+        (0..layout.headings.len()).map(|column| if is_number(column) { 'r' } else { 'l' }).collect();
+    let line = |entries: Vec<&str>| {
+        Vec::from_iter(entries.into_iter().map(|text| escape(&on_one_line(text)))).join(" & ") + " \\\\\n"
+    };
+    let heading = line(layout.headings.iter().map(String::as_str).collect());
+    let rows: String =
+        layout.rows.iter().map(|row| line(row.iter().map(|entry| &entry.value[..]).collect())).collect();
+    format!(
+        "\\begin{{table*}}\n\\centering\\small\n\\caption{{{}}}\n\\begin{{tabular}}{{{alignment}}}\n\\toprule\n{heading}\\midrule\n\
+         {rows}\\bottomrule\n\\end{{tabular}}\n\\end{{table*}}\n",
+        escape(&layout.caption)
+    )
+}
+
+/// A text that pdflatex prints as it is, without further packages. A character that its fonts may lack becomes its code point.
+fn escape(text: &str) -> String {
+    let of_character = |character: char| match character {
+        '#' | '$' | '%' | '&' | '_' | '{' | '}' => format!("\\{character}"),
+        // These would continue a `\\`, or join their neighbours.
+        '[' | ']' | '*' | '-' | '`' => format!("{{{character}}}"),
+        '\\' => "\\textbackslash{}".to_owned(),
+        '~' => "\\textasciitilde{}".to_owned(),
+        '^' => "\\textasciicircum{}".to_owned(),
+        '<' | '>' | '|' => format!("${character}$"),
+        '"' => "\\texttt{\"}".to_owned(),
+        'µ' => "$\\mu$".to_owned(),
+        '≤' => "$\\le$".to_owned(),
+        '≥' => "$\\ge$".to_owned(),
+        '×' => "$\\times$".to_owned(),
+        '÷' => "$\\div$".to_owned(),
+        '→' => "$\\to$".to_owned(),
+        '–' => "--".to_owned(),
+        ' '..='}' => character.to_string(),
+        'À'..='ÿ' if !"ÐðÞþ".contains(character) => character.to_string(),
+        other => format!("U+{:04X}", u32::from(other)),
+    };
+    text.chars().map(of_character).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_is_no_command() {
+        assert_eq!(escape("\\input{x}_%é中\n"), "\\textbackslash{}input\\{x\\}\\_\\%éU+4E2DU+000A");
+        assert_eq!(escape("[≥ 2–3 µs"), "{[}$\\ge$ 2--3 $\\mu$s");
+    }
+}

@@ -1,0 +1,99 @@
+//! A table that knows the metric of each column, so that columns can be chosen.
+
+use crate::format::metrics::{self, Metric, headings};
+use crate::tables::layout::{Entry, Layout};
+
+/// The columns of brief tables, the most important ones first.
+const BRIEF: &[Metric] = {
+    use metrics::*;
+    &[
+        CELL,
+        SYSTEM,
+        FAULT,
+        UNAVAILABLE,
+        CAUGHT_UP,
+        P99_BEFORE,
+        P99_MEANWHILE,
+        DEGRADED,
+        RECOVERED,
+        MEANWHILE,
+        PROMISE,
+        STALE_READS,
+        MISSED_WRITES,
+        VALUES_PER_READ,
+        THROUGHPUT,
+        P50,
+        P99,
+        CPU,
+        HAND_OFF_P50,
+        FREED_P50,
+        MOST_KNOW,
+        ALL_KNOW,
+        ROUNDS_TO_ALL,
+        EXPECTED_ROUNDS,
+        BOUND_P50,
+        BOUND_P99,
+        ERROR_P99,
+        OUTSIDE_SHARE,
+        VERDICT,
+    ]
+};
+/// Most columns of a brief table.
+const BRIEF_COLUMNS_MAX: usize = 7;
+
+/// A layout, and the metric of each of its columns.
+#[derive(Clone, Debug)]
+pub(crate) struct MetricTable {
+    pub(crate) metrics: Vec<Metric>,
+    pub(crate) layout: Layout,
+}
+
+impl MetricTable {
+    /// A table with these columns, and with one for the operations without a result if a row has any.
+    pub(crate) fn new(
+        mut metrics: Vec<Metric>,
+        rows: Vec<Vec<Entry>>,
+        caption: String,
+        failed: impl Iterator<Item = u64>,
+    ) -> Self {
+        let layout =
+            Layout { headings: headings(metrics.iter().copied()), rows, caption }.with_failures(failed);
+        metrics.resize(layout.headings.len(), metrics::FAILED);
+        Self { metrics, layout }
+    }
+
+    /// The main values of these metrics, for each row. Panics if the table lacks one.
+    pub(crate) fn values<const N: usize>(&self, metrics: [Metric; N]) -> impl Iterator<Item = [&str; N]> {
+        let places = metrics.map(|metric| self.place(&metric).expect("the table has this column"));
+        self.layout.rows.iter().map(move |row| places.map(|place| &row[place].value[..]))
+    }
+
+    /// The most important columns except for `left_out`, without ranges and details. A column in which all rows are equal is left out, too,
+    /// unless another one is compared with it.
+    pub(crate) fn brief(&self, left_out: Option<Metric>) -> Layout {
+        let Layout { headings, rows, caption } = &self.layout;
+        let varies = |column: &usize| {
+            rows.len() == 1
+                || self.metrics[*column] == metrics::P99_BEFORE
+                || rows.iter().any(|row| row[*column].value != rows[0][*column].value)
+        };
+        let wanted = BRIEF.iter().filter(|metric| Some(**metric) != left_out);
+        let mut columns: Vec<usize> =
+            wanted.filter_map(|metric| self.place(metric).filter(varies)).take(BRIEF_COLUMNS_MAX).collect();
+        columns.extend(self.place(&metrics::FAILED));
+        columns.sort_unstable();
+        let layout = Layout {
+            headings: columns.iter().map(|column| headings[*column].clone()).collect(),
+            rows: rows
+                .iter()
+                .map(|row| columns.iter().map(|column| row[*column].clone()).collect())
+                .collect(),
+            caption: caption.clone(),
+        };
+        layout.without_details()
+    }
+
+    fn place(&self, metric: &Metric) -> Option<usize> {
+        self.metrics.iter().position(|own| own == metric)
+    }
+}

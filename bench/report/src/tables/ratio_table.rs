@@ -1,0 +1,333 @@
+//! Ratios between systems, or between settings of one system, as a table.
+
+use std::collections::BTreeSet;
+
+use crate::analysis::{
+    capacity::{capacities, summarised},
+    objective::Objective,
+    ratios::{FLOOR, Metric, Ratio, Side, counterpart, floor_of, paired},
+    rows::{order, rows},
+};
+use crate::format::{
+    metrics::{CELL, SETTING, SYSTEM, SYSTEMS},
+    numbers::{ABSENT, range, ratio},
+};
+use crate::tables::layout::{Entry, Layout, number, word};
+use crate::{Cell, statistics::Estimate};
+
+/// The cell with which others are compared if it exists.
+pub(crate) const DEFAULT: &str = "default";
+/// Cells with the same share of reads as this cell are compared with it, instead of with [`DEFAULT`].
+const READS: &str = "reads";
+
+/// Figures of systems or settings relative to others.
+#[derive(Clone, Debug)]
+pub struct RatioTable {
+    headings: [&'static str; 2],
+    /// The figures that have values.
+    pub(crate) metrics: Vec<Metric>,
+    /// The names of each pair, and its ratio for each metric.
+    pub(crate) rows: Vec<([String; 2], Vec<Ratio>)>,
+    /// For each row, the operations without a result on both sides.
+    failed: Vec<u64>,
+    /// The number of rounds of the run.
+    rounds: usize,
+    caption: String,
+}
+
+/// The ratios between the systems of a run, and between its settings. Searches of capacities have tables of their own. Nothing for one
+/// round, whose ratios have no range.
+pub fn of_run(cells: &[Cell]) -> Vec<RatioTable> {
+    let (searches, others): (Vec<Cell>, Vec<Cell>) = cells.iter().cloned().partition(is_of_search);
+    [searches, others].iter().flat_map(|cells| systems_and_settings(cells)).collect()
+}
+
+fn systems_and_settings(cells: &[Cell]) -> Vec<RatioTable> {
+    let is_repeated = cells.iter().any(|cell| cell.round > 1);
+    let of_systems = base_system(cells).map(|base| systems(cells, base));
+    let bases = base_setting(cells).into_iter().chain(has_other_reads(cells).then(|| READS.to_owned()));
+    let comparisons = of_systems.into_iter().chain(bases.map(|base| settings(cells, &base)));
+    comparisons.filter(|comparison| is_repeated && !comparison.metrics.is_empty()).collect()
+}
+
+/// The floor if it was measured, otherwise the system with the highest capacity in the first cell, otherwise the first by name.
+fn base_system(cells: &[Cell]) -> Option<&str> {
+    let names = || cells.iter().map(|cell| &cell.system[..]);
+    let native = || names().filter(|name| floor_of(name) == FLOOR);
+    let fastest =
+        || capacities(cells).iter().map(|capacity| capacity.system).find(|name| floor_of(name) == FLOOR);
+    native()
+        .find(|name| *name == FLOOR)
+        .or_else(fastest)
+        .or_else(|| native().min())
+        .or_else(|| names().next().map(floor_of))
+}
+
+/// Whether the cells `default` and `reads` exist, and differ in their share of reads.
+fn has_other_reads(cells: &[Cell]) -> bool {
+    let share = |name| cells.iter().find(|cell| setting(cell) == name).map(|cell| cell.read_fraction);
+    share(DEFAULT).zip(share(READS)).is_some_and(|(default, reads)| default != reads)
+}
+
+/// The settings of a run relative to its cell `default`; `None` if it has no such cell.
+pub(crate) fn of_default(cells: &[Cell]) -> Option<RatioTable> {
+    cells.iter().any(|cell| setting(cell) == DEFAULT).then(|| settings(cells, DEFAULT))
+}
+
+/// The cell `default`, or the first one in which an option varies; without its load.
+pub(crate) fn base_setting(cells: &[Cell]) -> Option<String> {
+    let firsts: Vec<&Cell> = rows(cells).iter().map(|row| row.first).collect();
+    let default = firsts.iter().find(|cell| setting(cell) == DEFAULT);
+    let has_option = |cell: &&&Cell| cell.place().systems_with_options().next().is_some();
+    default.or_else(|| firsts.iter().find(has_option)).map(|cell| setting(cell))
+}
+
+fn is_of_search(cell: &Cell) -> bool {
+    Objective::of(cell).is_some()
+}
+
+/// The rows that one table compares: those of fixed loads, or one for each search if there are only searches.
+fn comparable(cells: &[Cell]) -> Vec<Cell> {
+    let fixed: Vec<Cell> = cells.iter().filter(|cell| !is_of_search(cell)).cloned().collect();
+    if fixed.is_empty() { summarised(cells) } else { fixed }
+}
+
+/// A cell's name without its load.
+fn setting(cell: &Cell) -> String {
+    cell.series().unwrap_or_else(|| cell.cell.clone())
+}
+
+/// Each system relative to the system `base` in the same cell, or to its own floor if that is another one.
+pub(crate) fn systems(cells: &[Cell], base: &str) -> RatioTable {
+    let cells = &comparable(cells);
+    let compared = |own: &Cell| {
+        let base = Some(floor_of(&own.system)).filter(|floor| *floor != floor_of(base)).unwrap_or(base);
+        let other = counterpart(cells, own, base)?;
+        (own.system != base).then(|| ([own.cell.clone(), format!("{} ÷ {base}", own.system)], other))
+    };
+    compare(
+        cells,
+        [CELL.heading, SYSTEMS.heading],
+        &[Metric::Throughput, Metric::P50, Metric::CpuPerOp],
+        compared,
+    )
+}
+
+/// Each system relative to itself in the cell `base`: the effect of a setting. If the load varies, each cell is compared with that of the
+/// same load. One row has the throughput under the closed loop, and the other figures under the open one, unless there are several
+/// of a kind. Cells with another share of reads are left out, and options of other systems.
+pub(crate) fn settings(cells: &[Cell], base: &str) -> RatioTable {
+    let cells = &comparable(cells);
+    let loads: BTreeSet<&str> = cells.iter().map(|cell| &cell.load[..]).collect();
+    let (closed, open): (Vec<&str>, Vec<&str>) = loads.iter().partition(|load| load.starts_with("closed:"));
+    let has_one_of_a_kind = closed.len() <= 1 && open.len() <= 1;
+    let name = |cell: &Cell| if has_one_of_a_kind { setting(cell) } else { cell.cell.clone() };
+    let compared = |own: &Cell| {
+        let base = with_setting(cells, own, base).filter(|base| base.cell != own.cell)?;
+        Some(([own.system.clone(), name(own)], base))
+    };
+    let metrics = [Metric::Throughput, Metric::P50, Metric::P99, Metric::CpuPerOp, Metric::SyncsPerOp];
+    let mut comparison = compare(cells, [SYSTEM.heading, SETTING.heading], &metrics, compared);
+    let has_other_load =
+        |own: &Cell| with_setting(cells, own, base).is_some_and(|base| base.load != own.load);
+    let of_loads = match (&closed[..], &open[..]) {
+        ([closed], [open]) => format!(", throughput with `{closed}`, the other figures with `{open}`"),
+        _ if cells.iter().any(has_other_load) => ", although some cells have another load".to_owned(),
+        _ => String::new(),
+    };
+    comparison.caption = format!("Relative to `{base}`{of_loads}. {}", comparison.caption);
+    comparison
+}
+
+/// The same system in the cell `base`, under the same load if possible, otherwise under another of its kind. `None` if that cell has
+/// neither, or another share of reads, and if `own` differs in an option of another system.
+pub(crate) fn with_setting<'a>(cells: &'a [Cell], own: &Cell, base: &str) -> Option<&'a Cell> {
+    let loads = || cells.iter().filter(|row| row.system == own.system && setting(row) == base);
+    let base = loads()
+        .find(|row| row.load == own.load)
+        .or_else(|| loads().find(|row| row.is_closed_loop() == own.is_closed_loop()))?;
+    let is_own = own.place().systems_with_options().all(|system| system == own.system);
+    (base.read_fraction == own.read_fraction && is_own).then_some(base)
+}
+
+/// The per-round ratios of each row to the row that `compared` selects for it. Searches end at different rates, so they are compared
+/// by their capacities instead of by `metrics`.
+fn compare<'a>(
+    cells: &'a [Cell],
+    headings: [&'static str; 2],
+    metrics: &[Metric],
+    compared: impl Fn(&Cell) -> Option<([String; 2], &'a Cell)>,
+) -> RatioTable {
+    let are_searches = cells.iter().all(is_of_search);
+    let metrics = if are_searches { &[Metric::Capacity] } else { metrics };
+    let side = |row: &'a Cell| Side { cell: &row.cell, system: &row.system };
+    let mut pairs: Vec<_> = rows(cells)
+        .into_iter()
+        .filter_map(|row| {
+            compared(row.first)
+                .map(|(names, base)| (names, side(row.first), side(base), row.first.is_closed_loop()))
+        })
+        .collect();
+    // Rows with equal names differ in their load. Each figure comes from the first load that has it, and an open loop is first.
+    pairs.sort_by(|(a, .., a_is_closed), (b, .., b_is_closed)| {
+        order(&a[0])
+            .cmp(&order(&b[0]))
+            .then(order(&a[1]).cmp(&order(&b[1])))
+            .then(a_is_closed.cmp(b_is_closed))
+    });
+    let of_pair = |loads: &[([String; 2], Side<'a>, Side<'a>, bool)]| {
+        let ratio = |metric: &Metric| {
+            let of_loads = || loads.iter().map(|(_, side, base, _)| paired(cells, *side, *base, *metric));
+            let known = of_loads().find(|ratio| ratio.spread.is_some());
+            known.or_else(|| of_loads().next()).expect("a group has a row")
+        };
+        (loads[0].0.clone(), metrics.iter().map(ratio).collect::<Vec<Ratio>>())
+    };
+    let rows: Vec<([String; 2], Vec<Ratio>)> =
+        pairs.chunk_by(|(a, ..), (b, ..)| a == b).map(of_pair).collect();
+    let failed_in = |side: Side<'_>| {
+        cells
+            .iter()
+            .filter(|cell| cell.cell == side.cell && cell.system == side.system)
+            .map(Cell::failed)
+            .sum::<u64>()
+    };
+    let failed = pairs
+        .chunk_by(|(a, ..), (b, ..)| a == b)
+        .map(|loads| loads.iter().map(|(_, side, base, _)| failed_in(*side) + failed_in(*base)).sum())
+        .collect();
+    // A run with closed loops only has no latencies to compare, and one with open loops only no throughputs.
+    let is_known = |column: &usize| rows.iter().any(|(_, ratios)| ratios[*column].spread.is_some());
+    let columns: Vec<usize> = (0..metrics.len()).filter(is_known).collect();
+    let known = |ratios: &[Ratio]| columns.iter().map(|column| ratios[*column].clone()).collect::<Vec<_>>();
+    let rows: Vec<_> = rows.into_iter().map(|(names, ratios)| (names, known(&ratios))).collect();
+    let rounds = cells.iter().map(|cell| cell.round).collect::<BTreeSet<u32>>().len();
+    RatioTable {
+        headings,
+        metrics: columns.iter().map(|column| metrics[*column]).collect(),
+        caption: caption(rows.iter().flat_map(|(_, ratios)| ratios), rounds),
+        failed,
+        rounds,
+        rows,
+    }
+}
+
+/// The meaning of the figures and marks that these ratios have in a table.
+fn caption<'a>(ratios: impl Iterator<Item = &'a Ratio> + Clone, rounds: usize) -> String {
+    let known = || ratios.clone().filter(|ratio| ratio.spread.is_some());
+    let figures = if known().any(|ratio| ratio.change.is_some()) {
+        "Geometric mean of the ratios of each round, with its exact interval of 95 %. An asterisk: the interval excludes 1. Chance \
+         alone causes this in at most one of 20 figures."
+    } else {
+        "Median and min–max of the ratios of each round."
+    };
+    let doubts = known().any(|ratio| !ratio.usable).then_some("A question mark: a measurement is suspect.");
+    let gaps = known().any(|ratio| ratio.pairs < rounds).then_some(
+        "In parentheses: only these rounds have both figures; fewer than six give a median and min–max.",
+    );
+    [Some(figures), doubts, gaps].into_iter().flatten().collect::<Vec<_>>().join(" ")
+}
+
+impl RatioTable {
+    /// The comparison as a table.
+    pub fn layout(&self) -> Layout {
+        let row = |(names, ratios): &([String; 2], Vec<Ratio>)| {
+            names.iter().map(word).chain(ratios.iter().map(|ratio| entry(ratio, self.rounds))).collect()
+        };
+        let metrics = self.metrics.iter().copied().map(Metric::name);
+        Layout {
+            headings: self.headings.into_iter().chain(metrics).map(String::from).collect(),
+            rows: self.rows.iter().map(row).collect(),
+            caption: self.caption.clone(),
+        }
+        .with_failures(self.failed.iter().copied())
+    }
+}
+
+fn entry(ratios: &Ratio, rounds: usize) -> Entry {
+    let Some(spread) = ratios.spread else { return number(ABSENT) };
+    let detail = match &ratios.change {
+        Some(change) => range(change.interval.start().exp(), change.interval.end().exp(), ratio),
+        None => range(spread.min, spread.max, ratio),
+    };
+    let value = ratios.change.as_ref().map_or(spread.median, |change| change.value.exp());
+    let is_significant = ratios.change.as_ref().is_some_and(Estimate::is_significant);
+    let mark = if is_significant { "*" } else { "" };
+    let doubt = if ratios.usable { "" } else { "?" };
+    let gaps = if ratios.pairs < rounds { format!(" ({} of {rounds})", ratios.pairs) } else { String::new() };
+    Entry { detail, ..number(ratio(value) + mark + doubt + &gaps) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{cell_of, searched};
+
+    /// Six rounds of a system in a cell, with this throughput.
+    fn measured(cell: &str, system: &str, per_s: f64) -> Vec<Cell> {
+        (1..=6).map(|round| Cell { cell: cell.into(), ..cell_of(system, round, per_s) }).collect()
+    }
+
+    #[test]
+    fn searches_are_compared_by_capacity_in_the_rounds_that_found_both_ends() {
+        let searches = |system: &'static str, per_s: f64| {
+            (1..=6).flat_map(move |round| {
+                [searched(per_s, 2), searched(2.0 * per_s, 90)].map(|cell| Cell {
+                    system: system.into(),
+                    round,
+                    ..cell
+                })
+            })
+        };
+        let shown = |cells: &[Cell]| {
+            let [table] = &of_run(cells)[..] else { panic!("one table is expected") };
+            assert_eq!(table.metrics, [Metric::Capacity]);
+            table.layout().rows[0][2].value.clone()
+        };
+        let mut cells: Vec<Cell> = searches("pbft", 1_000.0).chain(searches("raft", 4_000.0)).collect();
+        assert_eq!(shown(&cells), "0.25×*");
+        cells.pop();
+        assert_eq!(shown(&cells), "0.25× (5 of 6)");
+    }
+
+    #[test]
+    fn settings_of_reads_are_compared_with_the_cell_reads() {
+        let reads = [measured("reads", "raft", 200.0), measured("reads-lease", "raft", 300.0)].concat();
+        let mut cells = measured("default", "raft", 100.0);
+        cells.extend(reads.into_iter().map(|cell| Cell { read_fraction: 0.95, ..cell }));
+        let [table] = &of_run(&cells)[..] else { panic!("one table is expected") };
+        assert_eq!(table.layout().rows[0][2].value, "1.50×*");
+    }
+
+    #[test]
+    fn settings_are_compared_with_the_first_value_and_only_for_their_own_system() {
+        let cells = [
+            measured("cell/raft.batching=false", "raft", 100.0),
+            measured("cell/raft.batching=true", "raft", 700.0),
+            measured("cell/raft.batching=false", "pbft", 50.0),
+            measured("cell/raft.batching=true", "pbft", 50.0),
+        ]
+        .concat();
+        let [of_systems, of_settings] = &of_run(&cells)[..] else { panic!("two tables are expected") };
+        assert_eq!(of_systems.rows.len(), 2, "pbft against raft in both cells");
+        let layout = of_settings.layout();
+        let rows: Vec<Vec<&str>> = layout
+            .rows
+            .iter()
+            .map(|row| row.iter().take(3).map(|entry| &entry.value[..]).collect())
+            .collect();
+        assert_eq!(rows, [["raft", "cell/raft.batching=true", "7.00×*"]]);
+        assert!(of_run(&cells[..1]).is_empty(), "one round has no range");
+    }
+
+    #[test]
+    fn a_ratio_shows_the_failed_operations_of_both_sides() {
+        let of = |system, round, unknown| Cell { unknown, ..crate::testing::cell_of(system, round, 1_000.0) };
+        let cells = [of(FLOOR, 1, 0), of(FLOOR, 2, 1), of("raft", 1, 2), of("raft", 2, 4)];
+        let layout = systems(&cells, FLOOR).layout();
+        assert_eq!(
+            (&layout.headings.last().unwrap()[..], &layout.rows[0].last().unwrap().value[..]),
+            ("failed", "7")
+        );
+    }
+}

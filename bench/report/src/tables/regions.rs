@@ -1,0 +1,97 @@
+//! Latency of each system by the site of its clients, as a table and as a chart: the median that was measured, and the one that
+//! follows from the distances alone.
+
+use std::collections::BTreeMap;
+
+use crate::analysis::rows::{Row, rows};
+use crate::format::{
+    metrics::{CLIENT_SITE, EXPECTED_P50, LEADER_SITE, P50, P99, SYSTEM, headings},
+    numbers::{nanoseconds, or_absent},
+};
+use crate::tables::layout::{Entry, Layout, number, word};
+use crate::{
+    Cell,
+    charts::{
+        ChartError,
+        bars::{self, Bars},
+        sheet::Sheet,
+    },
+};
+
+/// The rows by the site of their clients, the fastest systems first.
+fn by_site(cells: &[Cell]) -> BTreeMap<&str, Vec<Row<'_>>> {
+    let mut sites: BTreeMap<&str, Vec<Row<'_>>> = BTreeMap::new();
+    for row in rows(cells) {
+        if let Some(site) = row.first.switches.get(CLIENT_SITE.id) {
+            sites.entry(site).or_default().push(row);
+        }
+    }
+    let median = |row: &Row<'_>| row.p50_ns.map_or(f64::INFINITY, |spread| spread.median);
+    sites.values_mut().for_each(|rows| rows.sort_by(|a, b| median(a).total_cmp(&median(b))));
+    sites
+}
+
+/// One row for each site of clients and each system.
+pub(crate) fn table(cells: &[Cell]) -> Layout {
+    let time = |ns: Option<f64>| number(or_absent(ns, nanoseconds));
+    let entries = |site: &str, row: &Row<'_>| -> Vec<Entry> {
+        let leader = row.first.leader_site.as_deref().unwrap_or("–");
+        vec![
+            word(site),
+            word(format!("`{}`", row.first.system)),
+            word(leader),
+            time(row.first.expected_p50_ns.map(|ns| ns as f64)),
+            time(row.p50_ns.map(|spread| spread.median)),
+            time(row.p99_ns.map(|spread| spread.median)),
+        ]
+    };
+    let sites = by_site(cells);
+    Layout {
+        headings: headings([CLIENT_SITE, SYSTEM, LEADER_SITE, EXPECTED_P50, P50, P99]),
+        rows: sites.iter().flat_map(|(site, rows)| rows.iter().map(move |row| entries(site, row))).collect(),
+        caption: String::new(),
+    }
+    .with_failures(sites.values().flatten().map(Row::failed))
+}
+
+/// The chart as SVG, with a part for each site of clients; `None` if the run has no sites. The same run yields the same bytes.
+pub(crate) fn draw(sheet: Sheet, cells: &[Cell]) -> Result<Option<String>, ChartError> {
+    let sites = by_site(cells);
+    let measured_ns = |row: &Row<'_>| row.p50_ns.map_or(0.0, |spread| spread.median);
+    let expected_ns = |row: &Row<'_>| row.first.expected_p50_ns.map(|ns| ns as f64);
+    let all = sites.values().flatten().flat_map(|row| [Some(measured_ns(row)), expected_ns(row)]);
+    let length_min = all.flatten().fold(1.0, f64::max);
+    let figure = |(site, rows): (&&str, &Vec<Row<'_>>)| {
+        let title = format!("p50 of clients in {site}; black lines: expected");
+        let bars = rows.iter().map(|row| (row.first.system.clone(), vec![measured_ns(row)])).collect();
+        let crossed_at = rows.iter().map(expected_ns).collect();
+        Bars { crossed_at, length_min, ..Bars::new(title, &[], bars, nanoseconds) }
+    };
+    bars::draw(&Vec::from_iter(sites.iter().map(figure)), sheet)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::cell_of;
+
+    fn cell(system: &str, site: &str, expected_ms: u64) -> Cell {
+        let switches = [(CLIENT_SITE.id.to_owned(), site.to_owned())].into();
+        let expected_p50_ns = Some(expected_ms * 1_000_000);
+        Cell { cell: site.to_owned(), switches, expected_p50_ns, ..cell_of(system, 1, 250.0) }
+    }
+
+    #[test]
+    fn systems_are_shown_by_the_site_of_their_clients() {
+        let cells = [cell("raft", "virginia", 73), cell("raft", "ireland", 147), cell("abd", "ireland", 148)];
+        let table = table(&cells);
+        let sites: Vec<&str> = table.rows.iter().map(|row| &row[0].value[..]).collect();
+        assert_eq!(sites, ["ireland", "ireland", "virginia"]);
+        let svg = draw(Sheet::PAGE, &cells).unwrap().unwrap();
+        assert!(
+            ["clients in ireland", "clients in virginia", "raft", "abd"].iter().all(|it| svg.contains(it))
+        );
+        assert_eq!(draw(Sheet::PAGE, &cells).unwrap().unwrap(), svg);
+        assert_eq!(draw(Sheet::PAGE, &[cell_of("raft", 1, 250.0)]).unwrap(), None);
+    }
+}

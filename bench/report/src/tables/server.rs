@@ -1,0 +1,155 @@
+//! What the members of a product reported about themselves, as a table.
+
+use crate::analysis::{
+    capacity::{Capacity, capacities},
+    objective::Objective,
+    rows::{Row, rows},
+};
+use crate::format::{
+    added::{Added, Server},
+    metrics::{
+        CELL, COMMIT_MEAN, COMMIT_P99, LEADER_CHANGES, OPERATIONS, SERVER_CORES, SYNC_MEAN, SYNC_P99,
+        SYNCING_SHARE, headings,
+    },
+    numbers::{count, nanoseconds, or_absent},
+};
+use crate::tables::layout::{Layout, number, word};
+use crate::{Cell, Validity};
+
+/// The highest 99th percentiles of a sync and of a commit that etcd's FAQ accepts from a disk.
+const SYNC_P99_NS_MAX: f64 = 10e6;
+const COMMIT_P99_NS_MAX: f64 = 25e6;
+/// Share of the time in syncs from which a member syncs back to back.
+const SYNCING_SHARE_HIGH: f64 = 0.7;
+
+/// The table, with a sentence on the row with the highest load; `None` if no row has such figures. The measurements of one rate of a
+/// search are one row, and its sentence is on the first rate beyond the capacity.
+pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
+    let first_failed = |it: &Capacity<'_>| it.first_failed()?.offered_per_s;
+    let limit_per_s =
+        capacities(cells).iter().filter_map(first_failed).reduce(f64::max).unwrap_or(f64::INFINITY);
+    let with_figures = cells.iter().filter(|cell| Added::of(cell).server.is_some());
+    let by_rate = |cell: &Cell| match Objective::of(cell) {
+        Some(_) if cell.fault_schedule.is_some() => None,
+        Some(_) => Some(Cell { cell: format!("{}/{}", cell.series()?, cell.load), ..cell.clone() }),
+        None => Some(cell.clone()),
+    };
+    let cells: Vec<Cell> = with_figures.filter_map(by_rate).collect();
+    let rows = rows(&cells);
+    let load = |row: &&Row<'_>| row.first.offered_per_s.or(row.first.throughput_per_s).unwrap_or(0.0);
+    let highest = rows
+        .iter()
+        .filter(|row| load(row) <= limit_per_s)
+        .max_by(|a, b| load(a).total_cmp(&load(b)))
+        .or(rows.first())?;
+    let entries = |row: &Row<'_>| {
+        let time = |of: fn(Server) -> Option<u64>| number(or_absent(median(row, of), nanoseconds));
+        let changes: u64 = row.cells.iter().filter_map(|cell| Added::of(cell).server?.leader_changes).sum();
+        vec![
+            word(format!("{}{}", row.first.cell, doubt(row))),
+            number(or_absent(row.throughput_per_s.map(|spread| spread.median), count)),
+            time(|it| it.sync_mean_ns),
+            time(|it| it.sync_p99_ns),
+            number(or_absent(share(row, |it| it.syncing_ns), percent)),
+            time(|it| it.commit_mean_ns),
+            time(|it| it.commit_p99_ns),
+            number(or_absent(share(row, |it| it.cpu_ns), |cores| format!("{cores:.2}"))),
+            number(changes.to_string()),
+        ]
+    };
+    Some(Layout {
+        headings: headings([
+            CELL,
+            OPERATIONS,
+            SYNC_MEAN,
+            SYNC_P99,
+            SYNCING_SHARE,
+            COMMIT_MEAN,
+            COMMIT_P99,
+            SERVER_CORES,
+            LEADER_CHANGES,
+        ]),
+        rows: rows.iter().map(entries).collect(),
+        caption: format!(
+            "From the /metrics of {}, the highest of any member. {}",
+            highest.first.system,
+            reading(highest)
+        ),
+    })
+}
+
+/// What the figures of a row say about the limit of its cluster.
+fn reading(row: &Row<'_>) -> String {
+    // A p99 lies above half of the end of its bucket.
+    let exceeds =
+        |of: fn(Server) -> Option<u64>, max_ns: f64| median(row, of).is_some_and(|ns| ns / 2.0 >= max_ns);
+    let syncing = share(row, |it| it.syncing_ns).unwrap_or(0.0);
+    let disk = if exceeds(|it| it.sync_p99_ns, SYNC_P99_NS_MAX)
+        || exceeds(|it| it.commit_p99_ns, COMMIT_P99_NS_MAX)
+    {
+        "the disk is slower than etcd asks for, which is a p99 of 10 ms for syncs and 25 ms for commits"
+            .to_owned()
+    } else if syncing >= SYNCING_SHARE_HIGH {
+        format!("a member syncs {} of the time, so writes queue for the disk", percent(syncing))
+    } else {
+        format!("no member syncs more than {} of the time, so the disk has room", percent(syncing))
+    };
+    let cores = share(row, |it| it.cpu_ns).map(|cores| format!("; the busiest member uses {cores:.2} cores"));
+    let suspect = if row.validity == Validity::Valid { "" } else { " A row with ? is not VALID." };
+    format!("With {}{}, {disk}{}.{suspect}", row.first.load, doubt(row), cores.unwrap_or_default())
+}
+
+fn doubt(row: &Row<'_>) -> &'static str {
+    if row.validity == Validity::Valid { "" } else { "?" }
+}
+
+fn median(row: &Row<'_>, of: fn(Server) -> Option<u64>) -> Option<f64> {
+    Some(row.spread(|cell| Some(of(Added::of(cell).server?)? as f64))?.median)
+}
+
+/// A time relative to the window.
+fn share(row: &Row<'_>, of: fn(Server) -> Option<u64>) -> Option<f64> {
+    Some(median(row, of)? / (1e6 * row.first.measure_ms as f64))
+}
+
+fn percent(share: f64) -> String {
+    format!("{:.0} %", 100.0 * share)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{cell_of, searched};
+
+    #[test]
+    fn the_caption_says_whether_the_disk_is_the_limit() {
+        let caption = |sync_p99_ms: u64, syncing_ms: u64| {
+            let mut cell = Cell { measure_ms: 1000, ..cell_of("etcd", 1, 500.0) };
+            let [sync_p99_ns, syncing_ns, cpu_ns] =
+                [sync_p99_ms, syncing_ms, 1500].map(|ms| Some(ms * 1_000_000));
+            let server = Some(Server { sync_p99_ns, syncing_ns, cpu_ns, ..Server::default() });
+            Added { server, ..Added::default() }.store(&mut cell);
+            layout(&[cell, cell_of("raft", 1, 900.0)]).unwrap().caption
+        };
+        assert!(
+            caption(16, 200)
+                .ends_with("20 % of the time, so the disk has room; the busiest member uses 1.50 cores.")
+        );
+        assert!(
+            caption(16, 900).contains("writes queue for the disk")
+                && caption(32, 200).contains("slower than etcd asks")
+        );
+        assert_eq!(layout(&[cell_of("raft", 1, 900.0)]), None);
+    }
+
+    #[test]
+    fn a_search_is_read_at_the_first_rate_that_failed() {
+        let mut cells = [searched(1_000.0, 1), searched(2_000.0, 90), searched(8_000.0, 900)];
+        for cell in &mut cells {
+            Added { server: Some(Server { cpu_ns: Some(1), ..Server::default() }), ..Added::default() }
+                .store(cell);
+        }
+        let caption = layout(&cells).unwrap().caption;
+        assert!(caption.contains(&format!("With {}", cells[1].load)), "{caption}");
+    }
+}

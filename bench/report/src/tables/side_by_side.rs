@@ -1,0 +1,159 @@
+//! One short row for each system of a run that has a saturating load and a common rate.
+
+use std::collections::BTreeSet;
+
+use crate::analysis::{parameters::shared_parameters, ratios::FLOOR};
+use crate::format::{
+    metrics::{FAILED, GUARANTEE, OPERATIONS, P50, P99, SYSTEM, VERDICT, VISIBLE_BRIEF, headings},
+    numbers::{count, nanoseconds, or_absent},
+};
+use crate::pages::terminal;
+use crate::tables::layout::{Entry, Layout, number, word};
+use crate::{Cell, Validity, Verdict, spread::Spread};
+
+/// Width of the table, in characters.
+pub const COLUMNS: u16 = 80;
+
+/// The table; `None` unless the rows are of one cell with a closed loop and one with an open loop. Linearizable systems come first,
+/// and the fastest of each kind before the others.
+pub fn layout(cells: &[Cell]) -> Option<Layout> {
+    let (closed, open): (Vec<&Cell>, Vec<&Cell>) = cells.iter().partition(|cell| cell.is_closed_loop());
+    let (saturating, common) = (*closed.first()?, *open.first()?);
+    let names: BTreeSet<&str> = cells.iter().map(|cell| &cell.cell[..]).collect();
+    if names.len() != 2 || cells.iter().any(|cell| cell.fault_schedule.is_some()) {
+        return None;
+    }
+    let names: BTreeSet<&str> = cells.iter().map(|cell| &cell.system[..]).collect();
+    let mut systems: Vec<System<'_>> =
+        names.iter().map(|name| System(cells.iter().filter(|cell| cell.system == *name).collect())).collect();
+    systems.sort_by_key(|it| {
+        (it.is_eventual(), it.0[0].system != FLOOR, -it.throughput().unwrap_or(0.0) as i64)
+    });
+    let has_doubts = cells.iter().any(|cell| cell.validity != Validity::Valid);
+    let doubts = if has_doubts { " ?: suspect, see below." } else { "" };
+    Some(Layout {
+        headings: headings([SYSTEM, GUARANTEE, VERDICT, OPERATIONS, P50, P99, VISIBLE_BRIEF, FAILED]),
+        rows: systems.iter().map(System::row).collect(),
+        caption: format!(
+            "ops/s with the load {}; p50, p99 and visible with {}. visible: p99 of the time until a read at any replica returns a \
+             write or a later one. failed: operations that were refused or given up.{doubts} {}.",
+            saturating.load,
+            common.load,
+            capitalised(&shared_parameters(cells))
+        ),
+    })
+}
+
+/// The reasons for which the table marks systems with `?`, and the causes of long tails.
+pub fn doubts(cells: &[Cell]) -> String {
+    terminal::notes(cells, usize::MAX, Some(COLUMNS))
+}
+
+/// The rows of one system.
+struct System<'a>(Vec<&'a Cell>);
+
+impl System<'_> {
+    fn row(&self) -> Vec<Entry> {
+        let mark = if self.0.iter().all(|cell| cell.validity == Validity::Valid) { "" } else { "?" };
+        let verdict = self.0.iter().map(|cell| cell.verdict).max().unwrap_or(Verdict::Unchecked);
+        let failed: u64 = self.0.iter().map(|cell| cell.failed()).sum();
+        let time = |of: fn(&Cell) -> Option<u64>| {
+            number(or_absent(self.median(false, |cell| of(cell).map(|ns| ns as f64)), nanoseconds))
+        };
+        vec![
+            word(format!("{}{mark}", self.0[0].system)),
+            word(if self.is_eventual() { "eventual" } else { "strong" }),
+            word(verdict.name()),
+            number(or_absent(self.throughput(), count)),
+            time(|cell| cell.response_ns.p50),
+            time(|cell| cell.response_ns.p99),
+            time(|cell| cell.visible_ns.p99),
+            number(count(failed as f64)),
+        ]
+    }
+
+    fn is_eventual(&self) -> bool {
+        self.0[0].freshness.promise.is_some()
+    }
+
+    fn throughput(&self) -> Option<f64> {
+        self.median(true, |cell| cell.throughput_per_s)
+    }
+
+    /// The median over the rounds of a closed loop, or of an open one.
+    fn median(&self, is_closed_loop: bool, of: impl Fn(&Cell) -> Option<f64>) -> Option<f64> {
+        let cells = self.0.iter().filter(|cell| cell.is_closed_loop() == is_closed_loop);
+        Spread::of(cells.filter_map(|cell| of(cell))).map(|spread| spread.median)
+    }
+}
+
+fn capitalised(text: &str) -> String {
+    let mut characters = text.chars();
+    characters.next().into_iter().flat_map(char::to_uppercase).chain(characters).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pages::terminal::brief as text;
+    use crate::tables::table::render;
+    use crate::{Reason, testing::cell_of};
+
+    fn measured(system: &str, throughput_per_s: f64) -> [Cell; 2] {
+        let saturated = cell_of(system, 1, throughput_per_s);
+        let mut common = Cell { cell: "latency".into(), load: "open:2000".into(), ..saturated.clone() };
+        (common.offered_per_s, common.visible_ns) = (Some(2_000.0), common.response_ns);
+        [saturated, common]
+    }
+
+    #[test]
+    fn seven_suspect_systems_with_the_widest_figures_keep_names_and_headings_whole_at_any_width() {
+        let systems = ["unreplicated", "raft", "multi-paxos", "pbft", "abd", "dynamo", "gossip"];
+        let mut cells = systems.map(|system| measured(system, 12_300.0)).concat();
+        for cell in &mut cells {
+            (cell.validity, cell.reasons, cell.errors) = (Validity::Suspect, vec![Reason::LateSend], 6_170);
+            cell.response_ns.p50 = cell.response_ns.p99;
+        }
+        let headings = ["system", "guarantee", "verdict", "ops/s", "p50", "p99", "visible", "failed"];
+        for terminal in (30..=200).map(Some).chain([None]) {
+            let (text, width) = (text(&cells, terminal).unwrap(), terminal.unwrap_or(80).into());
+            assert!(text.lines().all(|line| line.chars().count() <= width && line.trim() != "?"), "{text}");
+            let table = text.split_once("\nops/s with").unwrap().0;
+            let lines: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
+            let words =
+                systems.map(|system| format!("{system}?")).into_iter().chain(headings.map(String::from));
+            words
+                .for_each(|word| assert!(lines.concat().contains(&&word[..]), "{word} in {width}:\n{table}"));
+            if width >= 80 {
+                assert_eq!((&lines[0][..], lines.len()), (&headings[..], 2 + 7), "{table}");
+            }
+        }
+    }
+
+    #[test]
+    fn each_system_has_one_row_with_its_worst_verdict_and_all_its_failures() {
+        let mut cells = [measured("gossip", 9e4), measured("pbft", 1e4), measured("raft", 5e4)].concat();
+        cells[..2].iter_mut().for_each(|cell| {
+            (cell.verdict, cell.freshness.promise) = (Verdict::Converged, Some("eventual".into()));
+        });
+        (cells[2].verdict, cells[2].errors, cells[3].unknown) = (Verdict::Violated, 3, 4);
+        (cells[5].validity, cells[5].reasons) = (Validity::Suspect, vec![Reason::LateSend]);
+        let table = render(&layout(&cells).unwrap(), Some(COLUMNS));
+        let rows: Vec<String> = table
+            .lines()
+            .skip(2)
+            .take(3)
+            .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
+            .collect();
+        assert_eq!(
+            rows,
+            [
+                "raft? strong linearizable 50k 184 µs 1.23 ms 1.23 ms 0",
+                "pbft strong VIOLATED 10k 184 µs 1.23 ms 1.23 ms 7",
+                "gossip eventual converged 90k 184 µs 1.23 ms 1.23 ms 0",
+            ]
+        );
+        assert!(doubts(&cells).starts_with("LATE_SEND (raft): requests were sent later"));
+        assert!(layout(&cells[..1]).is_none(), "there is no common rate");
+    }
+}
