@@ -3,6 +3,8 @@
 //! A node reads messages from its standard input and writes them to its standard output, one JSON object on each line. Nodes are named
 //! `n0`, `n1`, …, and clients `c1`, `c2`, … Clients reach the [`router`] over TCP, with the same lines.
 
+mod asker;
+mod calls;
 pub mod client;
 mod envelope;
 pub mod floor;
@@ -14,6 +16,8 @@ mod services;
 /// For the crates of the laboratory only. It may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use super::asker::Asker;
+    pub use super::floor::serve_with as serve;
     pub use super::names::{Config, Names};
 }
 
@@ -36,7 +40,7 @@ const ABOUT: About = About {
     quorum_round_trips: 1,
     keys: Keys::Registers,
     tolerates_byzantine: false,
-    no_locks: Some("its workloads are lin-kv and g-set"),
+    no_locks: Some("no workload of Maelstrom has them"),
 };
 
 /// The system `maelstrom`.

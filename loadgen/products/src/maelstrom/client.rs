@@ -1,26 +1,20 @@
-//! The requests of the workloads `lin-kv` and `g-set`.
+//! The requests of the workload `lin-kv`, and of a set as a store without keys.
 //!
-//! Nodes get whole numbers: a key's number, and the id that is all of a value of 8 bytes. As in Maelstrom, a client has one request at a
-//! time, and none after one without an answer. So one connection carries many clients.
+//! Nodes get whole numbers: a key's number, and the id that is all of a value of 8 bytes.
 
-use std::collections::HashMap;
-use std::convert::Infallible;
 use std::io::Write;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
-use tokio::sync::oneshot;
 
-use super::names::Names;
+use super::calls::{Calls, Reply};
 use super::now;
 use crate::client::{Client, Failure, Lifetime, Pending, Read};
 use crate::contact::Contact;
-use crate::stream::{self, Outbox, lock};
+use crate::stream::lock;
 
 /// Time without any answer of a node after which new requests go to the next one.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -29,34 +23,21 @@ const PATIENCE: Duration = Duration::from_secs(1);
 const UNAVAILABLE: i64 = 11;
 const KEY_DOES_NOT_EXIST: i64 = 20;
 const PRECONDITION_FAILED: i64 = 22;
-/// The node, the operation or the request is not known, or the key exists.
-const REFUSALS: [i64; 4] = [1, 10, 12, 21];
+/// The node, the operation or the request is not known, or a key is not as expected.
+const REFUSALS: [i64; 6] = [1, 10, 12, KEY_DOES_NOT_EXIST, 21, PRECONDITION_FAILED];
 /// An abort, and a conflict with a transaction.
 const CONFLICTS: [i64; 2] = [14, 30];
 
-/// The last client of this process. Clients of different connections must have different names.
-static LAST_CLIENT: AtomicU64 = AtomicU64::new(0);
-
 /// A connection to the router.
 pub struct Connection {
-    shared: Arc<Shared>,
+    calls: Arc<Calls<Body>>,
+    choice: Mutex<Choice>,
     is_set: bool,
     lifetime: Lifetime,
 }
 
-struct Shared {
-    outbox: Outbox,
+struct Choice {
     nodes: usize,
-    names: Names,
-    requests: Mutex<Requests>,
-}
-
-#[derive(Default)]
-struct Requests {
-    last_id: u64,
-    /// The client and the caller of each request, by its id.
-    waiting: HashMap<u64, (u64, oneshot::Sender<Body>)>,
-    idle_clients: Vec<u64>,
     /// The node that gets the next request.
     node: usize,
     /// When it got the first request since its last answer.
@@ -64,12 +45,7 @@ struct Requests {
 }
 
 #[derive(Deserialize)]
-struct Message {
-    body: Body,
-}
-
-#[derive(Deserialize)]
-struct Body {
+pub(super) struct Body {
     r#type: String,
     in_reply_to: Option<u64>,
     #[serde(default)]
@@ -94,21 +70,9 @@ impl Connection {
 
     /// Connects to the router. Requests go to `node` while it answers.
     pub async fn open(contact: &Contact, node: usize) -> Result<Self, Failure> {
-        let (answers, requests) = tokio::io::split(stream::open(contact, node, &[]).await?);
-        let shared = Arc::new(Shared {
-            outbox: Outbox::default(),
-            nodes: contact.endpoints.len(),
-            names: Names::chosen(&contact.options).map_err(Failure::Refused)?,
-            requests: Mutex::new(Requests { node, ..Requests::default() }),
-        });
-        let (mut lifetime, serving) = (Lifetime::default(), shared.clone());
-        lifetime.spawn(async move {
-            tokio::select! {
-                failure = serving.outbox.drain(requests) => failure,
-                Err(failure) = serving.receive(answers) => failure,
-            }
-        });
-        Ok(Self { shared, is_set: contact.is_set, lifetime })
+        let (calls, lifetime) = Calls::open(contact, node).await?;
+        let choice = Mutex::new(Choice { nodes: contact.endpoints.len(), node, asked: None });
+        Ok(Self { calls, choice, is_set: contact.is_set, lifetime })
     }
 
     /// The elements of the set.
@@ -122,83 +86,65 @@ impl Connection {
     }
 
     async fn call(&self, kind: &str, fields: &[(&str, u64)]) -> Result<Answer, Failure> {
-        let (node, body) = self.shared.send(kind, fields);
-        let body = body.await.map_err(|_| Failure::closed())?;
-        let answer = body.answer(kind);
-        let mut requests = lock(&self.shared.requests);
+        let node = lock(&self.choice).next(now());
+        let body = self.calls.send(node, |line| {
+            // A vector takes all bytes.
+            let _ = write!(line, r#","type":"{kind}""#);
+            fields.iter().for_each(|(name, number)| _ = write!(line, r#","{name}":{number}"#));
+        });
+        let answer = body.await.map_err(|_| Failure::closed())?.answer(kind);
+        let mut choice = lock(&self.choice);
         match answer {
-            _ if requests.node != node => {}
-            Err(Failure::Busy(_)) => requests.move_on(self.shared.nodes),
-            _ => requests.asked = None,
+            _ if choice.node != node => {}
+            Err(Failure::Busy(_)) => choice.move_on(),
+            _ => choice.asked = None,
         }
         answer
     }
 }
 
-impl Requests {
-    fn move_on(&mut self, nodes: usize) {
-        (self.node, self.asked) = ((self.node + 1) % nodes, None);
+impl Choice {
+    fn next(&mut self, now: Instant) -> usize {
+        if self.asked.is_some_and(|asked| now > asked + PATIENCE) {
+            self.move_on();
+        }
+        self.asked.get_or_insert(now);
+        self.node
+    }
+
+    fn move_on(&mut self) {
+        (self.node, self.asked) = ((self.node + 1) % self.nodes, None);
     }
 }
 
-impl Shared {
-    /// Returns the node that gets the request, and its answer.
-    fn send(&self, kind: &str, fields: &[(&str, u64)]) -> (usize, oneshot::Receiver<Body>) {
-        let (mut requests, now) = (lock(&self.requests), now());
-        if requests.asked.is_some_and(|asked| now > asked + PATIENCE) {
-            requests.move_on(self.nodes);
-        }
-        requests.asked.get_or_insert(now);
-        requests.last_id += 1;
-        let client =
-            requests.idle_clients.pop().unwrap_or_else(|| LAST_CLIENT.fetch_add(1, Ordering::Relaxed) + 1);
-        let (id, node, (caller, body)) = (requests.last_id, requests.node, oneshot::channel());
-        requests.waiting.insert(id, (client, caller));
-        self.outbox.push(|line| {
-            // A vector takes all bytes.
-            let _ = write!(
-                line,
-                r#"{{"src":"c{client}","dest":"n{}","body":{{"type":"{kind}","msg_id":{id}"#,
-                node + self.names.first()
-            );
-            fields.iter().for_each(|(name, number)| _ = write!(line, r#","{name}":{number}"#));
-            line.extend_from_slice(b"}}\n");
-        });
-        (node, body)
-    }
-
-    async fn receive(&self, stream: impl AsyncRead + Unpin) -> Result<Infallible, Failure> {
-        let (mut stream, mut line) = (BufReader::with_capacity(64 << 10, stream), Vec::new());
-        while stream.read_until(b'\n', &mut line).await? > 0 {
-            let Message { body } = serde_json::from_slice(&line).map_err(Failure::unknown)?;
-            let mut requests = lock(&self.requests);
-            if let Some((client, caller)) = body.in_reply_to.and_then(|id| requests.waiting.remove(&id)) {
-                requests.idle_clients.push(client);
-                let _ = caller.send(body);
-            }
-            line.clear();
-        }
-        Err(Failure::closed())
+impl Reply for Body {
+    fn in_reply_to(&self) -> Option<u64> {
+        self.in_reply_to
     }
 }
 
 impl Body {
     /// What it says about a request of this type.
     fn answer(self, kind: &str) -> Result<Answer, Failure> {
-        if self.r#type.strip_suffix("_ok") == Some(kind) {
-            return Ok(Answer::Done(self.value));
+        match (&self.r#type[..], self.code.as_i64()) {
+            (answered, _) if answered.strip_suffix("_ok") == Some(kind) => Ok(Answer::Done(self.value)),
+            ("error", Some(KEY_DOES_NOT_EXIST)) => Ok(Answer::Absent),
+            ("error", Some(PRECONDITION_FAILED)) => Ok(Answer::Mismatch),
+            _ => Err(self.failure(kind)),
         }
+    }
+
+    /// Why a request of this type has no result.
+    pub(super) fn failure(self, kind: &str) -> Failure {
         if self.r#type != "error" {
-            return Err(Failure::unknown(format!("{kind} was answered with {}", self.r#type)));
+            return Failure::unknown(format!("{kind} was answered with {}", self.r#type));
         }
         let reason =
-            || format!("code {} {}", self.code, self.text.as_str().unwrap_or_default()).trim_end().to_owned();
+            format!("code {} {}", self.code, self.text.as_str().unwrap_or_default()).trim_end().to_owned();
         match self.code.as_i64() {
-            Some(KEY_DOES_NOT_EXIST) => Ok(Answer::Absent),
-            Some(PRECONDITION_FAILED) => Ok(Answer::Mismatch),
-            Some(code) if code == UNAVAILABLE || CONFLICTS.contains(&code) => Err(Failure::Busy(reason())),
-            Some(code) if REFUSALS.contains(&code) => Err(Failure::Refused(reason())),
-            _ => Err(Failure::Unknown(reason())),
+            Some(code) if code == UNAVAILABLE || CONFLICTS.contains(&code) => Failure::Busy(reason),
+            Some(code) if REFUSALS.contains(&code) => Failure::Refused(reason),
+            _ => Failure::Unknown(reason),
         }
     }
 }

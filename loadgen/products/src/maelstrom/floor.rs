@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 
 use serde::Deserialize;
+use serde_json::{Value, json};
 
 #[derive(Deserialize)]
 struct Message<'a> {
@@ -25,11 +26,9 @@ struct Body<'a> {
 
 /// Answers the requests of `lin-kv` and `g-set` until the input ends.
 pub fn serve(input: &mut dyn Read, output: &mut dyn Write) -> io::Result<()> {
-    let (mut input, mut output) =
-        (BufReader::with_capacity(64 << 10, input), BufWriter::with_capacity(64 << 10, output));
-    let (mut keys, mut set, mut line) = (HashMap::new(), BTreeSet::new(), String::new());
-    while input.read_line(&mut line)? > 0 {
-        let Message { src, dest, body } = serde_json::from_str(&line)?;
+    let (mut keys, mut set) = (HashMap::new(), BTreeSet::new());
+    each_line(input, output, |line, output| {
+        let Message { src, dest, body } = serde_json::from_str(line)?;
         let (kind, id) = (body.r#type, body.msg_id);
         write!(output, r#"{{"src":"{dest}","dest":"{src}","body":{{"in_reply_to":{id},"#)?;
         match (kind, body.key, body.key.and_then(|key| keys.get(&key))) {
@@ -45,7 +44,40 @@ pub fn serve(input: &mut dyn Read, output: &mut dyn Write) -> io::Result<()> {
                 write!(output, r#""type":"{kind}_ok""#)
             }
         }?;
-        output.write_all(b"}}\n")?;
+        output.write_all(b"}}\n")
+    })
+}
+
+/// Acknowledges every request until the input ends. `answer` returns the further fields for the body of a request.
+#[doc(hidden)]
+pub fn serve_with(
+    input: &mut dyn Read,
+    output: &mut dyn Write,
+    answer: &mut dyn FnMut(&Value) -> Value,
+) -> io::Result<()> {
+    each_line(input, output, |line, output| {
+        let message: Value = serde_json::from_str(line)?;
+        let (request, mut reply) =
+            (&message["body"], json!({ "src": message["dest"], "dest": message["src"] }));
+        reply["body"] = answer(request);
+        reply["body"]["type"] = format!("{}_ok", request["type"].as_str().unwrap_or_default()).into();
+        reply["body"]["in_reply_to"] = request["msg_id"].clone();
+        serde_json::to_writer(&mut *output, &reply)?;
+        output.write_all(b"\n")
+    })
+}
+
+/// The answers to lines that arrive together leave together.
+fn each_line(
+    input: &mut dyn Read,
+    output: &mut dyn Write,
+    mut answer: impl FnMut(&str, &mut BufWriter<&mut dyn Write>) -> io::Result<()>,
+) -> io::Result<()> {
+    let (mut input, mut output) =
+        (BufReader::with_capacity(64 << 10, input), BufWriter::with_capacity(64 << 10, output));
+    let mut line = String::new();
+    while input.read_line(&mut line)? > 0 {
+        answer(&line, &mut output)?;
         line.clear();
         if input.buffer().is_empty() {
             output.flush()?;

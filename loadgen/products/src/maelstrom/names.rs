@@ -1,4 +1,4 @@
-//! The names of nodes, and the option that chooses them.
+//! The options of a program, and the names of its nodes.
 
 use qlab_system::Options;
 use serde::Deserialize;
@@ -9,6 +9,15 @@ use serde::Deserialize;
 pub struct Config {
     /// The name of the first node.
     pub first_node: Names,
+    /// The time of every message between two nodes, or between a node and a service. Distances and faults add to it.
+    pub delay_ms: u16,
+}
+
+impl Config {
+    /// Reads the options.
+    pub fn of(options: &Options) -> Result<Self, String> {
+        crate::read(options)
+    }
 }
 
 /// How nodes are named.
@@ -25,7 +34,7 @@ pub enum Names {
 impl Names {
     /// The names that these options choose.
     pub fn chosen(options: &Options) -> Result<Self, String> {
-        crate::read::<Config>(options).map(|config| config.first_node)
+        Config::of(options).map(|config| config.first_node)
     }
 
     /// The name of the node with this number, which counts from 0.

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::envelope::{Envelope, shown};
 use super::names::Names;
@@ -136,17 +136,26 @@ impl Router {
 
     /// Connects a new process of a node, and sends it `init`.
     pub fn attach(&self, node: usize, streams: Streams) -> io::Result<()> {
+        self.attach_with_greeting(node, streams, None)
+    }
+
+    /// The same with the body of a second request, which the node must answer before it counts as initialised.
+    #[doc(hidden)]
+    pub fn attach_with_greeting(
+        &self,
+        node: usize,
+        streams: Streams,
+        greeting: Option<Value>,
+    ) -> io::Result<()> {
         self.with(move |network| {
-            let name = |node| network.names.of(node);
-            let names: Vec<String> = (0..network.nodes.len()).map(name).collect();
-            let body = json!({ "type": "init", "msg_id": 1, "node_id": name(node), "node_ids": names });
+            let names: Vec<String> = (0..network.nodes.len()).map(|node| network.names.of(node)).collect();
+            let init = json!({ "type": "init", "node_id": names[node], "node_ids": names });
             let mut output = Output::new(streams.input)?;
-            output.push(
-                format!("{}\n", json!({ "src": INITIALISER, "dest": name(node), "body": body })).as_bytes(),
-            );
             output.hold();
+            let greetings = greeting.into_iter().chain([init]).collect();
             let (input, log) = (Input::new(streams.output)?, Log::new(streams.errors, streams.log)?);
-            network.nodes[node] = Node { input, output, log, state: NodeState::default() };
+            network.nodes[node] = Node { input, output, log, greetings, state: NodeState::default() };
+            network.greet(node);
             Ok(())
         })?
     }
@@ -208,6 +217,8 @@ struct Node {
     input: Input,
     output: Output,
     log: Log,
+    /// The bodies of the requests that it must answer before all others; the next one is last.
+    greetings: Vec<Value>,
     state: NodeState,
 }
 
@@ -424,14 +435,31 @@ impl Network {
         Ok(())
     }
 
+    /// Sends a node its next greeting, or after the last one all that has waited.
+    fn greet(&mut self, node: usize) {
+        let (name, Node { greetings, output, state, .. }) = (self.names.of(node), &mut self.nodes[node]);
+        let Some(body) = greetings.last_mut() else {
+            state.is_initialised = true;
+            return output.release();
+        };
+        body["msg_id"] = if body["type"] == "init" { 1 } else { 2 }.into();
+        output.push_at_once(
+            format!("{}\n", json!({ "src": INITIALISER, "dest": name, "body": body })).as_bytes(),
+        );
+    }
+
     fn initialised(&mut self, node: usize, line: &[u8]) -> Result<(), String> {
-        let message: serde_json::Value = serde_json::from_slice(line).map_err(|error| error.to_string())?;
-        let (body, state) = (&message["body"], &mut self.nodes[node].state);
-        if body["type"] != "init_ok" {
-            return Err(format!("answered init with {body} instead of init_ok"));
+        let message: Value = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+        let (body, Node { greetings, state, .. }) = (&message["body"], &mut self.nodes[node]);
+        // A node may repeat its answer.
+        if let Some(greeting) = greetings.pop() {
+            let kind = greeting["type"].as_str().unwrap_or_default();
+            if body["type"] != format!("{kind}_ok") {
+                return Err(format!("answered {kind} with {body} instead of {kind}_ok"));
+            }
+            state.is_durable |= body["durable"] == true;
+            self.greet(node);
         }
-        (state.is_initialised, state.is_durable) = (true, body["durable"] == true);
-        self.nodes[node].output.release();
         // The router is the client.
         self.answer(node, 0, line)
     }
