@@ -1,4 +1,4 @@
-//! The system under test, behind one interface. [Plans](crate::plan) refuse what a kind of cluster cannot do.
+//! The system under test, behind one interface. Its [capabilities](crate::plan::Capabilities) say what it can do, and plans refuse the rest.
 //!
 //! | module | what it holds |
 //! |---|---|
@@ -20,28 +20,35 @@ mod started;
 mod stations;
 pub mod used;
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use qlab_host::control::Status;
+use qlab_host::control::{Observation, Order, Status};
+use qlab_host::trace::Trace;
 use qlab_products::client::{Failure, in_time};
 use qlab_products::contact::{Contact, Endpoint};
 use qlab_products::product::State;
 use qlab_report::internal::Server;
 use qlab_report::{Cell, Durability, Interference};
-use serde_json::Value;
+use qlab_system::Behaviour;
 use tokio::runtime::Runtime;
 
 use self::borrowed::Borrowed;
 use self::disturbance::Disturbance;
-use self::fleet::Fleet;
 use self::routed::Routed;
 use self::started::Started;
 use self::used::Used;
 use crate::agent::Signal;
 use crate::agent::generator::Target;
+use crate::common::clock::{Stopwatch, wait};
+use crate::common::interrupt::Interrupt;
 use crate::hosts::clock::ClockWatches;
 use crate::plan::Point;
 use crate::trial::Trial;
+use crate::workloads::program::Clients;
+
+/// Interval between checks of a condition that is awaited.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A cluster that serves. Dropping it ends what the laboratory has started.
 pub trait Cluster {
@@ -88,19 +95,24 @@ pub trait Cluster {
         &[]
     }
 
-    /// The laboratory's own replicas, which can be probed and compared.
-    fn fleet(&mut self) -> Option<&mut Fleet> {
-        None
+    /// Has the replicas carry out an instruction, if they take any.
+    fn instruct(&mut self, _instruction: Instruction) -> anyhow::Result<()> {
+        anyhow::bail!("the replicas of this cluster take no instructions")
     }
 
-    /// The elements of each replica's set, or why it has not returned them; none if the load is on keys.
-    fn sets(&mut self) -> Vec<Result<Vec<Value>, Failure>> {
+    /// The observations of every replica that serves, since the last call, with its number.
+    fn observations(&mut self) -> anyhow::Result<Vec<(usize, Vec<Observation>)>> {
+        Ok(Vec::new())
+    }
+
+    /// The trace of every replica that serves, with its number.
+    fn traces(&mut self) -> anyhow::Result<Vec<(usize, Trace)>> {
+        Ok(Vec::new())
+    }
+
+    /// Lets the clients of the check read every replica once.
+    fn read_all(&mut self) -> Vec<Result<(), Failure>> {
         Vec::new()
-    }
-
-    /// What a replica is called in messages.
-    fn name(&self, node: usize) -> String {
-        node.to_string()
     }
 
     /// What its replicas have said about themselves.
@@ -110,6 +122,44 @@ pub trait Cluster {
 
     /// Ends what the laboratory has started, and removes what it has written.
     fn stop(self: Box<Self>) -> anyhow::Result<()>;
+}
+
+/// What the laboratory can tell its own replicas.
+#[derive(Clone, Debug)]
+pub enum Instruction {
+    /// An order for the replica with this number.
+    Order(usize, Order),
+    /// The replica with this number begins a Byzantine behaviour, or ends it.
+    Behave(usize, Option<Behaviour>),
+    /// All report the versions of one key in so many, also after a restart.
+    Track(u32),
+    /// All begin or end their traces. One that restarts meanwhile begins a new one.
+    Trace(bool),
+    /// The condition of the links outside faults: an [`Order::Link`].
+    UsualLinks(Order),
+    /// So many threads keep the processors of each host machine busy, until the cluster ends.
+    Spin(u32),
+    /// All faults are over: from now on, questions wait for every replica.
+    WaitForAll,
+}
+
+/// Polls `done` until it returns a value; returns `None` after `timeout`.
+pub fn until<C: Cluster + ?Sized, T>(
+    cluster: &mut C,
+    timeout: Duration,
+    interrupt: &Interrupt,
+    mut done: impl FnMut(&mut C) -> anyhow::Result<Option<T>>,
+) -> anyhow::Result<Option<T>> {
+    let waited = Stopwatch::start();
+    while waited.elapsed() < timeout {
+        anyhow::ensure!(!interrupt.is_requested(), "interrupted");
+        cluster.expect_alive()?;
+        if let Some(found) = done(cluster)? {
+            return Ok(Some(found));
+        }
+        wait(POLL_INTERVAL);
+    }
+    Ok(None)
 }
 
 /// What the replicas of a system from outside say about themselves.
@@ -152,13 +202,18 @@ impl Claims {
     }
 }
 
-/// Starts the cluster of a measurement, unless the user interrupts. `clocks` are those of its host machines.
-pub fn start(trial: &Trial<'_>, clocks: &ClockWatches) -> anyhow::Result<Box<dyn Cluster>> {
+/// Starts the cluster of a measurement, unless the user interrupts. `clocks` are those of its host machines, and `clients` those of its
+/// check.
+pub fn start(
+    trial: &Trial<'_>,
+    clocks: &ClockWatches,
+    clients: Option<Arc<Clients>>,
+) -> anyhow::Result<Box<dyn Cluster>> {
     let point = trial.point;
     Ok(match (point.system.product(), &point.running) {
         (Some(product), Some(running)) => Box::new(Borrowed::claim(trial, product, running)?),
         (Some(product), None) => Box::new(Started::start(trial, product)?),
-        (None, _) if point.system.is_routed() => Box::new(Routed::start(trial)?),
+        (None, _) if point.system.is_routed() => Box::new(Routed::start(trial, clients)?),
         (None, _) => Box::new(fleet::start(trial, clocks)?),
     })
 }

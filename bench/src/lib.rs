@@ -8,6 +8,7 @@
 //! | [`plan`], [`trial`] | experiments as data; one measurement of a plan |
 //! | [`run`] | `qlab run`: measures every point of a plan in every round |
 //! | [`measure`] | one measurement: load, faults, probes, verdict, row |
+//! | [`workloads`] | operations, last reads, check and probe of each workload |
 //! | [`cluster`] | the processes under test, and what they use |
 //! | [`hosts`] | other host machines, for replicas and load generators |
 //! | [`clean`] | `qlab clean`: removes the keys that a killed run has left in a cluster |
@@ -37,6 +38,7 @@ mod program;
 mod registry;
 pub mod run;
 pub mod trial;
+pub mod workloads;
 
 pub use commands::{ab, check, clean, cli, journal, results, sim, study};
 pub use common::doctor;

@@ -7,7 +7,9 @@
 //! | `point` | one cell after expansion: one system under one load, and the checks of every parameter |
 //! | `system` | the systems that a plan can name |
 //! | `outside`, `running` | what a cell may ask of a system from outside; a cluster that already runs |
-//! | `workload` | the workloads of YCSB and Maelstrom |
+//! | `preset` | the workloads of YCSB and Maelstrom, by name |
+//! | `workload`, `audit` | the workload of a point, and the operations that it carries for the verdict |
+//! | `subject` | what is measured of a system: its service, or also what its adapter adds |
 //! | `notes` | parameters that do not have the effect which their values suggest |
 //! | `size` | whether a cell fits into stores, queues and windows |
 //! | `duration` | about how long a plan takes |
@@ -20,6 +22,7 @@
 //! | `earlier` | names that options had in earlier releases |
 //! | `faults` | `kill-leader@2s/1s,pause-follower@4s` |
 
+mod audit;
 mod clocks;
 mod distances;
 mod draft;
@@ -33,11 +36,13 @@ mod max_rate;
 mod notes;
 mod outside;
 mod point;
+mod preset;
 mod running;
 mod scalar;
 mod sites;
 mod size;
 mod slo;
+mod subject;
 mod system;
 mod workload;
 
@@ -58,13 +63,15 @@ pub use gossip::GossipSetup;
 pub use load::Load;
 pub use machine::Machine;
 pub(crate) use max_rate::RATE_PER_S_MIN;
-pub use point::{Point, Subject};
+pub use outside::BETWEEN_NODES;
+pub use point::Point;
+pub use preset::Preset;
 pub use running::{ClusterArgs, Running, RunningArgs};
 pub use scalar::{Scalar, in_range};
 pub use sites::{Placement, Sites};
 pub use slo::Slo;
-pub use system::System;
-pub use workload::Workload;
+pub use subject::Subject;
+pub use system::{Capabilities, System};
 
 use crate::common::files::{is_path, read_file};
 

@@ -30,6 +30,7 @@ use crate::plan::{MAIN_JOB, System};
 use crate::registry::Registry;
 use crate::run::preview::{self, Preview};
 use crate::run::{self, Summary};
+use crate::workloads::program::Requests;
 use crate::{ab, agent, clean, journal, results, sim, study};
 
 /// Runs the command line of this process with these systems. Replicas are further processes of the same program, so call this at once in
@@ -68,9 +69,13 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         Some(Verb::ByzantineReplica { config }) => {
             replica(&config, |entry, config| (entry.serve_byzantine)(config))
         }
-        Some(Verb::MaelstromFloor) => {
-            child(|| Ok(floor::serve(&mut std::io::stdin(), &mut std::io::stdout())?))
-        }
+        Some(Verb::MaelstromFloor { workload }) => child(|| {
+            let (mut input, mut output) = (std::io::stdin(), std::io::stdout());
+            match Requests::find(&workload.unwrap_or_default()).map_err(anyhow::Error::msg)? {
+                Some(requests) => Ok(requests.serve_floor(&mut input, &mut output)?),
+                None => Ok(floor::serve(&mut input, &mut output)?),
+            }
+        }),
         Some(Verb::DieWithParent { command }) => die_with_parent(&command),
         Some(Verb::Doctor(args)) => examine(&args),
         Some(Verb::Book(args)) => derive_book(&args),

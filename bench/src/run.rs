@@ -42,9 +42,10 @@ use crate::common::{code, console, echo};
 use crate::hosts::{Agent, reach};
 use crate::measure::generators::Generators;
 use crate::measure::live::Live;
-use crate::measure::{self, Measurement, judge, load, row, validity, verdict};
+use crate::measure::{self, Measurement, load, row, validity};
 use crate::plan::{MAIN_JOB, OVERLOAD, Plan, Point, Slot, Subject};
 use crate::trial::Trial;
+use crate::workloads::verdict;
 
 /// A run that takes this long says so when it begins.
 const LONG: Duration = Duration::from_secs(60);
@@ -298,7 +299,7 @@ impl<'a> Runner<'a> {
     /// Returns the row, and what was seen of a cluster that already runs.
     fn measure(&mut self, trial: &Trial<'_>, step: String) -> anyhow::Result<(Cell, Seen)> {
         let spec = load::spec(trial);
-        judge::warning(trial.point, &spec, &Generators::of(trial))
+        load::warning(trial.point, &spec, &Generators::of(trial))
             .into_iter()
             .for_each(|warning| self.remark(warning));
         if trial.point.load.rate_per_s().is_some() && trial.point.objective.is_none() {
@@ -370,7 +371,7 @@ impl<'a> Runner<'a> {
     /// Keeps the history and a drawing of the contradiction, so that the verdict can be verified with `qlab check`.
     fn keep_violation(&mut self, cell: &Cell, measured: &Measurement) -> anyhow::Result<()> {
         let Cell { round, cell, system, .. } = cell;
-        // There is none for locks: their contradiction is described in the judgement.
+        // There is none for locks and sets: their contradiction is described in the judgement.
         if let Some(history) = &measured.judgement.history {
             let name = format!("violation-{round}-{}-{system}.jsonl", cell.replace('/', "-"));
             let file = std::io::BufWriter::new(std::fs::File::create(self.writer.dir().join(name))?);

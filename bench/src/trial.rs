@@ -47,6 +47,12 @@ impl Trial<'_> {
         places.map(|place| Arc::clone(&self.hosts[place])).collect()
     }
 
+    /// The host machine of each load generator; none if all are threads of this program.
+    pub fn generator_hosts(&self) -> Vec<Arc<Agent>> {
+        let count = if self.point.is_study() { 0 } else { self.point.generators as usize };
+        self.hosts.iter().skip(self.plan.replicas_max() as usize).take(count).cloned().collect()
+    }
+
     /// Duration of the measurement.
     pub fn measure(&self) -> Duration {
         self.point.measure(self.plan.measure)

@@ -30,6 +30,7 @@ use tokio::sync::watch;
 use super::Report;
 use crate::common::interrupt::Interrupt;
 use crate::plan::Placement;
+use crate::workloads::program::Clients;
 
 /// Operations in one report.
 const OPERATIONS_REPORTED: usize = 64 << 10;
@@ -54,6 +55,9 @@ pub enum Target {
     Fleet(Box<Contact>),
     /// A system from outside.
     Outside(Box<contact::Contact>),
+    /// A program whose requests go through the clients of its check. These exist in one process only.
+    #[serde(skip)]
+    Program(Box<contact::Contact>, Arc<Clients>),
     /// A product that already runs.
     Running {
         /// How it is reached.
@@ -136,7 +140,9 @@ impl Load {
                 let connections = self.connect(contact)?;
                 Ok(offer_audited(&runtime, connections, &self.spec, &self.audit, &mut observe, pin!(stop))?)
             }
-            Target::Outside(contact) => self.offer_outside(&runtime, contact, None, observe, stop),
+            Target::Outside(contact) | Target::Program(contact, _) => {
+                self.offer_outside(&runtime, contact, None, observe, stop)
+            }
             Target::Running { contact, allowance, preload_writes } => {
                 let writes_max =
                     allowance.writes_max.saturating_add(if self.spec.preload { *preload_writes } else { 0 });
@@ -191,7 +197,9 @@ impl Load {
         let system = &contact.system;
         let outsider =
             qlab_products::find(system).with_context(|| format!("{system} is no system from outside"))?;
-        let typed = Typed::guarded(outsider, contact.clone(), self.connections, guard);
+        let connector =
+            if let Target::Program(_, clients) = &self.target { Some(clients.clone() as _) } else { None };
+        let typed = Typed::guarded(outsider, contact.clone(), self.connections, guard, connector);
         let errors = typed.errors();
         let connections = Connections::Typed(typed);
         let outcome = offer_audited(runtime, connections, &self.spec, &self.audit, &mut observe, pin!(stop));

@@ -36,7 +36,6 @@ use super::{Claims, Cluster, Seen};
 use crate::agent::Signal;
 use crate::agent::generator::Target;
 use crate::common::{console, listeners};
-use crate::measure::generators::Generators;
 use crate::plan::Running;
 use crate::trial::Trial;
 
@@ -67,7 +66,7 @@ impl Borrowed {
         examination.check(trial.point, running)?;
         let budget = Budget::of(trial, running, &examination)?;
         examination.notes.extend(budget.notes());
-        examination.admit(&Generators::of(trial))?;
+        examination.admit(trial.point.connections, trial.generator_hosts().len())?;
 
         let (members, leader) = (&examination.members, examination.leader());
         // ZooKeeper checks the right to remove a node only if the node exists, so the second round is needed.

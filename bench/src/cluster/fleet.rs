@@ -26,7 +26,7 @@ pub(super) use self::measured::start;
 use super::stations::{ANSWER_TIME_MAX, Process, Stations};
 use crate::agent::generator::Contact;
 use crate::agent::{self, Signal, Start};
-use crate::common::clock::{Stopwatch, wait};
+use crate::common::clock::Stopwatch;
 use crate::common::interrupt::Interrupt;
 use crate::hosts::Agent;
 use crate::plan::Placement;
@@ -147,16 +147,9 @@ impl Fleet {
         self.hidden = replicas;
     }
 
-    /// Every replica reports the versions of one key in `one_in` from now on, also after a restart.
-    pub fn track(&mut self, one_in: u32) -> anyhow::Result<()> {
-        self.tracked_one_in = one_in;
-        self.serving().into_iter().try_for_each(|node| self.order(node, &Order::Track { one_in }))
-    }
-
-    /// Every replica begins or ends its trace. One that restarts meanwhile begins a new one.
-    pub fn set_tracing(&mut self, is_on: bool) -> anyhow::Result<()> {
-        self.is_tracing = is_on;
-        self.serving().into_iter().try_for_each(|node| self.order(node, &Order::Tracing { is_on }))
+    /// Sends an order to every replica that serves.
+    fn order_all(&mut self, order: &Order) -> anyhow::Result<()> {
+        self.serving().into_iter().try_for_each(|node| self.order(node, order))
     }
 
     /// The trace of every replica that serves, with its number.
@@ -324,30 +317,6 @@ impl Fleet {
             self.conditions[*node] != Condition::Down && self.stations.processes[*node].end.is_some()
         };
         (0..self.replicas()).find(has_ended).map_or(Ok(()), |node| Err(self.exit_error(node)))
-    }
-
-    /// Keeps the processors of all host machines busy, with this many threads on each, until the cluster ends.
-    pub fn spin(&mut self, threads: u32) -> anyhow::Result<()> {
-        self.stations.order_all(&agent::Order::Spin { threads })
-    }
-
-    /// Polls `done` until it returns a value; returns `None` after `timeout`.
-    pub fn until<T>(
-        &mut self,
-        timeout: Duration,
-        interrupt: &Interrupt,
-        mut done: impl FnMut(&mut Self) -> anyhow::Result<Option<T>>,
-    ) -> anyhow::Result<Option<T>> {
-        let waited = Stopwatch::start();
-        while waited.elapsed() < timeout {
-            anyhow::ensure!(!interrupt.is_requested(), "interrupted");
-            self.expect_alive()?;
-            if let Some(found) = done(self)? {
-                return Ok(Some(found));
-            }
-            wait(WATCH_INTERVAL);
-        }
-        Ok(None)
     }
 
     /// Ends every replica and removes their folders.

@@ -14,13 +14,12 @@ use qlab_products::client::{Client, Failure, Read};
 use qlab_products::contact::Contact;
 use qlab_products::maelstrom::DATA_DIR;
 use qlab_products::maelstrom::client::Connection;
-use qlab_products::maelstrom::internal::Names;
+use qlab_products::maelstrom::internal::{Asker, Config, Names};
 use qlab_products::maelstrom::router::{Links, NodeState, Router, Streams};
 use qlab_products::product::is_on_path;
 use qlab_report::Durability;
 use rustix::fs::{Access, access};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
-use serde_json::Value;
 
 use super::disturbance::Disturbance;
 use super::used::Used;
@@ -33,24 +32,29 @@ use crate::common::clock::{Stopwatch, wait};
 use crate::common::folder;
 use crate::common::interrupt::Interrupt;
 use crate::common::usage::Usage;
-use crate::plan::Placement;
+use crate::plan::{BETWEEN_NODES, Placement};
 use crate::trial::Trial;
+use crate::workloads::program::Clients;
 
-/// Longest time until all nodes have answered `init` and one has answered a read. Elections of Maelstrom's own examples take 2 to 4 s.
+/// Longest time until all nodes have answered `init` and one has answered a request. Elections of Maelstrom's own examples take 2 to 4 s.
 const START_TIME_MAX: Duration = Duration::from_secs(12);
 /// Interval between checks of nodes that start.
 const START_INTERVAL: Duration = Duration::from_millis(20);
-/// Longest wait for a first read. Sites add their round trips.
-const READ_TIME_MAX: Duration = Duration::from_secs(1);
-/// Longest wait for a whole set.
-const SET_TIME_MAX: Duration = Duration::from_secs(5);
+/// Longest wait for a first answer. Sites add their round trips.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
+/// Longest wait for a read after the load, which may return a large set.
+const LAST_READ_TIME_MAX: Duration = Duration::from_secs(5);
 
 pub(super) struct Routed {
     /// This program, and its arguments that start a node.
     command: (PathBuf, Vec<String>),
     dir: PathBuf,
     contact: Arc<Contact>,
+    /// `None` if the load is on keys.
+    clients: Option<Arc<Clients>>,
     names: Names,
+    /// The time of a message between nodes without a fault.
+    delay: Duration,
     router: Router,
     caller: Caller,
     /// `None` while a node is killed.
@@ -90,29 +94,35 @@ impl Drop for Node {
 
 impl Routed {
     /// Starts the nodes, and waits until they serve.
-    pub(super) fn start(trial: &Trial<'_>) -> anyhow::Result<Self> {
+    pub(super) fn start(trial: &Trial<'_>, clients: Option<Arc<Clients>>) -> anyhow::Result<Self> {
         let (point, count) = (trial.point, trial.point.replicas as usize);
         let arguments = match point.command() {
             Some(command) => {
                 check_program(&command[0])?;
                 [vec!["die-with-parent".to_owned()], command].concat()
             }
-            None => vec!["maelstrom-floor".to_owned()],
+            None => [point.system.to_string()]
+                .into_iter()
+                .chain(point.requests().map(|it| it.to_string()))
+                .collect(),
         };
-        let links = point.placement.as_ref().map(links).unwrap_or_default();
-        let names = Names::chosen(&point.options()).map_err(anyhow::Error::msg)?;
+        let Config { first_node: names, delay_ms } =
+            Config::of(&point.options()).map_err(anyhow::Error::msg)?;
+        let delay = Duration::from_millis(delay_ms.into());
+        let links = Links { delay, ..point.placement.as_ref().map(links).unwrap_or_default() };
         let router =
             Router::start_named(count, names, links, trial.seed()).context("cannot start the router")?;
         let contact = Contact {
             nearest: point.placement.as_ref().map(|placement| placement.by_distance()[0]),
-            is_set: point.is_set(),
             ..contact(point, vec![router.address().into(); count])
         };
         let mut cluster = Self {
             command: (trial.program.to_owned(), arguments),
             dir: std::path::absolute(&trial.dir)?,
             contact: Arc::new(contact),
+            clients,
             names,
+            delay,
             router,
             caller: Caller::new()?,
             nodes: (0..count).map(|_| None).collect(),
@@ -120,7 +130,7 @@ impl Routed {
         };
         (0..count).try_for_each(|node| cluster.spawn(node))?;
         let round_trip = point.placement.as_ref().map(Placement::longest_round_trip).unwrap_or_default();
-        cluster.await_service(trial.interrupt, READ_TIME_MAX + 4 * round_trip)?;
+        cluster.await_service(trial.interrupt, ANSWER_TIME_MAX + 4 * (round_trip + 2 * delay))?;
         cluster.is_durable = cluster.router.states()?.iter().all(|state| state.is_durable);
         ensure!(
             cluster.is_durable || !point.faults.kills(),
@@ -149,29 +159,47 @@ impl Routed {
             .spawn()
             .with_context(|| format!("cannot start {}", program.display()))?;
         self.nodes[node] = Some(Node { child, is_paused: false, started: Stopwatch::start() });
-        Ok(self.router.attach(
-            node,
-            Streams { input: input.into(), output: output.into(), errors: errors.into(), log },
-        )?)
+        let streams = Streams { input: input.into(), output: output.into(), errors: errors.into(), log };
+        Ok(self.router.attach_with_greeting(node, streams, self.greeting())?)
     }
 
-    fn await_service(&mut self, interrupt: &Interrupt, read_time_max: Duration) -> anyhow::Result<()> {
+    fn greeting(&self) -> Option<serde_json::Value> {
+        self.clients.as_ref()?.greeting()
+    }
+
+    fn await_service(&mut self, interrupt: &Interrupt, answer_time_max: Duration) -> anyhow::Result<()> {
         let waited = Stopwatch::start();
         loop {
             self.expect_alive()?;
             ensure!(!interrupt.is_requested(), "interrupted while the nodes started");
             if self.router.states()?.iter().all(|state| state.is_initialised) {
-                let reads = self.ask_all(read_time_max, |connection| async {
-                    Arc::new(connection).get(&key_bytes(0), Read::Usual).await
-                });
+                // Every workload without keys has writes, and its check knows of this one.
+                let (kind, answers) = match self.clients.clone() {
+                    Some(clients) => (
+                        "request",
+                        self.ask_all(answer_time_max, |contact, node| {
+                            let clients = clients.clone();
+                            async move { clients.write(&Asker::open(&contact).await?, node).await }
+                        }),
+                    ),
+                    None => (
+                        "read",
+                        self.ask_all(answer_time_max, |contact, node| async move {
+                            Arc::new(Connection::open(&contact, node).await?)
+                                .get(&key_bytes(0), Read::Usual)
+                                .await
+                                .map(drop)
+                        }),
+                    ),
+                };
                 self.expect_alive()?;
-                let Err(failure) = &reads[0] else { return Ok(()) };
-                if reads.iter().any(Result::is_ok) {
+                let Err(failure) = &answers[0] else { return Ok(()) };
+                if answers.iter().any(Result::is_ok) {
                     return Ok(());
                 }
                 if waited.elapsed() > START_TIME_MAX {
                     let what = format!(
-                        "and all other nodes have answered no read after {START_TIME_MAX:?} ({failure})"
+                        "and all other nodes have answered no {kind} after {START_TIME_MAX:?} ({failure})"
                     );
                     return Err(self
                         .failure(0, &format!("{what}: check that the program implements this --workload")));
@@ -182,16 +210,12 @@ impl Routed {
     }
 
     /// Asks every node, each over a new connection.
-    fn ask_all<T: Send + 'static, F: Future<Output = Result<T, Failure>> + Send + 'static>(
+    fn ask_all<F: Future<Output = Result<(), Failure>> + Send + 'static>(
         &self,
         time_max: Duration,
-        ask: fn(Connection) -> F,
-    ) -> Vec<Result<T, Failure>> {
-        let call = |node| {
-            let contact = self.contact.clone();
-            async move { ask(Connection::open(&contact, node).await?).await }
-        };
-        self.caller.all(time_max, (0..self.nodes.len()).map(call))
+        ask: impl Fn(Arc<Contact>, usize) -> F,
+    ) -> Vec<Result<(), Failure>> {
+        self.caller.all(time_max, (0..self.nodes.len()).map(|node| ask(self.contact.clone(), node)))
     }
 
     /// Says what a node has done, with the end of its log.
@@ -247,7 +271,11 @@ fn links(placement: &Placement) -> Links {
 
 impl Cluster for Routed {
     fn target(&self) -> Target {
-        Target::Outside(Box::new((*self.contact).clone()))
+        let contact = Box::new((*self.contact).clone());
+        match &self.clients {
+            Some(clients) => Target::Program(contact, clients.clone()),
+            None => Target::Outside(contact),
+        }
     }
 
     fn replicas(&self) -> usize {
@@ -274,7 +302,12 @@ impl Cluster for Routed {
             let usage = Usage::of_group(node.as_ref()?.child.id());
             Some(Used { messages: Some(state.messages), bytes: Some(state.bytes), ..usage.into() })
         };
-        Ok(self.nodes.iter().zip(self.router.states()?).filter_map(used).collect())
+        let mut used: Vec<Used> = self.nodes.iter().zip(self.router.states()?).filter_map(used).collect();
+        // A row has the sum of all nodes.
+        if let Some(first) = used.first_mut() {
+            first.counters.insert(BETWEEN_NODES.name.to_owned(), self.router.messages_between_nodes()?);
+        }
+        Ok(used)
     }
 
     fn signal(&mut self, node: usize, signal: agent::Signal) -> anyhow::Result<()> {
@@ -290,7 +323,7 @@ impl Cluster for Routed {
     }
 
     fn disturb(&mut self, disturbance: &Disturbance) -> anyhow::Result<()> {
-        let Disturbance { cut, loss, delay, .. } = disturbance.clone();
+        let (cut, loss, delay) = (disturbance.cut.clone(), disturbance.loss, self.delay + disturbance.delay);
         Ok(self
             .router
             .change_links(move |links| (links.cut, links.loss, links.delay) = (cut, loss, delay))?)
@@ -310,8 +343,12 @@ impl Cluster for Routed {
                 (_, Some(offence)) => offence,
                 _ if let Some(how) = &ends[number] => format!("has ended {how}"),
                 (Some(node), _) if !state.is_initialised && node.started.elapsed() > START_TIME_MAX => {
+                    let second = self
+                        .greeting()
+                        .map(|body| format!(" or {}", body["type"].as_str().unwrap_or_default()));
+                    let second = second.unwrap_or_default();
                     format!(
-                        "has not answered init after {START_TIME_MAX:?}: print init_ok on a line of its own, and flush it; \
+                        "has not answered init{second} after {START_TIME_MAX:?}: print init_ok on a line of its own, and flush it; \
                          messages of other nodes arrive only after that"
                     )
                 }
@@ -322,12 +359,12 @@ impl Cluster for Routed {
         Ok(())
     }
 
-    fn sets(&mut self) -> Vec<Result<Vec<Value>, Failure>> {
-        self.ask_all(SET_TIME_MAX, |connection| async move { connection.elements().await })
-    }
-
-    fn name(&self, node: usize) -> String {
-        self.names.of(node)
+    fn read_all(&mut self) -> Vec<Result<(), Failure>> {
+        let Some(clients) = &self.clients else { return Vec::new() };
+        self.ask_all(LAST_READ_TIME_MAX, |contact, node| {
+            let clients = clients.clone();
+            async move { clients.read(&Asker::open(&contact).await?, node).await }
+        })
     }
 
     fn claims(&self) -> Claims {

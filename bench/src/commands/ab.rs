@@ -93,7 +93,7 @@ pub struct AbArgs {
     /// The new version [default: this program].
     pub new: Option<String>,
     /// System under test.
-    #[arg(long, value_name = "NAME", default_value = "raft", value_parser = flags::names(System::names()))]
+    #[arg(long, value_name = "NAME", default_value = System::DEFAULT.name(), value_parser = flags::names(System::names()))]
     pub system: String,
     /// The load of a version that runs alone, for its latency: an open loop below the capacity.
     #[arg(long, default_value = "open:1000/constant", value_parser = plain_load)]

@@ -119,7 +119,10 @@ pub enum Verb {
     },
     /// Run a node of Maelstrom's protocol that only answers; the laboratory starts this process itself.
     #[command(hide = true)]
-    MaelstromFloor,
+    MaelstromFloor {
+        /// A workload without keys [default: lin-kv].
+        workload: Option<String>,
+    },
     /// Become another program that is killed when the parent process ends: for systems that are not the laboratory's own.
     #[command(hide = true)]
     DieWithParent {
@@ -206,8 +209,8 @@ pub struct CellArgs {
     /// The command that starts a node of Maelstrom's protocol, for the system maelstrom.
     #[arg(long, value_name = "COMMAND")]
     pub program: Option<String>,
-    /// YCSB's workload a, b, c, d or f, or its property file; for maelstrom also lin-kv or g-set. It sets the operations, and the keys
-    /// and values unless flags do [default: none; for maelstrom lin-kv].
+    /// YCSB's workload a, b, c, d or f, or its property file; for maelstrom also one of Maelstrom's, such as echo or broadcast:line. An unknown
+    /// name lists all. It sets the operations, and the keys and values unless flags do [default: none; for maelstrom lin-kv].
     #[arg(long, value_name = "NAME|FILE,…")]
     pub workload: Vec<String>,
     /// State machine that is replicated: a key-value store, or locks, where each operation acquires and releases one [default:

@@ -20,14 +20,13 @@ use qlab_loadgen::window::Window;
 use qlab_report::Interference;
 use tokio::sync::watch;
 
-use crate::agent::generator::Load;
+use crate::agent::generator::{Load, Target};
 use crate::agent::{Order, Report};
 use crate::cluster::Cluster;
 use crate::common::clock::wait;
 use crate::common::interrupt::Interrupt;
 use crate::hosts::Agent;
 use crate::hosts::clock::{ClockWatch, EXCHANGE_INTERVAL, Offsets};
-use crate::measure::evidence;
 use crate::trial::Trial;
 
 /// Interval between checks that all replicas are alive.
@@ -62,13 +61,11 @@ pub struct Loaded {
 impl Generators {
     /// Those of a measurement.
     pub fn of(trial: &Trial<'_>) -> Self {
-        let hosts = trial.hosts.iter().skip(trial.plan.replicas_max() as usize);
-        let count = trial.point.generators;
         Self {
             connections: trial.point.connections,
-            count,
-            hosts: hosts.take(if trial.point.is_study() { 0 } else { count as usize }).cloned().collect(),
-            audit: evidence::audit(trial.point, trial.point.warmup(trial.plan.warmup)),
+            count: trial.point.generators,
+            hosts: trial.generator_hosts(),
+            audit: trial.point.audit(trial.point.warmup(trial.plan.warmup)),
         }
     }
 
@@ -83,13 +80,13 @@ impl Generators {
     }
 
     /// The work of each generator.
-    fn loads(&self, cluster: &dyn Cluster, spec: &Spec, start: &watch::Receiver<Option<u64>>) -> Vec<Load> {
+    fn loads(&self, target: &Target, spec: &Spec, start: &watch::Receiver<Option<u64>>) -> Vec<Load> {
         let load = |number| {
             let share = Share { number, of: self.count };
             let is_shared = self.count > 1;
             let spec = if is_shared { spec.clone().shared(share, start.clone()) } else { spec.clone() };
             let connections = share.part(self.connections) as usize;
-            Load { target: cluster.target(), connections, spec, audit: self.audit.clone() }
+            Load { target: target.clone(), connections, spec, audit: self.audit.clone() }
         };
         (0..self.count).map(load).collect()
     }
@@ -98,17 +95,17 @@ impl Generators {
 /// Puts a load on a cluster. `watch` is called at every moment of the load with its time, and with `None` in between. It gets the
 /// progress of every generator. It may disturb the cluster. It returns the time after which it is to be called again, at most [`WATCH_INTERVAL`]. The first failure,
 /// of `watch`, of a replica or of a generator, ends the load.
-pub fn drive(
-    cluster: &mut dyn Cluster,
+pub fn drive<C: Cluster + ?Sized>(
+    cluster: &mut C,
     generators: &Generators,
     spec: &Spec,
     interrupt: &Interrupt,
-    mut watch: impl FnMut(&mut dyn Cluster, Option<(Moment, u64)>) -> anyhow::Result<Duration>,
+    mut watch: impl FnMut(&mut C, Option<(Moment, u64)>) -> anyhow::Result<Duration>,
 ) -> anyhow::Result<Loaded> {
     let (moment_sender, moments) = mpsc::channel();
     let (begin, start) = watch::channel(None);
     let ended_early = Interrupt::default();
-    let loads = generators.loads(cluster, spec, &start);
+    let loads = generators.loads(&cluster.target(), spec, &start);
     std::thread::scope(|scope| {
         let mut threads = Vec::new();
         for (number, load) in loads.into_iter().enumerate() {
@@ -167,11 +164,11 @@ pub fn drive(
 }
 
 /// Lets the warm-up and the window pass without a load, for a cluster that has no clients. `watch` is called as by [`drive`].
-pub fn idle(
-    cluster: &mut dyn Cluster,
+pub fn idle<C: Cluster + ?Sized>(
+    cluster: &mut C,
     spec: &Spec,
     interrupt: &Interrupt,
-    mut watch: impl FnMut(&mut dyn Cluster, Option<(Moment, u64)>) -> anyhow::Result<Duration>,
+    mut watch: impl FnMut(&mut C, Option<(Moment, u64)>) -> anyhow::Result<Duration>,
 ) -> anyhow::Result<Loaded> {
     let start_ns = monotonic_ns() + spec.warmup.as_nanos() as u64;
     let window = Window { start_ns, end_ns: start_ns + spec.measure.as_nanos() as u64 };

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use qlab_loadgen::arrivals::Surge;
+use qlab_loadgen::arrivals::{Load as Offered, Surge};
 use qlab_loadgen::clock::nanoseconds;
 use qlab_loadgen::run::Spec;
 
-use super::convergence;
-use super::ordered::is_ordered;
+use super::generators::Generators;
 use crate::cluster::fleet::CLIENT;
 use crate::common::{machine, resources};
 use crate::measure::probes::spread::tracked_one_in;
-use crate::plan::{Load, OVERLOAD, Placement};
+use crate::plan::{Load, OVERLOAD, Placement, Point};
 use crate::trial::Trial;
+use crate::workloads::LastReads;
 
 /// Duration of the load after the window, so that the window's last operations meet the same load as its first.
 const COOLDOWN: Duration = Duration::from_millis(300);
@@ -27,8 +27,8 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// The same in runs with faults: a longer timeout would hide how fast a cluster recovers.
 const FAULT_TIMEOUT: Duration = Duration::from_millis(250);
 const GIVE_UP: Duration = Duration::from_secs(10);
-/// Pause before the last reads where others may be stale: they must be the last of all generators.
-const ORDERED_SETTLE: Duration = Duration::from_millis(200);
+/// Expected throughput of a closed loop, in operations per second; it is unknown before the run.
+pub(super) const CLOSED_LOOP_PER_S: f64 = 200_000.0;
 
 /// The load of a measurement.
 pub fn spec(trial: &Trial<'_>) -> Spec {
@@ -36,7 +36,7 @@ pub fn spec(trial: &Trial<'_>) -> Spec {
     let Load::Offered(load) = point.load else {
         unreachable!("a capacity is searched with open loops");
     };
-    let has_faults = !point.faults.is_empty();
+    let (workload, has_faults) = (point.workload(), !point.faults.is_empty());
     let usual_timeout = if point.faults.is_overload_only() { TIMEOUT } else { FAULT_TIMEOUT };
     let mut surges = point.faults.overloads().map(|fault| Surge {
         start_ns: nanoseconds(warmup + fault.start),
@@ -58,7 +58,7 @@ pub fn spec(trial: &Trial<'_>) -> Spec {
         load,
         surge: surges.next(),
         later_surges: surges.collect(),
-        workload: point.machine.workload(),
+        workload: workload.operations().service,
         mix: point.mix,
         keys: point.keys,
         key_distribution: point.key_distribution,
@@ -68,11 +68,11 @@ pub fn spec(trial: &Trial<'_>) -> Spec {
         pack: point.pack,
         preload: point.preloads(),
         verify: point.verifies(),
-        settle: point
-            .eventual()
-            .map_or(if is_ordered(point) { ORDERED_SETTLE } else { Duration::ZERO }, |eventual| {
-                2 * convergence::time_max(&eventual)
-            }),
+        settle: if let LastReads::EveryKey { after } = workload.last_reads() {
+            after
+        } else {
+            Duration::ZERO
+        },
         tracked_one_in: tracked_one_in(trial),
         contexts: point.system.has_contexts(),
         warmup: warmup + half_gap.unwrap_or_default().min(trial.measure() / 2),
@@ -88,6 +88,28 @@ pub fn spec(trial: &Trial<'_>) -> Spec {
         history_operations_max: resources::operations_max(machine::memory_limit_bytes()),
         ..Spec::default()
     }
+}
+
+/// A warning before a run that will end early because all its operations must be known at once and do not fit into memory.
+pub fn warning(point: &Point, spec: &Spec, generators: &Generators) -> Option<String> {
+    let rate_per_s = match spec.load {
+        Offered::Open { rate_per_s, .. } => rate_per_s,
+        Offered::Closed { .. } => CLOSED_LOOP_PER_S,
+    };
+    let seconds = spec.history_operations_max as f64 / rate_per_s;
+    let why = match point.workload().needs_whole_history() {
+        _ if !point.has_load() => return None,
+        true => point.system.name(),
+        false if !generators.are_here() => "a load from other host machines",
+        false => return None,
+    };
+    ((spec.warmup + spec.measure).as_secs_f64() > seconds).then(|| {
+        format!(
+            "{why} can only be judged with all operations of the run in memory, where {} fit: the load will end after \
+             {seconds:.0} s at {rate_per_s:.0} operations per second; choose a shorter window or a lower rate",
+            spec.history_operations_max
+        )
+    })
 }
 
 /// The length of a slice. It is rounded up, so that no remainder makes a slice of its own.

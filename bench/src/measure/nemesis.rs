@@ -22,7 +22,6 @@ mod voters;
 use std::ops::Range;
 use std::time::Duration;
 
-use anyhow::Context;
 use qlab_host::control::{Order, Status};
 use qlab_loadgen::clock::monotonic_ns;
 
@@ -32,9 +31,9 @@ pub use self::roles::leader;
 use self::strike::Damage;
 pub use self::strike::Strike;
 use self::voters::Voters;
-use crate::cluster::Cluster;
 use crate::cluster::disturbance::Disturbance;
-use crate::cluster::fleet::{Fleet, START_TIME_MAX};
+use crate::cluster::fleet::START_TIME_MAX;
+use crate::cluster::{Cluster, Instruction};
 use crate::common::clock::{Stopwatch, wait};
 use crate::plan::{Kind, Schedule};
 use crate::trial::Trial;
@@ -189,9 +188,13 @@ impl Nemesis {
         (strike.at_ns, *phase) =
             (Some(monotonic_ns()), Phase::Lasting { roles, candidacies: candidacies(&serving) });
         match (kind, strike.node()) {
-            (Kind::Transfer, Some(node)) => own(cluster)?.order(node, &Order::Yield { to: None }),
-            (Kind::Byzantine(behaviour), Some(node)) => own(cluster)?.set_behaviour(node, Some(behaviour)),
-            (Kind::Change(_), _) => self.voters.pursue(strike, own(cluster)?).map(drop),
+            (Kind::Transfer, Some(node)) => {
+                cluster.instruct(Instruction::Order(node, Order::Yield { to: None }))
+            }
+            (Kind::Byzantine(behaviour), Some(node)) => {
+                cluster.instruct(Instruction::Behave(node, Some(behaviour)))
+            }
+            (Kind::Change(_), _) => self.voters.pursue(strike, cluster).map(drop),
             _ => self.enforce(cluster),
         }
     }
@@ -213,7 +216,7 @@ impl Nemesis {
         let Phase::Lasting { candidacies, .. } = *phase else { return Ok(()) };
         let kind = strike.fault.kind;
         let is_over = match kind {
-            Kind::Change(_) => self.voters.pursue(strike, own(cluster)?)?,
+            Kind::Change(_) => self.voters.pursue(strike, cluster)?,
             Kind::Transfer => {
                 has_successor(strike, candidacies, &cluster.statuses()?, self.voters.nodes.len()) || is_late
             }
@@ -225,7 +228,7 @@ impl Nemesis {
             (strike.until_ns, *phase) = (Some(monotonic_ns()), Phase::Over);
         }
         match (kind, strike.node()) {
-            (Kind::Byzantine(_), Some(node)) if is_over => own(cluster)?.set_behaviour(node, None),
+            (Kind::Byzantine(_), Some(node)) if is_over => cluster.instruct(Instruction::Behave(node, None)),
             _ => Ok(()),
         }
     }
@@ -292,10 +295,6 @@ fn has_successor(strike: &mut Strike, before: u64, serving: &[Status], voters: u
 /// Elections in which the serving replicas have been candidates, summed.
 fn candidacies(serving: &[Status]) -> u64 {
     serving.iter().map(|status| status.candidacies).sum()
-}
-
-fn own(cluster: &mut dyn Cluster) -> anyhow::Result<&mut Fleet> {
-    cluster.fleet().context("only the laboratory's own replicas take this fault")
 }
 
 #[cfg(test)]

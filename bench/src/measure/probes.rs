@@ -17,33 +17,34 @@ use qlab_report::{Clock, Gossip};
 use self::clocks::ClockProbe;
 use self::spread::SpreadProbe;
 use self::spread::visibility::Visibility;
-use crate::cluster::fleet::Fleet;
+use crate::cluster::Cluster;
 use crate::measure::conditions::Conditions;
 use crate::measure::nemesis::Strike;
-use crate::measure::verdict::Judgement;
 use crate::plan::Subject;
 use crate::trial::Trial;
+use crate::workloads::Probing;
+use crate::workloads::verdict::Judgement;
 
 /// The steps of a probe, in the order in which a measurement calls them.
 pub trait Probe {
     /// The cluster has started, and its links are still undisturbed.
-    fn started(&mut self, _fleet: &mut Fleet, _trial: &Trial<'_>) -> anyhow::Result<()> {
+    fn started(&mut self, _cluster: &mut dyn Cluster, _trial: &Trial<'_>) -> anyhow::Result<()> {
         Ok(())
     }
 
     /// The load is about to begin.
-    fn prepare(&mut self, fleet: &mut Fleet, trial: &Trial<'_>) -> anyhow::Result<()>;
+    fn prepare(&mut self, cluster: &mut dyn Cluster, trial: &Trial<'_>) -> anyhow::Result<()>;
 
     /// Called at every moment of the load, and in between. Returns the time after which it is to be called again.
-    fn watch(&mut self, fleet: &mut Fleet, moment: Option<&Moment>) -> anyhow::Result<Duration>;
+    fn watch(&mut self, cluster: &mut dyn Cluster, moment: Option<&Moment>) -> anyhow::Result<Duration>;
 
     /// A fault is about to strike: what a replica has not reported may be lost.
-    fn before_strike(&mut self, _fleet: &mut Fleet) -> anyhow::Result<()> {
+    fn before_strike(&mut self, _cluster: &mut dyn Cluster) -> anyhow::Result<()> {
         Ok(())
     }
 
     /// The load has ended, and the cluster still runs.
-    fn conclude(&mut self, _fleet: &mut Fleet, _trial: &Trial<'_>) -> anyhow::Result<()> {
+    fn conclude(&mut self, _cluster: &mut dyn Cluster, _trial: &Trial<'_>) -> anyhow::Result<()> {
         Ok(())
     }
 
@@ -78,8 +79,9 @@ pub struct Probed {
 
 /// The probe of a measurement, if it needs one.
 pub fn of(trial: &Trial<'_>) -> Option<Box<dyn Probe>> {
-    if let Subject::Clocks(setup) = &trial.point.subject {
-        return Some(Box::new(ClockProbe::new(setup.clone())));
+    match (trial.point.workload().probe()?, &trial.point.subject) {
+        (Probing::Spread(eventual), _) => Some(Box::new(SpreadProbe::new(trial, eventual))),
+        (Probing::Clocks, Subject::Clocks(setup)) => Some(Box::new(ClockProbe::new(setup.clone()))),
+        (Probing::Clocks, _) => None,
     }
-    Some(Box::new(SpreadProbe::new(trial, trial.point.eventual()?)))
 }

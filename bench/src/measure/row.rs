@@ -10,7 +10,8 @@ use qlab_report::internal::{Added, Sample};
 use qlab_report::quantiles::{is_known, samples};
 use qlab_report::tail::Course;
 use qlab_report::{
-    Cell, CpuByRole, FaultEffect, Freshness, LatencyKind, LatencyRecord, Quantiles, Slice, Verdict,
+    Cell, Convergence, CpuByRole, FaultEffect, Freshness, LatencyKind, LatencyRecord, Quantiles, Slice,
+    Verdict,
 };
 use qlab_system::Counter;
 
@@ -136,7 +137,10 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         expected_signatures_per_op: expected_cost.and_then(|cost| cost.signatures),
         round_trips_per_decision: round_trips_per_decision(&measured.used),
         visible_ns: visible_ns.map(|it| quantiles(LatencyKind::Visible, it)).unwrap_or_default(),
-        convergence: visibility.map(|it| it.convergence).unwrap_or_default(),
+        convergence: Convergence {
+            after_load_ns: measured.converged_after_ns,
+            ..visibility.map(|it| it.convergence).unwrap_or_default()
+        },
         // A study has no reads but the last ones.
         freshness: if trial.point.is_study() { Freshness::default() } else { freshness },
         ..trial.row()

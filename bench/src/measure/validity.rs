@@ -244,8 +244,8 @@ mod tests {
     use super::*;
     use crate::measure::effects::{Loop, effects};
     use crate::measure::nemesis::Strike;
-    use crate::measure::verdict::Judgement;
     use crate::plan::Schedule;
+    use crate::workloads::verdict::Judgement;
 
     const SLICE_NS: u64 = 100_000_000;
 
@@ -299,6 +299,7 @@ mod tests {
                 judged_ops: 1,
                 explanation: String::new(),
             },
+            converged_after_ns: None,
             freshness: Freshness::default(),
             probed: Default::default(),
             probe_clock_error: None,

@@ -14,7 +14,7 @@ use qlab_report::manifest::FLAGS;
 use self::expansion::{SIZES, Surroundings};
 use self::reader::Reader;
 use super::point::option_table;
-use super::{Plan, Point, Scalar, Subject, System, TIME_MAX, Workload, earlier};
+use super::{Plan, Point, Preset, Scalar, Subject, System, TIME_MAX, earlier};
 
 /// Highest number of rounds of a plan.
 const ROUNDS_MAX: i64 = 100;
@@ -182,7 +182,7 @@ impl Draft {
             }
             if key == "workload" {
                 cell.parameters
-                    .retain(|key, own| own.place.starts_with("--") || !Workload::SETS.contains(&&key[..]));
+                    .retain(|key, own| own.place.starts_with("--") || !Preset::SETS.contains(&&key[..]));
             }
             cell.parameters.insert(key.to_owned(), given.clone());
         }

@@ -9,20 +9,28 @@ use std::ops::Range;
 use qlab_gossip::Exchange;
 use qlab_host::control::Order;
 use qlab_loadgen::arrivals::{Load as Offered, Spacing};
+use qlab_loadgen::keys::KeyDistribution;
+use qlab_loadgen::values::ValueSizes;
 use serde::Deserialize;
 
-use super::{Kind, Load, Point, in_range};
+use super::subject::Adapter;
+use super::{Kind, Load, Point, Subject, System, in_range};
 
 /// The parameters that a study has besides those of every system.
 pub(super) const STUDY_KEYS: [&str; 2] = ["value_bytes", "load"];
 /// The load of a study unless the plan names one.
-pub(super) const STUDY_LOAD: Load =
-    Load::Offered(Offered::Open { rate_per_s: 10.0, spacing: Spacing::Constant });
+const STUDY_LOAD: Load = Load::Offered(Offered::Open { rate_per_s: 10.0, spacing: Spacing::Constant });
 /// Bytes of an update of a study: unless the plan names them, and at most.
-pub(super) const UPDATE_BYTES: u32 = 32;
+const UPDATE_BYTES: u32 = 32;
 const UPDATE_BYTES_MAX: u32 = 512;
 /// Highest number of updates per second in a study.
 const UPDATES_PER_S_MAX: f64 = 10_000.0;
+
+pub(super) const ADAPTER: Adapter = Adapter {
+    system: System::GOSSIP,
+    read: |options| options.try_into().map(Subject::Gossip),
+    choose_defaults,
+};
 
 /// The table `[cell.gossip]` of a plan.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -72,11 +80,6 @@ impl Default for GossipSetup {
 }
 
 impl GossipSetup {
-    /// The defaults, for a study or for another cell.
-    pub(super) fn new(is_study: bool) -> Self {
-        Self { is_study, ..Self::default() }
-    }
-
     /// The options of the protocol.
     pub fn options(&self) -> toml::Table {
         let integer = |value: u64| toml::Value::Integer(value.cast_signed());
@@ -142,8 +145,22 @@ impl GossipSetup {
     }
 }
 
+/// Makes the point a study if it can be one.
+fn choose_defaults(point: &mut Point, is_unset: &dyn Fn(&str) -> bool, is_only_store: bool) {
+    let load = if is_unset("load") { STUDY_LOAD } else { point.load };
+    let update = ValueSizes::fixed(UPDATE_BYTES).ok().filter(|_| is_unset("value_bytes"));
+    let values = update.unwrap_or_else(|| point.values.clone());
+    let is_study = is_only_store
+        && Point::KEYS.iter().all(|key| is_unset(key) || point.system.has(key, true))
+        && suits_a_study(load, values.largest());
+    if is_study {
+        (point.load, point.values, point.key_distribution) = (load, values, KeyDistribution::Fresh);
+    }
+    point.subject = Subject::Gossip(GossipSetup { is_study, ..GossipSetup::default() });
+}
+
 /// Whether a study can have this load and these values.
-pub(super) fn suits_a_study(load: Load, value_bytes: u32) -> bool {
+fn suits_a_study(load: Load, value_bytes: u32) -> bool {
     let is_even = matches!(load, Load::Offered(Offered::Open { spacing: Spacing::Constant, .. }));
     is_even && load.rate_per_s() <= Some(UPDATES_PER_S_MAX) && value_bytes <= UPDATE_BYTES_MAX
 }

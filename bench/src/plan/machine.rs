@@ -1,10 +1,10 @@
-//! The replicated state machine of a cell and its workload: a store, or locks.
+//! The replicated state machine of a cell: a store, or locks.
 
 use std::num::NonZeroU64;
 use std::time::Duration;
 
 use qlab_loadgen::arrivals::Load as Offered;
-use qlab_loadgen::workload::{LockLoad, Workload};
+use qlab_loadgen::workload::LockLoad;
 use qlab_machines::MachineKind;
 use qlab_machines::lock::OWNERS_MAX;
 
@@ -41,15 +41,10 @@ impl Machine {
         Ok(())
     }
 
-    /// The workload for the load generator.
-    pub fn workload(self) -> Workload {
-        match self.kind {
-            MachineKind::Kv => Workload::Store,
-            MachineKind::Locks => Workload::Locks(LockLoad {
-                lease: Duration::from_millis(self.lease_ms.unwrap_or(LEASE_MS_DEFAULT)),
-                deaths_every: self.holder_dies_every,
-            }),
-        }
+    /// The parameters of its load, if it is the lock service.
+    pub(super) fn lock_load(self) -> Option<LockLoad> {
+        let lease = Duration::from_millis(self.lease_ms.unwrap_or(LEASE_MS_DEFAULT));
+        (self.kind == MachineKind::Locks).then_some(LockLoad { lease, deaths_every: self.holder_dies_every })
     }
 
     /// The switches that distinguish a row of this state machine, beside those of its system. The store is the default and has

@@ -5,11 +5,18 @@ use std::time::Duration;
 use qlab_loadgen::values::{VALUE_BYTES_MIN, ValueSizes};
 use qlab_products::{Outsider, Setup};
 use qlab_report::Durability;
+use qlab_system::Counter;
 
-use super::{Kind, Point, System, Workload};
+use super::{Capabilities, Kind, Point, Preset, System};
 
 /// Default number of keys of a routed system. All are written before the load, and a program may answer only hundreds a second.
 const ROUTED_KEYS: u32 = 100;
+
+/// What the router counts of a program.
+pub const BETWEEN_NODES: Counter = Counter {
+    name: "messages_between_nodes",
+    meaning: "messages that nodes sent to nodes, and that they exchanged with services",
+};
 
 /// Reads the options of a system from outside.
 pub(super) fn setup(outsider: &Outsider, options: &toml::Table) -> Result<Setup, String> {
@@ -48,7 +55,7 @@ impl Point {
             self.keys = ROUTED_KEYS;
         }
         if self.system.is_routed() && is_unset("workload") && is_unset("read_fraction") {
-            self.workload = Some(Workload::lin_kv());
+            self.preset = Some(Preset::lin_kv());
         }
     }
 
@@ -74,7 +81,7 @@ impl Point {
                 "the settings of {system} determine what a write survives: set its durability to {own}, not {given}"
             ));
         }
-        if self.placement.is_some() && system.product().is_some() {
+        if self.placement.is_some() && !system.capabilities().links {
             return Err(format!(
                 "sites: the laboratory cannot delay the messages of {system}: choose one of its own systems"
             ));
@@ -88,14 +95,17 @@ impl Point {
         if system == System::PROGRAM_FLOOR {
             return Some(format!("they have no meaning for {system}, which has no other replica"));
         }
+        let Capabilities { links, instructions, .. } = system.capabilities();
         let takes = |kind: Kind| {
             matches!(
                 kind,
                 Kind::Kill(_) | Kind::KillMajority | Kind::KillAll | Kind::Pause(_) | Kind::Overload
-            ) || system.is_routed() && kind.needs_links()
+            ) || links && kind.needs_links()
         };
-        system.outsider().filter(|_| !takes(kind))?;
-        let parts = if system.is_routed() { "disks and elections" } else { "links, disks and elections" };
+        if instructions || takes(kind) {
+            return None;
+        }
+        let parts = if links { "disks and elections" } else { "links, disks and elections" };
         let names: Vec<&str> =
             Kind::NAMES.iter().filter(|(_, kind)| takes(*kind)).map(|(name, _)| *name).collect();
         Some(format!(

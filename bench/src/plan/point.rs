@@ -2,12 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use qlab_host::control::Order;
 use qlab_loadgen::arrivals::{Load as Offered, Spacing};
 use qlab_loadgen::keys::KeyDistribution;
 use qlab_loadgen::mix::Mix;
 use qlab_loadgen::values::ValueSizes;
-use qlab_machines::MachineKind;
 use qlab_node::entry::{Configured, Entry};
 use qlab_report::cell::{OBJECTIVE, UNKNOWN_DURABILITY};
 use qlab_report::objective::Objective;
@@ -16,12 +14,11 @@ use qlab_report::{Durability, Verdict};
 use qlab_system::{Eventual, OptionsError};
 
 use super::Random;
-use super::gossip::{STUDY_LOAD, UPDATE_BYTES, suits_a_study};
+use super::preset::{key_distribution, range, value_sizes};
 use super::scalar::option_value;
-use super::workload::{key_distribution, range, value_sizes};
 use super::{
-    ClockSetup, Fault, GossipSetup, Kind, Load, Machine, Placement, Running, Scalar, Schedule, Sites, Slo,
-    System, Workload, earlier, outside,
+    Fault, Kind, Load, Machine, Placement, Preset, Running, Scalar, Schedule, Sites, Slo, Subject, System,
+    earlier,
 };
 use crate::registry::Registry;
 
@@ -66,7 +63,7 @@ pub struct Point {
     /// What an acknowledged write survives.
     pub durability: Durability,
     /// The workload that the plan names. Its parameters are in the other fields.
-    pub workload: Option<Workload>,
+    pub preset: Option<Preset>,
     /// Bytes of the values.
     pub values: ValueSizes,
     /// Shares of the kinds of operations.
@@ -114,53 +111,11 @@ pub struct Point {
     pub subject: Subject,
 }
 
-/// What is measured of a system.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub enum Subject {
-    /// How it serves clients, under a load.
-    #[default]
-    Service,
-    /// The same for gossip, and how updates spread among its nodes.
-    Gossip(GossipSetup),
-    /// How accurate synchronised clocks are.
-    Clocks(ClockSetup),
-}
-
-impl Subject {
-    /// Whether it is simulated, so that the figures do not depend on the host machine.
-    pub fn is_simulated(&self) -> bool {
-        matches!(self, Self::Gossip(setup) if setup.simulated_nodes > 0)
-    }
-
-    /// What is measured of a system with these switches, which are checked one by one.
-    pub(super) fn of(system: &str, switches: toml::Table) -> Result<Self, String> {
-        let reason = |error: toml::de::Error| format!("options of {system}: {}", error.message());
-        match system {
-            "gossip" => switches.try_into().map(Self::Gossip).map_err(reason),
-            "clock" => switches.try_into().map(Self::Clocks).map_err(reason),
-            _ => {
-                let system: System = system.parse()?;
-                system
-                    .entry()
-                    .map(|entry| (entry.check_types)(&switches))
-                    .transpose()
-                    .map_err(|error| error.to_string())?;
-                system.outsider().map(|outsider| outside::setup(outsider, &switches)).transpose()?;
-                Ok(Self::Service)
-            }
-        }
-    }
-}
-
 impl Point {
     /// Whether a parameter of a cell has a meaning for it.
     pub fn has(&self, key: &str) -> bool {
-        self.system.has(key, self.is_study())
-    }
-
-    /// Whether it is a study of how single updates spread by gossip.
-    pub const fn is_study(&self) -> bool {
-        matches!(&self.subject, Subject::Gossip(setup) if setup.is_study)
+        let is_of_keys = ["keys", "key_distribution"].contains(&key);
+        self.system.has(key, self.is_study()) && !(is_of_keys && self.requests().is_some())
     }
 
     /// Whether clients send requests.
@@ -188,33 +143,6 @@ impl Point {
     pub fn awaited_peers(&self) -> usize {
         let (name, replicas) = (self.system.name(), self.replicas as usize);
         Registry::installed().awaited_peers(name, &self.options(), replicas).unwrap_or_default()
-    }
-
-    /// The order that gives the links their condition outside faults; `None` if they are undisturbed then.
-    pub fn usual_links(&self) -> Option<Order> {
-        match &self.subject {
-            Subject::Service => None,
-            Subject::Gossip(setup) => setup.usual_links(),
-            Subject::Clocks(setup) => setup.usual_links(),
-        }
-    }
-
-    /// Whether it can be measured on several host machines.
-    pub fn can_use_hosts(&self) -> bool {
-        !self.system.is_routed() && !self.subject.is_simulated()
-    }
-
-    /// Place of a replica's host machine among `hosts`. Replicas that serve clients have one each. Those of a study take turns. All
-    /// reference clocks are on the first one, where they show the same time, and the clocks that follow them take turns on the others.
-    pub fn host_place(&self, node: usize, hosts: usize) -> usize {
-        match &self.subject {
-            _ if self.is_service() => node,
-            Subject::Clocks(setup) if hosts > 1 => {
-                let follower = node.checked_sub(setup.references as usize);
-                follower.map_or(0, |follower| 1 + follower % (hosts - 1))
-            }
-            _ => node % hosts,
-        }
     }
 
     /// The keys of a cell besides its name and the tables of switches.
@@ -254,7 +182,7 @@ impl Point {
             system: System::DEFAULT,
             replicas: REPLICAS_UNSET,
             durability: Durability::Fdatasync,
-            workload: None,
+            preset: None,
             values: ValueSizes::fixed(256).expect("256 is a valid size"),
             mix: Mix::reads(0.0).expect("0 is a share"),
             keys: 10_000,
@@ -289,7 +217,7 @@ impl Point {
             "key_distribution" => key_distribution(text)?.to_string(),
             "faults" => text.split_whitespace().collect(),
             "value_bytes" if range(text).is_some() => value_sizes(value)?.to_string(),
-            "workload" => Workload::read(text)?.name,
+            "workload" => Preset::read(text)?.name,
             "expected" | "percent_of" | "program" | "slo" => text.clone(),
             key if Sites::KEYS.contains(&key) => Sites::normal(key, text),
             key => return Scalar::typed(key, text),
@@ -310,7 +238,7 @@ impl Point {
             "slo" => self.slo = value.word()?,
             "durability" => self.durability = durability(value)?,
             "program" => self.program = Some(value.word()?),
-            "workload" => self.workload = Some(Workload::read(&value.word::<String>()?)?),
+            "workload" => self.preset = Some(Preset::read(&value.word::<String>()?)?),
             "value_bytes" => self.values = value_sizes(value)?,
             "read_fraction" => self.mix = Mix::reads(value.real((0.0, 1.0))?).expect("the share was checked"),
             "keys" => self.keys = value.whole((1, KEYS_MAX))?,
@@ -340,54 +268,10 @@ impl Point {
         let is_unset = |key: &str| !is_given(key);
         self.choose_outside_defaults(is_unset);
         self.apply_workload(is_unset);
-        match self.system.name() {
-            _ if self.system.writes_once() && is_unset("key_distribution") && is_unset("workload") => {
-                self.key_distribution = KeyDistribution::Fresh;
-            }
-            "gossip" => {
-                let load = if is_unset("load") { STUDY_LOAD } else { self.load };
-                let update = ValueSizes::fixed(UPDATE_BYTES).ok().filter(|_| is_unset("value_bytes"));
-                let values = update.unwrap_or_else(|| self.values.clone());
-                let is_study = systems.iter().all(|system| ["gossip", "clock"].contains(&&system[..]))
-                    && Self::KEYS.iter().all(|key| is_unset(key) || self.system.has(key, true))
-                    && suits_a_study(load, values.largest());
-                if is_study {
-                    (self.load, self.values, self.key_distribution) = (load, values, KeyDistribution::Fresh);
-                }
-                self.subject = Subject::Gossip(GossipSetup::new(is_study));
-            }
-            // Clocks have nothing to keep.
-            "clock" if is_unset("durability") => self.durability = Durability::Memory,
-            _ => {}
+        if self.system.writes_once() && is_unset("key_distribution") && is_unset("workload") {
+            self.key_distribution = KeyDistribution::Fresh;
         }
-    }
-
-    /// Whether every key is written once before the load. That excludes locks, registers that can be written only once, and loads
-    /// that write fresh keys.
-    pub fn preloads(&self) -> bool {
-        self.verifies()
-            && self.is_service()
-            && !self.system.writes_once()
-            && self.key_distribution != KeyDistribution::Fresh
-    }
-
-    /// Whether every key is read once after the load.
-    pub fn verifies(&self) -> bool {
-        self.machine.kind == MachineKind::Kv && !self.is_set()
-    }
-
-    /// The options of the protocol. Those of the plan replace those that suit the distances between sites.
-    pub fn options(&self) -> toml::Table {
-        let of_sites = || self.placement.as_ref().map(|placement| placement.options(self.system));
-        match &self.subject {
-            Subject::Service => of_sites().into_iter().flatten().chain(self.own_switches()).collect(),
-            Subject::Gossip(setup) => {
-                let given = self.own_switches();
-                let of_sites = of_sites().into_iter().flatten().filter(|(name, _)| !given.contains_key(name));
-                setup.options().into_iter().chain(of_sites).collect()
-            }
-            Subject::Clocks(setup) => setup.options(),
-        }
+        self.choose_defaults_of_subject(&is_unset, systems);
     }
 
     /// The switches of the point's own system, without its name.
@@ -438,7 +322,7 @@ impl Point {
             ("cluster", self.running.as_ref().map(|_| "running".to_owned())),
             // Until the cluster has said what it is.
             (UNKNOWN_DURABILITY.0, self.running.as_ref().map(|_| UNKNOWN_DURABILITY.1.to_owned())),
-            ("workload", self.workload.as_ref().map(|workload| as_one_word(&workload.name))),
+            ("workload", self.preset.as_ref().map(|preset| as_one_word(&preset.name))),
             ("rmw_fraction", share(self.mix.modify_fraction())),
             ("insert_fraction", share(self.mix.insert_fraction())),
             ("value_range", (self.values.mean() < self.values.largest()).then(|| self.values.to_string())),
@@ -463,23 +347,12 @@ impl Point {
             self.replicas = self.system.about().replicas;
         }
         let is_study = self.is_study();
-        self.subject = Subject::of(self.system.name(), self.own_switches())?;
-        if let Subject::Gossip(setup) = &mut self.subject {
-            setup.is_study = is_study || setup.simulated_nodes > 0;
-        }
+        self.read_subject()?;
         if let Some(random) = self.random.filter(|_| self.has("faults")) {
             self.faults = random.draw(self, seed, measure)?;
         }
         self.place()?;
-        match &self.subject {
-            Subject::Service => {}
-            Subject::Gossip(setup) => setup.check(self)?,
-            Subject::Clocks(setup) => setup.check(self)?,
-        }
-        if let (true, Subject::Gossip(setup)) = (is_study, &self.subject) {
-            // One client for each node that survives, so that the updates begin at all of them in turn.
-            self.connections = setup.victims(self).start.into();
-        }
+        self.complete_subject(is_study)?;
         self.complete_outside()?;
         self.check_workload()?;
         if !self.has("faults") {

@@ -4,16 +4,30 @@ use std::{fmt, str::FromStr};
 
 use qlab_checker::Model;
 use qlab_node::entry::Entry;
-use qlab_node::systems::{GossipStore, Raft, Unreplicated};
+use qlab_node::systems::{Clock, GossipStore, Raft, Unreplicated};
 use qlab_products::product::Product;
 use qlab_products::{Members, Outsider, maelstrom};
 use qlab_system::{About, Counter, Formulas, Keys, Leader, System as _};
 
+use super::BETWEEN_NODES;
 use super::gossip::STUDY_KEYS;
 use crate::registry::Registry;
 
 /// The parameters that every system has.
 const COMMON_KEYS: [&str; 5] = ["system", "replicas", "tolerate", "durability", "expected"];
+
+/// What the laboratory can do with a cluster, besides loading it, and killing and pausing the replicas that it has started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Capabilities {
+    /// Its links can be cut and delayed.
+    pub links: bool,
+    /// Its replicas take [instructions](crate::cluster::Instruction), and report their traces and the hashes of their states.
+    pub instructions: bool,
+    /// Its replicas can run on other host machines.
+    pub other_hosts: bool,
+    /// It takes requests in Maelstrom's protocol, also those without keys.
+    pub any_request: bool,
+}
 
 /// A system that can be measured: one of the registry, or one from outside.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +44,8 @@ impl System {
     pub const PROGRAM_FLOOR: Self = Self(&maelstrom::FLOOR.about);
     /// The store that gossips.
     pub const GOSSIP: Self = Self(&GossipStore::ABOUT);
+    /// Synchronised clocks.
+    pub(super) const CLOCKS: Self = Self(&Clock::ABOUT);
 
     /// The faults that the system with this name tolerates, in words; empty for an unknown system.
     pub fn tolerates(name: &str) -> String {
@@ -72,6 +88,18 @@ impl System {
         self.outsider()?.product()
     }
 
+    /// What the laboratory can do with its cluster.
+    pub fn capabilities(self) -> Capabilities {
+        let none = Capabilities { links: false, instructions: false, other_hosts: false, any_request: false };
+        match self.outsider().map(|outsider| &outsider.members) {
+            None => Capabilities { links: true, instructions: true, other_hosts: true, ..none },
+            Some(Members::Product(_)) => Capabilities { other_hosts: true, ..none },
+            Some(Members::Program | Members::Floor) => {
+                Capabilities { links: true, any_request: true, ..none }
+            }
+        }
+    }
+
     /// Whether its replicas speak Maelstrom's protocol, through the laboratory's router.
     pub fn is_routed(self) -> bool {
         self.outsider().is_some_and(|outsider| matches!(outsider.members, Members::Program | Members::Floor))
@@ -94,7 +122,8 @@ impl System {
 
     /// The counters that it declares.
     pub fn counters(self) -> &'static [Counter] {
-        self.entry().map_or(&[], |entry| entry.counters)
+        let of_router: &[Counter] = if self == Self::PROGRAM { &[BETWEEN_NODES] } else { &[] };
+        self.entry().map_or(of_router, |entry| entry.counters)
     }
 
     /// The data type behind each key.

@@ -1,182 +1,52 @@
-//! The operations, keys and values of a cell: as single parameters, or as a workload of YCSB or Maelstrom.
+//! The [workload](crate::workloads) of a point.
 
-mod properties;
+use qlab_loadgen::keys::KeyDistribution;
+use qlab_products::Guarantee;
+use qlab_products::maelstrom::internal::Names;
 
-use qlab_loadgen::keys::{KeyDistribution, SKEW_MAX, YCSB_SKEW};
-use qlab_loadgen::mix::Mix;
-use qlab_loadgen::values::ValueSizes;
-use qlab_machines::MachineKind;
-
-use super::scalar::plain_name;
-use super::{Point, Scalar};
-use crate::common::files::{is_path, read_file};
-
-/// Range of a value's size in bytes; the smallest one holds a number that distinguishes writes.
-const VALUE_BYTES: (i64, i64) = (8, 128 << 10);
-/// Records in the files that YCSB ships.
-const YCSB_RECORDS: u32 = 1000;
-/// Bytes of such a record: ten fields of 100 bytes.
-const YCSB_RECORD_BYTES: u32 = 1000;
-/// Share by which the number of hot keys may be rounded without a note.
-const ROUNDING_MAX: f64 = 0.05;
-/// Why a workload with scans is refused.
-const NO_SCANS: &str = "scans are not supported, because the verdict checks each key on its own";
-
-/// A mix of operations, and the parameters that come with it.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Workload {
-    /// Its name, or its file.
-    pub name: String,
-    /// Whether writes add elements to one set, and reads return all of them.
-    pub is_set: bool,
-    pub(super) mix: Mix,
-    pub(super) keys: Option<u32>,
-    pub(super) key_distribution: Option<KeyDistribution>,
-    pub(super) values: Option<ValueSizes>,
-}
-
-impl Workload {
-    /// The keys of a cell that a workload may set. Those that the cell has itself stay.
-    pub(super) const SETS: [&'static str; 4] = ["read_fraction", "keys", "key_distribution", "value_bytes"];
-
-    /// Maelstrom's workload of registers: half of the operations read, a quarter write, and a quarter read and then swap.
-    pub(super) fn lin_kv() -> Self {
-        Self::of("lin-kv", Mix::of(0.5, 0.25, 0.0).expect("the shares add up to less than 1"))
-    }
-
-    fn of(name: &str, mix: Mix) -> Self {
-        Self { name: name.to_owned(), is_set: false, mix, keys: None, key_distribution: None, values: None }
-    }
-
-    /// The workload with this name, or in this file.
-    pub(super) fn read(text: &str) -> Result<Self, String> {
-        let name = plain_name(text);
-        match (&name[..], name.parse().ok().and_then(|letter| Some((letter, Mix::ycsb(letter)?)))) {
-            (_, Some((letter, mix))) => Ok(Self {
-                keys: Some(YCSB_RECORDS),
-                key_distribution: Some(match letter {
-                    'd' => KeyDistribution::Latest { skew: YCSB_SKEW },
-                    _ => KeyDistribution::ZIPFIAN,
-                }),
-                values: ValueSizes::fixed(YCSB_RECORD_BYTES).ok(),
-                ..Self::of(&name, mix)
-            }),
-            ("e", _) => Err(format!("YCSB's workload e scans, and {NO_SCANS}: choose a, b, c, d or f")),
-            ("lin-kv", _) => Ok(Self::lin_kv()),
-            ("g-set", _) => {
-                Ok(Self { is_set: true, ..Self::of(&name, Mix::reads(0.5).expect("0.5 is a share")) })
-            }
-            _ if is_path(text) || text.ends_with(".properties") => {
-                properties::workload(text, &read_file(text)?)
-            }
-            _ => Err(format!(
-                "unknown workload {text:?}; choose one of a, b, c, d, f, lin-kv, g-set, or give the path of a property file of YCSB"
-            )),
-        }
-    }
-}
+use super::Point;
+use crate::workloads::eventual::EventualStore;
+use crate::workloads::idle::Idle;
+use crate::workloads::locks::Locks;
+use crate::workloads::ordered::OrderedStore;
+use crate::workloads::program::Program;
+use crate::workloads::store::Store;
+use crate::workloads::{LastReads, Workload};
 
 impl Point {
-    /// Takes the parameters of the workload that the cell does not set itself.
-    pub(super) fn apply_workload(&mut self, is_unset: impl Fn(&str) -> bool) {
-        self.workload = self.workload.take().filter(|_| self.has("workload"));
-        let Some(Workload { mix, keys, key_distribution, values, .. }) = self.workload.clone() else {
-            return;
-        };
-        self.mix = if is_unset("read_fraction") { mix } else { self.mix };
-        self.keys = keys.filter(|_| is_unset("keys")).unwrap_or(self.keys);
-        self.key_distribution =
-            key_distribution.filter(|_| is_unset("key_distribution")).unwrap_or(self.key_distribution);
-        self.values = values.filter(|_| is_unset("value_bytes")).unwrap_or(self.values.clone());
+    /// What its clients ask, and how the answers are judged.
+    pub fn workload(&self) -> Box<dyn Workload> {
+        if !self.has_load() {
+            Box::new(Idle)
+        } else if let Some(requests) = self.requests() {
+            let names = Names::chosen(&self.options()).unwrap_or_default();
+            let nodes = (0..self.replicas as usize).map(|node| names.of(node)).collect();
+            Box::new(Program { requests, nodes, has_restarts: self.faults.kills() })
+        } else if let Some(load) = self.machine.lock_load() {
+            Box::new(Locks(load))
+        } else if let Some(eventual) = self.eventual() {
+            Box::new(EventualStore(eventual))
+        } else if self.setup().is_some_and(|setup| setup.guarantee == Guarantee::Ordered) {
+            Box::new(OrderedStore)
+        } else {
+            Box::new(Store {
+                model: self.system.model(),
+                has_hashes: self.system.capabilities().instructions,
+            })
+        }
     }
 
-    /// Whether its load is on one grow-only set instead of keys.
-    pub fn is_set(&self) -> bool {
-        self.workload.as_ref().is_some_and(|workload| workload.is_set)
+    /// Whether every key is written once before the load. That excludes registers that can be written only once, and loads that write
+    /// fresh keys.
+    pub fn preloads(&self) -> bool {
+        self.verifies()
+            && self.is_service()
+            && !self.system.writes_once()
+            && self.key_distribution != KeyDistribution::Fresh
     }
 
-    /// A note if the keys are not chosen as the name of their distribution says.
-    pub(super) fn note_on_keys(&self) -> Option<String> {
-        let (distribution, keys) = (self.key_distribution, self.keys);
-        let what = match (distribution, distribution.hot_keys(keys)) {
-            _ if !self.has("key_distribution") => return None,
-            (KeyDistribution::Uniform, _) => return None,
-            _ if self.is_set() => "has no effect, because a set has no keys".to_owned(),
-            (KeyDistribution::Fresh, _) if self.mix.read_fraction() == 1.0 => {
-                "reads one absent key, because nothing is written: lower the share of reads".to_owned()
-            }
-            (KeyDistribution::Fresh, _) => return None,
-            _ if keys == 1 && self.mix.insert_fraction() == 0.0 => "has no effect with one key".to_owned(),
-            (KeyDistribution::Hotspot { keys: share, operations }, Some(hot)) if share != operations => {
-                let (wanted, hot) = (share * f64::from(keys), f64::from(hot));
-                // If nearly all keys are hot, the number of the others matters.
-                let is_close = (hot - wanted).abs() <= ROUNDING_MAX * wanted.min(f64::from(keys) - wanted);
-                (!is_close).then(|| format!("makes {hot} of {keys} keys hot, because it is rounded to whole keys and leaves neither part empty"))?
-            }
-            (KeyDistribution::Hotspot { keys: share, operations }, _) if share == operations => {
-                "is about uniform, because its two shares are equal".to_owned()
-            }
-            (KeyDistribution::Hotspot { .. }, _) => "has no effect with one key".to_owned(),
-            (KeyDistribution::Zipf { skew: 0.0 }, _) => "is uniform".to_owned(),
-            (KeyDistribution::Latest { .. }, _)
-                if self.mix.read_fraction() == 0.0 && self.mix.insert_fraction() == 0.0 =>
-            {
-                "writes all keys in turn and prefers none, because nothing is read: set a share of reads"
-                    .to_owned()
-            }
-            _ => return None,
-        };
-        Some(format!("the key distribution {distribution} {what}"))
+    /// Whether every key is read once after the load.
+    pub fn verifies(&self) -> bool {
+        matches!(self.workload().last_reads(), LastReads::EveryKey { .. })
     }
-
-    /// Checks that the system has the operations of the workload.
-    pub(super) fn check_workload(&self) -> Result<(), String> {
-        let Some(Workload { name, mix, is_set, .. }) = &self.workload else { return Ok(()) };
-        let system = self.system;
-        Err(match self.machine.kind {
-            MachineKind::Locks if !system.is_routed() => {
-                "locks have a workload of their own: leave this one out".to_owned()
-            }
-            _ if *is_set && !system.is_routed() => {
-                format!("{system} has no set: the workload {name} is for --program")
-            }
-            _ if self.mix != *mix && !is_set => {
-                format!("the workload {name} has its own share of reads: leave read_fraction out")
-            }
-            _ if mix.modify_fraction() > 0.0 && !system.swaps() => {
-                format!(
-                    "the workload {name} has read-modify-writes, but {system} has no compare-and-set: choose another of them"
-                )
-            }
-            _ => return Ok(()),
-        })
-    }
-}
-
-/// Reads a key distribution as people type it.
-pub(super) fn key_distribution(text: &str) -> Result<KeyDistribution, String> {
-    let mut parts = text.split(':');
-    let kind = plain_name(parts.next().unwrap_or_default());
-    let number =
-        |part| qlab_input::number(part).map_or_else(|_| ":".to_owned(), |number| format!(":{number}"));
-    (kind + &parts.map(number).collect::<String>()).parse().map_err(|_| {
-        format!(
-            "invalid key distribution {text:?}: write uniform, zipfian, latest, fresh, zipf:S or latest:S, with S from 0 to {SKEW_MAX}, or \
-             hotspot:KEYS:OPERATIONS, with two shares"
-        )
-    })
-}
-
-/// Reads a size, or a range such as `64-1KiB`.
-pub(super) fn value_sizes(value: &Scalar) -> Result<ValueSizes, String> {
-    let text = value.to_string();
-    let size = |text| Scalar::typed("value_bytes", text)?.whole(VALUE_BYTES);
-    let (smallest, largest) = range(&text).unwrap_or((&text, &text));
-    let (smallest, largest) = (size(smallest)?, size(largest)?);
-    ValueSizes::uniform(smallest..=largest)
-        .map_err(|_| format!("{value} is no range: write the smaller size first"))
-}
-
-pub(super) fn range(text: &str) -> Option<(&str, &str)> {
-    text.split_once(['-', '–']).filter(|(smallest, _)| !smallest.trim().is_empty())
 }

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use laboratory::cluster::Cluster;
 use laboratory::cluster::fleet::{Fleet, FleetSpec};
 use laboratory::common::interrupt::Interrupt;
 use laboratory::measure::generators::{Generators, WATCH_INTERVAL, drive};
-use laboratory::measure::judge::{Guarantee, Judge};
 use laboratory::measure::nemesis::Nemesis;
-use laboratory::measure::verdict;
+use laboratory::workloads::pieces::Judge;
+use laboratory::workloads::verdict;
+use qlab_checker::{Model, Options, Pieces};
 use qlab_host::control::{Order, Status};
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::mix::Mix;
@@ -42,10 +42,6 @@ fn fleet(system: System, dir: &ClusterDir, durability: &str) -> Fleet {
     Fleet::start(replicas(system, dir, durability), &Interrupt::default()).unwrap()
 }
 
-fn fleet_of(cluster: &mut dyn Cluster) -> &mut Fleet {
-    cluster.fleet().unwrap()
-}
-
 fn spec(measure: Duration) -> Spec {
     Spec {
         load: "open:2000".parse().unwrap(),
@@ -64,13 +60,13 @@ fn spec(measure: Duration) -> Spec {
 }
 
 /// Runs a load during which `disturb` is called some twenty times a second with the number of the call.
-fn under_load(cluster: &mut dyn Cluster, spec: &Spec, mut disturb: impl FnMut(&mut Fleet, u32)) -> Outcome {
+fn under_load(cluster: &mut Fleet, spec: &Spec, mut disturb: impl FnMut(&mut Fleet, u32)) -> Outcome {
     let mut calls = 0;
     drive(cluster, &Generators::one(CONNECTIONS), spec, &Interrupt::default(), |cluster, moment| {
         // Reports of the progress take the place of some of the calls between moments.
         if matches!(moment, None | Some((Moment::Progress(_), _))) {
             calls += 1;
-            disturb(fleet_of(cluster), calls);
+            disturb(cluster, calls);
         }
         Ok(WATCH_INTERVAL)
     })
@@ -79,12 +75,11 @@ fn under_load(cluster: &mut dyn Cluster, spec: &Spec, mut disturb: impl FnMut(&m
 }
 
 /// Expects a correct history, and that all replicas except the Byzantine one reach the same state.
-fn expect_correct(cluster: &mut dyn Cluster, byzantine: Option<usize>, outcome: &Outcome) {
+fn expect_correct(fleet: &mut Fleet, byzantine: Option<usize>, outcome: &Outcome) {
     assert!(outcome.verified, "not every key could be read after the load: {:?}", outcome.counters);
-    let judge = Judge::start(Guarantee::Linearizable(qlab_checker::Model::Kv), 1).unwrap();
-    let judgement = judge.finish(outcome.history.clone()).unwrap();
+    let judge = Judge::start(Pieces::new(Model::Kv, Options::default()), 1, false).unwrap();
+    let judgement = judge.conclude(outcome.history.clone()).unwrap();
     assert_eq!(judgement.verdict, Verdict::Linearizable, "{}", judgement.explanation);
-    let fleet = fleet_of(cluster);
     for _ in 0..200 {
         let mut statuses = fleet.statuses().unwrap();
         statuses.retain(|status| Some(usize::from(status.node)) != byzantine);
@@ -277,7 +272,7 @@ fn run_with_byzantine_primary(behaviour: Behaviour, load: &str) -> ByzantineRun 
     });
     let (byzantine, struck_ns) = struck.expect("the cluster elects a leader");
     expect_correct(&mut cluster, Some(byzantine), &outcome);
-    let mut others: Vec<Status> = fleet_of(&mut cluster).statuses().unwrap();
+    let mut others: Vec<Status> = cluster.statuses().unwrap();
     others.retain(|status| usize::from(status.node) != byzantine);
     cluster.stop().unwrap();
     let window = outcome.recorder.window();

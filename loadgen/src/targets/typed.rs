@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use qlab_kernel::{NodeId, Request};
 use qlab_products::Outsider;
-use qlab_products::client::{Failure, Read, in_time};
+use qlab_products::client::{Client, Failure, Pending, Read, in_time};
 use qlab_products::contact::Contact;
 use qlab_products::internal::Guard;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
@@ -42,8 +42,16 @@ pub struct Typed {
     tasks: JoinSet<()>,
 }
 
+/// Opens connections in place of a system's own client.
+#[doc(hidden)]
+pub trait Connector: std::fmt::Debug + Send + Sync {
+    /// Opens one.
+    fn connect(self: Arc<Self>, contact: Arc<Contact>) -> Pending<Arc<dyn Client>>;
+}
+
 #[derive(Debug)]
 struct Shared {
+    connector: Option<Arc<dyn Connector>>,
     outsider: &'static Outsider,
     contact: Arc<Contact>,
     guard: Option<Arc<Guard>>,
@@ -98,10 +106,10 @@ impl Typed {
     /// If there is no endpoint.
     #[must_use]
     pub fn start(outsider: &'static Outsider, contact: Contact, links: usize) -> Self {
-        Self::guarded(outsider, contact, links, None)
+        Self::guarded(outsider, contact, links, None, None)
     }
 
-    /// The same with a guard for a cluster that already runs.
+    /// The same with a guard for a cluster that already runs, or with another client.
     #[doc(hidden)]
     #[must_use]
     pub fn guarded(
@@ -109,6 +117,7 @@ impl Typed {
         contact: Contact,
         links: usize,
         guard: Option<Arc<Guard>>,
+        connector: Option<Arc<dyn Connector>>,
     ) -> Self {
         assert!(!contact.endpoints.is_empty(), "connections to no member");
         let (contact, mut tasks, (sender, reports)) =
@@ -118,6 +127,7 @@ impl Typed {
             outsider,
             contact,
             guard,
+            connector,
             errors: Errors::default(),
             last_reads: LastReads::default(),
             reports: sender,
@@ -213,7 +223,11 @@ impl Link {
 impl Shared {
     /// Reports answers until the connection ends.
     async fn connect_and_serve(&self, member: usize, report: impl Fn(What)) -> Result<Infallible, Failure> {
-        let client = in_time(CONNECT_TIME_MAX, (self.outsider.connect)(self.contact.clone(), member)).await?;
+        let connecting = match self.connector.clone() {
+            Some(connector) => connector.connect(self.contact.clone()),
+            None => (self.outsider.connect)(self.contact.clone(), member),
+        };
+        let client = in_time(CONNECT_TIME_MAX, connecting).await?;
         let client = self.guard.iter().fold(client, |client, guard| guard.around(client));
         let (sender, mut requests) = mpsc::unbounded_channel();
         report(What::Up(sender));

@@ -18,7 +18,6 @@ use qlab_report::numbers::bytes;
 
 use super::examination::Examination;
 use crate::agent::generator::Target;
-use crate::measure::evidence;
 use crate::plan::{Load, Point, Running};
 use crate::trial::Trial;
 
@@ -172,7 +171,7 @@ impl Budget {
         if is_each_new {
             return writes;
         }
-        operations * point.mix.insert_fraction() + evidence::audit(point, warmup).keys(writes as u64) as f64
+        operations * point.mix.insert_fraction() + point.audit(warmup).keys(writes as u64) as f64
     }
 }
 

@@ -9,7 +9,6 @@ use qlab_products::internal::{Steward, Survey};
 use qlab_report::Durability;
 
 use super::members::{Members, is_of_learner};
-use crate::measure::generators::Generators;
 use crate::plan::{Point, Running};
 
 /// Longest time for all questions to a member.
@@ -124,9 +123,9 @@ impl Examination {
         Ok(())
     }
 
-    /// Fails if the connections of these generators would leave other clients too few.
-    pub(super) fn admit(&self, generators: &Generators) -> anyhow::Result<()> {
-        let (connections, hosts) = (generators.connections, generators.hosts.len().max(1) as u32);
+    /// Fails if connections from so many other host machines, or from this one, would leave other clients too few.
+    pub(super) fn admit(&self, connections: u32, hosts: usize) -> anyhow::Result<()> {
+        let hosts = hosts.max(1) as u32;
         let admit = move |steward: std::sync::Arc<dyn Steward>| {
             steward.admit(connections, hosts, CONNECTIONS_RESERVED)
         };

@@ -19,9 +19,8 @@ pub(super) struct Disturbed {
 }
 
 impl Fleet {
-    /// Gives the links the condition that they have outside faults: an [`Order::Link`], or `None`.
-    pub fn set_usual_links(&mut self, order: Option<Order>) -> anyhow::Result<()> {
-        self.change_disturbance(|disturbed| disturbed.usual_links = order)
+    pub(super) fn set_usual_links(&mut self, order: Order) -> anyhow::Result<()> {
+        self.change_disturbance(|disturbed| disturbed.usual_links = Some(order))
     }
 
     pub(super) fn change_disturbance(&mut self, change: impl FnOnce(&mut Disturbed)) -> anyhow::Result<()> {
@@ -69,8 +68,7 @@ impl Fleet {
         }
     }
 
-    /// All faults are over: from now on, questions wait for every replica.
-    pub fn wait_for_all(&mut self) {
+    pub(super) fn wait_for_all(&mut self) {
         self.disturbed.slow.clear();
     }
 }

@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use qlab_host::control::{Order, Status};
+use qlab_host::control::{Observation, Order, Status};
+use qlab_host::trace::Trace;
 use qlab_report::{Activity, Interference};
 use qlab_system::Leader;
 
 use super::{Fleet, FleetSpec};
-use crate::agent::Signal;
 use crate::agent::generator::Target;
-use crate::cluster::Cluster;
+use crate::agent::{self, Signal};
 use crate::cluster::disturbance::Disturbance;
 use crate::cluster::used::Used;
+use crate::cluster::{Cluster, Instruction, until};
 use crate::common::interrupt::Interrupt;
 use crate::hosts::clock::ClockWatches;
 use crate::plan::{Kind, Subject};
@@ -79,8 +80,33 @@ impl Cluster for Fleet {
         self.stations.interference()
     }
 
-    fn fleet(&mut self) -> Option<&mut Fleet> {
-        Some(self)
+    fn instruct(&mut self, instruction: Instruction) -> anyhow::Result<()> {
+        match instruction {
+            Instruction::Order(node, order) => self.order(node, &order),
+            Instruction::Behave(node, behaviour) => self.set_behaviour(node, behaviour),
+            Instruction::Track(one_in) => {
+                self.tracked_one_in = one_in;
+                self.order_all(&Order::Track { one_in })
+            }
+            Instruction::Trace(is_on) => {
+                self.is_tracing = is_on;
+                self.order_all(&Order::Tracing { is_on })
+            }
+            Instruction::UsualLinks(order) => self.set_usual_links(order),
+            Instruction::Spin(threads) => self.stations.order_all(&agent::Order::Spin { threads }),
+            Instruction::WaitForAll => {
+                self.wait_for_all();
+                Ok(())
+            }
+        }
+    }
+
+    fn observations(&mut self) -> anyhow::Result<Vec<(usize, Vec<Observation>)>> {
+        self.observations()
+    }
+
+    fn traces(&mut self) -> anyhow::Result<Vec<(usize, Trace)>> {
+        self.traces()
     }
 
     fn stop(self: Box<Self>) -> anyhow::Result<()> {
@@ -90,7 +116,7 @@ impl Cluster for Fleet {
 
 /// Transfers leadership to replica 0, so that the plan determines the leader's site.
 fn make_first_replica_lead(fleet: &mut Fleet, interrupt: &Interrupt) -> anyhow::Result<()> {
-    let leads = fleet.until(TRANSFER_TIME_MAX, interrupt, |fleet| match fleet.leader()? {
+    let leads = until(fleet, TRANSFER_TIME_MAX, interrupt, |fleet| match fleet.leader()? {
         Some(0) => Ok(Some(())),
         Some(leader) => fleet.order(leader, &Order::Yield { to: Some(0) }).map(|()| None),
         None => Ok(None),

@@ -1,7 +1,9 @@
 //! The laziest wrong systems that a verdict would pass without the audit, in this process.
 
 use std::future::pending;
+use std::time::Duration;
 
+use qlab_host::control::Status;
 use qlab_kernel::command::TAKEN;
 use qlab_kernel::{Index, Outcome, Request};
 use qlab_loadgen::internal::run_audited;
@@ -10,14 +12,27 @@ use qlab_loadgen::targets::memory::{Engine, Memory, Store};
 use qlab_loadgen::values::value_id;
 use qlab_machines::answers::outcomes_bytes;
 use qlab_machines::{Answers, Command, kv, lock};
+use qlab_products::client::Failure;
 use qlab_report::Verdict;
 
 use super::*;
-use crate::measure::judge::{Judge, guarantee};
-use crate::measure::ordered;
 use crate::plan::Draft;
+use crate::workloads::{Replicas, Setting};
 
 const KEYS: u32 = 10;
+
+/// A single replica.
+struct One;
+
+impl Replicas for One {
+    fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
+        Ok(vec![Status::default()])
+    }
+
+    fn read_all(&mut self) -> anyhow::Result<Option<Vec<Result<(), Failure>>>> {
+        Ok(None)
+    }
+}
 
 /// The verdicts on a system under the load of a cell: without the audit, and with it.
 fn verdicts<E: Engine>(cell: &str, engine: impl Fn() -> E) -> [Verdict; 2] {
@@ -27,7 +42,7 @@ fn verdicts<E: Engine>(cell: &str, engine: impl Fn() -> E) -> [Verdict; 2] {
     let spec = Spec {
         // One operation at a time, so that none contends with another.
         load: "closed:1".parse().unwrap(),
-        workload: point.machine.workload(),
+        workload: point.workload().operations().service,
         mix: point.mix,
         keys: KEYS,
         key_distribution: point.key_distribution,
@@ -39,13 +54,11 @@ fn verdicts<E: Engine>(cell: &str, engine: impl Fn() -> E) -> [Verdict; 2] {
         ..Spec::default()
     };
     let runtime = qlab_loadgen::offer::runtime().unwrap();
-    [None, Some(audit(point, Duration::ZERO))].map(|audit| {
+    [None, Some(point.audit(Duration::ZERO))].map(|audit| {
         let (target, given) = (Memory::new(engine(), 1), audit.clone().unwrap_or_default());
-        let outcome = runtime.block_on(run_audited(target, &spec, &given, |_, _| {}, pending())).unwrap();
-        let mut judgement = match guarantee(point) {
-            Some(guarantee) => Judge::start(guarantee, 1).unwrap().finish(outcome.history).unwrap(),
-            None => ordered::judge(outcome.history, outcome.verified).unwrap(),
-        };
+        let mut outcome = runtime.block_on(run_audited(target, &spec, &given, |_, _| {}, pending())).unwrap();
+        let check = point.workload().check(Setting { generators: 1, is_one_host: true }).unwrap();
+        let mut judgement = check.finish(&mut outcome, &mut One).unwrap().judgement;
         if audit.is_some() {
             require(point, outcome.recorder.tally(), &mut judgement);
         }

@@ -8,7 +8,7 @@ use qlab_loadgen::clock::monotonic_ns;
 
 use super::Strike;
 use super::roles::{Roles, leader};
-use crate::cluster::fleet::Fleet;
+use crate::cluster::{Cluster, Instruction};
 use crate::plan::Change;
 
 /// The replicas that vote, or will once the change that is under way is complete.
@@ -55,10 +55,10 @@ impl Voters {
     }
 
     /// Asks every leader for the change, and notes its progress. Returns whether it is complete: one of the new voters leads them.
-    pub(super) fn pursue(&self, strike: &mut Strike, fleet: &mut Fleet) -> anyhow::Result<bool> {
+    pub(super) fn pursue(&self, strike: &mut Strike, cluster: &mut dyn Cluster) -> anyhow::Result<bool> {
         let numbers: Vec<u16> = self.nodes.iter().map(|node| *node as u16).collect();
         let voters = numbers.iter().copied().map(NodeId).collect();
-        let serving = fleet.statuses()?;
+        let serving = cluster.statuses()?;
         let leaders = serving.iter().filter(|status| status.leader == Some(status.node));
         if strike.successor.is_some()
             && leaders.clone().any(|status| status.members.is_some_and(|members| members.voters == voters))
@@ -72,7 +72,10 @@ impl Voters {
             {
                 return Ok(true);
             }
-            fleet.order(status.node.into(), &Order::ChangeMembers { voters: numbers.clone() })?;
+            cluster.instruct(Instruction::Order(
+                status.node.into(),
+                Order::ChangeMembers { voters: numbers.clone() },
+            ))?;
         }
         Ok(false)
     }

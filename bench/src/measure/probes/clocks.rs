@@ -17,11 +17,11 @@ use qlab_report::Verdict;
 use qlab_report::numbers::nanoseconds;
 
 use super::{Evidence, Probe, Probed};
-use crate::cluster::fleet::Fleet;
+use crate::cluster::{Cluster, Instruction, until};
 use crate::common::clock::Stopwatch;
-use crate::measure::verdict::Judgement;
 use crate::plan::ClockSetup;
 use crate::trial::Trial;
+use crate::workloads::verdict::Judgement;
 
 /// Interval between two readings of every clock. It does not divide a poll interval, so that readings meet answers of all ages.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(17);
@@ -43,24 +43,24 @@ impl ClockProbe {
 }
 
 impl Probe for ClockProbe {
-    fn prepare(&mut self, fleet: &mut Fleet, trial: &Trial<'_>) -> anyhow::Result<()> {
-        fleet.spin(self.setup.busy_threads)?;
+    fn prepare(&mut self, cluster: &mut dyn Cluster, trial: &Trial<'_>) -> anyhow::Result<()> {
+        cluster.instruct(Instruction::Spin(self.setup.busy_threads))?;
         let polls = Duration::from_millis(self.setup.poll_interval_ms) * WARM_UP_POLLS;
         // Followers that find no majority of references never claim a time. They are observed all the same.
-        fleet.until(polls, trial.interrupt, |fleet| {
+        until(cluster, polls, trial.interrupt, |cluster| {
             let claims =
                 |status: &Status| status.readings.clock.is_some_and(|clock| clock.claim_ns.is_some());
-            Ok(fleet.statuses()?.iter().all(claims).then_some(()))
+            Ok(cluster.statuses()?.iter().all(claims).then_some(()))
         })?;
         Ok(())
     }
 
-    fn watch(&mut self, fleet: &mut Fleet, moment: Option<&Moment>) -> anyhow::Result<Duration> {
+    fn watch(&mut self, cluster: &mut dyn Cluster, moment: Option<&Moment>) -> anyhow::Result<Duration> {
         let is_due = self.since_sample.as_ref().is_some_and(|since| since.elapsed() >= SAMPLE_INTERVAL);
         if moment == Some(&Moment::MeasureEnd) {
             self.since_sample = None;
         } else if is_due || moment == Some(&Moment::MeasureStart) {
-            let statuses = fleet.statuses()?.into_iter();
+            let statuses = cluster.statuses()?.into_iter();
             self.samples.extend(statuses.filter(|status| u32::from(status.node) >= self.setup.references));
             self.since_sample = Some(Stopwatch::start());
         }

@@ -26,12 +26,12 @@ use self::gossip::Members;
 use self::timeline::Timeline;
 use self::visibility::Visibility;
 use super::{Evidence, Probe, Probed};
-use crate::cluster::fleet::Fleet;
+use crate::cluster::{Cluster, Instruction, until};
 use crate::common::clock::Stopwatch;
-use crate::measure::judge::CLOSED_LOOP_PER_S;
-use crate::measure::verdict::Judgement;
+use crate::measure::load::CLOSED_LOOP_PER_S;
 use crate::plan::{Load, Subject};
 use crate::trial::Trial;
+use crate::workloads::verdict::Judgement;
 
 /// Interval at which the replicas are asked for their observations.
 const COLLECT_INTERVAL: Duration = Duration::from_millis(250);
@@ -91,16 +91,16 @@ impl SpreadProbe {
         }
     }
 
-    fn begin_tracking(&mut self, fleet: &mut Fleet) -> anyhow::Result<()> {
-        fleet.track(self.one_in)?;
+    fn begin_tracking(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
+        cluster.instruct(Instruction::Track(self.one_in))?;
         // Replicas carry out their orders in turn, so they track once they have answered.
-        self.collect(fleet)?;
+        self.collect(cluster)?;
         self.tracked_since_ns = monotonic_ns();
         Ok(())
     }
 
-    fn collect(&mut self, fleet: &mut Fleet) -> anyhow::Result<()> {
-        for (node, observations) in fleet.observations()? {
+    fn collect(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
+        for (node, observations) in cluster.observations()? {
             for observation in observations {
                 match (observation.what, &mut self.members) {
                     (Observed::Holds { key, writer, count }, _) => {
@@ -117,38 +117,38 @@ impl SpreadProbe {
 }
 
 impl Probe for SpreadProbe {
-    fn started(&mut self, fleet: &mut Fleet, trial: &Trial<'_>) -> anyhow::Result<()> {
-        self.members.as_ref().map_or(Ok(()), |members| members.assemble(fleet, trial.interrupt))
+    fn started(&mut self, cluster: &mut dyn Cluster, trial: &Trial<'_>) -> anyhow::Result<()> {
+        self.members.as_ref().map_or(Ok(()), |members| members.assemble(cluster, trial.interrupt))
     }
 
-    fn prepare(&mut self, fleet: &mut Fleet, trial: &Trial<'_>) -> anyhow::Result<()> {
-        if trial.point.preloads() { Ok(()) } else { self.begin_tracking(fleet) }
+    fn prepare(&mut self, cluster: &mut dyn Cluster, trial: &Trial<'_>) -> anyhow::Result<()> {
+        if trial.point.preloads() { Ok(()) } else { self.begin_tracking(cluster) }
     }
 
-    fn watch(&mut self, fleet: &mut Fleet, moment: Option<&Moment>) -> anyhow::Result<Duration> {
+    fn watch(&mut self, cluster: &mut dyn Cluster, moment: Option<&Moment>) -> anyhow::Result<Duration> {
         match (moment, &mut self.members) {
-            (Some(Moment::Preloaded), _) => self.begin_tracking(fleet)?,
-            (Some(Moment::MeasureStart), Some(members)) => members.begin(fleet.statuses()?),
-            _ if self.since_collected.elapsed() >= COLLECT_INTERVAL => self.collect(fleet)?,
+            (Some(Moment::Preloaded), _) => self.begin_tracking(cluster)?,
+            (Some(Moment::MeasureStart), Some(members)) => members.begin(cluster.statuses()?),
+            _ if self.since_collected.elapsed() >= COLLECT_INTERVAL => self.collect(cluster)?,
             _ => {}
         }
         Ok(COLLECT_INTERVAL)
     }
 
-    fn before_strike(&mut self, fleet: &mut Fleet) -> anyhow::Result<()> {
-        self.collect(fleet)
+    fn before_strike(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
+        self.collect(cluster)
     }
 
-    fn conclude(&mut self, fleet: &mut Fleet, trial: &Trial<'_>) -> anyhow::Result<()> {
-        self.collect(fleet)?;
+    fn conclude(&mut self, cluster: &mut dyn Cluster, trial: &Trial<'_>) -> anyhow::Result<()> {
+        self.collect(cluster)?;
         if self.members.is_some() && !trial.interrupt.is_requested() {
-            fleet.until(gossip::DETECTION_TIME_MAX, trial.interrupt, |fleet| {
-                self.collect(fleet)?;
+            until(cluster, gossip::DETECTION_TIME_MAX, trial.interrupt, |cluster| {
+                self.collect(cluster)?;
                 Ok(self.members.as_ref().is_some_and(Members::have_detected_deaths).then_some(()))
             })?;
         }
         if let Some(members) = &mut self.members {
-            members.end(fleet.statuses()?);
+            members.end(cluster.statuses()?);
         }
         self.timeline.sort();
         Ok(())

@@ -12,13 +12,13 @@ use qlab_loadgen::mix::Class;
 use qlab_report::{Gossip, Quartet};
 
 use super::timeline::Write;
-use crate::cluster::fleet::Fleet;
+use crate::cluster::{Cluster, until};
 use crate::common::clock::wait;
 use crate::common::interrupt::Interrupt;
 use crate::measure::nemesis::Strike;
 use crate::measure::probes::Evidence;
-use crate::measure::verdict::Judgement;
 use crate::plan::{GossipSetup, Kind, Point};
+use crate::workloads::verdict::Judgement;
 
 /// Longest time until all nodes are connected with each other and consider each other alive.
 const ASSEMBLY_TIME_MAX: Duration = Duration::from_secs(60);
@@ -49,10 +49,10 @@ impl Members {
     }
 
     /// Waits until all nodes are connected with each other. A study also waits until no node is suspected because it connected late.
-    pub(super) fn assemble(&self, fleet: &mut Fleet, interrupt: &Interrupt) -> anyhow::Result<()> {
-        let peers = fleet.replicas() as u64 - 1;
-        let connected = fleet.until(ASSEMBLY_TIME_MAX, interrupt, |fleet| {
-            Ok(fleet.statuses()?.iter().all(|status| status.transport.connections >= peers).then_some(()))
+    pub(super) fn assemble(&self, cluster: &mut dyn Cluster, interrupt: &Interrupt) -> anyhow::Result<()> {
+        let peers = cluster.replicas() as u64 - 1;
+        let connected = until(cluster, ASSEMBLY_TIME_MAX, interrupt, |cluster| {
+            Ok(cluster.statuses()?.iter().all(|status| status.transport.connections >= peers).then_some(()))
         })?;
         connected.with_context(|| format!("not all nodes were connected after {ASSEMBLY_TIME_MAX:?}"))?;
         if !self.setup.is_study {
@@ -61,8 +61,8 @@ impl Members {
         // Until all probes have ended that began before the connections.
         wait(2 * Duration::from_millis(self.setup.probe_interval_ms));
         let mut suspected: BTreeSet<(usize, u16)> = BTreeSet::new();
-        let trusted = fleet.until(ASSEMBLY_TIME_MAX, interrupt, |fleet| {
-            for (node, observations) in fleet.observations()? {
+        let trusted = until(cluster, ASSEMBLY_TIME_MAX, interrupt, |cluster| {
+            for (node, observations) in cluster.observations()? {
                 for Observation { what, .. } in observations {
                     match what {
                         Observed::Suspected(of) | Observed::DeclaredDead(of) => {

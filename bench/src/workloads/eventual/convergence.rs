@@ -8,7 +8,7 @@ use qlab_loadgen::clock::monotonic_ns;
 use qlab_system::Eventual;
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::cluster::fleet::Fleet;
+use crate::workloads::Replicas;
 
 /// Shortest time for which replicas may differ without any change.
 const STANDSTILL_MIN: Duration = Duration::from_secs(30);
@@ -23,7 +23,7 @@ const WALL_READINGS: usize = 3;
 
 /// How the wait has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Comparison {
+pub(super) enum Comparison {
     /// The replicas were equal so long after the load.
     Equal {
         /// The time, in nanoseconds.
@@ -37,7 +37,7 @@ pub enum Comparison {
 
 /// The wait.
 #[derive(Debug)]
-pub struct Wait {
+pub(super) struct Wait {
     standstill_max: Duration,
     began_ns: u64,
     /// The contents at the last comparison, and since when they are unchanged.
@@ -45,7 +45,7 @@ pub struct Wait {
 }
 
 /// Longest time that the wait for a store may take.
-pub fn time_max(eventual: &Eventual) -> Duration {
+pub(super) fn time_max(eventual: &Eventual) -> Duration {
     standstill_max(eventual) * CHANGING_FACTOR
 }
 
@@ -55,12 +55,12 @@ fn standstill_max(eventual: &Eventual) -> Duration {
 
 impl Wait {
     /// The last operation of the load has ended at `now_ns`.
-    pub fn begin(eventual: &Eventual, now_ns: u64) -> Self {
+    pub(super) fn begin(eventual: &Eventual, now_ns: u64) -> Self {
         Self { standstill_max: standstill_max(eventual), began_ns: now_ns, last: (Vec::new(), now_ns) }
     }
 
     /// Compares the running replicas. The error is the time after which to compare them again.
-    pub fn compare(&mut self, statuses: &[Status], now_ns: u64) -> Result<Comparison, Duration> {
+    pub(super) fn compare(&mut self, statuses: &[Status], now_ns: u64) -> Result<Comparison, Duration> {
         let after_ns = now_ns.saturating_sub(self.began_ns);
         let Some(difference) = difference(statuses) else { return Ok(Comparison::Equal { after_ns }) };
         let contents: Vec<_> = statuses.iter().map(|status| status.content.clone()).collect();
@@ -103,17 +103,17 @@ fn difference(statuses: &[Status]) -> Option<String> {
 }
 
 /// How far the wall clock of this host machine is ahead of its monotonic clock, in nanoseconds. It changes when the clock is set.
-pub fn wall_offset_ns() -> i64 {
+pub(super) fn wall_offset_ns() -> i64 {
     let wall = clock_gettime(ClockId::Realtime);
     wall.tv_sec * 1_000_000_000 + wall.tv_nsec - monotonic_ns().cast_signed()
 }
 
 /// An upper bound of the difference between the wall clocks of two replicas, in nanoseconds.
-pub fn wall_skew_ns(fleet: &mut Fleet) -> anyhow::Result<u64> {
+pub(super) fn wall_skew_ns(replicas: &mut dyn Replicas) -> anyhow::Result<u64> {
     let mut bound_ns = u64::MAX;
     for _ in 0..WALL_READINGS {
         let asked_ns = monotonic_ns();
-        let mut walls_ns: Vec<u64> = fleet.statuses()?.iter().map(|status| status.wall_ns).collect();
+        let mut walls_ns: Vec<u64> = replicas.statuses()?.iter().map(|status| status.wall_ns).collect();
         let uncertainty_ns = monotonic_ns() - asked_ns;
         walls_ns.sort_unstable();
         let apart_ns = walls_ns.last().zip(walls_ns.first()).map_or(0, |(last, first)| last - first);

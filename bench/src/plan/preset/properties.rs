@@ -7,7 +7,7 @@ use qlab_loadgen::keys::{KEYS_MAX, KeyDistribution, YCSB_SKEW};
 use qlab_loadgen::mix::Mix;
 use qlab_loadgen::values::{VALUE_BYTES_MIN, ValueSizes};
 
-use super::{NO_SCANS, Workload};
+use super::{NO_SCANS, Preset};
 
 /// The name of the core workload in go-ycsb.
 const GO_CORE: &str = "core";
@@ -21,7 +21,7 @@ const PROPORTIONS: [(&str, f64); 5] = [
 ];
 
 /// The workload in the text of a file.
-pub(super) fn workload(file: &str, text: &str) -> Result<Workload, String> {
+pub(super) fn workload(file: &str, text: &str) -> Result<Preset, String> {
     let properties = Properties::parse(file, text);
     let is_core = properties
         .text("workload")
@@ -35,11 +35,11 @@ pub(super) fn workload(file: &str, text: &str) -> Result<Workload, String> {
         return Err(properties.wrong("workload", "only CoreWorkload is supported, which go-ycsb calls core"));
     }
     let mix = properties.mix()?;
-    Ok(Workload {
+    Ok(Preset {
         keys: properties.text("recordcount").map(|_| properties.count("recordcount", 0)).transpose()?,
         key_distribution: Some(properties.key_distribution(mix)?),
         values: Some(properties.values()?),
-        ..Workload::of(file, mix)
+        ..Preset::of(file, mix)
     })
 }
 

@@ -13,25 +13,25 @@ use qlab_loadgen::sightings::Sightings;
 use qlab_report::{Freshness, Verdict};
 use qlab_system::Eventual;
 
-use crate::measure::convergence::Comparison;
-use crate::measure::verdict::Judgement;
+use super::convergence::Comparison;
+use crate::workloads::verdict::Judgement;
 
 /// What is known of a run besides its history.
-pub struct Facts<'a> {
+pub(super) struct Facts<'a> {
     /// The store's promise.
-    pub eventual: &'a Eventual,
+    pub(super) eventual: &'a Eventual,
     /// All values of each read, if the store keeps siblings.
-    pub sightings: Option<&'a Sightings>,
+    pub(super) sightings: Option<&'a Sightings>,
     /// Largest difference between the wall clocks of two replicas, in nanoseconds.
-    pub skew_ns: u64,
+    pub(super) skew_ns: u64,
     /// How the wait for convergence has ended.
-    pub comparison: &'a Comparison,
+    pub(super) comparison: &'a Comparison,
     /// Whether every key was read after that.
-    pub has_last_reads: bool,
+    pub(super) has_last_reads: bool,
 }
 
 /// Judges a history.
-pub fn judge(history: &History, facts: &Facts<'_>) -> (Judgement, Freshness) {
+pub(super) fn judge(history: &History, facts: &Facts<'_>) -> (Judgement, Freshness) {
     let Findings { unwritten, lost, unread_keys, staleness } = check(history, facts);
     let example =
         |cases: Cases| cases.first.map(|(key, _)| format!("such as at key {key}")).unwrap_or_default();

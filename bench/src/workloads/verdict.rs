@@ -1,6 +1,6 @@
 //! Verdicts on the history of a run, and on the hashes that its replicas report.
 
-use qlab_checker::{ABSENT, History, NEVER_NS, Report, Section, Tenure, Witness};
+use qlab_checker::{ABSENT, History, NEVER_NS, Report, Section, Witness};
 use qlab_host::control::Status;
 use qlab_loadgen::history::{self, End, Kind};
 use qlab_report::Verdict;
@@ -113,17 +113,6 @@ pub(crate) fn sum_up(report: Report) -> Judgement {
         }
     };
     Judgement { verdict, judged_ops: report.operations, explanation, witness: report.witness, history: None }
-}
-
-/// The tenure of a lock, if this operation acquired one.
-pub(crate) fn tenure(operation: history::Operation) -> Option<Tenure> {
-    (operation.kind == Kind::Acquire && operation.end == End::Ok).then_some(Tenure {
-        lock: operation.key.into(),
-        token: operation.value,
-        asked_ns: operation.sent_ns,
-        granted_ns: operation.completed_ns,
-        until_ns: operation.expected,
-    })
 }
 
 /// The operation for the judge; `None` if it certainly had no effect.

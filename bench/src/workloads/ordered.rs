@@ -1,25 +1,44 @@
-//! The verdict on a system that orders its writes, but whose reads may be stale.
+//! A store that orders its writes, but whose reads may be stale.
 //!
 //! A stale read returns what a read could have returned earlier. So the history is checked for linearizability with every read beginning at
 //! the start of the run. The last read of each key keeps its time, and shows a lost write. The order of one client's reads is not checked.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use qlab_checker::{Model, Options};
 use qlab_loadgen::history::{End, History, Kind, Operation};
-use qlab_products::Guarantee;
+use qlab_loadgen::run::Outcome;
 use qlab_report::Verdict;
 
 use super::verdict::{Judgement, convert, sum_up};
-use crate::plan::Point;
+use super::{Check, Findings, LastReads, Replicas, Setting, Workload};
 
-/// Whether the history of a point is checked for this guarantee.
-pub fn is_ordered(point: &Point) -> bool {
-    point.setup().is_some_and(|setup| setup.guarantee == Guarantee::Ordered)
+/// Pause before the last reads: they must be the last of all generators.
+const SETTLE: Duration = Duration::from_millis(200);
+
+/// The workload.
+#[derive(Clone, Copy, Debug)]
+pub struct OrderedStore;
+
+impl Workload for OrderedStore {
+    fn last_reads(&self) -> LastReads {
+        LastReads::EveryKey { after: SETTLE }
+    }
+
+    fn check(&self, _: Setting) -> anyhow::Result<Box<dyn Check>> {
+        Ok(Box::new(Self))
+    }
+}
+
+impl Check for OrderedStore {
+    fn finish(self: Box<Self>, outcome: &mut Outcome, _: &mut dyn Replicas) -> anyhow::Result<Findings> {
+        Ok(judge(std::mem::take(&mut outcome.history), outcome.verified)?.into())
+    }
 }
 
 /// Judges a history. `has_last_reads` says whether every key was read after the load, as fresh as the system can.
-pub fn judge(history: History, has_last_reads: bool) -> anyhow::Result<Judgement> {
+fn judge(history: History, has_last_reads: bool) -> anyhow::Result<Judgement> {
     let mut last_read_ns: HashMap<u32, u64> = HashMap::new();
     for read in history.iter().filter(|it| has_last_reads && (it.kind, it.end) == (Kind::Get, End::Ok)) {
         let last_ns = last_read_ns.entry(read.key).or_default();

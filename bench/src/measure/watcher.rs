@@ -1,0 +1,205 @@
+//! Everything that acts on the cluster or reads it while the load runs.
+
+use std::time::Duration;
+
+use qlab_host::control::Status;
+use qlab_loadgen::run::{Moment, Outcome};
+use qlab_products::client::Failure;
+use tokio::sync::watch;
+
+use super::conditions::ConditionWatch;
+use super::generators::WATCH_INTERVAL;
+use super::live::{Live, State};
+use super::nemesis::{self, Nemesis, Strike};
+use super::probes::{self, Probe};
+use crate::cluster::used::Used;
+use crate::cluster::{Cluster, Instruction};
+use crate::trial::Trial;
+use crate::workloads::{Check, Findings, Replicas, Settling};
+
+pub(super) struct Watcher<'a> {
+    trial: &'a Trial<'a>,
+    nemesis: Nemesis,
+    check: Box<dyn Check>,
+    probe: Option<Box<dyn Probe>>,
+    condition_watch: ConditionWatch,
+    /// The replicas' resources at the start of the window, at its end, and when the replicas had converged.
+    edges: Vec<Vec<Used>>,
+    /// When the load ended; `None` before that, and once the last reads may begin.
+    drained_ns: Option<u64>,
+    /// Tells the load generators that the last reads may begin.
+    settled: watch::Sender<bool>,
+}
+
+/// What is left of a [`Watcher`] when it no longer needs the cluster.
+pub(super) struct Concluded {
+    pub(super) findings: Findings,
+    pub(super) used: Vec<Used>,
+    pub(super) strikes: Vec<Strike>,
+    pub(super) probe: Option<Box<dyn Probe>>,
+    pub(super) condition_watch: ConditionWatch,
+}
+
+/// The cluster as its check sees it: without Byzantine and removed replicas.
+struct Checked<'a> {
+    cluster: &'a mut dyn Cluster,
+    nemesis: &'a Nemesis,
+    trial: &'a Trial<'a>,
+}
+
+impl Replicas for Checked<'_> {
+    fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
+        let mut statuses = self.cluster.statuses()?;
+        statuses.retain(|status| self.nemesis.must_agree(status.node.into()));
+        Ok(statuses)
+    }
+
+    fn read_all(&mut self) -> anyhow::Result<Option<Vec<Result<(), Failure>>>> {
+        self.cluster.expect_alive()?;
+        Ok((!self.trial.interrupt.is_requested()).then(|| self.cluster.read_all()))
+    }
+}
+
+impl<'a> Watcher<'a> {
+    pub(super) fn new(
+        trial: &'a Trial<'a>,
+        check: Box<dyn Check>,
+        condition_watch: ConditionWatch,
+        settled: watch::Sender<bool>,
+    ) -> Self {
+        let (nemesis, probe) = (Nemesis::of(trial), probes::of(trial));
+        Self { trial, nemesis, check, probe, condition_watch, edges: Vec::new(), drained_ns: None, settled }
+    }
+
+    pub(super) fn prepare(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
+        if let Some(probe) = &mut self.probe {
+            probe.started(cluster, self.trial)?;
+            self.trial
+                .point
+                .usual_links()
+                .map_or(Ok(()), |order| cluster.instruct(Instruction::UsualLinks(order)))?;
+            probe.prepare(cluster, self.trial)?;
+        }
+        self.check.begin(&mut Checked { cluster, nemesis: &self.nemesis, trial: self.trial })
+    }
+
+    /// Called at every moment of the load, and in between. Returns the time after which it is to be called again.
+    pub(super) fn watch(
+        &mut self,
+        cluster: &mut dyn Cluster,
+        moment: Option<(Moment, u64)>,
+        live: &mut Live<'_>,
+    ) -> anyhow::Result<Duration> {
+        let mut next = WATCH_INTERVAL;
+        if let Some(probe) = &mut self.probe {
+            next = next.min(probe.watch(cluster, moment.as_ref().map(|(moment, _)| moment))?);
+        }
+        if let Some((moment, now_ns)) = moment {
+            self.on_moment(cluster, moment, now_ns, live)?;
+        }
+        next = next.min(self.settle(cluster)?);
+        if let Some(probe) = self.probe.as_mut().filter(|_| self.nemesis.is_about_to_strike()) {
+            probe.before_strike(cluster)?;
+        }
+        Ok(self.nemesis.act(cluster)?.map_or(next, |due| due.min(next)))
+    }
+
+    /// Judges the run. Without a load, only the probe can give a verdict.
+    pub(super) fn conclude(
+        mut self,
+        cluster: &mut dyn Cluster,
+        outcome: &mut Outcome,
+    ) -> anyhow::Result<Concluded> {
+        self.probe.as_mut().map_or(Ok(()), |probe| probe.conclude(cluster, self.trial))?;
+        let used = self.used();
+        let Self { trial, nemesis, check, probe, condition_watch, .. } = self;
+        let findings = check.finish(outcome, &mut Checked { cluster, nemesis: &nemesis, trial })?;
+        Ok(Concluded { findings, used, strikes: nemesis.into_strikes(), probe, condition_watch })
+    }
+
+    fn on_moment(
+        &mut self,
+        cluster: &mut dyn Cluster,
+        moment: Moment,
+        now_ns: u64,
+        live: &mut Live<'_>,
+    ) -> anyhow::Result<()> {
+        match moment {
+            Moment::MeasureStart => {
+                self.offer(cluster, Instruction::Trace(true))?;
+                self.condition_watch.begin(cluster)?;
+                self.nemesis.begin(now_ns);
+                self.edges.push(cluster.used()?);
+                cluster.note_edge();
+            }
+            Moment::MeasureEnd => {
+                self.condition_watch.end(cluster)?;
+                self.nemesis.heal(cluster)?;
+                self.offer(cluster, Instruction::WaitForAll)?;
+                self.edges.push(cluster.used()?);
+                cluster.note_edge();
+            }
+            Moment::Progress(progress) => live.note(progress, |second| {
+                let leader = self.trial.point.system.has_leader().then(|| leader(cluster)).transpose()?;
+                Ok(State { leader, faults: self.nemesis.lasting(&second) })
+            })?,
+            Moment::Drained => {
+                self.offer(cluster, Instruction::Trace(false))?;
+                self.drained_ns = Some(now_ns);
+            }
+            Moment::Connected | Moment::Preloaded | Moment::Ready | Moment::Verified => {}
+        }
+        Ok(())
+    }
+
+    /// Gives an instruction without which a measurement can do.
+    fn offer(&self, cluster: &mut dyn Cluster, instruction: Instruction) -> anyhow::Result<()> {
+        if self.trial.point.system.capabilities().instructions {
+            cluster.instruct(instruction)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Asks the check whether the last reads may begin, if the load has ended. Returns the time until the next question.
+    fn settle(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<Duration> {
+        let Some(drained_ns) = self.drained_ns else { return Ok(Duration::MAX) };
+        match self
+            .check
+            .settle(&mut Checked { cluster, nemesis: &self.nemesis, trial: self.trial }, drained_ns)?
+        {
+            Settling::AskAfter(time) => return Ok(time),
+            Settling::Converged => self.edges.push(cluster.used()?),
+            Settling::GivenUp => {}
+        }
+        self.drained_ns = None;
+        self.settled.send_replace(true);
+        Ok(Duration::MAX)
+    }
+
+    /// The resources of the window. An eventually consistent store may leave work for later: its resources count until it has
+    /// converged, with the window's share of the commands that were answered by then.
+    fn used(&self) -> Vec<Used> {
+        let since = |before: &[Used], after: &[Used]| -> Vec<Used> {
+            before.iter().zip(after).map(|(before, after)| after.since(before)).collect()
+        };
+        let replies = |used: &[Used]| used.iter().map(|used| used.replies).sum::<u64>() as f64;
+        match &self.edges[..] {
+            // A killed replica's counters start again from zero, and a change leaves replicas idle.
+            _ if self.trial.faults().kills() || self.trial.faults().changes().next().is_some() => Vec::new(),
+            [before, after] => since(before, after),
+            [before, after, converged] => {
+                let all = since(before, converged);
+                let share = replies(&since(before, after)) / replies(&all).max(1.0);
+                all.iter().map(|used| used.scaled(share)).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
+
+/// The leader of the moment, for a person who watches.
+fn leader(cluster: &mut dyn Cluster) -> anyhow::Result<String> {
+    let leader = nemesis::leader(&cluster.statuses()?, cluster.replicas());
+    Ok(leader.map_or_else(|| "no replica leads".to_owned(), |leader| format!("replica {leader} leads")))
+}

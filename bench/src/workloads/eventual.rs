@@ -1,0 +1,97 @@
+//! Reads and writes of an eventually consistent store. Its replicas must converge before the last reads of all keys.
+
+mod convergence;
+mod judge;
+
+use qlab_loadgen::clock::monotonic_ns;
+use qlab_loadgen::run::Outcome;
+use qlab_report::Verdict;
+use qlab_system::Eventual;
+
+use self::convergence::{Comparison, Wait, time_max, wall_offset_ns, wall_skew_ns};
+use self::judge::{Facts, judge};
+use super::verdict::{Judgement, judged};
+use super::{Check, Findings, LastReads, Probing, Replicas, Setting, Settling, Workload};
+
+/// The workload, with the promise of the store.
+#[derive(Clone, Copy, Debug)]
+pub struct EventualStore(pub Eventual);
+
+impl Workload for EventualStore {
+    fn last_reads(&self) -> LastReads {
+        LastReads::EveryKey { after: 2 * time_max(&self.0) }
+    }
+
+    fn check(&self, setting: Setting) -> anyhow::Result<Box<dyn Check>> {
+        Ok(Box::new(Converging {
+            eventual: self.0,
+            skew_ns: (!setting.is_one_host && self.0.last_writer_wins).then_some(0),
+            wall_offset_ns: wall_offset_ns(),
+            wait: None,
+            comparison: Comparison::Unknown("the replicas were not seen to be equal".to_owned()),
+        }))
+    }
+
+    fn probe(&self) -> Option<Probing> {
+        Some(Probing::Spread(self.0))
+    }
+}
+
+struct Converging {
+    eventual: Eventual,
+    /// Largest difference between the replicas' wall clocks; `None` if they read the same one, or if it decides nothing.
+    skew_ns: Option<u64>,
+    /// The wall clock's offset at the start. If the clock is set meanwhile, timestamps are out of order by that much more.
+    wall_offset_ns: i64,
+    wait: Option<Wait>,
+    comparison: Comparison,
+}
+
+impl Converging {
+    fn read_skew(&mut self, replicas: &mut dyn Replicas) -> anyhow::Result<()> {
+        if let Some(skew_ns) = &mut self.skew_ns {
+            *skew_ns = wall_skew_ns(replicas)?.max(*skew_ns);
+        }
+        Ok(())
+    }
+}
+
+impl Check for Converging {
+    fn begin(&mut self, replicas: &mut dyn Replicas) -> anyhow::Result<()> {
+        self.read_skew(replicas)
+    }
+
+    fn settle(&mut self, replicas: &mut dyn Replicas, drained_ns: u64) -> anyhow::Result<Settling> {
+        let wait = self.wait.get_or_insert_with(|| Wait::begin(&self.eventual, drained_ns));
+        self.comparison = match wait.compare(&replicas.statuses()?, monotonic_ns()) {
+            Ok(comparison) => comparison,
+            Err(next) => return Ok(Settling::AskAfter(next)),
+        };
+        Ok(if let Comparison::Equal { .. } = self.comparison {
+            Settling::Converged
+        } else {
+            Settling::GivenUp
+        })
+    }
+
+    fn finish(
+        mut self: Box<Self>,
+        outcome: &mut Outcome,
+        replicas: &mut dyn Replicas,
+    ) -> anyhow::Result<Findings> {
+        self.read_skew(replicas)?;
+        let facts = Facts {
+            eventual: &self.eventual,
+            sightings: outcome.sightings.as_ref(),
+            skew_ns: self.skew_ns.unwrap_or(0) + self.wall_offset_ns.abs_diff(wall_offset_ns()),
+            comparison: &self.comparison,
+            has_last_reads: outcome.verified,
+        };
+        let history = std::mem::take(&mut outcome.history);
+        let (judgement, freshness) = judge(&history, &facts);
+        let history = (judgement.verdict == Verdict::Violated).then(|| judged(history));
+        let converged_after_ns =
+            if let Comparison::Equal { after_ns } = self.comparison { Some(after_ns) } else { None };
+        Ok(Findings { freshness, converged_after_ns, ..Judgement { history, ..judgement }.into() })
+    }
+}

@@ -1,0 +1,207 @@
+//! The clients of a program: they choose the node of each request, and enter requests and answers into the ledger.
+//!
+//! Nodes take turns, so that all are asked however few connections there are. Clients at a site ask the nearest node. A node that has long
+//! been silent is passed over, except for a request now and then.
+
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use hdrhistogram::Histogram;
+use qlab_loadgen::clock::monotonic_ns;
+use qlab_loadgen::internal::Connector;
+use qlab_loadgen::recorder::LATENCY_NS_MAX;
+use qlab_loadgen::window::Window;
+use qlab_products::client::{Client, Failure, Lifetime, Pending, Read};
+use qlab_products::contact::Contact;
+use qlab_products::maelstrom::internal::Asker;
+use qlab_report::numbers::nanoseconds;
+use serde_json::{Value, json};
+
+use super::{Call, Ledger};
+
+/// Time without an answer after which a node is passed over.
+const PATIENCE_NS: u64 = 1_000_000_000;
+
+/// All clients of a measurement.
+pub struct Clients {
+    names: Vec<String>,
+    start_ns: u64,
+    state: Mutex<State>,
+}
+
+struct State {
+    ledger: Box<dyn Ledger>,
+    nodes: Vec<Node>,
+    /// The nodes whose turn it is for a write, and for a read.
+    turns: [usize; 2],
+    writes: usize,
+    answers: u64,
+    /// The first violation, and the number of all.
+    violations: Option<(String, u64)>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Node {
+    /// When it got the first request since its last answer, and the latest one.
+    asked_ns: Option<(u64, u64)>,
+    /// The reads that it has answered.
+    reads: u64,
+}
+
+impl Node {
+    fn is_passed_over(self, now_ns: u64) -> bool {
+        self.asked_ns.is_some_and(|(first_ns, last_ns)| {
+            now_ns > first_ns + PATIENCE_NS && now_ns < last_ns + PATIENCE_NS
+        })
+    }
+}
+
+impl Clients {
+    pub(super) fn new(names: &[String], ledger: Box<dyn Ledger>) -> Self {
+        let nodes = vec![Node::default(); names.len()];
+        let state = State { ledger, nodes, turns: [0; 2], writes: 0, answers: 0, violations: None };
+        Self { names: names.to_vec(), start_ns: monotonic_ns(), state: Mutex::new(state) }
+    }
+
+    /// The request that each node gets after `init`.
+    pub fn greeting(&self) -> Option<Value> {
+        self.state().ledger.greeting()
+    }
+
+    /// Sends the next write to a node.
+    pub async fn write(&self, asker: &Asker, node: usize) -> Result<(), Failure> {
+        let sent_ns = self.now_ns();
+        let (number, request) = {
+            let state = &mut *self.state();
+            state.writes += 1;
+            (state.writes - 1, state.ledger.write(state.writes - 1, sent_ns))
+        };
+        let answer = asker.ask(node, &request).await;
+        self.enter(node, sent_ns, |state, call| match &answer {
+            Ok(body) => state.ledger.acknowledged(number, call, body),
+            Err(Failure::Busy(_) | Failure::Refused(_)) => state.ledger.refused(number),
+            Err(Failure::Unknown(_)) => Ok(()),
+        });
+        answer.map(drop)
+    }
+
+    /// Reads a node.
+    pub async fn read(&self, asker: &Asker, node: usize) -> Result<(), Failure> {
+        let sent_ns = self.now_ns();
+        let answer = asker.ask(node, &json!({ "type": "read" })).await;
+        self.enter(node, sent_ns, |state, call| {
+            state.nodes[node].reads += u64::from(answer.is_ok());
+            answer.as_ref().map_or(Ok(()), |body| state.ledger.read(call, body))
+        });
+        answer.map(drop)
+    }
+
+    /// The first violation, as a sentence.
+    pub(super) fn violation(&self) -> Option<String> {
+        let (first, count) = self.state().violations.clone()?;
+        Some(if count > 1 { format!("{first}; {count} answers were wrong") } else { first })
+    }
+
+    pub(super) fn difference(&self) -> Option<String> {
+        self.state().ledger.difference()
+    }
+
+    /// Number of the answers that were judged.
+    pub(super) fn answers(&self) -> u64 {
+        self.state().answers
+    }
+
+    /// The mean time between two reads of the node that was read least; `None` if one was never read.
+    pub(super) fn read_interval_ns(&self) -> Option<u64> {
+        self.now_ns().checked_div(self.state().nodes.iter().map(|node| node.reads).min()?)
+    }
+
+    /// For the writes of a window, the time until no read has missed them any more; `None` if none is known.
+    pub(super) fn visible_ns(&self, window: Window) -> Option<Histogram<u64>> {
+        let mut times = Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3).expect("constant bounds are valid");
+        let spread_ns = self.state().ledger.spread_ns().into_iter();
+        for (sent_ns, until_ns) in spread_ns.filter(|(sent_ns, _)| window.contains(self.start_ns + sent_ns)) {
+            times.saturating_record(until_ns - sent_ns);
+        }
+        (!times.is_empty()).then_some(times)
+    }
+
+    fn enter(&self, node: usize, sent_ns: u64, judge: impl FnOnce(&mut State, Call) -> Result<(), String>) {
+        let state = &mut *self.state();
+        // The clock is read under the lock, so the ledger gets the answers in the order of their times.
+        let call = Call { node, sent_ns, answered_ns: self.now_ns() };
+        (state.nodes[node].asked_ns, state.answers) = (None, state.answers + 1);
+        if let Err(how) = judge(state, call) {
+            let first = || {
+                format!(
+                    "{} after the start, node {} {how}",
+                    nanoseconds(call.answered_ns as f64),
+                    self.names[node]
+                )
+            };
+            state.violations.get_or_insert_with(|| (first(), 0)).1 += 1;
+        }
+    }
+
+    fn choose(&self, nearest: Option<usize>, is_read: bool) -> usize {
+        let State { nodes, turns, .. } = &mut *self.state();
+        let (now_ns, turn, count) = (self.now_ns(), &mut turns[usize::from(is_read)], nodes.len());
+        let first = nearest.unwrap_or(*turn);
+        let mut in_turn = (first..first + count).map(|node| node % count);
+        let node = in_turn.find(|node| !nodes[*node].is_passed_over(now_ns)).unwrap_or(first);
+        nodes[node].asked_ns.get_or_insert((now_ns, now_ns)).1 = now_ns;
+        *turn = (node + 1) % count;
+        node
+    }
+
+    fn now_ns(&self) -> u64 {
+        monotonic_ns() - self.start_ns
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for Clients {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Clients").field("names", &self.names).finish_non_exhaustive()
+    }
+}
+
+impl Connector for Clients {
+    fn connect(self: Arc<Self>, contact: Arc<Contact>) -> Pending<Arc<dyn Client>> {
+        Box::pin(async move {
+            let asker = Asker::open(&contact).await?;
+            Ok(Arc::new(Connection { clients: self, asker, nearest: contact.nearest }) as _)
+        })
+    }
+}
+
+/// A connection of the load generator. Its keys and values are not used.
+struct Connection {
+    clients: Arc<Clients>,
+    asker: Asker,
+    nearest: Option<usize>,
+}
+
+impl Client for Connection {
+    fn get(self: Arc<Self>, _: &[u8], _: Read) -> Pending<Option<Bytes>> {
+        let node = self.clients.choose(self.nearest, true);
+        Box::pin(async move { self.clients.read(&self.asker, node).await.map(|()| None) })
+    }
+
+    fn put(self: Arc<Self>, _: &[(&[u8], &[u8])]) -> Pending<()> {
+        let node = self.clients.choose(self.nearest, false);
+        Box::pin(async move { self.clients.write(&self.asker, node).await })
+    }
+
+    fn cas(self: Arc<Self>, _: &[u8], _: Option<&[u8]>, _: &[u8]) -> Pending<bool> {
+        Box::pin(async { Err(Failure::Refused("the workload has no compare-and-set".into())) })
+    }
+
+    fn lifetime(&self) -> &Lifetime {
+        self.asker.lifetime()
+    }
+}
