@@ -36,6 +36,7 @@ kinds! {
     g_set,
     broadcast,
     g_counter,
+    pn_counter,
 }
 
 /// Time that nodes have to converge. Maelstrom waits 10 s, and its own examples send their state every 5 s.
