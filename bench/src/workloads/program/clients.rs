@@ -36,7 +36,7 @@ struct State {
     /// The nodes whose turn it is for a write, and for a read.
     turns: [usize; 2],
     writes: usize,
-    answers: u64,
+    acknowledged: u64,
     /// The first violation, and the number of all.
     violations: Option<(String, u64)>,
 }
@@ -60,7 +60,7 @@ impl Node {
 impl Clients {
     pub(super) fn new(names: &[String], ledger: Box<dyn Ledger>) -> Self {
         let nodes = vec![Node::default(); names.len()];
-        let state = State { ledger, nodes, turns: [0; 2], writes: 0, answers: 0, violations: None };
+        let state = State { ledger, nodes, turns: [0; 2], writes: 0, acknowledged: 0, violations: None };
         Self { names: names.to_vec(), start_ns: monotonic_ns(), state: Mutex::new(state) }
     }
 
@@ -79,7 +79,10 @@ impl Clients {
         };
         let answer = asker.ask(node, &request).await;
         self.enter(node, sent_ns, |state, call| match &answer {
-            Ok(body) => state.ledger.acknowledged(number, call, body),
+            Ok(body) => {
+                state.acknowledged += 1;
+                state.ledger.acknowledged(number, call, body)
+            }
             Err(Failure::Busy(_) | Failure::Refused(_)) => state.ledger.refused(number),
             Err(Failure::Unknown(_)) => Ok(()),
         });
@@ -107,9 +110,10 @@ impl Clients {
         self.state().ledger.difference()
     }
 
-    /// Number of the answers that were judged.
+    /// Number of the answers that were no errors.
     pub(super) fn answers(&self) -> u64 {
-        self.state().answers
+        let state = self.state();
+        state.acknowledged + state.nodes.iter().map(|node| node.reads).sum::<u64>()
     }
 
     /// The mean time between two reads of the node that was read least; `None` if one was never read.
@@ -131,7 +135,7 @@ impl Clients {
         let state = &mut *self.state();
         // The clock is read under the lock, so the ledger gets the answers in the order of their times.
         let call = Call { node, sent_ns, answered_ns: self.now_ns() };
-        (state.nodes[node].asked_ns, state.answers) = (None, state.answers + 1);
+        state.nodes[node].asked_ns = None;
         if let Err(how) = judge(state, call) {
             let first = || {
                 format!(
