@@ -40,10 +40,10 @@ use crate::workloads::program::Clients;
 const START_TIME_MAX: Duration = Duration::from_secs(12);
 /// Interval between checks of nodes that start.
 const START_INTERVAL: Duration = Duration::from_millis(20);
-/// Longest wait for a first answer. Sites add their round trips.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
-/// Longest wait for a read after the load, which may return a large set.
-const LAST_READ_TIME_MAX: Duration = Duration::from_secs(5);
+/// Longest wait for the first read of a key. Sites add their round trips.
+const READ_TIME_MAX: Duration = Duration::from_secs(1);
+/// Longest wait for a request without a key, as in Maelstrom: a write may wait for a batch, and a read may return a large set.
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(5);
 
 pub(super) struct Routed {
     /// This program, and its arguments that start a node.
@@ -130,7 +130,7 @@ impl Routed {
         };
         (0..count).try_for_each(|node| cluster.spawn(node))?;
         let round_trip = point.placement.as_ref().map(Placement::longest_round_trip).unwrap_or_default();
-        cluster.await_service(trial.interrupt, ANSWER_TIME_MAX + 4 * (round_trip + 2 * delay))?;
+        cluster.await_service(trial.interrupt, 4 * (round_trip + 2 * delay))?;
         cluster.is_durable = cluster.router.states()?.iter().all(|state| state.is_durable);
         ensure!(
             cluster.is_durable || !point.faults.kills(),
@@ -167,7 +167,8 @@ impl Routed {
         self.clients.as_ref()?.greeting()
     }
 
-    fn await_service(&mut self, interrupt: &Interrupt, answer_time_max: Duration) -> anyhow::Result<()> {
+    /// `on_links` is the time that the messages of a request may need.
+    fn await_service(&mut self, interrupt: &Interrupt, on_links: Duration) -> anyhow::Result<()> {
         let waited = Stopwatch::start();
         loop {
             self.expect_alive()?;
@@ -177,14 +178,14 @@ impl Routed {
                 let (kind, answers) = match self.clients.clone() {
                     Some(clients) => (
                         "request",
-                        self.ask_all(answer_time_max, |contact, node| {
+                        self.ask_all(REQUEST_TIME_MAX + on_links, |contact, node| {
                             let clients = clients.clone();
                             async move { clients.write(&Asker::open(&contact).await?, node).await }
                         }),
                     ),
                     None => (
                         "read",
-                        self.ask_all(answer_time_max, |contact, node| async move {
+                        self.ask_all(READ_TIME_MAX + on_links, |contact, node| async move {
                             Arc::new(Connection::open(&contact, node).await?)
                                 .get(&key_bytes(0), Read::Usual)
                                 .await
@@ -361,7 +362,7 @@ impl Cluster for Routed {
 
     fn read_all(&mut self) -> Vec<Result<(), Failure>> {
         let Some(clients) = &self.clients else { return Vec::new() };
-        self.ask_all(LAST_READ_TIME_MAX, |contact, node| {
+        self.ask_all(REQUEST_TIME_MAX, |contact, node| {
             let clients = clients.clone();
             async move { clients.read(&Asker::open(&contact).await?, node).await }
         })

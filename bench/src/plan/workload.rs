@@ -21,7 +21,12 @@ impl Point {
         } else if let Some(requests) = self.requests() {
             let names = Names::chosen(&self.options()).unwrap_or_default();
             let nodes = (0..self.replicas as usize).map(|node| names.of(node)).collect();
-            Box::new(Program { requests, nodes, has_restarts: self.faults.kills() })
+            Box::new(Program {
+                requests,
+                nodes,
+                has_faults: !self.faults.is_empty(),
+                has_restarts: self.faults.kills(),
+            })
         } else if let Some(load) = self.machine.lock_load() {
             Box::new(Locks(load))
         } else if let Some(eventual) = self.eventual() {

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 pub use self::clients::Clients;
 use super::verdict::Judgement;
-use super::{Check, Findings, LastReads, Replicas, Setting, Workload};
+use super::{Check, Findings, LastReads, Replicas, Setting, Settling, Workload};
 use crate::common::clock::wait;
 
 /// Declares the modules, and lists the `KIND` of each.
@@ -41,6 +41,8 @@ kinds! {
 
 /// Time that nodes have to converge. Maelstrom waits 10 s, and its own examples send their state every 5 s.
 const CONVERGENCE_TIME_MAX: Duration = Duration::from_secs(12);
+/// Time for which they must stay so, if a late message can undo it: without faults, and with faults, after which nodes send much again.
+const STABLE_TIMES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
 /// Interval between comparisons.
 const COMPARISON_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -85,6 +87,11 @@ trait Ledger: Send {
     /// A sentence on what is still wrong with the last read of each node; `None` if they have converged.
     fn difference(&self) -> Option<String> {
         None
+    }
+
+    /// Whether a message that arrives twice can make nodes wrong that were right.
+    fn can_overshoot(&self) -> bool {
+        false
     }
 
     /// For each acknowledged write whose way can be seen: when it was sent, and the last time at which it was not on all nodes.
@@ -166,6 +173,8 @@ pub struct Program {
     pub requests: Requests,
     /// The names of the nodes.
     pub nodes: Vec<String>,
+    /// Whether the cell has faults.
+    pub has_faults: bool,
     /// Whether faults kill nodes. One that restarts may have to learn again what others had told it.
     pub has_restarts: bool,
 }
@@ -176,14 +185,19 @@ impl Workload for Program {
     }
 
     fn check(&self, _: Setting) -> anyhow::Result<Box<dyn Check>> {
-        let clients = Arc::new(Clients::new(&self.nodes, (self.requests.kind.ledger)(self)));
-        Ok(Box::new(Checked { program: self.clone(), clients }))
+        let ledger = (self.requests.kind.ledger)(self);
+        let stable_time =
+            if ledger.can_overshoot() { STABLE_TIMES[usize::from(self.has_faults)] } else { Duration::ZERO };
+        let clients = Arc::new(Clients::new(&self.nodes, ledger));
+        Ok(Box::new(Checked { program: self.clone(), clients, stable_time, drained_ns: None }))
     }
 }
 
 struct Checked {
     program: Program,
     clients: Arc<Clients>,
+    stable_time: Duration,
+    drained_ns: Option<u64>,
 }
 
 impl Checked {
@@ -193,9 +207,10 @@ impl Checked {
         replicas: &mut dyn Replicas,
         judgement: &mut Judgement,
     ) -> anyhow::Result<Option<u64>> {
-        let began_ns = monotonic_ns();
+        let drained_ns = self.drained_ns.unwrap_or_else(monotonic_ns);
+        let (waited, mut equal_after) = (|| Duration::from_nanos(monotonic_ns() - drained_ns), None);
         while self.clients.violation().is_none() {
-            let is_late = Duration::from_nanos(monotonic_ns() - began_ns) > CONVERGENCE_TIME_MAX;
+            let is_late = waited() > CONVERGENCE_TIME_MAX;
             let Some(reads) = replicas.read_all()? else {
                 judgement.mark_incomplete("the nodes were not seen to be equal");
                 break;
@@ -203,20 +218,24 @@ impl Checked {
             let unread =
                 self.program.nodes.iter().zip(reads).find_map(|(node, read)| Some((node, read.err()?)));
             match (unread, self.clients.difference()) {
-                (None, None) => return Ok(Some(monotonic_ns() - began_ns)),
-                _ if !is_late => {
-                    wait(COMPARISON_INTERVAL);
-                    continue;
+                (None, None) => {
+                    let after = *equal_after.get_or_insert_with(waited);
+                    if waited() >= after + self.stable_time {
+                        return Ok(Some(after.as_nanos() as u64));
+                    }
                 }
+                _ if !is_late => equal_after = None,
                 (Some((node, failure)), _) => {
                     judgement
                         .mark_incomplete(&format!("node {node} has not answered its last read: {failure}"));
+                    break;
                 }
                 (None, Some(how)) => {
-                    judgement.violate(&format!("{CONVERGENCE_TIME_MAX:?} after the load, {how}"))
+                    judgement.violate(&format!("{CONVERGENCE_TIME_MAX:?} after the load, {how}"));
+                    break;
                 }
             }
-            break;
+            wait(COMPARISON_INTERVAL);
         }
         Ok(None)
     }
@@ -225,6 +244,11 @@ impl Checked {
 impl Check for Checked {
     fn clients(&self) -> Option<Arc<Clients>> {
         Some(self.clients.clone())
+    }
+
+    fn settle(&mut self, _: &mut dyn Replicas, drained_ns: u64) -> anyhow::Result<Settling> {
+        self.drained_ns = Some(drained_ns);
+        Ok(Settling::AskAfter(Duration::MAX))
     }
 
     fn finish(
@@ -248,7 +272,7 @@ impl Check for Checked {
                 let [median, longest, interval] =
                     [times.value_at_quantile(0.5), times.max(), interval_ns].map(|ns| nanoseconds(ns as f64));
                 format!(
-                    "a value was on all nodes after {median} at the median and {longest} at most. These are lower bounds: the load \
+                    "a value was acknowledged and on all nodes after {median} at the median and {longest} at most. These are lower bounds: the load \
                      reads a node about every {interval}"
                 )
             });
@@ -259,18 +283,50 @@ impl Check for Checked {
 
 #[cfg(test)]
 mod testing {
+    use qlab_loadgen::recorder::Recorder;
+    use qlab_loadgen::window::Window;
+
     use super::*;
 
     /// The ledger of a workload for nodes `n0`, `n1`, …
     pub(super) fn ledger(name: &str, nodes: usize, has_restarts: bool) -> Box<dyn Ledger> {
         let requests = Requests::find(name).unwrap().unwrap();
         let nodes = (0..nodes).map(qlab_products::maelstrom::name).collect();
-        (requests.kind.ledger)(&Program { requests, nodes, has_restarts })
+        (requests.kind.ledger)(&Program { requests, nodes, has_faults: has_restarts, has_restarts })
     }
 
     /// A call that takes 5 ns.
     pub(super) const fn call(node: usize, sent_ns: u64) -> Call {
         Call { node, sent_ns, answered_ns: sent_ns + 5 }
+    }
+
+    #[test]
+    fn a_counter_that_is_right_for_a_moment_has_not_converged() {
+        /// A node whose counter is right at the first read, and too high at the next.
+        struct Overshooting(Arc<Clients>, i64);
+
+        impl Replicas for Overshooting {
+            fn statuses(&mut self) -> anyhow::Result<Vec<qlab_host::control::Status>> {
+                Ok(Vec::new())
+            }
+
+            fn read_all(
+                &mut self,
+            ) -> anyhow::Result<Option<Vec<Result<(), qlab_products::client::Failure>>>> {
+                self.0.enter_read(0, 0, &Ok(serde_json::json!({ "value": self.1 })));
+                self.1 += 1;
+                Ok(Some(vec![Ok(())]))
+            }
+        }
+
+        let requests = Requests::find("g-counter").unwrap().unwrap();
+        let program = Program { requests, nodes: vec!["n0".into()], has_faults: false, has_restarts: false };
+        let check = program.check(Setting { generators: 1, is_one_host: true }).unwrap();
+        let (mut node, recorder) =
+            (Overshooting(check.clients().unwrap(), 0), Recorder::new(Window::NONE, 1));
+        let judgement = check.finish(&mut Outcome::empty(recorder), &mut node).unwrap().judgement;
+        assert_eq!(judgement.verdict, Verdict::Violated);
+        assert!(judgement.explanation.contains("node n0 has returned 1"), "{}", judgement.explanation);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 mod asker;
 mod calls;
+mod canonical;
 pub mod client;
 mod envelope;
 pub mod floor;

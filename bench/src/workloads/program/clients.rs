@@ -36,6 +36,8 @@ struct State {
     /// The nodes whose turn it is for a write, and for a read.
     turns: [usize; 2],
     writes: usize,
+    /// When the first read was sent.
+    reading_since_ns: Option<u64>,
     acknowledged: u64,
     /// The first violation, and the number of all.
     violations: Option<(String, u64)>,
@@ -60,7 +62,15 @@ impl Node {
 impl Clients {
     pub(super) fn new(names: &[String], ledger: Box<dyn Ledger>) -> Self {
         let nodes = vec![Node::default(); names.len()];
-        let state = State { ledger, nodes, turns: [0; 2], writes: 0, acknowledged: 0, violations: None };
+        let state = State {
+            ledger,
+            nodes,
+            turns: [0; 2],
+            writes: 0,
+            reading_since_ns: None,
+            acknowledged: 0,
+            violations: None,
+        };
         Self { names: names.to_vec(), start_ns: monotonic_ns(), state: Mutex::new(state) }
     }
 
@@ -93,11 +103,16 @@ impl Clients {
     pub async fn read(&self, asker: &Asker, node: usize) -> Result<(), Failure> {
         let sent_ns = self.now_ns();
         let answer = asker.ask(node, &json!({ "type": "read" })).await;
+        self.enter_read(node, sent_ns, &answer);
+        answer.map(drop)
+    }
+
+    pub(super) fn enter_read(&self, node: usize, sent_ns: u64, answer: &Result<Value, Failure>) {
         self.enter(node, sent_ns, |state, call| {
+            state.reading_since_ns.get_or_insert(sent_ns);
             state.nodes[node].reads += u64::from(answer.is_ok());
             answer.as_ref().map_or(Ok(()), |body| state.ledger.read(call, body))
         });
-        answer.map(drop)
     }
 
     /// The first violation, as a sentence.
@@ -118,7 +133,9 @@ impl Clients {
 
     /// The mean time between two reads of the node that was read least; `None` if one was never read.
     pub(super) fn read_interval_ns(&self) -> Option<u64> {
-        self.now_ns().checked_div(self.state().nodes.iter().map(|node| node.reads).min()?)
+        let state = self.state();
+        (self.now_ns() - state.reading_since_ns?)
+            .checked_div(state.nodes.iter().map(|node| node.reads).min()?)
     }
 
     /// For the writes of a window, the time until no read has missed them any more; `None` if none is known.

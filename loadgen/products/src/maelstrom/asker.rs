@@ -1,12 +1,15 @@
 //! A client for requests of any workload.
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::Value;
+use serde_json::value::RawValue;
 
-use super::calls::{Calls, Reply};
+use super::calls::{Calls, Reply, body};
+use super::canonical::{canonical, may_be_rounded};
 use super::client::Body;
 use crate::client::{Failure, Lifetime};
 use crate::contact::Contact;
@@ -20,6 +23,19 @@ pub struct Asker {
 impl Reply for Value {
     fn in_reply_to(&self) -> Option<u64> {
         self["in_reply_to"].as_u64()
+    }
+
+    /// A field with a number beyond 64 bits becomes a string with its text, so that no digit is lost.
+    fn read(line: &[u8]) -> serde_json::Result<Self> {
+        let mut read: Self = body(line)?;
+        if may_be_rounded(&read) {
+            for (name, text) in body::<BTreeMap<String, &RawValue>>(line)? {
+                if may_be_rounded(&read[&name]) {
+                    read[&name] = canonical(text.get())?.into();
+                }
+            }
+        }
+        Ok(read)
     }
 }
 
@@ -47,5 +63,19 @@ impl Asker {
     #[must_use]
     pub const fn lifetime(&self) -> &Lifetime {
         &self.lifetime
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_beyond_64_bits_stay_different() {
+        let id = |id: u128| {
+            Value::read(format!(r#"{{"body": {{"id": {id}, "in_reply_to": 7}}}}"#).as_bytes()).unwrap()
+        };
+        assert_ne!(id((1 << 70) + 1), id((1 << 70) + 2));
+        assert_eq!((id(1 << 70).in_reply_to(), &id(5)["id"]), (Some(7), &5.into()));
     }
 }

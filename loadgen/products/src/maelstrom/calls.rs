@@ -24,6 +24,11 @@ static LAST_CLIENT: AtomicU64 = AtomicU64::new(0);
 /// The body of an answer.
 pub(super) trait Reply: DeserializeOwned + Send + 'static {
     fn in_reply_to(&self) -> Option<u64>;
+
+    /// The body of the message on a line.
+    fn read(line: &[u8]) -> serde_json::Result<Self> {
+        body(line)
+    }
 }
 
 pub(super) struct Calls<B> {
@@ -42,6 +47,10 @@ struct Requests<B> {
 #[derive(Deserialize)]
 struct Message<B> {
     body: B,
+}
+
+pub(super) fn body<'a, B: Deserialize<'a>>(line: &'a [u8]) -> serde_json::Result<B> {
+    serde_json::from_slice(line).map(|Message { body }| body)
 }
 
 impl<B: Reply> Calls<B> {
@@ -82,7 +91,7 @@ impl<B: Reply> Calls<B> {
     async fn receive(&self, stream: impl AsyncRead + Unpin) -> Result<Infallible, Failure> {
         let (mut stream, mut line) = (BufReader::with_capacity(64 << 10, stream), Vec::new());
         while stream.read_until(b'\n', &mut line).await? > 0 {
-            let Message::<B> { body } = serde_json::from_slice(&line).map_err(Failure::unknown)?;
+            let body = B::read(&line).map_err(Failure::unknown)?;
             let mut requests = lock(&self.requests);
             if let Some((client, caller)) = body.in_reply_to().and_then(|id| requests.waiting.remove(&id)) {
                 requests.idle_clients.push(client);

@@ -217,7 +217,7 @@ struct Node {
     input: Input,
     output: Output,
     log: Log,
-    /// The bodies of the requests that it must answer before all others; the next one is last.
+    /// The bodies of the requests that it gets before all others, and has not answered; the next one is last.
     greetings: Vec<Value>,
     state: NodeState,
 }
@@ -435,12 +435,12 @@ impl Network {
         Ok(())
     }
 
-    /// Sends a node its next greeting, or after the last one all that has waited.
+    /// Sends a node its next greeting, before all that waits.
     fn greet(&mut self, node: usize) {
         let (name, Node { greetings, output, state, .. }) = (self.names.of(node), &mut self.nodes[node]);
         let Some(body) = greetings.last_mut() else {
             state.is_initialised = true;
-            return output.release();
+            return;
         };
         body["msg_id"] = if body["type"] == "init" { 1 } else { 2 }.into();
         output.push_at_once(
@@ -451,14 +451,20 @@ impl Network {
     fn initialised(&mut self, node: usize, line: &[u8]) -> Result<(), String> {
         let message: Value = serde_json::from_slice(line).map_err(|error| error.to_string())?;
         let (body, Node { greetings, state, .. }) = (&message["body"], &mut self.nodes[node]);
-        // A node may repeat its answer.
-        if let Some(greeting) = greetings.pop() {
-            let kind = greeting["type"].as_str().unwrap_or_default();
-            if body["type"] != format!("{kind}_ok") {
+        let answers = |kind: &str| body["type"].as_str().and_then(|it| it.strip_suffix("_ok")) == Some(kind);
+        match greetings.last().and_then(|greeting| greeting["type"].as_str()) {
+            Some(kind) if answers(kind) => {
+                state.is_durable |= body["durable"] == true;
+                greetings.pop();
+                self.greet(node);
+                // It may need its peers for the second answer.
+                self.nodes[node].output.release();
+            }
+            Some(kind) if !answers("init") => {
                 return Err(format!("answered {kind} with {body} instead of {kind}_ok"));
             }
-            state.is_durable |= body["durable"] == true;
-            self.greet(node);
+            // A node may repeat an answer.
+            _ => {}
         }
         // The router is the client.
         self.answer(node, 0, line)

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::Deserialize;
-use serde_json::Value;
 use serde_json::value::RawValue;
+
+use crate::maelstrom::canonical::canonical;
 
 /// JSON as text.
 pub(super) type Text = Arc<str>;
@@ -80,10 +81,9 @@ impl<'a> Request<'a> {
         };
         let key =
             self.fields.get("key").ok_or_else(|| Refusal::malformed(format!("{} needs a key", self.kind)))?;
-        let mut key: Value = serde_json::from_str(key.get())
-            .map_err(|error| Refusal::malformed(format!("invalid key: {error}")))?;
-        key.sort_all_objects();
-        Ok(Operation { key: key.to_string().into(), action })
+        let key =
+            canonical(key.get()).map_err(|error| Refusal::malformed(format!("invalid key: {error}")))?;
+        Ok(Operation { key: key.into(), action })
     }
 
     pub(super) fn unsupported(&self, expected: &str) -> Refusal {
@@ -132,6 +132,6 @@ impl<'a> Operation<'a> {
 
 /// Whether two texts are the same JSON, whatever their spaces, escapes and order of fields.
 pub(super) fn is_same(left: &str, right: &str) -> bool {
-    let read = |text| serde_json::from_str::<Value>(text).ok();
+    let read = |text| canonical(text).ok();
     left == right || read(left).is_some_and(|left| Some(left) == read(right))
 }
