@@ -23,4 +23,7 @@ pub mod simulation;
 pub mod sync;
 mod system;
 
+#[cfg(feature = "mutants")]
+use simulation::mutants;
+
 pub use compat::*;

@@ -233,11 +233,8 @@ impl Chain {
         let Some(successor) = self.successor else { return };
         self.passed += 1;
         let message = Message::Pass(entry);
-        mutant!(
-            effects.send(successor, message),
-            "chain: an entry is passed on before it is durable",
-            effects.send_early(successor, message)
-        );
+        mutant!("chain: an entry is sent early", { return effects.send_early(successor, message) });
+        effects.send(successor, message);
     }
 
     fn on_acknowledged(&mut self, now: Time, index: Index, effects: &mut Effects<Self>) {

@@ -19,7 +19,7 @@ impl Subject for Chain {
 
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] =
-        &[mutant("chain: an entry is passed on before it is durable", &["H1"])];
+        &[mutant("chain: an entry is sent early", &["H1"])];
 
     fn config(chance: &mut Pcg32, _nodes: usize) -> Config {
         Config {

@@ -73,7 +73,7 @@ use std::collections::VecDeque;
 use qlab_causality::{HybridClock, VectorClock};
 use qlab_kernel::eventual::Content;
 use qlab_kernel::{
-    Effects, Event, Input, Lsn, NodeId, Outcome, Protocol, Readings, ReplyBody, Seat, Time, WallTime,
+    Effects, Event, Input, Lsn, NodeId, Outcome, Protocol, Readings, ReplyBody, Seat, Time, WallTime, mutant,
 };
 use qlab_parts::OwnSessions;
 use qlab_parts::own_sessions::Client;
@@ -284,12 +284,7 @@ impl GossipStore {
             }
         }
         for (to, message) in self.outbox.drain(..) {
-            qlab_kernel::mutant!("gossip: a write spreads before it is durable", {
-                if self.journal.is_life_durable() {
-                    effects.send_early(to, message);
-                    continue;
-                }
-            });
+            mutant!(SPREAD if self.journal.is_life_durable(), { effects.send_early(to, message); continue });
             effects.send(to, message);
         }
     }

@@ -106,6 +106,9 @@ mod system;
 use qlab_kernel::{Effects, Event, Input, Lsn, Protocol, Readings, Refusal, ReplyBody, Request, Seat, Time};
 use qlab_parts::Configuration;
 
+#[cfg(feature = "mutants")]
+use simulation::mutants;
+
 pub use config::{Config, Exchange};
 pub use identity::{Actor, Life};
 pub use kv::GossipStore;

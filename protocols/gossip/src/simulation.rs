@@ -2,7 +2,7 @@
 
 pub mod laws;
 #[cfg(feature = "mutants")]
-mod mutants;
+pub(crate) mod mutants;
 
 use std::time::Duration;
 

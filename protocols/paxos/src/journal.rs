@@ -35,11 +35,7 @@ impl<V: Stored> Journal<V> {
         for record in records {
             match record {
                 Record::Life { incarnation: earlier } => {
-                    mutant!(
-                        incarnation.follow(earlier),
-                        "paxos: a replica keeps its incarnation after a restart",
-                        ()
-                    );
+                    mutant!(incarnation.follow(earlier), SAME_INCARNATION, ());
                 }
                 Record::Changes { changes } => {
                     for (key, change) in &changes {

@@ -59,6 +59,9 @@ pub mod simulation;
 pub mod single;
 mod system;
 
+#[cfg(feature = "mutants")]
+use simulation::mutants;
+
 pub use ballot::Ballot;
 pub use cas::CasPaxos;
 pub use multi::MultiPaxos;

@@ -75,7 +75,7 @@ pub mod phase1;
 pub mod read;
 pub mod record;
 mod recovery;
-mod slots;
+pub(crate) mod slots;
 mod stream;
 
 use std::collections::BTreeMap;

@@ -93,9 +93,6 @@ impl Pbft {
         slot.recorded(lsn);
         slot.prepared = Some((prepared, lsn));
         self.writing.push_back((lsn, seq));
-        mutant!("pbft: a commit is sent before the prepared certificate is durable", {
-            let commit = crate::Message::Commit { view, seq, digest };
-            self.seat.peers().iter().for_each(|peer| effects.send_early(peer, commit.clone()));
-        });
+        mutant!(EARLY_COMMIT, { crate::mutants::commit_early(self.seat, view, seq, digest, effects) });
     }
 }

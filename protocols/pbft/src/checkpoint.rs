@@ -198,9 +198,7 @@ impl Pbft {
         self.checkpoints.images = self.checkpoints.images.split_off(&seq);
         self.checkpoints.votes = self.checkpoints.votes.split_off(&seq.next());
         self.next = self.next.max(seq.next());
-        mutant!("pbft: a lagging backup signs against the plan of its view", {
-            return;
-        });
+        mutant!("pbft: a lagging backup signs against the plan of its view", { return });
         self.accept_planned(now, effects);
     }
 

@@ -69,11 +69,7 @@ pub fn plan<V: Borrow<ViewChange>>(votes: &[V], certificate: usize) -> Option<Pl
     let last = votes.iter().filter_map(|vote| vote.prepared.last()).map(|prepared| prepared.seq).max();
     let open = stable.seq.0 + 1..=last.map_or(0, |last| last.0);
     let proposals: Vec<_> = open.map(Index).map(|seq| (seq, decide(&votes, seq))).collect();
-    mutant!("pbft: gaps are skipped instead of filled with null requests", {
-        let null = *Requests::null().digest();
-        let proposals = proposals.into_iter().filter(|(_, digest)| *digest != null).collect();
-        return Some(Plan { stable, proposals });
-    });
+    mutant!(SKIPPED_GAPS, proposals = crate::mutants::without_gaps(proposals));
     Some(Plan { stable, proposals })
 }
 
@@ -81,11 +77,8 @@ pub fn plan<V: Borrow<ViewChange>>(votes: &[V], certificate: usize) -> Option<Pl
 /// no vote has a certificate.
 fn decide(votes: &[&ViewChange], seq: Index) -> Digest {
     let certificates = votes.iter().filter_map(|vote| vote.prepared_at(seq));
-    let chosen = mutant!(
-        certificates.clone().max_by_key(|prepared| prepared.view),
-        "pbft: a new view proposes the digest of the lowest view",
-        certificates.clone().min_by_key(|prepared| prepared.view)
-    );
+    let chosen = certificates.clone().max_by_key(|prepared| prepared.view);
+    mutant!(LOWEST_VIEW, chosen = certificates.min_by_key(|prepared| prepared.view));
     chosen.map_or_else(|| *Requests::null().digest(), |prepared| prepared.digest)
 }
 
@@ -104,9 +97,7 @@ pub(crate) fn judge(
     let plan = plan(votes, quorum.certificate()).ok_or(NewViewFault::Undecided)?;
     let proposed: Vec<_> =
         new_view.proposals.iter().map(|proposal| (proposal.seq, proposal.digest)).collect();
-    mutant!("pbft: a replica does not verify the proposals of a new view", {
-        return Ok(Plan { proposals: proposed, ..plan });
-    });
+    mutant!(UNVERIFIED_PROPOSALS, { return Ok(Plan { proposals: proposed, ..plan }) });
     // The signature of a proposal is verified when a certificate needs it, like that of a pre-prepare.
     if proposed == plan.proposals { Ok(plan) } else { Err(NewViewFault::Proposals) }
 }

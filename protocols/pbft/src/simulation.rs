@@ -2,7 +2,7 @@
 
 pub mod laws;
 #[cfg(feature = "mutants")]
-mod mutants;
+pub(crate) mod mutants;
 mod scenario;
 
 use std::sync::LazyLock;

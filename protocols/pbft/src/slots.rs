@@ -142,13 +142,7 @@ impl Slot {
 
     /// Adds a commit. Only the first one of each replica counts; returns whether this one agrees with it.
     pub(crate) fn add_commit(&mut self, from: NodeId, digest: Digest) -> bool {
-        mutant!("pbft: two commits of the same replica are both counted", {
-            if self.commits.contains_key(&from) {
-                let unused = (0..64).map(NodeId).find(|node| !self.commits.contains_key(node));
-                self.commits.insert(unused.unwrap_or(from), digest);
-                return true;
-            }
-        });
+        mutant!(COUNTED_TWICE if crate::mutants::add_again(&mut self.commits, from, digest), { return true });
         *self.commits.entry(from).or_insert(digest) == digest
     }
 

@@ -181,11 +181,7 @@ impl Pbft {
             return Err(VoteFault::Content);
         }
         let known = |seq| self.certificates(seq);
-        let claims = mutant!(
-            vote.claims(known),
-            "pbft: only the voter's own signature of a vote is verified",
-            vec![vote.claims(known)[0]]
-        );
+        let claims = mutant!(vote.claims(known), ONLY_OWN_SIGNATURE, vec![vote.claims(known)[0]]);
         match self.verify_all(&claims).iter().position(|good| !good) {
             None => Ok(()),
             Some(0) => Err(VoteFault::Signature),

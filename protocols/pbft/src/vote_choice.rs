@@ -84,9 +84,7 @@ impl Pbft {
 
     /// Whether a correct replica has the requests of a certificate: this one, or one of f + 1 voters that report their digest.
     fn is_available(&self, prepared: &Prepared, votes: &[Arc<ViewChange>]) -> bool {
-        mutant!("pbft: a new view proposes a digest whose requests no correct replica has", {
-            return true;
-        });
+        mutant!(UNAVAILABLE_DIGEST, { return true });
         let Prepared { seq, digest, .. } = prepared;
         let reports = votes.iter().filter_map(|vote| vote.prepared_at(*seq));
         self.body(*seq, digest).is_some()

@@ -98,7 +98,7 @@ mod recovery;
 mod replica;
 mod requests;
 mod ring;
-mod store;
+pub(crate) mod store;
 mod tombstones;
 mod writing;
 

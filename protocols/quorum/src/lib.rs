@@ -34,6 +34,9 @@ pub mod quorums;
 pub mod simulation;
 mod system;
 
+#[cfg(feature = "mutants")]
+use simulation::mutants;
+
 pub use abd::Abd;
 pub use dynamo::Dynamo;
 pub use quorums::Quorums;

@@ -52,9 +52,7 @@ impl Raft {
                 }
                 _ => {}
             }
-            mutant!("raft: a leader counts heartbeat replies of earlier terms", {
-                return matches!(message, Message::HeartbeatReply { .. });
-            });
+            mutant!(STALE_REPLIES, { return matches!(message, Message::HeartbeatReply { .. }) });
             return false;
         }
         true
@@ -151,11 +149,9 @@ impl Raft {
             }
             self.election_timer.restart(now);
         }
-        mutant!("raft: a vote is sent before it is durable", {
-            effects.send_early(from, Message::VoteReply { term: self.term, pre: false, granted });
-            return;
-        });
-        effects.send(from, Message::VoteReply { term: self.term, pre: false, granted });
+        let reply = Message::VoteReply { term: self.term, pre: false, granted };
+        mutant!(EARLY_VOTE, { return effects.send_early(from, reply) });
+        effects.send(from, reply);
     }
 
     /// Raft §5.4.1: a voter accepts only a log at least as up to date as its own, so that an elected leader holds every committed entry.
@@ -210,10 +206,7 @@ impl Raft {
         let Role::Candidate { votes } = self.role else { return };
         let membership = self.memberships.latest();
         let elected = membership.is_quorum(votes);
-        mutant!(
-            "raft: the new voters alone elect under a joint configuration",
-            elected = membership.voters.has_majority_in(votes)
-        );
+        mutant!(NEW_VOTERS_ELECT, elected = membership.voters.has_majority_in(votes));
         if !mutant!(elected, "raft: half the votes are enough", votes.len() >= membership.voters.len() / 2) {
             return;
         }
@@ -228,17 +221,9 @@ impl Raft {
         if term > self.term {
             self.vote(term, None, effects);
         }
-        mutant!("raft: a leader does not step down when it learns of a later term", {
-            if self.is_leader() {
-                return;
-            }
-        });
+        mutant!(NO_STEP_DOWN if self.is_leader(), { return });
         self.leader = None;
-        self.received = mutant!(
-            Index::ZERO,
-            "raft: entries from an earlier leader are assumed to match the new leader's log",
-            self.received
-        );
+        self.received = mutant!(Index::ZERO, RECEIVED_STAYS, self.received);
         self.pending_replies = PendingReplies::default();
         if let Role::Leader(mut leader) = std::mem::replace(&mut self.role, Role::Follower) {
             leader.requests.refuse_all(effects);
@@ -288,11 +273,7 @@ impl Raft {
         assert!(term >= self.term, "terms never decrease");
         self.term = term;
         self.voted_for = voted_for;
-        mutant!("raft: a vote is not written to the journal", {
-            if voted_for.is_some() {
-                return;
-            }
-        });
+        mutant!(VOLATILE_VOTE if voted_for.is_some(), { return });
         self.vote_lsn = effects.persist(Record::Vote { term, voted_for });
     }
 }

@@ -128,6 +128,9 @@ use qlab_kernel::{
 };
 use qlab_parts::{ElectionTimer, Images};
 
+#[cfg(feature = "mutants")]
+use simulation::mutants;
+
 pub use config::{Config, LeaderWrite, Reads};
 pub use membership::Membership;
 pub use message::{Entry, Message, Place};

@@ -90,11 +90,7 @@ impl Peer {
     pub(crate) fn new(node: NodeId, now: Time, next: Index) -> Self {
         Self {
             node,
-            matched: mutant!(
-                Index::ZERO,
-                "raft: a new leader assumes that all logs match its own",
-                next.previous()
-            ),
+            matched: mutant!(Index::ZERO, ALL_LOGS_MATCH, next.previous()),
             next,
             offered: Index::ZERO,
             phase: Phase::Probe { is_sent: false },
@@ -267,9 +263,7 @@ impl Peer {
         if !self.window.hear(now, round, received) {
             return;
         }
-        mutant!("raft: a leader treats entries that a follower received as durable", {
-            self.on_matched(received);
-        });
+        mutant!(RECEIVED_IS_DURABLE, { self.on_matched(received) });
         let stalled = round > self.sent_round && now >= self.window.progress_at + timeout;
         match &mut self.phase {
             // The follower has received nothing new for `timeout`, although messages are in flight: they were lost. The check
@@ -307,11 +301,7 @@ impl Peer {
             && sending.snapshot.index == index
             && have_bytes < sending.snapshot.image.len()
         {
-            mutant!("raft: a leader ignores replies about snapshot chunks that it did not send", {
-                if have_bytes > sending.sent_bytes {
-                    return;
-                }
-            });
+            mutant!(UNSENT_CHUNKS if have_bytes > sending.sent_bytes, { return });
             if have_bytes > sending.have_bytes {
                 self.window.progress_at = now;
             }

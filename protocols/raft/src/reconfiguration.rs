@@ -102,10 +102,7 @@ impl Raft {
         let matched = matched.min(leader.quorum_of(last, joint, |peer| peer.matched));
         let timeout = self.config.election_timeout_min;
         leader.change.take_if(|change| change.have_caught_up(now, matched, last, timeout))?;
-        mutant!(
-            "raft: the new voters take over without a joint configuration",
-            joint = Membership::of(wanted)
-        );
+        mutant!(NO_JOINT_CONFIGURATION, joint = Membership::of(wanted));
         (wanted != current.voters).then_some(joint)
     }
 

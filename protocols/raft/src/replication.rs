@@ -56,9 +56,7 @@ impl Raft {
     /// Adds waiting writes to the log. A new leader's first entry is a no-op, which commits the entries of earlier terms (Raft §8).
     pub(crate) fn propose(&mut self, effects: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
-        mutant!("raft: a new leader does not append an entry of its own term", {
-            leader.first_of_term.get_or_insert(self.log.last_index());
-        });
+        mutant!(NO_ENTRY_OF_TERM, { _ = leader.first_of_term.get_or_insert(self.log.last_index()) });
         if leader.first_of_term.is_none() {
             leader.first_of_term = Some(self.log.last_index().next());
             self.append_batch(Batch::default(), effects);
@@ -183,12 +181,10 @@ impl Raft {
         let PendingReplies { matched, conflict } = std::mem::take(&mut self.pending_replies);
         if let Some((to, matched)) = matched {
             mutant!("raft: a follower acknowledges one entry more than it holds", matched = matched.next());
-            mutant!("raft: entries are acknowledged before they are durable", {
-                effects.send_early(to, Message::Matched { term: self.term, matched });
-                return;
-            });
+            let reply = Message::Matched { term: self.term, matched };
+            mutant!(EARLY_MATCH, { return effects.send_early(to, reply) });
             // Gated: the acknowledgement states that every entry up to `matched` is durable.
-            effects.send(to, Message::Matched { term: self.term, matched });
+            effects.send(to, reply);
         }
         if let Some((to, previous, hint)) = conflict {
             effects.send(to, Message::Conflict { term: self.term, previous, hint });
@@ -275,9 +271,7 @@ impl Raft {
             leader.requests.reads.give_up_lease();
             // Early: it only requests an election, and the votes in that election are gated.
             effects.send_early(successor, Message::TakeOver { term: self.term });
-            mutant!("raft: a leader appends new writes while its successor is being elected", {
-                leader.handover = Handover::default();
-            });
+            mutant!(WRITES_DURING_HANDOVER, { leader.handover = Handover::default() });
         }
     }
 
@@ -365,23 +359,9 @@ impl Leader {
         let counts = |value: &T| {
             let reached: NodeSet =
                 values().filter(|(_, other)| other >= value).map(|(node, _)| node).collect();
-            mutant!("raft: quorum is half", { return reached.len() >= (membership.voters.len() / 2).max(1) });
-            mutant!("raft: the old voters alone commit under a joint configuration", {
-                return membership.is_quorum(reached) || membership.outgoing.has_majority_in(reached);
-            });
-            mutant!("raft: the new voters alone commit under a joint configuration", {
-                return membership.voters.has_majority_in(reached);
-            });
-            mutant!("raft: a leader that is removed counts its own copy", {
-                let voters = membership.voters.union([self.me].into_iter().collect());
-                return membership.is_quorum(reached)
-                    || Membership { voters, ..membership }.is_quorum(reached);
-            });
-            mutant!("raft: learners count in a majority", {
-                return membership.is_quorum(reached)
-                    || membership.replicas().has_majority_in(reached) && !membership.learners.is_empty();
-            });
-            membership.is_quorum(reached)
+            let is_quorum = membership.is_quorum(reached);
+            mutant!(is_quorum = wrong_quorum(is_quorum, membership, reached, self.me));
+            is_quorum
         };
         values()
             .map(|(_, value)| value)

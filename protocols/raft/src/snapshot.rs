@@ -46,10 +46,7 @@ impl Raft {
     pub(crate) fn write_snapshot(&mut self, effects: &mut Effects<Self>) {
         let record = |chunk: Chunk| {
             let membership = self.memberships.at(chunk.index);
-            mutant!(
-                "raft: a snapshot holds the latest configuration",
-                membership = self.memberships.latest()
-            );
+            mutant!(LATEST_CONFIGURATION, membership = self.memberships.latest());
             Record::of_chunk(chunk, false, membership, self.config.initial_membership(self.seat.members))
         };
         if self.images.write(self.config.snapshot_chunk_bytes, record, effects) {

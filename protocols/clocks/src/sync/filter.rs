@@ -37,16 +37,7 @@ impl Filter {
     #[must_use]
     pub fn best(&self, now: Time, rate: Rate) -> Option<Interval> {
         let claims = self.stages.iter().map(|stage| stage.interval_at(now, rate));
-        mutant!("filter: the average of the samples is used instead of the best sample", {
-            let count = self.stages.len() as u64;
-            let newest = self.stages.last()?.interval_at(now, rate).earliest_ns;
-            let mean = |end: fn(Interval) -> u64| {
-                let sum: i64 = claims.clone().map(|claim| end(claim).wrapping_sub(newest) as i64).sum();
-                newest.wrapping_add((sum / count as i64) as u64)
-            };
-            let (earliest_ns, latest_ns) = (mean(|claim| claim.earliest_ns), mean(|claim| claim.latest_ns));
-            return Some(Interval { earliest_ns, latest_ns });
-        });
+        mutant!(AVERAGE, { return crate::mutants::average(claims) });
         claims.min_by_key(|claim| claim.width_ns())
     }
 

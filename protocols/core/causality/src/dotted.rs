@@ -90,9 +90,7 @@ impl<V> Siblings<V> {
         if unread >= SIBLINGS_MAX {
             return Err(TooManySiblings);
         }
-        mutant!("dotted version vectors: a write does not replace the values that its client read", {
-            return Ok(self.add(node, value));
-        });
+        mutant!(KEEPS_READ_VALUES, { return Ok(self.add(node, value)) });
         self.values.retain(|(dot, _)| !covers(read, *dot));
         self.context.merge(read);
         Ok(self.add(node, value))
@@ -107,10 +105,7 @@ impl<V> Siblings<V> {
         self.values.retain(|(dot, _)| !covers(&other.context, *dot) || other.holds(*dot));
         for (dot, value) in &other.values {
             let is_new = !covers(&self.context, *dot);
-            mutant!(
-                "dotted version vectors: a merge restores replaced values",
-                is_new = self.values.iter().all(|(held, _)| held != dot)
-            );
+            mutant!(RESTORES_REPLACED, is_new = self.values.iter().all(|(held, _)| held != dot));
             if is_new {
                 self.reserve();
                 self.values.push((*dot, value.clone()));

@@ -19,9 +19,7 @@ impl HybridTime {
     #[must_use]
     fn next(self) -> Self {
         let Self { physical_ns, counter } = self;
-        mutant!("hybrid clock: the counter is not incremented", {
-            return self;
-        });
+        mutant!("hybrid clock: the counter is not incremented", { return self });
         match counter.checked_add(1) {
             Some(counter) => Self { physical_ns, counter },
             None => Self { physical_ns: physical_ns.saturating_add(1), counter: 0 },

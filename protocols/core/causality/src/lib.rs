@@ -39,6 +39,8 @@ pub mod context;
 pub mod dotted;
 pub mod hybrid;
 pub mod lamport;
+#[cfg(feature = "mutants")]
+mod mutants;
 mod varint;
 pub mod vector;
 

@@ -42,10 +42,36 @@ pub use switch::{activate, active, assert_found};
 /// - `mutant!("place: what is wrong", variable = wrong)` replaces the value of `variable` while the mutant is active.
 /// - `mutant!("place: what is wrong", { … })` executes the block while the mutant is active.
 ///
-/// The kernel's feature `mutants` decides whether mutants are compiled, in all crates.
+/// The kernel's feature `mutants` decides whether these are compiled, in all crates.
+///
+/// A seeded bug takes one line. Where that is too short, its name is a constant of the calling crate's module `crate::mutants`, which
+/// also holds the wrong code. The calling crate's feature `mutants` compiles these, and there are two more forms:
+///
+/// - `mutant!(NAME if condition, { … })` executes the block while the mutant is active and the condition holds.
+/// - `mutant!(variable = function(…))` replaces the value by that of a function of the module, which asks which mutant is active.
 #[cfg(feature = "mutants")]
 #[macro_export]
+#[expect(clippy::crate_in_macro_def, reason = "the module is that of the calling crate")]
 macro_rules! mutant {
+    ($name:ident $(if $when:expr)?, $wrong:block) => {
+        #[cfg(feature = "mutants")]
+        if $crate::mutants::active(crate::mutants::$name) $(&& $when)? $wrong;
+    };
+    ($name:ident, $variable:ident = $wrong:expr) => {
+        #[cfg(feature = "mutants")]
+        let $variable = if $crate::mutants::active(crate::mutants::$name) { $wrong } else { $variable };
+    };
+    ($variable:ident = $function:ident $arguments:tt) => {
+        #[cfg(feature = "mutants")]
+        let $variable = crate::mutants::$function $arguments;
+    };
+    ($right:expr, $name:ident, $wrong:expr) => {
+        match () {
+            #[cfg(feature = "mutants")]
+            () if $crate::mutants::active(crate::mutants::$name) => $wrong,
+            () => $right,
+        }
+    };
     ($name:literal, $wrong:block) => {
         if $crate::mutants::active($name) $wrong
     };
@@ -61,9 +87,10 @@ macro_rules! mutant {
 #[cfg(not(feature = "mutants"))]
 #[macro_export]
 macro_rules! mutant {
-    ($name:literal, $wrong:block) => {};
-    ($name:literal, $variable:ident = $wrong:expr) => {};
-    ($right:expr, $name:literal, $wrong:expr) => {
+    ($name:tt $(if $when:expr)?, $wrong:block) => {};
+    ($name:tt, $variable:ident = $wrong:expr) => {};
+    ($variable:ident = $function:ident $arguments:tt) => {};
+    ($right:expr, $name:tt, $wrong:expr) => {
         $right
     };
 }

@@ -10,6 +10,8 @@
 #![forbid(unsafe_code)]
 
 mod coefficients;
+#[cfg(feature = "mutants")]
+mod mutants;
 mod prover;
 mod statement;
 #[cfg(test)]
@@ -212,9 +214,7 @@ impl Keyring {
     /// Whether each signature is valid: the same result that [`Self::verify`] gives, regardless of the other claims.
     #[must_use]
     pub fn verify_all(&self, claims: &[Claim]) -> Vec<bool> {
-        mutant!("pbft: a batch of signatures is accepted if the first signature is valid", {
-            return vec![claims.first().is_some_and(|claim| self.verify(claim)); claims.len()];
-        });
+        mutant!(FIRST_SIGNATURE, { return crate::mutants::verify_first(self, claims) });
         if claims.len() >= BATCH_MIN && self.verify_batch(claims) {
             return vec![true; claims.len()];
         }

@@ -30,6 +30,9 @@ mod pages;
 pub mod parked;
 pub mod service;
 
+#[cfg(feature = "mutants")]
+use lock::mutants;
+
 pub use answers::Answers;
 pub use application::{Application, MachineKind};
 pub use kv::Kv;

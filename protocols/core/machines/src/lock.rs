@@ -43,6 +43,8 @@ pub mod holding;
 pub mod ids;
 mod image;
 pub mod lease;
+#[cfg(feature = "mutants")]
+pub(crate) mod mutants;
 mod owners;
 mod queries;
 pub mod register;
@@ -212,11 +214,7 @@ impl Locks {
 
     fn renew(&mut self, owner: OwnerId) -> Result<Outcome, Refused> {
         self.owner(owner)?.lease_end_ns = None;
-        mutant!("locks: the service counts a lease from the last tick instead of the next one", {
-            let now_ns = self.now_ns;
-            let renewed = self.owner(owner)?;
-            renewed.lease_end_ns = Some(now_ns + lease::kept_ns(renewed.ttl_ns));
-        });
+        mutant!(LEASE_FROM_LAST_TICK, { self.renew_from_last_tick(owner)? });
         Ok(Outcome::of(RENEWED))
     }
 
@@ -277,12 +275,7 @@ impl Locks {
 
     fn release(&mut self, owner: OwnerId, id: LockId, token: Token) -> Result<Outcome, Refused> {
         let claim_state = self.claim_state(owner, id)?;
-        mutant!("locks: a client that does not hold a lock can release it", {
-            if let Some(grant) = self.locks.get(&id).and_then(|lock| lock.holders.first()) {
-                self.drop_claim(grant.owner, id);
-                return Ok(Outcome::of(RELEASED));
-            }
-        });
+        mutant!(RELEASE_BY_ANYONE if self.release_first_holder(id), { return Ok(Outcome::of(RELEASED)) });
         match claim_state {
             Some(ClaimState::Holds(_, held)) if held == token => {
                 self.drop_claim(owner, id);
@@ -344,24 +337,13 @@ impl Locks {
         for victim in victims {
             self.owners.get_mut(victim).expect("a victim is an open owner").aborted = true;
         }
-        mutant!("locks: the victim of a deadlock keeps its locks", {
-            for victim in victims {
-                let waits = |lock: &Lock| matches!(lock.claim_state(*victim), Some(ClaimState::Waits(..)));
-                let waiting: Vec<LockId> =
-                    self.locks.iter().filter(|(_, lock)| waits(lock)).map(|(id, _)| *id).collect();
-                waiting.into_iter().for_each(|id| self.drop_claim(*victim, id));
-            }
-            return;
-        });
+        mutant!(VICTIM_KEEPS_LOCKS, { return self.drop_waiting_claims(victims) });
         self.drop_claims(victims);
     }
 
     /// Removes owners and their claims.
     fn remove_owners(&mut self, ended: &[OwnerId]) {
-        mutant!("locks: an owner keeps its locks after its lease has ended", {
-            self.owners.retain(|id, _| !ended.contains(id));
-            return;
-        });
+        mutant!(LOCKS_OUTLIVE_LEASE, { return self.owners.retain(|id, _| !ended.contains(id)) });
         self.drop_claims(ended);
         for owner in ended {
             self.owners.remove(owner);

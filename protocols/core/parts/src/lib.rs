@@ -35,6 +35,8 @@ pub mod handover;
 pub mod images;
 pub mod incarnation;
 pub mod intake;
+#[cfg(feature = "mutants")]
+mod mutants;
 pub mod outbox;
 pub mod own_sessions;
 mod pace;

@@ -103,9 +103,7 @@ impl Sessions {
     /// Forgets the answers below `settled` and returns the session, for [`OpenSession::once`]; `None` if the session is unknown
     /// or was forgotten.
     pub fn enter(&mut self, id: SessionId, settled: Sequence) -> Option<OpenSession<'_>> {
-        mutant!("sessions: a request of an unknown session opens that session", {
-            self.open(id);
-        });
+        mutant!("sessions: a request of an unknown session opens that session", { _ = self.open(id) });
         let session = self.table.use_entry(&id)?;
         while session.settled < settled {
             // No request after the last answer has arrived, so there is nothing left to forget: continue at `settled`.
@@ -154,9 +152,7 @@ impl OpenSession<'_> {
     pub fn once(&mut self, sequence: Sequence, execute: impl FnOnce() -> Outcome) -> Outcome {
         let Some(offset) = sequence.0.checked_sub(self.session.settled.0) else {
             mutant!("sessions: a request with an acknowledged reply is executed again", { return execute() });
-            mutant!("sessions: an old request receives the reply of the newest request", {
-                return self.session.answers.back().copied().flatten().unwrap_or(Outcome::of(0));
-            });
+            mutant!(NEWEST_REPLY, { return crate::mutants::newest(&self.session.answers) });
             return Outcome::of(Outcome::SETTLED);
         };
         if offset >= SESSION_WINDOW {
@@ -190,12 +186,7 @@ impl Wire for Sessions {
     fn encode(&self, sink: &mut impl Sink) {
         (self.table.weight_max() as u64).encode(sink);
         self.table.uses().encode(sink);
-        mutant!("sessions: a snapshot does not contain the sessions", {
-            for _ in 0..3 {
-                0_u64.encode(sink);
-            }
-            return;
-        });
+        mutant!(NO_SESSIONS_IN_SNAPSHOT, { return (0..3).for_each(|_| 0_u64.encode(sink)) });
         (self.table.len() as u64).encode(sink);
         for (id, used, session) in self.table.iter() {
             id.encode(sink);

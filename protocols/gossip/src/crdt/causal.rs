@@ -95,11 +95,8 @@ impl Crdt for CausalStore {
                 self.add_dot(*dot, value.clone());
             }
         }
+        mutant!(REMOVES_CONCURRENT, removed = crate::mutants::with_equal_values(&self.values, removed));
         for dot in removed {
-            mutant!("crdt: a removal also removes concurrent additions", {
-                let value = self.values.get(&dot).cloned().unwrap_or_default();
-                self.dots_of(&value).into_iter().for_each(|dot| self.remove_dot(dot));
-            });
             self.remove_dot(dot);
         }
         self.seen.merge(&other.seen);

@@ -36,9 +36,7 @@ pub(super) struct Register {
 
 impl Registers {
     pub(super) fn get(&self, key: &[u8]) -> Option<&Register> {
-        mutant!("gossip: a read returns the value of another key", {
-            return self.table.from(0).next().map(|(_, register)| register);
-        });
+        mutant!(ANOTHER_KEY, { return self.table.from(0).next().map(|(_, register)| register) });
         self.table.find(key)
     }
 

@@ -31,11 +31,7 @@ impl GossipStore {
             // A read of a removed key does not wait for the journal.
             let is_durable = *end <= self.journal.durable_position();
             mutant!(is_durable, "gossip: a tombstone is removed before it is durable", true)
-                && mutant!(
-                    has_all,
-                    "gossip: a tombstone is removed before concurrent writes have arrived",
-                    true
-                )
+                && mutant!(has_all, EARLY_REMOVAL, true)
         };
         if let Some(Horizon { origins, .. }) = self.horizon.take_if(has_all) {
             origins.iter().for_each(|it| self.registers.remove_tombstones(it.node, it.known_to_all));

@@ -17,21 +17,14 @@ impl CasPaxos {
         if ballot > promised {
             self.instances.promise(place, ballot);
         }
-        mutant!("caspaxos: a promise is sent before it is durable", {
-            if from != self.instances.seat.me {
-                return self.instances.send_early(from, place, Step::Promise { ballot, accepted });
-            }
-        });
-        self.instances.answer(from, place, Step::Promise { ballot, accepted });
+        let promise = Step::Promise { ballot, accepted };
+        mutant!(CAS_EARLY_PROMISE, { return self.instances.answer_early(from, place, promise) });
+        self.instances.answer(from, place, promise);
     }
 
     pub(super) fn on_accept(&mut self, from: NodeId, key: &[u8], ballot: Ballot, state: &State) {
         // Even a full replica accepts, because the proposer has admitted the commands and waits for a quorum.
-        mutant!("caspaxos: a full acceptor ignores proposals", {
-            if from != self.instances.seat.me && self.instances.lacks_space(state, &self.config.limits) {
-                return;
-            }
-        });
+        mutant!(FULL_ACCEPTOR if self.instances.refuses_peer(from, state, &self.config.limits), { return });
         let place = self.instances.registers.get_or_create(key);
         let register = self.instances.registers.get(place);
         // A repeated proposal is confirmed again, although a higher ballot is promised since.
@@ -44,21 +37,15 @@ impl CasPaxos {
             }
             self.instances.accept(place, ballot, state);
         }
-        mutant!("caspaxos: an acceptor accepts a state without promising the next ballot", {
-            if from != self.instances.seat.me {
-                return self.instances.answer(from, place, Step::Accepted { ballot });
-            }
-        });
         // The proposer's next ballot needs no phase 1 (§2.2.1). A repeated proposal needs this promise, too: a record can end
         // between an accept and its promise, and a crash can lose the next record.
-        if self.instances.registers.get(place).promised < successor(ballot) {
+        let promises = self.instances.registers.get(place).promised < successor(ballot);
+        mutant!(NO_NEXT_PROMISE, promises = promises && from == self.instances.seat.me);
+        if promises {
             self.instances.promise(place, successor(ballot));
         }
-        mutant!("caspaxos: an accepted state is acknowledged before it is durable", {
-            if from != self.instances.seat.me {
-                return self.instances.send_early(from, place, Step::Accepted { ballot });
-            }
-        });
-        self.instances.answer(from, place, Step::Accepted { ballot });
+        let accepted = Step::Accepted { ballot };
+        mutant!(CAS_EARLY_ACK, { return self.instances.answer_early(from, place, accepted) });
+        self.instances.answer(from, place, accepted);
     }
 }

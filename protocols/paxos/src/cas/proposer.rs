@@ -40,10 +40,7 @@ impl RegisterProtocol for CasPaxos {
     /// Phase 1a.
     fn prepare(&mut self, now: Time, place: Place) {
         let ballot = self.instances.next_ballot(place, Ballot::ZERO);
-        mutant!(
-            "caspaxos: two proposers use the same ballot",
-            ballot = Ballot { node: NodeId(0), incarnation: 0, ..ballot }
-        );
+        mutant!(CAS_SHARED_BALLOT, ballot = Ballot { node: NodeId(0), incarnation: 0, ..ballot });
         let round = self.instances.journal.incarnation.next_round();
         // Early: the ballot contains the incarnation. So no other proposer ever uses it, even if a crash loses this replica's own promise.
         self.begin(now, place, Phase::preparing(ballot, round), Outbox::early);

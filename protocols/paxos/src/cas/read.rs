@@ -34,11 +34,7 @@ impl CasPaxos {
         let count = answers.len();
         if let Some(state) = agreed(answers, quorum) {
             let commands = &mut attempt.commands;
-            let covered = mutant!(
-                commands.covered,
-                "caspaxos: a read uses replies to requests sent before it",
-                commands.waiting.len()
-            );
+            let covered = mutant!(commands.covered, STALE_READ_REPLIES, commands.waiting.len());
             let answered: Vec<_> = commands.waiting.drain(..covered).collect();
             attempt.repeats = 0;
             answered.iter().for_each(|waiting| self.answer_read(waiting, &state, effects));

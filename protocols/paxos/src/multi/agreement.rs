@@ -106,9 +106,7 @@ impl MultiPaxos {
 
     fn is_known_chosen(&self, index: Index) -> bool {
         let ballot = self.slots.ballot(index);
-        mutant!("multi-paxos: a follower treats a value of an earlier ballot as chosen", {
-            return ballot > Ballot::ZERO && index <= self.following.commit;
-        });
+        mutant!(EARLIER_IS_CHOSEN, { return ballot > Ballot::ZERO && index <= self.following.commit });
         ballot == Ballot::CHOSEN || index <= self.following.commit && ballot == self.promised
     }
 
@@ -129,17 +127,8 @@ impl MultiPaxos {
             leader.writing.push_back(Writing { lsn, index, bytes: batch.len() });
             self.slots.accept(index, ballot, batch, lsn);
             let accepted_by = NodeSet::EMPTY;
-            mutant!(
-                "multi-paxos: a leader counts its own accepts before they are durable",
-                accepted_by = NodeSet::from_iter([self.seat.me])
-            );
-            mutant!(
-                "multi-paxos: no-ops that fill gaps are chosen without a quorum",
-                accepted_by = {
-                    let is_gap = index <= leader.inherited_last && self.slots.batch(index).is_empty();
-                    if is_gap { self.seat.members } else { accepted_by }
-                }
-            );
+            mutant!(OWN_ACCEPT_COUNTS, accepted_by = NodeSet::from_iter([self.seat.me]));
+            mutant!(accepted_by = gap(accepted_by, self.seat, &self.slots, index, leader.inherited_last));
             leader.open.push_back(Open { accepted_by, proposed_at: now });
             leader.next = index.next();
         }
@@ -252,12 +241,8 @@ impl MultiPaxos {
         let Some(leader) = self.leader.filter(|leader| *leader != self.seat.me) else { return };
         for spans in accepted.chunks(RUNS_MAX) {
             let accepted = Message::Accepted { ballot: self.promised, spans: spans.to_vec() };
-            mutant!("multi-paxos: an accepted value is acknowledged before it is durable", {
-                effects.send_early(leader, accepted);
-                continue;
-            });
             // Gated: the acknowledgement states that all these slots are durable.
-            effects.send(leader, accepted);
+            mutant!(effects.send(leader, accepted), MULTI_EARLY_ACK, effects.send_early(leader, accepted));
         }
     }
 
@@ -393,9 +378,7 @@ impl Leader {
         if self.next > self.inherited_last {
             return if self.handover.is_active() { None } else { self.requests.writes.pack(bytes_max) };
         }
-        mutant!("multi-paxos: a new leader overwrites accepted values", {
-            return Some(self.requests.writes.pack(bytes_max).unwrap_or_default());
-        });
+        mutant!(OVERWRITES, { return Some(self.requests.writes.pack(bytes_max).unwrap_or_default()) });
         let fetched = self.inherited.remove(&self.next);
         let value = fetched.or_else(|| slots.get(self.next).map(|slot| slot.batch.clone()));
         Some(value.unwrap_or_default())

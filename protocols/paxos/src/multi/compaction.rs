@@ -79,11 +79,7 @@ impl MultiPaxos {
     /// Writes the current promise again after a snapshot. Otherwise its older record would prevent the release of all records after it.
     fn repeat_promise(&mut self, effects: &mut Effects<Self>) -> Lsn {
         let again = Record::Promise { ballot: self.promised };
-        let last = mutant!(
-            effects.persist(again),
-            "multi-paxos: the journal releases the latest promise",
-            effects.last()
-        );
+        let last = mutant!(effects.persist(again), RELEASED_PROMISE, effects.last());
         self.promise_lsn = last;
         last
     }

@@ -149,9 +149,7 @@ impl MultiPaxos {
         }
         let (runs, until) = self.slots.runs(first.max(self.chosen.next()), RUNS_MAX);
         let promise = Message::Promise { ballot, first, until, chosen: self.chosen, runs };
-        mutant!("multi-paxos: a promise is sent before it is durable", {
-            return effects.send_early(from, promise);
-        });
+        mutant!(MULTI_EARLY_PROMISE, { return effects.send_early(from, promise) });
         // Gated: when this message leaves, the promise and every accept before it are durable.
         effects.send(from, promise);
     }
@@ -164,9 +162,7 @@ impl MultiPaxos {
         ballot: Ballot,
         effects: &mut Effects<Self>,
     ) -> bool {
-        mutant!("multi-paxos: an acceptor accepts a ballot below its promise", {
-            self.promised = self.promised.min(ballot);
-        });
+        mutant!(MULTI_BROKEN_PROMISE, { self.promised = self.promised.min(ballot) });
         if ballot < self.promised {
             self.refuse_stale(from, effects);
             return false;

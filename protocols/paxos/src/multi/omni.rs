@@ -125,18 +125,12 @@ impl MultiPaxos {
         let top = round.top.max(omni.own);
         let is_gone = top < omni.elected && !is_only_heard || top == Ballot::ZERO;
         let has_failed = top == omni.own && is_idle && round.leaderless.len() + 1 >= quorum;
-        mutant!(
-            "multi-paxos: an elected replica whose ballot has failed does not try again",
-            has_failed = false
-        );
+        mutant!(NO_SECOND_BALLOT, has_failed = false);
         if top > omni.elected {
             omni.elected = top;
             if top.node == me {
-                mutant!("multi-paxos: an elected replica leads without phase 1", {
-                    self.prepare(now, top, Ballot::ZERO, effects);
-                    return self.lead(now, effects);
-                });
                 self.prepare(now, top, Ballot::ZERO, effects);
+                mutant!(NO_PHASE_1, { self.lead(now, effects) });
             } else {
                 self.stop_proposing(now, effects);
             }

@@ -25,10 +25,7 @@ impl MultiPaxos {
         mutant!("multi-paxos: a leader answers reads without confirming its leadership", answered = u64::MAX);
         leader.requests.reads.confirm(answered);
         let inherited_are_chosen = self.chosen >= leader.inherited_last();
-        mutant!(
-            "multi-paxos: a leader answers reads before it knows all chosen values",
-            inherited_are_chosen = true
-        );
+        mutant!(READS_BEFORE_CHOSEN, inherited_are_chosen = true);
         if !inherited_are_chosen {
             return;
         }

@@ -23,21 +23,14 @@ impl Paxos {
         if ballot > promised {
             self.instances.promise(place, ballot);
         }
-        mutant!("paxos: a promise is sent before it is durable", {
-            if from != self.instances.seat.me {
-                return self.instances.send_early(from, place, Step::Promise { ballot, accepted });
-            }
-        });
-        self.instances.answer(from, place, Step::Promise { ballot, accepted });
+        let promise = Step::Promise { ballot, accepted };
+        mutant!(EARLY_PROMISE, { return self.instances.answer_early(from, place, promise) });
+        self.instances.answer(from, place, promise);
     }
 
     pub(super) fn on_accept(&mut self, from: NodeId, key: &[u8], ballot: Ballot, value: &Value) {
         // Even a full replica accepts: only its own register shows that it has used the first ballot.
-        mutant!("paxos: a proposer uses the first ballot without space to store its value", {
-            if from == self.instances.seat.me && self.instances.lacks_space(value, &self.config.limits) {
-                return;
-            }
-        });
+        mutant!(FULL_PROPOSER if self.instances.refuses_own(from, value, &self.config.limits), { return });
         let place = self.instances.registers.get_or_create(key);
         let register = self.instances.registers.get(place);
         if let Some(value) = register.decided() {
@@ -45,11 +38,7 @@ impl Paxos {
             return self.send_decided(from, place, value);
         }
         let promised = register.promised;
-        let is_below = mutant!(
-            ballot < promised,
-            "paxos: an acceptor rejects the ballot that it promised",
-            ballot <= promised
-        );
+        let is_below = mutant!(ballot < promised, REJECTS_PROMISED, ballot <= promised);
         mutant!("paxos: an acceptor accepts a ballot below its promise", is_below = false);
         if is_below {
             return self.instances.answer(from, place, Step::Rejected { ballot, promised });
@@ -57,11 +46,7 @@ impl Paxos {
         if register.accepted.as_ref().is_none_or(|accepted| accepted.ballot != ballot) {
             self.instances.accept(place, ballot, value);
         }
-        mutant!("paxos: an accepted value is acknowledged before it is durable", {
-            if from != self.instances.seat.me {
-                return self.instances.send_early(from, place, Step::Accepted { ballot });
-            }
-        });
+        mutant!(EARLY_ACK, { return self.instances.answer_early(from, place, Step::Accepted { ballot }) });
         self.instances.answer(from, place, Step::Accepted { ballot });
     }
 

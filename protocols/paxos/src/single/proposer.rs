@@ -38,11 +38,7 @@ impl RegisterProtocol for Paxos {
                 let ballot = Ballot::ZERO.next_of(self.instances.seat.me).of_incarnation(incarnation);
                 // Not early: the use of the first ballot must be durable before any other replica learns of it. Otherwise this
                 // replica could use the ballot again after a restart, for another value.
-                let send: SendStep<Value> = mutant!(
-                    Outbox::gated,
-                    "paxos: a proposal in the first ballot is sent before it is durable",
-                    Outbox::early
-                );
+                let send: SendStep<Value> = mutant!(Outbox::gated, EARLY_FIRST_BALLOT, Outbox::early);
                 self.begin(now, place, Phase::accepting(ballot, value), send);
             }
             _ => self.prepare(now, place),
@@ -52,10 +48,7 @@ impl RegisterProtocol for Paxos {
     /// Phase 1a.
     fn prepare(&mut self, now: Time, place: Place) {
         let ballot = self.instances.next_ballot(place, self.floor);
-        mutant!(
-            "paxos: two proposers use the same ballot",
-            ballot = Ballot { node: NodeId(0), incarnation: 0, ..ballot }
-        );
+        mutant!(SHARED_BALLOT, ballot = Ballot { node: NodeId(0), incarnation: 0, ..ballot });
         let round = self.instances.journal.incarnation.next_round();
         // Early: the ballot contains the incarnation. So no other proposer ever uses it, even if a crash loses this replica's own promise.
         self.begin(now, place, Phase::preparing(ballot, round), Outbox::early);

@@ -83,11 +83,7 @@ fn chosen(answers: &[(NodeId, Option<Accepted>)], quorum: usize) -> Option<&Valu
     answers.iter().filter_map(|(_, accepted)| accepted.as_ref()).find_map(|accepted| {
         let matching = answers.iter().filter(|(_, other)| {
             other.as_ref().is_some_and(|other| {
-                mutant!(
-                    other.ballot == accepted.ballot,
-                    "paxos: a learner counts accepts of different ballots together",
-                    other.ballot > crate::Ballot::ZERO
-                )
+                mutant!(other.ballot == accepted.ballot, MIXED_BALLOTS, other.ballot > crate::Ballot::ZERO)
             })
         });
         let needed = mutant!(quorum, "paxos: a read returns an accepted value without a quorum", 1);

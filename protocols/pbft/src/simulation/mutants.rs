@@ -1,13 +1,18 @@
 //! PBFT.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use qlab_engine::Setup;
 use qlab_engine::mutants::{LEADERS_CHANGE, Mutant, mutant};
+use qlab_kernel::{Effects, Index, NodeId, Seat, Term, Time};
+use qlab_keys::Digest;
 
 use super::keys;
 use crate::byzantine::draw_adversary;
-use crate::{Config, Pbft};
+use crate::demands::Demands;
+use crate::request::Requests;
+use crate::{Config, Message, Pbft};
 
 /// Faults that make replicas forget what is not durable.
 const RESTARTS: &str = "kill,power-loss,blackout,partition";
@@ -15,30 +20,27 @@ const PRIMARY_STAYS: &str = "L a correct leader on a timely network is not depos
 
 pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
     // The three phases.
-    mutant("pbft: two commits of the same replica are both counted", &["B4", "B1"]),
-    mutant("pbft: a commit is sent before the prepared certificate is durable", &["B4", "B11"]),
+    mutant(COUNTED_TWICE, &["B4", "B1"]),
+    mutant(EARLY_COMMIT, &["B4", "B11"]),
     mutant("pbft: 2f commits are enough instead of 2f + 1", &["B4", "B1"]),
     mutant("pbft: an invalid signature enters a certificate", &["B3"]),
     // Views.
     mutant("pbft: a pre-prepare is accepted during a view change", &["B8", "panic"]).under(LEADERS_CHANGE),
     mutant("pbft: a batch of signatures is accepted if the first signature is valid", &["B3", "B5", "B7"]),
-    mutant("pbft: only the voter's own signature of a vote is verified", &["B5", "B6"]).within(3_000),
-    mutant("pbft: a new view proposes the digest of the lowest view", &["B5", "B6"]).within(2_000),
+    mutant(ONLY_OWN_SIGNATURE, &["B5", "B6"]).within(3_000),
+    mutant(LOWEST_VIEW, &["B5", "B6"]).within(2_000),
     mutant("pbft: a view-change message omits the prepared requests", &["B6", "B1"]).under(LEADERS_CHANGE),
-    mutant("pbft: gaps are skipped instead of filled with null requests", &["B5"]).within(1_000),
-    mutant("pbft: a replica does not verify the proposals of a new view", &["B5", "B6"]).within(1_000),
+    mutant(SKIPPED_GAPS, &["B5"]).within(1_000),
+    mutant(UNVERIFIED_PROPOSALS, &["B5", "B6"]).within(1_000),
     mutant("pbft: a lagging backup signs against the plan of its view", &["B5"]).within(1_000),
-    mutant("pbft: a new view proposes a digest whose requests no correct replica has", &["L"])
+    mutant(UNAVAILABLE_DIGEST, &["L"])
         .under("partition,blackout")
         .with(long_timeouts)
         .among("one adversary", one_adversary)
         .within(1_500),
     mutant("pbft: the view-change timeout is never doubled", &["B13"]).under(LEADERS_CHANGE),
     // Relayed requests.
-    mutant("pbft: a backup waits for relayed requests that it has not passed on", &[PRIMARY_STAYS])
-        .under("none")
-        .among("one adversary", one_adversary)
-        .within(1_500),
+    mutant(WAITS_FOR_ALL, &[PRIMARY_STAYS]).under("none").among("one adversary", one_adversary).within(1_500),
     mutant("pbft: one voucher is enough for a relayed request", &[PRIMARY_STAYS])
         .under("none")
         .among("one adversary", one_adversary)
@@ -59,7 +61,7 @@ pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
     mutant("votes: a client accepts the result of a single replica", &["B9", "G1", "G3"]),
     // Tentative execution.
     mutant("votes: f + 1 tentative answers are enough", &["B9", "B15"]),
-    mutant("pbft: an entry is executed before its certificate is durable", &["B15"]),
+    mutant(EARLY_EXECUTION, &["B15"]),
     // Unordered reads.
     mutant("pbft: an unordered read ignores certificates of later entries", &["G1"]).within(3_000),
 ];
@@ -77,4 +79,38 @@ fn one_adversary() -> Setup<Pbft> {
         byzantine_clients: Some(0),
         ..Setup::default()
     }
+}
+
+pub(crate) const EARLY_COMMIT: &str = "pbft: a commit is sent before the prepared certificate is durable";
+pub(crate) const EARLY_EXECUTION: &str = "pbft: an entry is executed before its certificate is durable";
+pub(crate) const SKIPPED_GAPS: &str = "pbft: gaps are skipped instead of filled with null requests";
+pub(crate) const LOWEST_VIEW: &str = "pbft: a new view proposes the digest of the lowest view";
+pub(crate) const UNVERIFIED_PROPOSALS: &str = "pbft: a replica does not verify the proposals of a new view";
+pub(crate) const WAITS_FOR_ALL: &str = "pbft: a backup waits for relayed requests that it has not passed on";
+pub(crate) const COUNTED_TWICE: &str = "pbft: two commits of the same replica are both counted";
+pub(crate) const ONLY_OWN_SIGNATURE: &str = "pbft: only the voter's own signature of a vote is verified";
+pub(crate) const UNAVAILABLE_DIGEST: &str =
+    "pbft: a new view proposes a digest whose requests no correct replica has";
+
+pub(crate) fn commit_early(seat: Seat, view: Term, seq: Index, digest: Digest, effects: &mut Effects<Pbft>) {
+    seat.peers().iter().for_each(|peer| effects.send_early(peer, Message::Commit { view, seq, digest }));
+}
+
+pub(crate) fn without_gaps(proposals: Vec<(Index, Digest)>) -> Vec<(Index, Digest)> {
+    let null = *Requests::null().digest();
+    proposals.into_iter().filter(|(_, digest)| *digest != null).collect()
+}
+
+pub(crate) fn earliest<'a>(received: impl Iterator<Item = &'a Demands>, since: Option<Time>) -> Option<Time> {
+    received.flat_map(Demands::iter).map(|demand| demand.at).chain(since).min()
+}
+
+/// Stores a second commit of a replica under an unused id. Returns whether it was a second one.
+pub(crate) fn add_again(commits: &mut BTreeMap<NodeId, Digest>, from: NodeId, digest: Digest) -> bool {
+    let is_second = commits.contains_key(&from);
+    if is_second {
+        let unused = (0..64).map(NodeId).find(|node| !commits.contains_key(node));
+        commits.insert(unused.unwrap_or(from), digest);
+    }
+    is_second
 }

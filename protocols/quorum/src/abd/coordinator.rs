@@ -25,15 +25,11 @@ impl Abd {
         let phase = Phase::AskingTag { value, answered: NodeSet::EMPTY, highest: Tag::ZERO };
         let own = self.registers.tag(&key);
         let round = self.begin(now, Operation { client, key, kind, phase });
-        mutant!("abd: a write chooses its tag without asking other replicas", {
-            for peer in self.seat.peers().iter() {
-                self.on_tag(now, peer, round, own, effects);
-            }
-        });
+        mutant!(OWN_TAG, { self.on_tags(now, self.seat.peers(), round, own, effects) });
         self.on_tag(now, self.seat.me, round, own, effects);
     }
 
-    pub(super) fn on_tag(
+    pub(crate) fn on_tag(
         &mut self,
         now: Time,
         from: NodeId,
@@ -92,11 +88,7 @@ impl Abd {
         }
         let holders = *holders;
         let version = std::mem::take(highest);
-        let enough = mutant!(
-            self.quorums.write,
-            "abd: a read skips the write-back although the write quorum lacks one replica",
-            self.quorums.write - 1
-        );
+        let enough = mutant!(self.quorums.write, SHORT_WRITE_QUORUM, self.quorums.write - 1);
         mutant!("abd: reads do not write back", enough = 0);
         // No write-back is needed if the read quorum holds no tag, or if a write quorum already holds the version.
         if version.tag == Tag::ZERO || holders.len() >= enough {

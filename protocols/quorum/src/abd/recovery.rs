@@ -22,11 +22,7 @@ pub(crate) fn recover(
     for (_, record) in records {
         match record {
             Record::Life { incarnation: earlier } => {
-                mutant!(
-                    incarnation.follow(earlier),
-                    "abd: a replica keeps its incarnation after a restart",
-                    ()
-                );
+                mutant!(incarnation.follow(earlier), SAME_INCARNATION, ());
             }
             Record::Opened { sessions: opened } => sessions.expire(opened),
             Record::Stored { key, version } => {
@@ -38,9 +34,7 @@ pub(crate) fn recover(
             }
         }
     }
-    mutant!("abd: an expired session can be opened again after a restart", {
-        sessions = OwnSessions::new(config.limits.sessions_max);
-    });
+    mutant!(REOPENED_SESSION, { sessions = OwnSessions::new(config.limits.sessions_max) });
     Abd {
         seat,
         config: config.clone(),

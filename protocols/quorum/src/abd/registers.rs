@@ -51,10 +51,8 @@ impl Registers {
     pub(crate) fn hold(&mut self, key: &[u8], version: &Version) -> bool {
         let place = self.all.place(key).unwrap_or_else(|| self.add(key));
         let register = self.all.get_mut(place);
-        let is_later =
-            mutant!(version.tag > register.version.tag, "abd: an older version replaces a later one", {
-                version.tag != register.version.tag
-            });
+        let is_later = version.tag > register.version.tag;
+        mutant!(OLDER_REPLACES, is_later = version.tag != register.version.tag);
         if is_later {
             self.weight_bytes -= register.weight_bytes();
             // Copied, because a slice would keep the whole received frame in memory.

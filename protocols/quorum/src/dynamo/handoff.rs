@@ -61,11 +61,7 @@ impl Dynamo {
             self.counts.handoffs += 1;
             self.send_after(lsn, peer, Step::Store { round, key: key.clone(), state: state.clone() });
         }
-        mutant!("dynamo: hints are dropped before the home acknowledges them", {
-            if let Some(entry) = self.store.get_mut(key) {
-                entry.unacknowledged = qlab_kernel::NodeSet::EMPTY;
-            }
-        });
+        mutant!(DROPPED_HINTS, { crate::mutants::drop_hints(&mut self.store, key) });
         self.schedule_handoff(now, key);
         self.forget_if_handed_off(key, effects);
     }

@@ -31,11 +31,7 @@ impl Dynamo {
         let round = self.begin(now, Operation { key: key.clone(), homes, client: None, task });
         let others = homes.without(self.seat.me);
         others.iter().for_each(|peer| self.ask(peer, round, key));
-        mutant!("dynamo: a tombstone is removed before all homes hold it", {
-            for peer in others.iter() {
-                self.tombstone_confirmed(now, peer, round, effects);
-            }
-        });
+        mutant!(UNHELD, { others.iter().for_each(|at| self.tombstone_confirmed(now, at, round, effects)) });
         if others.is_empty() {
             self.tombstone_confirmed(now, self.seat.me, round, effects);
         }

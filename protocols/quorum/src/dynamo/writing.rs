@@ -63,32 +63,17 @@ impl Dynamo {
         let mut last = state.last_written_at();
         if state.context().get(self.seat.me) <= self.forgotten.dot {
             // This replica may have forgotten the key, even if it never wrote the key itself.
-            mutant!(
-                state.skip(self.seat.me, self.forgotten.dot),
-                "dynamo: the dots of a removed key are used again",
-                ()
-            );
-            mutant!(
-                last = last.max(self.forgotten.written_at),
-                "dynamo: a write is older than a removed tombstone that it covers",
-                ()
-            );
+            mutant!(state.skip(self.seat.me, self.forgotten.dot), REUSED_DOTS, ());
+            mutant!(last = last.max(self.forgotten.written_at), OLDER_THAN_TOMBSTONE, ());
         }
         let seen = match self.config.conflicts {
             Conflicts::Siblings => {
-                mutant!(
-                    seen,
-                    "dynamo: a write replaces values that its client has not read",
-                    state.context().clone()
-                )
+                mutant!(seen, REPLACES_UNREAD, state.context().clone())
             }
             Conflicts::LastWriterWins => VectorClock::new(),
         };
         let written_at = self.timestamp(last);
-        mutant!(
-            "dynamo: timestamps use a clock that starts at zero after each restart",
-            written_at = HybridTime { physical_ns: now.0, counter: 0 }
-        );
+        mutant!(CLOCK_FROM_ZERO, written_at = HybridTime { physical_ns: now.0, counter: 0 });
         let content = Content { written_at, value };
         let dot =
             state.write(self.seat.me, &seen, content).expect("`expected_outcome` checked that there is room");
@@ -102,9 +87,7 @@ impl Dynamo {
     /// This is a hybrid logical clock for each key, whose last reading is in the store. So neither a wrong clock nor a restart
     /// makes a write older than the values that its coordinator holds or has forgotten.
     fn timestamp(&self, last: HybridTime) -> HybridTime {
-        mutant!("dynamo: timestamps use the wall clock instead of a hybrid clock", {
-            return HybridTime { physical_ns: self.wall.0, counter: 0 };
-        });
+        mutant!(WALL_CLOCK, { return HybridTime { physical_ns: self.wall.0, counter: 0 } });
         let mut clock = HybridClock::new(Duration::MAX);
         clock.receive(self.wall.0, last).expect("the clock accepts timestamps of any distance")
     }

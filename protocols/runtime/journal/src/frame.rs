@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::Range;
 
 use bytes::Bytes;
-use qlab_kernel::{Lsn, NodeId};
+use qlab_kernel::{Lsn, NodeId, mutant};
 
 /// Frames begin and end at multiples of this, so that no write touches a block of an earlier frame.
 pub const BLOCK_BYTES: usize = 4096;
@@ -145,10 +145,7 @@ impl Frame {
     /// The header at `offset` of a segment and the frame's digest. Fails if the header names another position.
     pub(crate) fn read_placed(bytes: &[u8], segment: u64, offset: usize) -> Result<(Self, u64), Flaw> {
         let (frame, digest) = Self::read_header(bytes.get(offset..).unwrap_or_default())?;
-        #[cfg(feature = "mutants")]
-        if qlab_kernel::mutants::active("journal: the position in a frame header is not checked") {
-            return Ok((Self { segment, offset: offset as u64, ..frame }, digest));
-        }
+        mutant!(UNCHECKED_POSITION, frame = Self { segment, offset: offset as u64, ..frame });
         if (frame.segment, frame.offset) == (segment, offset as u64) {
             Ok((frame, digest))
         } else {
@@ -236,10 +233,7 @@ pub(crate) const fn frame_bytes(payload_bytes: usize) -> usize {
 }
 
 fn header_checksum(frame: &[u8]) -> u32 {
-    #[cfg(feature = "mutants")]
-    if qlab_kernel::mutants::active("journal: the header checksum does not cover needed_from") {
-        return crc32c::crc32c_append(crc32c::crc32c(&frame[..48]), &frame[56..CHECKSUM_AT]);
-    }
+    mutant!(SHORT_CHECKSUM, { return crate::mutants::checksum_without_needed_from(&frame[..CHECKSUM_AT]) });
     crc32c::crc32c(&frame[..CHECKSUM_AT])
 }
 

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use qlab_kernel::{Lsn, Wire};
+use qlab_kernel::{Lsn, Wire, mutant};
 
 use crate::frame::{BLOCK_BYTES, Frame, frame_bytes};
 use crate::group::Group;
@@ -305,13 +305,9 @@ impl<D: Disk> Journal<D> {
         }
         self.statistics.syncs += 1;
         let number = self.active.number;
-        #[cfg(feature = "mutants")]
-        if qlab_kernel::mutants::active("journal: a failed sync is retried")
-            && self.disk.sync_data(number).is_err()
-        {
-            return self.disk.sync_data(number).map_err(JournalError::disk("syncing", number));
-        }
-        self.disk.sync_data(number).map_err(JournalError::disk("syncing", number))
+        let synced = self.disk.sync_data(number);
+        mutant!(RETRIED_SYNC, synced = synced.or_else(|_| self.disk.sync_data(number)));
+        synced.map_err(JournalError::disk("syncing", number))
     }
 
     /// Closes the active segment and begins the next one, in the space of a released segment if there is one.
@@ -350,10 +346,7 @@ impl<D: Disk> Journal<D> {
     }
 
     fn sync_names(&mut self, doing: &'static str, number: u64) -> Result<(), JournalError> {
-        #[cfg(feature = "mutants")]
-        if qlab_kernel::mutants::active("journal: the directory is never synced") {
-            return Ok(());
-        }
+        mutant!(UNSYNCED_DIRECTORY, { return Ok(()) });
         self.disk.sync_directory().map_err(JournalError::disk(doing, number))
     }
 
@@ -361,11 +354,8 @@ impl<D: Disk> Journal<D> {
     fn released(&self) -> usize {
         let ends = self.sealed.iter().skip(1).map(|sealed| sealed.first).chain([self.active.first]);
         let ends = ends.take(self.sealed.len());
-        #[cfg(feature = "mutants")]
-        if qlab_kernel::mutants::active("journal: segments are removed before their release is durable") {
-            return ends.take_while(|next| *next <= self.pending.needed_from()).count();
-        }
-        ends.take_while(|next| *next <= self.needed_from).count()
+        let needed_from = mutant!(self.needed_from, EARLY_REMOVAL, self.pending.needed_from());
+        ends.take_while(|next| *next <= needed_from).count()
     }
 
     fn has_too_many_spare_segments(&self) -> bool {
@@ -378,10 +368,7 @@ impl<D: Disk> Journal<D> {
     fn remove_oldest_segment(&mut self) -> Result<(), JournalError> {
         let oldest = self.sealed.pop_front().expect("released segments are sealed").number;
         self.disk.remove(oldest).map_err(JournalError::disk("removing", oldest))?;
-        #[cfg(feature = "mutants")]
-        if qlab_kernel::mutants::active("journal: the directory is not synced after a segment is removed") {
-            return Ok(());
-        }
+        mutant!(UNSYNCED_REMOVAL, { return Ok(()) });
         self.sync_names("removing", oldest)
     }
 }

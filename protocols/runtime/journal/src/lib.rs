@@ -117,6 +117,8 @@ mod group;
 pub mod inspect;
 pub mod journal;
 mod mark;
+#[cfg(feature = "mutants")]
+mod mutants;
 pub mod options;
 mod recovery;
 pub mod thread;

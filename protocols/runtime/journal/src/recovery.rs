@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::io;
 
 use bytes::Bytes;
-use qlab_kernel::Lsn;
+use qlab_kernel::{Lsn, mutant};
 
 use crate::frame::{BLOCK_BYTES, FORMAT_VERSION, Flaw, Frame, Identity};
 use crate::mark::{self, MARK_SEGMENT, MarkPlace};
@@ -85,10 +85,7 @@ impl Chain {
 
     /// Whether `frame` continues this chain.
     pub(crate) fn admits(&self, frame: &Frame) -> bool {
-        #[cfg(feature = "mutants")]
-        if qlab_kernel::mutants::active("journal: the link to the previous frame is not checked") {
-            return true;
-        }
+        mutant!(UNCHECKED_LINK, { return true });
         (frame.previous, frame.first) == (self.digest, self.next)
     }
 
@@ -119,10 +116,7 @@ pub(crate) fn recover(disk: &mut impl Disk, identity: Identity) -> Result<Recove
         cut_tail(disk, number, &bytes, extent)?;
     }
     for number in numbers {
-        #[cfg(feature = "mutants")]
-        if qlab_kernel::mutants::active("journal: recovery does not sync the segments") {
-            break;
-        }
+        mutant!(UNSYNCED_SEGMENTS, { break });
         disk.sync_data(number).map_err(JournalError::disk("syncing", number))?;
     }
     disk.sync_directory().map_err(JournalError::disk("syncing the directory", 0))?;
@@ -313,16 +307,8 @@ impl Recovery {
         flaw: Flaw,
         is_last: bool,
     ) -> Result<(), JournalError> {
-        #[cfg(feature = "mutants")]
-        if is_last && qlab_kernel::mutants::active("journal: damage before the last frame is cut off") {
-            return Ok(());
-        }
-        #[cfg(feature = "mutants")]
-        if bytes[at..].starts_with(&[0; BLOCK_BYTES])
-            && qlab_kernel::mutants::active("journal: zeros count as the end even if frames follow")
-        {
-            return Ok(());
-        }
+        mutant!(DAMAGE_IS_CUT_OFF if is_last, { return Ok(()) });
+        mutant!(ZEROS_ARE_THE_END if bytes[at..].starts_with(&[0; BLOCK_BYTES]), { return Ok(()) });
         if let Some(later) = later_frame(segment, bytes, at) {
             let flaw = if flaw == Flaw::NoHeader { Flaw::FollowedByFrame(later as u64) } else { flaw };
             return Err(damaged(segment, at as u64, flaw));
@@ -338,10 +324,7 @@ impl Recovery {
 
     /// The last record that was synced, if the records read so far end before it.
     fn lost(&self) -> Option<Lsn> {
-        #[cfg(feature = "mutants")]
-        if qlab_kernel::mutants::active("journal: recovery ignores the mark of synced records") {
-            return None;
-        }
+        mutant!(IGNORED_MARK, { return None });
         let next = self.chain.unwrap_or(Chain::START).next;
         self.synced_below.as_ref().ok().filter(|below| next < **below).map(|below| below.previous())
     }
@@ -388,17 +371,13 @@ pub(crate) fn later_frame(segment: u64, bytes: &[u8], at: usize) -> Option<usize
 fn cut_tail(disk: &mut impl Disk, segment: u64, bytes: &[u8], extent: Extent) -> Result<(), JournalError> {
     let Extent { last_frame, end } = extent;
     let torn = &bytes[end..bytes.len().min(end + BLOCK_BYTES)];
-    #[cfg(feature = "mutants")]
-    let torn = if qlab_kernel::mutants::active("journal: a torn write is not cleared") { &[] } else { torn };
+    mutant!(TORN_WRITE_STAYS, torn = &[]);
     if torn.iter().any(|byte| *byte != 0) {
         tracing::debug!(segment, end, "clearing what follows the last whole frame");
         let blank = vec![0; torn.len()];
         disk.write_at(segment, end as u64, &blank).map_err(JournalError::disk("truncation", segment))?;
     }
-    #[cfg(feature = "mutants")]
-    if qlab_kernel::mutants::active("journal: recovery does not write the last frame again") {
-        return Ok(());
-    }
+    mutant!(NO_SECOND_WRITE, { return Ok(()) });
     let again = disk.write_at(segment, last_frame as u64, &bytes[last_frame..end]);
     again.map_err(JournalError::disk("writing the last frame again", segment))
 }

@@ -12,7 +12,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use qlab_kernel::{Lsn, Wire};
+use qlab_kernel::{Lsn, Wire, mutant};
 
 use crate::group::Group;
 use crate::journal::Statistics;
@@ -398,10 +398,7 @@ impl<D: Disk, F: FnMut(Lsn), G: FnOnce(JournalError)> Writer<D, F, G> {
         self.journal.take(&mut queue.group);
         drop(queue);
         shared.room.notify_one();
-        #[cfg(feature = "mutants")]
-        if qlab_kernel::mutants::active("journal: records are acknowledged before they are durable") {
-            (self.on_durable)(self.journal.group().next().previous());
-        }
+        mutant!(EARLY_ACKNOWLEDGEMENT, { (self.on_durable)(self.journal.group().next().previous()) });
         let start = clock();
         wait(Duration::from_nanos(shared.delay_ns.load(Ordering::Relaxed)));
         let durable = self.journal.commit_records();

@@ -43,11 +43,7 @@ impl Arrangement {
                 (operation, Member { invoke_ns: operation.invoke_ns, after: order.before(number) })
             })
             .collect();
-        #[cfg(feature = "mutants")]
-        let unknown = match crate::mutants::active("search: an operation of unknown outcome has no effect") {
-            true => Vec::new(),
-            false => unknown,
-        };
+        mutant!(UNKNOWN_HAS_NO_EFFECT, unknown = Vec::new());
         let operations: Vec<Operation> = places[..completed].iter().map(simplified).collect();
         let twins = twins(&operations, &order);
         Arrangement { operations, order, twins, unknown_outcomes: UnknownOutcomes::new(unknown) }

@@ -141,8 +141,7 @@ fn gather(history: &History, model: Model, by_key: &ByKey, key: usize) -> Vec<Op
     let places = by_key.places(key);
     let mut operations = Vec::with_capacity(places.len());
     operations.extend(places.iter().filter_map(|place| model.lower(history.operations()[*place as usize])));
-    #[cfg(feature = "mutants")]
-    let operations = crate::mutants::misread(operations);
+    mutant!(operations = misread(operations));
     operations
 }
 

@@ -218,12 +218,9 @@ fn add_clusters(
         [] if reads[0].value == initial => clusters.push(Cluster::initial(initial, reads)),
         [] => return Err(Obstacle::Violation),
         [write] if write.value != initial => {
-            let contradicts = |read: &Access| read.complete_ns < write.invoke_ns;
-            #[cfg(feature = "mutants")]
-            let contradicts = |read: &Access| {
-                contradicts(read) && !crate::mutants::active("clusters: a get can end before its put begins")
-            };
-            if reads.iter().any(contradicts) {
+            let contradicts = reads.iter().any(|read| read.complete_ns < write.invoke_ns);
+            mutant!(GET_BEFORE_PUT, contradicts = false);
+            if contradicts {
                 return Err(Obstacle::Violation);
             }
             clusters.push(Cluster::written_by(write, reads));

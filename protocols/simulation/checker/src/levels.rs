@@ -79,11 +79,7 @@ fn set_levels(contents: &[Content]) -> Option<Levels> {
     for Content { value, elements } in contents {
         let before = levels.of_element.len();
         let known = elements.iter().filter(|element| levels.of_element.contains_key(element)).count();
-        #[cfg(feature = "mutants")]
-        let before = match crate::mutants::active("levels: a set can lose elements that were read before") {
-            true => 0,
-            false => before,
-        };
+        mutant!(LOST_ELEMENTS, before = 0);
         if known < before {
             return None;
         }
@@ -162,14 +158,9 @@ impl Levels {
     /// The operation with its level; `None` if it is left out.
     fn place(&self, operation: &Operation, is_first: bool) -> Option<Placed> {
         let Operation { value, invoke_ns, complete_ns, .. } = *operation;
+        mutant!(UNKNOWN_ADD_HAS_NO_EFFECT if operation.is_unknown(), { return None });
         let (level, has_no_effect) = match operation.function {
             Function::Get => (*self.of_content.get(&value).filter(|_| !operation.is_unknown())?, false),
-            #[cfg(feature = "mutants")]
-            _ if operation.is_unknown()
-                && crate::mutants::active("levels: an add of unknown outcome has no effect") =>
-            {
-                return None;
-            }
             _ if operation.is_unknown() && !is_first => return None,
             _ => (self.of_element.get(&value).copied().unwrap_or(UNSEEN), !is_first),
         };

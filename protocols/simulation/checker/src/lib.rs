@@ -78,6 +78,22 @@
 //! - Each key is copied while it is checked. This takes memory for the largest keys in progress, and gives a loop without
 //!   indirection.
 
+/// Inserts a seeded bug of the module `mutants`, in the forms of the kernel's macro. The checker shares no code with the systems.
+macro_rules! mutant {
+    ($name:ident $(if $when:expr)?, $wrong:block) => {
+        #[cfg(feature = "mutants")]
+        if crate::mutants::active(crate::mutants::$name) $(&& $when)? $wrong;
+    };
+    ($name:ident, $variable:ident = $wrong:expr) => {
+        #[cfg(feature = "mutants")]
+        let $variable = if crate::mutants::active(crate::mutants::$name) { $wrong } else { $variable };
+    };
+    ($variable:ident = $function:ident $arguments:tt) => {
+        #[cfg(feature = "mutants")]
+        let $variable = crate::mutants::$function $arguments;
+    };
+}
+
 mod arrangement;
 mod check;
 mod clusters;

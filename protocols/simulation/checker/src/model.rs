@@ -78,20 +78,9 @@ impl Model {
     pub(crate) fn lower(self, operation: Operation) -> Option<Operation> {
         let cas = |expected, value| Some(Operation { function: Function::Cas, expected, value, ..operation });
         let owner = u64::from(operation.process);
+        mutant!(ANY_RELEASE if operation.function == Function::Release, { return operation.as_delete() });
+        mutant!(IGNORED_REFUSAL if operation.is_refused_put(), { return None });
         match (self, operation.function) {
-            #[cfg(feature = "mutants")]
-            (Model::Mutex, Function::Release)
-                if crate::mutants::active("model: a process that does not hold a lock can release it") =>
-            {
-                Some(Operation { function: Function::Delete, ..operation })
-            }
-            #[cfg(feature = "mutants")]
-            (Model::WriteOnce, Function::Put)
-                if operation.outcome == Outcome::Fail
-                    && crate::mutants::active("model: a refused put is ignored") =>
-            {
-                None
-            }
             (Model::Mutex, Function::Acquire) => cas(ABSENT, owner),
             (Model::Mutex, Function::Release) => cas(owner, ABSENT),
             (Model::WriteOnce, Function::Put) => cas(ABSENT, operation.value),

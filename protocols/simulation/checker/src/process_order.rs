@@ -17,10 +17,7 @@ use crate::operation::Operation;
 pub(crate) fn touching<'a>(
     operations: impl Iterator<Item = (u32, &'a Operation)> + Clone,
 ) -> Vec<(u32, u32)> {
-    #[cfg(feature = "mutants")]
-    if crate::mutants::active("process order: consecutive operations with equal timestamps are not ordered") {
-        return Vec::new();
-    }
+    mutant!(UNORDERED_TIES, { return Vec::new() });
     let (pairs, is_in_order) = touching_in_order(operations.clone());
     if is_in_order {
         return pairs;

@@ -197,15 +197,15 @@ impl<S: Specification> Search<'_, S> {
 
     fn completed_candidate(&self, mut node: u32, moment_ns: u64) -> Option<u32> {
         loop {
-            match self.timeline.kind(node) {
+            let kind = self.timeline.kind(node);
+            mutant!(IGNORED_RETURN if kind == Kind::Return, { node = self.timeline.after(node); continue });
+            match kind {
                 Kind::Call => {
                     let changes = !self.operations[node as usize].only_observes();
                     if changes && self.is_next_of_process(node) && !self.has_urgent_twin(node, moment_ns) {
                         return Some(node);
                     }
                 }
-                #[cfg(feature = "mutants")]
-                Kind::Return if crate::mutants::active("search: the first return is ignored") => {}
                 Kind::Return | Kind::End => return None,
             }
             node = self.timeline.after(node);
@@ -342,10 +342,7 @@ impl<S: Specification> Search<'_, S> {
     fn is_new(&mut self) -> bool {
         self.words.clear();
         self.words.extend([self.state, self.linearized.full as u64]);
-        #[cfg(feature = "mutants")]
-        if crate::mutants::active("search: configurations with the same state are treated as equal") {
-            return self.seen.insert(&self.words);
-        }
+        mutant!(EQUAL_BY_STATE, { return self.seen.insert(&self.words) });
         self.words.extend_from_slice(self.linearized.window());
         // The number of these words is constant, so that no two configurations have the same words.
         self.words.extend_from_slice(self.unknown_outcomes.words());

@@ -137,14 +137,8 @@ impl Specification for ValueSpecification<'_> {
         match operation.function {
             Function::Get => (operation.value == state).then_some(state),
             Function::Put | Function::Delete => Some(operation.value),
-            #[cfg(feature = "mutants")]
-            Function::Cas
-                if operation.outcome == Outcome::Fail
-                    && crate::mutants::active("specification: a cas can fail on the expected value") =>
-            {
-                Some(state)
-            }
             Function::Cas if operation.outcome == Outcome::Fail => {
+                mutant!(CAS_FAILS_FREELY, { return Some(state) });
                 (operation.expected != state).then_some(state)
             }
             Function::Cas => (operation.expected == state).then_some(operation.value),

@@ -94,9 +94,7 @@ impl Locks {
         let waited_for = self.reached(newcomer, |owner| {
             self.claimed(owner).flat_map(move |lock| lock.next_blockers(owner)).collect()
         });
-        mutant!("locks: deadlocks are not detected", {
-            return None;
-        });
+        mutant!("locks: deadlocks are not detected", { return None });
         waiting.intersection(&waited_for).max().copied()
     }
 

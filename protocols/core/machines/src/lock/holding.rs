@@ -118,11 +118,7 @@ impl Lock {
     }
 
     pub(super) fn admits(&self, mode: Mode) -> bool {
-        let conflicts = mutant!(
-            self.mode.conflicts(mode),
-            "locks: an exclusive lock can be shared",
-            mode == Mode::Exclusive
-        );
+        let conflicts = mutant!(self.mode.conflicts(mode), SHARED_EXCLUSIVE, mode == Mode::Exclusive);
         self.holders.is_empty() || !conflicts
     }
 
@@ -141,9 +137,7 @@ impl Lock {
                 return;
             }
             self.grant(claim, last_token);
-            mutant!("locks: only one of several waiting shared claims is granted", {
-                return;
-            });
+            mutant!("locks: only one of several waiting shared claims is granted", { return });
         }
     }
 

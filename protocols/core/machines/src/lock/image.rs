@@ -87,10 +87,7 @@ pub(super) fn read(reader: &mut Reader) -> Result<Locks, WireError> {
         locks.locks.insert(id, lock);
     }
     read_registers(&mut locks, reader)?;
-    mutant!("locks: tokens are reused after a snapshot is restored", {
-        let held = locks.locks.values().flat_map(Lock::holders).map(|grant| grant.token);
-        locks.last_token = held.max().unwrap_or_default();
-    });
+    mutant!(REUSED_TOKENS, { locks.last_token = locks.last_held_token() });
     Ok(locks)
 }
 

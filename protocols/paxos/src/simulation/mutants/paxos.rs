@@ -9,31 +9,25 @@ use crate::Paxos;
 use crate::single::{Config, FirstBallot};
 
 pub(crate) const MUTANTS: &[Mutant<Paxos>] = &[
-    mutant("paxos: a promise is sent before it is durable", &["P3"]),
-    mutant("paxos: an accepted value is acknowledged before it is durable", &["P3"]),
-    mutant("paxos: an acceptor rejects the ballot that it promised", &["L"]).with(prepared),
+    mutant(super::EARLY_PROMISE, &["P3"]),
+    mutant(super::EARLY_ACK, &["P3"]),
+    mutant(super::REJECTS_PROMISED, &["L"]).with(prepared),
     mutant("paxos: an acceptor accepts a ballot below its promise", &["P3"]),
     mutant("paxos: half of the promises are enough", &["P5"]),
     mutant("paxos: half of the accepts are enough", &["P6"]),
     mutant("paxos: a proposer overwrites an accepted value", &["P5"]),
-    mutant("paxos: two proposers use the same ballot", &["P4", "P5"]),
-    mutant("paxos: a replica keeps its incarnation after a restart", &["P4"])
-        .under("power-loss,disk-stall")
-        .with(prepared)
-        .within(800),
-    mutant("paxos: a proposal in the first ballot is sent before it is durable", &["P5", "P1"])
+    mutant(super::SHARED_BALLOT, &["P4", "P5"]),
+    mutant(super::SAME_INCARNATION, &["P4"]).under("power-loss,disk-stall").with(prepared).within(800),
+    mutant(super::EARLY_FIRST_BALLOT, &["P5", "P1"])
         .under("power-loss,disk-stall")
         .with(promised)
         .within(1_500),
-    mutant("paxos: a learner counts accepts of different ballots together", &["P6"]).within(800),
+    mutant(super::MIXED_BALLOTS, &["P6"]).within(800),
     mutant("paxos: a read returns an accepted value without a quorum", &["P6"]),
     mutant("paxos: a read uses replies to requests sent before it", &["G1"])
         .under("delay,loss,partial")
         .within(1_500),
-    mutant("paxos: a proposer uses the first ballot without space to store its value", &["P5", "P1"])
-        .under("blackout,power-loss")
-        .with(full)
-        .within(1_500),
+    mutant(super::FULL_PROPOSER, &["P5", "P1"]).under("blackout,power-loss").with(full).within(1_500),
 ];
 
 /// Every ballot begins with phase 1, and the registers are often rewritten.

@@ -8,21 +8,19 @@ use crate::Dynamo;
 use crate::dynamo::{Config, Conflicts};
 
 pub(crate) const MUTANTS: &[Mutant<Dynamo>] = &[
-    mutant("dynamo: the dots of a removed key are used again", &["V1", "V2"]).with(forgetful).within(1_000),
+    mutant(super::REUSED_DOTS, &["V1", "V2"]).with(forgetful).within(1_000),
     mutant("dynamo: a replica reports a state before it is durable", &["V1", "V7", "V2"]),
-    mutant("dynamo: a write replaces values that its client has not read", &["V2"]),
+    mutant(super::REPLACES_UNREAD, &["V2"]),
     mutant("dotted version vectors: a merge restores replaced values", &["V3"]),
     mutant("dotted version vectors: a write does not replace the values that its client read", &["V3"]),
     mutant("vector clock: merge takes the minimum", &["V2", "V3", "V7"]),
-    mutant("dynamo: hints are dropped before the home acknowledges them", &["V4", "V5"]).with(few_copies),
+    mutant(super::DROPPED_HINTS, &["V4", "V5"]).with(few_copies),
     mutant("dynamo: anti-entropy ignores Merkle trees with different roots", &["L", "V5"]),
-    mutant("dynamo: a tombstone is removed before all homes hold it", &["V6"]).with(forgetful),
+    mutant(super::UNHELD, &["V6"]).with(forgetful),
     mutant("dynamo: a write quorum lacks one replica", &["V7"]),
-    mutant("dynamo: timestamps use a clock that starts at zero after each restart", &["V2", "V7"])
-        .with(last_writer),
-    mutant("dynamo: timestamps use the wall clock instead of a hybrid clock", &["V2", "V7"])
-        .with(last_writer),
-    mutant("dynamo: a write is older than a removed tombstone that it covers", &["V2", "V7"])
+    mutant(super::CLOCK_FROM_ZERO, &["V2", "V7"]).with(last_writer),
+    mutant(super::WALL_CLOCK, &["V2", "V7"]).with(last_writer),
+    mutant(super::OLDER_THAN_TOMBSTONE, &["V2", "V7"])
         .with(last_writer_forgetful)
         .under("clock-jump,loss,pause")
         .within(2_000),
