@@ -21,7 +21,7 @@ use rand_pcg::Pcg32;
 
 use self::pending_request::{PendingRequest, Writing};
 use crate::client_answers::ClientNumber;
-use crate::network::percent;
+use crate::draw::percent;
 
 pub(crate) use self::shared_state::{Service, SharedClientState};
 

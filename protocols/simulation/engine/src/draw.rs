@@ -1,4 +1,6 @@
-//! Choices that several protocols draw for their configurations.
+//! Random choices: those of the simulator, and those that several protocols draw for their configurations.
+
+use std::time::Duration;
 
 use qlab_kernel::limits::{SESSIONS_MAX, SNAPSHOT_CHUNK_BYTES};
 use qlab_parts::Limits;
@@ -31,4 +33,21 @@ pub fn limits(chance: &mut Pcg32) -> Limits {
 #[must_use]
 pub const fn may_fill(limits: &Limits) -> bool {
     limits.store_bytes_max == SMALL_STATE_BYTES
+}
+
+/// True in `percent` of a hundred cases.
+pub(crate) fn percent(chance: &mut Pcg32, percent: u32) -> bool {
+    percent > 0 && chance.random_range(0..100) < percent
+}
+
+/// `count` different random numbers below `of`, in random order.
+pub(crate) fn some_of(chance: &mut Pcg32, of: usize, count: usize) -> Vec<usize> {
+    let mut all: Vec<usize> = (0..of).collect();
+    (0..count).map(|_| all.swap_remove(chance.random_range(0..all.len()))).collect()
+}
+
+/// A random duration up to `max`, never zero.
+pub(crate) fn below(chance: &mut Pcg32, max: Duration) -> Duration {
+    let max_ns = u64::try_from(max.as_nanos()).expect("simulated times fit 64 bits");
+    Duration::from_nanos(chance.random_range(1..=max_ns.max(1)))
 }

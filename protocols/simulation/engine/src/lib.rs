@@ -11,7 +11,7 @@
 //! |---|---|
 //! | [`subject`] | what can be simulated: a protocol, its configurations, its own laws |
 //! | `connectivity` | the links under which a protocol promises progress |
-//! | [`draw`] | choices that several protocols draw for their configurations |
+//! | [`draw`] | random choices, and those that several protocols draw for their configurations |
 //! | [`faults`] | the kinds of faults, by name |
 //! | [`schedule`] | what a seed decides before its world begins, as data |
 //! | `setup` | how a world differs from the usual one |

@@ -20,7 +20,7 @@ use self::owner_view::OwnerView;
 use crate::client_answers::ClientNumber;
 use crate::clients::{NextStep, Receivers};
 use crate::clock::Clock;
-use crate::network::percent;
+use crate::draw::percent;
 
 /// Shortest timeout of an attempt: longer than a query may be parked. The next attempt goes to another replica.
 const TIMEOUT: Duration = Duration::from_millis(150);

@@ -7,9 +7,10 @@ use qlab_kernel::{Input, Lsn, Time};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg32;
 
+use crate::draw::{below, percent};
 use crate::faults::Fault;
 use crate::laws::{Verdict, Violation, broken};
-use crate::network::{Cut, below, percent};
+use crate::network::Cut;
 use crate::process::{Running, can_start};
 use crate::schedule::{Injection, Target};
 use crate::subject::Subject;

@@ -9,9 +9,8 @@ use qlab_kernel::limits::SESSIONS_MAX;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg32;
 
-use crate::draw::pick;
+use crate::draw::{below, pick};
 use crate::faults::{Choice, Fault, FaultSet};
-use crate::network::below;
 
 /// Time before the first scheduled fault, in which the cluster can start.
 const START_TIME: Duration = Duration::from_millis(200);

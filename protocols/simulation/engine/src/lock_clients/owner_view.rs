@@ -7,7 +7,7 @@ use qlab_machines::lock::{self, Command, Holder, LockId, Mode, OwnerId, Policy, 
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
-use crate::network::percent;
+use crate::draw::percent;
 
 /// Locks that one owner holds or waits for at most. Two are enough for a deadlock.
 const CLAIMS_MAX: usize = 2;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::healing::CHECK_INTERVAL;
 use super::{World, WorldEvent};
+use crate::draw::percent;
 use crate::laws::{Verdict, Violation, broken};
-use crate::network::percent;
 use crate::subject::Subject;
 
 const LAW: &str = "L a correct leader on a timely network is not deposed";

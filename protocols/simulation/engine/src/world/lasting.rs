@@ -11,9 +11,10 @@ use rand::RngExt;
 
 use super::World;
 use crate::connectivity::Connectivity;
+use crate::draw::{percent, some_of};
 use crate::faults::Fault;
 use crate::laws::Verdict;
-use crate::network::{Cut, percent, some_of};
+use crate::network::Cut;
 use crate::subject::Subject;
 
 const LAW: &str = "L requests are answered while faults last, if the promised links work";

@@ -10,10 +10,10 @@ use super::World;
 use crate::client_answers::ClientNumber;
 use crate::clients::NextStep;
 use crate::clock::Clock;
+use crate::draw::below;
 use crate::faults::Fault;
 use crate::laws::Verdict;
 use crate::lock_clients::{LockClient, pause};
-use crate::network::below;
 use crate::subject::Subject;
 use crate::world::WorldEvent;
 
