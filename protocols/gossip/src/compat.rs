@@ -1,4 +1,7 @@
-//! Paths of earlier releases, by the module that exports them.
+//! Paths of earlier releases, by the module that exports them, and their protocol.
+
+pub(crate) mod gossip;
+mod simulation;
 
 pub(crate) mod membership {
     pub use crate::member_state::{Health, Incarnation, MemberState, RUMOURS_PER_MESSAGE_MAX, Rumour};

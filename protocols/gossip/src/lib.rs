@@ -66,9 +66,10 @@
 //! | [`membership`], [`member_state`] | SWIM |
 //! | [`message`], [`record`] | messages between nodes, and the durable record |
 //! | [`node`] | one node of a cluster of any size |
-//! | `events`, `service` | events for observers, and client requests |
+//! | `events` | events for observers |
 //! | `system` | what the laboratory must know for a measurement |
 //! | [`simulation`] | configurations, invariants across replicas, and seeded bugs for the simulator |
+//! | `compat` | paths of earlier releases, and their protocol [`Gossip`], which the laboratory does not run |
 //!
 //! # Trade-offs
 //!
@@ -98,17 +99,14 @@ pub mod node;
 pub mod objects;
 pub mod record;
 pub mod roster;
-mod service;
 pub mod simulation;
 pub mod store;
 mod system;
 
-use qlab_kernel::{Effects, Event, Input, Lsn, Protocol, Readings, Refusal, ReplyBody, Request, Seat, Time};
-use qlab_parts::Configuration;
-
 #[cfg(feature = "mutants")]
 use simulation::mutants;
 
+pub use compat::gossip::Gossip;
 pub use config::{Config, Exchange};
 pub use identity::{Actor, Life};
 pub use kv::GossipStore;
@@ -117,111 +115,3 @@ pub use node::{Node, WriteError};
 pub use objects::{Object, Operation};
 pub use record::Record;
 pub use roster::Roster;
-
-/// A `Node` alone behind the interface that hosts drive. Its clients add elements to grow-only sets. The laboratory's replicas are
-/// of the type [`GossipStore`].
-#[derive(Debug)]
-pub struct Gossip {
-    node: Node,
-    outbox: node::Outbox,
-    /// The life in the last record.
-    recorded: Option<Life>,
-    /// The state that observers were last notified of.
-    reported: events::Reported,
-    /// Replies to clients that the next flush sends.
-    replies: Vec<service::CommandOutcome>,
-}
-
-impl Protocol for Gossip {
-    const NAME: &'static str = "gossip";
-    type Config = Config;
-    type Message = Message;
-    type Record = Record;
-
-    /// Panics if the configuration is not [valid](Config::validate).
-    fn recover(
-        seat: Seat,
-        config: &Config,
-        now: Time,
-        records: impl Iterator<Item = (Lsn, Record)>,
-        _: &mut Effects<Self>,
-    ) -> Self {
-        if let Err(error) = config.validate(seat.members.len()) {
-            panic!("{error}");
-        }
-        let life = records.last().map_or(Life::FIRST, |(_, Record(last))| last.next());
-        let node = Node::seated(seat, life, config, now);
-        Self {
-            node,
-            outbox: Vec::new(),
-            recorded: None,
-            reported: events::Reported::default(),
-            replies: Vec::new(),
-        }
-    }
-
-    fn step(&mut self, now: Time, input: Input<Message>, effects: &mut Effects<Self>) {
-        match input {
-            Input::Message { from, message } => {
-                if !self.node.receive(now, from, message, &mut self.outbox) {
-                    effects.event(Event::Misbehaved(from));
-                }
-            }
-            Input::Timeout => self.node.tick(now, &mut self.outbox),
-            Input::Request { request: Request::Write(batch), .. } => self.execute_writes(&batch),
-            // Reads are refused: this node may know entries that no other node knows, and lack entries that others know.
-            Input::Request { ticket, request: Request::Read(batch), .. } => {
-                effects.refuse(ticket, batch, Refusal::Busy);
-            }
-            Input::Durable(_) | Input::Captured { .. } | Input::Yield { .. } => {}
-        }
-    }
-
-    /// Every message and reply waits until the life is durable; there is no other record.
-    fn flush(&mut self, _: Time, effects: &mut Effects<Self>) {
-        let life = self.node.actor().life;
-        if self.recorded != Some(life) {
-            self.recorded = Some(life);
-            let lsn = effects.persist(Record(life));
-            effects.release_below(lsn);
-        }
-        for (to, message) in self.outbox.drain(..) {
-            effects.send(to, message);
-        }
-        for (session, sequence, outcome) in self.replies.drain(..) {
-            effects.reply(session, sequence, ReplyBody::Written(outcome));
-        }
-        self.reported.update(&self.node, effects);
-    }
-
-    fn deadline(&self) -> Option<Time> {
-        Some(self.node.deadline())
-    }
-
-    fn counters(&self, _: Time) -> Vec<(&'static str, u64)> {
-        let mut counters = self.node.counters();
-        counters.push(("content", self.node.content()));
-        counters
-    }
-
-    fn readings(&self, _: Time) -> Readings {
-        self.node.readings()
-    }
-
-    fn check(&self) {
-        self.node.check();
-    }
-}
-
-impl Gossip {
-    /// The wrapped node.
-    #[must_use]
-    pub const fn node(&self) -> &Node {
-        &self.node
-    }
-
-    /// The wrapped node, for local writes. They spread in the rounds that follow.
-    pub const fn node_mut(&mut self) -> &mut Node {
-        &mut self.node
-    }
-}

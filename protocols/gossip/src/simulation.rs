@@ -15,12 +15,13 @@ use qlab_kernel::Time;
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
-use self::laws::gossip::GossipLaws;
 use self::laws::gossip_store::GossipStoreLaws;
-use crate::{Config, Exchange, Gossip, GossipStore, Node, Operation, kv};
+use crate::{Config, Exchange, GossipStore, Node, Operation, kv};
 
 /// Least upper end of the time between two actions.
-const THINK_MAX_MIN: Duration = Duration::from_millis(50);
+pub(crate) const THINK_MAX_MIN: Duration = Duration::from_millis(50);
+/// Time for hundreds of rounds, and for each node to suspect every dead one.
+pub(crate) const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Subject for GossipStore {
     type Laws = GossipStoreLaws;
@@ -37,9 +38,9 @@ impl Subject for GossipStore {
     const ACTS: bool = true;
 
     /// Batches and windows are small, so that exchanges have several batches and slow the clients.
-    fn config(chance: &mut Pcg32, nodes: usize) -> kv::Config {
+    fn config(chance: &mut Pcg32, _: usize) -> kv::Config {
         kv::Config {
-            node: Gossip::config(chance, nodes),
+            node: node_config(chance),
             batch_bytes: pick(chance, &[1, 300, 128 << 10]),
             window_bytes: pick(chance, &[1, 1000, 4 << 20]),
             limits: limits(chance),
@@ -54,8 +55,8 @@ impl Subject for GossipStore {
         may_fill(&config.limits)
     }
 
-    fn convergence_timeout(config: &kv::Config) -> Duration {
-        Gossip::convergence_timeout(&config.node)
+    fn convergence_timeout(_: &kv::Config) -> Duration {
+        CONVERGENCE_TIMEOUT
     }
 
     /// Writes are about as frequent as rounds, so that a lost one is not always overwritten.
@@ -68,48 +69,27 @@ impl Subject for GossipStore {
     }
 }
 
-impl Subject for Gossip {
-    type Laws = GossipLaws;
-
-    const ACTS: bool = true;
-
-    /// Messages and digests are small, so that both are cut. Tombstones are collected soon, so that nodes miss many deletions.
-    fn config(chance: &mut Pcg32, _: usize) -> Config {
-        let probe_interval = Duration::from_millis(pick(chance, &[60, 120]));
-        Config {
-            exchange: pick(chance, &[Exchange::Push, Exchange::Pull, Exchange::PushPull]),
-            fanout: pick(chance, &[1, 2, 3]),
-            round_interval: Duration::from_millis(pick(chance, &[20, 50])),
-            message_bytes_max: pick(chance, &[700, 1100]),
-            digest_writers_max: pick(chance, &[2, 3, 15]),
-            tombstone_retention: Duration::from_millis(pick(chance, &[50, 400])),
-            probe_interval,
-            probe_timeout: probe_interval / 3,
-            proxies: pick(chance, &[0, 1, 3]),
-            suspicion_multiplier: pick(chance, &[1, 4]),
-            rumour_multiplier: pick(chance, &[1, 3]),
-            store_bytes_max: pick(chance, &[4 << 20, 64 << 20]),
-        }
-    }
-
-    /// Time for hundreds of rounds, and for each node to suspect every dead one.
-    fn convergence_timeout(_: &Config) -> Duration {
-        Duration::from_secs(60)
-    }
-
-    /// There are no clients. Writes are less frequent than rounds, so that they can be told apart.
-    fn adapt(schedule: &mut Schedule) {
-        schedule.clients = 0;
-        schedule.conditions.think_max = schedule.conditions.think_max.max(THINK_MAX_MIN);
-    }
-
-    fn act(core: &mut Self, now: Time, chance: &mut Pcg32) {
-        operate(core.node_mut(), now, chance);
+/// Messages and digests are small, so that both are cut. Tombstones are collected soon, so that nodes miss many deletions.
+pub(crate) fn node_config(chance: &mut Pcg32) -> Config {
+    let probe_interval = Duration::from_millis(pick(chance, &[60, 120]));
+    Config {
+        exchange: pick(chance, &[Exchange::Push, Exchange::Pull, Exchange::PushPull]),
+        fanout: pick(chance, &[1, 2, 3]),
+        round_interval: Duration::from_millis(pick(chance, &[20, 50])),
+        message_bytes_max: pick(chance, &[700, 1100]),
+        digest_writers_max: pick(chance, &[2, 3, 15]),
+        tombstone_retention: Duration::from_millis(pick(chance, &[50, 400])),
+        probe_interval,
+        probe_timeout: probe_interval / 3,
+        proxies: pick(chance, &[0, 1, 3]),
+        suspicion_multiplier: pick(chance, &[1, 4]),
+        rumour_multiplier: pick(chance, &[1, 3]),
+        store_bytes_max: pick(chance, &[4 << 20, 64 << 20]),
     }
 }
 
 /// A random operation on an object.
-fn operate(node: &mut Node, now: Time, chance: &mut Pcg32) {
+pub(crate) fn operate(node: &mut Node, now: Time, chance: &mut Pcg32) {
     let some_bytes = |chance: &mut Pcg32| Bytes::from(vec![chance.random_range(0..20_u8); 30]);
     let name = Bytes::from_static(b"object");
     // An operation is refused if it does not fit any more. The laws are about accepted ones.

@@ -7,7 +7,7 @@ use qlab_kernel::{NodeId, Protocol};
 use qlab_system::distance::millis;
 use qlab_system::{About, Counter, Eventual, Formulas, Keys, Leader, Options, System};
 
-use crate::{Config, Gossip, GossipStore};
+use crate::{Config, GossipStore};
 
 impl System for GossipStore {
     const ABOUT: About = About {
@@ -48,8 +48,4 @@ impl System for GossipStore {
             version_of: |count| Version { writer: NodeId(0), count },
         })
     }
-}
-
-impl System for Gossip {
-    const ABOUT: About = About { keys: Keys::Nothing, ..GossipStore::ABOUT };
 }

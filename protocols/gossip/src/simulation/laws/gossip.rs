@@ -3,12 +3,12 @@
 //! S3 (known versions never decrease) and S4 (limits) are assertions in every node. C1, C3, C4 and C5 (properties of single
 //! objects) are property tests in the crate `qlab-gossip`. In a simulation, their violation leads to objects that differ (C2).
 
-use qlab_engine::laws::{Laws, ObservedBurst, Verdict, Violation, broken};
-use qlab_kernel::{NodeId, Time};
+use qlab_engine::laws::{Verdict, Violation, broken};
+use qlab_kernel::NodeId;
 
 use crate::membership::{Health, Incarnation};
 use crate::store::Entry;
-use crate::{Actor, Config, Gossip, Node};
+use crate::{Actor, Node};
 
 const INCARNATION: &str = "S1 only a node itself raises its incarnation";
 const OBJECTS: &str = "C2 nodes with the same knowledge hold the same objects";
@@ -21,23 +21,13 @@ pub struct GossipLaws {
     incarnations: Vec<Incarnation>,
 }
 
-impl Laws<Gossip> for GossipLaws {
-    fn new(nodes: usize, _: &Config) -> Self {
+impl GossipLaws {
+    pub(crate) fn of(nodes: usize) -> Self {
         Self { incarnations: vec![Incarnation::FIRST; nodes] }
     }
 
-    fn after_burst(&mut self, burst: &ObservedBurst<'_, Gossip>) -> Verdict {
-        self.check_incarnations(burst.node, burst.core.node())
-    }
-
-    fn missing(&mut self, replicas: &[(NodeId, Time, &Gossip)]) -> Result<Option<String>, Violation> {
-        self.compare(&replicas.iter().map(|(id, _, core)| (*id, core.node())).collect::<Vec<_>>())
-    }
-}
-
-impl GossipLaws {
     /// Checks a node after a burst.
-    pub(super) fn check_incarnations(&mut self, node: NodeId, core: &Node) -> Verdict {
+    pub(crate) fn check_incarnations(&mut self, node: NodeId, core: &Node) -> Verdict {
         let membership = core.membership();
         let highest = &mut self.incarnations[usize::from(node.0)];
         *highest = membership.incarnation().max(*highest);
@@ -54,7 +44,7 @@ impl GossipLaws {
     }
 
     /// Why the running nodes have not converged yet; `None` if they have.
-    pub(super) fn compare(&self, replicas: &[(NodeId, &Node)]) -> Result<Option<String>, Violation> {
+    pub(crate) fn compare(&self, replicas: &[(NodeId, &Node)]) -> Result<Option<String>, Violation> {
         let [(first, reference), others @ ..] = replicas else { return Ok(None) };
         for (node, other) in others {
             if summaries(other) != summaries(reference) {

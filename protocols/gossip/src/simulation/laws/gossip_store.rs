@@ -34,9 +34,9 @@ pub struct GossipStoreLaws {
 }
 
 impl Laws<GossipStore> for GossipStoreLaws {
-    fn new(nodes: usize, config: &kv::Config) -> Self {
+    fn new(nodes: usize, _: &kv::Config) -> Self {
         Self {
-            nodes: GossipLaws::new(nodes, &config.node),
+            nodes: GossipLaws::of(nodes),
             replicas: nodes,
             now: Time(0),
             writes: BTreeMap::new(),
