@@ -7,7 +7,7 @@
 //! |---|---|
 //! | [`sync`] | the protocol, and its parts |
 //! | `system` | what the laboratory must know to measure it |
-//! | [`simulation`] | its configurations, invariants and seeded bugs in the simulator |
+//! | `simulation` | its configurations, invariants and seeded bugs in the simulator; the default feature `simulation` |
 //! | [`byzantine`] | references that report a false time |
 //!
 //! No module reads a clock or sends a message. The caller passes the readings of an oscillator that never goes back, and carries
@@ -19,6 +19,7 @@
 
 pub mod byzantine;
 mod compat;
+#[cfg(feature = "simulation")]
 pub mod simulation;
 pub mod sync;
 mod system;

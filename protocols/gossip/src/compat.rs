@@ -1,6 +1,7 @@
 //! Paths of earlier releases, by the module that exports them, and their protocol.
 
 pub(crate) mod gossip;
+#[cfg(feature = "simulation")]
 mod simulation;
 
 pub(crate) mod membership {

@@ -68,7 +68,7 @@
 //! | [`node`] | one node of a cluster of any size |
 //! | `events` | events for observers |
 //! | `system` | what the laboratory must know for a measurement |
-//! | [`simulation`] | configurations, invariants across replicas, and seeded bugs for the simulator |
+//! | `simulation` | configurations, invariants across replicas, and seeded bugs for the simulator; the default feature `simulation` |
 //! | `compat` | paths of earlier releases, and their protocol [`Gossip`], which the laboratory does not run |
 //!
 //! # Trade-offs
@@ -99,6 +99,7 @@ pub mod node;
 pub mod objects;
 pub mod record;
 pub mod roster;
+#[cfg(feature = "simulation")]
 pub mod simulation;
 pub mod store;
 mod system;

@@ -40,7 +40,7 @@
 //! | `attempts`, `back_off` | registers with commands that wait, and how long proposers wait |
 //! | `own` | replies to the own proposer |
 //! | `system` | what the laboratory must know for a measurement |
-//! | [`simulation`] | configurations, invariants across replicas, and seeded bugs for the simulator |
+//! | `simulation` | configurations, invariants across replicas, and seeded bugs for the simulator; the default feature `simulation` |
 
 #![forbid(unsafe_code)]
 
@@ -55,6 +55,7 @@ pub mod multi;
 mod own;
 pub mod record;
 mod registers;
+#[cfg(feature = "simulation")]
 pub mod simulation;
 pub mod single;
 mod system;

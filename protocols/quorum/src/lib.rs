@@ -23,7 +23,7 @@
 //! | [`dynamo`] | highly available, eventually consistent values: quorums need not intersect, concurrent writes become siblings |
 //! | [`quorums`] | quorum sizes and their checks |
 //! | `system` | what the laboratory must know for a measurement |
-//! | [`simulation`] | configurations, invariants across replicas, and seeded bugs for the simulator |
+//! | `simulation` | configurations, invariants across replicas, and seeded bugs for the simulator; the default feature `simulation` |
 
 #![forbid(unsafe_code)]
 
@@ -31,6 +31,7 @@ pub mod abd;
 mod compat;
 pub mod dynamo;
 pub mod quorums;
+#[cfg(feature = "simulation")]
 pub mod simulation;
 mod system;
 

@@ -96,7 +96,7 @@
 //! | `recovery` | restart from the journal |
 //! | `invariant` | invariants of one replica, checked after every flush |
 //! | `system` | what the laboratory must know for a measurement |
-//! | [`simulation`] | configurations, invariants across replicas, and seeded bugs for the simulator |
+//! | `simulation` | configurations, invariants across replicas, and seeded bugs for the simulator; the default feature `simulation` |
 //!
 //! # Trade-offs
 //!
@@ -118,6 +118,7 @@ pub mod reconfiguration;
 pub mod record;
 mod recovery;
 pub mod replication;
+#[cfg(feature = "simulation")]
 pub mod simulation;
 mod snapshot;
 mod system;

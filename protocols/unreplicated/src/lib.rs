@@ -28,7 +28,7 @@
 //! | `log` | entries that wait to be packed or to become durable |
 //! | `recovery` | restart from the journal |
 //! | `system` | what the laboratory must know for a measurement |
-//! | `simulation` | configurations and seeded bugs for the simulator |
+//! | `simulation` | configurations and seeded bugs for the simulator; the default feature `simulation` |
 //!
 //! Why it is safe:
 //!
@@ -47,6 +47,7 @@ pub mod config;
 mod log;
 pub mod record;
 mod recovery;
+#[cfg(feature = "simulation")]
 mod simulation;
 mod system;
 
