@@ -8,7 +8,7 @@ use std::time::Duration;
 
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
-use qlab_engine::{Schedule, Subject, pick};
+use qlab_engine::{Description, Schedule, Subject, pick};
 use qlab_kernel::{NodeId, NodeSet};
 use qlab_system::Byzantine;
 use rand_pcg::Pcg32;
@@ -23,9 +23,12 @@ const FOLLOWERS: usize = 2;
 impl Subject for Clock {
     type Laws = ClockLaws;
 
+    const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::MUTANTS;
 
+    /// References can report a false time. There are no clients, whose rules a measurement would need.
     const TOLERATES_BYZANTINE_REPLICAS: bool = true;
 
     /// The error bounds rely on oscillators whose rates hardly change.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use qlab_engine::Subject;
 use qlab_engine::laws::{Laws, ObservedBurst, Verdict, broken};
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::{Mutant, mutant};
+use qlab_engine::{Description, Subject};
 use qlab_kernel::Lsn;
 use rand::RngExt;
 use rand_pcg::Pcg32;
@@ -17,9 +17,10 @@ const DURABLE_EVERYWHERE: &str = "H1 an executed entry is durable on all replica
 impl Subject for Chain {
     type Laws = DurableEverywhere;
 
+    const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
     #[cfg(feature = "mutants")]
-    const MUTANTS: &'static [Mutant<Self>] =
-        &[mutant("chain: an entry is sent early", &["H1"])];
+    const MUTANTS: &'static [Mutant<Self>] = &[mutant("chain: an entry is sent early", &["H1"])];
 
     fn config(chance: &mut Pcg32, _nodes: usize) -> Config {
         Config {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use qlab_engine::draw::{limits, may_fill};
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
-use qlab_engine::{Connectivity, Schedule, Subject, pick};
+use qlab_engine::{Connectivity, Description, Schedule, Subject, pick};
 use qlab_kernel::Time;
 use rand::RngExt;
 use rand_pcg::Pcg32;
@@ -26,14 +26,12 @@ pub(crate) const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 impl Subject for GossipStore {
     type Laws = GossipStoreLaws;
 
+    const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::MUTANTS;
 
-    const COMPARES: bool = false;
-
     const LOCAL_SESSIONS: bool = true;
-
-    const LINEARIZABLE: bool = false;
 
     const ACTS: bool = true;
 

@@ -11,7 +11,7 @@ use qlab_engine::draw::{CHUNK_BYTES, limits, may_fill};
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::scenario::Scenarios;
-use qlab_engine::{Connectivity, Model, Schedule, Subject, Variant, pick};
+use qlab_engine::{Connectivity, Description, Schedule, Subject, Variant, pick};
 use qlab_kernel::limits::BATCH_BYTES_MAX;
 use rand_pcg::Pcg32;
 
@@ -29,6 +29,8 @@ const REGISTERS_TIMEOUT: Duration = Duration::from_secs(40);
 
 impl Subject for MultiPaxos {
     type Laws = MultiPaxosLaws;
+
+    const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
 
     const SCENARIOS: Option<Scenarios> = Some(Scenarios::of::<Self>());
 
@@ -110,12 +112,12 @@ impl Subject for MultiPaxos {
 impl Subject for Paxos {
     type Laws = PaxosLaws;
 
+    const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
     const SCENARIOS: Option<Scenarios> = Some(Scenarios::of::<Self>());
 
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::paxos::MUTANTS;
-
-    const MODEL: Model = Model::WriteOnce;
 
     fn config(chance: &mut Pcg32, _: usize) -> single::Config {
         single::Config {
@@ -147,6 +149,8 @@ impl Subject for Paxos {
 
 impl Subject for CasPaxos {
     type Laws = CasPaxosLaws;
+
+    const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
 
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::caspaxos::MUTANTS;

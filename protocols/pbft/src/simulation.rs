@@ -13,7 +13,7 @@ use qlab_engine::draw::CHUNK_BYTES;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::scenario::Scenarios;
-use qlab_engine::{Connectivity, Schedule, Subject, pick};
+use qlab_engine::{Connectivity, Description, Schedule, Subject, pick};
 use qlab_kernel::limits::BATCH_BYTES_MAX;
 use qlab_kernel::{NodeId, Request, Term};
 use qlab_keys::{Authentication, Keyring};
@@ -33,12 +33,12 @@ fn keys() -> Keyring {
 impl Subject for Pbft {
     type Laws = PbftLaws;
 
+    const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
     const SCENARIOS: Option<Scenarios> = Some(Scenarios::of::<Self>());
 
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::MUTANTS;
-
-    const TOLERATES_BYZANTINE_REPLICAS: bool = true;
 
     const TWINS_PERCENT: u32 = 20;
 
@@ -108,10 +108,6 @@ impl Subject for Pbft {
         schedule.conditions.think_max = schedule.conditions.think_max.max(Duration::from_millis(10)) * 2;
     }
 
-    fn faulty_max(nodes: usize, _: &Config) -> usize {
-        (nodes - 1) / 3
-    }
-
     /// The larger of two draws: few worlds have none.
     fn byzantine_replicas(most: usize, chance: &mut Pcg32) -> usize {
         chance.random_range(0..=most).max(chance.random_range(0..=most))
@@ -129,14 +125,6 @@ impl Subject for Pbft {
         chance: &mut Pcg32,
     ) -> Option<Box<dyn Byzantine<Self>>> {
         byzantine::draw_behaviour(node, nodes, config, chance)
-    }
-
-    fn matching(nodes: usize) -> usize {
-        crate::system::matching(nodes)
-    }
-
-    fn unordered_reads(config: &Config) -> bool {
-        config.unordered_reads
     }
 
     fn proof(config: &Config, client: u16, request: &Request) -> Bytes {

@@ -59,7 +59,7 @@ impl System for Pbft {
 }
 
 /// Answers that a client waits for: f + 1, so that one is from a correct replica.
-pub(crate) const fn matching(replicas: usize) -> usize {
+const fn matching(replicas: usize) -> usize {
     replicas.saturating_sub(1) / 3 + 1
 }
 

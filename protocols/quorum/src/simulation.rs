@@ -9,7 +9,7 @@ use std::time::Duration;
 use qlab_engine::draw::{limits, may_fill};
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
-use qlab_engine::{Connectivity, Subject, pick};
+use qlab_engine::{Connectivity, Description, Subject, pick};
 use rand_pcg::Pcg32;
 
 use self::laws::abd::AbdLaws;
@@ -20,10 +20,10 @@ use crate::{Abd, Dynamo, Quorums, abd};
 impl Subject for Abd {
     type Laws = AbdLaws;
 
+    const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::abd::MUTANTS;
-
-    const COMPARES: bool = false;
 
     const LOCAL_SESSIONS: bool = true;
 
@@ -61,14 +61,12 @@ impl Subject for Abd {
 impl Subject for Dynamo {
     type Laws = DynamoLaws;
 
+    const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::dynamo::MUTANTS;
 
     const LOCAL_SESSIONS: bool = true;
-
-    const LINEARIZABLE: bool = false;
-
-    const CONTEXTS: bool = true;
 
     fn config(chance: &mut Pcg32, _: usize) -> dynamo::Config {
         dynamo::Config {

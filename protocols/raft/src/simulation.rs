@@ -11,7 +11,7 @@ use qlab_engine::draw::CHUNK_BYTES;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::scenario::Scenarios;
-use qlab_engine::{Connectivity, Schedule, Subject, Variant, pick};
+use qlab_engine::{Connectivity, Description, Schedule, Subject, Variant, pick};
 use qlab_kernel::limits::BATCH_BYTES_MAX;
 use rand_pcg::Pcg32;
 
@@ -23,6 +23,8 @@ const MEMBERSHIP: &str = "membership";
 
 impl Subject for Raft {
     type Laws = RaftLaws;
+
+    const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
 
     const SCENARIOS: Option<Scenarios> = Some(Scenarios::of::<Self>());
 

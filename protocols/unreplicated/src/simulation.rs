@@ -9,7 +9,7 @@ use qlab_engine::draw::CHUNK_BYTES;
 use qlab_engine::laws::NoLaws;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
-use qlab_engine::{Connectivity, Subject, pick};
+use qlab_engine::{Connectivity, Description, Subject, pick};
 use qlab_kernel::limits::BATCH_BYTES_MAX;
 use rand_pcg::Pcg32;
 
@@ -17,6 +17,8 @@ use crate::{Config, Unreplicated};
 
 impl Subject for Unreplicated {
     type Laws = NoLaws;
+
+    const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
 
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::MUTANTS;

@@ -10,6 +10,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`subject`] | what can be simulated: a protocol, its configurations, its own laws |
+//! | `description` | the facts that a protocol has already stated for measurements |
 //! | `connectivity` | the links under which a protocol promises progress |
 //! | [`draw`] | random choices, and those that several protocols draw for their configurations |
 //! | [`faults`] | the kinds of faults, by name |
@@ -41,6 +42,7 @@ mod client_answers;
 mod clients;
 mod clock;
 mod connectivity;
+mod description;
 pub mod draw;
 mod event_queue;
 pub mod faults;
@@ -66,6 +68,7 @@ pub mod worlds;
 
 pub use campaign::{Failure, Summary, attempt, campaign, cut_down};
 pub use connectivity::Connectivity;
+pub use description::Description;
 pub use draw::pick;
 pub use faults::{Choice, Fault};
 pub use pump::Pump;

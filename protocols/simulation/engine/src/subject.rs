@@ -6,11 +6,12 @@ use bytes::Bytes;
 use qlab_checker::Model;
 use qlab_kernel::{NodeId, Protocol, Request, Term, Time};
 use qlab_machines::MachineKind;
-use qlab_system::{Byzantine, Keys, System};
+use qlab_system::{Byzantine, System};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg32;
 
 use crate::connectivity::Connectivity;
+use crate::description::Description;
 use crate::laws::Laws;
 #[cfg(feature = "mutants")]
 use crate::mutants::mutant::Mutant;
@@ -26,26 +27,30 @@ pub trait Subject: Protocol + 'static {
     /// Its own laws, in addition to those of every system.
     type Laws: Laws<Self>;
 
+    /// What it states as a [`System`]: `Description::OF_SYSTEM`. The defaults of the members that would repeat those facts follow from
+    /// it. The default describes a linearizable store that tolerates crashes.
+    const DESCRIPTION: Description<Self> = Description::STORE;
+
     /// Whether it tolerates Byzantine replicas. If so, worlds have some.
-    const TOLERATES_BYZANTINE_REPLICAS: bool = false;
+    const TOLERATES_BYZANTINE_REPLICAS: bool = Self::DESCRIPTION.tolerates_byzantine;
 
     /// Probability that a Byzantine replica is a pair of twins, in percent.
     const TWINS_PERCENT: u32 = 0;
 
     /// The kind of object behind each key.
-    const MODEL: Model = Model::Kv;
+    const MODEL: Model = Self::DESCRIPTION.model();
 
     /// Whether it supports compare-and-set.
-    const COMPARES: bool = true;
+    const COMPARES: bool = Self::DESCRIPTION.swaps;
 
     /// Whether only the replica that opened a session knows it.
     const LOCAL_SESSIONS: bool = false;
 
     /// Whether the clients' history is linearizable. If not, its own laws define what holds instead.
-    const LINEARIZABLE: bool = true;
+    const LINEARIZABLE: bool = Self::DESCRIPTION.is_linearizable();
 
     /// Whether each write carries the context of the client's last read, as in [`qlab_causality::context`].
-    const CONTEXTS: bool = false;
+    const CONTEXTS: bool = Self::DESCRIPTION.has_contexts();
 
     /// Whether replicas act by themselves, with [`act`](Self::act), instead of for clients.
     const ACTS: bool = false;
@@ -111,9 +116,10 @@ pub trait Subject: Protocol + 'static {
     /// Adapts a schedule that was drawn for any system.
     fn adapt(_schedule: &mut Schedule) {}
 
-    /// How many of this many replicas may be lost for good, or be Byzantine if the system tolerates that.
+    /// How many of this many replicas may be lost for good, or be Byzantine if the system tolerates that. By default,
+    /// fewer than half, or fewer than the [matching](Self::matching) answers.
     fn faulty_max(nodes: usize, _config: &Self::Config) -> usize {
-        (nodes - 1) / 2
+        if Self::DESCRIPTION.tolerates_byzantine { Self::matching(nodes) - 1 } else { (nodes - 1) / 2 }
     }
 
     /// Whether the state may exceed its limit. Then replicas refuse writes. A world must converge all the same if the protocol
@@ -147,14 +153,17 @@ pub trait Subject: Protocol + 'static {
         None
     }
 
-    /// How many of this many replicas must give the same answer before a client accepts it.
-    fn matching(_nodes: usize) -> usize {
-        1
+    /// How many of this many replicas must give the same answer before a client accepts it. The configuration must not change that.
+    fn matching(nodes: usize) -> usize {
+        Self::DESCRIPTION
+            .client_rules
+            .map_or(1, |rules| rules(&any_config::<Self>(nodes), nodes).map_or(1, |rules| rules.matching))
     }
 
     /// Whether clients ask all replicas to answer reads without ordering them.
-    fn unordered_reads(_config: &Self::Config) -> bool {
-        false
+    fn unordered_reads(config: &Self::Config) -> bool {
+        let Description { client_rules, replicas, .. } = Self::DESCRIPTION;
+        client_rules.and_then(|rules| rules(config, replicas)).is_some_and(|rules| rules.unordered_reads)
     }
 
     /// Proves to replicas that the client with this number sent the request.
@@ -201,26 +210,27 @@ impl<S: Subject> Default for Setup<S> {
     }
 }
 
-/// Where a protocol is simulated under other assumptions than it is measured; `None` if they agree.
+fn any_config<S: Subject>(nodes: usize) -> S::Config {
+    S::config(&mut Pcg32::seed_from_u64(0), nodes)
+}
+
+/// Where a protocol is simulated under other assumptions than it is measured; `None` if they agree. They can differ if it does not set
+/// [`DESCRIPTION`](Subject::DESCRIPTION), or replaces a default that follows from it.
 #[must_use]
 pub fn contradiction<S: Subject + System>() -> Option<&'static str> {
-    let about = S::ABOUT;
-    let nodes = S::nodes(about.replicas as usize);
-    let config = S::config(&mut Pcg32::seed_from_u64(0), nodes);
+    let (about, stated) = (S::ABOUT, Description::<S>::OF_SYSTEM);
+    let nodes = S::nodes(stated.replicas);
+    let config = any_config::<S>(nodes);
     let matching = S::client_rules(&config, nodes).map_or(1, |rules| rules.matching);
-    let is_eventual = matches!(about.keys, Keys::Siblings | Keys::LastWriterWins);
     [
         (about.name == S::NAME, "ABOUT.name must be NAME"),
         (
-            (about.keys == Keys::WriteOnce) == (S::MODEL == Model::WriteOnce),
+            (stated.model() == Model::WriteOnce) == (S::MODEL == Model::WriteOnce),
             "MODEL must be WriteOnce exactly if ABOUT.keys is",
         ),
+        (stated.has_contexts() == S::CONTEXTS, "CONTEXTS must be true exactly if ABOUT.keys is Siblings"),
         (
-            (about.keys == Keys::Siblings) == S::CONTEXTS,
-            "CONTEXTS must be true exactly if ABOUT.keys is Siblings",
-        ),
-        (
-            is_eventual != S::LINEARIZABLE,
+            stated.is_linearizable() == S::LINEARIZABLE,
             "LINEARIZABLE must be false exactly if ABOUT.keys is Siblings or LastWriterWins",
         ),
         (
