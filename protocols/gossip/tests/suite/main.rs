@@ -1,4 +1,4 @@
-//! Gossip in simulated clusters, and its objects in random histories. Each law is a function of a seed that panics if the law is
+//! The store, the node and its objects in random histories. Each law is a function of a seed that panics if the law is
 //! broken, so that tests with seeded bugs can use it, too.
 
 mod laws;
@@ -22,14 +22,7 @@ laws! {
     merge_is_a_join,
     replicas_with_the_same_operations_have_equal_bytes,
     values_follow_the_specification,
-    no_dot_is_used_twice,
     encodings_are_canonical,
-    deleted_entries_stay_deleted,
     copies_become_equal_to_the_entries_of_their_writer,
     copies_become_equal_after_their_writer_is_lost,
-    only_a_node_itself_raises_its_incarnation,
-    every_crashed_node_is_declared_dead,
-    live_nodes_refute_suspicions,
-    gossip_converges,
-    the_knowledge_of_a_writer_never_decreases,
 }

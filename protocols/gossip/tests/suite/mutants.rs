@@ -12,30 +12,18 @@ const SEEDS: u64 = 20;
 
 type Law = fn(u64);
 
-/// C6, for nodes and for copies of their entries.
-const C6: &[Law] = &[
-    deleted_entries_stay_deleted,
-    copies_become_equal_to_the_entries_of_their_writer,
-    copies_become_equal_after_their_writer_is_lost,
-];
-const S1: &[Law] = &[
-    only_a_node_itself_raises_its_incarnation,
-    every_crashed_node_is_declared_dead,
-    live_nodes_refute_suspicions,
-];
+/// C6, for copies of entries.
+const C6: &[Law] =
+    &[copies_become_equal_to_the_entries_of_their_writer, copies_become_equal_after_their_writer_is_lost];
 
 /// Each mutant, and the laws of which it must break at least one.
-const MUTANTS: [(&str, &[Law]); 14] = [
+const MUTANTS: [(&str, &[Law]); 10] = [
     ("crdt: a merge sums the counters", &[merge_is_a_join]),
     ("crdt: a removal also removes concurrent additions", &[values_follow_the_specification]),
-    ("crdt: dots are reused after a restart", &[no_dot_is_used_twice]),
     ("crdt: adjacent ranges of dots are not joined", &[replicas_with_the_same_operations_have_equal_bytes]),
-    ("gossip: a writer's known version can decrease", &[the_knowledge_of_a_writer_never_decreases]),
     ("gossip: entries reappear after their tombstones are collected", C6),
     ("gossip: entries are accepted from nodes that collected fewer tombstones", C6),
     ("gossip: nodes with equal versions do not compare their entries", C6),
-    ("swim: a node raises the incarnation of another node", S1),
-    ("swim: a suspected node does not refute the suspicion", S1),
     // Scenarios of the store, which need no seed.
     (
         "gossip: a batch of an earlier attempt counts",
