@@ -5,6 +5,7 @@ mod controls;
 mod laws_document;
 #[cfg(feature = "mutants")]
 mod mutants;
+mod one_line;
 mod pump;
 mod scenarios;
 mod script;
