@@ -2,6 +2,7 @@
 
 mod adversary;
 mod controls;
+mod description;
 mod laws_document;
 #[cfg(feature = "mutants")]
 mod mutants;
