@@ -44,8 +44,8 @@ pub use switch::{activate, active, assert_found};
 ///
 /// The kernel's feature `mutants` decides whether these are compiled, in all crates.
 ///
-/// A seeded bug takes one line. Where that is too short, its name is a constant of the calling crate's module `crate::mutants`, which
-/// also holds the wrong code. The calling crate's feature `mutants` compiles these, and there are two more forms:
+/// A seeded bug takes one line. If it does not fit, the name is a constant of the calling crate's module `crate::mutants`, which also
+/// holds longer wrong code. The calling crate's feature `mutants` then decides, and there are two more forms:
 ///
 /// - `mutant!(NAME if condition, { … })` executes the block while the mutant is active and the condition holds.
 /// - `mutant!(variable = function(…))` replaces the value by that of a function of the module, which asks which mutant is active.
