@@ -1,8 +1,10 @@
 //! What is derived from rows: medians, ranks, ratios, capacities and comparisons.
 
-pub(crate) mod answer;
-pub mod capacity;
+pub(crate) mod bases;
+pub(crate) mod capacity;
+pub(crate) mod causes;
 pub mod comparison;
+pub(crate) mod floors;
 pub mod objective;
 pub(crate) mod parameters;
 pub mod ratios;

@@ -189,7 +189,7 @@ fn latest<'a, T, B: Ord>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::capacity;
+    use crate::capacity;
     use crate::testing::{cell_of, fault_run, sample_run, spread_cell, write_run, write_run_with_slices};
     use crate::{Cell, FaultEffect};
 

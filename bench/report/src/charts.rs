@@ -14,6 +14,7 @@
 //! | [`cost`] | processor time per operation, by role |
 //! | [`effects`] | ratios with their intervals |
 //! | [`spread`] | rounds that gossip needs, over the number of nodes |
+//! | `regions` | latency by the site of clients |
 //! | `totals` | one bar for each row of a table |
 //!
 //! `catalogue` lists the charts of a run. They are made of `lines`, `plot` and `bars`, which lay them out for a `sheet`: a page, or one
@@ -31,6 +32,7 @@ pub mod load;
 mod operations;
 pub(crate) mod plot;
 pub mod recovery;
+pub(crate) mod regions;
 pub(crate) mod sheet;
 pub mod spectrum;
 pub mod spread;
@@ -39,13 +41,11 @@ pub mod staleness;
 pub mod sweep;
 pub(crate) mod totals;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use plotters::{drawing::DrawingAreaErrorKind, style::RGBColor};
 
 pub(crate) use self::sheet::is_chart;
-use crate::Cell;
-use crate::analysis::objective::Objective;
 
 /// The colours of all charts.
 pub(crate) const COLOURS: [RGBColor; 12] = [
@@ -85,19 +85,6 @@ pub(crate) type Failure = DrawingAreaErrorKind<std::io::Error>;
 #[derive(Debug, thiserror::Error)]
 #[error("the chart cannot be drawn: {0}")]
 pub struct ChartError(pub(crate) String);
-
-/// The open-loop cell with the most systems, which compares them at one rate; the first one if several have as many.
-/// The steps of searches count only if there is no other.
-pub(crate) fn common_rate(cells: &[Cell]) -> Option<&str> {
-    let mut systems: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    let open = || cells.iter().filter(|cell| cell.offered_per_s.is_some());
-    let has_listed = open().any(|cell| Objective::of(cell).is_none());
-    for cell in open().filter(|cell| !has_listed || Objective::of(cell).is_none()) {
-        systems.entry(&cell.cell).or_default().insert(&cell.system);
-    }
-    let most = systems.values().map(BTreeSet::len).max()?;
-    systems.into_iter().find(|(_, systems)| systems.len() == most).map(|(cell, _)| cell)
-}
 
 #[cfg(test)]
 mod tests {

@@ -1,13 +1,6 @@
 //! What only the laboratory uses. This may change in any release.
 
-pub use crate::analysis::{
-    answer::{invalid_rows, sentence},
-    comparison::{
-        outcome::{Conclusion, conclusion, json, markdown, text},
-        within,
-    },
-    selection::select,
-};
+pub use crate::analysis::{comparison::within, selection::select};
 pub use crate::format::{
     added::{Added, Server},
     operations::{Kind, Outcome, Sample, Sampled},
@@ -18,4 +11,8 @@ pub use crate::pages::{
     page::write_of as write_page,
     terminal::{brief, tables},
     trend::{Stored, Trend},
+};
+pub use crate::tables::{
+    answer::{invalid_rows, sentence},
+    comparison::{Conclusion, conclusion, json, markdown, text},
 };

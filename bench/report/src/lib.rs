@@ -4,46 +4,16 @@
 //! therefore be derived again, which reveals a stale or edited number. This crate measures nothing and does not depend on any
 //! protocol.
 //!
-//! | module | contents |
-//! |---|---|
-//! | [`cell`] | [`Cell`]: one row, its parameters, its measurements, its verdict and its validity |
-//! | [`metrics`] | id, unit, meaning and heading of everything in a row or a table |
-//! | [`place`], [`activity`] | where in its plan a row stands; what its replicas did |
-//! | `added`, `server` | figures for which a cell has no field; the table of those that a product reports |
-//! | [`faults`] | [`FaultEffect`]: the effect of one fault, and `faults.csv` |
-//! | [`slices`] | [`Slice`]: measurements of a short part of a window, and `slices.csv` |
-//! | [`tail`] | where the time of requests went, and `courses.jsonl` |
-//! | `operations` | samples of operations, and `operations.jsonl` |
-//! | [`quantiles`] | quantiles of a histogram, absent if there are too few samples |
-//! | [`columns`] | the flat CSV form of a cell |
-//! | [`hlog`] | latency histograms as an HdrHistogram interval log (V2) |
-//! | [`manifest`] | `run.json`: code, host machine, health, design, summary, file hashes |
-//! | [`limits`] | conditions of a host machine that change figures |
-//! | [`run_dir`] | a run's folder: written under a temporary name, renamed when it is complete |
-//! | [`gossip`], [`clock`] | the figures that only gossip and clocks have |
-//! | [`utc`] | the only module that reads wall-clock time |
-//! | [`ratios`], [`ratio_table`] | ratios between two systems or settings, paired by round, and their table |
-//! | [`capacity`], [`objective`] | the highest rate at which a system keeps a latency objective |
-//! | [`comparison`], [`statistics`] | whether two runs differ by more than chance and noise explain |
-//! | `trend` | the figures of a plan over the commits that stored its runs |
-//! | [`rows`], [`spread`] | cells to table rows: median and min–max over repeats, and ranks where the data supports them |
-//! | [`layout`], `metric_table` | a table as text; with the metric of each column |
-//! | `figures`, `parameters` | the table of all figures |
-//! | [`counters`] | the table of the counters that a protocol declares |
-//! | [`side_by_side`] | one short row for each system, from a saturating load and a common rate |
-//! | `summary` | the overview of all systems: one row for each |
-//! | `joined`, `answer` | the short table of joined rounds; the result in one sentence |
-//! | [`table`], [`markdown`], `latex` | a layout as terminal text, as Markdown and for LaTeX |
-//! | [`numbers`] | numbers in short form: `12.3k`, `184 µs` |
-//! | [`fault_table`] | the effects of faults, as a table |
-//! | [`charts`] | charts of runs |
-//! | [`page`], `terminal`, `export` | a run as a page for browsers, as text, and as files for a paper |
-//! | `regions` | latency by the site of clients, as a table and as a chart |
-//! | [`book`] | the generated blocks in README files and the charts, and whether they are stale |
-//! | [`campaign`] | campaigns of simulated worlds: their files and tables |
-//! | [`study`] | the findings of `qlab study`: their files and tables |
-//! | [`files`] | writes that lose no file of the user |
-//! | [`validate`] | whether a run's folder is complete and consistent |
+//! Each folder imports only from those above it in this table. The public modules stand at the root of the crate, whatever their folder.
+//!
+//! | folder | contents | begin with |
+//! |---|---|---|
+//! | `format` | the files of runs, campaigns and studies, and how they are written, read and validated | [`Cell`], [`Run`], [`metrics`] |
+//! | `analysis` | medians, ranks, ratios and capacities; whether two runs differ | [`rows`], [`ratios`], [`capacity`], [`comparison`] |
+//! | `tables` | tables and sentences, for the terminal, as Markdown and for LaTeX | [`layout`], [`table`], [`markdown`] |
+//! | `charts` | charts of runs, as SVG | [`charts`] |
+//! | `pages` | a whole run for browsers, for the terminal and for a paper; the trend of a plan | [`page`] |
+//! | `book` | the generated blocks and charts of the documents, and whether they are stale | [`book`] |
 //!
 //! Trade-offs: folders are append-only and small, so readers load a whole run into memory. The CSV is the source of all tables
 //! and has every parameter as a column. This makes it wide, and no other source is needed.
@@ -61,27 +31,51 @@ mod tables;
 #[path = "../tests/common/mod.rs"]
 mod testing;
 
-pub use analysis::{capacity, comparison, objective, ratios, rows};
+pub use analysis::{comparison, objective, ratios, rows};
 pub use format::activity::Activity;
 pub use format::campaign::Campaign;
 pub use format::cell::{
-    Cell, CellKey, Convergence, CpuByRole, Durability, Freshness, Output, Reason, Validity, Verdict,
+    Cell, CellKey, Convergence, CpuByRole, Durability, Freshness, Reason, Validity, Verdict,
 };
 pub use format::clock::Clock;
-pub use format::faults::{FaultEffect, OUTAGE, OVERLOAD_KIND, TRANSFER_LEADER};
+pub use format::fault_effect::{FaultEffect, OUTAGE, OVERLOAD_KIND, TRANSFER_LEADER};
 pub use format::gossip::{Gossip, Quartet};
 pub use format::hlog::{LatencyKind, LatencyRecord};
 pub use format::limits::{Interference, Limits};
 pub use format::manifest::{Code, Design, EchoCosts, Health, Machine, Manifest, Status};
+pub use format::output::Output;
 pub use format::place::Place;
 pub use format::quantiles::Quantiles;
 pub use format::run_dir::{Run, RunError, RunWriter};
 pub use format::slices::Slice;
 pub use format::study::Study;
 pub use format::{
-    activity, campaign, cell, clock, columns, faults, files, gossip, hlog, limits, manifest, metrics,
-    numbers, place, quantiles, run_dir, slices, study, tail, utc, validate,
+    activity, clock, columns, faults, files, gossip, hlog, limits, manifest, metrics, numbers, place,
+    quantiles, run_dir, slices, study, utc, validate,
 };
 pub use pages::page;
 pub use qlab_statistics::{self as statistics, spread};
 pub use tables::{counters, fault_table, layout, markdown, ratio_table, side_by_side, table};
+
+/// Campaigns of simulated worlds: the file that each writes under `results/campaigns`, and its tables.
+pub mod campaign {
+    pub use crate::{format::campaign::*, tables::campaign::*};
+}
+
+/// Capacity: the highest rate at which a system keeps a latency objective. A rate passes if it meets no [`Obstacle`](capacity::Obstacle).
+pub mod capacity {
+    pub use crate::analysis::{capacity::*, objective::Objective};
+    pub use crate::format::{cell::OBJECTIVE, place::SEARCH_PREFIX};
+    pub use crate::{compat::name_at, tables::capacity::layout};
+}
+
+/// One row of results: one measurement of a system under a load.
+pub mod cell {
+    pub use crate::format::{cell::*, output::Output};
+}
+
+/// Where the time of requests went: the stages of the median request and of the slowest 1 %, and the causes of the latter.
+pub mod tail {
+    pub use crate::analysis::causes::sentences;
+    pub use crate::format::{course::*, tail::*};
+}

@@ -1,5 +1,9 @@
-//! Tables, and their forms for the terminal, Markdown and LaTeX.
+//! Tables and sentences, and their forms for the terminal, Markdown and LaTeX.
 
+pub(crate) mod answer;
+pub(crate) mod campaign;
+pub(crate) mod capacity;
+pub(crate) mod comparison;
 pub mod counters;
 pub mod fault_table;
 pub(crate) mod figures;
@@ -9,9 +13,12 @@ pub(crate) mod latex;
 pub mod layout;
 pub mod markdown;
 pub(crate) mod metric_table;
+pub(crate) mod notes;
+pub(crate) mod overload;
 pub mod ratio_table;
 pub(crate) mod regions;
 pub(crate) mod server;
 pub mod side_by_side;
+pub(crate) mod study;
 pub(crate) mod summary;
 pub mod table;

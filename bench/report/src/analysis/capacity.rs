@@ -3,30 +3,22 @@
 //! A rate passes if its history is correct, goodput follows the offered load, errors are rare, the load generator is not the
 //! bottleneck, and the latency and the time until writes are visible are within the objective and do not grow.
 
-pub(crate) mod overload;
 mod steps;
 
 use std::collections::BTreeMap;
 
 pub use self::steps::verdicts_in_words;
-use crate::analysis::parameters::shared_parameters;
-pub use crate::compat::capacity::*;
+use crate::analysis::objective::Objective;
 use crate::format::{
-    metrics::{self, headings},
-    numbers::{ABSENT, count, nanoseconds, or_absent, ratio},
-    place::Step,
+    numbers::{ABSENT, count},
+    place::{SEARCH_PREFIX, Step},
 };
-use crate::tables::layout::{Entry, Layout, number, word};
 use crate::{Cell, FaultEffect, OVERLOAD_KIND, Reason, Verdict};
 
 /// Share of the operations due that a system must answer to keep up with an open loop.
 pub const GOODPUT_MIN: f64 = 0.98;
-/// Explains `sent late`.
-const HOST_LATE: &str = ". sent late: the host machine delayed the load generator too, so it cannot show whether the system keeps this \
-                         objective at higher rates (≥)";
-
 /// The 99th percentile of visibility, or the longest time if there were too few writes; `None` without writes.
-fn visible_p99_ns(cell: &Cell) -> Option<u64> {
+pub(crate) fn visible_p99_ns(cell: &Cell) -> Option<u64> {
     cell.visible_ns.p99.or(cell.visible_ns.max)
 }
 
@@ -75,51 +67,23 @@ impl Obstacle {
     const fn is_of_system(self) -> bool {
         !matches!(self, Self::Unchecked | Self::Generator | Self::HostMachine)
     }
-
-    /// The obstacle with the figure that shows it.
-    fn in_words(self, cell: &Cell, objective: Objective) -> String {
-        match self {
-            Self::Verdict | Self::Unchecked => cell.verdict.name().to_owned(),
-            Self::Generator => "load generator is the bottleneck".to_owned(),
-            Self::Errors => format!("{} operations failed", count(cell.failed() as f64)),
-            Self::Goodput => {
-                let share = cell.throughput_per_s.unwrap_or(0.0) / cell.offered_per_s.unwrap_or(1.0);
-                if share < GOODPUT_MIN {
-                    format!("{:.0} % answered", 100.0 * share)
-                } else {
-                    "not steady".to_owned()
-                }
-            }
-            Self::Visibility if cell.reasons.contains(&Reason::FallsBehind) => {
-                "replicas fall behind".to_owned()
-            }
-            Self::Visibility => {
-                format!("visible p99 {}", or_absent(visible_p99_ns(cell).map(|ns| ns as f64), nanoseconds))
-            }
-            Self::Latency | Self::HostMachine => {
-                let measured = or_absent(objective.measured_ns(cell).map(|ns| ns as f64), nanoseconds);
-                let remark = if self == Self::HostMachine { ", sent late" } else { "" };
-                format!("{} {measured}{remark}", objective.quantile())
-            }
-        }
-    }
 }
 
 /// The search for one system's capacity in one round.
 #[derive(Clone, Debug)]
-struct Search<'a> {
+pub(crate) struct Search<'a> {
     /// The measurement of the highest rate that passed.
-    pass: Option<&'a Cell>,
+    pub(crate) pass: Option<&'a Cell>,
     /// The measurement of the lowest rate that failed; `None` if the search ended before.
-    fail: Option<&'a Cell>,
+    pub(crate) fail: Option<&'a Cell>,
     /// Why that rate failed.
-    obstacle: Option<Obstacle>,
+    pub(crate) obstacle: Option<Obstacle>,
     /// The row of the overload and its effect; `None` if it was not measured.
-    overload: Option<(&'a Cell, &'a FaultEffect)>,
+    pub(crate) overload: Option<(&'a Cell, &'a FaultEffect)>,
     /// The rows above the highest rate that passed, and that of the overload.
     beyond: Vec<&'a Cell>,
     /// The highest rate that passed before the search was repeated; `None` if it was not.
-    before_repeat_per_s: Option<f64>,
+    pub(crate) before_repeat_per_s: Option<f64>,
 }
 
 impl<'a> Search<'a> {
@@ -155,17 +119,17 @@ impl<'a> Search<'a> {
         self.beyond.iter().any(|cell| cell.verdict == Verdict::Violated)
     }
 
-    fn passed_per_s(&self) -> Option<f64> {
+    pub(crate) fn passed_per_s(&self) -> Option<f64> {
         self.pass?.offered_per_s
     }
 
     /// The rate at which the system failed; `None` if something else prevented a higher rate.
-    fn failed_per_s(&self) -> Option<f64> {
+    pub(crate) fn failed_per_s(&self) -> Option<f64> {
         self.fail.filter(|_| self.obstacle.is_some_and(Obstacle::is_of_system))?.offered_per_s
     }
 
     /// The throughput during the overload, relative to the capacity that was known then.
-    fn under_overload(&self) -> Option<f64> {
+    pub(crate) fn under_overload(&self) -> Option<f64> {
         Some(self.overload?.1.answered_per_s()? / self.before_repeat_per_s.or(self.passed_per_s())?)
     }
 }
@@ -180,12 +144,12 @@ pub struct Capacity<'a> {
     /// The objective.
     pub objective: Objective,
     /// One search for each round, in the order of the rates that passed; at least one.
-    searches: Vec<Search<'a>>,
+    pub(crate) searches: Vec<Search<'a>>,
 }
 
 impl Capacity<'_> {
     /// The search with the median capacity. Of an even number, it is the lower one of the two in the middle.
-    fn median(&self) -> &Search<'_> {
+    pub(crate) fn median(&self) -> &Search<'_> {
         &self.searches[(self.searches.len() - 1) / 2]
     }
 
@@ -226,20 +190,6 @@ impl Capacity<'_> {
         }
     }
 
-    /// The median with the interval of all rounds, or the interval of a single round.
-    pub(crate) fn entry(&self) -> Entry {
-        let Some(median) = self.passed_per_s().filter(|_| self.searches.len() > 1) else {
-            return number(self.interval());
-        };
-        let bound = if self.median().failed_per_s().is_some() { "" } else { "≥ " };
-        Entry { detail: self.interval(), ..number(format!("{bound}{}", count(median))) }
-    }
-
-    /// Processor time per operation at the median capacity, in microseconds.
-    fn cpu_us_per_op(&self) -> Entry {
-        number(or_absent(self.passed().and_then(|cell| cell.cpu_us_per_op), count))
-    }
-
     /// A search as one row; see [`summarised`].
     fn summary(&self, search: &Search<'_>) -> Option<Cell> {
         let row = search.pass.or(search.fail)?;
@@ -253,55 +203,9 @@ impl Capacity<'_> {
         })
     }
 
-    /// The 99th percentile of visibility at the median capacity.
-    fn visible(&self) -> Entry {
-        number(or_absent(self.passed().and_then(visible_p99_ns).map(|ns| ns as f64), nanoseconds))
-    }
-
-    /// Whether the system is an eventually consistent store whose visibility was measured.
-    fn has_visibility(&self) -> bool {
-        let Search { pass, fail, .. } = self.median();
-        pass.or(*fail).is_some_and(|cell| cell.freshness.promise.is_some() && cell.visible_ns.count > 0)
-    }
-
     /// Operations without a result in the measurements that passed at the end of a search.
     pub(crate) fn failed(&self) -> u64 {
         self.searches.iter().filter_map(|search| search.pass).map(Cell::failed).sum()
-    }
-
-    fn row(&self) -> Vec<Entry> {
-        let Search { pass, fail, obstacle, .. } = self.median();
-        let p99 = pass.and_then(|cell| cell.response_ns.p99).map(|ns| ns as f64);
-        let beyond = fail.zip(*obstacle).map(|(cell, obstacle)| obstacle.in_words(cell, self.objective));
-        let drained = self.searches.iter().find_map(|search| search.overload);
-        vec![
-            word(self.system),
-            self.entry(),
-            number(or_absent(p99, nanoseconds)),
-            self.cpu_us_per_op(),
-            word(beyond.unwrap_or_default()),
-            number(or_absent(self.searches.iter().find_map(Search::under_overload), ratio)),
-            drained.map_or_else(
-                || number(ABSENT),
-                |(cell, fault)| {
-                    let failed =
-                        (cell.failed() > 0).then(|| format!("{} failed", count(cell.failed() as f64)));
-                    Entry { detail: failed.unwrap_or_default(), ..number(drained_after(cell, fault)) }
-                },
-            ),
-        ]
-    }
-}
-
-/// The time from the end of an overload until its backlog was answered: `1.20 s`, or `> 5.50 s` if the measurement ended before.
-fn drained_after(cell: &Cell, overload: &FaultEffect) -> String {
-    let (Some(began_ns), Some(ended_ns)) = (overload.at_ns, overload.until_ns) else {
-        return ABSENT.to_owned();
-    };
-    match overload.recovered_ns.map(|ns| (began_ns + ns).saturating_sub(ended_ns)) {
-        Some(0) => "at once".to_owned(),
-        Some(ns) => nanoseconds(ns as f64),
-        None => format!("> {}", nanoseconds((cell.measure_ms * 1_000_000).saturating_sub(ended_ns) as f64)),
     }
 }
 
@@ -339,87 +243,13 @@ pub(crate) fn summarised(cells: &[Cell]) -> Vec<Cell> {
     searches.chain(others).collect()
 }
 
-/// The place of the column of visibility in a table that has one.
-const VISIBLE_COLUMN: usize = 3;
-
-/// The capacities as a table; `None` if the rows show none.
-pub fn layout(cells: &[Cell]) -> Option<Layout> {
-    let capacities = capacities(cells);
-    let first = capacities.first()?;
-    let has_cells = capacities.iter().any(|capacity| capacity.cell != first.cell);
-    let mut columns = {
-        use metrics::*;
-        vec![SYSTEM, CAPACITY, P99, CPU, OBSTACLE, OVERLOAD, DRAINED]
-    };
-    let has_visibility = capacities.iter().any(Capacity::has_visibility);
-    if has_visibility {
-        columns.insert(VISIBLE_COLUMN, metrics::VISIBLE_P99);
-    }
-    if has_cells {
-        columns.insert(0, metrics::CELL);
-    }
-    let row = |capacity: &Capacity<'_>| {
-        let cell = has_cells.then(|| word(&capacity.cell));
-        let mut row = capacity.row();
-        if has_visibility {
-            row.insert(VISIBLE_COLUMN, capacity.visible());
-        }
-        cell.into_iter().chain(row).collect()
-    };
-    let obstacles = capacities.iter().flat_map(|capacity| &capacity.searches).map(|search| search.obstacle);
-    let is_host_late = obstacles.into_iter().any(|obstacle| obstacle == Some(Obstacle::HostMachine));
-    let layout = Layout {
-        headings: headings(columns),
-        rows: capacities.iter().map(row).collect(),
-        caption: format!(
-            "{}. p99, CPU: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
-             1.5 times its capacity for two seconds; the throughput meanwhile relative to that capacity, and the time until the backlog \
-             was answered or given up. Load: {}{}",
-            definition(&capacities),
-            shared_parameters(cells),
-            if is_host_late { HOST_LATE } else { "" }
-        ),
-    };
-    Some(layout.with_failures(capacities.iter().map(Capacity::failed)))
-}
-
-/// What the column `capacity` shows.
-pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
-    let mut objective = match capacities {
-        [first, others @ ..] if others.iter().all(|it| it.objective == first.objective) => {
-            first.objective.in_words()
-        }
-        _ => "a latency within the objective".to_owned(),
-    };
-    if let Some(eventual) = capacities.iter().find(|capacity| capacity.has_visibility()) {
-        objective += &format!(" and visible p99 ≤ {}", nanoseconds(eventual.objective.visible_ns() as f64));
-    }
-    let searches = capacities.iter().flat_map(|capacity| &capacity.searches);
-    let repeats = match searches.filter(|search| search.before_repeat_per_s.is_some()).count() {
-        0 => String::new(),
-        count => format!(" (searches that ended far below the median and were repeated: {count})"),
-    };
-    match capacities.iter().map(|capacity| capacity.searches.len()).max() {
-        None | Some(0 | 1) => {
-            format!("capacity: from the highest rate with {objective} to the lowest rate without")
-        }
-        Some(rounds) => format!(
-            "capacity: highest rate with {objective}, {}, and the interval that contains all of them{repeats}",
-            median_in_words(rounds)
-        ),
-    }
-}
-
-/// Which of this number of rounds gives the capacity.
-pub(crate) fn median_in_words(rounds: usize) -> String {
-    format!("the {}median of {rounds} rounds", if rounds.is_multiple_of(2) { "lower " } else { "" })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
         Quantiles,
+        capacity::{OBJECTIVE, layout, name_at},
+        tables::capacity::definition,
         testing::{cell_of, fault, searched as at},
     };
 
@@ -517,7 +347,7 @@ mod tests {
         let layout = layout(&cells).unwrap();
         assert_eq!(layout.rows[0][4].value, "p99 30 ms, sent late");
         assert!(layout.caption.contains("sent late: "), "{}", layout.caption);
-        assert!(super::layout(&[cell_of("raft", 1, 1.0)]).is_none());
+        assert!(crate::capacity::layout(&[cell_of("raft", 1, 1.0)]).is_none());
     }
 
     #[test]

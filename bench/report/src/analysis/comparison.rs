@@ -9,9 +9,8 @@
 //! change exceeds the threshold. It has not changed if its interval lies within the threshold. Counts are compared by their values.
 
 mod base;
-pub(crate) mod outcome;
 mod quantity;
-mod shift;
+pub(crate) mod shift;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,11 +20,11 @@ use self::{
     shift::Shift,
 };
 use crate::analysis::{
+    bases::base_setting,
     capacity::summarised,
     ratios::{FLOOR, Side, floor_of},
     rows::order,
 };
-use crate::tables::ratio_table::base_setting;
 use crate::{
     Cell, Manifest, Run, Validity,
     spread::Spread,
@@ -40,7 +39,7 @@ const NOISE: f64 = 0.11;
 /// to 15.8 % because rates are rounded, although neither system has changed.
 const CAPACITY_NOISE: f64 = 0.16;
 /// Begins the reason why a row is not compared, if only the first run has a result for it.
-const LOST: &str = "every round of the second run is";
+pub(crate) const LOST: &str = "every round of the second run is";
 /// Most rows that a sentence names.
 const NAMED_MAX: usize = 6;
 
@@ -63,11 +62,11 @@ pub struct Figure {
     pub(crate) quantity: Quantity,
     pub(crate) absolute: Shift,
     /// The system or the cell that is its base, and the change of the ratio.
-    relative: Option<(String, Shift)>,
+    pub(crate) relative: Option<(String, Shift)>,
     /// Whether it is a count that the host machine does not move.
-    is_exact: bool,
+    pub(crate) is_exact: bool,
     /// The logarithm of the largest absolute change that means nothing.
-    threshold: f64,
+    pub(crate) threshold: f64,
     /// Whether it changed, whatever the host machine did: relative to its base, or as an exact count.
     pub change: Change,
 }

@@ -5,22 +5,13 @@
 
 use std::collections::BTreeMap;
 
+pub use super::floors::{FLOOR, floor_of};
 use crate::format::metrics;
 use crate::{
     Cell,
     spread::Spread,
     statistics::{Estimate, sign_flip},
 };
-
-/// The system with which every other is compared: one server, no peers.
-pub const FLOOR: &str = "unreplicated";
-/// A program that speaks Maelstrom's protocol, and its own floor. Their messages are JSON in pipes, so they are not compared with others.
-const ROUTED: [&str; 2] = ["maelstrom", "maelstrom-floor"];
-
-/// The floor with which a system is compared.
-pub fn floor_of(system: &str) -> &'static str {
-    if ROUTED.contains(&system) { ROUTED[1] } else { FLOOR }
-}
 
 /// The row of another system with which a row is compared: in the same cell, or in the one that lacks the row's own options. Options of
 /// the same name must agree.

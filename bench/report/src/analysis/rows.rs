@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::ratios::{FLOOR, Metric, Side, counterpart, floor_of, paired};
-pub use crate::compat::rows::*;
+pub use crate::spread::Spread;
 use crate::{Cell, Quantiles, Reason, Validity, Verdict};
 
 /// Number of rounds that a comparison needs before systems are ranked.

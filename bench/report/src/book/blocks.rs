@@ -29,18 +29,18 @@ use std::collections::BTreeSet;
 
 use super::drawings::{self, Drawings, has_faults};
 use super::{CHARTS, Found, newest, newest_runs, partitions, trials};
-use crate::analysis::{capacity, ratios::FLOOR};
+use crate::analysis::{bases, capacity::verdicts_in_words, ratios::FLOOR};
 use crate::format::{
-    campaign,
+    campaign::newest as newest_campaigns,
     metrics::{CELL, FAULT, SYSTEM, VALIDITY},
     run_dir::CELLS_FILE,
 };
 use crate::tables::{
-    fault_table, figures, ladder,
+    campaign, capacity, fault_table, figures, ladder,
     layout::{Layout, word},
     markdown,
     metric_table::MetricTable,
-    ratio_table, regions,
+    overload, ratio_table, regions,
     summary::{self, Overview},
 };
 use crate::{
@@ -65,7 +65,7 @@ impl Document<'_> {
     /// The text of one block.
     pub(super) fn block(&mut self, name: &str) -> Result<String, String> {
         let found = self.found;
-        let campaigns = campaign::newest(&found.campaigns);
+        let campaigns = newest_campaigns(&found.campaigns);
         match name.split_whitespace().collect::<Vec<_>>()[..] {
             ["runs"] => Ok(markdown::table(&list(&found.runs))),
             ["campaigns"] => {
@@ -127,17 +127,16 @@ impl Document<'_> {
             ["headline"] => return Ok(markdown::table(&overview()?.headline(&run.manifest))),
             ["summary"] => (Some("load"), overview()?.table()),
             ["capacity"] => (Some("load"), capacity::layout(cells).ok_or("the run has no capacities")?),
-            ["overload"] => (None, capacity::overload::layout(cells)),
+            ["overload"] => (None, overload::layout(cells)),
             ["ladder", cell] => (None, ladder::layout(&run.manifest, cells, cell)?),
             ["table"] => (Some("spread"), brief(figures::all(cells))),
             ["rows"] => (None, Layout::of(cells)),
             ["freshness"] => (Some("staleness"), brief(figures::freshness(cells))),
             ["ratios"] => (None, ratio_table::systems(cells, FLOOR).layout()),
             ["ratios", base] => (None, ratio_table::systems(cells, base).layout()),
-            ["settings", base] => (
-                (base == ratio_table::DEFAULT).then_some("effects"),
-                ratio_table::settings(cells, base).layout(),
-            ),
+            ["settings", base] => {
+                ((base == bases::DEFAULT).then_some("effects"), ratio_table::settings(cells, base).layout())
+            }
             ["partitions"] => (None, partitions::layout(cells)?),
             ["regions"] => (Some("regions"), regions::table(cells)),
             ["faults"] => {
@@ -184,7 +183,7 @@ impl Document<'_> {
             self.results,
             dir.display(),
             run.manifest.conditions(Machine::processors),
-            capacity::verdicts_in_words(cells)
+            verdicts_in_words(cells)
         )
     }
 }
@@ -232,7 +231,7 @@ fn list(runs: &[Run]) -> Layout {
         };
         let machine = format!("`{}` {}", manifest.machine_key, manifest.machine.cpu_model);
         let names = [manifest.plan.clone(), format!("`{}`", manifest.run), machine];
-        names.into_iter().chain([status, capacity::verdicts_in_words(&run.cells)]).map(word).collect()
+        names.into_iter().chain([status, verdicts_in_words(&run.cells)]).map(word).collect()
     });
     let headings = ["plan", "run", "machine", "status", "verdicts and validity"].map(String::from).into();
     Layout { headings, rows: rows.collect(), caption: String::new() }

@@ -9,7 +9,7 @@ use std::{
 use super::{BookError, CHARTS, Found, Mode, Stale, newest_runs};
 use crate::analysis::{capacity, objective::Objective, ratios::Metric};
 use crate::format::{files, run_dir::file_name};
-use crate::tables::{ratio_table, regions, summary};
+use crate::tables::{ratio_table, summary};
 use crate::{Run, charts};
 
 /// The kinds of charts, with which the names of their files end, and what each shows.
@@ -57,7 +57,7 @@ impl Drawings {
             let drawn = [
                 ("spread", charts::spread::draw(&run.cells)),
                 ("load", over_load),
-                ("regions", regions::draw(charts::sheet::Sheet::PAGE, &run.cells)),
+                ("regions", charts::regions::draw(charts::sheet::Sheet::PAGE, &run.cells)),
                 ("effects", effects.map_or(Ok(None), |effects| charts::effects::draw(&effects))),
                 ("staleness", staleness),
             ];

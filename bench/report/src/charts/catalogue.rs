@@ -1,14 +1,13 @@
 //! All charts of a run, in the order of its page.
 
 use super::{
-    ChartError, closed, common_rate, cost, course, effects, load, operations, recovery, sheet::Sheet,
-    spectrum, spread, stages, staleness, sweep, totals,
+    ChartError, closed, cost, course, effects, load, operations, recovery, regions, sheet::Sheet, spectrum,
+    spread, stages, staleness, sweep, totals,
 };
 use crate::Cell;
-use crate::analysis::ratios::Metric;
-use crate::format::{records::Records, tail};
-use crate::pages::page::PageError;
-use crate::tables::{ratio_table, regions};
+use crate::analysis::{bases::common_rate, causes, ratios::Metric};
+use crate::format::records::Records;
+use crate::tables::ratio_table;
 
 /// Most rows whose latency is divided into stages. Beyond it, only those of one cell are shown.
 const EXPLAINED_ROWS_MAX: usize = 16;
@@ -26,7 +25,7 @@ pub(crate) struct Drawn {
 pub(crate) const RATIOS: &str = "Comparison";
 pub(crate) const STAGES: &str = "Where the time went";
 
-pub(crate) fn draw(cells: &[Cell], records: &Records, sheet: Sheet) -> Result<Vec<Drawn>, PageError> {
+pub(crate) fn draw(cells: &[Cell], records: &Records, sheet: Sheet) -> Result<Vec<Drawn>, ChartError> {
     let (Records { latencies, slices, courses, samples }, mut all) = (records, Vec::new());
     let mut add = |name: &str, heading, svg: Result<Option<String>, ChartError>| {
         svg.map(|svg| all.extend(svg.map(|svg| Drawn { name: name.to_owned(), heading, svg })))
@@ -74,7 +73,7 @@ pub(crate) fn draw(cells: &[Cell], records: &Records, sheet: Sheet) -> Result<Ve
 
 /// The rows whose latency is explained: all, or those of the common rate or of the first cell if they are too many.
 pub(crate) fn explained(cells: &[Cell]) -> Vec<Cell> {
-    let is_few = tail::rounds(cells).len() <= EXPLAINED_ROWS_MAX;
+    let is_few = causes::rounds(cells).len() <= EXPLAINED_ROWS_MAX;
     let chosen = common_rate(cells).or(cells.first().map(|cell| &cell.cell[..]));
     cells.iter().filter(|cell| is_few || Some(&cell.cell[..]) == chosen).cloned().collect()
 }

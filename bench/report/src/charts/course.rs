@@ -9,11 +9,11 @@ use super::{
     plot::{Chart, Figure, Mark, Series},
     sheet::{Look, Sheet},
 };
-use crate::Cell;
 use crate::format::{
+    course::{Course, MarkKind},
     numbers::nanoseconds,
-    tail::{Course, MarkKind, rounds},
 };
+use crate::{Cell, analysis::causes::rounds};
 
 const BETWEEN_ROUNDS: RGBColor = RGBColor(150, 150, 150);
 /// The marks, and their names in the key. A mark is as high as its replica was stalled.

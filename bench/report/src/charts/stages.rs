@@ -5,11 +5,11 @@ use super::{
     bars::{self, Bars},
     sheet::Sheet,
 };
-use crate::Cell;
 use crate::format::{
     numbers::nanoseconds,
-    tail::{Stages, Tail, rounds},
+    tail::{Stages, Tail},
 };
+use crate::{Cell, analysis::causes::rounds};
 
 /// A bar for each cell and system in these rows, with the means over its rounds; `None` if no row has stages.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {

@@ -1,4 +1,4 @@
-//! Campaigns of simulated worlds: the file that each writes under `results/campaigns`, and its tables.
+//! Campaigns of simulated worlds: the file that each writes under `results/campaigns`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,12 +8,9 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use crate::format::{
-    metrics::{BROKEN, FAULTS_IN_EFFECT, OPERATIONS_JUDGED, SIMULATED_HOURS, SIMULATIONS, SYSTEM, headings},
-    numbers::count,
     run_dir::{entries_of, read_json, write_new},
     utc,
 };
-use crate::tables::layout::{Entry, Layout, number, word};
 use crate::{Code, Machine, RunError};
 
 /// The folder of campaigns, relative to the folder of results.
@@ -79,7 +76,7 @@ impl Campaign {
     }
 
     /// The first digits of the commit.
-    fn commit(&self) -> String {
+    pub(crate) fn commit(&self) -> String {
         self.code.git_commit.chars().take(8).collect()
     }
 
@@ -131,40 +128,10 @@ pub fn newest(campaigns: &[Campaign]) -> Vec<&Campaign> {
     systems.into_iter().filter_map(newest).collect()
 }
 
-/// A row for each campaign.
-pub fn overview(campaigns: &[&Campaign]) -> Layout {
-    let figure = |value| number(count(value));
-    let row = |campaign: &&Campaign| {
-        let faults = campaign.faults_effective.values().sum::<u64>();
-        vec![
-            word(&campaign.system),
-            figure(campaign.worlds as f64),
-            figure(campaign.simulated_hours()),
-            figure(faults as f64),
-            figure(campaign.operations as f64),
-            figure(campaign.failures.len() as f64),
-            word(campaign.commit()),
-        ]
-    };
-    let mut headings =
-        headings([SYSTEM, SIMULATIONS, SIMULATED_HOURS, FAULTS_IN_EFFECT, OPERATIONS_JUDGED, BROKEN]);
-    headings.push("commit".to_owned());
-    Layout { headings, rows: campaigns.iter().map(row).collect(), caption: String::new() }
-}
-
-/// The coverage of a campaign: faults that took effect, and notable events.
-pub fn coverage(campaign: &Campaign) -> Layout {
-    let rows = |kind: &'static str, counts: &BTreeMap<String, u64>| -> Vec<Vec<Entry>> {
-        let row = |(name, times): (&String, &u64)| vec![word(kind), word(name), number(count(*times as f64))];
-        counts.iter().map(row).collect()
-    };
-    let rows = [rows("fault", &campaign.faults_effective), rows("event", &campaign.marks)].concat();
-    Layout { headings: ["", "what", "times"].map(String::from).into(), rows, caption: String::new() }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::campaign::{coverage, overview};
 
     fn campaign(system: &str, began: &str) -> Campaign {
         Campaign {

@@ -1,18 +1,25 @@
 //! One row of results: one measurement of a system under a load.
 
+mod durability;
+mod figures;
+mod validity;
+mod verdict;
+
 use std::{
     borrow::Cow,
     collections::{BTreeMap, BTreeSet},
     fmt,
-    path::PathBuf,
 };
 
 use serde::{Deserialize, Serialize};
 
-use crate::format::{
-    added::{Added, is_counter},
-    tail::{Cause, Tail},
+pub use self::{
+    durability::Durability,
+    figures::{Convergence, CpuByRole, Freshness},
+    validity::{Reason, Validity},
+    verdict::Verdict,
 };
+use crate::format::tail::{Cause, Tail};
 use crate::{Activity, Clock, FaultEffect, Gossip, Interference, Place, Quantiles};
 
 /// The switch in which the rows of a search for a capacity name their objective.
@@ -223,15 +230,6 @@ impl Cell {
         Some(self.place().without_rate()?.name("") + spacing)
     }
 
-    /// The JSON form, in which metrics have their places.
-    pub(crate) fn to_json(&self) -> serde_json::Value {
-        let mut json = serde_json::to_value(Printed::of(self)).expect("a cell can always be written as JSON");
-        if !self.knows_durability() {
-            json[UNKNOWN_DURABILITY.0] = UNKNOWN_DURABILITY.1.into();
-        }
-        json
-    }
-
     pub(crate) fn knows_durability(&self) -> bool {
         !self.switches.contains_key(UNKNOWN_DURABILITY.0)
     }
@@ -285,367 +283,8 @@ impl fmt::Display for CellKey {
     }
 }
 
-/// Processor time per operation of each role, in microseconds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct CpuByRole {
-    /// All load generators together.
-    pub client: Option<f64>,
-    /// The replica that orders the operations.
-    pub leader: Option<f64>,
-    /// The mean of the other replicas.
-    pub follower: Option<f64>,
-}
-
-/// Freshness of reads. A read is stale if it misses a write that was acknowledged before the read was sent. The shares by age are
-/// the curve of Bailis et al., "Probabilistically Bounded Staleness for Practical Partial Quorums" (2012): the probability that a
-/// read is fresh, by the time between the acknowledgement of the last write to its key and the sending of the read.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Freshness {
-    /// The guarantee, in words.
-    pub promise: Option<String>,
-    /// Share of stale reads, 0 to 1.
-    pub stale: Option<f64>,
-    /// Mean number of writes that a stale read missed.
-    pub missed_writes: Option<f64>,
-    /// Mean number of concurrent values that a read returned.
-    pub values_per_read: Option<f64>,
-    /// States sent to repair copies, by any mechanism, per operation.
-    pub repairs_per_op: Option<f64>,
-    /// Share of fresh reads among those sent less than 1 ms after the last write was acknowledged.
-    pub below_1ms: Option<f64>,
-    /// The same for reads sent after 1 ms to 2 ms.
-    pub below_2ms: Option<f64>,
-    /// The same for reads sent after 2 ms to 5 ms.
-    pub below_5ms: Option<f64>,
-    /// The same for reads sent after 5 ms to 10 ms.
-    pub below_10ms: Option<f64>,
-    /// The same for reads sent after 10 ms to 50 ms.
-    pub below_50ms: Option<f64>,
-    /// The same for all later reads.
-    pub later: Option<f64>,
-}
-
-/// How the replicas of an eventually consistent store became equal.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Convergence {
-    /// Mean number of replicas that had synced a write, or a later one, when its client got the acknowledgement.
-    pub copies_at_acknowledgement: Option<f64>,
-    /// Time from the end of the load until the replicas were equal, in nanoseconds.
-    pub after_load_ns: Option<u64>,
-    /// Time from the end of a partition, a pause or a restart until all replicas held the writes that were acknowledged before, in
-    /// nanoseconds; the longest if there were several.
-    pub after_fault_ns: Option<u64>,
-    /// Share of the writes that were overwritten at a replica that had never held them, 0 to 1; for gossip only.
-    pub overwritten: Option<f64>,
-}
-
-/// What a write survives once it is acknowledged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Durability {
-    /// Loss of power: the write is on stable storage.
-    #[default]
-    Fdatasync,
-    /// The end of the process: the kernel has the write.
-    Buffered,
-    /// Nothing: the write is only in the memory of the process.
-    #[serde(alias = "unknown")]
-    Memory,
-}
-
-impl Durability {
-    /// All classes, strongest first.
-    pub const ALL: [Self; 3] = [Self::Fdatasync, Self::Buffered, Self::Memory];
-
-    /// The name used in plans and tables.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Fdatasync => "fdatasync",
-            Self::Buffered => "buffered",
-            Self::Memory => "memory",
-        }
-    }
-}
-
-/// Which guarantee was checked, and whether it was kept.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Verdict {
-    /// The history is linearizable, and all replicas applied the same operations.
-    Linearizable,
-    /// All replicas applied the same operations. No system gets this verdict: the name is kept for programs that mention it.
-    Agreement,
-    /// Writes are linearizable, and none was lost. Reads may be stale, but return only values whose write had begun.
-    Ordered,
-    /// The replicas were compared and are equal, every value that was read was written to its key, and no acknowledged write was
-    /// lost except to one that may follow it.
-    Converged,
-    /// No two clients held a lock at the same time, tokens followed the order of grants, and all replicas applied the same
-    /// operations.
-    Exclusive,
-    /// The true time was within every interval that was claimed to contain it, every clock claimed a useful one, and no clock
-    /// was stepped.
-    Sound,
-    /// No clock claimed to know the time, because no majority of its references agreed.
-    Refused,
-    /// The history may be correct or not: the checker's budget was spent, the final state could not be read, or operations that decide the
-    /// verdict have never succeeded.
-    Unknown,
-    /// The history was not checked.
-    #[default]
-    Unchecked,
-    /// A guarantee was violated.
-    #[serde(rename = "VIOLATED")]
-    Violated,
-}
-
-impl Verdict {
-    /// The name used in files and tables.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Linearizable => "linearizable",
-            Self::Agreement => "agreement",
-            Self::Ordered => "ordered",
-            Self::Converged => "converged",
-            Self::Exclusive => "exclusive",
-            Self::Sound => "sound",
-            Self::Refused => "refused",
-            Self::Unknown => "unknown",
-            Self::Unchecked => "unchecked",
-            Self::Violated => "VIOLATED",
-        }
-    }
-
-    /// Whether a guarantee was checked and kept.
-    pub fn holds(self) -> bool {
-        matches!(
-            self,
-            Self::Linearizable
-                | Self::Agreement
-                | Self::Ordered
-                | Self::Converged
-                | Self::Exclusive
-                | Self::Sound
-        )
-    }
-}
-
-/// Whether a row is a valid measurement, in ascending order of doubt.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "UPPERCASE")]
-pub enum Validity {
-    /// A valid measurement: no reason for doubt applies.
-    Valid,
-    /// A reason for doubt applies. The row is shown, and never ranked.
-    Suspect,
-    /// No valid measurement: it is `UNCHECKED` or `STOPPED`, or more than 1 % of the operations failed. The row is shown, and never
-    /// ranked.
-    #[default]
-    Invalid,
-}
-
-impl Validity {
-    /// The name used in files and tables.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Valid => "VALID",
-            Self::Suspect => "SUSPECT",
-            Self::Invalid => "INVALID",
-        }
-    }
-}
-
-/// Why a row is no valid measurement, or may be none.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-pub enum Reason {
-    /// The load generator was the bottleneck: its thread used more than 90 % of a processor.
-    GeneratorBound,
-    /// Requests of an open loop were sent later than they were due: the p99 of the lag is above half of that of the response time.
-    LateSend,
-    /// The answers in the first and the last third of the window differ by more than 20 %, beyond any difference of the operations due.
-    /// Or an open loop got fewer answers than 98 % of the operations due, of which three may be in progress. Or its median response
-    /// time more than doubled from the first third to the last, and grew by more than 20 ms.
-    NotSteady,
-    /// More than 0.1 % of the operations were refused, never sent or given up.
-    Errors,
-    /// Fewer than 1,000 of the requests that were due in the window were answered: too few for a p99.
-    LowSamples,
-    /// Other programs and the hypervisor took more than 5 % of the time of the processors that the run may use, on any host machine.
-    /// The kernel threads that write the replicas' data count as other programs.
-    MachineBusy,
-    /// The clocks of several host machines are uncertain by more than a tenth of the median latency. In studies, it is a tenth of the
-    /// median time to reach half of the nodes, or of the median bound of a clock.
-    Clock,
-    /// A fault struck more than 100 ms late, or not at all.
-    FaultMissed,
-    /// There is no verdict: the history was not checked, or the checker's budget was spent.
-    Unchecked,
-    /// No answer arrived for 100 ms, and for 30 times the mean time between answers; in an open loop, only if an operation waited for
-    /// 100 ms. With fewer than 30 answers, 100 ms are enough if there was none at all, or if 1,000 operations were due.
-    Silence,
-    /// The load ended before the window did: the run was interrupted, or there was no memory for more operations.
-    Stopped,
-    /// The checker began before the end of the window, because the operations did not fit into memory.
-    JudgeBusy,
-    /// The median time until writes were visible more than doubled from the first third to the last, and grew by more than 100 ms and
-    /// two rounds of gossip.
-    FallsBehind,
-}
-
-impl Reason {
-    /// All reasons, with their codes in files and their meaning.
-    pub const ALL: [(Self, &'static str, &'static str); 13] = [
-        (Self::GeneratorBound, "GENERATOR_BOUND", "the load generator was the bottleneck"),
-        (
-            Self::LateSend,
-            "LATE_SEND",
-            "requests were sent later than they were due, and their latency contains this delay",
-        ),
-        (
-            Self::NotSteady,
-            "NOT_STEADY",
-            "throughput changed or did not keep up with the load, or latency grew",
-        ),
-        (Self::Errors, "ERRORS", "too many operations failed"),
-        (
-            Self::LowSamples,
-            "LOW_SAMPLES",
-            "fewer than 1,000 of the requests that were due in the window were answered",
-        ),
-        (Self::MachineBusy, "MACHINE_BUSY", "other programs used the host machine"),
-        (Self::Clock, "CLOCK", "the clocks of several host machines are not known well enough"),
-        (Self::FaultMissed, "FAULT_MISSED", "a fault did not happen as planned"),
-        (Self::Unchecked, "UNCHECKED", "there is no verdict"),
-        (Self::Silence, "SILENCE", "the system stood still"),
-        (Self::Stopped, "STOPPED", "the load ended before the window did"),
-        (Self::JudgeBusy, "JUDGE_BUSY", "the checker used a processor"),
-        (Self::FallsBehind, "FALLS_BEHIND", "the time until writes were visible at all replicas grew"),
-    ];
-
-    /// The code in files.
-    pub fn name(self) -> &'static str {
-        Self::ALL[self as usize].1
-    }
-
-    /// Explains the code to people.
-    pub fn meaning(self) -> &'static str {
-        Self::ALL[self as usize].2
-    }
-}
-
 /// Explains the reasons for doubt about these rows, one on each line.
 pub fn doubts(cells: &[Cell]) -> String {
     let reasons: BTreeSet<Reason> = cells.iter().flat_map(|cell| cell.reasons.iter().copied()).collect();
     reasons.into_iter().map(|reason| format!("{}: {}\n", reason.name(), reason.meaning())).collect()
-}
-
-/// The output of `--json` for a run.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Output {
-    /// The folder written; `None` if no results were kept.
-    pub run_dir: Option<PathBuf>,
-    /// All rows.
-    #[serde(serialize_with = "printed", deserialize_with = "parsed")]
-    pub cells: Vec<Cell>,
-}
-
-/// A cell with its added figures beside its fields.
-#[derive(Serialize, Deserialize)]
-struct Printed {
-    #[serde(flatten)]
-    cell: Cell,
-    #[serde(flatten)]
-    added: Added,
-}
-
-impl Printed {
-    fn of(cell: &Cell) -> Self {
-        let mut printed = Self { cell: cell.clone(), added: Added::of(cell) };
-        printed.cell.counters.retain(|key, _| is_counter(key));
-        printed
-    }
-}
-
-fn parsed<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Cell>, D::Error> {
-    let whole = |Printed { mut cell, added }| {
-        added.store(&mut cell);
-        cell
-    };
-    Ok(Vec::deserialize(deserializer)?.into_iter().map(whole).collect())
-}
-
-/// Writes rows with the values that `cells.csv` has.
-fn printed<S: serde::Serializer>(cells: &[Cell], serializer: S) -> Result<S::Ok, S::Error> {
-    /// The fields of a cell keep their order, which those of a JSON value do not.
-    #[derive(Serialize)]
-    #[serde(untagged)]
-    enum Row {
-        Whole(Box<Printed>),
-        Changed(serde_json::Value),
-    }
-    let row = |cell| {
-        if Cell::knows_durability(cell) {
-            Row::Whole(Box::new(Printed::of(cell)))
-        } else {
-            Row::Changed(cell.to_json())
-        }
-    };
-    serializer.collect_seq(cells.iter().map(row))
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-    use crate::testing::{any_cell, cell};
-
-    #[test]
-    fn json_output_contains_all_documented_fields() {
-        let json =
-            serde_json::to_value(Output { run_dir: Some("results/x".into()), cells: vec![cell()] }).unwrap();
-        let row = &json["cells"][0];
-        for name in "system replicas durability value_bytes load offered_per_s throughput_per_s response_ns service_ns \
-                     lag_ns errors unknown cpu_us_per_op fsyncs_per_op messages_per_op bytes_per_op verdict judged_ops \
-                     validity reasons faults"
-            .split_whitespace()
-        {
-            assert!(row.get(name).is_some(), "{name} is missing");
-        }
-        for name in ["p50", "p90", "p99", "p999", "max", "count"] {
-            assert!(row["response_ns"].get(name).is_some(), "{name} is missing");
-        }
-        assert_eq!(json["run_dir"], "results/x");
-    }
-
-    #[test]
-    fn tables_and_files_use_the_same_names() {
-        Reason::ALL.iter().for_each(|(reason, name, _)| {
-            assert_eq!(serde_json::to_value(reason).unwrap(), *name);
-            assert_eq!(reason.name(), *name);
-        });
-        Durability::ALL
-            .iter()
-            .for_each(|class| assert_eq!(serde_json::to_value(class).unwrap(), class.name()));
-        for verdict in [Verdict::Linearizable, Verdict::Unknown, Verdict::Violated] {
-            assert_eq!(serde_json::to_value(verdict).unwrap(), verdict.name());
-        }
-        assert_eq!(serde_json::to_value(Validity::Suspect).unwrap(), Validity::Suspect.name());
-    }
-
-    #[test]
-    fn fields_of_later_versions_are_ignored() {
-        let mut json = serde_json::to_value(cell()).unwrap();
-        json["allocations_per_op"] = 3.into();
-        assert_eq!(serde_json::from_value::<Cell>(json).unwrap(), cell());
-    }
-
-    proptest! {
-        #[test]
-        fn a_cell_is_read_back_from_json_unchanged(cell in any_cell()) {
-            let text = serde_json::to_string(&cell).unwrap();
-            prop_assert_eq!(serde_json::from_str::<Cell>(&text).unwrap(), cell);
-        }
-    }
 }

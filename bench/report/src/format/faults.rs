@@ -4,72 +4,8 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
+pub use super::fault_effect::{FaultEffect, OUTAGE, OVERLOAD_KIND, TRANSFER_LEADER};
 use crate::{Cell, CellKey, Slice};
-
-/// The kind of fault in which the leader is ordered to transfer its leadership.
-pub const TRANSFER_LEADER: &str = "transfer-leader";
-
-/// The kind of fault in which the load grows.
-pub const OVERLOAD_KIND: &str = "overload";
-/// The kind of an effect that no planned fault explains: for at least half a second no client got an answer.
-pub const OUTAGE: &str = "outage";
-
-/// The effect of one fault of a cell. Times are in nanoseconds; `at_ns` and `until_ns` count from the start of the measured
-/// window. `None` in an effect means that the fault was missed, or that the effect did not occur.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FaultEffect {
-    /// Kind of the fault, with its argument, such as `kill-leader` or `loss:20%`.
-    pub kind: String,
-    /// Scheduled time, from the start of the window; for an [`OUTAGE`], when it began.
-    pub due_ns: u64,
-    /// The replica that the fault affected or removed; `None` if it affected links or several replicas.
-    pub node: Option<u32>,
-    /// The replica that a change of the voters added, or that became leader through a [`TRANSFER_LEADER`]; `None` if its first election failed.
-    #[serde(default)]
-    pub successor: Option<u32>,
-    /// When the fault took effect; `None` if it was missed.
-    pub at_ns: Option<u64>,
-    /// When the fault was over; for a killed replica, when it served again.
-    pub until_ns: Option<u64>,
-    /// Operations answered from `at_ns` to `until_ns`; `None` if the file lacks the column.
-    #[serde(default)]
-    pub answered: Option<u64>,
-    /// The longest time without an answer between the fault and the next one that does not overlap it, or the end of the window. Answers are counted per
-    /// millisecond.
-    pub unavailable_ns: Option<u64>,
-    /// Total time of the whole slices of 100 ms in that span with less than half the throughput before the first fault.
-    pub degraded_ns: Option<u64>,
-    /// Time from the fault to the first of three consecutive slices with 95 % of the throughput before the first fault, after
-    /// which no slice has less than half of it; 0 if the fault struck in the first of them. For an [`OVERLOAD_KIND`], the time until its backlog was answered or given up.
-    /// In both figures, a slice that has few answers by chance counts by the share of its operations that were answered promptly.
-    pub recovered_ns: Option<u64>,
-    /// Time from the fault until the replica that it added had caught up, and became a voter.
-    #[serde(default)]
-    pub caught_up_ns: Option<u64>,
-    /// The 99th percentile of the response times before the first fault.
-    #[serde(default)]
-    pub p99_before_ns: Option<u64>,
-    /// The same for the operations that were due in the slices from `at_ns` to `until_ns`.
-    #[serde(default)]
-    pub p99_meanwhile_ns: Option<u64>,
-    /// Operations without a result that are due to this fault: it is the last one that struck by the end of the slice after their first
-    /// send. Those that were never sent count for the last fault. `faults.csv` does not have it: see [`count_failures`].
-    #[serde(default)]
-    pub failed: u64,
-}
-
-impl FaultEffect {
-    /// Whether it changed the voters.
-    pub(crate) fn is_change(&self) -> bool {
-        ["replace-follower", "replace-leader", "grow", "shrink"].contains(&&self.kind[..])
-    }
-
-    /// The throughput during a fault.
-    pub(crate) fn answered_per_s(&self) -> Option<f64> {
-        let duration_ns = self.until_ns?.checked_sub(self.at_ns?).filter(|ns| *ns > 0)?;
-        Some(self.answered? as f64 * 1e9 / duration_ns as f64)
-    }
-}
 
 /// One line of `faults.csv`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -13,7 +13,7 @@ use hdrhistogram::{
     },
 };
 
-use crate::{Cell, CellKey};
+use crate::{Cell, CellKey, Quantiles};
 
 /// The lines before the first histogram. Times are in seconds and maxima in milliseconds, as in the Java tools.
 const HEADER: &str = "#[Histogram log format version 1.3]\n\
@@ -197,6 +197,14 @@ fn read_tag(tag: &str) -> Option<(CellKey, String, LatencyKind)> {
     let kind = LatencyKind::ALL.into_iter().find(|known| known.name() == kind)?;
     let key = CellKey { cell: cell.to_owned(), system: system.to_owned(), round: round.parse().ok()? };
     Some((key, class.to_owned(), kind))
+}
+
+impl Quantiles {
+    /// The quantiles of the response times of these rows together; `None` if the records have none.
+    pub fn merged(records: &[LatencyRecord], cells: &[&Cell]) -> Option<Self> {
+        let count = cells.iter().map(|cell| cell.response_ns.count).sum();
+        merged_responses(records, cells).map(|histogram| Self::of_samples(&histogram, count))
+    }
 }
 
 /// The response times of these rows together, of all classes; `None` if the records have none.

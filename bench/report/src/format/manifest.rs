@@ -1,5 +1,7 @@
 //! `run.json`: the code, the host machine, the design and the outcome of a run.
 
+mod versions;
+
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;

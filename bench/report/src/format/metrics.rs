@@ -226,7 +226,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::analysis::capacity;
+    use crate::capacity;
     use crate::tables::layout::{Layout, on_one_line};
     use crate::tables::{fault_table, ratio_table, side_by_side};
     use crate::testing::{fault_run, sample_run, searched};

@@ -3,9 +3,6 @@
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
-use crate::format::hlog::merged_responses;
-use crate::{Cell, LatencyRecord};
-
 /// Minimum number of samples beyond a quantile: q is known only when n·(1−q) is at least this.
 pub const SAMPLES_BEYOND_MIN: u64 = 10;
 
@@ -39,12 +36,6 @@ impl Quantiles {
         };
         let max = (count > 0).then(|| histogram.max());
         Self { p50: at(500), p90: at(900), p99: at(990), p999: at(999), max, count }
-    }
-
-    /// The quantiles of the response times of these rows together; `None` if the records have none.
-    pub fn merged(records: &[LatencyRecord], cells: &[&Cell]) -> Option<Self> {
-        let count = cells.iter().map(|cell| cell.response_ns.count).sum();
-        merged_responses(records, cells).map(|histogram| Self::of_samples(&histogram, count))
     }
 
     /// The quantiles in ascending order, each with its share in thousandths.

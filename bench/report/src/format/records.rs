@@ -1,6 +1,6 @@
 //! What a run has recorded besides its rows.
 
-use crate::format::{operations::Sample, tail::Course};
+use crate::format::{course::Course, operations::Sample};
 use crate::{LatencyRecord, Run, RunError, Slice};
 
 /// Each record names the cell of its row.

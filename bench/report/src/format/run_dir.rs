@@ -18,15 +18,14 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::format::{
     columns::{CellsWriter, ColumnsError, read_cells},
+    course::Course,
     faults::{FaultRow, attach, correct_backlogs, count_failures, read_faults},
     hlog::{HlogError, HlogWriter, read_hlog},
     manifest::{FORMAT, Summary, to_sorted_json},
     operations::Sample,
     slices::read_slices,
-    tail::Course,
     utc,
 };
-use crate::pages::page::PAGE_FILE;
 use crate::{Cell, Health, LatencyRecord, Manifest, Slice, Status};
 
 /// Suffix of a folder that is still being written.
@@ -45,6 +44,7 @@ pub const SLICES_FILE: &str = "slices.csv";
 pub const FAULTS_FILE: &str = "faults.csv";
 /// File name of the courses of the measurements. The file exists only if a row has one.
 pub const COURSES_FILE: &str = "courses.jsonl";
+pub(crate) const PAGE_FILE: &str = "report.html";
 /// File name of the samples of operations. The file exists only if a row has one.
 const SAMPLES_FILE: &str = "operations.jsonl";
 /// The manifest as it was when the run began. Only an unfinished run has it.

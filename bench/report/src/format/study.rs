@@ -1,6 +1,4 @@
-//! Studies: the findings of `qlab study`, each a file under `results/studies`, and their tables.
-//!
-//! A row is a JSON object whose names have their units, so one table serves all studies.
+//! Studies: the findings of `qlab study`, each a file under `results/studies`.
 
 use std::path::{Path, PathBuf};
 
@@ -8,12 +6,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::format::{
-    numbers::{ABSENT, count, nanoseconds, range},
     run_dir::{entries_of, read_json, write_new},
     utc,
 };
-use crate::tables::layout::{Entry, Layout, number, word};
-use crate::{Code, Machine, Quartet, RunError, Verdict};
+use crate::{Code, Machine, RunError, Verdict};
 
 /// The folder of studies, relative to the folder of results.
 pub const STUDIES: &str = "studies";
@@ -146,44 +142,13 @@ impl Study {
         checks.into_iter().filter(|(holds, _)| !holds).map(|(_, what)| what.to_owned()).collect()
     }
 
-    /// Its table. Figures that all of several rows share stand in the caption.
-    pub fn layout(&self) -> Layout {
-        let rows: Vec<_> = self.findings.rows.iter().map(|row| self.figures(row)).collect();
-        let mut names: Vec<&String> = Vec::new();
-        for (name, _) in rows.iter().flatten() {
-            if !names.contains(&name) {
-                names.push(name);
-            }
-        }
-        let column = |name: &String| {
-            let value = |row: &Vec<(String, &Value)>| {
-                row.iter().find(|(own, _)| own == name).map(|(_, it)| entry(name, it))
-            };
-            rows.iter().map(|row| value(row).unwrap_or_else(|| number(ABSENT))).collect::<Vec<Entry>>()
-        };
-        let columns = names.into_iter().map(|name| (name, column(name)));
-        let (shared, own): (Vec<_>, Vec<_>) = columns.partition(|(name, entries)| {
-            *name != "verdict"
-                && entries.len() > 1
-                && entries.iter().all(|it| *it == entries[0] && it.detail.is_empty())
-        });
-        let shared = shared.iter().map(|(name, entries)| format!("; {name}: {}", entries[0].value));
-        Layout {
-            headings: own.iter().map(|(name, _)| heading(name)).collect(),
-            rows: (0..rows.len())
-                .map(|row| own.iter().map(|(_, entries)| entries[row].clone()).collect())
-                .collect(),
-            caption: self.findings.study.clone() + &shared.collect::<String>(),
-        }
-    }
-
     fn keys(&self) -> Vec<&'static str> {
         let known = KEYS.iter().filter(|(name, _)| *name == self.findings.study);
         known.flat_map(|(_, keys)| keys.split_whitespace()).collect()
     }
 
     /// The figures of a row by name. Those of inner objects count as its own.
-    fn figures<'a>(&self, row: &'a Value) -> Vec<(String, &'a Value)> {
+    pub(crate) fn figures<'a>(&self, row: &'a Value) -> Vec<(String, &'a Value)> {
         fn leaves<'a>(name: &str, value: &'a Value) -> Vec<(String, &'a Value)> {
             match value.as_object() {
                 Some(inner) if !inner.contains_key("p50") && !inner.contains_key("events") => {
@@ -193,31 +158,5 @@ impl Study {
             }
         }
         self.keys().into_iter().flat_map(|key| leaves(key, &row[key])).collect()
-    }
-}
-
-/// Times are shown with their units.
-fn heading(name: &str) -> String {
-    name.trim_end_matches("_ns").replacen('_', "\n", 1).replace('_', " ")
-}
-
-/// A figure. A distribution shows its median and its spread, and a number of events the interval of their share.
-fn entry(name: &str, value: &Value) -> Entry {
-    let form = if name.split('_').any(|word| word == "ns") { nanoseconds } else { count };
-    let part = |name: &str| value.get(name).and_then(Value::as_f64);
-    if let Ok(Quartet { p05, p50, p95, .. }) = Quartet::deserialize(value) {
-        return Entry { detail: range(p05, p95, form), ..number(form(p50)) };
-    }
-    match value {
-        Value::Null => number(ABSENT),
-        Value::String(text) => word(text),
-        Value::Number(figure) => number(figure.as_f64().map_or_else(|| figure.to_string(), form)),
-        _ if let (Some(p50), Some(max)) = (part("p50"), part("max")) => {
-            Entry { detail: format!("max {}", form(max)), ..number(form(p50)) }
-        }
-        _ if let (Some(events), Some(low), Some(high)) = (part("events"), part("low"), part("high")) => {
-            Entry { detail: range(low, high, crate::format::numbers::percent), ..number(count(events)) }
-        }
-        other => word(other.to_string()),
     }
 }

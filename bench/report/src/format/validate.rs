@@ -16,13 +16,12 @@ use crate::format::{
     manifest::{FORMAT, Summary},
     quantiles::samples,
     run_dir::{
-        CELLS_FILE, HLOG_FILE, MANIFEST_FILE, PLAN_FILE, entries_of, file_name, files_of, hash_file,
-        is_partial, read_json,
+        CELLS_FILE, HLOG_FILE, MANIFEST_FILE, PAGE_FILE, PLAN_FILE, entries_of, file_name, files_of,
+        hash_file, is_partial, read_json,
     },
     study::STUDIES,
     utc,
 };
-use crate::pages::page::PAGE_FILE;
 use crate::{
     Campaign, Cell, CellKey, Freshness, LatencyKind, Quantiles, Run, RunError, Study, Validity, Verdict,
 };

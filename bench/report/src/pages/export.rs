@@ -7,14 +7,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::analysis::{capacity, selection::Selection};
+use crate::analysis::selection::Selection;
 use crate::charts::{self, catalogue, sheet::Sheet};
 use crate::format::{
     files,
     run_dir::{at, entries_of},
 };
 use crate::pages::page::PageError;
-use crate::tables::{fault_table, joined, latex, markdown, server};
+use crate::tables::{capacity, fault_table, joined, latex, markdown, server};
 
 /// The first lines, by which a later export recognises its files.
 const MARKDOWN_BEGINNING: &str = "<!-- Written by qlab report. -->\n\n";

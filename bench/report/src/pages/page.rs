@@ -8,10 +8,16 @@ use std::{
 
 use qlab_input::text::Escaped;
 
-use crate::analysis::{answer, capacity};
-use crate::format::{cell::doubts, files, manifest::FLAGS, records::Records, run_dir::at, tail};
+use crate::analysis::{capacity::verdicts_in_words, causes};
+use crate::format::{
+    cell::doubts,
+    files,
+    manifest::FLAGS,
+    records::Records,
+    run_dir::{self, at},
+};
 use crate::tables::{
-    counters, fault_table, figures, joined,
+    answer, capacity, counters, fault_table, figures, joined,
     layout::{Entry, Layout, on_one_line},
     metric_table::MetricTable,
     ratio_table::{self, RatioTable},
@@ -23,7 +29,7 @@ use crate::{
 };
 
 /// File name of the page in a run's folder. It is derived from the other files, so it is neither hashed nor published.
-pub const PAGE_FILE: &str = "report.html";
+pub const PAGE_FILE: &str = run_dir::PAGE_FILE;
 
 const STYLE: &str = "\
 :root{color-scheme:light dark;--ink:#1b1f24;--paper:#fff;--faint:#d0d7de;--quiet:#57606a}
@@ -114,7 +120,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
     catalogue::draw(cells, &records, Sheet::PAGE)?
         .into_iter()
         .for_each(|chart| add(chart.heading, chart.svg));
-    add(catalogue::STAGES, paragraph(&tail::sentences(&catalogue::explained(cells))));
+    add(catalogue::STAGES, paragraph(&causes::sentences(&catalogue::explained(cells))));
     ratio_table::of_run(cells)
         .iter()
         .map(RatioTable::layout)
@@ -134,7 +140,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
             format!("<pre>{}</pre>\n{}", Escaped(&manifest.command), paragraph(&conditions)),
         );
     }
-    let remarks = [capacity::verdicts_in_words(cells), doubts(cells), manifest.remarks.join("\n")];
+    let remarks = [verdicts_in_words(cells), doubts(cells), manifest.remarks.join("\n")];
     add("Remarks", remarks.iter().map(|text| paragraph(text)).collect());
     parts.retain(|(_, content)| !content.is_empty());
     Ok(text + &parts.iter().map(|(heading, content)| part(heading, content)).collect::<String>())

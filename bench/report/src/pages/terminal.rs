@@ -1,17 +1,15 @@
 //! A run for the terminal: its tables, fewer notes than rows, and the answer. The page has all notes.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use crate::analysis::{answer, capacity, objective::Objective};
-use crate::format::tail;
+use crate::analysis::{capacity::verdicts_in_words, objective::Objective};
 use crate::tables::{
-    counters, fault_table,
+    answer, capacity, counters, fault_table,
     layout::Layout,
+    notes::{notes, paragraph},
     ratio_table::{self, RatioTable},
     server, side_by_side,
-    table::{render, wrapped},
+    table::render,
 };
-use crate::{Cell, Reason, charts::load};
+use crate::{Cell, charts::load};
 
 /// All tables, for a terminal of this width or for a pipe. A search for a capacity has dozens of rows: the page of the run shows them, and
 /// the terminal only those with an unexpected verdict.
@@ -27,9 +25,7 @@ pub fn tables(cells: &[Cell], width: Option<u16>) -> String {
         rows.into_iter().chain(counters::layouts(&listed)).chain(ratios).chain(answers.into_iter().flatten());
     let text: String = tables.map(|layout| render(&layout, width) + "\n").collect();
     let notes = match notes(&listed, row_count, width) {
-        none if none.is_empty() && listed.len() < cells.len() => {
-            paragraph(&capacity::verdicts_in_words(cells), width)
-        }
+        none if none.is_empty() && listed.len() < cells.len() => paragraph(&verdicts_in_words(cells), width),
         notes => notes,
     };
     text + &notes + &paragraph(&answer::sentence(cells), width)
@@ -45,46 +41,10 @@ pub fn brief(cells: &[Cell], terminal: Option<u16>) -> Option<String> {
     )
 }
 
-/// The reasons for doubt, and then the causes of long tails, in fewer lines than `rows`. The reasons are named in any case.
-pub(crate) fn notes(cells: &[Cell], rows: usize, width: Option<u16>) -> String {
-    let mut doubted: BTreeMap<Reason, BTreeSet<&str>> = BTreeMap::new();
-    for cell in cells {
-        cell.reasons.iter().for_each(|reason| _ = doubted.entry(*reason).or_default().insert(&cell.system));
-    }
-    let all = BTreeSet::from_iter(cells.iter().map(|cell| &cell.system[..]));
-    let named = |(reason, systems): (&Reason, &BTreeSet<&str>)| match *systems == all {
-        true => reason.name().to_owned(),
-        false => format!("{} ({})", reason.name(), Vec::from_iter(systems.iter().copied()).join(", ")),
-    };
-    let explained = Vec::from_iter(doubted.iter().map(|it| format!("{}: {}", named(it), it.0.meaning())));
-    let fits = |text: &String| text.lines().count() < rows.max(2);
-    let forms = [
-        explained.iter().map(|note| paragraph(note, width)).collect(),
-        paragraph(&explained.join("; "), width),
-    ];
-    let mut text = forms.into_iter().find(fits).unwrap_or_else(|| {
-        paragraph(
-            &format!("{}: the page explains these", Vec::from_iter(doubted.iter().map(named)).join(", ")),
-            width,
-        )
-    });
-    for sentence in tail::sentences(cells).lines() {
-        let longer = text.clone() + &paragraph(sentence, width);
-        // The answer has the causes of a single row.
-        if fits(&longer) && rows > 1 {
-            text = longer;
-        }
-    }
-    text
-}
-
-fn paragraph(text: &str, width: Option<u16>) -> String {
-    wrapped(text, width.map_or(usize::MAX, usize::from)) + "\n"
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Reason;
     use crate::testing::{cell_of, tail};
 
     #[test]

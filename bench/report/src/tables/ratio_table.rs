@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::analysis::{
+    bases::{DEFAULT, base_setting, setting, with_setting},
     capacity::{capacities, summarised},
     objective::Objective,
     ratios::{FLOOR, Metric, Ratio, Side, counterpart, floor_of, paired},
@@ -15,8 +16,6 @@ use crate::format::{
 use crate::tables::layout::{Entry, Layout, number, word};
 use crate::{Cell, statistics::Estimate};
 
-/// The cell with which others are compared if it exists.
-pub(crate) const DEFAULT: &str = "default";
 /// Cells with the same share of reads as this cell are compared with it, instead of with [`DEFAULT`].
 const READS: &str = "reads";
 
@@ -74,14 +73,6 @@ pub(crate) fn of_default(cells: &[Cell]) -> Option<RatioTable> {
     cells.iter().any(|cell| setting(cell) == DEFAULT).then(|| settings(cells, DEFAULT))
 }
 
-/// The cell `default`, or the first one in which an option varies; without its load.
-pub(crate) fn base_setting(cells: &[Cell]) -> Option<String> {
-    let firsts: Vec<&Cell> = rows(cells).iter().map(|row| row.first).collect();
-    let default = firsts.iter().find(|cell| setting(cell) == DEFAULT);
-    let has_option = |cell: &&&Cell| cell.place().systems_with_options().next().is_some();
-    default.or_else(|| firsts.iter().find(has_option)).map(|cell| setting(cell))
-}
-
 fn is_of_search(cell: &Cell) -> bool {
     Objective::of(cell).is_some()
 }
@@ -90,11 +81,6 @@ fn is_of_search(cell: &Cell) -> bool {
 fn comparable(cells: &[Cell]) -> Vec<Cell> {
     let fixed: Vec<Cell> = cells.iter().filter(|cell| !is_of_search(cell)).cloned().collect();
     if fixed.is_empty() { summarised(cells) } else { fixed }
-}
-
-/// A cell's name without its load.
-fn setting(cell: &Cell) -> String {
-    cell.series().unwrap_or_else(|| cell.cell.clone())
 }
 
 /// Each system relative to the system `base` in the same cell, or to its own floor if that is another one.
@@ -137,17 +123,6 @@ pub(crate) fn settings(cells: &[Cell], base: &str) -> RatioTable {
     };
     comparison.caption = format!("Relative to `{base}`{of_loads}. {}", comparison.caption);
     comparison
-}
-
-/// The same system in the cell `base`, under the same load if possible, otherwise under another of its kind. `None` if that cell has
-/// neither, or another share of reads, and if `own` differs in an option of another system.
-pub(crate) fn with_setting<'a>(cells: &'a [Cell], own: &Cell, base: &str) -> Option<&'a Cell> {
-    let loads = || cells.iter().filter(|row| row.system == own.system && setting(row) == base);
-    let base = loads()
-        .find(|row| row.load == own.load)
-        .or_else(|| loads().find(|row| row.is_closed_loop() == own.is_closed_loop()))?;
-    let is_own = own.place().systems_with_options().all(|system| system == own.system);
-    (base.read_fraction == own.read_fraction && is_own).then_some(base)
 }
 
 /// The per-round ratios of each row to the row that `compared` selects for it. Searches end at different rates, so they are compared

@@ -1,25 +1,17 @@
-//! Latency of each system by the site of its clients, as a table and as a chart: the median that was measured, and the one that
-//! follows from the distances alone.
+//! Latency of each system by the site of its clients: the median that was measured, and the one that follows from the distances alone.
 
 use std::collections::BTreeMap;
 
+use crate::Cell;
 use crate::analysis::rows::{Row, rows};
 use crate::format::{
     metrics::{CLIENT_SITE, EXPECTED_P50, LEADER_SITE, P50, P99, SYSTEM, headings},
     numbers::{nanoseconds, or_absent},
 };
 use crate::tables::layout::{Entry, Layout, number, word};
-use crate::{
-    Cell,
-    charts::{
-        ChartError,
-        bars::{self, Bars},
-        sheet::Sheet,
-    },
-};
 
 /// The rows by the site of their clients, the fastest systems first.
-fn by_site(cells: &[Cell]) -> BTreeMap<&str, Vec<Row<'_>>> {
+pub(crate) fn by_site(cells: &[Cell]) -> BTreeMap<&str, Vec<Row<'_>>> {
     let mut sites: BTreeMap<&str, Vec<Row<'_>>> = BTreeMap::new();
     for row in rows(cells) {
         if let Some(site) = row.first.switches.get(CLIENT_SITE.id) {
@@ -54,25 +46,10 @@ pub(crate) fn table(cells: &[Cell]) -> Layout {
     .with_failures(sites.values().flatten().map(Row::failed))
 }
 
-/// The chart as SVG, with a part for each site of clients; `None` if the run has no sites. The same run yields the same bytes.
-pub(crate) fn draw(sheet: Sheet, cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    let sites = by_site(cells);
-    let measured_ns = |row: &Row<'_>| row.p50_ns.map_or(0.0, |spread| spread.median);
-    let expected_ns = |row: &Row<'_>| row.first.expected_p50_ns.map(|ns| ns as f64);
-    let all = sites.values().flatten().flat_map(|row| [Some(measured_ns(row)), expected_ns(row)]);
-    let length_min = all.flatten().fold(1.0, f64::max);
-    let figure = |(site, rows): (&&str, &Vec<Row<'_>>)| {
-        let title = format!("p50 of clients in {site}; black lines: expected");
-        let bars = rows.iter().map(|row| (row.first.system.clone(), vec![measured_ns(row)])).collect();
-        let crossed_at = rows.iter().map(expected_ns).collect();
-        Bars { crossed_at, length_min, ..Bars::new(title, &[], bars, nanoseconds) }
-    };
-    bars::draw(&Vec::from_iter(sites.iter().map(figure)), sheet)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::charts::{regions::draw, sheet::Sheet};
     use crate::testing::cell_of;
 
     fn cell(system: &str, site: &str, expected_ms: u64) -> Cell {

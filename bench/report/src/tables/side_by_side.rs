@@ -7,8 +7,10 @@ use crate::format::{
     metrics::{FAILED, GUARANTEE, OPERATIONS, P50, P99, SYSTEM, VERDICT, VISIBLE_BRIEF, headings},
     numbers::{count, nanoseconds, or_absent},
 };
-use crate::pages::terminal;
-use crate::tables::layout::{Entry, Layout, number, word};
+use crate::tables::{
+    layout::{Entry, Layout, number, word},
+    notes::notes,
+};
 use crate::{Cell, Validity, Verdict, spread::Spread};
 
 /// Width of the table, in characters.
@@ -46,7 +48,7 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
 
 /// The reasons for which the table marks systems with `?`, and the causes of long tails.
 pub fn doubts(cells: &[Cell]) -> String {
-    terminal::notes(cells, usize::MAX, Some(COLUMNS))
+    notes(cells, usize::MAX, Some(COLUMNS))
 }
 
 /// The rows of one system.

@@ -3,9 +3,12 @@
 mod overview;
 
 pub(crate) use self::overview::Overview;
-use crate::analysis::rows::{Row, rows};
+use crate::analysis::{
+    bases::common_rate,
+    rows::{Row, rows},
+};
 use crate::format::numbers::ratio;
-use crate::{Cell, Validity, charts::common_rate};
+use crate::{Cell, Validity};
 
 /// The cell whose rate the systems share, if every round has measured it. A search climbs through the low rates in its first round only.
 pub(crate) fn repeated_rate(cells: &[Cell]) -> Option<&str> {

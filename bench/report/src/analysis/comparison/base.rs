@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 use super::{Measured, Quantity, ROUNDS_MIN};
 use crate::Cell;
 use crate::analysis::{
+    bases::with_setting,
     objective::Objective,
     ratios::{Side, counterpart, floor_of},
 };
 use crate::format::cell::UNKNOWN_DURABILITY;
-use crate::tables::ratio_table::with_setting;
 
 pub(super) fn side(cell: &Cell) -> Side<'_> {
     Side { cell: &cell.cell, system: &cell.system }

@@ -21,13 +21,13 @@ pub(crate) struct Shift {
     /// The logarithms of the values in each round.
     pub(super) samples: Samples,
     /// The median of each run.
-    pub(super) medians: [f64; 2],
+    pub(crate) medians: [f64; 2],
     /// The logarithm of their ratio.
     pub(crate) value: f64,
     /// `None` with too few rounds.
-    pub(super) estimate: Option<Estimate>,
+    pub(crate) estimate: Option<Estimate>,
     /// The probability of such a change in any figure of equal runs; `None` if it was not tested.
-    pub(super) p: Option<f64>,
+    pub(crate) p: Option<f64>,
     pub(crate) finding: Finding,
 }
 
@@ -44,7 +44,7 @@ pub(crate) enum Finding {
 }
 
 impl Finding {
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Worse => "WORSE",
             Self::Better => "BETTER",
@@ -61,7 +61,7 @@ impl Finding {
         }
     }
 
-    pub(super) const fn rounds(self) -> Option<usize> {
+    pub(crate) const fn rounds(self) -> Option<usize> {
         if let Self::CannotTell(rounds) = self { Some(rounds) } else { None }
     }
 }

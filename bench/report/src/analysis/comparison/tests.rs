@@ -1,10 +1,6 @@
-use super::{
-    outcome::{Conclusion, conclusion, json, markdown, text},
-    shift::Finding,
-    *,
-};
-use crate::analysis::ratios::FLOOR;
-use crate::tables::ratio_table::DEFAULT;
+use super::{shift::Finding, *};
+use crate::analysis::{bases::DEFAULT, ratios::FLOOR};
+use crate::tables::comparison::{Conclusion, conclusion, json, markdown, text};
 use crate::{
     Reason, Verdict,
     testing::{cell_of, manifest, searched},

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::repeated_rate;
 use crate::analysis::{
-    capacity::{Capacity, capacities, definition, median_in_words},
+    capacity::{Capacity, capacities},
     objective::Objective,
     parameters::shared_parameters,
 };
@@ -18,7 +18,10 @@ use crate::format::{
     numbers::{ABSENT, count, nanoseconds, or_absent, range},
     quantiles::samples,
 };
-use crate::tables::layout::{Entry, Layout, number, word};
+use crate::tables::{
+    capacity::{definition, median_in_words},
+    layout::{Entry, Layout, number, word},
+};
 use crate::{Cell, Durability, LatencyKind, LatencyRecord, Manifest, Quantiles, Verdict, spread::Spread};
 
 /// The class of writes in the histograms.
@@ -298,12 +301,8 @@ mod tests {
     fn measured(system: &str, replicas: u32, copies: Option<f64>) -> Vec<Cell> {
         let step = |objective: &str, rate_per_s, p99_ms| {
             let mut cell = searched(rate_per_s, p99_ms);
-            cell.cell = crate::analysis::capacity::name_at(
-                &format!("a/load=capacity:{objective}"),
-                &cell.load,
-                false,
-            );
-            cell.switches.insert(crate::analysis::capacity::OBJECTIVE.into(), objective.into());
+            cell.cell = crate::capacity::name_at(&format!("a/load=capacity:{objective}"), &cell.load, false);
+            cell.switches.insert(crate::capacity::OBJECTIVE.into(), objective.into());
             Cell { cpu_us_per_op: Some(5.0), ..cell }
         };
         let mut common =

@@ -2,11 +2,14 @@
 
 use serde_json::{Value, json};
 
-use super::{
-    Change, Comparison, Figure, LOST, ROUNDS_MIN,
-    shift::{Finding, Shift},
+use crate::analysis::{
+    comparison::{
+        Change, Comparison, Figure, LOST, ROUNDS_MIN,
+        shift::{Finding, Shift},
+    },
+    ratios::floor_of,
+    rows::order,
 };
-use crate::analysis::{ratios::floor_of, rows::order};
 use crate::format::{metrics::CELL, numbers::ratio};
 use crate::statistics::percent;
 use crate::tables::{

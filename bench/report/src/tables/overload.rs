@@ -1,12 +1,15 @@
 //! What systems did under more than their capacity, as a table of its own.
 
-use super::{Capacity, capacities, drained_after};
 use crate::Cell;
+use crate::analysis::capacity::{Capacity, capacities};
 use crate::format::{
     metrics::{DRAINED, FIRST_CAPACITY, MEANWHILE, OVERLOAD, SYSTEM, headings},
     numbers::{count, or_absent, ratio},
 };
-use crate::tables::layout::{Layout, number, word};
+use crate::tables::{
+    capacity::drained_after,
+    layout::{Layout, number, word},
+};
 
 /// A row for each capacity of these cells whose overload was measured.
 pub(crate) fn layout(cells: &[Cell]) -> Layout {

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::{
     capacity::{Capacity, capacities, verdicts_in_words},
+    causes::causes,
     objective::Objective,
+    ratios::floor_of,
     rows::{Row, rows},
 };
 use crate::format::{
     numbers::{count, nanoseconds, or_absent},
     place::LOAD,
-    tail,
 };
 use crate::tables::layout::Entry;
 use crate::{Cell, Validity, spread::Spread};
@@ -118,7 +119,7 @@ fn of_loads(cells: &[Cell]) -> Option<String> {
         ),
         (false, 1) => {
             let causes =
-                tail::causes(best.cells.clone()).map(|(_, causes)| format!(": {causes}")).unwrap_or_default();
+                causes(best.cells.clone()).map(|(_, causes)| format!(": {causes}")).unwrap_or_default();
             format!("{name} has a p50 of {}{}{causes}", nanoseconds(own.median), with_p99(" and a p99 of "))
         }
         (false, _) => format!(
@@ -141,7 +142,7 @@ fn of_loads(cells: &[Cell]) -> Option<String> {
 
 /// Leaves out the floor and the stores with a weaker guarantee, if two others remain.
 fn keep_comparable<T>(all: &mut Vec<T>, row: impl Fn(&T) -> Option<&Cell>) {
-    let is_replicated = |cell: &Cell| cell.system != crate::analysis::ratios::floor_of(&cell.system);
+    let is_replicated = |cell: &Cell| cell.system != floor_of(&cell.system);
     let is_strong = |cell: &Cell| cell.freshness.promise.is_none();
     for is_kept in [&is_replicated as &dyn Fn(&Cell) -> bool, &is_strong] {
         if all.iter().filter(|it| row(it).is_none_or(is_kept)).count() >= 2 {

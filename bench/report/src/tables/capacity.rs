@@ -1,0 +1,185 @@
+//! The capacities of a run, as a table.
+
+use crate::analysis::{
+    capacity::{Capacity, GOODPUT_MIN, Obstacle, Search, capacities, visible_p99_ns},
+    objective::Objective,
+    parameters::shared_parameters,
+};
+use crate::format::{
+    metrics::{self, headings},
+    numbers::{ABSENT, count, nanoseconds, or_absent, ratio},
+};
+use crate::tables::layout::{Entry, Layout, number, word};
+use crate::{Cell, FaultEffect, Reason};
+
+/// Explains `sent late`.
+const HOST_LATE: &str = ". sent late: the host machine delayed the load generator too, so it cannot show whether the system keeps this \
+                         objective at higher rates (≥)";
+
+/// The place of the column of visibility in a table that has one.
+const VISIBLE_COLUMN: usize = 3;
+
+/// The capacities as a table; `None` if the rows show none.
+pub fn layout(cells: &[Cell]) -> Option<Layout> {
+    let capacities = capacities(cells);
+    let first = capacities.first()?;
+    let has_cells = capacities.iter().any(|capacity| capacity.cell != first.cell);
+    let mut columns = {
+        use metrics::*;
+        vec![SYSTEM, CAPACITY, P99, CPU, OBSTACLE, OVERLOAD, DRAINED]
+    };
+    let has_visibility = capacities.iter().any(Capacity::has_visibility);
+    if has_visibility {
+        columns.insert(VISIBLE_COLUMN, metrics::VISIBLE_P99);
+    }
+    if has_cells {
+        columns.insert(0, metrics::CELL);
+    }
+    let row = |capacity: &Capacity<'_>| {
+        let cell = has_cells.then(|| word(&capacity.cell));
+        let mut row = capacity.row();
+        if has_visibility {
+            row.insert(VISIBLE_COLUMN, capacity.visible());
+        }
+        cell.into_iter().chain(row).collect()
+    };
+    let obstacles = capacities.iter().flat_map(|capacity| &capacity.searches).map(|search| search.obstacle);
+    let is_host_late = obstacles.into_iter().any(|obstacle| obstacle == Some(Obstacle::HostMachine));
+    let layout = Layout {
+        headings: headings(columns),
+        rows: capacities.iter().map(row).collect(),
+        caption: format!(
+            "{}. p99, CPU: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
+             1.5 times its capacity for two seconds; the throughput meanwhile relative to that capacity, and the time until the backlog \
+             was answered or given up. Load: {}{}",
+            definition(&capacities),
+            shared_parameters(cells),
+            if is_host_late { HOST_LATE } else { "" }
+        ),
+    };
+    Some(layout.with_failures(capacities.iter().map(Capacity::failed)))
+}
+
+/// What the column `capacity` shows.
+pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
+    let mut objective = match capacities {
+        [first, others @ ..] if others.iter().all(|it| it.objective == first.objective) => {
+            first.objective.in_words()
+        }
+        _ => "a latency within the objective".to_owned(),
+    };
+    if let Some(eventual) = capacities.iter().find(|capacity| capacity.has_visibility()) {
+        objective += &format!(" and visible p99 ≤ {}", nanoseconds(eventual.objective.visible_ns() as f64));
+    }
+    let searches = capacities.iter().flat_map(|capacity| &capacity.searches);
+    let repeats = match searches.filter(|search| search.before_repeat_per_s.is_some()).count() {
+        0 => String::new(),
+        count => format!(" (searches that ended far below the median and were repeated: {count})"),
+    };
+    match capacities.iter().map(|capacity| capacity.searches.len()).max() {
+        None | Some(0 | 1) => {
+            format!("capacity: from the highest rate with {objective} to the lowest rate without")
+        }
+        Some(rounds) => format!(
+            "capacity: highest rate with {objective}, {}, and the interval that contains all of them{repeats}",
+            median_in_words(rounds)
+        ),
+    }
+}
+
+/// Which of this number of rounds gives the capacity.
+pub(crate) fn median_in_words(rounds: usize) -> String {
+    format!("the {}median of {rounds} rounds", if rounds.is_multiple_of(2) { "lower " } else { "" })
+}
+
+impl Capacity<'_> {
+    /// The median with the interval of all rounds, or the interval of a single round.
+    pub(crate) fn entry(&self) -> Entry {
+        let Some(median) = self.passed_per_s().filter(|_| self.searches.len() > 1) else {
+            return number(self.interval());
+        };
+        let bound = if self.median().failed_per_s().is_some() { "" } else { "≥ " };
+        Entry { detail: self.interval(), ..number(format!("{bound}{}", count(median))) }
+    }
+
+    /// Processor time per operation at the median capacity, in microseconds.
+    fn cpu_us_per_op(&self) -> Entry {
+        number(or_absent(self.passed().and_then(|cell| cell.cpu_us_per_op), count))
+    }
+
+    /// The 99th percentile of visibility at the median capacity.
+    fn visible(&self) -> Entry {
+        number(or_absent(self.passed().and_then(visible_p99_ns).map(|ns| ns as f64), nanoseconds))
+    }
+
+    /// Whether the system is an eventually consistent store whose visibility was measured.
+    fn has_visibility(&self) -> bool {
+        let Search { pass, fail, .. } = self.median();
+        pass.or(*fail).is_some_and(|cell| cell.freshness.promise.is_some() && cell.visible_ns.count > 0)
+    }
+
+    fn row(&self) -> Vec<Entry> {
+        let Search { pass, fail, obstacle, .. } = self.median();
+        let p99 = pass.and_then(|cell| cell.response_ns.p99).map(|ns| ns as f64);
+        let beyond = fail.zip(*obstacle).map(|(cell, obstacle)| obstacle.in_words(cell, self.objective));
+        let drained = self.searches.iter().find_map(|search| search.overload);
+        vec![
+            word(self.system),
+            self.entry(),
+            number(or_absent(p99, nanoseconds)),
+            self.cpu_us_per_op(),
+            word(beyond.unwrap_or_default()),
+            number(or_absent(self.searches.iter().find_map(Search::under_overload), ratio)),
+            drained.map_or_else(
+                || number(ABSENT),
+                |(cell, fault)| {
+                    let failed =
+                        (cell.failed() > 0).then(|| format!("{} failed", count(cell.failed() as f64)));
+                    Entry { detail: failed.unwrap_or_default(), ..number(drained_after(cell, fault)) }
+                },
+            ),
+        ]
+    }
+}
+
+impl Obstacle {
+    /// The obstacle with the figure that shows it.
+    fn in_words(self, cell: &Cell, objective: Objective) -> String {
+        match self {
+            Self::Verdict | Self::Unchecked => cell.verdict.name().to_owned(),
+            Self::Generator => "load generator is the bottleneck".to_owned(),
+            Self::Errors => format!("{} operations failed", count(cell.failed() as f64)),
+            Self::Goodput => {
+                let share = cell.throughput_per_s.unwrap_or(0.0) / cell.offered_per_s.unwrap_or(1.0);
+                if share < GOODPUT_MIN {
+                    format!("{:.0} % answered", 100.0 * share)
+                } else {
+                    "not steady".to_owned()
+                }
+            }
+            Self::Visibility if cell.reasons.contains(&Reason::FallsBehind) => {
+                "replicas fall behind".to_owned()
+            }
+            Self::Visibility => {
+                format!("visible p99 {}", or_absent(visible_p99_ns(cell).map(|ns| ns as f64), nanoseconds))
+            }
+            Self::Latency | Self::HostMachine => {
+                let measured = or_absent(objective.measured_ns(cell).map(|ns| ns as f64), nanoseconds);
+                let remark = if self == Self::HostMachine { ", sent late" } else { "" };
+                format!("{} {measured}{remark}", objective.quantile())
+            }
+        }
+    }
+}
+
+/// The time from the end of an overload until its backlog was answered: `1.20 s`, or `> 5.50 s` if the measurement ended before.
+pub(super) fn drained_after(cell: &Cell, overload: &FaultEffect) -> String {
+    let (Some(began_ns), Some(ended_ns)) = (overload.at_ns, overload.until_ns) else {
+        return ABSENT.to_owned();
+    };
+    match overload.recovered_ns.map(|ns| (began_ns + ns).saturating_sub(ended_ns)) {
+        Some(0) => "at once".to_owned(),
+        Some(ns) => nanoseconds(ns as f64),
+        None => format!("> {}", nanoseconds((cell.measure_ms * 1_000_000).saturating_sub(ended_ns) as f64)),
+    }
+}
