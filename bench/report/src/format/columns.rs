@@ -12,8 +12,6 @@ use crate::format::added::Added;
 use crate::format::metrics::{ADDED, FORMAT_1, LATER, Metric, Unit};
 use crate::{Cell, Manifest};
 
-/// Systems with their own columns, which appear only in runs that measure these systems.
-const WITH_OWN_COLUMNS: [&str; 2] = ["gossip", "clock"];
 /// A column of release 1c894132, which is always 1.
 const RETIRED: &str = "repeat";
 
@@ -158,8 +156,10 @@ impl<W: io::Write> CellsWriter<W> {
         last: Vec<Column>,
     ) -> Result<Self, ColumnsError> {
         let mut csv = csv::Writer::from_writer(output);
+        // A group of figures that not every row holds is named after the system that has it.
+        let in_every_row = Cell::default().to_json();
         let is_used = |column: &Column| {
-            !WITH_OWN_COLUMNS.contains(&&column.path[0][..]) || systems.contains(&&column.path[0][..])
+            in_every_row.get(&column.path[0]).is_some() || systems.contains(&&column.path[0][..])
         };
         let first = FORMAT_1.iter().flat_map(columns).filter(is_used);
         let switches = switch_names.iter().map(|name| SWITCHES.column(name));
@@ -268,7 +268,7 @@ mod tests {
 
     fn write(cells: &[Cell], switches: &[String]) -> Result<Vec<u8>, ColumnsError> {
         let mut file = Vec::new();
-        let mut writer = CellsWriter::new(&mut file, &WITH_OWN_COLUMNS, switches)?;
+        let mut writer = CellsWriter::new(&mut file, &["gossip", "clock"], switches)?;
         cells.iter().try_for_each(|cell| writer.write(cell))?;
         drop(writer);
         Ok(file)
