@@ -24,6 +24,7 @@ mod sessions;
 mod stored;
 mod sweeps;
 mod tail;
+mod tidy;
 mod typed;
 mod work;
 mod workloads;

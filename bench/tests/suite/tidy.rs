@@ -1,0 +1,272 @@
+//! Rules for the source that the compiler does not check. The tables state them, and the tests only read files.
+
+mod names;
+mod source;
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use laboratory::plan::System;
+
+use self::source::{PACKAGES, Package};
+use crate::in_repository;
+
+/// The folders of crates, from the lowest. A crate is in the innermost one that contains it: `protocols` stands for the protocols.
+const CRATE_FOLDERS: [&str; 7] = [
+    "protocols/core",
+    "protocols/runtime",
+    "protocols/simulation",
+    "protocols",
+    "protocols/node",
+    "loadgen",
+    "bench",
+];
+
+/// The outermost modules of a package, from the lowest. Those in one entry may import each other.
+const MODULE_FOLDERS: [(&str, &[&str]); 2] = [
+    ("bench/report", &["format", "analysis", "tables", "charts", "pages", "book", "compat", "internal"]),
+    (
+        "bench",
+        &["common", "registry", "plan", "trial hosts agent", "cluster measure", "run", "commands", "program"],
+    ),
+];
+
+/// The crate or the adapter of each system.
+const HOMES: [(&str, &str); 11] = [
+    ("protocols/unreplicated/", "unreplicated"),
+    ("protocols/raft/", "raft"),
+    ("protocols/paxos/", "paxos multi-paxos caspaxos"),
+    ("protocols/pbft/", "pbft"),
+    ("protocols/quorum/", "abd dynamo"),
+    ("protocols/gossip/", "gossip"),
+    ("protocols/clocks/", "clock"),
+    ("loadgen/products/src/etcd", "etcd"),
+    ("loadgen/products/src/zookeeper", "zookeeper"),
+    ("loadgen/products/src/valkey", "valkey"),
+    ("loadgen/products/src/maelstrom", "maelstrom maelstrom-floor"),
+];
+
+/// Other files that may have the names of systems as strings: the file, the names, and why they are data.
+const NAMES_AS_DATA: &[(&str, &str, &str)] = &[
+    (
+        "bench/report/src/analysis/floors.rs",
+        "unreplicated maelstrom maelstrom-floor",
+        "stored rows of floors differ from others only by name",
+    ),
+    ("bench/report/src/book/partitions.rs", "raft multi-paxos pbft", "a table of published figures"),
+    (
+        "bench/report/src/charts.rs",
+        "unreplicated raft multi-paxos paxos caspaxos pbft abd dynamo gossip etcd",
+        "the colours",
+    ),
+    ("bench/report/src/format/manifest/versions.rs", "etcd", "formats 1 to 3 have a field for its version"),
+    ("bench/report/src/format/metrics.rs", "gossip clock", "keys in the JSON of a row"),
+    ("bench/report/src/tables/ladder.rs", "raft pbft", "the rows of the table of layers"),
+    ("bench/src/cluster/routed.rs", "maelstrom-floor", "the verb that starts this node"),
+    ("bench/src/commands/ab.rs", "raft", "the default of a flag"),
+    ("bench/src/plan.rs", "gossip clock", "names of plans"),
+    ("bench/src/plan/draft/earlier_plans.rs", "gossip clock", "plans of the first release"),
+    ("bench/src/plan/earlier.rs", "paxos abd dynamo", "options of earlier releases"),
+    ("bench/src/plan/point.rs", "gossip clock", "the defaults and settings of their studies"),
+    ("loadgen/products/src/contact.rs", "valkey", "a scheme of URLs"),
+];
+
+/// The number of public names that each library had in the last release.
+const RELEASED_NAMES: &[(&str, isize)] = &[
+    ("qlab", 1111),
+    ("qlab-byzantine", 4),
+    ("qlab-causality", 74),
+    ("qlab-checker", 212),
+    ("qlab-clocks", 145),
+    ("qlab-driver", 87),
+    ("qlab-engine", 465),
+    ("qlab-epidemic", 35),
+    ("qlab-gossip", 379),
+    ("qlab-host", 156),
+    ("qlab-input", 20),
+    ("qlab-journal", 200),
+    ("qlab-kernel", 452),
+    ("qlab-keys", 41),
+    ("qlab-linux", 0),
+    ("qlab-loadgen", 453),
+    ("qlab-machines", 244),
+    ("qlab-node", 65),
+    ("qlab-parts", 275),
+    ("qlab-paxos", 285),
+    ("qlab-pbft", 223),
+    ("qlab-peers", 16),
+    ("qlab-products", 150),
+    ("qlab-published", 39),
+    ("qlab-quorum", 193),
+    ("qlab-raft", 140),
+    ("qlab-report", 869),
+    ("qlab-simulator", 52),
+    ("qlab-statistics", 20),
+    ("qlab-system", 93),
+    ("qlab-trace", 31),
+    ("qlab-transport", 204),
+    ("qlab-unreplicated", 15),
+];
+
+/// How these numbers have changed since, and why. Every public name is promised from the next release on.
+const CHANGED_NAMES: &[(&str, isize, &str)] = &[
+    ("qlab", 78, "not promised: the modules are public for tests and benchmarks"),
+    ("qlab-engine", 8, "a protocol states when it must make progress and keep its leader"),
+    ("qlab-system", 1, "a system states for how many peers a replica waits before it answers"),
+];
+
+const LICENCES: [&str; 2] = ["LICENSE-APACHE", "LICENSE-MIT"];
+
+#[track_caller]
+fn assert_none(faults: impl IntoIterator<Item = String>, advice: &str) {
+    let faults = Vec::from_iter(BTreeSet::from_iter(faults));
+    assert!(faults.is_empty(), "\n{}\n\n{advice} The tables are in {}.\n", faults.join("\n"), file!());
+}
+
+fn needed(package: &Package) -> impl Iterator<Item = &'static Package> {
+    package.dependencies().filter_map(|name| PACKAGES.iter().find(|other| other.name == name))
+}
+
+#[test]
+fn no_crate_needs_one_of_a_higher_folder() {
+    let height = |package: &Package| {
+        let contains = |at: &usize| std::path::Path::new(&package.folder).starts_with(CRATE_FOLDERS[*at]);
+        let innermost = (0..CRATE_FOLDERS.len()).filter(contains).max_by_key(|at| CRATE_FOLDERS[*at].len());
+        innermost.unwrap_or_else(|| panic!("move {} into one of {CRATE_FOLDERS:?}", package.folder))
+    };
+    let pairs = PACKAGES.iter().flat_map(|package| needed(package).map(move |other| (package, other)));
+    let upward = pairs.filter(|(package, other)| height(other) > height(package));
+    assert_none(
+        upward.map(|(package, other)| format!("{}/Cargo.toml needs {}", package.folder, other.folder)),
+        "A crate and its tests need only crates of the same or a lower entry of CRATE_FOLDERS. Move what is needed down, or the code that needs it up.",
+    );
+}
+
+#[test]
+fn crates_and_their_tests_form_no_circle() {
+    let is_in_circle = |package: &&Package| {
+        let mut reached = Vec::from_iter(needed(package).filter(|other| other.name != package.name));
+        let mut seen = BTreeSet::new();
+        while let Some(other) = reached.pop() {
+            reached.extend(needed(other).filter(|next| seen.insert(&next.name)));
+        }
+        seen.contains(&package.name)
+    };
+    assert_none(
+        PACKAGES
+            .iter()
+            .filter(is_in_circle)
+            .map(|package| format!("{} is needed by a crate that it needs", package.folder)),
+        "Move the test that closes the circle to the highest of these crates.",
+    );
+}
+
+#[test]
+fn no_module_imports_from_a_higher_folder() {
+    let mut faults = Vec::new();
+    for (folder, order) in MODULE_FOLDERS {
+        let package = PACKAGES.iter().find(|package| package.folder == folder).unwrap();
+        let height = |path: &[String]| {
+            order
+                .iter()
+                .position(|entry| entry.split(' ').any(|it| path.first().is_some_and(|name| name == it)))
+        };
+        let root = &package.modules[&Vec::new()].file;
+        for (path, module) in package.modules.iter().filter(|(_, module)| module.file != *root) {
+            let Some(own) = height(path) else {
+                faults.push(format!("{folder}: the module {} has no entry", path[0]));
+                continue;
+            };
+            let is_upward = |import: &&Vec<String>| {
+                // A module within the root's file has no entry. It may gather items of any folder.
+                let is_higher =
+                    |home: &Vec<String>| !home.is_empty() && height(home).is_none_or(|it| it > own);
+                let homes = package.homes(path, import);
+                !homes.is_empty() && homes.iter().all(is_higher)
+            };
+            faults.extend(
+                module
+                    .paths
+                    .iter()
+                    .filter(is_upward)
+                    .map(|it| format!("{} imports {}", module.file, it.join("::"))),
+            );
+        }
+    }
+    assert_none(
+        faults,
+        "A module imports only from the same or a lower entry of MODULE_FOLDERS. Move what is imported down, or the code that needs it up.",
+    );
+}
+
+#[test]
+fn only_its_own_crate_or_adapter_has_the_name_of_a_system() {
+    let homes = Vec::from_iter(
+        HOMES.iter().flat_map(|(home, names)| names.split(' ').map(move |name| (*home, name))),
+    );
+    let homeless = System::names().into_iter().filter(|name| homes.iter().all(|(_, known)| known != name));
+    assert_none(homeless.map(|name| format!("{name} has no home")), "Add the system to HOMES.");
+
+    let mut found = BTreeSet::new();
+    for module in PACKAGES.iter().flat_map(|package| package.modules.values()) {
+        let foreign = homes
+            .iter()
+            .filter(|(home, name)| module.strings.contains(*name) && !module.file.starts_with(home));
+        found.extend(foreign.map(|(_, name)| (&module.file[..], *name)));
+    }
+    let excepted = NAMES_AS_DATA.iter().filter(|(.., reason)| !reason.is_empty());
+    let excepted = BTreeSet::from_iter(
+        excepted.flat_map(|(file, names, _)| names.split(' ').map(move |name| (*file, name))),
+    );
+    assert_none(
+        found.difference(&excepted).map(|(file, name)| format!("{file} has {name:?}")),
+        "Decide by what the system declares, or by what its row holds. If the name is data, add it to NAMES_AS_DATA with the reason.",
+    );
+    assert_none(
+        excepted.difference(&found).map(|(file, name)| format!("{file} does not have {name:?}")),
+        "Remove the name from NAMES_AS_DATA.",
+    );
+}
+
+#[test]
+fn the_number_of_public_names_changes_only_with_a_reason() {
+    let fault = |package: &Package| {
+        let released =
+            RELEASED_NAMES.iter().filter(|(name, _)| *name == package.name).map(|(_, count)| count);
+        let changes =
+            CHANGED_NAMES.iter().filter(|(name, _, reason)| *name == package.name && !reason.is_empty());
+        let expected: isize = released.chain(changes.map(|(_, change, _)| change)).sum();
+        let change = package.public_names().len().cast_signed() - expected;
+        (change != 0).then(|| format!("({:?}, {change}, \"\"),", package.name))
+    };
+    assert_none(
+        PACKAGES.iter().filter(|package| package.is_library()).filter_map(fault),
+        "The numbers of public names have changed by this much. Make new items private, or #[doc(hidden)] if only the crates of this \
+         workspace need them. If users need them, add these lines to CHANGED_NAMES with the reason. If a number fell, run scripts/check-api.sh first.",
+    );
+}
+
+#[test]
+fn every_package_carries_the_licences() {
+    let mut faults = Vec::new();
+    for (package, licence) in PACKAGES.iter().flat_map(|package| LICENCES.map(|licence| (package, licence))) {
+        let (file, up) =
+            (format!("{}/{licence}", package.folder), "../".repeat(package.folder.split('/').count()));
+        if fs::read(in_repository(&file)).ok() != Some(fs::read(in_repository(licence)).unwrap()) {
+            faults.push(format!("ln -sf {up}{licence} {file}"));
+        }
+        let listed = |key| package.manifest["package"].get(key).map(toml::Value::to_string);
+        let is_excluded =
+            listed("exclude").is_some_and(|list| list.contains("LICENSE") || list.contains('*'));
+        if is_excluded || listed("include").is_some_and(|list| !list.contains(licence)) {
+            faults.push(format!(
+                "{}/Cargo.toml: name {licence} in `include`, and use no pattern for it in `exclude`",
+                package.folder
+            ));
+        }
+    }
+    assert_none(
+        faults,
+        "A package has only the files of its own folder, so each needs links to the licences.",
+    );
+}
