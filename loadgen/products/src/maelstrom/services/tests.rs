@@ -50,7 +50,7 @@ impl Bench {
 
 /// The different outcomes of a story under many seeds.
 fn outcomes<T: Ord>(service: Service, story: impl Fn(&mut Bench) -> T) -> Vec<T> {
-    let all: BTreeSet<T> = (0..300).map(|seed| story(&mut Bench::new(service, seed))).collect();
+    let all: BTreeSet<T> = (0..40).map(|seed| story(&mut Bench::new(service, seed))).collect();
     all.into_iter().collect()
 }
 
@@ -118,12 +118,15 @@ fn lin_kv_is_fresh_and_seq_kv_lags_by_at_most_its_window() {
         move |bench: &mut Bench| {
             (1..=writes).for_each(|value| bench.write(0, 0, value));
             assert_eq!(bench.read(0, 0), Some(writes), "a node reads its own writes");
-            bench.read(1, 0)
+            Vec::from_iter(BTreeSet::from_iter((1..300).map(|node| bench.read(node, 0))))
         }
     };
-    assert_eq!(outcomes(Service::LinKv, after(2)), [Some(2)]);
-    assert_eq!(outcomes(Service::SeqKv, after(2)), [None, Some(1), Some(2)]);
-    assert_eq!(outcomes(Service::SeqKv, after(50)), Vec::from_iter((50 - LAG_MAX as u64..=50).map(Some)));
+    assert_eq!(outcomes(Service::LinKv, after(2)), [[Some(2)]]);
+    assert_eq!(outcomes(Service::SeqKv, after(2)), [[None, Some(1), Some(2)]]);
+    assert_eq!(
+        after(50)(&mut Bench::new(Service::SeqKv, 1)),
+        Vec::from_iter((50 - LAG_MAX as u64..=50).map(Some))
+    );
 }
 
 #[test]
