@@ -1,5 +1,7 @@
 //! Programs that speak Maelstrom's protocol.
 
+mod workloads;
+
 use std::fs;
 use std::path::Path;
 use std::process::Command;

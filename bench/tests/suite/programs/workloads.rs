@@ -1,0 +1,129 @@
+//! Correct and wrong nodes under each workload of programs, and nodes that use services.
+
+use serde_json::Value;
+
+use super::measured;
+use crate::{ClusterDir, in_repository, stored};
+
+const LOAD: &str = "--load open:100 --measure 1s";
+/// Gossip is lost on its way out of one node, and acknowledgements on their way to another.
+const FAULTS: &str = "--load open:100 --measure 2s --faults partition:0@100ms/600ms,cut-one-way:2-1@800ms/500ms,loss:30%@1400ms/500ms";
+
+fn example() -> String {
+    in_repository("scripts/gossip-node.py").display().to_string()
+}
+
+/// A class of `variants.py`, and its service.
+fn variant(arguments: &str) -> String {
+    format!("python3 {} {arguments}", in_repository("bench/tests/suite/programs/variants.py").display())
+}
+
+/// Checks all cases at once, because a node that does not converge is waited for. They need little processor time.
+fn at_once<T: Sync>(cases: &[T], check: impl Fn(&T) + Sync) {
+    let _turn = ClusterDir::new();
+    std::thread::scope(|scope| cases.iter().for_each(|case| _ = scope.spawn(|| check(case))));
+}
+
+/// The cell of a run that must pass with this verdict.
+fn passed(program: &str, workload: &str, flags: &str, verdict: &str) -> Value {
+    let dir = tempfile::tempdir().unwrap();
+    let (code, mut printed) = measured(program, &format!("--workload {workload} {flags}"), dir.path());
+    let cell = printed["cells"][0].take();
+    assert!(
+        code == Some(0)
+            && cell["verdict"] == verdict
+            && cell["errors"] == 0
+            && cell["judged_ops"].as_u64() > Some(50),
+        "{program} {workload}: {cell}"
+    );
+    cell
+}
+
+/// The run must be violated, and its page must give this reason.
+fn violated(program: &str, workload: &str, flags: &str, reason: &str) {
+    let dir = tempfile::tempdir().unwrap();
+    let (code, printed) = measured(program, &format!("--workload {workload} {flags}"), dir.path());
+    let cell = &printed["cells"][0];
+    assert!(code == Some(1) && cell["verdict"] == "VIOLATED", "{program} {workload}: {cell}");
+    let page = stored(&printed, "violation.html");
+    assert!(page.contains(reason), "{program} {workload}: {page}");
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn the_example_passes_each_workload_under_partitions_and_loss() {
+    let cases = [
+        ("", "echo", "linearizable"),
+        ("", "unique-ids", "exclusive"),
+        ("", "broadcast", "converged"),
+        ("", "broadcast:line --replicas 5", "converged"),
+        ("--set", "g-set", "converged"),
+        ("", "g-counter", "converged"),
+        ("", "pn-counter", "converged"),
+    ];
+    at_once(&cases, |(switch, workload, verdict)| {
+        _ = passed(&format!("{} {switch}", example()), workload, FAULTS, verdict)
+    });
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn one_wrong_answer_is_a_violation_although_the_last_reads_are_right() {
+    let cases = [
+        ("EchoesOneWrongly", "echo", "with the echo"),
+        ("RepeatsOneId", "unique-ids", "has given out the id"),
+        ("SharesIds", "unique-ids", "has given out the id"),
+        ("Hides", "broadcast", "no longer has the message"),
+        ("Hides --set", "g-set", "no longer has the element"),
+        ("Invents", "broadcast", "987654321, which no client has sent"),
+        ("Invents --set", "g-set", "987654321, which no client has sent"),
+    ];
+    at_once(&cases, |(class, workload, reason)| violated(&variant(class), workload, LOAD, reason));
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn updates_that_are_lost_or_counted_wrongly_are_violations() {
+    let cases = [
+        ("SendsOnce", "broadcast", FAULTS, "lacks"),
+        ("SendsOnce --set", "g-set", FAULTS, "lacks"),
+        ("SendsOnce", "g-counter", FAULTS, "the acknowledged adds sum to"),
+        ("CountsRetries", "g-counter", FAULTS, "adds"),
+        ("CountsRetries", "pn-counter", FAULTS, "adds"),
+        ("IgnoresSigns", "pn-counter", LOAD, "adds"),
+        ("Counter lww-kv", "g-counter", LOAD, "the acknowledged adds sum to"),
+    ];
+    at_once(&cases, |(class, workload, flags, reason)| violated(&variant(class), workload, flags, reason));
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn a_node_that_refuses_all_updates_does_not_pass() {
+    at_once(&["echo", "unique-ids", "broadcast", "g-counter", "pn-counter"], |workload| {
+        let dir = tempfile::tempdir().unwrap();
+        let (code, printed) =
+            measured(&variant("RefusesUpdates"), &format!("--workload {workload} {LOAD}"), dir.path());
+        assert_ne!(code, Some(0), "{printed}");
+    });
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn nodes_that_use_a_strong_enough_service_pass_although_they_are_partitioned() {
+    let cases = [
+        ("Timestamps lin-tso", "unique-ids", "exclusive"),
+        ("Counter seq-kv", "g-counter", "converged"),
+        ("Counter lin-kv", "pn-counter", "converged"),
+        ("Proxy lin-kv", "lin-kv --keys 3", "linearizable"),
+    ];
+    let flags = format!("{LOAD} --faults partition:0@100ms/800ms");
+    at_once(&cases, |(class, workload, verdict)| _ = passed(&variant(class), workload, &flags, verdict));
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn the_weaker_stores_are_not_linearizable() {
+    at_once(&["Proxy seq-kv", "Proxy lww-kv"], |class| {
+        violated(&variant(class), "lin-kv --keys 3", LOAD, "<svg")
+    });
+}
