@@ -13,11 +13,17 @@ class Refuses(Node):
         return super().serve(request) if request["type"] in ("init", "topology") else {"type": "error", "code": UNAVAILABLE}
 
 
-class RefusesUpdates(Refuses):
-    """Its reads are right, since nothing ever changes."""
+class RefusesLater(Node):
+    """It takes one update, and its reads are right."""
+
+    updates = 0
 
     def serve(self, request):
-        return Node.serve(self, request) if request["type"] == "read" else super().serve(request)
+        if request["type"] not in ("init", "topology", "read"):
+            self.updates += 1
+            if self.updates > 1:
+                return {"type": "error", "code": UNAVAILABLE}
+        return super().serve(request)
 
 
 class EchoesOneWrongly(Node):
@@ -70,7 +76,7 @@ class IgnoresSigns(Node):
 
 
 class Hides(Node):
-    """One read lacks the elements that the read before has returned."""
+    """Three early reads lack the elements that the reads before have returned."""
 
     reads = 0
 
@@ -78,7 +84,7 @@ class Hides(Node):
         answer = super().serve(request)
         if request["type"] == "read" and self.facts:
             self.reads += 1
-            if self.reads == 5:
+            if self.reads in (5, 10, 15):
                 answer[self.field] = self.distort(answer[self.field])
         return answer
 
@@ -87,7 +93,7 @@ class Hides(Node):
 
 
 class Invents(Hides):
-    """One read has an element that no client has sent."""
+    """Three early reads have an element that no client has sent."""
 
     def distort(self, elements):
         return elements + [987_654_321]

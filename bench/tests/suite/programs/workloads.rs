@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use super::measured;
-use crate::{ClusterDir, in_repository, stored};
+use super::{measured, with_program};
+use crate::{ClusterDir, in_repository, stored, text};
 
 const LOAD: &str = "--load open:100 --measure 1s";
 /// Gossip is lost on its way out of one node, and acknowledgements on their way to another.
@@ -68,7 +68,7 @@ fn the_example_passes_each_workload_under_partitions_and_loss() {
 
 #[test]
 #[ignore = "needs Python"]
-fn one_wrong_answer_is_a_violation_although_the_last_reads_are_right() {
+fn wrong_answers_are_violations_although_the_last_reads_are_right() {
     let cases = [
         ("EchoesOneWrongly", "echo", "with the echo"),
         ("RepeatsOneId", "unique-ids", "has given out the id"),
@@ -98,12 +98,16 @@ fn updates_that_are_lost_or_counted_wrongly_are_violations() {
 
 #[test]
 #[ignore = "needs Python"]
-fn a_node_that_refuses_all_updates_does_not_pass() {
-    at_once(&["echo", "unique-ids", "broadcast", "g-counter", "pn-counter"], |workload| {
-        let dir = tempfile::tempdir().unwrap();
-        let (code, printed) =
-            measured(&variant("RefusesUpdates"), &format!("--workload {workload} {LOAD}"), dir.path());
-        assert_ne!(code, Some(0), "{printed}");
+fn a_node_that_refuses_everything_or_all_updates_of_the_load_gets_no_verdict() {
+    let all = ["echo", "unique-ids", "broadcast", "g-counter", "pn-counter"];
+    let at_start = all.map(|workload| ("Refuses", workload, 1, "(code 11)"));
+    let later = ["unique-ids", "broadcast"].map(|workload| ("RefusesLater", workload, 3, "has no evidence"));
+    at_once(&[&at_start[..], &later].concat(), |(class, workload, code, reason)| {
+        let (dir, flags) =
+            (tempfile::tempdir().unwrap(), format!("--workload {workload} --load open:20 --measure 500ms"));
+        let output = with_program(&variant(class), &flags, dir.path()).output().unwrap();
+        let error = text(&output.stderr);
+        assert!(output.status.code() == Some(*code) && error.contains(reason), "{class} {workload}: {error}");
     });
 }
 
@@ -126,4 +130,14 @@ fn the_weaker_stores_are_not_linearizable() {
     at_once(&["Proxy seq-kv", "Proxy lww-kv"], |class| {
         violated(&variant(class), "lin-kv --keys 3", LOAD, "<svg")
     });
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn a_delay_between_nodes_shows_in_the_spread_of_a_broadcast_and_not_in_its_latency() {
+    let _turn = ClusterDir::new();
+    let flags = "--load open:100 --measure 2s --option maelstrom.delay_ms=400";
+    let cell = passed(&example(), "broadcast:line", flags, "converged");
+    let median_ns = |times: &str| cell[times]["p50"].as_u64().unwrap_or_else(|| panic!("{times}: {cell}"));
+    assert!(median_ns("visible_ns") > 300_000_000 && median_ns("response_ns") < 400_000_000, "{cell}");
 }
