@@ -27,7 +27,20 @@ const MODULE_FOLDERS: [(&str, &[&str]); 2] = [
     ("bench/report", &["format", "analysis", "tables", "charts", "pages", "book", "compat", "internal"]),
     (
         "bench",
-        &["common", "registry", "plan", "trial hosts agent", "cluster measure", "run", "commands", "program"],
+        &[
+            "common",
+            "registry",
+            "workloads",
+            "plan",
+            "agent",
+            "hosts",
+            "trial",
+            "cluster",
+            "measure",
+            "run",
+            "commands",
+            "program",
+        ],
     ),
 ];
 
@@ -62,12 +75,9 @@ const NAMES_AS_DATA: &[(&str, &str, &str)] = &[
     ("bench/report/src/format/manifest/versions.rs", "etcd", "formats 1 to 3 have a field for its version"),
     ("bench/report/src/format/metrics.rs", "gossip clock", "keys in the JSON of a row"),
     ("bench/report/src/tables/ladder.rs", "raft pbft", "the rows of the table of layers"),
-    ("bench/src/cluster/routed.rs", "maelstrom-floor", "the verb that starts this node"),
-    ("bench/src/commands/ab.rs", "raft", "the default of a flag"),
     ("bench/src/plan.rs", "gossip clock", "names of plans"),
     ("bench/src/plan/draft/earlier_plans.rs", "gossip clock", "plans of the first release"),
     ("bench/src/plan/earlier.rs", "paxos abd dynamo", "options of earlier releases"),
-    ("bench/src/plan/point.rs", "gossip clock", "the defaults and settings of their studies"),
     ("loadgen/products/src/contact.rs", "valkey", "a scheme of URLs"),
 ];
 
@@ -112,6 +122,7 @@ const RELEASED_NAMES: &[(&str, isize)] = &[
 const CHANGED_NAMES: &[(&str, isize, &str)] = &[
     ("qlab", 78, "not promised: the modules are public for tests and benchmarks"),
     ("qlab-engine", 8, "a protocol states when it must make progress and keep its leader"),
+    ("qlab-engine", 3, "with a `Description`, a protocol states each fact once"),
     ("qlab-system", 1, "a system states for how many peers a replica waits before it answers"),
 ];
 
