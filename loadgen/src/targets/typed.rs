@@ -8,6 +8,8 @@ mod errors;
 mod leader;
 
 use std::convert::Infallible;
+use std::fmt::Debug;
+use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -44,7 +46,7 @@ pub struct Typed {
 
 /// Opens connections in place of a system's own client.
 #[doc(hidden)]
-pub trait Connector: std::fmt::Debug + Send + Sync {
+pub trait Connector: Debug + Send + Sync + RefUnwindSafe {
     /// Opens one.
     fn connect(self: Arc<Self>, contact: Arc<Contact>) -> Pending<Arc<dyn Client>>;
 }
