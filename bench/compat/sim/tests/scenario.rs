@@ -48,5 +48,5 @@ fn a_scenario_is_found_by_its_path_in_earlier_releases() {
         fs::write(folder.path().join(place).join("own.txt"), format!("system {system}\n")).unwrap();
     }
     let (code, error) = run(folder.path(), "raft/own.txt");
-    assert!(code == 2 && !error.contains("has moved"), "{error}");
+    assert_eq!((code, &error[..]), (1, ""), "its system is unknown");
 }
