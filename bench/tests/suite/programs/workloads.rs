@@ -1,5 +1,8 @@
 //! Correct and wrong nodes under each workload of programs, and nodes that use services.
 
+use std::process::Command;
+use std::sync::LazyLock;
+
 use serde_json::Value;
 
 use super::{measured, with_program};
@@ -7,7 +10,13 @@ use crate::{ClusterDir, in_repository, stored, text};
 
 const LOAD: &str = "--load open:100 --measure 1s";
 /// Gossip is lost on its way out of one node, and acknowledgements on their way to another.
-const FAULTS: &str = "--load open:100 --measure 2s --faults partition:0@100ms/600ms,cut-one-way:2-1@800ms/500ms,loss:30%@1400ms/500ms";
+const FAULTS: &str = "--load open:100 --measure 3s --faults partition:0@500ms/900ms,cut-one-way:2-1@1500ms/600ms,loss:30%@2200ms/500ms";
+
+/// The interpreter itself. `python3` may be a script that looks for it, which takes long when many nodes start at once.
+static PYTHON: LazyLock<String> = LazyLock::new(|| {
+    let found = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output().unwrap();
+    format!("{} -S", text(&found.stdout).trim())
+});
 
 fn example() -> String {
     in_repository("scripts/gossip-node.py").display().to_string()
@@ -15,7 +24,7 @@ fn example() -> String {
 
 /// A class of `variants.py`, and its service.
 fn variant(arguments: &str) -> String {
-    format!("python3 {} {arguments}", in_repository("bench/tests/suite/programs/variants.py").display())
+    format!("{} {} {arguments}", *PYTHON, in_repository("bench/tests/suite/programs/variants.py").display())
 }
 
 /// Checks all cases at once, because a node that does not converge is waited for. They need little processor time.
@@ -62,7 +71,7 @@ fn the_example_passes_each_workload_under_partitions_and_loss() {
         ("", "pn-counter", "converged"),
     ];
     at_once(&cases, |(switch, workload, verdict)| {
-        _ = passed(&format!("{} {switch}", example()), workload, FAULTS, verdict)
+        _ = passed(&format!("{} {} {switch}", *PYTHON, example()), workload, FAULTS, verdict)
     });
 }
 
@@ -120,8 +129,8 @@ fn nodes_that_use_a_strong_enough_service_pass_although_they_are_partitioned() {
         ("Counter lin-kv", "pn-counter", "converged"),
         ("Proxy lin-kv", "lin-kv --keys 3", "linearizable"),
     ];
-    let flags = format!("{LOAD} --faults partition:0@100ms/800ms");
-    at_once(&cases, |(class, workload, verdict)| _ = passed(&variant(class), workload, &flags, verdict));
+    let flags = "--load open:100 --measure 2s --faults partition:0@500ms/800ms";
+    at_once(&cases, |(class, workload, verdict)| _ = passed(&variant(class), workload, flags, verdict));
 }
 
 #[test]
@@ -140,4 +149,5 @@ fn a_delay_between_nodes_shows_in_the_spread_of_a_broadcast_and_not_in_its_laten
     let cell = passed(&example(), "broadcast:line", flags, "converged");
     let median_ns = |times: &str| cell[times]["p50"].as_u64().unwrap_or_else(|| panic!("{times}: {cell}"));
     assert!(median_ns("visible_ns") > 300_000_000 && median_ns("response_ns") < 400_000_000, "{cell}");
+    assert!(cell["counters"]["messages_between_nodes"].as_u64() > Some(20), "{cell}");
 }
