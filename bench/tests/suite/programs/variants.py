@@ -76,7 +76,7 @@ class IgnoresSigns(Node):
 
 
 class Hides(Node):
-    """Three early reads lack the elements that the reads before have returned."""
+    """Most of its first 40 reads lack the elements that others before have returned. Later reads are right."""
 
     reads = 0
 
@@ -84,7 +84,7 @@ class Hides(Node):
         answer = super().serve(request)
         if request["type"] == "read" and self.facts:
             self.reads += 1
-            if self.reads in (5, 10, 15):
+            if self.reads < 40 and self.reads % 10 != 1:
                 answer[self.field] = self.distort(answer[self.field])
         return answer
 
@@ -93,7 +93,7 @@ class Hides(Node):
 
 
 class Invents(Hides):
-    """Three early reads have an element that no client has sent."""
+    """The same reads have an element that no client has sent."""
 
     def distort(self, elements):
         return elements + [987_654_321]

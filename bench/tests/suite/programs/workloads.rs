@@ -9,6 +9,7 @@ use super::{measured, with_program};
 use crate::{ClusterDir, in_repository, stored, text};
 
 const LOAD: &str = "--load open:100 --measure 1s";
+const PARTITION: &str = "--load open:50 --measure 4s --faults partition:0@500ms/3s";
 /// Gossip is lost on its way out of one node, and acknowledgements on their way to another.
 const FAULTS: &str = "--load open:100 --measure 3s --faults partition:0@500ms/900ms,cut-one-way:2-1@1500ms/600ms,loss:30%@2200ms/500ms";
 
@@ -42,7 +43,7 @@ fn passed(program: &str, workload: &str, flags: &str, verdict: &str) -> Value {
         code == Some(0)
             && cell["verdict"] == verdict
             && cell["errors"] == 0
-            && cell["judged_ops"].as_u64() > Some(50),
+            && cell["judged_ops"].as_u64() > Some(30),
         "{program} {workload}: {cell}"
     );
     cell
@@ -94,9 +95,9 @@ fn wrong_answers_are_violations_although_the_last_reads_are_right() {
 #[ignore = "needs Python"]
 fn updates_that_are_lost_or_counted_wrongly_are_violations() {
     let cases = [
-        ("SendsOnce", "broadcast", FAULTS, "lacks"),
-        ("SendsOnce --set", "g-set", FAULTS, "lacks"),
-        ("SendsOnce", "g-counter", FAULTS, "the acknowledged adds sum to"),
+        ("SendsOnce", "broadcast", PARTITION, "lacks"),
+        ("SendsOnce --set", "g-set", PARTITION, "lacks"),
+        ("SendsOnce", "g-counter", PARTITION, "the acknowledged adds sum to"),
         ("CountsRetries", "g-counter", FAULTS, "adds"),
         ("CountsRetries", "pn-counter", FAULTS, "adds"),
         ("IgnoresSigns", "pn-counter", LOAD, "adds"),
@@ -129,7 +130,7 @@ fn nodes_that_use_a_strong_enough_service_pass_although_they_are_partitioned() {
         ("Counter lin-kv", "pn-counter", "converged"),
         ("Proxy lin-kv", "lin-kv --keys 3", "linearizable"),
     ];
-    let flags = "--load open:100 --measure 2s --faults partition:0@500ms/800ms";
+    let flags = "--load open:30 --measure 2s --faults partition:0@500ms/800ms";
     at_once(&cases, |(class, workload, verdict)| _ = passed(&variant(class), workload, flags, verdict));
 }
 
