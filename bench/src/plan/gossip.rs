@@ -13,7 +13,7 @@ use qlab_loadgen::keys::KeyDistribution;
 use qlab_loadgen::values::ValueSizes;
 use serde::Deserialize;
 
-use super::subject::Adapter;
+use super::subject::{Adapter, IsUnset};
 use super::{Kind, Load, Point, Subject, System, in_range};
 
 /// The parameters that a study has besides those of every system.
@@ -146,7 +146,7 @@ impl GossipSetup {
 }
 
 /// Makes the point a study if it can be one.
-fn choose_defaults(point: &mut Point, is_unset: &dyn Fn(&str) -> bool, is_only_store: bool) {
+fn choose_defaults(point: &mut Point, is_unset: IsUnset<'_>, is_only_store: bool) {
     let load = if is_unset("load") { STUDY_LOAD } else { point.load };
     let update = ValueSizes::fixed(UPDATE_BYTES).ok().filter(|_| is_unset("value_bytes"));
     let values = update.unwrap_or_else(|| point.values.clone());

@@ -7,13 +7,16 @@ use super::{ClockSetup, GossipSetup, Point, System, clocks, gossip, outside};
 /// The systems whose cells have options for the laboratory beside those for the protocol.
 const ADAPTERS: [Adapter; 2] = [gossip::ADAPTER, clocks::ADAPTER];
 
+/// Says whether a cell leaves a key unset.
+pub(super) type IsUnset<'a> = &'a dyn Fn(&str) -> bool;
+
 /// What plans know of such a system.
 pub(super) struct Adapter {
     pub(super) system: System,
     /// Reads its options.
     pub(super) read: fn(toml::Table) -> Result<Subject, toml::de::Error>,
     /// Sets its defaults for the keys of a cell that are unset. The flag says whether all systems of the cell have adapters.
-    pub(super) choose_defaults: fn(&mut Point, &dyn Fn(&str) -> bool, bool),
+    pub(super) choose_defaults: fn(&mut Point, IsUnset<'_>, bool),
 }
 
 fn adapter(system: &str) -> Option<Adapter> {
@@ -103,7 +106,7 @@ impl Point {
     }
 
     /// `systems` are all that its cell measures.
-    pub(super) fn choose_defaults_of_subject(&mut self, is_unset: &dyn Fn(&str) -> bool, systems: &[String]) {
+    pub(super) fn choose_defaults_of_subject(&mut self, is_unset: IsUnset<'_>, systems: &[String]) {
         if let Some(own) = adapter(self.system.name()) {
             (own.choose_defaults)(self, is_unset, systems.iter().all(|system| adapter(system).is_some()));
         }
