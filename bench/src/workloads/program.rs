@@ -1,6 +1,6 @@
 //! Maelstrom's workloads without keys, for a program that speaks its protocol.
 //!
-//! The load generator only says when a read or a write is due. A workload's [`Ledger`] makes the request, and judges each answer as it
+//! The load generator only says when a read or a write is due. A workload's `Ledger` makes the request, and judges each answer as it
 //! arrives. So no answer is kept, although a read may return a whole set. To add a workload, write a file like `echo.rs`, and list it below.
 
 mod clients;
