@@ -50,9 +50,19 @@ fn passed(program: &str, workload: &str, flags: &str, verdict: &str) -> Value {
 }
 
 /// The run must be violated, and its page must give this reason.
+///
+/// If the host machine stands still, a fault may be missed, or all requests overlap. A wrong node then gives no wrong answer, so a run that
+/// reports such a stall without a violation is repeated.
 fn violated(program: &str, workload: &str, flags: &str, reason: &str) {
     let dir = tempfile::tempdir().unwrap();
-    let (code, printed) = measured(program, &format!("--workload {workload} {flags}"), dir.path());
+    let measure = || measured(program, &format!("--workload {workload} {flags}"), dir.path());
+    let is_conclusive = |(_, printed): &(Option<i32>, Value)| {
+        let cell = &printed["cells"][0];
+        let reasons = cell["reasons"].to_string();
+        cell["verdict"] == "VIOLATED"
+            || !["FAULT_MISSED", "SILENCE"].iter().any(|stall| reasons.contains(stall))
+    };
+    let (code, printed) = std::iter::repeat_with(measure).take(2).find(is_conclusive).unwrap_or_else(measure);
     let cell = &printed["cells"][0];
     assert!(code == Some(1) && cell["verdict"] == "VIOLATED", "{program} {workload}: {cell}");
     let page = stored(&printed, "violation.html");
