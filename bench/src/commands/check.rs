@@ -11,10 +11,9 @@ use std::{
     str::FromStr,
 };
 
+use anyhow::{anyhow, ensure};
 use clap::{Args, builder::TypedValueParser};
-use qlab_checker::{
-    Alias, Dialect, FailedCas, Finding, HistoryError, Model, Options, Section, Unsupported, Value, Verdict,
-};
+use qlab_checker::{Alias, Dialect, FailedCas, Finding, Model, Options, Section, Value, Verdict};
 use qlab_report::files;
 
 use crate::common::{console, flags};
@@ -169,8 +168,9 @@ pub fn check(args: &CheckArgs) -> io::Result<Ending> {
             }
             Err(error) => {
                 ending = ending.max(Ending::Refused);
-                console::note(&error);
-                Section { heading: origin.to_string(), verdict: error.to_string(), witness: None }
+                let verdict = format!("{origin}: {error}");
+                console::note(&verdict);
+                Section { heading: origin.to_string(), verdict, witness: None }
             }
         };
         sections.push(section);
@@ -178,7 +178,7 @@ pub fn check(args: &CheckArgs) -> io::Result<Ending> {
     if let Some(path) = &args.html
         && let Err(source) = fs::write(path, qlab_checker::page(PAGE_TITLE, &sections))
     {
-        console::note(CheckError::Page { path: path.clone(), source });
+        console::note(page_error(path, source));
         ending = ending.max(Ending::Refused);
     }
     Ok(ending)
@@ -194,23 +194,30 @@ impl CheckArgs {
     }
 
     /// Refuses contradictory flags before any time is spent on a check.
-    fn refuse_contradictions(&self, origins: &[Origin]) -> Result<(), CheckError> {
-        if !self.initial.is_null() && !self.model.has_initial_value() {
-            return Err(CheckError::Initial { model: self.model });
-        }
+    fn refuse_contradictions(&self, origins: &[Origin]) -> anyhow::Result<()> {
+        ensure!(
+            self.initial.is_null() || self.model.has_initial_value(),
+            "--initial: the model {} has no initial value; leave out --initial, or choose kv, register or cas-register",
+            self.model
+        );
         let Some(path) = &self.html else { return Ok(()) };
-        let refuse = |source| CheckError::Page { path: path.clone(), source };
+        let refuse = |source| page_error(path, source);
         // Not truncated: it may be a history.
         let page = OpenOptions::new().create(true).append(true).open(path).map_err(refuse)?;
         let page = page.metadata().map_err(refuse)?;
         let is_page =
             |file: &Metadata| file.is_file() && (file.dev(), file.ino()) == (page.dev(), page.ino());
-        match origins.iter().find(|origin| origin.metadata().is_ok_and(|file| is_page(&file))) {
-            Some(origin) => Err(CheckError::Overwrites { path: path.clone(), origin: origin.clone() }),
-            None if files::is_replaceable(path, is_earlier_page).map_err(refuse)? => Ok(()),
-            None => Err(CheckError::NoPage { path: path.clone() }),
-        }
+        let reason = match origins.iter().find(|origin| origin.metadata().is_ok_and(|file| is_page(&file))) {
+            Some(origin) => format!("this is the history {origin}, which the page would overwrite"),
+            None if files::is_replaceable(path, is_earlier_page).map_err(refuse)? => return Ok(()),
+            None => "this file exists and is not a page of qlab check".to_owned(),
+        };
+        Err(page_error(path, format!("{reason}; name another file")))
     }
+}
+
+fn page_error(path: &Path, reason: impl fmt::Display) -> anyhow::Error {
+    anyhow!("--html {}: {reason}", path.display())
 }
 
 /// Whether a text begins like a page of this command, up to the end of the title.
@@ -219,74 +226,9 @@ fn is_earlier_page(text: &str) -> bool {
     empty.split_inclusive("</title>").next().is_some_and(|head| text.starts_with(head))
 }
 
-/// Why there is no verdict.
-#[derive(Debug, thiserror::Error)]
-pub enum CheckError {
-    /// The file cannot be opened: give the path of one that can.
-    #[error("{origin}: {source}")]
-    Open {
-        /// Where the history was to come from.
-        origin: Origin,
-        /// The error of the operating system.
-        source: io::Error,
-    },
-    /// A line is not an event, or contradicts those before it: correct the line.
-    #[error("{origin}: {source}")]
-    Line {
-        /// Where the history came from.
-        origin: Origin,
-        /// The line and what is wrong with it.
-        source: HistoryError,
-    },
-    /// There is nothing to judge: an empty history would be valid whatever was done.
-    #[error("{origin}: the history contains no operation; expected at least one")]
-    Empty {
-        /// Where the history was to come from.
-        origin: Origin,
-    },
-    /// The model lacks an operation of the history: choose another one.
-    #[error("{origin}: {source}")]
-    Model {
-        /// Where the history came from.
-        origin: Origin,
-        /// The operation.
-        source: Unsupported,
-    },
-    /// The objects of the model begin empty: leave out --initial, or choose another model.
-    #[error(
-        "--initial: the model {model} has no initial value; leave out --initial, or choose kv, register or cas-register"
-    )]
-    Initial {
-        /// The model.
-        model: Model,
-    },
-    /// The page would replace a history: name another file for it.
-    #[error("--html {}: this is the history {origin}, which the page would overwrite; name another file", path.display())]
-    Overwrites {
-        /// Path of the page.
-        path: PathBuf,
-        /// The history.
-        origin: Origin,
-    },
-    /// The page cannot be written: name a file that can.
-    #[error("--html {}: {source}", path.display())]
-    Page {
-        /// Path of the page.
-        path: PathBuf,
-        /// The error of the operating system.
-        source: io::Error,
-    },
-    /// The page would replace a file of the user: name another file for it.
-    #[error("--html {}: this file exists and is not a page of qlab check; name another file", path.display())]
-    NoPage {
-        /// Path of the page.
-        path: PathBuf,
-    },
-}
-
 /// Where a history comes from, for messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origin {
+enum Origin {
     /// Standard input.
     StandardInput,
     /// A file.
@@ -295,7 +237,7 @@ pub enum Origin {
 
 impl Origin {
     /// `-` is standard input, everything else a file.
-    pub fn of(path: &Path) -> Self {
+    fn of(path: &Path) -> Self {
         if path == Path::new(STANDARD_INPUT) { Self::StandardInput } else { Self::File(path.to_owned()) }
     }
 
@@ -324,23 +266,17 @@ impl fmt::Display for Origin {
 }
 
 /// Reads a history and checks it.
-pub fn judge(origin: &Origin, args: &CheckArgs) -> Result<Finding, CheckError> {
-    let named = || origin.clone();
-    let reader = origin.open().map_err(|source| CheckError::Open { origin: named(), source })?;
-    let mut recording = qlab_checker::read_recording(reader, &args.dialect())
-        .map_err(|source| CheckError::Line { origin: named(), source })?;
-    if recording.invoked() == 0 {
-        return Err(CheckError::Empty { origin: named() });
-    }
+fn judge(origin: &Origin, args: &CheckArgs) -> anyhow::Result<Finding> {
+    let mut recording = qlab_checker::read_recording(origin.open()?, &args.dialect())?;
+    // An empty history would be valid whatever was done.
+    ensure!(recording.invoked() > 0, "the history contains no operation; expected at least one");
     let options = Options {
         search_steps_per_key_max: args.budget,
         search_memory_bytes_max: args.memory.saturating_mul(MIB),
         initial: recording.values_mut().intern(&args.initial),
         ..Options::default()
     };
-    recording
-        .check(args.model, args.failed_cas, &options)
-        .map_err(|source| CheckError::Model { origin: named(), source })
+    Ok(recording.check(args.model, args.failed_cas, &options)?)
 }
 
 #[cfg(test)]
