@@ -1,11 +1,9 @@
 //! Inspects a replica's journal: its segments, its frames, its end, and whether it would open. The verdict is that of recovery
 //! itself, which does not change the folder here.
 
-use std::{
-    io,
-    path::{Path, PathBuf},
-};
+use std::path::Path;
 
+use anyhow::{anyhow, bail};
 use qlab_journal::{BLOCK_BYTES, FileDisk, Flaw, FrameReport, JournalError, SegmentReport};
 use qlab_report::{
     layout::{Entry, Layout, number, word},
@@ -14,38 +12,6 @@ use qlab_report::{
 use serde::Serialize;
 
 use crate::common::console;
-
-/// Why a folder could not be inspected.
-#[derive(Debug, thiserror::Error)]
-pub enum InspectError {
-    /// The folder cannot be opened: give the path of one that can.
-    #[error("{path}: {source}")]
-    Open {
-        /// The folder.
-        path: PathBuf,
-        /// The error of the operating system.
-        source: io::Error,
-    },
-    /// Nothing in the folder is a segment: give the folder that a replica keeps its journal in.
-    #[error("{0}: found no journal; name a folder with files such as 00000000000000000001.segment")]
-    NoJournal(PathBuf),
-    /// A later version of the program wrote the journal.
-    #[error("{path}: {source}; use the version of qlab that wrote it")]
-    Format {
-        /// The folder.
-        path: PathBuf,
-        /// The segment and its format.
-        source: JournalError,
-    },
-    /// A segment cannot be read. A running replica may have released it meanwhile: try again.
-    #[error("{path}: {reason}")]
-    Read {
-        /// The folder.
-        path: PathBuf,
-        /// The segment and the error of the operating system.
-        reason: String,
-    },
-}
 
 /// What a journal's folder holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -132,19 +98,19 @@ pub struct Frame {
 }
 
 /// Inspects the journal in a folder, with or without a list of its frames. It only reads, so the replica may be running.
-pub fn inspect(dir: &Path, with_frames: bool) -> Result<Inspection, InspectError> {
-    let path = dir.to_owned();
-    let mut disk = match FileDisk::open_to_read(dir) {
-        Ok(disk) => disk,
-        Err(source) => return Err(InspectError::Open { path, source }),
-    };
-    match qlab_journal::inspect(&mut disk) {
-        Ok(found) if found.segments.is_empty() && found.verdict.is_ok() => Err(InspectError::NoJournal(path)),
-        Ok(qlab_journal::Inspection { verdict: Err(source @ JournalError::Version { .. }), .. }) => {
-            Err(InspectError::Format { path, source })
+pub fn inspect(dir: &Path, with_frames: bool) -> anyhow::Result<Inspection> {
+    let path = dir.display();
+    let mut disk = FileDisk::open_to_read(dir).map_err(|error| anyhow!("{path}: {error}"))?;
+    // A running replica may release a segment meanwhile.
+    let found = qlab_journal::inspect(&mut disk).map_err(|error| anyhow!("{path}: {}", in_words(error)))?;
+    match &found.verdict {
+        Ok(_) if found.segments.is_empty() => {
+            bail!("{path}: found no journal; name a folder with files such as 00000000000000000001.segment")
         }
-        Ok(found) => Ok(Inspection::of(&found, with_frames)),
-        Err(error) => Err(InspectError::Read { path, reason: in_words(error) }),
+        Err(error @ JournalError::Version { .. }) => {
+            bail!("{path}: {error}; use the version of qlab that wrote it")
+        }
+        _ => Ok(Inspection::of(&found, with_frames)),
     }
 }
 
