@@ -56,6 +56,7 @@ use rand_pcg::Pcg64;
 
 pub use clocks::ClockSetup;
 pub use distances::Distances;
+pub(crate) use draft::invalid;
 pub use draft::{Draft, PLAN_KEYS, PlanError, flag};
 pub(crate) use duration::{HEAVY_BYTES, REST};
 pub use faults::{Change, End, Fault, Kind, OVERLOAD, Random, Schedule, Victim};
@@ -162,12 +163,14 @@ impl Plan {
         match draft::earlier_plans::plan(name_or_path) {
             Some(draft) => draft,
             None if is_path(name_or_path) => {
-                Draft::parse(name_or_path, &read_file(name_or_path).map_err(PlanError::File)?)
+                Draft::parse(name_or_path, &read_file(name_or_path).map_err(PlanError)?)
             }
-            None => Err(PlanError::UnknownPlan {
-                name: name_or_path.to_owned(),
-                known: Vec::from_iter(Self::names()).join(", "),
-            }),
+            None => {
+                let known = Vec::from_iter(Self::names()).join(", ");
+                Err(PlanError(format!(
+                    "unknown plan {name_or_path:?}; choose one of {known}, or give the path of a .toml file"
+                )))
+            }
         }
     }
 

@@ -17,7 +17,7 @@ use crate::check::CheckArgs;
 use crate::clean::CleanArgs;
 use crate::common::cores::Cores;
 use crate::common::flags::{names, path};
-use crate::plan::{Draft, MAIN_JOB, Plan, PlanError, RunningArgs, Scalar, System};
+use crate::plan::{Draft, MAIN_JOB, Plan, PlanError, RunningArgs, Scalar, System, invalid};
 use crate::results::{CompareArgs, TrendArgs, condition};
 use crate::sim::SimArgs;
 use crate::study::StudyArgs;
@@ -400,10 +400,9 @@ impl RunArgs {
         }
         self.cell.option.iter().try_for_each(|option| draft.set_option(option))?;
         let mut plan = draft.finish()?;
-        let applied = self.running.apply(&mut plan);
-        applied.map_err(|reason| PlanError::Invalid { place: "--endpoints".to_owned(), reason })?;
+        self.running.apply(&mut plan).map_err(|reason| invalid("--endpoints".to_owned(), &reason))?;
         let limited = self.measurement.max_rate.map_or(Ok(()), |max_per_s| plan.limit_rates(max_per_s));
-        limited.map_err(|reason| PlanError::Invalid { place: "--max-rate".to_owned(), reason })?;
+        limited.map_err(|reason| invalid("--max-rate".to_owned(), &reason))?;
         Ok(plan)
     }
 

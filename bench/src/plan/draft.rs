@@ -32,27 +32,8 @@ pub const PLAN_KEYS: [&str; 8] =
 
 /// Why a plan cannot run.
 #[derive(Debug, thiserror::Error)]
-pub enum PlanError {
-    /// No plan of this name is inside the program.
-    #[error("unknown plan {name:?}; choose one of {known}, or give the path of a .toml file")]
-    UnknownPlan {
-        /// The given name.
-        name: String,
-        /// The existing names.
-        known: String,
-    },
-    /// The file cannot be read: its name, and why.
-    #[error("{0}")]
-    File(String),
-    /// Something in the plan is wrong.
-    #[error("{place}: {reason}")]
-    Invalid {
-        /// `FILE:LINE`, the file, or the flag that set the value.
-        place: String,
-        /// What is wrong, and what is valid.
-        reason: String,
-    },
-}
+#[error("{0}")]
+pub struct PlanError(pub(super) String);
 
 /// A plan before its expansion, which the command line may still change.
 #[derive(Clone, Debug)]
@@ -242,10 +223,7 @@ impl Draft {
     /// Checks and expands the plan. An error has the notes so far, because one of them may explain it.
     pub fn finish(self) -> Result<Plan, PlanError> {
         let notes: String = self.notes.iter().map(|note| format!("\n{note}")).collect();
-        self.checked().map_err(|error| match error {
-            PlanError::Invalid { place, reason } => invalid(place, &(reason + &notes)),
-            other => other,
-        })
+        self.checked().map_err(|error| PlanError(error.0 + &notes))
     }
 
     fn checked(mut self) -> Result<Plan, PlanError> {
@@ -412,8 +390,9 @@ fn check_reference(point: &Point, points: &[Point]) -> Result<(), String> {
     ))
 }
 
-fn invalid(place: String, reason: &str) -> PlanError {
-    PlanError::Invalid { place, reason: reason.to_owned() }
+/// Says what is wrong in a plan, and what is valid. `place` is `FILE:LINE`, the file, or the flag that set the value.
+pub(crate) fn invalid(place: String, reason: &str) -> PlanError {
+    PlanError(format!("{place}: {reason}"))
 }
 
 /// The name of a plan or a cell. It is part of folder names, tables and tags.
