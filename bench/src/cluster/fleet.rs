@@ -12,8 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, bail};
 use qlab_host::clock::Oscillator;
 use qlab_host::config::Config;
-use qlab_host::control::{Observation, Order, Report, Status};
-use qlab_host::trace::Trace;
+use qlab_host::control::{Order, Report};
 use qlab_machines::MachineKind;
 use qlab_node::byzantine;
 use qlab_node::keys::Credentials;
@@ -23,9 +22,10 @@ use qlab_transport::{Identity, Roster};
 use self::configurations::configurations;
 use self::disturbed::Disturbed;
 pub(super) use self::measured::start;
+use super::Cluster;
 use super::stations::{ANSWER_TIME_MAX, Process, Stations};
 use crate::agent::generator::Contact;
-use crate::agent::{self, Signal, Start};
+use crate::agent::{self, Start};
 use crate::common::clock::Stopwatch;
 use crate::common::interrupt::Interrupt;
 use crate::hosts::Agent;
@@ -152,14 +152,6 @@ impl Fleet {
         self.serving().into_iter().try_for_each(|node| self.order(node, order))
     }
 
-    /// The trace of every replica that serves, with its number.
-    pub fn traces(&mut self) -> anyhow::Result<Vec<(usize, Trace)>> {
-        self.ask(self.serving(), &Order::Trace, |node, report| match report {
-            Report::Trace(trace) => Some((node, *trace)),
-            _ => None,
-        })
-    }
-
     /// What a client must know of the cluster.
     pub fn contact(&self) -> Contact {
         let keys = self.configs[0].replicas.iter().copied().take(self.replicas() - self.hidden);
@@ -182,52 +174,10 @@ impl Fleet {
         &self.client
     }
 
-    /// Number of replicas, whatever their condition.
-    pub fn replicas(&self) -> usize {
-        self.conditions.len()
-    }
-
     /// Numbers of the replicas that serve: neither down, nor restarting, nor paused.
     pub fn serving(&self) -> Vec<usize> {
         let nodes = 0..self.conditions.len();
         nodes.filter(|node| self.conditions[*node] == Condition::Serving).collect()
-    }
-
-    /// The present status of every replica that serves, in the order of their numbers. One that waits for a slow disk is left out.
-    pub fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
-        let is_status = |report: &Report| matches!(report, Report::Status(_));
-        let read = |report| if let Report::Status(status) = report { Some(*status) } else { None };
-        let (slow, quick) = self.slow_and_quick();
-        self.stations.receive(Duration::ZERO);
-        // Answers that came too late for an earlier question.
-        self.stations
-            .processes
-            .iter_mut()
-            .for_each(|process| process.reports.retain(|report| !is_status(report)));
-        slow.iter().try_for_each(|node| self.order(*node, &Order::Status))?;
-        let mut statuses = self.ask(quick, &Order::Status, |_, report| read(report))?;
-        for node in slow {
-            let status = self.report_within(node, WATCH_INTERVAL, read)?;
-            if status.is_some() {
-                self.note_answer(node);
-            }
-            statuses.extend(status);
-        }
-        statuses.sort_by_key(|status| status.node);
-        Ok(statuses)
-    }
-
-    /// The observations of every replica that serves, since the last call, in the order of the replicas' numbers. One that may wait
-    /// for a slow disk keeps its own for a later call.
-    pub fn observations(&mut self) -> anyhow::Result<Vec<(usize, Vec<Observation>)>> {
-        let answers = self.ask(self.slow_and_quick().1, &Order::Observations, |node, report| match report {
-            Report::Observations { observations, forgotten: 0 } => Some(Ok((node, observations))),
-            Report::Observations { forgotten, .. } => {
-                Some(Err(anyhow!("replica {node} dropped {forgotten} observations: request them more often")))
-            }
-            _ => None,
-        });
-        answers?.into_iter().collect()
     }
 
     /// The first replica that reports itself as the leader.
@@ -253,19 +203,9 @@ impl Fleet {
         self.stations.carry_out(node, agent::Order::Tell { node: self.configs[node].node, line })
     }
 
-    fn signal(&mut self, node: usize, signal: Signal) -> anyhow::Result<()> {
-        self.stations.carry_out(node, agent::Order::Signal { node: self.configs[node].node, signal })
-    }
-
     /// Address at which a replica listens.
     pub fn address(&self, node: usize) -> SocketAddr {
         self.addresses[node]
-    }
-
-    /// Kills a replica with SIGKILL, so that it cannot shut down in order.
-    pub fn kill(&mut self, node: usize) -> anyhow::Result<()> {
-        self.conditions[node] = Condition::Down;
-        self.signal(node, Signal::Kill)
     }
 
     /// Starts a killed replica again, with its journal, and waits until it serves.
@@ -273,50 +213,6 @@ impl Fleet {
         self.begin_restart(node)?;
         self.await_start(node, &Interrupt::default(), listening)?;
         self.await_ready(node, &Interrupt::default())
-    }
-
-    /// Starts a killed replica again, with its journal, without waiting. [`restarted`](Self::restarted) must be called until it
-    /// returns true.
-    pub fn begin_restart(&mut self, node: usize) -> anyhow::Result<()> {
-        self.configs[node].first_start = false;
-        self.configs[node].listen = self.addresses[node];
-        self.spawn(node, None)
-    }
-
-    /// Advances the restart of a replica as far as possible without waiting; returns whether it serves.
-    pub fn restarted(&mut self, node: usize) -> anyhow::Result<bool> {
-        if self.conditions[node] == Condition::Started
-            && self.report_within(node, Duration::ZERO, listening)?.is_some()
-        {
-            self.send_addresses(node)?;
-        }
-        if self.conditions[node] == Condition::Recovering
-            && self.report_within(node, Duration::ZERO, ready)?.is_some()
-        {
-            self.conditions[node] = Condition::Serving;
-        }
-        Ok(self.conditions[node] == Condition::Serving)
-    }
-
-    /// Stops a replica's process with SIGSTOP.
-    pub fn pause(&mut self, node: usize) -> anyhow::Result<()> {
-        self.conditions[node] = Condition::Paused;
-        self.signal(node, Signal::Pause)
-    }
-
-    /// Continues a stopped process.
-    pub fn resume(&mut self, node: usize) -> anyhow::Result<()> {
-        self.conditions[node] = Condition::Serving;
-        self.signal(node, Signal::Resume)
-    }
-
-    /// Fails if a replica has ended that was not killed.
-    pub fn expect_alive(&mut self) -> anyhow::Result<()> {
-        self.stations.receive(Duration::ZERO);
-        let has_ended = |node: &usize| {
-            self.conditions[*node] != Condition::Down && self.stations.processes[*node].end.is_some()
-        };
-        (0..self.replicas()).find(has_ended).map_or(Ok(()), |node| Err(self.exit_error(node)))
     }
 
     /// Ends every replica and removes their folders.

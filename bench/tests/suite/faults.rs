@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use laboratory::agent::Signal;
+use laboratory::cluster::Cluster;
 use laboratory::cluster::fleet::{Fleet, FleetSpec};
 use laboratory::common::interrupt::Interrupt;
 use laboratory::measure::generators::{Generators, WATCH_INTERVAL, drive};
@@ -121,17 +123,17 @@ fn kill_leader_and_pause_follower(system: System) {
     let outcome = disturbed(system, "fdatasync", 6, |fleet, call| match call {
         20 => {
             let leader = fleet.leader().unwrap().expect("a leader serves the load");
-            fleet.kill(leader).unwrap();
+            fleet.signal(leader, Signal::Kill).unwrap();
             killed = Some(leader);
         }
         60 => fleet.restart(killed.unwrap()).unwrap(),
         75 => {
             let leader = fleet.leader().unwrap();
             let follower = (0..fleet.replicas()).find(|node| Some(*node) != leader).unwrap();
-            fleet.pause(follower).unwrap();
+            fleet.signal(follower, Signal::Pause).unwrap();
             paused = Some(follower);
         }
-        95 => fleet.resume(paused.unwrap()).unwrap(),
+        95 => fleet.signal(paused.unwrap(), Signal::Resume).unwrap(),
         _ => {}
     });
     assert!(paused.is_some(), "the load ended before the follower was paused");
@@ -153,10 +155,10 @@ fn pause_leader(system: System) {
     disturbed(system, "memory", 4, |fleet, call| match call {
         15 => {
             let leader = fleet.leader().unwrap().expect("a leader serves the load");
-            fleet.pause(leader).unwrap();
+            fleet.signal(leader, Signal::Pause).unwrap();
             paused = Some(leader);
         }
-        45 => fleet.resume(paused.unwrap()).unwrap(),
+        45 => fleet.signal(paused.unwrap(), Signal::Resume).unwrap(),
         _ => {}
     });
     assert!(paused.is_some(), "the load ended before the leader was paused");
@@ -175,7 +177,7 @@ fn pbft_recovers_all_acknowledged_writes_after_all_replicas_were_killed() {
 fn kill_all_replicas(system: System) {
     disturbed(system, "fdatasync", 4, |fleet, call| {
         if call == 20 {
-            (0..fleet.replicas()).for_each(|node| fleet.kill(node).unwrap());
+            (0..fleet.replicas()).for_each(|node| fleet.signal(node, Signal::Kill).unwrap());
             (0..fleet.replicas()).for_each(|node| fleet.begin_restart(node).unwrap());
             (0..fleet.replicas()).for_each(|node| while !fleet.restarted(node).unwrap() {});
         }
@@ -304,7 +306,7 @@ fn only_replicas_started_with_byzantine_support_can_become_byzantine() {
 fn a_replica_without_its_journal_cannot_restart_under_its_old_identity() {
     let dir = ClusterDir::new();
     let mut fleet = fleet(RAFT, &dir, "fdatasync");
-    fleet.kill(1).unwrap();
+    fleet.signal(1, Signal::Kill).unwrap();
     std::fs::remove_dir_all(dir.path().join("fleet/journal-1")).unwrap();
     let refusal = format!("{:#}", fleet.restart(1).unwrap_err());
     assert!(refusal.contains("start the replica under a new identity"), "{refusal}");

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use qlab_host::control::Order;
 
 use super::{Condition, Fleet};
+use crate::cluster::Cluster;
 use crate::cluster::disturbance::{Disturbance, joint_loss};
 use crate::common::clock::milliseconds;
 

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use anyhow::Context;
-use qlab_host::control::{Observation, Order, Status};
+use anyhow::{Context, anyhow};
+use qlab_host::control::{Observation, Order, Report, Status};
 use qlab_host::trace::Trace;
 use qlab_report::{Activity, Interference};
 use qlab_system::Leader;
 
-use super::{Fleet, FleetSpec};
+use super::{Condition, Fleet, FleetSpec, WATCH_INTERVAL, listening, ready};
 use crate::agent::generator::Target;
 use crate::agent::{self, Signal};
 use crate::cluster::disturbance::Disturbance;
@@ -41,27 +41,52 @@ impl Cluster for Fleet {
     }
 
     fn replicas(&self) -> usize {
-        self.replicas()
+        self.conditions.len()
     }
 
+    /// One that waits for a slow disk is left out.
     fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
-        self.statuses()
+        let is_status = |report: &Report| matches!(report, Report::Status(_));
+        let read = |report| if let Report::Status(status) = report { Some(*status) } else { None };
+        let (slow, quick) = self.slow_and_quick();
+        self.stations.receive(Duration::ZERO);
+        // Answers that came too late for an earlier question.
+        self.stations
+            .processes
+            .iter_mut()
+            .for_each(|process| process.reports.retain(|report| !is_status(report)));
+        slow.iter().try_for_each(|node| self.order(*node, &Order::Status))?;
+        let mut statuses = self.ask(quick, &Order::Status, |_, report| read(report))?;
+        for node in slow {
+            let status = self.report_within(node, WATCH_INTERVAL, read)?;
+            if status.is_some() {
+                self.note_answer(node);
+            }
+            statuses.extend(status);
+        }
+        statuses.sort_by_key(|status| status.node);
+        Ok(statuses)
     }
 
     fn used(&mut self) -> anyhow::Result<Vec<Used>> {
         Ok(self.statuses()?.iter().map(used).collect())
     }
 
+    /// A killed replica cannot shut down in order.
     fn signal(&mut self, node: usize, signal: Signal) -> anyhow::Result<()> {
-        match signal {
-            Signal::Kill => self.kill(node),
-            Signal::Pause => self.pause(node),
-            Signal::Resume => self.resume(node),
-        }
+        self.conditions[node] = match signal {
+            Signal::Kill => Condition::Down,
+            Signal::Pause => Condition::Paused,
+            Signal::Resume => Condition::Serving,
+        };
+        self.stations.carry_out(node, agent::Order::Signal { node: self.configs[node].node, signal })
     }
 
+    /// [`restarted`](Self::restarted) must be called until it returns true.
     fn begin_restart(&mut self, node: usize) -> anyhow::Result<()> {
-        self.begin_restart(node)
+        self.configs[node].first_start = false;
+        self.configs[node].listen = self.addresses[node];
+        self.spawn(node, None)
     }
 
     fn disturb(&mut self, disturbance: &Disturbance) -> anyhow::Result<()> {
@@ -69,11 +94,25 @@ impl Cluster for Fleet {
     }
 
     fn restarted(&mut self, node: usize) -> anyhow::Result<bool> {
-        self.restarted(node)
+        if self.conditions[node] == Condition::Started
+            && self.report_within(node, Duration::ZERO, listening)?.is_some()
+        {
+            self.send_addresses(node)?;
+        }
+        if self.conditions[node] == Condition::Recovering
+            && self.report_within(node, Duration::ZERO, ready)?.is_some()
+        {
+            self.conditions[node] = Condition::Serving;
+        }
+        Ok(self.conditions[node] == Condition::Serving)
     }
 
     fn expect_alive(&mut self) -> anyhow::Result<()> {
-        self.expect_alive()
+        self.stations.receive(Duration::ZERO);
+        let has_ended = |node: &usize| {
+            self.conditions[*node] != Condition::Down && self.stations.processes[*node].end.is_some()
+        };
+        (0..self.replicas()).find(has_ended).map_or(Ok(()), |node| Err(self.exit_error(node)))
     }
 
     fn interference(&mut self) -> anyhow::Result<Interference> {
@@ -101,12 +140,23 @@ impl Cluster for Fleet {
         }
     }
 
+    /// They are in the order of the replicas' numbers. One that may wait for a slow disk keeps its own for a later call.
     fn observations(&mut self) -> anyhow::Result<Vec<(usize, Vec<Observation>)>> {
-        self.observations()
+        let answers = self.ask(self.slow_and_quick().1, &Order::Observations, |node, report| match report {
+            Report::Observations { observations, forgotten: 0 } => Some(Ok((node, observations))),
+            Report::Observations { forgotten, .. } => {
+                Some(Err(anyhow!("replica {node} dropped {forgotten} observations: request them more often")))
+            }
+            _ => None,
+        });
+        answers?.into_iter().collect()
     }
 
     fn traces(&mut self) -> anyhow::Result<Vec<(usize, Trace)>> {
-        self.traces()
+        self.ask(self.serving(), &Order::Trace, |node, report| match report {
+            Report::Trace(trace) => Some((node, *trace)),
+            _ => None,
+        })
     }
 
     fn stop(self: Box<Self>) -> anyhow::Result<()> {
