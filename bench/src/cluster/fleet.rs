@@ -23,7 +23,7 @@ use self::configurations::configurations;
 use self::disturbed::Disturbed;
 pub(super) use self::measured::start;
 use super::Cluster;
-use super::stations::{ANSWER_TIME_MAX, Process, Stations};
+use super::stations::{ANSWER_TIME_MAX, Condition, Process, Stations};
 use crate::agent::generator::Contact;
 use crate::agent::{self, Start};
 use crate::common::clock::Stopwatch;
@@ -80,7 +80,6 @@ pub struct Fleet {
     spec: FleetSpec,
     stations: Stations,
     /// By the numbers of the replicas.
-    conditions: Vec<Condition>,
     configs: Vec<Config>,
     addresses: Vec<SocketAddr>,
     client: Identity,
@@ -94,21 +93,6 @@ pub struct Fleet {
     disturbed: Disturbed,
 }
 
-/// State of a replica's process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Condition {
-    /// It was started and has not reported its address.
-    Started,
-    /// It knows the others' addresses and recovers.
-    Recovering,
-    /// It serves and answers orders.
-    Serving,
-    /// Its process is stopped by a signal.
-    Paused,
-    /// It was killed.
-    Down,
-}
-
 impl Fleet {
     /// Starts the cluster and waits until every replica serves, or until the user interrupts.
     pub fn start(spec: FleetSpec, interrupt: &Interrupt) -> anyhow::Result<Self> {
@@ -119,7 +103,6 @@ impl Fleet {
         let mut fleet = Self {
             spec,
             stations,
-            conditions: vec![Condition::Down; replicas],
             configs,
             addresses: Vec::new(),
             client,
@@ -149,7 +132,7 @@ impl Fleet {
 
     /// Sends an order to every replica that serves.
     fn order_all(&mut self, order: &Order) -> anyhow::Result<()> {
-        self.serving().into_iter().try_for_each(|node| self.order(node, order))
+        self.stations.serving().into_iter().try_for_each(|node| self.order(node, order))
     }
 
     /// What a client must know of the cluster.
@@ -172,12 +155,6 @@ impl Fleet {
     /// The key of the client that the replicas answer.
     pub const fn client(&self) -> &Identity {
         &self.client
-    }
-
-    /// Numbers of the replicas that serve: neither down, nor restarting, nor paused.
-    pub fn serving(&self) -> Vec<usize> {
-        let nodes = 0..self.conditions.len();
-        nodes.filter(|node| self.conditions[*node] == Condition::Serving).collect()
     }
 
     /// The first replica that reports itself as the leader.
@@ -222,7 +199,6 @@ impl Fleet {
 
     /// Starts a replica's process; the first time, with its secret key.
     fn spawn(&mut self, node: usize, key: Option<String>) -> anyhow::Result<()> {
-        self.conditions[node] = Condition::Started;
         let (config, is_byzantine) = (self.configs[node].clone(), self.spec.byzantine);
         self.stations.start(node, |incarnation| {
             agent::Order::Start(Box::new(Start { config, key, incarnation, is_byzantine }))
@@ -232,7 +208,7 @@ impl Fleet {
     fn await_ready(&mut self, node: usize, interrupt: &Interrupt) -> anyhow::Result<()> {
         self.send_addresses(node)?;
         self.await_start(node, interrupt, ready)?;
-        self.conditions[node] = Condition::Serving;
+        self.stations.processes[node].condition = Condition::Serving;
         Ok(())
     }
 
@@ -254,7 +230,7 @@ impl Fleet {
     }
 
     fn send_addresses(&mut self, node: usize) -> anyhow::Result<()> {
-        self.conditions[node] = Condition::Recovering;
+        self.stations.processes[node].condition = Condition::Recovering;
         self.order(node, &Order::Start { addresses: self.addresses.clone() })?;
         self.send_disturbance(node)?;
         self.order(node, &Order::Tracing { is_on: self.is_tracing })?;

@@ -12,7 +12,7 @@ use qlab_report::Interference;
 
 use super::fleet::START_TIME_MAX;
 use super::meters::Meters;
-use super::stations::Stations;
+use super::stations::{Condition, Stations};
 use super::used::Used;
 use super::{Caller, Claims, Cluster, contact};
 use crate::agent::generator::Target;
@@ -34,17 +34,8 @@ pub(super) struct Started {
     caller: Caller,
     /// Those of each member.
     addresses: Vec<Vec<SocketAddr>>,
-    conditions: Vec<Condition>,
     version: Option<String>,
     meters: Meters,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Condition {
-    Serving,
-    /// It restarts, or is paused.
-    Absent,
-    Killed,
 }
 
 impl Started {
@@ -60,7 +51,6 @@ impl Started {
             stations,
             caller: Caller::new()?,
             addresses,
-            conditions: vec![Condition::Serving; count],
             version: None,
             meters: Meters::default(),
         };
@@ -70,6 +60,7 @@ impl Started {
             cluster.expect_alive()?;
             let states = cluster.states(0..count, STATE_TIME_MAX);
             if states.len() == count && states.iter().all(|(_, state)| state.has_leader) {
+                cluster.stations.processes.iter_mut().for_each(|it| it.condition = Condition::Serving);
                 return Ok(Self { version: Some(states[0].1.version.clone()), ..cluster });
             }
             ensure!(!trial.interrupt.is_requested(), "interrupted while {system} started");
@@ -85,12 +76,12 @@ impl Started {
     }
 
     /// The states of those of these members that answer.
-    fn states(&self, nodes: impl Iterator<Item = usize>, time_max: Duration) -> Vec<(u16, State)> {
+    fn states(&self, nodes: impl IntoIterator<Item = usize>, time_max: Duration) -> Vec<(u16, State)> {
         let ask = |node| {
             let opened = (self.product.administer)(self.contact.clone(), node);
             async move { Ok((node as u16, opened.await?.state().await?)) }
         };
-        self.caller.all(time_max, nodes.map(ask)).into_iter().flatten().collect()
+        self.caller.all(time_max, nodes.into_iter().map(ask)).into_iter().flatten().collect()
     }
 }
 
@@ -121,12 +112,11 @@ impl Cluster for Started {
     }
 
     fn replicas(&self) -> usize {
-        self.conditions.len()
+        self.stations.processes.len()
     }
 
     fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
-        let serving = (0..self.replicas()).filter(|node| self.conditions[*node] == Condition::Serving);
-        Ok(super::statuses(&self.states(serving, STATE_TIME_MAX)))
+        Ok(super::statuses(&self.states(self.stations.serving(), STATE_TIME_MAX)))
     }
 
     fn used(&mut self) -> anyhow::Result<Vec<Used>> {
@@ -141,37 +131,25 @@ impl Cluster for Started {
     }
 
     fn signal(&mut self, node: usize, signal: Signal) -> anyhow::Result<()> {
-        self.conditions[node] = match signal {
-            Signal::Kill => Condition::Killed,
-            Signal::Pause => Condition::Absent,
-            Signal::Resume => Condition::Serving,
-        };
-        self.stations.carry_out(node, Order::Signal { node: u16::try_from(node)?, signal })
+        self.stations.signal(node, signal)
     }
 
     fn begin_restart(&mut self, node: usize) -> anyhow::Result<()> {
-        self.conditions[node] = Condition::Absent;
         self.launch(node)
     }
 
     fn restarted(&mut self, node: usize) -> anyhow::Result<bool> {
         self.expect_alive()?;
-        let serves = self
-            .states([node].into_iter(), RESTARTING_STATE_TIME_MAX)
-            .iter()
-            .any(|(_, state)| state.has_leader);
-        self.conditions[node] = if serves { Condition::Serving } else { Condition::Absent };
+        let serves = self.states([node], RESTARTING_STATE_TIME_MAX).iter().any(|(_, state)| state.has_leader);
+        self.stations.processes[node].condition =
+            if serves { Condition::Serving } else { Condition::Recovering };
         Ok(serves)
     }
 
     fn expect_alive(&mut self) -> anyhow::Result<()> {
-        self.stations.receive(Duration::ZERO);
-        for (node, process) in self.stations.processes.iter().enumerate() {
-            if let Some(how) = process.end.as_ref().filter(|_| self.conditions[node] != Condition::Killed) {
-                bail!("member {node} of {} ended unexpectedly: {how}", self.contact.system);
-            }
-        }
-        Ok(())
+        let Some(node) = self.stations.first_ended() else { return Ok(()) };
+        let how = self.stations.processes[node].end.as_deref().unwrap_or_default();
+        bail!("member {node} of {} ended unexpectedly: {how}", self.contact.system)
     }
 
     fn interference(&mut self) -> anyhow::Result<Interference> {

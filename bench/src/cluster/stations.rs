@@ -12,7 +12,7 @@ use qlab_host::control;
 use qlab_report::Interference;
 
 use crate::agent::processes::Processes;
-use crate::agent::{Order, Report};
+use crate::agent::{Order, Report, Signal};
 use crate::common::clock::Stopwatch;
 use crate::hosts::Agent;
 
@@ -49,6 +49,23 @@ pub(super) struct Process {
     pub(super) reports: VecDeque<control::Report>,
     /// How it ended.
     pub(super) end: Option<String>,
+    pub(super) condition: Condition,
+}
+
+/// State of a replica's process.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Condition {
+    /// It was started and has not reported its address.
+    #[default]
+    Started,
+    /// It knows the others' addresses and recovers.
+    Recovering,
+    /// It serves and answers orders.
+    Serving,
+    /// Its process is stopped by a signal.
+    Paused,
+    /// It was killed.
+    Down,
 }
 
 impl Stations {
@@ -82,6 +99,31 @@ impl Stations {
         let Process { host, incarnation, .. } = self.processes[node];
         self.processes[node] = Process { host, incarnation: incarnation + 1, ..Process::default() };
         self.carry_out(node, order(incarnation + 1))
+    }
+
+    /// Kills, pauses or continues the process of a replica.
+    pub(super) fn signal(&mut self, node: usize, signal: Signal) -> anyhow::Result<()> {
+        self.processes[node].condition = match signal {
+            Signal::Kill => Condition::Down,
+            Signal::Pause => Condition::Paused,
+            Signal::Resume => Condition::Serving,
+        };
+        self.carry_out(node, Order::Signal { node: u16::try_from(node)?, signal })
+    }
+
+    /// Numbers of the replicas that serve: neither down, nor restarting, nor paused.
+    pub(super) fn serving(&self) -> Vec<usize> {
+        (0..self.processes.len())
+            .filter(|node| self.processes[*node].condition == Condition::Serving)
+            .collect()
+    }
+
+    /// The first replica that has ended and was not killed.
+    pub(super) fn first_ended(&mut self) -> Option<usize> {
+        self.receive(Duration::ZERO);
+        self.processes
+            .iter()
+            .position(|process| process.condition != Condition::Down && process.end.is_some())
     }
 
     /// Sends an order to the host machine of a replica.

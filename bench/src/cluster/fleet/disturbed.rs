@@ -28,8 +28,9 @@ impl Fleet {
         change(&mut self.disturbed);
         self.disturbed.slow.extend(self.disturbed.faults.sync_delays.keys());
         // A replica that has no addresses yet gets these orders with them. A paused one reads them when it continues.
-        let has_addresses =
-            |node: &usize| !matches!(self.conditions[*node], Condition::Down | Condition::Started);
+        let has_addresses = |node: &usize| {
+            !matches!(self.stations.processes[*node].condition, Condition::Down | Condition::Started)
+        };
         let nodes: Vec<usize> = (0..self.replicas()).filter(has_addresses).collect();
         nodes.into_iter().try_for_each(|node| self.send_disturbance(node))
     }
@@ -59,7 +60,7 @@ impl Fleet {
 
     /// The replicas that serve: those that may wait for a slow disk, and the others.
     pub(super) fn slow_and_quick(&self) -> (Vec<usize>, Vec<usize>) {
-        self.serving().into_iter().partition(|node| self.disturbed.slow.contains(node))
+        self.stations.serving().into_iter().partition(|node| self.disturbed.slow.contains(node))
     }
 
     /// A replica has answered. It is quick again unless its disk is still slow.

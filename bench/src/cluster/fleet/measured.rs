@@ -41,7 +41,7 @@ impl Cluster for Fleet {
     }
 
     fn replicas(&self) -> usize {
-        self.conditions.len()
+        self.stations.processes.len()
     }
 
     /// One that waits for a slow disk is left out.
@@ -74,12 +74,7 @@ impl Cluster for Fleet {
 
     /// A killed replica cannot shut down in order.
     fn signal(&mut self, node: usize, signal: Signal) -> anyhow::Result<()> {
-        self.conditions[node] = match signal {
-            Signal::Kill => Condition::Down,
-            Signal::Pause => Condition::Paused,
-            Signal::Resume => Condition::Serving,
-        };
-        self.stations.carry_out(node, agent::Order::Signal { node: self.configs[node].node, signal })
+        self.stations.signal(node, signal)
     }
 
     /// [`restarted`](Self::restarted) must be called until it returns true.
@@ -94,25 +89,21 @@ impl Cluster for Fleet {
     }
 
     fn restarted(&mut self, node: usize) -> anyhow::Result<bool> {
-        if self.conditions[node] == Condition::Started
+        if self.stations.processes[node].condition == Condition::Started
             && self.report_within(node, Duration::ZERO, listening)?.is_some()
         {
             self.send_addresses(node)?;
         }
-        if self.conditions[node] == Condition::Recovering
+        if self.stations.processes[node].condition == Condition::Recovering
             && self.report_within(node, Duration::ZERO, ready)?.is_some()
         {
-            self.conditions[node] = Condition::Serving;
+            self.stations.processes[node].condition = Condition::Serving;
         }
-        Ok(self.conditions[node] == Condition::Serving)
+        Ok(self.stations.processes[node].condition == Condition::Serving)
     }
 
     fn expect_alive(&mut self) -> anyhow::Result<()> {
-        self.stations.receive(Duration::ZERO);
-        let has_ended = |node: &usize| {
-            self.conditions[*node] != Condition::Down && self.stations.processes[*node].end.is_some()
-        };
-        (0..self.replicas()).find(has_ended).map_or(Ok(()), |node| Err(self.exit_error(node)))
+        self.stations.first_ended().map_or(Ok(()), |node| Err(self.exit_error(node)))
     }
 
     fn interference(&mut self) -> anyhow::Result<Interference> {
@@ -153,7 +144,7 @@ impl Cluster for Fleet {
     }
 
     fn traces(&mut self) -> anyhow::Result<Vec<(usize, Trace)>> {
-        self.ask(self.serving(), &Order::Trace, |node, report| match report {
+        self.ask(self.stations.serving(), &Order::Trace, |node, report| match report {
             Report::Trace(trace) => Some((node, *trace)),
             _ => None,
         })
