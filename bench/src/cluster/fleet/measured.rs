@@ -213,32 +213,19 @@ fn used(status: &Status) -> Used {
 }
 
 fn activity(status: &Status) -> Activity {
-    let Status {
-        entries,
-        commands,
-        queries,
-        refused,
-        bursts,
-        candidacies,
-        elected,
-        misbehaved,
-        images,
-        journal,
-        ..
-    } = *status;
     Activity {
-        entries,
-        commands,
-        queries,
-        refused,
-        bursts,
-        candidacies,
-        elected,
-        misbehaved,
-        snapshots: images,
-        journal_commits: journal.commits,
-        journal_records: journal.records,
-        journal_bytes: journal.bytes,
-        journal_ns: journal.commit_ns_total,
+        entries: status.entries,
+        commands: status.commands,
+        queries: status.queries,
+        refused: status.refused,
+        bursts: status.bursts,
+        candidacies: status.candidacies,
+        elected: status.elected,
+        misbehaved: status.misbehaved,
+        snapshots: status.images,
+        journal_commits: status.journal.commits,
+        journal_records: status.journal.records,
+        journal_bytes: status.journal.bytes,
+        journal_ns: status.journal.commit_ns_total,
     }
 }
