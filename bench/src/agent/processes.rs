@@ -80,38 +80,35 @@ impl Processes {
     /// Carries out an order. What a process does with it is reported later.
     pub fn carry_out(&mut self, order: Order) -> anyhow::Result<()> {
         match order {
-            Order::Start(start) => self.start(&start),
-            Order::Launch { member, incarnation } => self.launch(&member, incarnation),
+            Order::Start(start) => self.start(&start)?,
+            Order::Launch { member, incarnation } => self.launch(&member, incarnation)?,
             Order::FindPorts { count } => {
-                let _ =
-                    self.reports.send(Report::Ports(free_ports(count).context("cannot find free ports")?));
-                Ok(())
+                self.report(Report::Ports(free_ports(count).context("cannot find free ports")?))
             }
             Order::Usage => {
                 let usage = self.running.iter().map(|(node, process)| (*node, Usage::of_group(process.id)));
-                let _ = self.reports.send(Report::Usage(usage.collect()));
-                Ok(())
+                self.report(Report::Usage(usage.collect()));
             }
-            Order::Tell { node, line } => {
-                self.tell(node, &line);
-                Ok(())
+            Order::Tell { node, line } => self.tell(node, &line),
+            Order::Signal { node, signal: Signal::Kill } => {
+                self.running.remove(&node).into_iter().for_each(Process::kill)
             }
-            Order::Signal { node, signal } => self.signal(node, signal),
+            Order::Signal { node, signal: Signal::Pause } => {
+                self.signal(node, rustix::process::Signal::STOP)?
+            }
+            Order::Signal { node, signal: Signal::Resume } => {
+                self.signal(node, rustix::process::Signal::CONT)?
+            }
             Order::End => {
                 let error = self.end().err().map(|error| format!("{error:#}"));
-                let _ = self.reports.send(Report::Removed { error });
-                Ok(())
+                self.report(Report::Removed { error });
             }
             Order::Interference => {
                 let now = KernelCounters::read();
                 let interference = self.counters.replace(now).map(|before| now.since(before));
-                let _ = self.reports.send(Report::Interference(interference.unwrap_or_default()));
-                Ok(())
+                self.report(Report::Interference(interference.unwrap_or_default()));
             }
-            Order::Spin { threads } => {
-                self.spinning = Spinning::start(threads);
-                Ok(())
-            }
+            Order::Spin { threads } => self.spinning = Spinning::start(threads),
             // These concern the host machine, not its processes.
             Order::Continue
             | Order::Probe { .. }
@@ -119,8 +116,13 @@ impl Processes {
             | Order::Load(_)
             | Order::BeginLoad { .. }
             | Order::Settled
-            | Order::EndLoad => Ok(()),
+            | Order::EndLoad => {}
         }
+        Ok(())
+    }
+
+    fn report(&self, report: Report) {
+        let _ = self.reports.send(report);
     }
 
     fn start(&mut self, start: &Start) -> anyhow::Result<()> {
@@ -187,18 +189,7 @@ impl Processes {
         }
     }
 
-    fn signal(&mut self, node: u16, signal: Signal) -> anyhow::Result<()> {
-        match signal {
-            Signal::Kill => {
-                self.running.remove(&node).into_iter().for_each(Process::kill);
-                Ok(())
-            }
-            Signal::Pause => self.send_signal(node, rustix::process::Signal::STOP),
-            Signal::Resume => self.send_signal(node, rustix::process::Signal::CONT),
-        }
-    }
-
-    fn send_signal(&self, node: u16, signal: rustix::process::Signal) -> anyhow::Result<()> {
+    fn signal(&self, node: u16, signal: rustix::process::Signal) -> anyhow::Result<()> {
         let process = self.running.get(&node).with_context(|| format!("replica {node} does not run"))?;
         pidfd_send_signal(&process.handle, signal).with_context(|| format!("cannot signal replica {node}"))
     }
