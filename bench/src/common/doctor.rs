@@ -5,6 +5,7 @@
 mod echo;
 mod probes;
 
+use std::io;
 use std::path::Path;
 
 use qlab_report::{
@@ -115,13 +116,19 @@ impl Check {
         Self { name: name.into(), value, verdict, advice: (!is_ok).then(|| advice.into()) }
     }
 
-    fn failed(name: &'static str, error: &std::io::Error) -> Self {
-        Self::new(
-            name,
-            format!("could not be determined: {error}"),
-            false,
-            "correct the cause of this error: measurements may fail for the same reason",
-        )
+    /// The check of a measured value. `judge` returns the value in words, whether it is good enough, and the advice.
+    fn of<T, A: Into<String>>(
+        name: &str,
+        measured: io::Result<T>,
+        judge: impl FnOnce(T) -> (String, bool, A),
+    ) -> Self {
+        match measured.map(judge) {
+            Ok((value, is_ok, advice)) => Self::new(name, value, is_ok, advice),
+            Err(error) => {
+                let advice = "correct the cause of this error: measurements may fail for the same reason";
+                Self::new(name, format!("could not be determined: {error}"), false, advice)
+            }
+        }
     }
 }
 
@@ -146,98 +153,57 @@ fn other_programs(start: Option<ProcessorTime>) -> Check {
     )
 }
 
-fn socket_buffer(name: &'static str, sysctl: &str, granted: std::io::Result<u64>) -> Check {
-    match granted {
-        Err(error) => Check::failed(name, &error),
-        Ok(granted) => {
-            let value = format!(
-                "{} granted of {} requested",
-                bytes(granted as f64),
-                bytes(SOCKET_BUFFER_BYTES as f64)
-            );
-            let advice = format!("sudo sysctl -w net.core.{sysctl}_max={SOCKET_BUFFER_BYTES}");
-            Check::new(name, value, granted >= SOCKET_BUFFER_BYTES as u64, advice)
-        }
-    }
+fn socket_buffer(name: &str, sysctl: &str, granted: io::Result<u64>) -> Check {
+    Check::of(name, granted, |granted| {
+        let value =
+            format!("{} granted of {} requested", bytes(granted as f64), bytes(SOCKET_BUFFER_BYTES as f64));
+        let advice = format!("sudo sysctl -w net.core.{sysctl}_max={SOCKET_BUFFER_BYTES}");
+        (value, granted >= SOCKET_BUFFER_BYTES as u64, advice)
+    })
 }
 
-fn offload(segments: std::io::Result<(usize, usize)>) -> Check {
-    let name = "UDP offload";
-    match segments {
-        Err(error) => Check::failed(name, &error),
-        Ok((gso, gro)) => {
-            let value = format!("{gso} segments in one send, {gro} in one receive");
-            Check::new(
-                name,
-                value,
-                gso > 1 && gro > 1,
-                "GSO or GRO is missing, so QUIC bulk transfer is 2 to 4 times slower: use Linux 5.3 or later",
-            )
-        }
-    }
+fn offload(segments: io::Result<(usize, usize)>) -> Check {
+    let advice =
+        "GSO or GRO is missing, so QUIC bulk transfer is 2 to 4 times slower: use Linux 5.3 or later";
+    Check::of("UDP offload", segments, |(gso, gro)| {
+        (format!("{gso} segments in one send, {gro} in one receive"), gso > 1 && gro > 1, advice)
+    })
 }
 
-fn round_trip(times: std::io::Result<Quantiles>) -> Check {
-    let name = "QUIC echo of 64 B";
-    match times {
-        Err(error) => Check::failed(name, &error),
-        Ok(times) => {
-            let is_ok = times.p50.is_some_and(|p50| p50 <= ROUND_TRIP_NS_MAX);
-            Check::new(
-                name,
-                median_and_tail(&times),
-                is_ok,
-                "no protocol can be faster than this: stop other programs",
-            )
-        }
-    }
+fn round_trip(times: io::Result<Quantiles>) -> Check {
+    Check::of("QUIC echo of 64 B", times, |times| {
+        let is_ok = times.p50.is_some_and(|p50| p50 <= ROUND_TRIP_NS_MAX);
+        (median_and_tail(&times), is_ok, "no protocol can be faster than this: stop other programs")
+    })
 }
 
-fn disk_sync(filesystem: &str, times: std::io::Result<Quantiles>) -> Check {
-    let name = "fdatasync of 4 KiB";
-    let times = match times {
-        Err(error) => return Check::failed(name, &error),
-        Ok(times) => times,
-    };
-    let value = format!("{} on {filesystem}", median_and_tail(&times));
-    let fast = times.p50.is_some_and(|p50| p50 < SYNC_NS_MIN);
-    let slow = times.p99.or(times.max).is_none_or(|tail| tail > SYNC_P99_NS_MAX);
-    let advice = if fast {
-        "too fast for a disk: writes would not survive a power failure; give qlab run an --out folder on a real disk"
-    } else {
-        "every protocol will wait for this disk; give qlab run an --out folder on a faster disk"
-    };
-    Check::new(name, value, !fast && !slow, advice)
+fn disk_sync(filesystem: &str, times: io::Result<Quantiles>) -> Check {
+    Check::of("fdatasync of 4 KiB", times, |times| {
+        let value = format!("{} on {filesystem}", median_and_tail(&times));
+        let fast = times.p50.is_some_and(|p50| p50 < SYNC_NS_MIN);
+        let slow = times.p99.or(times.max).is_none_or(|tail| tail > SYNC_P99_NS_MAX);
+        let advice = if fast {
+            "too fast for a disk: writes would not survive a power failure; give qlab run an --out folder on a real disk"
+        } else {
+            "every protocol will wait for this disk; give qlab run an --out folder on a faster disk"
+        };
+        (value, !fast && !slow, advice)
+    })
 }
 
-fn timer_lag(lag: std::io::Result<Quantiles>) -> Check {
-    let name = "timer lag";
-    match lag {
-        Err(error) => Check::failed(name, &error),
-        Ok(lag) => {
-            let is_ok = lag.p99.is_some_and(|p99| p99 <= TIMER_LAG_P99_NS_MAX);
-            Check::new(
-                name,
-                median_and_tail(&lag),
-                is_ok,
-                "open-loop requests will be sent late, and rows marked LATE_SEND: stop other programs",
-            )
-        }
-    }
+fn timer_lag(lag: io::Result<Quantiles>) -> Check {
+    let advice = "open-loop requests will be sent late, and rows marked LATE_SEND: stop other programs";
+    Check::of("timer lag", lag, |lag| {
+        (median_and_tail(&lag), lag.p99.is_some_and(|p99| p99 <= TIMER_LAG_P99_NS_MAX), advice)
+    })
 }
 
-fn free_disk(free: std::io::Result<u64>) -> Check {
-    let name = "free disk";
-    match free {
-        Err(error) => Check::failed(name, &error),
-        Ok(free) => {
-            let advice = format!(
-                "journals need up to {}: free disk space, or give qlab run an --out folder on another disk",
-                bytes(FREE_DISK_BYTES_MIN as f64)
-            );
-            Check::new(name, bytes(free as f64), free >= FREE_DISK_BYTES_MIN, advice)
-        }
-    }
+fn free_disk(free: io::Result<u64>) -> Check {
+    let advice = format!(
+        "journals need up to {}: free disk space, or give qlab run an --out folder on another disk",
+        bytes(FREE_DISK_BYTES_MIN as f64)
+    );
+    Check::of("free disk", free, |free| (bytes(free as f64), free >= FREE_DISK_BYTES_MIN, advice))
 }
 
 fn open_files(limit: Option<u64>) -> Check {
@@ -245,7 +211,7 @@ fn open_files(limit: Option<u64>) -> Check {
     Check::new("open files", value, limit.is_none_or(|limit| limit >= OPEN_FILES_MIN), "ulimit -n 65536")
 }
 
-fn process_handles(opened: std::io::Result<()>) -> Check {
+fn process_handles(opened: io::Result<()>) -> Check {
     let value = opened.as_ref().map_or_else(ToString::to_string, |()| "available".to_owned());
     Check::new(
         "pidfd_open",
@@ -262,8 +228,6 @@ fn median_and_tail(times: &Quantiles) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::io;
-
     use super::*;
 
     #[test]
