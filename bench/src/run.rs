@@ -64,8 +64,6 @@ pub struct Summary {
     pub run_dir: PathBuf,
     /// Its rows.
     pub cells: Vec<Cell>,
-    /// Remarks for the user on what was wrong or left out.
-    pub remarks: Vec<String>,
     /// Each miss of an objective, in words.
     pub misses: Vec<String>,
     /// Whether the user interrupted it.
@@ -91,7 +89,34 @@ pub fn run(
     if plan.duration() >= LONG {
         console::note(format!("this takes about {}", preview::in_words(plan.duration())));
     }
-    let mut runner = Runner::new(plan, program, hosts, out, work, is_live, interrupt)?;
+    let health = HealthProbe::start();
+    let manifest = manifest(plan, hosts, work.path(), health.read());
+    let writer = RunWriter::create(out, manifest, &plan.source, &plan.system_names(), &plan.switch_names())?;
+    // A place for the picture of the last minute.
+    let rest = if is_live { "{wide_msg}\n{prefix}" } else { "{wide_msg}" };
+    let progress = console::progress(plan.schedule().len() as u64, rest);
+    if cfg!(debug_assertions) {
+        console::note(
+            "this program was built without optimisation, so its figures are not valid: use cargo run --release",
+        );
+    }
+    let mut runner = Runner {
+        plan,
+        program,
+        hosts,
+        work,
+        interrupt,
+        writer,
+        health,
+        since: Stopwatch::start(),
+        rest: Rest::default(),
+        progress,
+        remarks: Vec::new(),
+        misses: Vec::new(),
+        searches: BTreeMap::new(),
+        is_live,
+        violations: Vec::new(),
+    };
     let outcome = runner.run_all();
     runner.finish(outcome)
 }
@@ -118,51 +143,6 @@ struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
-    fn new(
-        plan: &'a Plan,
-        program: &'a Path,
-        hosts: &'a [Arc<Agent>],
-        out: &Path,
-        work: WorkDir,
-        is_live: bool,
-        interrupt: &'a Interrupt,
-    ) -> anyhow::Result<Self> {
-        let health = HealthProbe::start();
-        let manifest = manifest(plan, work.path(), health.read());
-        let others =
-            hosts.iter().map(|agent| Host { name: agent.name.clone(), machine: agent.machine.clone() });
-        let here = Host { name: "localhost".into(), machine: manifest.machine.clone() };
-        let here = plan.loads_from_here(hosts.len()).then_some(here);
-        let manifest = Manifest { hosts: others.chain(here).collect(), ..manifest };
-        let writer =
-            RunWriter::create(out, manifest, &plan.source, &plan.system_names(), &plan.switch_names())?;
-        // A place for the picture of the last minute.
-        let rest = if is_live { "{wide_msg}\n{prefix}" } else { "{wide_msg}" };
-        let progress = console::progress(plan.schedule().len() as u64, rest);
-        if cfg!(debug_assertions) {
-            console::note(
-                "this program was built without optimisation, so its figures are not valid: use cargo run --release",
-            );
-        }
-        Ok(Self {
-            plan,
-            program,
-            hosts,
-            work,
-            interrupt,
-            writer,
-            health,
-            since: Stopwatch::start(),
-            rest: Rest::default(),
-            progress,
-            remarks: Vec::new(),
-            misses: Vec::new(),
-            searches: BTreeMap::new(),
-            is_live,
-            violations: Vec::new(),
-        })
-    }
-
     /// Says which limits of the host machines change the figures.
     fn remark_on_machines(&mut self) {
         let (plan, hosts) = (self.plan, self.hosts);
@@ -416,9 +396,7 @@ impl<'a> Runner<'a> {
             console::note(format!("the page of the run could not be written: {error}"));
         }
         match (failure, kept) {
-            (None, kept) => {
-                Ok(Summary { run_dir: kept?, cells, remarks: self.remarks, misses: self.misses, interrupted })
-            }
+            (None, kept) => Ok(Summary { run_dir: kept?, cells, misses: self.misses, interrupted }),
             (Some(failure), kept) => {
                 let rows = kept
                     .ok()
@@ -450,19 +428,20 @@ fn echo_costs(plan: &Plan) -> Option<EchoCosts> {
     (plan.rounds > 1 && serves_clients).then(echo::costs)?.ok()
 }
 
-fn manifest(plan: &Plan, work: &Path, health_before: Health) -> Manifest {
+fn manifest(plan: &Plan, hosts: &[Arc<Agent>], work: &Path, health_before: Health) -> Manifest {
+    let machine = machine::machine(work);
+    let others = hosts.iter().map(|agent| Host { name: agent.name.clone(), machine: agent.machine.clone() });
+    let here = Host { name: "localhost".into(), machine: machine.clone() };
     Manifest {
         format: FORMAT,
-        run: String::new(),
         plan: plan.name.clone(),
         command: command(),
         status: Status::Interrupted,
         started: utc::now(),
         finished: utc::now(),
         code: code::code(),
-        machine_key: String::new(),
-        machine: machine::machine(work),
-        hosts: Vec::new(),
+        machine,
+        hosts: others.chain(plan.loads_from_here(hosts.len()).then_some(here)).collect(),
         health_before,
         health_after: health_before,
         echo: echo_costs(plan),
@@ -476,9 +455,6 @@ fn manifest(plan: &Plan, work: &Path, health_before: Health) -> Manifest {
         },
         varied: plan.varied(),
         counters: plan.counters(),
-        summary: qlab_report::manifest::Summary::default(),
-        remarks: Vec::new(),
-        files: std::collections::BTreeMap::new(),
         ..Manifest::default()
     }
 }
