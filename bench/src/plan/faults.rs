@@ -14,7 +14,6 @@ mod random;
 use std::{fmt, str::FromStr, time::Duration};
 
 use qlab_input::written_duration as written;
-use qlab_system::Behaviour;
 
 pub use self::kind::{Change, End, Kind, Victim};
 pub use self::random::Random;
@@ -106,14 +105,7 @@ impl Schedule {
 
     /// Whether a replica becomes Byzantine.
     pub fn has_byzantine(&self) -> bool {
-        self.behaviours().next().is_some()
-    }
-
-    /// What the Byzantine replicas do.
-    pub fn behaviours(&self) -> impl Iterator<Item = Behaviour> {
-        self.faults.iter().filter_map(|fault| {
-            if let Kind::Byzantine(behaviour) = fault.kind { Some(behaviour) } else { None }
-        })
+        self.faults.iter().any(|fault| matches!(fault.kind, Kind::Byzantine(_)))
     }
 
     /// Whether it has a fault of this kind.
@@ -168,12 +160,6 @@ impl Schedule {
             )),
             _ => Ok(()),
         }
-    }
-}
-
-impl From<Fault> for Schedule {
-    fn from(fault: Fault) -> Self {
-        Self { faults: vec![fault] }
     }
 }
 
@@ -234,6 +220,7 @@ impl fmt::Display for Schedule {
 #[cfg(test)]
 mod tests {
     use proptest::{collection, prelude::*, sample};
+    use qlab_system::Behaviour;
 
     use super::*;
 

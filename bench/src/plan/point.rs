@@ -305,7 +305,7 @@ impl Point {
     pub fn overloaded(&self, capacity_per_s: f64) -> Self {
         let point = self.at_rate(BEFORE_OVERLOAD * capacity_per_s, false);
         let fault = Fault { kind: Kind::Overload, start: OVERLOAD_START, duration: OVERLOAD_DURATION };
-        Self { faults: fault.into(), ..point.after(Step::Overload) }
+        Self { faults: Schedule::from_iter([fault]), ..point.after(Step::Overload) }
     }
 
     /// Duration of the measurement in a plan with this usual duration.
