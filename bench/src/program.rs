@@ -37,55 +37,50 @@ use crate::{ab, agent, clean, journal, results, sim, study};
 /// `main`.
 pub fn main(registry: Registry) -> ExitCode {
     registry.install();
-    match dispatch(Cli::parse()) {
-        Ok(code) => code,
-        Err(error) => {
-            console::fail(&error);
-            ExitCode::from(FAILED)
-        }
-    }
+    dispatch(Cli::parse()).unwrap_or_else(|error| {
+        console::fail(&error);
+        ExitCode::from(FAILED)
+    })
 }
 
 fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
-    match cli.verb {
-        None => run(&RunArgs::main_job()),
-        Some(Verb::Run(args)) => run(&args),
-        Some(Verb::Capacity(args)) => run(&args.into_run()),
-        Some(Verb::Clean(args)) => clean::run(&args),
-        Some(Verb::Ab(args)) => Ok(ab::run(&args).unwrap_or_else(|error| {
+    let Some(verb) = cli.verb else { return run(&RunArgs::main_job()) };
+    match verb {
+        Verb::Run(args) => run(&args),
+        Verb::Capacity(args) => run(&args.into_run()),
+        Verb::Clean(args) => clean::run(&args),
+        Verb::Ab(args) => Ok(ab::run(&args).unwrap_or_else(|error| {
             console::fail(&error);
             // Not 1, which means that the new version is slower.
             ExitCode::from(USAGE)
         })),
-        Some(Verb::Compare(args)) => results::compare(&args),
-        Some(Verb::Trend(args)) => results::trend(&args),
-        Some(Verb::Report { stored, open, export, only }) => {
+        Verb::Compare(args) => results::compare(&args),
+        Verb::Trend(args) => results::trend(&args),
+        Verb::Report { stored, open, export, only } => {
             results::report(&stored, open, export.as_deref(), &only)
         }
-        Some(Verb::Sim(args)) => sim::run(&args),
-        Some(Verb::Study(args)) => study::run(&args),
-        Some(Verb::Agent { data, cores }) => child(|| agent::serve(&data, cores.as_ref())),
-        Some(Verb::Replica { config }) => replica(&config, |entry, config| (entry.serve)(config)),
-        Some(Verb::ByzantineReplica { config }) => {
+        Verb::Sim(args) => sim::run(&args),
+        Verb::Study(args) => study::run(&args),
+        Verb::Agent { data, cores } => child(|| agent::serve(&data, cores.as_ref())),
+        Verb::Replica { config } => replica(&config, |entry, config| (entry.serve)(config)),
+        Verb::ByzantineReplica { config } => {
             replica(&config, |entry, config| (entry.serve_byzantine)(config))
         }
-        Some(Verb::MaelstromFloor { workload }) => child(|| {
+        Verb::MaelstromFloor { workload } => child(|| {
             let (mut input, mut output) = (std::io::stdin(), std::io::stdout());
             match Requests::find(&workload.unwrap_or_default()).map_err(anyhow::Error::msg)? {
                 Some(requests) => Ok(requests.serve_floor(&mut input, &mut output)?),
                 None => Ok(floor::serve(&mut input, &mut output)?),
             }
         }),
-        Some(Verb::DieWithParent { command }) => die_with_parent(&command),
-        Some(Verb::Doctor(args)) => examine(&args),
-        Some(Verb::Book(args)) => derive_book(&args),
-        Some(Verb::Results(ResultsVerb::Validate { dir })) => results::validate(dir),
-        Some(Verb::Check(args)) => check_history(&args),
-        Some(Verb::Journal(JournalVerb::Inspect(args))) => inspect_journal(&args),
-        Some(Verb::Completions { shell }) => {
-            Ok(print(&manual::completions(shell)).map(|()| ExitCode::SUCCESS)?)
-        }
-        Some(Verb::Man) => Ok(print(&manual::page()?).map(|()| ExitCode::SUCCESS)?),
+        Verb::DieWithParent { command } => die_with_parent(&command),
+        Verb::Doctor(args) => examine(&args),
+        Verb::Book(args) => derive_book(&args),
+        Verb::Results(ResultsVerb::Validate { dir }) => results::validate(dir),
+        Verb::Check(args) => check_history(&args),
+        Verb::Journal(JournalVerb::Inspect(args)) => inspect_journal(&args),
+        Verb::Completions { shell } => Ok(print(&manual::completions(shell)).map(|()| ExitCode::SUCCESS)?),
+        Verb::Man => Ok(print(&manual::page()?).map(|()| ExitCode::SUCCESS)?),
     }
 }
 
@@ -201,25 +196,20 @@ fn die_with_parent(command: &[String]) -> anyhow::Result<ExitCode> {
 fn examine(args: &DoctorArgs) -> anyhow::Result<ExitCode> {
     let Some(hosts) = &args.hosts else {
         let diagnosis = doctor::examine(&args.data_dir);
-        let text = if args.json {
-            serde_json::to_string(&diagnosis)? + "\n"
-        } else {
-            console::table(&diagnosis.layout())
-        };
-        print(&text)?;
+        print_result(&diagnosis, args.json, |diagnosis| console::table(&diagnosis.layout()))?;
         return Ok(ExitCode::SUCCESS);
     };
     let found = reach::examine(&Hosts::parse(hosts, args.launcher.as_deref())?.connect()?)?;
-    let text = if args.json {
-        serde_json::to_string(&found)? + "\n"
-    } else {
-        let table = |(host, diagnosis): &(String, Diagnosis)| {
-            format!("{host}\n{}\n", console::table(&diagnosis.layout()))
-        };
-        found.iter().map(table).collect()
+    let table = |(host, diagnosis): &(String, Diagnosis)| {
+        format!("{host}\n{}\n", console::table(&diagnosis.layout()))
     };
-    print(&text)?;
+    print_result(&found, args.json, |found| found.iter().map(table).collect())?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Prints a result as one line of JSON, or as text.
+fn print_result<T: Serialize>(result: &T, is_json: bool, text: impl Fn(&T) -> String) -> anyhow::Result<()> {
+    Ok(print(&if is_json { serde_json::to_string(result)? + "\n" } else { text(result) })?)
 }
 
 fn derive_book(args: &BookArgs) -> anyhow::Result<ExitCode> {
@@ -238,7 +228,7 @@ fn derive_book(args: &BookArgs) -> anyhow::Result<ExitCode> {
     if args.check && !stale.is_empty() {
         print("these blocks do not match the committed runs: update them with qlab book\n")?;
     }
-    Ok(if args.check && !stale.is_empty() { ExitCode::from(FAILED) } else { ExitCode::SUCCESS })
+    Ok(exit::of(!args.check || stale.is_empty()))
 }
 
 fn check_history(args: &CheckArgs) -> anyhow::Result<ExitCode> {
@@ -254,6 +244,6 @@ fn inspect_journal(args: &InspectArgs) -> anyhow::Result<ExitCode> {
         Ok(found) => found,
         Err(error) => return Ok(exit::usage(error)),
     };
-    print(&if args.json { serde_json::to_string(&found)? + "\n" } else { found.text() })?;
-    Ok(if found.sound { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
+    print_result(&found, args.json, journal::Inspection::text)?;
+    Ok(exit::of(found.sound))
 }
