@@ -125,11 +125,6 @@ impl Fleet {
         Ok(fleet)
     }
 
-    /// Clients are not told of the last replicas.
-    pub const fn hide_from_clients(&mut self, replicas: usize) {
-        self.hidden = replicas;
-    }
-
     /// Sends an order to every replica that serves.
     fn order_all(&mut self, order: &Order) -> anyhow::Result<()> {
         self.stations.serving().into_iter().try_for_each(|node| self.order(node, order))

@@ -227,12 +227,6 @@ impl Routed {
             last_lines(&self.router.log_tail(node).unwrap_or_default())
         )
     }
-
-    fn pause(&mut self, node: usize, is_paused: bool) -> anyhow::Result<()> {
-        let node = self.nodes[node].as_mut().context("a killed node cannot be paused")?;
-        node.is_paused = is_paused;
-        node.signal(if is_paused { Signal::STOP } else { Signal::CONT })
-    }
 }
 
 impl Drop for Routed {
@@ -316,7 +310,9 @@ impl Cluster for Routed {
             self.nodes[node] = None;
             return Ok(());
         }
-        self.pause(node, signal == agent::Signal::Pause)
+        let node = self.nodes[node].as_mut().context("a killed node cannot be paused")?;
+        node.is_paused = signal == agent::Signal::Pause;
+        node.signal(if node.is_paused { Signal::STOP } else { Signal::CONT })
     }
 
     fn begin_restart(&mut self, node: usize) -> anyhow::Result<()> {

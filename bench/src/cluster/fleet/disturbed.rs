@@ -13,17 +13,13 @@ use crate::common::clock::milliseconds;
 #[derive(Default)]
 pub(super) struct Disturbed {
     /// The [`Order::Link`] that holds outside faults, if the links are disturbed then.
-    usual_links: Option<Order>,
+    pub(super) usual_links: Option<Order>,
     pub(super) faults: Disturbance,
     /// The replicas whose main threads may wait for a slow disk. A commit can outlast its fault.
     slow: BTreeSet<usize>,
 }
 
 impl Fleet {
-    pub(super) fn set_usual_links(&mut self, order: Order) -> anyhow::Result<()> {
-        self.change_disturbance(|disturbed| disturbed.usual_links = Some(order))
-    }
-
     pub(super) fn change_disturbance(&mut self, change: impl FnOnce(&mut Disturbed)) -> anyhow::Result<()> {
         change(&mut self.disturbed);
         self.disturbed.slow.extend(self.disturbed.faults.sync_delays.keys());

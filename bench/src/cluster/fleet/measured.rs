@@ -27,7 +27,7 @@ pub(in crate::cluster) fn start(trial: &Trial<'_>, clocks: &ClockWatches) -> any
     let point = trial.point;
     let mut fleet = Fleet::start(spec(trial, clocks)?, trial.interrupt)?;
     if let Subject::Gossip(setup) = &point.subject {
-        fleet.hide_from_clients(setup.victims(point).len());
+        fleet.hidden = setup.victims(point).len();
     }
     if point.placement.is_some() && point.system.about().leader == Leader::Transferable {
         make_first_replica_lead(&mut fleet, trial.interrupt)?;
@@ -122,7 +122,7 @@ impl Cluster for Fleet {
                 self.is_tracing = is_on;
                 self.order_all(&Order::Tracing { is_on })
             }
-            Instruction::UsualLinks(order) => self.set_usual_links(order),
+            Instruction::UsualLinks(order) => self.change_disturbance(|it| it.usual_links = Some(order)),
             Instruction::Spin(threads) => self.stations.order_all(&agent::Order::Spin { threads }),
             Instruction::WaitForAll => {
                 self.wait_for_all();
