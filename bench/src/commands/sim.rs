@@ -1,6 +1,5 @@
 //! `qlab sim`: a campaign of many seeds, one seed with its trace, or a scripted scenario.
 
-use std::fmt::Write as _;
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -272,25 +271,17 @@ fn world_as_json(seed: u64, outcome: &Outcome) -> String {
 }
 
 fn world_as_text(schedule: &Schedule, outcome: &Outcome) -> String {
-    let mut text = String::new();
-    if !outcome.trace.is_empty() {
-        writeln!(text, "{}", schedule.in_words()).expect("writing to a string cannot fail");
-    }
-    for line in &outcome.trace {
-        writeln!(text, "{line}").expect("writing to a string cannot fail");
-    }
+    let heading = (!outcome.trace.is_empty()).then(|| schedule.in_words());
+    let trace: String = heading.iter().chain(&outcome.trace).map(|line| format!("{line}\n")).collect();
     let verdict = match &outcome.violation {
         None => "every invariant holds".to_owned(),
         Some(violation) => format!("BROKEN {}: {}", violation.law, violation.what),
     };
     let (events, simulated) = (outcome.events, outcome.simulated);
-    writeln!(
-        text,
-        "seed {}: {verdict}; {events} events in {simulated:.1?} of simulated time, digest {:016x}",
+    format!(
+        "{trace}seed {}: {verdict}; {events} events in {simulated:.1?} of simulated time, digest {:016x}\n",
         schedule.seed, outcome.digest
     )
-    .expect("writing to a string cannot fail");
-    text
 }
 
 fn simulate_campaign(
@@ -322,7 +313,7 @@ fn simulate_campaign(
     } else if let Some(out) = &args.out {
         let path = campaign.write(out).map_err(anyhow::Error::from)?;
         if !args.json {
-            writeln!(text, "{}", path.display()).expect("writing to a string cannot fail");
+            text += &format!("{}\n", path.display());
         }
     }
     let holds = campaign.failures.is_empty() && !interrupt.is_requested();
