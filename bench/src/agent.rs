@@ -131,18 +131,7 @@ pub enum Signal {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Report {
     /// The agent is ready for orders.
-    Ready {
-        /// The address at which other host machines reach this one, as far as it is known.
-        address: Option<IpAddr>,
-        /// The port that answers probes.
-        probe_port: u16,
-        /// Properties of the host machine.
-        machine: Box<Machine>,
-        /// Memory and disk for replicas.
-        resources: Resources,
-        /// The products that are installed.
-        products: Vec<String>,
-    },
+    Ready(Box<Readiness>),
     /// A report that a replica wrote to its standard output.
     Said {
         /// Number of the replica.
@@ -199,6 +188,21 @@ pub enum Report {
     },
 }
 
+/// What an agent reports when it is ready.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Readiness {
+    /// The address at which other host machines reach this one, as far as it is known.
+    pub address: Option<IpAddr>,
+    /// The port that answers probes.
+    pub probe_port: u16,
+    /// Properties of the host machine.
+    pub machine: Machine,
+    /// Memory and disk for replicas.
+    pub resources: Resources,
+    /// The products that are installed.
+    pub products: Vec<String>,
+}
+
 /// Carries out orders from standard input until it closes. Journals are kept under `data`. Replicas and load generators use only the
 /// processors `cores`, if there are any.
 pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
@@ -207,14 +211,14 @@ pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
     let work = WorkDir::create(data)?;
     let (sender, reports) = mpsc::channel();
     std::thread::Builder::new().name("reports".into()).spawn(move || write_reports(&reports))?;
-    let ready = Report::Ready {
+    let ready = Readiness {
         address: own_address(),
         probe_port: probe::answer_probes().context("cannot open a UDP socket")?,
-        machine: Box::new(machine::machine(work.path())),
+        machine: machine::machine(work.path()),
         resources: Resources::here(work.path()),
         products: installed_products(),
     };
-    sender.send(ready).context("cannot write to standard output")?;
+    sender.send(Report::Ready(Box::new(ready))).context("cannot write to standard output")?;
     let mut processes = Processes::new("/proc/self/exe".into(), work.path().join("replicas"), sender.clone());
     let orders = read_orders()?;
     let mut generator = None;

@@ -223,7 +223,7 @@ impl Stations {
                 self.answers.push(report)
             }
             // These answer orders that a cluster does not give.
-            Report::Ready { .. }
+            Report::Ready(_)
             | Report::Probed(_)
             | Report::Examined(_)
             | Report::Moment { .. }

@@ -13,7 +13,7 @@ use anyhow::{Context, anyhow, bail};
 use qlab_report::Machine;
 
 use super::{Host, PLACEHOLDER};
-use crate::agent::{CONTINUE_INTERVAL, Order, Report, copies};
+use crate::agent::{CONTINUE_INTERVAL, Order, Readiness, Report, copies};
 use crate::common::child;
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::resources::Resources;
@@ -120,11 +120,12 @@ impl Agent {
         let name = &host.name;
         let mut connection = Connection::open(name, launcher)?;
         let ready = connection.start_agent(host, program);
-        let Readiness { address, probe_port, machine, resources, products } = ready.map_err(|error| {
-            let _ = connection.launcher.kill();
-            let _ = connection.launcher.wait();
-            anyhow!("host machine {name}: {error:#}{}", connection.errors.text())
-        })?;
+        let (address, Readiness { probe_port, machine, resources, products, .. }) =
+            ready.map_err(|error| {
+                let _ = connection.launcher.kill();
+                let _ = connection.launcher.wait();
+                anyhow!("host machine {name}: {error:#}{}", connection.errors.text())
+            })?;
         let Connection { launcher, orders, lines, errors } = connection;
         let (orders, reports) = (Arc::new(Mutex::new(Some(orders))), Reports::default());
         continue_orders(Arc::clone(&orders));
@@ -199,15 +200,6 @@ impl Drop for Agent {
     }
 }
 
-/// What an agent reports when it is ready.
-struct Readiness {
-    address: IpAddr,
-    probe_port: u16,
-    machine: Machine,
-    resources: Resources,
-    products: Vec<String>,
-}
-
 /// A launcher's process, before its agent is ready.
 struct Connection {
     launcher: Child,
@@ -250,7 +242,7 @@ impl Connection {
         Ok(Self { launcher, orders, lines, errors })
     }
 
-    fn start_agent(&mut self, host: &Host, program: &[u8]) -> anyhow::Result<Readiness> {
+    fn start_agent(&mut self, host: &Host, program: &[u8]) -> anyhow::Result<(IpAddr, Readiness)> {
         if self.orders.write_all(script(host, program).as_bytes()).is_err() {
             bail!("the launcher has ended");
         }
@@ -259,14 +251,12 @@ impl Connection {
             self.answer(COPY_TIME_MAX)?;
         }
         loop {
-            if let Ok(Report::Ready { address, probe_port, machine, resources, products }) =
-                serde_json::from_str(&self.line(ANSWER_TIME_MAX)?)
-            {
-                let address = host.address.map(IpAddr::from).or(address);
+            if let Ok(Report::Ready(ready)) = serde_json::from_str(&self.line(ANSWER_TIME_MAX)?) {
+                let address = host.address.map(IpAddr::from).or(ready.address);
                 let address = address.context(
                     "it has no default route for IPv4, and IPv6 is not supported: name its IPv4 address in a hosts file",
                 )?;
-                return Ok(Readiness { address, probe_port, machine: *machine, resources, products });
+                return Ok((address, *ready));
             }
         }
     }
