@@ -104,7 +104,7 @@ impl Processes {
                 self.report(Report::Removed { error });
             }
             Order::Interference => {
-                let now = KernelCounters::read();
+                let now = KernelCounters::read(&[]);
                 let interference = self.counters.replace(now).map(|before| now.since(before));
                 self.report(Report::Interference(interference.unwrap_or_default()));
             }

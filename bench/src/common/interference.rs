@@ -16,13 +16,8 @@ pub struct KernelCounters {
 }
 
 impl KernelCounters {
-    /// Reads the present values.
-    pub fn read() -> Self {
-        Self::read_with(&[])
-    }
-
-    /// The same where these processes belong to the measurement, too.
-    pub fn read_with(members: &[i32]) -> Self {
+    /// Reads the present values. The processes `members` belong to the measurement, too.
+    pub fn read(members: &[i32]) -> Self {
         Self {
             processors: ProcessorTime::read(members),
             throttled_ns: Cgroups::own().throttled_ns(),
@@ -60,12 +55,12 @@ mod tests {
 
     #[test]
     fn datagrams_that_find_a_full_buffer_are_counted() {
-        let start = KernelCounters::read();
+        let start = KernelCounters::read(&[]);
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         SockRef::from(&socket).set_recv_buffer_size(4096).unwrap();
         for _ in 0..100 {
             socket.send_to(&[0; 1000], socket.local_addr().unwrap()).unwrap();
         }
-        assert!(KernelCounters::read().since(start).dropped_datagrams >= Some(80));
+        assert!(KernelCounters::read(&[]).since(start).dropped_datagrams >= Some(80));
     }
 }

@@ -41,7 +41,7 @@ impl ConditionWatch {
 
     /// The window begins.
     pub fn begin(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
-        self.at_start = self.is_used_here.then(|| KernelCounters::read_with(cluster.foreign_processes()));
+        self.at_start = self.is_used_here.then(|| KernelCounters::read(cluster.foreign_processes()));
         // Begins the period of the next such question.
         cluster.interference().map(drop)
     }
@@ -50,7 +50,7 @@ impl ConditionWatch {
     pub fn end(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
         let here = self
             .at_start
-            .map(|start| KernelCounters::read_with(cluster.foreign_processes()).since(start))
+            .map(|start| KernelCounters::read(cluster.foreign_processes()).since(start))
             .unwrap_or_default();
         self.interference = here.and(cluster.interference()?);
         Ok(())
