@@ -46,9 +46,7 @@ pub static ETCD: Outsider = Outsider {
         serves_at_leader: true,
         leftover: "every write stays as a revision and counts towards the quota, until the cluster is compacted",
         launch,
-        administer: |contact, member| {
-            Box::pin(async move { Ok(Connection::open(contact, member).await? as _) })
-        },
+        administer: |contact, member| CARE.administer(contact, member),
     }),
     setup,
     connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),

@@ -13,6 +13,7 @@ pub use self::guard::{Allowance, Guard};
 pub use self::reading::{Reading, Times};
 use crate::client::Pending;
 use crate::contact::Contact;
+use crate::product::{Administrator, State};
 use crate::{etcd, valkey, zookeeper};
 
 /// The key among [`Contact::options`] that holds the number of Valkey's database.
@@ -54,6 +55,12 @@ impl Care {
         ];
         all.into_iter().find(|(outsider, _)| outsider.about.name == system).map(|(_, care)| care)
     }
+
+    /// The [`administer`](crate::product::Product::administer) of the product.
+    pub(crate) fn administer(&self, contact: Arc<Contact>, member: usize) -> Pending<Arc<dyn Administrator>> {
+        let opened = (self.open)(contact, member);
+        Box::pin(async { Ok(Arc::new(AsAdministrator(opened.await?)) as _) })
+    }
 }
 
 /// See [`Care::meters`].
@@ -65,6 +72,9 @@ pub type Naming = fn(&[u8]) -> Option<usize>;
 
 /// A connection to a member of a cluster that already runs. "The prefix" is that of its [`Contact`].
 pub trait Steward: Send + Sync {
+    /// The state of the member.
+    fn state(self: Arc<Self>) -> Pending<State>;
+
     /// Reads what must be known before the first write.
     fn survey(self: Arc<Self>) -> Pending<Survey>;
 
@@ -135,14 +145,27 @@ pub struct Condition {
     pub evicted_keys: u64,
 }
 
-/// Removes all keys under the prefix of a connection, and then its marker. Returns their number.
-pub(crate) fn remove_all(steward: Arc<dyn Steward>) -> Pending<u64> {
-    Box::pin(async move {
-        let count = steward.clone().remove(|_| true).await?;
-        let is_marked = steward.clone().marker().await?.is_some();
-        steward.unmark().await?;
-        Ok(count + u64::from(is_marked))
-    })
+/// A steward can do all that an administrator does.
+struct AsAdministrator(Arc<dyn Steward>);
+
+impl Administrator for AsAdministrator {
+    fn state(self: Arc<Self>) -> Pending<State> {
+        self.0.clone().state()
+    }
+
+    fn claim_prefix(self: Arc<Self>) -> Pending<()> {
+        self.0.clone().mark(Bytes::new())
+    }
+
+    /// Removes all keys under the prefix of a connection, and then its marker. Returns their number.
+    fn remove_keys(self: Arc<Self>) -> Pending<u64> {
+        Box::pin(async move {
+            let count = self.0.clone().remove(|_| true).await?;
+            let is_marked = self.0.clone().marker().await?.is_some();
+            self.0.clone().unmark().await?;
+            Ok(count + u64::from(is_marked))
+        })
+    }
 }
 
 /// Lets the connections that were dropped in a runtime close their sessions.

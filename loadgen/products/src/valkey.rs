@@ -36,9 +36,7 @@ pub static VALKEY: Outsider = Outsider {
         serves_at_leader: true,
         leftover: "every write stays in the append-only files, until they are rewritten",
         launch,
-        administer: |contact, member| {
-            Box::pin(async move { Ok(Connection::to_administer(contact, member).await? as _) })
-        },
+        administer: |contact, member| CARE.administer(contact, member),
     }),
     setup,
     connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),

@@ -43,7 +43,7 @@ pub static ZOOKEEPER: Outsider = Outsider {
         serves_at_leader: false,
         leftover: "every write stays in the transaction logs, until they are purged",
         launch,
-        administer: |contact, member| Box::pin(async move { Ok(Administration::new(contact, member) as _) }),
+        administer: |contact, member| CARE.administer(contact, member),
     }),
     setup,
     connect: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),

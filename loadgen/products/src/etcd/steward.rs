@@ -8,8 +8,8 @@ use super::client::Connection;
 use super::message::{self, Method};
 use super::metrics::Metrics;
 use crate::client::{Client, Failure, Pending, Read, in_time};
-use crate::internal::{Choice, Condition, MARKER, Naming, Steward, Survey, remove_all};
-use crate::product::{Administrator, REMOVAL_STEP_MAX, State};
+use crate::internal::{Choice, Condition, MARKER, Naming, Steward, Survey};
+use crate::product::{REMOVAL_STEP_MAX, State};
 
 /// Most keys of one listing, and so of one deletion. etcd serves no other write until it has stored all of it.
 const LISTED_KEYS_MAX: u64 = 2000;
@@ -161,22 +161,12 @@ impl Steward for Connection {
             }
         })
     }
-}
 
-impl Administrator for Connection {
     fn state(self: Arc<Self>) -> Pending<State> {
         Box::pin(async move {
             message::state(&self.ask(Method::Status, message::request(&[])).await?)
                 .ok_or_else(Failure::malformed)
         })
-    }
-
-    fn claim_prefix(self: Arc<Self>) -> Pending<()> {
-        self.mark(Bytes::new())
-    }
-
-    fn remove_keys(self: Arc<Self>) -> Pending<u64> {
-        remove_all(self)
     }
 }
 

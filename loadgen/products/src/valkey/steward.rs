@@ -11,8 +11,8 @@ use super::client::{Connection, NO_CAS};
 use super::link::{call, checked};
 use crate::Settings;
 use crate::client::{Client, Failure, Pending, Read, in_time};
-use crate::internal::{Choice, Condition, MARKER, Naming, Steward, Survey, remove_all};
-use crate::product::{Administrator, REMOVAL_STEP_MAX, State, field};
+use crate::internal::{Choice, Condition, MARKER, Naming, Steward, Survey};
+use crate::product::{REMOVAL_STEP_MAX, State, field};
 
 /// Keys that one step of a scan visits.
 const SCAN_COUNT: u32 = 1000;
@@ -255,9 +255,7 @@ impl Steward for Connection {
             }
         })
     }
-}
 
-impl Administrator for Connection {
     fn state(self: Arc<Self>) -> Pending<State> {
         Box::pin(async move {
             let info = self.info().await?;
@@ -268,14 +266,6 @@ impl Administrator for Connection {
                 version: info.version().unwrap_or_default(),
             })
         })
-    }
-
-    fn claim_prefix(self: Arc<Self>) -> Pending<()> {
-        self.mark(Bytes::new())
-    }
-
-    fn remove_keys(self: Arc<Self>) -> Pending<u64> {
-        remove_all(self)
     }
 }
 

@@ -10,8 +10,8 @@ use super::client::Connection;
 use super::session::Session;
 use crate::client::{Client, Failure, Pending, Read, in_time};
 use crate::contact::Contact;
-use crate::internal::{Choice, Condition, Naming, Steward, Survey, remove_all};
-use crate::product::{Administrator, REMOVAL_STEP_MAX, State, field};
+use crate::internal::{Choice, Condition, Naming, Steward, Survey};
+use crate::product::{REMOVAL_STEP_MAX, State, field};
 use crate::stream;
 
 /// The longest answer to a command of four letters that is read.
@@ -167,19 +167,9 @@ impl Steward for Administration {
             Ok(it.children(above.as_bytes()).await?.iter().filter_map(name).collect())
         })
     }
-}
 
-impl Administrator for Administration {
     fn state(self: Arc<Self>) -> Pending<State> {
         Box::pin(async move { Ok(state(&self.report("srvr").await?)) })
-    }
-
-    fn claim_prefix(self: Arc<Self>) -> Pending<()> {
-        self.mark(Bytes::new())
-    }
-
-    fn remove_keys(self: Arc<Self>) -> Pending<u64> {
-        remove_all(self)
     }
 }
 
