@@ -6,7 +6,7 @@ use crate::analysis::{
     parameters::shared_parameters,
 };
 use crate::format::{
-    metrics::{self, headings},
+    metrics::{CAPACITY, CELL, CPU, DRAINED, Metric, OBSTACLE, OVERLOAD, P99, SYSTEM, VISIBLE_P99, headings},
     numbers::{ABSENT, count, nanoseconds, or_absent, ratio},
 };
 use crate::tables::layout::{Entry, Layout, number, word};
@@ -16,37 +16,23 @@ use crate::{Cell, FaultEffect, Reason};
 const HOST_LATE: &str = ". sent late: the host machine delayed the load generator too, so it cannot show whether the system keeps this \
                          objective at higher rates (≥)";
 
-/// The place of the column of visibility in a table that has one.
-const VISIBLE_COLUMN: usize = 3;
+/// The columns in order. The cell and visibility appear only where they say something.
+const COLUMNS: [Metric; 9] = [CELL, SYSTEM, CAPACITY, P99, VISIBLE_P99, CPU, OBSTACLE, OVERLOAD, DRAINED];
 
 /// The capacities as a table; `None` if the rows show none.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
     let capacities = capacities(cells);
     let first = capacities.first()?;
     let has_cells = capacities.iter().any(|capacity| capacity.cell != first.cell);
-    let mut columns = {
-        use metrics::*;
-        vec![SYSTEM, CAPACITY, P99, CPU, OBSTACLE, OVERLOAD, DRAINED]
-    };
     let has_visibility = capacities.iter().any(Capacity::has_visibility);
-    if has_visibility {
-        columns.insert(VISIBLE_COLUMN, metrics::VISIBLE_P99);
-    }
-    if has_cells {
-        columns.insert(0, metrics::CELL);
-    }
+    let is_shown = |it: &Metric| (has_cells || *it != CELL) && (has_visibility || *it != VISIBLE_P99);
     let row = |capacity: &Capacity<'_>| {
-        let cell = has_cells.then(|| word(&capacity.cell));
-        let mut row = capacity.row();
-        if has_visibility {
-            row.insert(VISIBLE_COLUMN, capacity.visible());
-        }
-        cell.into_iter().chain(row).collect()
+        COLUMNS.iter().zip(capacity.row()).filter(|(it, _)| is_shown(it)).map(|(_, entry)| entry).collect()
     };
     let obstacles = capacities.iter().flat_map(|capacity| &capacity.searches).map(|search| search.obstacle);
     let is_host_late = obstacles.into_iter().any(|obstacle| obstacle == Some(Obstacle::HostMachine));
     let layout = Layout {
-        headings: headings(columns),
+        headings: headings(COLUMNS.into_iter().filter(is_shown)),
         rows: capacities.iter().map(row).collect(),
         caption: format!(
             "{}. p99, CPU: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
@@ -102,42 +88,30 @@ impl Capacity<'_> {
         Entry { detail: self.interval(), ..number(format!("{bound}{}", count(median))) }
     }
 
-    /// Processor time per operation at the median capacity, in microseconds.
-    fn cpu_us_per_op(&self) -> Entry {
-        number(or_absent(self.passed().and_then(|cell| cell.cpu_us_per_op), count))
-    }
-
-    /// The 99th percentile of visibility at the median capacity.
-    fn visible(&self) -> Entry {
-        number(or_absent(self.passed().and_then(visible_p99_ns).map(|ns| ns as f64), nanoseconds))
-    }
-
     /// Whether the system is an eventually consistent store whose visibility was measured.
     fn has_visibility(&self) -> bool {
         let Search { pass, fail, .. } = self.median();
         pass.or(*fail).is_some_and(|cell| cell.freshness.promise.is_some() && cell.visible_ns.count > 0)
     }
 
-    fn row(&self) -> Vec<Entry> {
+    fn row(&self) -> [Entry; COLUMNS.len()] {
         let Search { pass, fail, obstacle, .. } = self.median();
-        let p99 = pass.and_then(|cell| cell.response_ns.p99).map(|ns| ns as f64);
+        let time = |ns: Option<u64>| number(or_absent(ns.map(|ns| ns as f64), nanoseconds));
         let beyond = fail.zip(*obstacle).map(|(cell, obstacle)| obstacle.in_words(cell, self.objective));
-        let drained = self.searches.iter().find_map(|search| search.overload);
-        vec![
+        let drained = self.searches.iter().find_map(|search| search.overload).map(|(cell, fault)| {
+            let failed = (cell.failed() > 0).then(|| format!("{} failed", count(cell.failed() as f64)));
+            Entry { detail: failed.unwrap_or_default(), ..number(drained_after(cell, fault)) }
+        });
+        [
+            word(&self.cell),
             word(self.system),
             self.entry(),
-            number(or_absent(p99, nanoseconds)),
-            self.cpu_us_per_op(),
+            time(pass.and_then(|cell| cell.response_ns.p99)),
+            time(pass.and_then(visible_p99_ns)),
+            number(or_absent(pass.and_then(|cell| cell.cpu_us_per_op), count)),
             word(beyond.unwrap_or_default()),
             number(or_absent(self.searches.iter().find_map(Search::under_overload), ratio)),
-            drained.map_or_else(
-                || number(ABSENT),
-                |(cell, fault)| {
-                    let failed =
-                        (cell.failed() > 0).then(|| format!("{} failed", count(cell.failed() as f64)));
-                    Entry { detail: failed.unwrap_or_default(), ..number(drained_after(cell, fault)) }
-                },
-            ),
+            drained.unwrap_or_else(|| number(ABSENT)),
         ]
     }
 }
