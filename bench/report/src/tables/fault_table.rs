@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crate::analysis::objective::Objective;
 use crate::format::{
     metrics::{
-        CAUGHT_UP, CELL, DEGRADED, FAULT, MEANWHILE, P99_BEFORE, P99_MEANWHILE, RECOVERED, STRUCK_AT, SYSTEM,
-        UNAVAILABLE, VICTIM,
+        CAUGHT_UP, CELL, DEGRADED, FAULT, MEANWHILE, Metric, P99_BEFORE, P99_MEANWHILE, RECOVERED, STRUCK_AT,
+        SYSTEM, UNAVAILABLE, VICTIM,
     },
     numbers::{ABSENT, count, nanoseconds, range},
 };
@@ -53,7 +53,7 @@ pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
     };
     let meanwhile =
         if has_rate { "; meanwhile: throughput from when it struck until it was over" } else { "" };
-    let rows = faults.iter().map(|(key, repeats)| entries(*key, repeats, has_rate, has_changes)).collect();
+    let rows = faults.iter().map(|(key, repeats)| entries(*key, repeats, &metrics)).collect();
     let caption = format!(
         "{transfers}unavailable: longest time without an answer; below half, recovered: against the throughput before the first \
          fault{meanwhile}{changes}{of_repeats}"
@@ -62,38 +62,28 @@ pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
     Some(MetricTable::new(metrics, rows, caption, failed))
 }
 
-fn entries(
-    (cell, system, _): Key<'_>,
-    repeats: &[&FaultEffect],
-    has_rate: bool,
-    has_changes: bool,
-) -> Vec<Entry> {
+fn entries((cell, system, _): Key<'_>, repeats: &[&FaultEffect], metrics: &[Metric]) -> Vec<Entry> {
     let nodes: Vec<String> = repeats.iter().map(|fault| replica(fault)).collect();
     // Without answers before the first fault, there is no throughput to recover to. An overload needs none.
     let can_recover = |fault: &&FaultEffect| {
         fault.at_ns.is_some() && (fault.degraded_ns.is_some() || fault.kind == OVERLOAD_KIND)
     };
-    let mut entries = vec![
-        word(cell),
-        word(system),
-        word(&repeats[0].kind),
-        time(repeats, |fault| fault.at_ns, "missed"),
-        Entry { is_number: true, ..word(nodes.join(" ")) },
-        time(repeats, |fault| fault.unavailable_ns, ABSENT),
-        time(repeats, |fault| fault.degraded_ns, ABSENT),
-        time(
-            repeats,
-            |fault| fault.recovered_ns,
-            if repeats.iter().any(can_recover) { "not" } else { ABSENT },
-        ),
+    let unrecovered = if repeats.iter().any(can_recover) { "not" } else { ABSENT };
+    let all = [
+        (CELL, word(cell)),
+        (SYSTEM, word(system)),
+        (FAULT, word(&repeats[0].kind)),
+        (STRUCK_AT, time(repeats, |fault| fault.at_ns, "missed")),
+        (VICTIM, number(nodes.join(" "))),
+        (UNAVAILABLE, time(repeats, |fault| fault.unavailable_ns, ABSENT)),
+        (DEGRADED, time(repeats, |fault| fault.degraded_ns, ABSENT)),
+        (RECOVERED, time(repeats, |fault| fault.recovered_ns, unrecovered)),
+        (MEANWHILE, spread(repeats, FaultEffect::answered_per_s, count, ABSENT)),
+        (CAUGHT_UP, time(repeats, |fault| fault.caught_up_ns, ABSENT)),
+        (P99_BEFORE, time(repeats, |fault| fault.p99_before_ns, ABSENT)),
+        (P99_MEANWHILE, time(repeats, |fault| fault.p99_meanwhile_ns, ABSENT)),
     ];
-    entries.extend(has_rate.then(|| spread(repeats, FaultEffect::answered_per_s, count, ABSENT)));
-    if has_changes {
-        entries.push(time(repeats, |fault| fault.caught_up_ns, ABSENT));
-        entries.push(time(repeats, |fault| fault.p99_before_ns, ABSENT));
-        entries.push(time(repeats, |fault| fault.p99_meanwhile_ns, ABSENT));
-    }
-    entries
+    all.into_iter().filter(|(metric, _)| metrics.contains(metric)).map(|(_, entry)| entry).collect()
 }
 
 /// The replica that the fault affected. For a leadership transfer, the old leader and the new one; for a change, the replicas that went and came.
