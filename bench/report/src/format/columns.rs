@@ -133,7 +133,7 @@ pub struct CellsWriter<W: io::Write> {
 impl<W: io::Write> CellsWriter<W> {
     /// Writes the heading. `systems` are the systems of all later cells, and `switch_names` the switches that any of them sets.
     pub fn new(output: W, systems: &[&str], switch_names: &[String]) -> Result<Self, ColumnsError> {
-        Self::with(output, systems, switch_names, Vec::new())
+        Self::of_run(output, systems, switch_names, &Manifest::default())
     }
 
     /// The same with columns for the parameters and counters that a manifest names.
@@ -146,15 +146,7 @@ impl<W: io::Write> CellsWriter<W> {
         let counters: BTreeSet<&String> = manifest.counters.values().flat_map(|own| own.keys()).collect();
         let varied = manifest.varied.iter().map(|key| VARIED.column(key));
         let last = varied.chain(counters.into_iter().map(|name| COUNTERS.column(name)));
-        Self::with(output, systems, switch_names, last.collect())
-    }
 
-    fn with(
-        output: W,
-        systems: &[&str],
-        switch_names: &[String],
-        last: Vec<Column>,
-    ) -> Result<Self, ColumnsError> {
         let mut csv = csv::Writer::from_writer(output);
         // A group of figures that not every row holds is named after the system that has it.
         let in_every_row = Cell::default().to_json();
