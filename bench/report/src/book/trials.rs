@@ -6,11 +6,11 @@ use serde::Deserialize;
 
 use crate::format::{
     metrics::{CHANGE, NOISE},
-    numbers::range,
+    numbers::{count, range},
 };
 use crate::tables::layout::{Entry, Layout, number, word};
 use crate::{
-    charts::{ChartError, totals},
+    charts::{ChartError, bars::Bars, sheet::Sheet},
     spread::Spread,
 };
 
@@ -73,12 +73,7 @@ pub(super) fn draw(kinds: &Kinds) -> Result<Option<String>, ChartError> {
     let bar = |(name, trials): &(String, Vec<Trial>)| {
         (name.clone(), Vec::from(answers(trials).map(|count| count as f64)))
     };
-    totals::draw(
-        "trials by their answer",
-        &ANSWERS,
-        kinds.iter().map(bar).collect(),
-        crate::format::numbers::count,
-    )
+    Bars::new("trials by their answer", &ANSWERS, kinds.iter().map(bar).collect(), count).draw(Sheet::PAGE)
 }
 
 #[cfg(test)]

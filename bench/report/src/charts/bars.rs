@@ -54,12 +54,18 @@ pub(crate) fn draw(figures: &[Bars<'_>], sheet: Sheet) -> Result<Option<String>,
 
 impl<'a> Bars<'a> {
     pub(crate) fn new(
-        title: String,
+        title: &str,
         parts: &'a [&'a str],
         bars: Vec<(String, Vec<f64>)>,
         form: fn(f64) -> String,
     ) -> Self {
+        let title = title.to_owned();
         Self { title, parts, bars, form, crossed_at: Vec::new(), length_min: f64::MIN_POSITIVE }
+    }
+
+    /// The SVG of this figure alone; `None` without bars.
+    pub(crate) fn draw(self, sheet: Sheet) -> Result<Option<String>, ChartError> {
+        draw(&[self], sheet)
     }
 
     /// Adds the items of this figure, and returns where it ends.

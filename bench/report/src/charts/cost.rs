@@ -1,15 +1,13 @@
 //! Processor time per operation of each system in one cell, divided among load generators, leader and followers.
 
-use super::{
-    ChartError,
-    bars::{self, Bars},
-    sheet::Sheet,
-};
+use std::collections::BTreeSet;
+
+use super::{ChartError, bars::Bars, sheet::Sheet};
 use crate::format::numbers::count;
 use crate::{Cell, spread::Spread};
 
 /// One system: its name, and the median processor time of each of [`ROLES`], in microseconds.
-type Bar<'a> = (&'a str, [f64; ROLES.len()]);
+type Bar = (String, Vec<f64>);
 const ROLES: [&str; 3] = ["load generators", "leader", "followers"];
 
 /// The chart of one cell; `None` if no processor time was measured in it.
@@ -19,17 +17,13 @@ pub fn draw(name: &str, cells: &[Cell]) -> Result<Option<String>, ChartError> {
 
 pub(super) fn draw_on(sheet: Sheet, name: &str, cells: &[Cell]) -> Result<Option<String>, ChartError> {
     let own: Vec<&Cell> = cells.iter().filter(|cell| cell.cell == name).collect();
-    let mut systems: Vec<&str> = own.iter().map(|cell| &cell.system[..]).collect();
-    systems.sort_unstable();
-    systems.dedup();
-    let mut bars: Vec<Bar<'_>> = systems.into_iter().filter_map(|system| bar(system, &own)).collect();
+    let systems = BTreeSet::from_iter(own.iter().map(|cell| &cell.system[..]));
+    let mut bars: Vec<Bar> = systems.into_iter().filter_map(|system| bar(system, &own)).collect();
     bars.sort_by(|a, b| a.1.iter().sum::<f64>().total_cmp(&b.1.iter().sum()));
-    let bars = bars.into_iter().map(|(system, parts)| (system.to_owned(), parts.into())).collect();
-    let title = format!("{name}: µs of processor time per operation");
-    bars::draw(&[Bars::new(title, &ROLES, bars, count)], sheet)
+    Bars::new(&format!("{name}: µs of processor time per operation"), &ROLES, bars, count).draw(sheet)
 }
 
-fn bar<'a>(system: &'a str, cells: &[&Cell]) -> Option<Bar<'a>> {
+fn bar(system: &str, cells: &[&Cell]) -> Option<Bar> {
     let median = |of: &dyn Fn(&Cell) -> Option<f64>| {
         let own = cells.iter().filter(|cell| cell.system == system);
         Spread::of(own.filter_map(|cell| of(cell))).map(|spread| spread.median)
@@ -38,7 +32,7 @@ fn bar<'a>(system: &'a str, cells: &[&Cell]) -> Option<Bar<'a>> {
     let client = median(&|cell| cell.cpu_us_per_op_by_role.client).unwrap_or(0.0);
     // Systems without roles have one part for all replicas.
     let leader = median(&|cell| cell.cpu_us_per_op_by_role.leader).unwrap_or(0.0);
-    Some((system, [client, leader, (all - client - leader).max(0.0)]))
+    Some((system.to_owned(), vec![client, leader, (all - client - leader).max(0.0)]))
 }
 
 #[cfg(test)]

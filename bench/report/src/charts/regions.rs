@@ -18,7 +18,7 @@ pub(crate) fn draw(sheet: Sheet, cells: &[Cell]) -> Result<Option<String>, Chart
         let title = format!("p50 of clients in {site}; black lines: expected");
         let bars = rows.iter().map(|row| (row.first.system.clone(), vec![measured_ns(row)])).collect();
         let crossed_at = rows.iter().map(expected_ns).collect();
-        Bars { crossed_at, length_min, ..Bars::new(title, &[], bars, nanoseconds) }
+        Bars { crossed_at, length_min, ..Bars::new(&title, &[], bars, nanoseconds) }
     };
     bars::draw(&Vec::from_iter(sites.iter().map(figure)), sheet)
 }

@@ -29,7 +29,7 @@ pub(super) fn draw_on(sheet: Sheet, cells: &[Cell]) -> Result<Option<String>, Ch
         };
         let cell = if has_cells { String::new() } else { format!("{}: ", groups[0][0].cell) };
         let title = format!("{cell}{title}, mean of all rounds");
-        Bars::new(title, &Stages::NAMES, groups.iter().map(bar).collect(), nanoseconds)
+        Bars::new(&title, &Stages::NAMES, groups.iter().map(bar).collect(), nanoseconds)
     };
     if groups.is_empty() {
         return Ok(None);
