@@ -9,7 +9,7 @@ use hdrhistogram::{
     Histogram,
     serialization::{
         Deserializer, Serializer, V2DeflateSerializer,
-        interval_log::{IntervalLogIterator, LogEntry},
+        interval_log::{IntervalLogIterator, LogEntry, LogIteratorError},
     },
 };
 
@@ -156,19 +156,14 @@ fn tag(record: &LatencyRecord) -> Result<String, HlogError> {
 /// Reads a whole log. Times are restored to the millisecond.
 pub fn read_hlog(log: &[u8]) -> Result<Vec<LatencyRecord>, HlogError> {
     let mut deserializer = Deserializer::new();
-    let entries = IntervalLogIterator::new(log).filter(|entry| !is_heading(entry));
+    let entries = IntervalLogIterator::new(log)
+        .filter(|entry| !matches!(entry, Ok(LogEntry::StartTime(_) | LogEntry::BaseTime(_))));
     entries.enumerate().map(|(position, entry)| read_entry(position + 1, entry, &mut deserializer)).collect()
-}
-
-type Entry<'a> = Result<LogEntry<'a>, hdrhistogram::serialization::interval_log::LogIteratorError>;
-
-fn is_heading(entry: &Entry<'_>) -> bool {
-    matches!(entry, Ok(LogEntry::StartTime(_) | LogEntry::BaseTime(_)))
 }
 
 fn read_entry(
     position: usize,
-    entry: Entry<'_>,
+    entry: Result<LogEntry<'_>, LogIteratorError>,
     decoder: &mut Deserializer,
 ) -> Result<LatencyRecord, HlogError> {
     let bad = |reason: &str| HlogError::Histogram { position, reason: reason.to_owned() };
@@ -203,13 +198,9 @@ impl Quantiles {
     /// The quantiles of the response times of these rows together; `None` if the records have none.
     pub fn merged(records: &[LatencyRecord], cells: &[&Cell]) -> Option<Self> {
         let count = cells.iter().map(|cell| cell.response_ns.count).sum();
-        merged_responses(records, cells).map(|histogram| Self::of_samples(&histogram, count))
+        let histogram = merged(records, cells, |it| it.kind == LatencyKind::Response)?;
+        Some(Self::of_samples(&histogram, count))
     }
-}
-
-/// The response times of these rows together, of all classes; `None` if the records have none.
-pub(crate) fn merged_responses(records: &[LatencyRecord], cells: &[&Cell]) -> Option<Histogram<u64>> {
-    merged(records, cells, |it| it.kind == LatencyKind::Response)
 }
 
 /// The wanted histograms of these rows together; `None` if there are none.
