@@ -79,12 +79,9 @@ impl Document<'_> {
                 .ok_or_else(|| format!("no campaign of {system:?} is in results")),
             ["study", name] => {
                 let study = Study::newest(&found.dir, name).map_err(|error| error.to_string())?;
-                let commit: String = study.code.git_commit.chars().take(8).collect();
                 let table = study.layout();
-                Ok(markdown::table(&Layout {
-                    caption: format!("{}; commit {commit}", table.caption),
-                    ..table
-                }))
+                let caption = format!("{}; commit {}", table.caption, study.code.commit());
+                Ok(markdown::table(&Layout { caption, ..table }))
             }
             ["trials"] => {
                 let kinds = trials::read(&found.dir)?;

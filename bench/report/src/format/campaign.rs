@@ -75,19 +75,11 @@ impl Campaign {
         self.simulated_ms as f64 / 3_600_000.0
     }
 
-    /// The first digits of the commit.
-    pub(crate) fn commit(&self) -> String {
-        self.code.git_commit.chars().take(8).collect()
-    }
-
     /// Writes the campaign to a new file under `results`, and returns its path. Campaigns that began in the same second get
     /// different files.
     pub fn write(&self, results: &Path) -> Result<PathBuf, RunError> {
-        write_new(
-            &results.join(CAMPAIGNS).join(&self.system),
-            &format!("{}-{}", self.began, self.commit()),
-            self,
-        )
+        let stem = format!("{}-{}", self.began, self.code.commit());
+        write_new(&results.join(CAMPAIGNS).join(&self.system), &stem, self)
     }
 
     /// Every campaign under `results`, oldest first for each system.

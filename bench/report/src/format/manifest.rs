@@ -87,9 +87,8 @@ impl Manifest {
     /// The host machines of replicas and load generators, and the versions of the programs, in words:
     /// `4 × AMD EPYC (2 cores), commit 0123abcd, etcd 3.5.30`. `describe` gives the words for a host machine.
     pub fn conditions(&self, describe: fn(&Machine) -> String) -> String {
-        let code = &self.code;
-        let commit: String = code.git_commit.chars().take(8).collect();
-        let changes = if code.git_dirty { " with changes" } else { "" };
+        let commit = self.code.commit();
+        let changes = if self.code.git_dirty { " with changes" } else { "" };
         let versions: String =
             self.all_versions().iter().map(|(product, version)| format!(", {product} {version}")).collect();
         format!("{}, commit {commit}{changes}{versions}", self.machines(describe))
@@ -152,6 +151,13 @@ pub struct Code {
     pub profile: String,
     /// Version of the laboratory.
     pub version: String,
+}
+
+impl Code {
+    /// The first digits of the commit.
+    pub(crate) fn commit(&self) -> String {
+        self.git_commit.chars().take(8).collect()
+    }
 }
 
 /// The host machine: properties that do not change from run to run.

@@ -246,7 +246,7 @@ fn append_rows(
 
 /// `UTC-GIT8-ID6`: sorts by time. The last part distinguishes two runs that began in the same second.
 fn run_name(manifest: &Manifest) -> String {
-    let commit: String = manifest.code.git_commit.chars().take(8).collect();
+    let commit = manifest.code.commit();
     let commit = if commit.is_empty() { "unknown".to_owned() } else { commit };
     let id = RandomState::new().build_hasher().finish() & 0xff_ffff;
     format!("{}-{commit}-{id:06x}", utc::compact(manifest.started))

@@ -98,12 +98,8 @@ impl Study {
 
     /// Writes the study to a new file under `results`, and returns its path.
     pub fn write(&self, results: &Path) -> Result<PathBuf, RunError> {
-        let commit: String = self.code.git_commit.chars().take(8).collect();
-        write_new(
-            &results.join(STUDIES).join(&self.findings.study),
-            &format!("{}-{commit}", self.began),
-            self,
-        )
+        let stem = format!("{}-{}", self.began, self.code.commit());
+        write_new(&results.join(STUDIES).join(&self.findings.study), &stem, self)
     }
 
     /// Whether every verdict is the expected one. Where none is expected, it must be `converged`.

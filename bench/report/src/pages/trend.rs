@@ -16,7 +16,8 @@ use crate::format::run_dir::at;
 use crate::pages::page::{self, PageError};
 use crate::tables::{
     layout::{Layout, number, word},
-    table::{render, wrapped},
+    notes::paragraph,
+    table::render,
 };
 use crate::{
     Run,
@@ -143,8 +144,7 @@ impl<'a> Trend<'a> {
             "The course has the medians of the last {SHOWN_RUNS_MAX} runs, from 0, with a gap where parameters changed. Changes are the \
              last {SHOWN_CHANGES_MAX} that qlab compare shows, each with its commit; ! marks a change relative to the floor."
         );
-        let paragraphs =
-            [key, self.answer()].map(|text| wrapped(&text, width.map_or(usize::MAX, usize::from)) + "\n");
+        let paragraphs = [key, self.answer()].map(|text| paragraph(&text, width));
         courses.chunk_by(|(a, _), (b, _)| a.0 == b.0).map(table).chain(paragraphs).collect()
     }
 

@@ -21,7 +21,7 @@ pub fn overview(campaigns: &[&Campaign]) -> Layout {
             figure(faults as f64),
             figure(campaign.operations as f64),
             figure(campaign.failures.len() as f64),
-            word(campaign.commit()),
+            word(campaign.code.commit()),
         ]
     };
     let mut headings =

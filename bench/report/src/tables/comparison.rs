@@ -15,7 +15,8 @@ use crate::statistics::percent;
 use crate::tables::{
     layout::{Entry, Layout, number, word},
     markdown::{plain, table_of_text},
-    table::{render, wrapped},
+    notes::paragraph,
+    table::render,
 };
 
 /// The most rounds that a run can have.
@@ -62,9 +63,7 @@ pub fn text(comparison: &Comparison, width: Option<u16>) -> String {
         .map(|(cell, layout)| format!("{cell}\n{}\n", render(&layout, width)));
     let paragraphs =
         [comparison.caption()].into_iter().chain(comparison.notes()).chain([comparison.answer()]);
-    tables
-        .chain(paragraphs.map(|text| wrapped(&text, width.map_or(usize::MAX, usize::from)) + "\n"))
-        .collect()
+    tables.chain(paragraphs.map(|text| paragraph(&text, width))).collect()
 }
 
 /// The answer, a table for each cell, and the notes.
