@@ -463,28 +463,23 @@ fn sync_parent(path: &Path) -> Result<(), RunError> {
 }
 
 pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> RunError {
-    let path = path.to_owned();
-    move |reason| RunError::Io { path, reason }
+    |reason| RunError::Io { path: path.to_owned(), reason }
 }
 
 fn json_error(path: &Path) -> impl FnOnce(serde_json::Error) -> RunError {
-    let path = path.to_owned();
-    move |reason| RunError::Json { path, reason }
+    |reason| RunError::Json { path: path.to_owned(), reason }
 }
 
 fn csv_error(path: &Path) -> impl FnOnce(csv::Error) -> RunError {
-    let path = path.to_owned();
-    move |reason| RunError::Csv { path, reason }
+    |reason| RunError::Csv { path: path.to_owned(), reason }
 }
 
 fn columns(dir: &Path) -> impl FnOnce(ColumnsError) -> RunError {
-    let dir = dir.to_owned();
-    move |reason| RunError::Columns { dir, reason }
+    |reason| RunError::Columns { dir: dir.to_owned(), reason }
 }
 
 fn hlog(dir: &Path) -> impl FnOnce(HlogError) -> RunError {
-    let dir = dir.to_owned();
-    move |reason| RunError::Hlog { dir, reason }
+    |reason| RunError::Hlog { dir: dir.to_owned(), reason }
 }
 
 #[cfg(test)]
