@@ -10,7 +10,7 @@ use crate::format::{
 /// A parameter that gets a column if it varies, and a place in the caption otherwise.
 pub(crate) struct Parameter {
     pub(crate) metric: Metric,
-    pub(crate) read: fn(&Cell) -> String,
+    read: fn(&Cell, &Metric) -> String,
     /// Text of the caption before and after the value.
     caption: (&'static str, &'static str),
 }
@@ -18,50 +18,38 @@ pub(crate) struct Parameter {
 const PARAMETERS: &[Parameter] = &[
     Parameter {
         metric: metrics::VALUE_BYTES,
-        read: |cell| unless_zero(cell.value_bytes, || bytes(cell.value_bytes as f64)),
+        read: |cell, _| unless_zero(cell.value_bytes, || bytes(cell.value_bytes as f64)),
         caption: ("values of ", ""),
     },
     Parameter {
         metric: metrics::READ_FRACTION,
-        read: |cell| unless_zero(cell.keys, || format!("{} %", count(cell.read_fraction * 100.0))),
+        read: |cell, _| unless_zero(cell.keys, || format!("{} %", count(cell.read_fraction * 100.0))),
         caption: ("", " reads"),
     },
     Parameter {
         metric: metrics::KEYS,
-        read: |cell| unless_zero(cell.keys, || count(cell.keys as f64)),
+        read: |cell, _| unless_zero(cell.keys, || count(cell.keys as f64)),
         caption: ("", " keys"),
     },
     Parameter {
         metric: metrics::KEY_DISTRIBUTION,
-        read: |cell| cell.key_distribution.clone(),
+        read: |cell, _| cell.key_distribution.clone(),
         caption: ("chosen ", ""),
     },
     Parameter {
         metric: metrics::CONNECTIONS,
-        read: |cell| unless_zero(cell.connections.into(), || cell.connections.to_string()),
+        read: |cell, _| unless_zero(cell.connections.into(), || cell.connections.to_string()),
         caption: ("", " connections"),
     },
     Parameter {
         metric: metrics::FAULT_SCHEDULE,
-        read: |cell| cell.fault_schedule.clone().unwrap_or_default(),
+        read: |cell, _| cell.fault_schedule.clone().unwrap_or_default(),
         caption: ("faults ", ""),
     },
-    Parameter {
-        metric: metrics::REPLICA_SITES,
-        read: |cell| switch(cell, metrics::REPLICA_SITES.id),
-        caption: ("replicas at ", ""),
-    },
-    Parameter {
-        metric: metrics::CLIENT_SITE,
-        read: |cell| switch(cell, metrics::CLIENT_SITE.id),
-        caption: ("clients at ", ""),
-    },
-    Parameter {
-        metric: metrics::DISTANCES,
-        read: |cell| switch(cell, metrics::DISTANCES.id),
-        caption: ("distances of ", ""),
-    },
-    Parameter { metric: metrics::SWITCHES, read: switches, caption: ("", "") },
+    Parameter { metric: metrics::REPLICA_SITES, read: switch, caption: ("replicas at ", "") },
+    Parameter { metric: metrics::CLIENT_SITE, read: switch, caption: ("clients at ", "") },
+    Parameter { metric: metrics::DISTANCES, read: switch, caption: ("distances of ", "") },
+    Parameter { metric: metrics::SWITCHES, read: |cell, _| switches(cell), caption: ("", "") },
 ];
 
 /// The parameters in which these cells differ.
@@ -73,7 +61,7 @@ pub(crate) fn varying(cells: &[&Cell]) -> Vec<&'static Parameter> {
 pub(crate) fn shared_parameters<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> String {
     let cells: Vec<&Cell> = cells.into_iter().collect();
     let in_words = |parameter: &Parameter| {
-        let value = Some((parameter.read)(cells.first()?)).filter(|value| !value.is_empty())?;
+        let value = Some(parameter.value(cells.first()?)).filter(|value| !value.is_empty())?;
         Some(format!("{}{value}{}", parameter.caption.0, parameter.caption.1))
     };
     PARAMETERS
@@ -85,13 +73,17 @@ pub(crate) fn shared_parameters<'a>(cells: impl IntoIterator<Item = &'a Cell>) -
 }
 
 impl Parameter {
+    pub(crate) fn value(&self, cell: &Cell) -> String {
+        (self.read)(cell, &self.metric)
+    }
+
     fn is_shared(&self, cells: &[&Cell]) -> bool {
-        cells.iter().all(|cell| (self.read)(cell) == (self.read)(cells[0]))
+        cells.iter().all(|cell| self.value(cell) == self.value(cells[0]))
     }
 }
 
-fn switch(cell: &Cell, name: &str) -> String {
-    cell.switches.get(name).cloned().unwrap_or_default()
+fn switch(cell: &Cell, metric: &Metric) -> String {
+    cell.switches.get(metric.id).cloned().unwrap_or_default()
 }
 
 fn switches(cell: &Cell) -> String {

@@ -151,7 +151,7 @@ fn table(rows: &[Rounds<'_>], mut columns: Vec<Column>) -> MetricTable {
     let firsts: Vec<&Cell> = rows.iter().map(|it| it.row.first).collect();
     let varying = parameters::varying(&firsts);
     let entries = |it: &Rounds<'_>| {
-        let parameters = varying.iter().map(|parameter| number((parameter.read)(it.row.first)));
+        let parameters = varying.iter().map(|parameter| number(parameter.value(it.row.first)));
         let figures = columns.iter().map(|(metric, read)| read(it, metric));
         [text(it, &CELL), text(it, &SYSTEM)].into_iter().chain(parameters).chain(figures).collect()
     };
