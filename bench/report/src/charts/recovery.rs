@@ -14,7 +14,7 @@ use super::{
 };
 use crate::analysis::rows::order;
 use crate::format::numbers::{count, nanoseconds};
-use crate::{Cell, FaultEffect, Slice, spread::Spread};
+use crate::{Cell, Slice, spread::Spread};
 
 /// Most cells of a chart. A run with more has none.
 const CELLS_MAX: usize = 12;
@@ -125,16 +125,12 @@ fn points(slices: &[&Slice]) -> Vec<Point> {
 pub(super) fn spans<'a>(rows: impl Iterator<Item = &'a Cell>) -> Vec<Span<'a>> {
     let mut spans: BTreeMap<usize, Span<'a>> = BTreeMap::new();
     for (number, fault) in rows.flat_map(|row| row.faults.iter().enumerate()) {
-        let Some((from_s, to_s)) = start_and_end_s(fault) else { continue };
+        let Some(at_ns) = fault.at_ns else { continue };
+        let (from_s, to_s) = (at_ns as f64 / 1e9, fault.until_ns.unwrap_or(at_ns) as f64 / 1e9);
         let span = spans.entry(number).or_insert(Span { kind: &fault.kind, from_s, to_s });
         (span.from_s, span.to_s) = (span.from_s.min(from_s), span.to_s.max(to_s));
     }
     spans.into_values().collect()
-}
-
-fn start_and_end_s(fault: &FaultEffect) -> Option<(f64, f64)> {
-    let at_ns = fault.at_ns?;
-    Some((at_ns as f64 / 1e9, fault.until_ns.unwrap_or(at_ns) as f64 / 1e9))
 }
 
 /// The times of these faults, and their kinds in words; the words are empty without faults.

@@ -202,13 +202,10 @@ fn key_problems(run: &Run) -> Vec<String> {
     twice.map(|key| format!("{CELLS_FILE}: {key} occurs twice")).collect()
 }
 
-fn shares(cell: &Cell) -> impl Iterator<Item = Option<f64>> {
+fn cell_problems(cell: &Cell) -> Vec<String> {
     let Freshness { stale, below_1ms, below_2ms, below_5ms, below_10ms, below_50ms, later, .. } =
         cell.freshness;
-    [stale, below_1ms, below_2ms, below_5ms, below_10ms, below_50ms, later].into_iter()
-}
-
-fn cell_problems(cell: &Cell) -> Vec<String> {
+    let shares = [stale, below_1ms, below_2ms, below_5ms, below_10ms, below_50ms, later];
     let reals = [cell.offered_per_s, cell.throughput_per_s, cell.cpu_us_per_op, cell.fsyncs_per_op]
         .into_iter()
         .chain([cell.messages_per_op, cell.bytes_per_op, cell.signatures_per_op])
@@ -218,7 +215,7 @@ fn cell_problems(cell: &Cell) -> Vec<String> {
         ((0.0..=1.0).contains(&cell.read_fraction), "read_fraction is not between 0 and 1"),
         (cell.round > 0, "rounds count from 1"),
         (
-            shares(cell).flatten().all(|share| (0.0..=1.0).contains(&share)),
+            shares.iter().flatten().all(|share| (0.0..=1.0).contains(share)),
             "a share of reads is not between 0 and 1",
         ),
         (

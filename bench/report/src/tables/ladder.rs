@@ -2,10 +2,7 @@
 
 use crate::analysis::{ratios::FLOOR, rows::rows};
 use crate::format::numbers::count;
-use crate::tables::{
-    layout::{Layout, number, word},
-    summary::usable,
-};
+use crate::tables::layout::{Layout, number, word};
 use crate::{Cell, Manifest};
 
 /// The layers above the transport: a name, the system with which the layer begins, and what its cell's name ends with.
@@ -24,8 +21,8 @@ pub(crate) fn layout(manifest: &Manifest, cells: &[Cell], cell: &str) -> Result<
         rows.map(Cell::failed).sum::<u64>()
     };
     let failed = [0, 0].into_iter().chain(LAYERS.map(failed_in));
-    let cells = usable(cells);
-    let all = rows(&cells);
+    let usable = Vec::from_iter(cells.iter().filter(|cell| cell.is_usable()).cloned());
+    let all = rows(&usable);
     let cost = |system: &str, name: &str| {
         let row = all.iter().find(|row| row.first.system == system && row.first.cell == name);
         let cost = row.and_then(|row| row.cpu_us_per_op).map(|spread| spread.median);

@@ -34,8 +34,3 @@ pub(crate) fn answer(cells: &[Cell], cell: &str) -> Result<String, String> {
         _ => Err(format!("the run has no ratios to the floor in the cell {cell:?}")),
     }
 }
-
-/// The rows whose measurement is valid and whose verdict holds.
-pub(crate) fn usable(cells: &[Cell]) -> Vec<Cell> {
-    cells.iter().filter(|cell| cell.is_usable()).cloned().collect()
-}
