@@ -36,7 +36,7 @@ impl Point {
 }
 
 /// The figures of one system in one cell.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Line<'a> {
     pub system: &'a str,
     /// The cell's name, without the parameter.
@@ -70,8 +70,7 @@ pub(super) fn lines(
         system,
         cell,
         points: by_x.iter().filter_map(point).collect(),
-        marked: None,
-        is_merged: false,
+        ..Line::default()
     });
     lines.filter(|line| line.points.len() >= POINTS_MIN).collect()
 }

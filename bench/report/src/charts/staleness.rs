@@ -53,13 +53,8 @@ fn line<'a>(row: &Row<'a>) -> Line<'a> {
         let stale = row.spread(|cell| fresh(&cell.freshness).map(|share| (1.0 - share).max(SHARE_MIN)))?;
         Some(Point { x: *ms, y: stale, is_usable: row.validity == Validity::Valid && row.verdict.holds() })
     };
-    Line {
-        system: &row.first.system,
-        cell: row.first.cell.clone(),
-        points: FRESH.iter().filter_map(point).collect(),
-        marked: None,
-        is_merged: false,
-    }
+    let points = FRESH.iter().filter_map(point).collect();
+    Line { system: &row.first.system, cell: row.first.cell.clone(), points, ..Line::default() }
 }
 
 #[cfg(test)]
