@@ -3,12 +3,13 @@
 use crate::Cell;
 use crate::analysis::capacity::{Capacity, capacities};
 use crate::format::{
-    metrics::{DRAINED, FIRST_CAPACITY, MEANWHILE, OVERLOAD, SYSTEM, headings},
+    metrics::{DRAINED, FIRST_CAPACITY, MEANWHILE, OVERLOAD, SYSTEM},
     numbers::{count, or_absent, ratio},
 };
 use crate::tables::{
     capacity::drained_after,
     layout::{Layout, number, word},
+    metric_table::MetricTable,
 };
 
 /// A row for each capacity of these cells whose overload was measured.
@@ -26,10 +27,6 @@ pub(crate) fn layout(cells: &[Cell]) -> Layout {
     let (rows, failed): (Vec<_>, Vec<u64>) = capacities(cells).iter().filter_map(row).unzip();
     let caption = "Clients offer 1.5 times the capacity that the first round found, for two seconds. overload: the throughput meanwhile, \
                    relative to that capacity. One measurement.";
-    Layout {
-        headings: headings([SYSTEM, FIRST_CAPACITY, MEANWHILE, OVERLOAD, DRAINED]),
-        rows,
-        caption: caption.to_owned(),
-    }
-    .with_failures(failed.into_iter())
+    let metrics = vec![SYSTEM, FIRST_CAPACITY, MEANWHILE, OVERLOAD, DRAINED];
+    MetricTable::new(metrics, rows, caption.to_owned(), failed.into_iter()).layout
 }

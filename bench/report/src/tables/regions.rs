@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use crate::Cell;
 use crate::analysis::rows::{Row, rows};
 use crate::format::{
-    metrics::{CLIENT_SITE, EXPECTED_P50, LEADER_SITE, P50, P99, SYSTEM, headings},
+    metrics::{CLIENT_SITE, EXPECTED_P50, LEADER_SITE, P50, P99, SYSTEM},
     numbers::{nanoseconds, or_absent},
 };
 use crate::tables::layout::{Entry, Layout, number, word};
+use crate::tables::metric_table::MetricTable;
 
 /// The rows by the site of their clients, the fastest systems first.
 pub(crate) fn by_site(cells: &[Cell]) -> BTreeMap<&str, Vec<Row<'_>>> {
@@ -38,12 +39,9 @@ pub(crate) fn table(cells: &[Cell]) -> Layout {
         ]
     };
     let sites = by_site(cells);
-    Layout {
-        headings: headings([CLIENT_SITE, SYSTEM, LEADER_SITE, EXPECTED_P50, P50, P99]),
-        rows: sites.iter().flat_map(|(site, rows)| rows.iter().map(move |row| entries(site, row))).collect(),
-        caption: String::new(),
-    }
-    .with_failures(sites.values().flatten().map(Row::failed))
+    let metrics = vec![CLIENT_SITE, SYSTEM, LEADER_SITE, EXPECTED_P50, P50, P99];
+    let rows = sites.iter().flat_map(|(site, rows)| rows.iter().map(move |row| entries(site, row))).collect();
+    MetricTable::new(metrics, rows, String::new(), sites.values().flatten().map(Row::failed)).layout
 }
 
 #[cfg(test)]
