@@ -71,6 +71,20 @@ fn the_floor_is_linearizable_and_its_set_converges() {
 }
 
 #[test]
+fn a_workload_without_keys_has_none_in_its_table_and_gets_an_answer() {
+    let dir = ClusterDir::new();
+    let printed = crate::printed_in(
+        dir.path(),
+        "run --system maelstrom-floor --workload pn-counter --load open:500 --warmup 0s --measure 500ms --repeats 1",
+    );
+    assert!(
+        printed.contains("50 % reads, 16 connections")
+            && printed.contains("With open:500, maelstrom-floor has a p50"),
+        "{printed}"
+    );
+}
+
+#[test]
 fn nodes_that_do_not_replicate_violate_both_workloads() {
     let dir = ClusterDir::new();
     let (code, printed) =
@@ -80,7 +94,7 @@ fn nodes_that_do_not_replicate_violate_both_workloads() {
             && printed["cells"].as_array().unwrap().iter().all(|cell| cell["verdict"] == "VIOLATED")
     );
     let page = stored(&printed, "violation.html");
-    assert!(page.contains("<svg") && page.contains("whose add was acknowledged"), "{page}");
+    assert!(page.contains("<svg") && page.contains("after the start and acknowledged"), "{page}");
 }
 
 #[test]

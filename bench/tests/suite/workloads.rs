@@ -84,7 +84,7 @@ fn a_workload_that_a_system_cannot_run_is_refused() {
         ("--workload g", "unknown workload"),
         ("--workload ./none", "./none: No such file"),
         ("--workload f --system abd", "abd has no compare-and-set"),
-        ("--workload g-set --system raft", "raft has no set"),
+        ("--workload g-set --system raft", "raft has only keys"),
         ("--workload a --read-fraction 0.9", "its own share of reads"),
         ("--workload a --machine locks", "locks have a workload of their own"),
         ("--value-bytes 1000-64", "the smaller size first"),
@@ -148,7 +148,7 @@ fn a_distribution_that_does_not_act_as_its_name_says_has_a_note() {
         ("zipf:0", "is uniform"),
         ("latest", "writes all keys in turn"),
         ("fresh --read-fraction 1", "reads one absent key"),
-        ("zipfian --program ./node --workload g-set", "a set has no keys"),
+        ("zipfian --program ./node --workload g-set", "the workload has no keys"),
     ] {
         let (_, notes) = previewed(&format!("--key-distribution {flags}"));
         assert!(notes.contains(note) && notes.lines().count() == 1, "{flags}: {notes}");

@@ -23,7 +23,9 @@ const PARAMETERS: &[Parameter] = &[
     },
     Parameter {
         metric: metrics::READ_FRACTION,
-        read: |cell, _| unless_zero(cell.keys, || format!("{} %", count(cell.read_fraction * 100.0))),
+        read: |cell, _| {
+            unless_zero(cell.is_service().into(), || format!("{} %", count(cell.read_fraction * 100.0)))
+        },
         caption: ("", " reads"),
     },
     Parameter {

@@ -260,6 +260,11 @@ impl Cell {
         self.validity == Validity::Valid && self.verdict.holds()
     }
 
+    /// Whether it measures how a system serves clients. A study of gossip or of clocks has neither keys nor a workload.
+    pub(crate) fn is_service(&self) -> bool {
+        self.keys > 0 || self.switches.contains_key("workload")
+    }
+
     /// Whether clients wait for replies before they send more.
     pub fn is_closed_loop(&self) -> bool {
         self.load.starts_with("closed:")

@@ -91,7 +91,9 @@ fn of_faults(cells: &[Cell]) -> Option<String> {
 /// Of the load with the most rows. Among those, a closed loop comes first, and then the highest throughput.
 fn of_loads(cells: &[Cell]) -> Option<String> {
     let mut by_load: BTreeMap<&str, Vec<Row<'_>>> = BTreeMap::new();
-    for row in rows(cells).into_iter().filter(|row| row.first.keys > 0 && row.validity != Validity::Invalid) {
+    for row in
+        rows(cells).into_iter().filter(|row| row.first.is_service() && row.validity != Validity::Invalid)
+    {
         by_load.entry(&row.first.load).or_default().push(row);
     }
     let median = |spread: Option<Spread>| spread.map(|spread| spread.median);

@@ -184,9 +184,8 @@ impl<'a> Rounds<'a> {
         Spread::of(self.cells.iter().filter_map(|cell| metric.of(cell).as_f64()))
     }
 
-    /// A study has no number of keys.
-    const fn is_study(&self) -> bool {
-        self.row.first.keys == 0
+    fn is_study(&self) -> bool {
+        !self.row.first.is_service()
     }
 }
 
@@ -237,9 +236,9 @@ fn entry(spread: Option<Spread>, form: fn(f64) -> String) -> Entry {
     Entry { detail, ..number(or_absent(spread.map(|spread| spread.median), form)) }
 }
 
-/// The figures of gossip in a study, which has no number of keys. Beside other stores they are left to the files.
+/// The figures of gossip in a study. Beside other stores they are left to the files.
 fn studied(cell: &Cell) -> Option<&Gossip> {
-    cell.gossip.as_ref().filter(|_| cell.keys == 0)
+    cell.gossip.as_ref().filter(|_| !cell.is_service())
 }
 
 /// The median over repeats of the medians, with the lowest 5th and the highest 95th percentile.

@@ -54,7 +54,7 @@ pub(crate) fn of<'a>(cells: &'a [Cell], records: &[LatencyRecord]) -> Vec<Joined
 pub(crate) fn layout(all: &[Joined<'_>]) -> Option<Layout> {
     let first = all.first()?.row.first;
     let cells = || all.iter().flat_map(|it| it.row.cells.iter().copied());
-    if cells().any(|cell| cell.keys == 0) {
+    if cells().any(|cell| !cell.is_service()) {
         return Some(figures::all(&Vec::from_iter(cells().cloned())).brief(None));
     }
     let mut layout =
