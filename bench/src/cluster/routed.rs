@@ -174,13 +174,12 @@ impl Routed {
             self.expect_alive()?;
             ensure!(!interrupt.is_requested(), "interrupted while the nodes started");
             if self.router.states()?.iter().all(|state| state.is_initialised) {
-                // Every workload without keys has writes, and its check knows of this one.
                 let (kind, answers) = match self.clients.clone() {
                     Some(clients) => (
                         "request",
                         self.ask_all(REQUEST_TIME_MAX + on_links, |contact, node| {
                             let clients = clients.clone();
-                            async move { clients.write(&Asker::open(&contact).await?, node).await }
+                            async move { clients.try_node(&Asker::open(&contact).await?, node).await }
                         }),
                     ),
                     None => (

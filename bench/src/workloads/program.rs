@@ -188,7 +188,7 @@ impl Workload for Program {
         let ledger = (self.requests.kind.ledger)(self);
         let stable_time =
             if ledger.can_overshoot() { STABLE_TIMES[usize::from(self.has_faults)] } else { Duration::ZERO };
-        let clients = Arc::new(Clients::new(&self.nodes, ledger));
+        let clients = Arc::new(Clients::new(self, ledger));
         Ok(Box::new(Checked { program: self.clone(), clients, stable_time, drained_ns: None }))
     }
 }

@@ -49,7 +49,7 @@ fn a_node_that_refuses_a_kind_of_operations_is_unknown() {
 
 #[test]
 #[ignore = "needs Python"]
-fn the_response_time_of_a_set_is_not_taken_for_its_visibility() {
-    let (code, cell, _) = measured("none", "--workload g-set");
+fn the_response_time_of_a_set_that_is_never_read_is_not_taken_for_its_visibility() {
+    let (code, cell, _) = measured("none", "--workload g-set --read-fraction 0");
     assert!(code == 0 && cell["verdict"] == "converged" && cell["visible_ns"]["count"] == 0, "{cell}");
 }

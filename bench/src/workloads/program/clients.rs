@@ -18,7 +18,7 @@ use qlab_products::maelstrom::internal::Asker;
 use qlab_report::numbers::nanoseconds;
 use serde_json::{Value, json};
 
-use super::{Call, Ledger};
+use super::{Call, Ledger, Program};
 
 /// Time without an answer after which a node is passed over.
 const PATIENCE_NS: u64 = 1_000_000_000;
@@ -26,6 +26,7 @@ const PATIENCE_NS: u64 = 1_000_000_000;
 /// All clients of a measurement.
 pub struct Clients {
     names: Vec<String>,
+    has_reads: bool,
     start_ns: u64,
     state: Mutex<State>,
 }
@@ -60,7 +61,8 @@ impl Node {
 }
 
 impl Clients {
-    pub(super) fn new(names: &[String], ledger: Box<dyn Ledger>) -> Self {
+    pub(super) fn new(program: &Program, ledger: Box<dyn Ledger>) -> Self {
+        let (names, has_reads) = (program.nodes.clone(), program.requests.has_reads());
         let nodes = vec![Node::default(); names.len()];
         let state = State {
             ledger,
@@ -71,7 +73,7 @@ impl Clients {
             acknowledged: 0,
             violations: None,
         };
-        Self { names: names.to_vec(), start_ns: monotonic_ns(), state: Mutex::new(state) }
+        Self { names, has_reads, start_ns: monotonic_ns(), state: Mutex::new(state) }
     }
 
     /// The request that each node gets after `init`.
@@ -79,8 +81,16 @@ impl Clients {
         self.state().ledger.greeting()
     }
 
+    /// Succeeds if a node serves: it takes a write, or else a read. A node may have nothing to read before its first write.
+    pub async fn try_node(&self, asker: &Asker, node: usize) -> Result<(), Failure> {
+        match self.write(asker, node).await {
+            Err(_) if self.has_reads => self.read(asker, node).await,
+            written => written,
+        }
+    }
+
     /// Sends the next write to a node.
-    pub async fn write(&self, asker: &Asker, node: usize) -> Result<(), Failure> {
+    async fn write(&self, asker: &Asker, node: usize) -> Result<(), Failure> {
         let sent_ns = self.now_ns();
         let (number, request) = {
             let state = &mut *self.state();
