@@ -3,7 +3,7 @@
 //! [`Nemesis::act`] does not block: its caller, which watches the load, calls it again after the time that it returns. The victim
 //! of a fault is determined when the fault is due. If there is no leader then, the fault strikes as soon as there is one. It ends
 //! at its planned time all the same, so that everything is healed when the window ends. A fault that has found no victim by then
-//! is missed.
+//! is missed. If the caller itself comes too late, a kill still strikes, because the state that it destroys does not depend on its length.
 //!
 //! Faults may overlap. So no fault undoes anything: after each beginning and end, the cluster is given the sum of those that last.
 //!
@@ -110,7 +110,11 @@ impl Nemesis {
     /// Begins and ends the faults that are due. Returns the time after which to call again; `None` if nothing is due later.
     pub fn act(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<Option<Duration>> {
         for number in 0..self.strikes.len() {
-            let is_late = self.is_due(self.strikes[number].0.fault.end());
+            let (Strike { fault, .. }, phase) = self.strikes[number];
+            let is_late = self.is_due(fault.end());
+            if is_late && phase == Phase::Pending && fault.kind.kills() {
+                self.try_strike(number, cluster)?;
+            }
             self.try_end(number, is_late, cluster)?;
         }
         self.enforce(cluster)?;

@@ -322,14 +322,17 @@ fn every_leadership_transfer_of_multi_paxos_succeeds_under_load() {
     transfer_leadership(MULTI_PAXOS);
 }
 
+/// Elections take longer than a transfer may, so that neither a stalled machine nor a leader that only steps down starts one in time.
 fn transfer_leadership(system: System) {
-    const TRANSFERS: u32 = 10;
-    let faults: Vec<String> =
-        (1..=TRANSFERS).map(|number| format!("transfer-leader@{}ms/400ms", 500 * number)).collect();
-    let mut nemesis = Nemesis::new(&faults.join(",").parse().unwrap(), 3, true);
+    const TRANSFERS: usize = 10;
     let dir = ClusterDir::new();
-    let mut cluster = fleet(system, &dir, "fdatasync");
+    let mut spec_of_fleet = replicas(system, &dir, "fdatasync");
+    let timeouts = "election_timeout_min_ms = 1500\nelection_timeout_max_ms = 2000";
+    spec_of_fleet.options.extend(timeouts.parse::<toml::Table>().unwrap());
+    let mut cluster = Fleet::start(spec_of_fleet, &Interrupt::default()).unwrap();
     let load = Spec { load: "closed:256".parse().unwrap(), ..spec(Duration::from_secs(6)) };
+    let transfer = || Nemesis::new(&"transfer-leader@500ms/1200ms".parse().unwrap(), 3, true);
+    let (mut nemesis, mut strikes, mut has_begun) = (transfer(), Vec::new(), false);
     let outcome = drive(
         &mut cluster,
         &Generators::one(CONNECTIONS),
@@ -338,15 +341,39 @@ fn transfer_leadership(system: System) {
         |cluster, moment| {
             if let Some((Moment::MeasureStart, now_ns)) = moment {
                 nemesis.begin(now_ns);
+                has_begun = true;
             }
-            Ok(nemesis.act(cluster)?.unwrap_or(WATCH_INTERVAL))
+            let next = nemesis.act(cluster)?;
+            if has_begun && next.is_none() && strikes.len() < TRANSFERS {
+                strikes.extend(std::mem::replace(&mut nemesis, transfer()).into_strikes());
+                if strikes.len() < TRANSFERS {
+                    // The next one is due in 100 ms.
+                    nemesis.begin(monotonic_ns() - 400_000_000);
+                }
+            }
+            Ok(next.unwrap_or(WATCH_INTERVAL))
         },
     )
     .unwrap()
     .outcome;
-    for strike in nemesis.into_strikes() {
+    assert_eq!(strikes.len(), TRANSFERS, "{strikes:?}");
+    for strike in strikes {
         assert!(strike.successor.is_some(), "the first election chose no successor: {strike:?}");
     }
     expect_correct(&mut cluster, None, &outcome);
+    cluster.stop().unwrap();
+}
+
+#[test]
+fn a_kill_strikes_even_if_its_whole_time_has_passed_in_a_stall_and_a_loss_is_missed() {
+    let dir = ClusterDir::new();
+    let mut cluster = fleet(RAFT, &dir, "fdatasync");
+    let mut nemesis = Nemesis::new(&"loss@500ms/50ms,kill-all@600ms/50ms".parse().unwrap(), 3, true);
+    nemesis.begin(monotonic_ns() - 1_000_000_000);
+    nemesis.act(&mut cluster).unwrap();
+    nemesis.heal(&mut cluster).unwrap();
+    let strikes = nemesis.into_strikes();
+    assert!(strikes[0].at_ns.is_none() && strikes[1].victims.len() == 3, "{strikes:?}");
+    assert!(strikes[1].until_ns > strikes[1].at_ns && strikes[1].at_ns.is_some(), "{strikes:?}");
     cluster.stop().unwrap();
 }
