@@ -6,11 +6,11 @@ use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use qlab_report::{Run, Status};
+use qlab_report::{LatencyKind, Run, Status};
 use qlab_transport::Identity;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::{ClusterDir, processes_of, qlab, run, text, wait_until};
+use crate::{ClusterDir, processes_of, qlab, run, stored, text, wait_until};
 
 /// A program inherits ignored signals, and the tests may run under `nohup` or in the background of a shell.
 const DEFAULT_SIGNALS: &str = "--default-signal=HUP,INT,TERM";
@@ -137,12 +137,17 @@ fn the_latency_between_sites_follows_from_their_distances() {
     let out = ClusterDir::new();
     let arguments = "--system raft --sites virginia+ireland+california --client-site tokyo --load open:200/constant \
                      --keys 100 --warmup 500ms --measure 2s";
-    let cell = &run(arguments, out.path())["cells"][0];
+    let printed = run(arguments, out.path());
+    let cell = &printed["cells"][0];
     assert_eq!((&cell["verdict"], &cell["leader_site"]), (&"linearizable".into(), &"virginia".into()));
     // From tokyo to virginia and back, and from there to california and back.
     assert_eq!(cell["expected_p50_ns"], 245_000_000);
-    let p50_ns = cell["response_ns"]["p50"].as_f64().unwrap();
-    assert!((p50_ns / 245e6 - 1.0).abs() < 0.1, "{cell}");
+    // A busy machine only adds time, so the fastest answers show the distances. The median does if the generator shows no stalls.
+    let records = qlab_report::hlog::read_hlog(stored(&printed, "latency.hlog").as_bytes()).unwrap();
+    let responses = &records.iter().find(|record| record.kind == LatencyKind::Response).unwrap().histogram;
+    assert!((244_000_000..257_000_000).contains(&responses.min()), "{} {cell}", responses.min());
+    let has_stalled = cell["lag_ns"]["p90"].as_u64().unwrap() > 3_000_000;
+    assert!(has_stalled || responses.value_at_quantile(0.5) < 270_000_000, "{cell}");
 }
 
 #[test]

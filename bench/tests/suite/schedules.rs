@@ -104,8 +104,8 @@ fn a_random_schedule_is_printed_and_keeps_the_verdict() {
 #[test]
 fn the_voters_change_while_a_replica_is_down_and_stay_changed_after_a_power_failure() {
     let out = ClusterDir::new();
-    let faults = "kill-follower@500ms/1500ms,replace-follower@700ms/2s,replace-leader@2700ms/2s,power-loss@4700ms/50ms,grow@4800ms/2s,shrink@6800ms/1s";
-    let printed = run(&format!("{LOAD} --faults {faults} --measure 8s"), out.path());
+    let faults = "kill-follower@500ms/1500ms,replace-follower@700ms/2s,replace-leader@2700ms/2s,power-loss@4700ms/50ms,grow@4800ms/4s,shrink@8800ms/2s";
+    let printed = run(&format!("{LOAD} --faults {faults} --measure 11s"), out.path());
     let faults = faults_of(&cells(&printed)[0]);
     assert_eq!(faults[1]["node"], faults[0]["node"], "the replica that is down is replaced");
     for (fault, spare) in [(1, 3), (2, 4), (4, 5)] {
@@ -115,13 +115,18 @@ fn the_voters_change_while_a_replica_is_down_and_stay_changed_after_a_power_fail
 
 #[test]
 fn omni_paxos_elects_the_one_connected_replica_whose_log_is_behind_and_raft_does_not() {
-    let out = ClusterDir::new();
-    let faults = "cut:leader-follower@1s/3100ms,cut:leader-others@1100ms/3s,cut:others-others@1100ms/3s";
-    let flags = format!(
-        "--system raft,multi-paxos --option multi-paxos.election=omni --replicas 5 {LOAD} --faults {faults} --measure 4200ms"
-    );
-    for cell in cells(&run(&flags, out.path())) {
+    // The follower falls behind only if the others store a write between the first cut and the rest, so Raft gets a second for that.
+    // Omni-Paxos would elect the follower in so long a time, and needs no write to show that it is not stuck.
+    for (system, first_ms, must_be_stuck) in
+        [("raft", 500, true), ("multi-paxos --option multi-paxos.election=omni", 1400, false)]
+    {
+        let out = ClusterDir::new();
+        let first = format!("cut:leader-follower@{first_ms}ms/{}ms", 4500 - first_ms);
+        let faults = format!("{first},cut:leader-others@1500ms/3s,cut:others-others@1500ms/3s");
+        let flags = format!("--system {system} --replicas 5 {LOAD} --faults {faults} --measure 4600ms");
+        let printed = run(&flags, out.path());
+        let cell = &cells(&printed)[0];
         let is_stuck = faults_of(cell)[2]["unavailable_ns"].as_u64() > Some(2_800_000_000);
-        assert_eq!(is_stuck, cell["system"] == "raft", "{cell}");
+        assert_eq!(is_stuck, must_be_stuck, "{cell}");
     }
 }
