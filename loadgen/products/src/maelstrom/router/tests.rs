@@ -1,6 +1,10 @@
 use std::io::{BufRead, BufReader};
 
+use serde_json::json;
+
+use super::network::INITIALISER;
 use super::*;
+use crate::maelstrom::now;
 
 /// The streams of a node that has got `init`.
 fn started(router: &Router, number: usize) -> BufReader<UnixStream> {
