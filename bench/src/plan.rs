@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `draft` | the text of a plan, read with line numbers, and written again after changes |
 //! | `scalar` | one value, and its conversions within bounds |
-//! | `point` | one cell after expansion: one system under one load, and the checks of every parameter |
+//! | `point` | one cell after expansion: one system under one load |
+//! | `keys`, `complete` | the checks of each key of a cell, and of all together |
 //! | `system` | the systems that a plan can name |
 //! | `outside`, `running` | what a cell may ask of a system from outside; a cluster that already runs |
 //! | `preset` | the workloads of YCSB and Maelstrom, by name |
@@ -24,12 +25,14 @@
 
 mod audit;
 mod clocks;
+mod complete;
 mod distances;
 mod draft;
 mod duration;
 mod earlier;
 mod faults;
 mod gossip;
+mod keys;
 mod load;
 mod machine;
 mod max_rate;

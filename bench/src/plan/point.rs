@@ -1,4 +1,4 @@
-//! One cell after expansion: one system under one load. Every parameter is checked here, whether a plan or a flag has set it.
+//! One cell after expansion: one system under one load.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -14,7 +14,6 @@ use qlab_report::{Durability, Verdict};
 use qlab_system::{Eventual, OptionsError};
 
 use super::Random;
-use super::preset::{key_distribution, range, value_sizes};
 use super::scalar::option_value;
 use super::{
     Fault, Kind, Load, Machine, Placement, Preset, Running, Scalar, Schedule, Sites, Slo, Subject, System,
@@ -23,24 +22,9 @@ use super::{
 use crate::registry::Registry;
 
 /// Characters that would break the tables and the tags of histograms.
-const NOT_IN_NAMES: [char; 4] = [' ', ',', '|', '\n'];
-/// Highest number of replicas of one system.
-pub(super) const REPLICAS_MAX: i64 = 63;
-/// The key that gives the number of replicas by the faults that they tolerate.
-pub(super) const TOLERATE: &str = "tolerate";
+pub(super) const NOT_IN_NAMES: [char; 4] = [' ', ',', '|', '\n'];
 /// Stands for the system's default number of replicas until the point is complete.
-const REPLICAS_UNSET: u32 = 0;
-/// Highest number of keys.
-const KEYS_MAX: i64 = 1 << 31;
-/// Highest number of operations in one request.
-const PACK_MAX: i64 = 4096;
-/// Longest time that idle replicas may look for news. A longer one keeps a processor busy for nothing.
-const SPIN_US_MAX: i64 = 1000;
-/// Highest number of client connections.
-const CONNECTIONS_MAX: i64 = 1024;
-/// Load generators per cell.
-const GENERATORS_MAX: i64 = 64;
-
+pub(super) const REPLICAS_UNSET: u32 = 0;
 /// The usual load of the measurement with an overload after a search, as a share of the capacity. Twice this share is offered meanwhile.
 const BEFORE_OVERLOAD: f64 = 0.75;
 /// When the overload begins, and how long it lasts.
@@ -145,35 +129,6 @@ impl Point {
         Registry::installed().awaited_peers(name, &self.options(), replicas).unwrap_or_default()
     }
 
-    /// The keys of a cell besides its name and the tables of switches.
-    pub const KEYS: [&'static str; 25] = [
-        "system",
-        "program",
-        "replicas",
-        TOLERATE,
-        "durability",
-        "workload",
-        "value_bytes",
-        "read_fraction",
-        "keys",
-        "key_distribution",
-        "load",
-        "percent_of",
-        "connections",
-        "pack",
-        "spin_us",
-        "generators",
-        "faults",
-        "expected",
-        "slo",
-        Machine::KEYS[0],
-        Machine::KEYS[1],
-        Machine::KEYS[2],
-        Sites::KEYS[0],
-        Sites::KEYS[1],
-        Sites::KEYS[2],
-    ];
-
     /// The point of a cell without any parameter.
     pub(super) fn new(cell: String) -> Self {
         Self {
@@ -206,61 +161,6 @@ impl Point {
             running: None,
             subject: Subject::Service,
         }
-    }
-
-    /// The form in which the names of cells and the results have a parameter's value, however it was typed.
-    pub(super) fn normal(key: &str, value: &Scalar) -> Result<Scalar, String> {
-        let Scalar::Text(text) = value else { return Ok(value.clone()) };
-        Ok(Scalar::Text(match key {
-            "system" => text.parse::<System>()?.to_string(),
-            "load" => text.parse::<Load>()?.to_string(),
-            "key_distribution" => key_distribution(text)?.to_string(),
-            "faults" => text.split_whitespace().collect(),
-            "value_bytes" if range(text).is_some() => value_sizes(value)?.to_string(),
-            "workload" => Preset::read(text)?.name,
-            "expected" | "percent_of" | "program" | "slo" => text.clone(),
-            key if Sites::KEYS.contains(&key) => Sites::normal(key, text),
-            key => return Scalar::typed(key, text),
-        }))
-    }
-
-    /// Sets one parameter; the error names the valid values.
-    pub(super) fn set(&mut self, key: &str, value: &Scalar) -> Result<(), String> {
-        match key {
-            "system" => self.system = value.word()?,
-            "replicas" => self.replicas = value.whole((1, REPLICAS_MAX))?,
-            // The key `system` sorts before this one.
-            TOLERATE => {
-                let for_each = if self.system.about().tolerates_byzantine { 3 } else { 2 };
-                self.replicas =
-                    for_each * value.whole::<u32>((0, (REPLICAS_MAX - 1) / i64::from(for_each)))? + 1;
-            }
-            "slo" => self.slo = value.word()?,
-            "durability" => self.durability = durability(value)?,
-            "program" => self.program = Some(value.word()?),
-            "workload" => self.preset = Some(Preset::read(&value.word::<String>()?)?),
-            "value_bytes" => self.values = value_sizes(value)?,
-            "read_fraction" => self.mix = Mix::reads(value.real((0.0, 1.0))?).expect("the share was checked"),
-            "keys" => self.keys = value.whole((1, KEYS_MAX))?,
-            "key_distribution" => self.key_distribution = key_distribution(&value.word::<String>()?)?,
-            "load" => self.load = value.word()?,
-            "percent_of" => self.percent_of = Some(value.word()?),
-            "connections" => self.connections = value.whole((1, CONNECTIONS_MAX))?,
-            "pack" => self.pack = value.whole((1, PACK_MAX))?,
-            "spin_us" => self.spin_us = value.whole((0, SPIN_US_MAX))?,
-            "generators" => self.generators = value.whole((1, GENERATORS_MAX))?,
-            "faults" => {
-                self.random = Random::read(&value.word::<String>()?)?;
-                if self.random.is_none() {
-                    self.faults = value.word()?;
-                }
-            }
-            "expected" => self.expected = Some(expected(value)?),
-            key if Machine::KEYS.contains(&key) => self.machine.set(key, value)?,
-            key if Sites::KEYS.contains(&key) => self.sites.set(key, value)?,
-            switch => _ = self.switches.insert(switch.to_owned(), switch_value(value)?),
-        }
-        Ok(())
     }
 
     /// Sets the system's own defaults for parameters that are not given. `systems` are all that its cell measures.
@@ -339,101 +239,6 @@ impl Point {
             .chain((self.generators > 1).then(|| ("generators".to_owned(), self.generators.to_string())))
             .collect()
     }
-
-    /// Completes the point once all its parameters are set, and checks that they are compatible. Random faults depend on the
-    /// plan's `seed`, and on the length of its window if it sets one.
-    pub(super) fn complete(&mut self, seed: u64, measure: Option<Duration>) -> Result<(), String> {
-        if self.system == self.system.floor() || self.replicas == REPLICAS_UNSET {
-            self.replicas = self.system.about().replicas;
-        }
-        let is_study = self.is_study();
-        self.read_subject()?;
-        if let Some(random) = self.random.filter(|_| self.has("faults")) {
-            self.faults = random.draw(self, seed, measure)?;
-        }
-        self.place()?;
-        self.complete_subject(is_study)?;
-        self.complete_outside()?;
-        self.check_workload()?;
-        if !self.has("faults") {
-            self.faults = Schedule::default();
-        }
-        self.objective = match self.load {
-            Load::Capacity(objective) if self.is_service() => Some(objective),
-            _ => None,
-        };
-        if self.objective.is_some() && !self.faults.is_empty() {
-            return Err(format!("faults have no meaning with load {}: choose one rate", self.load));
-        }
-        if self.objective.is_some() && !self.slo.is_empty() {
-            return Err(format!(
-                "slo has no meaning with load {}, which has an objective of its own: choose one rate",
-                self.load
-            ));
-        }
-        if !self.has("slo") {
-            self.slo = Slo::default();
-        }
-        if matches!(self.load, Load::Relative { .. }) != self.percent_of.is_some() {
-            return Err(
-                "a load such as open:10% and the key percent_of, which names a cell, need each other".into(),
-            );
-        }
-        self.check_generators()?;
-        self.check_faults()?;
-        self.machine.check(self)?;
-        self.check_size()?;
-        self.configured().map(drop).map_err(|error| error.to_string())
-    }
-
-    /// Checks that the load can be divided among several generators.
-    fn check_generators(&mut self) -> Result<(), String> {
-        if !self.has("generators") {
-            self.generators = 1;
-        }
-        let generators = self.generators;
-        let reason = match self.load {
-            _ if generators == 1 => return Ok(()),
-            _ if self.connections < generators => {
-                format!("each needs a connection, and there are {}", self.connections)
-            }
-            Load::Offered(Offered::Closed { outstanding }) if outstanding < generators => {
-                format!("the load {} is less than one operation for each", self.load)
-            }
-            _ if self.system.has_contexts() => {
-                format!("in {}, each write carries what the same generator has read", self.system)
-            }
-            _ => return Ok(()),
-        };
-        Err(format!("generators is {generators}, but {reason}"))
-    }
-
-    /// Determines where replicas and clients are.
-    fn place(&mut self) -> Result<(), String> {
-        if !self.has(Sites::KEYS[0]) {
-            self.sites = Sites::default();
-        }
-        self.placement = self.sites.place(self.processes())?;
-        Ok(())
-    }
-}
-
-fn durability(value: &Scalar) -> Result<Durability, String> {
-    let name: String = value.word()?;
-    let known = qlab_input::name(&name, Durability::ALL, |class| class.name());
-    known.ok_or_else(|| {
-        format!(
-            "unknown durability {name:?}; choose one of {}",
-            Durability::ALL.map(Durability::name).join(", ")
-        )
-    })
-}
-
-/// The verdict of a control. All others mean that a guarantee holds, or that nothing is known.
-fn expected(value: &Scalar) -> Result<Verdict, String> {
-    let name: String = value.word()?;
-    let known = qlab_input::name(&name, [Verdict::Refused, Verdict::Violated], |verdict| verdict.name());
-    known.ok_or_else(|| format!("unknown verdict of a control {name:?}; choose refused or VIOLATED"))
 }
 
 /// The switches of a system as its configuration reads them: `limits.commands_max` is a key of the table `limits`.
@@ -458,15 +263,4 @@ pub(super) fn option_table<'a>(
 /// A command or a path in the form that names of cells and switches can have.
 fn as_one_word(text: &str) -> String {
     text.replace(NOT_IN_NAMES, "_")
-}
-
-/// The value of a switch, which becomes part of the names of cells.
-fn switch_value(value: &Scalar) -> Result<String, String> {
-    let text = value.to_string();
-    if text.is_empty() || text.contains(NOT_IN_NAMES) {
-        return Err(format!(
-            "invalid value {text:?}: it must not be empty or contain spaces, commas, | or line breaks"
-        ));
-    }
-    Ok(text)
 }

@@ -106,7 +106,8 @@ fn plans() -> String {
 
 /// A key means what the flag of `qlab run` does that sets it. A key without a flag has the documentation of its field.
 fn keys(keys: &[&str]) -> String {
-    let files = ["plan.rs", "plan/point.rs", "plan/machine.rs"].map(|file| format!("bench/src/{file}"));
+    let files = ["plan.rs", "plan/point.rs", "plan/keys.rs", "plan/machine.rs"]
+        .map(|file| format!("bench/src/{file}"));
     let source = Source::read(&files, "not set");
     let run = manual::commands().into_iter().find(|command| command.get_name() == "run").unwrap();
     let row = |key: &&str| {

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::{DraftCell, POINTS_MAX, PlanError, Setting};
-use crate::plan::point::{REPLICAS_MAX, TOLERATE};
+use crate::plan::keys::{REPLICAS_MAX, TOLERATE};
 use crate::plan::{Point, Scalar, Sites};
 
 /// The keys that give the size of a cluster.

@@ -7,7 +7,7 @@ use qlab_system::Leader;
 
 use super::{Change, End, Fault, Kind, Victim};
 use crate::plan::Point;
-use crate::plan::point::REPLICAS_MAX;
+use crate::plan::keys::REPLICAS_MAX;
 
 impl Point {
     /// Number of the replicas' processes: the cluster at the start, and the spares that join it.

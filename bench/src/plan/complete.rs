@@ -1,0 +1,87 @@
+//! What follows from all keys of a cell together, and which of them exclude each other.
+
+use std::time::Duration;
+
+use qlab_loadgen::arrivals::Load as Offered;
+
+use super::point::REPLICAS_UNSET;
+use super::{Load, Point, Schedule, Sites, Slo};
+
+impl Point {
+    /// Completes the point once all its parameters are set, and checks that they are compatible. Random faults depend on the
+    /// plan's `seed`, and on the length of its window if it sets one.
+    pub(super) fn complete(&mut self, seed: u64, measure: Option<Duration>) -> Result<(), String> {
+        if self.system == self.system.floor() || self.replicas == REPLICAS_UNSET {
+            self.replicas = self.system.about().replicas;
+        }
+        let is_study = self.is_study();
+        self.read_subject()?;
+        if let Some(random) = self.random.filter(|_| self.has("faults")) {
+            self.faults = random.draw(self, seed, measure)?;
+        }
+        self.place()?;
+        self.complete_subject(is_study)?;
+        self.complete_outside()?;
+        self.check_workload()?;
+        if !self.has("faults") {
+            self.faults = Schedule::default();
+        }
+        self.objective = match self.load {
+            Load::Capacity(objective) if self.is_service() => Some(objective),
+            _ => None,
+        };
+        if self.objective.is_some() && !self.faults.is_empty() {
+            return Err(format!("faults have no meaning with load {}: choose one rate", self.load));
+        }
+        if self.objective.is_some() && !self.slo.is_empty() {
+            return Err(format!(
+                "slo has no meaning with load {}, which has an objective of its own: choose one rate",
+                self.load
+            ));
+        }
+        if !self.has("slo") {
+            self.slo = Slo::default();
+        }
+        if matches!(self.load, Load::Relative { .. }) != self.percent_of.is_some() {
+            return Err(
+                "a load such as open:10% and the key percent_of, which names a cell, need each other".into(),
+            );
+        }
+        self.check_generators()?;
+        self.check_faults()?;
+        self.machine.check(self)?;
+        self.check_size()?;
+        self.configured().map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Checks that the load can be divided among several generators.
+    fn check_generators(&mut self) -> Result<(), String> {
+        if !self.has("generators") {
+            self.generators = 1;
+        }
+        let generators = self.generators;
+        let reason = match self.load {
+            _ if generators == 1 => return Ok(()),
+            _ if self.connections < generators => {
+                format!("each needs a connection, and there are {}", self.connections)
+            }
+            Load::Offered(Offered::Closed { outstanding }) if outstanding < generators => {
+                format!("the load {} is less than one operation for each", self.load)
+            }
+            _ if self.system.has_contexts() => {
+                format!("in {}, each write carries what the same generator has read", self.system)
+            }
+            _ => return Ok(()),
+        };
+        Err(format!("generators is {generators}, but {reason}"))
+    }
+
+    /// Determines where replicas and clients are.
+    fn place(&mut self) -> Result<(), String> {
+        if !self.has(Sites::KEYS[0]) {
+            self.sites = Sites::default();
+        }
+        self.placement = self.sites.place(self.processes())?;
+        Ok(())
+    }
+}

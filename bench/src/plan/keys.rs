@@ -1,0 +1,138 @@
+//! The keys of a cell. The value of each is checked here, whether a plan or a flag has set it.
+
+use qlab_loadgen::mix::Mix;
+use qlab_report::{Durability, Verdict};
+
+use super::point::NOT_IN_NAMES;
+use super::preset::{key_distribution, range, value_sizes};
+use super::{Load, Machine, Point, Preset, Random, Scalar, Sites, System};
+
+/// Highest number of replicas of one system.
+pub(super) const REPLICAS_MAX: i64 = 63;
+/// The key that gives the number of replicas by the faults that they tolerate.
+pub(super) const TOLERATE: &str = "tolerate";
+/// Highest number of keys.
+const KEYS_MAX: i64 = 1 << 31;
+/// Highest number of operations in one request.
+const PACK_MAX: i64 = 4096;
+/// Longest time that idle replicas may look for news. A longer one keeps a processor busy for nothing.
+const SPIN_US_MAX: i64 = 1000;
+/// Highest number of client connections.
+const CONNECTIONS_MAX: i64 = 1024;
+/// Load generators per cell.
+const GENERATORS_MAX: i64 = 64;
+
+impl Point {
+    /// The keys of a cell besides its name and the tables of switches.
+    pub const KEYS: [&'static str; 25] = [
+        "system",
+        "program",
+        "replicas",
+        TOLERATE,
+        "durability",
+        "workload",
+        "value_bytes",
+        "read_fraction",
+        "keys",
+        "key_distribution",
+        "load",
+        "percent_of",
+        "connections",
+        "pack",
+        "spin_us",
+        "generators",
+        "faults",
+        "expected",
+        "slo",
+        Machine::KEYS[0],
+        Machine::KEYS[1],
+        Machine::KEYS[2],
+        Sites::KEYS[0],
+        Sites::KEYS[1],
+        Sites::KEYS[2],
+    ];
+
+    /// The form in which the names of cells and the results have a parameter's value, however it was typed.
+    pub(super) fn normal(key: &str, value: &Scalar) -> Result<Scalar, String> {
+        let Scalar::Text(text) = value else { return Ok(value.clone()) };
+        Ok(Scalar::Text(match key {
+            "system" => text.parse::<System>()?.to_string(),
+            "load" => text.parse::<Load>()?.to_string(),
+            "key_distribution" => key_distribution(text)?.to_string(),
+            "faults" => text.split_whitespace().collect(),
+            "value_bytes" if range(text).is_some() => value_sizes(value)?.to_string(),
+            "workload" => Preset::read(text)?.name,
+            "expected" | "percent_of" | "program" | "slo" => text.clone(),
+            key if Sites::KEYS.contains(&key) => Sites::normal(key, text),
+            key => return Scalar::typed(key, text),
+        }))
+    }
+
+    /// Sets one parameter; the error names the valid values.
+    pub(super) fn set(&mut self, key: &str, value: &Scalar) -> Result<(), String> {
+        match key {
+            "system" => self.system = value.word()?,
+            "replicas" => self.replicas = value.whole((1, REPLICAS_MAX))?,
+            // The key `system` sorts before this one.
+            TOLERATE => {
+                let for_each = if self.system.about().tolerates_byzantine { 3 } else { 2 };
+                self.replicas =
+                    for_each * value.whole::<u32>((0, (REPLICAS_MAX - 1) / i64::from(for_each)))? + 1;
+            }
+            "slo" => self.slo = value.word()?,
+            "durability" => self.durability = durability(value)?,
+            "program" => self.program = Some(value.word()?),
+            "workload" => self.preset = Some(Preset::read(&value.word::<String>()?)?),
+            "value_bytes" => self.values = value_sizes(value)?,
+            "read_fraction" => self.mix = Mix::reads(value.real((0.0, 1.0))?).expect("the share was checked"),
+            "keys" => self.keys = value.whole((1, KEYS_MAX))?,
+            "key_distribution" => self.key_distribution = key_distribution(&value.word::<String>()?)?,
+            "load" => self.load = value.word()?,
+            "percent_of" => self.percent_of = Some(value.word()?),
+            "connections" => self.connections = value.whole((1, CONNECTIONS_MAX))?,
+            "pack" => self.pack = value.whole((1, PACK_MAX))?,
+            "spin_us" => self.spin_us = value.whole((0, SPIN_US_MAX))?,
+            "generators" => self.generators = value.whole((1, GENERATORS_MAX))?,
+            "faults" => {
+                self.random = Random::read(&value.word::<String>()?)?;
+                if self.random.is_none() {
+                    self.faults = value.word()?;
+                }
+            }
+            "expected" => self.expected = Some(expected(value)?),
+            key if Machine::KEYS.contains(&key) => self.machine.set(key, value)?,
+            key if Sites::KEYS.contains(&key) => self.sites.set(key, value)?,
+            switch => _ = self.switches.insert(switch.to_owned(), switch_value(value)?),
+        }
+        Ok(())
+    }
+}
+
+fn durability(value: &Scalar) -> Result<Durability, String> {
+    let name: String = value.word()?;
+    let known = qlab_input::name(&name, Durability::ALL, |class| class.name());
+    known.ok_or_else(|| {
+        format!(
+            "unknown durability {name:?}; choose one of {}",
+            Durability::ALL.map(Durability::name).join(", ")
+        )
+    })
+}
+
+/// The verdict of a control. All others mean that a guarantee holds, or that nothing is known.
+fn expected(value: &Scalar) -> Result<Verdict, String> {
+    let name: String = value.word()?;
+    let known = qlab_input::name(&name, [Verdict::Refused, Verdict::Violated], |verdict| verdict.name());
+    known.ok_or_else(|| format!("unknown verdict of a control {name:?}; choose refused or VIOLATED"))
+}
+
+/// The value of a switch, which becomes part of the names of cells.
+fn switch_value(value: &Scalar) -> Result<String, String> {
+    let text = value.to_string();
+    if text.is_empty() || text.contains(NOT_IN_NAMES) {
+        return Err(format!(
+            "invalid value {text:?}: it must not be empty or contain spaces, commas, | or line breaks"
+        ));
+    }
+    Ok(text)
+}
