@@ -1,9 +1,6 @@
 //! Messages between replicas that synchronise their clocks.
 
-use qlab_kernel::{Lane, Message, Reader, Sink, Wire, WireError};
-
-const ASK: u8 = 0;
-const ANSWER: u8 = 1;
+use qlab_kernel::{Lane, Message, Reader, Sink, Wire, WireError, wire};
 
 /// Largest error that an answer may state: an hour. A replica with a larger error does not answer.
 pub const ERROR_NS_MAX: u64 = 3_600_000_000_000;
@@ -30,35 +27,22 @@ pub enum ClockMessage {
     },
 }
 
-impl Wire for ClockMessage {
-    fn encode(&self, sink: &mut impl Sink) {
-        match *self {
-            Self::Ask { nonce } => {
-                ASK.encode(sink);
-                nonce.encode(sink);
-            }
-            Self::Answer { nonce, received_ns, answered_ns, error_ns } => {
-                ANSWER.encode(sink);
-                for field in [nonce, received_ns, answered_ns, error_ns] {
-                    field.encode(sink);
-                }
-            }
-        }
+wire!(enum ClockMessage {
+    0 => Ask { nonce },
+    1 => Answer { nonce, received_ns, answered_ns, error_ns: StatedError },
+});
+
+/// An error of at most [`ERROR_NS_MAX`].
+struct StatedError;
+
+impl StatedError {
+    fn encode(error_ns: &u64, sink: &mut impl Sink) {
+        error_ns.encode(sink);
     }
 
-    fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        match reader.u8()? {
-            ASK => Ok(Self::Ask { nonce: reader.u64()? }),
-            ANSWER => {
-                let (nonce, received_ns, answered_ns) = (reader.u64()?, reader.u64()?, reader.u64()?);
-                let error_ns = reader.u64()?;
-                if error_ns > ERROR_NS_MAX {
-                    return Err(WireError::Invalid { what: "clock error", value: error_ns });
-                }
-                Ok(Self::Answer { nonce, received_ns, answered_ns, error_ns })
-            }
-            other => Err(WireError::Invalid { what: "clock message", value: other.into() }),
-        }
+    fn decode(reader: &mut Reader) -> Result<u64, WireError> {
+        let value = reader.u64()?;
+        if value <= ERROR_NS_MAX { Ok(value) } else { Err(WireError::Invalid { what: "clock error", value }) }
     }
 }
 

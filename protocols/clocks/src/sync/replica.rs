@@ -19,13 +19,8 @@ pub struct Clock {
     config: Config,
     /// Draws the nonces.
     chance: Pcg32,
-    role: Role,
-}
-
-#[derive(Debug)]
-enum Role {
-    Reference,
-    Follower(Box<Follower>),
+    /// `None` on a reference.
+    follower: Option<Follower>,
 }
 
 #[derive(Debug)]
@@ -66,12 +61,9 @@ impl Protocol for Clock {
         }
         // The seed includes the time, so that a restarted replica does not draw the nonces of its former life.
         let mut chance = Pcg32::new(seat.seed ^ now.0, seat.me.0.into());
-        let role = if config.references.contains(seat.me) {
-            Role::Reference
-        } else {
-            Role::Follower(Box::new(Follower::new(config, now, &mut chance)))
-        };
-        Self { config: config.clone(), chance, role }
+        let is_reference = config.references.contains(seat.me);
+        let follower = (!is_reference).then(|| Follower::new(config, now, &mut chance));
+        Self { config: config.clone(), chance, follower }
     }
 
     fn step(&mut self, now: Time, input: Input<ClockMessage>, effects: &mut Effects<Self>) {
@@ -83,13 +75,11 @@ impl Protocol for Clock {
                 from,
                 message: ClockMessage::Answer { nonce, received_ns, answered_ns, error_ns },
             } => {
-                let answer = self.follower().map_or(Ok(()), |follower| {
-                    follower.has_new_answers = true;
-                    let times_ns = [received_ns, answered_ns];
-                    let result = follower.synchroniser.answer(from, nonce, times_ns, error_ns, now);
-                    follower.answers += u64::from(result.is_ok());
-                    result
-                });
+                let Some(follower) = &mut self.follower else { return };
+                follower.has_new_answers = true;
+                let answer =
+                    follower.synchroniser.answer(from, nonce, [received_ns, answered_ns], error_ns, now);
+                follower.answers += u64::from(answer.is_ok());
                 if let Err(AnswerError::Impossible(_)) = answer {
                     effects.event(Event::Misbehaved(from));
                 }
@@ -104,7 +94,7 @@ impl Protocol for Clock {
     }
 
     fn flush(&mut self, now: Time, _: &mut Effects<Self>) {
-        if let Some(follower) = self.follower()
+        if let Some(follower) = &mut self.follower
             && std::mem::take(&mut follower.has_new_answers)
         {
             follower.synchroniser.update(now);
@@ -112,10 +102,7 @@ impl Protocol for Clock {
     }
 
     fn deadline(&self) -> Option<Time> {
-        match &self.role {
-            Role::Reference => None,
-            Role::Follower(follower) => Some(follower.poll_at),
-        }
+        self.follower.as_ref().map(|follower| follower.poll_at)
     }
 
     /// The interval is included only while the clock is synchronised.
@@ -124,7 +111,7 @@ impl Protocol for Clock {
         if let Some(Interval { earliest_ns, latest_ns }) = self.now(now) {
             counters.extend([("earliest_ns", earliest_ns), ("latest_ns", latest_ns)]);
         }
-        if let Role::Follower(follower) = &self.role {
+        if let Some(follower) = &self.follower {
             counters.extend([
                 ("questions", follower.questions),
                 ("answers", follower.answers),
@@ -136,10 +123,8 @@ impl Protocol for Clock {
     }
 
     fn readings(&self, now: Time) -> Readings {
-        let falsetickers = match &self.role {
-            Role::Reference => 0,
-            Role::Follower(follower) => follower.synchroniser.falsetickers(now) as u64,
-        };
+        let falsetickers =
+            self.synchroniser().map_or(0, |synchroniser| synchroniser.falsetickers(now) as u64);
         let clock = ClockReading {
             reading_ns: self.read(now),
             claim_ns: self.now(now).map(|interval| (interval.earliest_ns, interval.latest_ns)),
@@ -150,7 +135,7 @@ impl Protocol for Clock {
     }
 
     fn check(&self) {
-        if let Role::Follower(follower) = &self.role {
+        if let Some(follower) = &self.follower {
             let rate = follower.synchroniser.rate();
             let error_ppb_max = self.config.frequency_error_ppb();
             assert!(rate.error_ppb <= error_ppb_max, "the rate error exceeds the configured maximum");
@@ -162,19 +147,16 @@ impl Clock {
     /// The interval that contains the true time; `None` unless synchronised. A reference counts itself as true.
     #[must_use]
     pub fn now(&self, now: Time) -> Option<Interval> {
-        match &self.role {
-            Role::Reference => Some(Interval::around(now.0, self.reference_error_ns())),
-            Role::Follower(follower) => follower.synchroniser.now(now),
+        match &self.follower {
+            None => Some(Interval::around(now.0, self.reference_error_ns())),
+            Some(follower) => follower.synchroniser.now(now),
         }
     }
 
     /// Reading of the replica's clock, in nanoseconds on the common scale.
     #[must_use]
     pub fn read(&self, now: Time) -> u64 {
-        match &self.role {
-            Role::Reference => now.0,
-            Role::Follower(follower) => follower.synchroniser.read(now),
-        }
+        self.synchroniser().map_or(now.0, |synchroniser| synchroniser.read(now))
     }
 
     /// Maximum error of the reading, in nanoseconds; `None` unless synchronised.
@@ -192,9 +174,9 @@ impl Clock {
     /// The synchroniser; `None` on a reference.
     #[must_use]
     pub const fn synchroniser(&self) -> Option<&Synchroniser> {
-        match &self.role {
-            Role::Reference => None,
-            Role::Follower(follower) => Some(&follower.synchroniser),
+        match &self.follower {
+            None => None,
+            Some(follower) => Some(&follower.synchroniser),
         }
     }
 
@@ -209,7 +191,7 @@ impl Clock {
     }
 
     fn on_timeout(&mut self, now: Time, effects: &mut Effects<Self>) {
-        let Role::Follower(follower) = &mut self.role else { return };
+        let Some(follower) = &mut self.follower else { return };
         if now < follower.poll_at {
             return;
         }
@@ -220,13 +202,6 @@ impl Clock {
             effects.send(source, ClockMessage::Ask { nonce });
         }
         follower.poll_at = now + self.config.poll_interval;
-    }
-
-    fn follower(&mut self) -> Option<&mut Follower> {
-        match &mut self.role {
-            Role::Reference => None,
-            Role::Follower(follower) => Some(follower),
-        }
     }
 
     fn reference_error_ns(&self) -> u64 {
