@@ -52,7 +52,7 @@ impl Log {
 
     /// Whether the window has room for another request.
     pub(crate) fn has_room(&self, batch: &Batch, config: &Config) -> bool {
-        self.entries() < config.window_entries_max && self.bytes() + batch.len() <= config.window_bytes_max
+        self.backlog() < config.window_entries_max && self.bytes() + batch.len() <= config.window_bytes_max
     }
 
     /// Adds a request, which waits until the next flush.
@@ -72,8 +72,8 @@ impl Log {
     /// Executes every entry whose record is durable. Returns their bytes.
     pub(crate) fn execute_durable(&mut self, durable: Lsn, effects: &mut Effects<Unreplicated>) -> usize {
         let mut executed_bytes = 0;
-        while self.first_unexecuted().is_some_and(|lsn| lsn <= durable) {
-            let Entry { index, batch, .. } = self.persisted.pop_front().expect("there is an entry");
+        while let Some(Entry { index, batch, .. }) = self.persisted.pop_front_if(|entry| entry.lsn <= durable)
+        {
             self.persisted_bytes -= batch.len();
             executed_bytes += batch.len();
             self.executed = index;
@@ -87,7 +87,7 @@ impl Log {
         let bytes: usize = self.persisted.iter().map(|entry| entry.batch.len()).sum();
         assert_eq!(bytes, self.persisted_bytes, "persisted_bytes must match the persisted entries");
         assert!(self.bytes() <= config.window_bytes_max, "the window exceeds window_bytes_max");
-        assert!(self.entries() <= config.window_entries_max, "the window exceeds window_entries_max");
+        assert!(self.backlog() <= config.window_entries_max, "the window exceeds window_entries_max");
         assert_eq!(
             self.requests == 0,
             self.waiting.is_empty(),
@@ -99,10 +99,6 @@ impl Log {
             assert!(lsn > last.1, "records are in the order of their entries");
             last = (index, lsn);
         }
-    }
-
-    fn entries(&self) -> usize {
-        self.requests + self.persisted.len()
     }
 
     fn bytes(&self) -> usize {
