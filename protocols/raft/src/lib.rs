@@ -327,9 +327,9 @@ impl Raft {
             return;
         }
         if message.answers_leader()
-            && let Role::Leader(leader) = &mut self.role
+            && let Some(peer) = self.peer_mut(from)
         {
-            leader.record_message(from, now);
+            peer.last_message_at = now;
         }
         match message {
             Message::Vote { term, ballot, last } => self.on_vote(now, from, term, ballot, last, effects),

@@ -73,7 +73,7 @@ impl Log {
 
     /// The entry at `index`; `None` if it is not in memory.
     pub(crate) fn get(&self, index: Index) -> Option<&Entry> {
-        self.offset(index).and_then(|offset| self.entries.get(offset)).map(|stored| &stored.entry)
+        self.stored(index).map(|stored| &stored.entry)
     }
 
     /// The batch of the entry at `index`, which must be in memory.
@@ -101,11 +101,7 @@ impl Log {
 
     /// Advances `durable`: every journal record up to `lsn` is durable.
     pub(crate) fn mark_durable(&mut self, lsn: Lsn) {
-        while let Some(stored) = self.offset(self.durable.next()).and_then(|offset| self.entries.get(offset))
-        {
-            if stored.lsn > lsn {
-                break;
-            }
+        while let Some(stored) = self.stored(self.durable.next()).filter(|stored| stored.lsn <= lsn) {
             self.undurable_bytes -= stored.entry.batch.len();
             self.durable = self.durable.next();
         }
@@ -127,13 +123,15 @@ impl Log {
     }
 
     /// Removes the entries up to `place`, which a snapshot covers. A log that begins later is left as it is.
-    pub(crate) fn forget_up_to(&mut self, place: Place) {
-        if place.index == self.base.index {
-            self.base.term = place.term;
-        } else if place.index > self.last_index() {
+    /// If the snapshot `replaces_log`, all entries are removed, and the log begins after `place`.
+    pub(crate) fn forget_up_to(&mut self, place: Place, replaces_log: bool) {
+        if replaces_log || place.index > self.last_index() {
             *self = Self::after(place);
-        } else if place.index > self.base.index {
-            self.drop_up_to(place.index);
+        } else if place.index == self.base.index {
+            self.base.term = place.term;
+        }
+        while self.base.index < place.index {
+            self.drop_first();
         }
     }
 
@@ -156,13 +154,7 @@ impl Log {
 
     /// The journal record of the first entry after `index`, if there is one.
     pub(crate) fn lsn_after(&self, index: Index) -> Option<Lsn> {
-        self.offset(index.next()).and_then(|offset| self.entries.get(offset)).map(|stored| stored.lsn)
-    }
-
-    fn drop_up_to(&mut self, index: Index) {
-        while self.base.index < index {
-            self.drop_first();
-        }
+        self.stored(index.next()).map(|stored| stored.lsn)
     }
 
     fn drop_first(&mut self) {
@@ -179,6 +171,10 @@ impl Log {
     fn offset(&self, index: Index) -> Option<usize> {
         let offset = index.0.checked_sub(self.base.index.0 + 1)?;
         usize::try_from(offset).ok()
+    }
+
+    fn stored(&self, index: Index) -> Option<&Stored> {
+        self.entries.get(self.offset(index)?)
     }
 }
 

@@ -114,11 +114,7 @@ impl Found {
     fn add_chunk(&mut self, chunk: &Chunk, replaces_log: bool, membership: Membership) {
         let Some(snapshot) = self.assembly.add(chunk) else { return };
         let place = Place { index: snapshot.index, term: snapshot.term };
-        if replaces_log {
-            self.log = Log::after(place);
-        } else {
-            self.log.forget_up_to(place);
-        }
+        self.log.forget_up_to(place, replaces_log);
         self.memberships.restore(snapshot.index, membership, replaces_log);
         self.snapshot = Some(snapshot);
     }

@@ -17,7 +17,7 @@ use crate::record::Record;
 use crate::{Raft, Role};
 
 /// State that only a leader has.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Leader {
     pub(crate) requests: Requests,
     me: NodeId,
@@ -151,8 +151,7 @@ impl Raft {
             matched = previous.index.next();
             self.append_entry(matched, entry, membership, effects);
         }
-        self.received = self.received.max(matched);
-        self.pending_replies.matched = Some((from, self.received));
+        self.queue_acknowledgement(from, matched);
         self.commit = self.commit.max(leader_commit.min(self.received));
     }
 
@@ -275,7 +274,7 @@ impl Raft {
         }
     }
 
-    fn peer_mut(&mut self, node: NodeId) -> Option<&mut Peer> {
+    pub(crate) fn peer_mut(&mut self, node: NodeId) -> Option<&mut Peer> {
         let Role::Leader(leader) = &mut self.role else { return None };
         leader.peers.iter_mut().find(|peer| peer.node == node)
     }
@@ -298,16 +297,7 @@ impl Leader {
     }
 
     pub(crate) fn new(now: Time, me: NodeId, membership: Membership, last: Index) -> Self {
-        let mut leader = Self {
-            requests: Requests::default(),
-            me,
-            peers: Vec::new(),
-            first_of_term: None,
-            heartbeat_at: now,
-            heartbeat_due: true,
-            handover: Handover::default(),
-            change: None,
-        };
+        let mut leader = Self { me, heartbeat_at: now, heartbeat_due: true, ..Self::default() };
         leader.replicate_to(membership.replicas().without(me), now, last);
         leader
     }
@@ -329,12 +319,6 @@ impl Leader {
         self.handover.end_if_late(now);
         self.heartbeat_at = now + config.heartbeat_interval;
         self.heartbeat_due = true;
-    }
-
-    pub(crate) fn record_message(&mut self, from: NodeId, now: Time) {
-        if let Some(peer) = self.peers.iter_mut().find(|peer| peer.node == from) {
-            peer.last_message_at = now;
-        }
     }
 
     /// Check-quorum (thesis §6.2): a leader that receives no answers from a majority steps down, so that clients look for another leader.

@@ -11,7 +11,6 @@ use qlab_parts::Snapshot;
 use qlab_parts::images::Received;
 use qlab_parts::snapshot::Chunk;
 
-use crate::log::Log;
 use crate::membership::Membership;
 use crate::message::{Message, Place};
 use crate::record::Record;
@@ -98,11 +97,7 @@ impl Raft {
         let replaces_log = !self.log.holds(place);
         mutant!("raft: a snapshot replaces the log even without a conflict", replaces_log = true);
         mutant!("raft: a snapshot does not replace a conflicting log", replaces_log = false);
-        if replaces_log {
-            self.log = Log::after(place);
-        } else {
-            self.log.forget_up_to(place);
-        }
+        self.log.forget_up_to(place, replaces_log);
         self.memberships.restore(index, membership, replaces_log);
         (self.commit, self.applied) = (index, index);
         effects.commit(Commit::Restore { index, image: snapshot.image.clone() });
