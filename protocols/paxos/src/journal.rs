@@ -116,13 +116,9 @@ impl<V: Stored> Journal<V> {
     }
 }
 
-fn item_bytes<V: Stored>(key: &Bytes, value: Option<&V>) -> usize {
-    ITEM_BYTES + key.len() + value.map_or(0, Stored::size_bytes)
-}
-
 fn change_bytes<V: Stored>(key: &Bytes, change: &Change<V>) -> usize {
     match change {
-        Change::Promise { .. } => item_bytes::<V>(key, None),
-        Change::Accept { value, .. } => item_bytes(key, Some(value)),
+        Change::Promise { .. } => ITEM_BYTES + key.len(),
+        Change::Accept { value, .. } => ITEM_BYTES + key.len() + value.size_bytes(),
     }
 }

@@ -16,7 +16,7 @@ use super::{MultiPaxos, Role};
 use crate::Ballot;
 
 /// State that only a leader has.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Leader {
     pub(crate) requests: Requests,
     pub(crate) heartbeat_at: Time,
@@ -300,19 +300,15 @@ impl Leader {
         inherited: BTreeMap<Index, Batch>,
     ) -> Self {
         Self {
-            requests: Requests::default(),
             heartbeat_at: now,
             heartbeat_due: true,
             streams: seat.peers().iter().map(|node| Stream::new(node, now, chosen.next())).collect(),
-            open: VecDeque::new(),
             next: chosen.next(),
-            writing: VecDeque::new(),
-            writing_bytes: 0,
             inherited_last,
             inherited,
             preferred: seat.peers(),
             hedged: chosen,
-            handover: Handover::default(),
+            ..Self::default()
         }
     }
 

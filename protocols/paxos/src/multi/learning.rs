@@ -44,7 +44,7 @@ pub(crate) struct Learning {
 }
 
 /// A snapshot for another replica.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct OutgoingSnapshot {
     /// `None` until the state machine has made one.
     snapshot: Option<Snapshot>,
@@ -155,11 +155,7 @@ impl MultiPaxos {
         progress: (Index, u64),
         effects: &mut Effects<Self>,
     ) {
-        let outgoing = self.learning.outgoing.entry(to).or_insert(OutgoingSnapshot {
-            snapshot: None,
-            progress,
-            asked_at: now,
-        });
+        let outgoing = self.learning.outgoing.entry(to).or_default();
         (outgoing.progress, outgoing.asked_at) = (progress, now);
         // A snapshot is useless to a replica that has learned more slots than it covers.
         outgoing.snapshot.take_if(|snapshot| snapshot.index < first);

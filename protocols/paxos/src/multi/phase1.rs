@@ -17,7 +17,7 @@ use crate::Ballot;
 const FETCHES_IN_FLIGHT: usize = 16;
 
 /// State that only a candidate has.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Candidacy {
     /// The first slot that the candidate asks about.
     first: Index,
@@ -45,15 +45,7 @@ struct Report {
 
 impl Candidacy {
     pub(crate) fn new(first: Index, handover: Ballot, retry_at: Time) -> Self {
-        Self {
-            first,
-            handover,
-            retry_at,
-            promises: BTreeMap::new(),
-            closed: false,
-            known: Index::ZERO,
-            fetching: BTreeSet::new(),
-        }
+        Self { first, handover, retry_at, ..Self::default() }
     }
 
     /// The next prepare message for an acceptor.

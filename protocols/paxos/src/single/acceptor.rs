@@ -12,8 +12,7 @@ impl Paxos {
         let place = self.instances.registers.get_or_create(key);
         let register = self.instances.registers.get(place);
         if let Some(value) = register.decided() {
-            let value = value.clone();
-            return self.send_decided(from, place, value);
+            return self.send_decided(from, place, value.clone());
         }
         let promised = register.promised;
         if ballot < promised {
@@ -34,8 +33,7 @@ impl Paxos {
         let place = self.instances.registers.get_or_create(key);
         let register = self.instances.registers.get(place);
         if let Some(value) = register.decided() {
-            let value = value.clone();
-            return self.send_decided(from, place, value);
+            return self.send_decided(from, place, value.clone());
         }
         let promised = register.promised;
         let is_below = mutant!(ballot < promised, REJECTS_PROMISED, ballot <= promised);
@@ -52,10 +50,7 @@ impl Paxos {
 
     pub(super) fn on_ask(&mut self, from: NodeId, key: &Bytes, round: u64) {
         match self.instances.decided(key) {
-            Some((place, value)) => {
-                let value = value.clone();
-                self.send_decided(from, place, value);
-            }
+            Some((place, value)) => self.send_decided(from, place, value.clone()),
             None => self.instances.answer_reader(from, key, round),
         }
     }

@@ -1,4 +1,5 @@
-//! P1 (Paxos, Multi-Paxos): at most one value is ever chosen in an instance.
+//! P1 (Paxos, Multi-Paxos): at most one value is ever chosen in an instance. P5 (Paxos Made Simple §2.2, P2b): ballots above the one in
+//! which a value was chosen propose that value.
 
 use std::collections::HashMap;
 use std::fmt::Debug;
@@ -25,6 +26,19 @@ impl<K: Debug + Eq + Hash, V: Eq> Chosen<K, V> {
 
     pub(crate) fn get(&self, key: &K) -> Option<&Accepted<V>> {
         self.values.get(key)
+    }
+
+    /// Checks a proposal by P5, whose name is `law`. Accepts that are not durable yet may still complete a choice in an earlier ballot;
+    /// P1 detects that.
+    pub(crate) fn check_proposal(&self, law: &'static str, key: &K, ballot: Ballot, value: &V) -> Verdict {
+        let Some(chosen) = self.get(key).filter(|it| ballot > it.ballot && it.value != *value) else {
+            return Ok(());
+        };
+        let (node, first) = (ballot.node, chosen.ballot);
+        broken(
+            law,
+            format!("{node} proposes another value for {key:?} in {ballot} than was chosen in {first}"),
+        )
     }
 
     /// A quorum has accepted a value in one ballot.

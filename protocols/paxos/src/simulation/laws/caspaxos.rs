@@ -60,25 +60,12 @@ impl CasPaxosLaws {
 
     /// Checks a step that an acceptor sends.
     fn check_acceptor(&self, process: usize, key: &Bytes, step: &Step) -> Verdict {
-        match step {
-            Step::Promise { ballot, accepted } => {
-                self.registers.check_promise(process, key, *ballot, accepted.as_ref())
-            }
-            Step::Accepted { ballot } => {
-                self.registers.check_accepted(process, key, *ballot)?;
-                if self.registers.promised(process, key) >= successor(*ballot) {
-                    return Ok(());
-                }
-                broken(
-                    NEXT,
-                    format!("process {process} accepted {key:?} in {ballot} without the next promise"),
-                )
-            }
-            Step::Told { accepted: Some(accepted), .. } => {
-                self.registers.check_accepted(process, key, accepted.ballot)
-            }
-            _ => Ok(()),
+        self.registers.check_acceptor(process, key, step)?;
+        let Step::Accepted { ballot } = step else { return Ok(()) };
+        if self.registers.promised(process, key) >= successor(*ballot) {
+            return Ok(());
         }
+        broken(NEXT, format!("process {process} accepted {key:?} in {ballot} without the next promise"))
     }
 }
 

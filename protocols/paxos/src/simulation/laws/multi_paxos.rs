@@ -16,7 +16,6 @@
 
 mod ledger;
 mod p3_promises;
-mod p5_proposals;
 mod p6_learning;
 
 use qlab_engine::laws::fresh_reads::FreshReads;
@@ -26,6 +25,8 @@ use qlab_kernel::{Batch, Index, Lsn, NodeId, SessionId};
 use super::ballots::Ballots;
 use crate::MultiPaxos;
 use crate::multi::{Config, Message, Record};
+
+const PROPOSALS: &str = "P5 higher ballots propose the chosen value of a slot";
 
 /// All laws of Multi-Paxos.
 #[derive(Debug)]
@@ -39,14 +40,13 @@ pub struct MultiPaxosLaws {
 impl MultiPaxosLaws {
     fn check_record(&mut self, burst: &ObservedBurst<'_, MultiPaxos>, record: &Record) -> Verdict {
         p3_promises::check_record(burst.process, record, &self.ledger)?;
-        if let Record::Accept { ballot, index, batch } = record {
-            // The leader of a ballot persists each value before it sends the value to others.
-            if ballot.node == burst.node {
-                self.ballots.check_proposal(burst.process, index, *ballot, batch)?;
-            }
-            self.ballots.check_accept(burst.node, index, *ballot, batch)?;
+        let Record::Accept { ballot, index, batch } = record else { return Ok(()) };
+        // The leader of a ballot persists each value before it sends the value to others.
+        if ballot.node == burst.node {
+            self.ballots.check_proposal(burst.process, index, *ballot, batch)?;
+            self.ledger.chosen.check_proposal(PROPOSALS, index, *ballot, batch)?;
         }
-        p5_proposals::check(burst.node, record, &self.ledger)
+        self.ballots.check_accept(burst.node, index, *ballot, batch)
     }
 }
 

@@ -47,20 +47,6 @@ impl PaxosLaws {
             _ => Ok(()),
         }
     }
-
-    /// Checks a step that an acceptor sends.
-    fn check_acceptor(&self, process: usize, key: &Bytes, step: &Step) -> Verdict {
-        match step {
-            Step::Promise { ballot, accepted } => {
-                self.registers.check_promise(process, key, *ballot, accepted.as_ref())
-            }
-            Step::Accepted { ballot } => self.registers.check_accepted(process, key, *ballot),
-            Step::Told { accepted: Some(accepted), .. } => {
-                self.registers.check_accepted(process, key, accepted.ballot)
-            }
-            _ => Ok(()),
-        }
-    }
 }
 
 impl Laws<Paxos> for PaxosLaws {
@@ -87,7 +73,7 @@ impl Laws<Paxos> for PaxosLaws {
             self.proposals.note_record(burst.node, burst.process, record, &self.registers);
         }
         for KeyedStep { key, step } in steps() {
-            self.check_acceptor(burst.process, key, step)?;
+            self.registers.check_acceptor(burst.process, key, step)?;
             self.proposals.note_step(burst.node, key, step);
         }
         self.learning.check(burst, &self.chosen)

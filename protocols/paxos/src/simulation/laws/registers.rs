@@ -13,6 +13,7 @@ use qlab_kernel::{Lsn, NodeSet, Wire};
 
 use super::ballots::Ballots;
 use crate::Ballot;
+use crate::message::Step;
 use crate::record::{Accepted, Change, Image, Record};
 
 /// The names of the laws.
@@ -138,8 +139,21 @@ impl<V: Wire + Clone + Debug + Eq> Registers<V> {
         broken(self.names.monotone, what)
     }
 
+    /// Checks a step that an acceptor sends.
+    pub(crate) fn check_acceptor(&self, process: usize, key: &Bytes, step: &Step<V>) -> Verdict {
+        match step {
+            Step::Promise { ballot, accepted } => {
+                self.check_promise(process, key, *ballot, accepted.as_ref())
+            }
+            Step::Accepted { ballot } | Step::Told { accepted: Some(Accepted { ballot, .. }), .. } => {
+                self.check_accepted(process, key, *ballot)
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Checks a promise that a process sends, and the accept that it reports.
-    pub(crate) fn check_promise(
+    fn check_promise(
         &self,
         process: usize,
         key: &Bytes,
@@ -169,7 +183,7 @@ impl<V: Wire + Clone + Debug + Eq> Registers<V> {
     }
 
     /// Checks that an accept is durable when a process reports it.
-    pub(crate) fn check_accepted(&self, process: usize, key: &Bytes, ballot: Ballot) -> Verdict {
+    fn check_accepted(&self, process: usize, key: &Bytes, ballot: Ballot) -> Verdict {
         let acceptors = self.accepted_by.get(&(key.clone(), ballot));
         if acceptors.is_some_and(|nodes| nodes.contains(self.disks.node(process))) {
             return Ok(());

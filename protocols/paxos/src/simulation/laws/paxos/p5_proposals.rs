@@ -68,15 +68,7 @@ impl Proposals {
         if !self.checked.insert((key.clone(), ballot)) {
             return Ok(());
         }
-        if let Some(chosen) = chosen.get(key)
-            && ballot > chosen.ballot
-            && chosen.value != *value
-        {
-            let first = chosen.ballot;
-            let what =
-                format!("{node} proposes another value for {key:?} in {ballot} than was chosen in {first}");
-            return broken(CHOSEN, what);
-        }
+        chosen.check_proposal(CHOSEN, key, ballot, value)?;
         let is_first = self.promised_before && ballot.round.0 == 1;
         if is_first || self.is_allowed(key, ballot, value) {
             return Ok(());
