@@ -27,9 +27,9 @@ use rand::RngExt;
 use rand_pcg::Pcg32;
 
 use crate::message::{
-    Message, NewView, PrePrepare, Prepared, Proposal, StableCheckpoint, ViewChange, acceptance_statement,
-    checkpoint_statement,
+    Message, PrePrepare, Prepared, StableCheckpoint, ViewChange, acceptance_statement, checkpoint_statement,
 };
+use crate::quorum::Quorum;
 use crate::request::Requests;
 use crate::{Config, Pbft};
 
@@ -92,22 +92,16 @@ impl Forger {
         self.config.keys.sign(self.me, statement)
     }
 
+    fn quorum(&self) -> Quorum {
+        Quorum::of(NodeSet::first(self.nodes))
+    }
+
     fn primary(&self, view: Term) -> NodeId {
-        NodeId((view.0 % self.nodes as u64) as u16)
+        self.quorum().primary(view)
     }
 
     fn peers(&self) -> NodeSet {
         NodeSet::first(self.nodes).without(self.me)
-    }
-
-    /// The paper's *f*.
-    const fn faulty(&self) -> usize {
-        (self.nodes - 1) / 3
-    }
-
-    /// The paper's *2f + 1*.
-    const fn certificate(&self) -> usize {
-        2 * self.faulty() + 1
     }
 
     fn pre_prepare(&self, view: Term, seq: Index, requests: Requests) -> Message {
@@ -129,25 +123,6 @@ impl Forger {
         let mut vote = ViewChange { view, voter: self.me, stable, prepared, signature: unsigned };
         vote.signature = self.sign(&vote.digest());
         vote
-    }
-
-    /// A signed new-view message with these votes and proposals.
-    fn new_view_message(
-        &self,
-        view: Term,
-        votes: Vec<(NodeId, Digest)>,
-        proposals: Vec<(Index, Digest)>,
-    ) -> NewView {
-        let propose = |(seq, digest): (Index, Digest)| Proposal {
-            seq,
-            digest,
-            signature: self.sign(&acceptance_statement(view, seq, &digest)),
-        };
-        let proposals = proposals.into_iter().map(propose).collect();
-        let unsigned = Signature([0; SIGNATURE_BYTES]);
-        let mut new_view = NewView { view, votes, proposals, signature: unsigned };
-        new_view.signature = self.sign(&new_view.statement());
-        new_view
     }
 }
 

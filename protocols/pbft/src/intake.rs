@@ -107,7 +107,7 @@ impl Backlog {
         let request = fits(&known.request).then(|| known.request.clone())?;
         known.queued = false;
         self.turn = client;
-        self.drop_front(client);
+        self.unqueue(client, &digest);
         Some(request)
     }
 
@@ -127,15 +127,6 @@ impl Backlog {
         let after = self.turn.checked_add(1).and_then(|next| self.queues.range(next..).next());
         let (client, queue) = after.or_else(|| self.queues.iter().next())?;
         Some((*client, *queue.front().expect("empty queues are removed")))
-    }
-
-    fn drop_front(&mut self, client: u16) {
-        if let Some(queue) = self.queues.get_mut(&client) {
-            queue.pop_front();
-            if queue.is_empty() {
-                self.queues.remove(&client);
-            }
-        }
     }
 
     /// Removes a request from its queue, because it is in a proposal.
@@ -205,7 +196,7 @@ impl Backlog {
     }
 
     pub(crate) fn check(&self) {
-        let queued: usize = self.queues.values().map(VecDeque::len).sum();
+        let queued = self.waiting();
         assert!(
             queued <= self.known.len(),
             "{queued} requests are queued, but only {} are known",

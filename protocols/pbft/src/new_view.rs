@@ -4,12 +4,10 @@ use std::borrow::Borrow;
 use std::sync::Arc;
 
 use qlab_kernel::{Effects, Event, Index, Lsn, NodeId, Term, Time, mutant};
-use qlab_keys::{Digest, SIGNATURE_BYTES, Signature};
+use qlab_keys::Digest;
 
 use crate::Pbft;
-use crate::message::{
-    Message, NewView, PrePrepare, Proposal, StableCheckpoint, ViewChange, acceptance_statement,
-};
+use crate::message::{Message, NewView, PrePrepare, Proposal, StableCheckpoint, ViewChange};
 use crate::quorum::Quorum;
 use crate::record::Record;
 use crate::request::Requests;
@@ -111,16 +109,8 @@ impl Pbft {
         }
         let votes = self.usable_votes(effects);
         let Some(plan) = plan(&votes, self.quorum.certificate()) else { return };
-        let propose = |(seq, digest): &(Index, Digest)| {
-            let signature = self.sign(&acceptance_statement(view, *seq, digest));
-            Proposal { seq: *seq, digest: *digest, signature }
-        };
-        let proposals = plan.proposals.iter().map(propose).collect();
         let named = votes.iter().map(|vote| (vote.voter, vote.digest())).collect();
-        let signature = Signature([0; SIGNATURE_BYTES]);
-        let mut new_view = NewView { view, votes: named, proposals, signature };
-        new_view.signature = self.sign(&new_view.statement());
-        let new_view = Arc::new(new_view);
+        let new_view = Arc::new(NewView::signed(view, named, &plan.proposals, |it| self.sign(it)));
         self.enter(now, &new_view, votes, &plan, effects);
         for peer in self.seat.peers().iter() {
             // Gated: after a crash, this primary must know that it has begun this view, so that it does not begin it again.
@@ -273,6 +263,8 @@ impl Pbft {
 
 #[cfg(test)]
 mod tests {
+    use qlab_keys::{SIGNATURE_BYTES, Signature};
+
     use super::*;
     use crate::message::Prepared;
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use qlab_kernel::fields::ShortList;
 use qlab_kernel::limits::{BATCH_BYTES_MAX, PROOF_BYTES_MAX};
 use qlab_kernel::wire::put_bytes;
 use qlab_kernel::{Batch, Reader, Request, Sink, Wire, WireError};
@@ -182,16 +183,11 @@ impl Requests {
 
 impl Wire for Requests {
     fn encode(&self, sink: &mut impl Sink) {
-        u16::try_from(self.list.len()).expect("at most REQUESTS_MAX requests").encode(sink);
-        self.list.iter().for_each(|request| request.encode(sink));
+        ShortList::<REQUESTS_MAX>::encode(&self.list, sink);
     }
 
     fn decode(r: &mut Reader) -> Result<Self, WireError> {
-        let count = usize::from(r.u16()?);
-        if count > REQUESTS_MAX {
-            return Err(WireError::Invalid { what: "number of requests", value: count as u64 });
-        }
-        let list = (0..count).map(|_| ClientRequest::decode(r)).collect::<Result<Vec<_>, _>>()?;
+        let list: Vec<ClientRequest> = ShortList::<REQUESTS_MAX>::decode(r)?;
         if !fits(&list) {
             let bytes = list.iter().map(ClientRequest::len).sum();
             return Err(WireError::TooLong { what: "entry", bytes, limit_bytes: BODY_BYTES_MAX });

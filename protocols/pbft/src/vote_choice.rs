@@ -70,8 +70,7 @@ impl Pbft {
             let missing: Vec<_> = missing.take(ASKED_ENTRIES_MAX).map(|it| (it.seq, it.digest)).collect();
             if missing.is_empty() {
                 usable.push(Arc::clone(vote));
-            } else if !self.views.collected.asked.contains(vote.voter) {
-                self.views.collected.asked.insert(vote.voter);
+            } else if self.views.collected.asked.insert(vote.voter) {
                 for (seq, digest) in missing {
                     self.views.collected.bodies.entry((seq, digest)).or_default();
                     // Early: the message only asks for data.

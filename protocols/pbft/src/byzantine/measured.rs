@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use qlab_kernel::{Batch, Effects, Input, Lsn, NodeSet, Outgoing, Request, SessionId, Time};
+use qlab_kernel::{Batch, Effects, Input, Lsn, Outgoing, Request, SessionId, Time};
 use qlab_system::{Behaviour, Byzantine};
 use rand_pcg::Pcg32;
 
@@ -15,14 +15,12 @@ pub(crate) fn begin(behaviour: Behaviour, forger: &Forger) -> Box<dyn Byzantine<
         Behaviour::Silent => Box::new(Silent),
         Behaviour::Slow => Box::new(Slow::within(&forger.config)),
         Behaviour::Equivocating => {
-            let peers = NodeSet::first(forger.nodes).without(forger.me);
+            let peers = forger.peers();
             let half = peers.iter().take(peers.len() / 2).collect();
             Box::new(Equivocating::with_alternative_for(forger.clone(), half))
         }
         Behaviour::Censoring => Box::new(Censoring::default()),
-        Behaviour::Forging => {
-            Box::new(Forging { signatures: BadSignatures, proofs: WrongBodies::new(forger.clone()) })
-        }
+        Behaviour::Forging => Box::new(Forging { proofs: WrongBodies::new(forger.clone()) }),
     }
 }
 
@@ -82,19 +80,18 @@ impl Byzantine<Pbft> for Censoring {
 
 /// Sends invalid signatures, and corrupts the proofs of clients.
 struct Forging {
-    signatures: BadSignatures,
     proofs: WrongBodies,
 }
 
 impl Byzantine<Pbft> for Forging {
     fn rewrite(&mut self, now: Time, effects: &mut Effects<Pbft>, chance: &mut Pcg32) {
         self.proofs.rewrite(now, effects, chance);
-        self.signatures.rewrite(now, effects, chance);
+        BadSignatures.rewrite(now, effects, chance);
     }
 }
 
 /// The commands of an input, if it is a request of a client or one that another replica passes on.
-fn commands_of(input: &Input<Message>) -> Option<&Batch> {
+pub(super) fn commands_of(input: &Input<Message>) -> Option<&Batch> {
     match input {
         Input::Request { request: Request::Write(batch) | Request::Read(batch), .. } => Some(batch),
         Input::Message { message: Message::Relay(request), .. } => Some(request.batch()),

@@ -132,8 +132,7 @@ impl Byzantine<Pbft> for ChangedMessages {
 
 /// The message with one bit of its encoding flipped; `None` if the result cannot be decoded.
 fn flipped(message: &Message, chance: &mut Pcg32) -> Option<Message> {
-    let mut bytes = Vec::new();
-    message.encode(&mut bytes);
+    let mut bytes = message.to_bytes();
     let place = chance.random_range(0..bytes.len());
     bytes[place] ^= 1 << chance.random_range(0..8);
     Message::decode_all(bytes.into()).ok()

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use qlab_kernel::{Effects, Index, Input, NodeId, NodeSet, Request, Term, Time};
+use qlab_kernel::{Effects, Index, Input, NodeId, NodeSet, Term, Time};
 use qlab_keys::{Digest, Signature};
 use qlab_system::Byzantine;
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
+use super::measured::commands_of;
 use super::{Forger, VotingForAll, edit};
 use crate::message::{Message, PrePrepare, Prepared, Signed, ViewChange, acceptance_statement};
 use crate::request::Requests;
@@ -66,7 +67,7 @@ impl Equivocating {
 
     /// The vote with certificates for a random choice of the digests that other replicas have accepted.
     fn falsify(&self, vote: &ViewChange, chance: &mut Pcg32) -> ViewChange {
-        let needed = self.forger.faulty() * if chance.random_ratio(1, 8) { 1 } else { 2 };
+        let needed = self.forger.quorum().faulty() * if chance.random_ratio(1, 8) { 1 } else { 2 };
         let mut prepared: BTreeMap<Index, Prepared> =
             vote.prepared.iter().map(|prepared| (prepared.seq, prepared.clone())).collect();
         for (&(view, seq, digest), others) in &self.accepted {
@@ -186,13 +187,8 @@ impl Censoring {
 
 impl Byzantine<Pbft> for Censoring {
     fn receive(&mut self, input: Input<Message>) -> Option<Input<Message>> {
-        let client = match &input {
-            Input::Request { request: Request::Write(batch) | Request::Read(batch), .. } => {
-                batch.bursts().next().map(|burst| burst.session.owner())
-            }
-            Input::Message { message: Message::Relay(request), .. } => Some(request.client()),
-            _ => None,
-        };
+        let client =
+            commands_of(&input).and_then(|batch| batch.bursts().next()).map(|burst| burst.session.owner());
         (client != Some(self.client)).then_some(input)
     }
 

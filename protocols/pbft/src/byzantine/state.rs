@@ -9,7 +9,7 @@ use rand_pcg::Pcg32;
 use super::{Forger, any_digest, edit};
 use crate::Pbft;
 use crate::message::{Message, PrePrepare};
-use crate::request::{ClientRequest, Requests};
+use crate::request::Requests;
 
 /// Signs checkpoints with random digests, and sends wrong snapshot chunks and hashes.
 #[derive(Debug)]
@@ -38,10 +38,7 @@ impl Byzantine<Pbft> for WrongState {
                     Message::Stable(stable)
                 }
                 Message::State { mut chunk } => {
-                    let mut bytes = chunk.bytes.to_vec();
-                    let place = chance.random_range(0..bytes.len().max(1));
-                    bytes.get_mut(place).into_iter().for_each(|byte| *byte ^= 1);
-                    chunk.bytes = Bytes::from(bytes);
+                    chunk.bytes = corrupted(&chunk.bytes, chance);
                     Message::State { chunk }
                 }
                 Message::StateHashes { seq, offset, digests } => {
@@ -81,7 +78,9 @@ impl Byzantine<Pbft> for WrongBodies {
                 {
                     self.forger.pre_prepare(view, seq, with_invalid_proofs(&requests, chance))
                 }
-                Message::Relay(request) => Message::Relay(with_invalid_proof(&request, chance)),
+                Message::Relay(request) => {
+                    Message::Relay(request.with_proof(corrupted(request.proof(), chance)))
+                }
                 other => other,
             })
         });
@@ -89,15 +88,15 @@ impl Byzantine<Pbft> for WrongBodies {
 }
 
 fn with_invalid_proofs(requests: &Requests, chance: &mut Pcg32) -> Requests {
-    Requests::new(requests.iter().map(|request| with_invalid_proof(request, chance)).collect())
+    Requests::new(requests.iter().map(|it| it.with_proof(corrupted(it.proof(), chance))).collect())
 }
 
-/// The same request with one bit of its proof flipped.
-fn with_invalid_proof(request: &ClientRequest, chance: &mut Pcg32) -> ClientRequest {
-    let mut proof = request.proof().to_vec();
-    let place = chance.random_range(0..proof.len().max(1));
-    proof.get_mut(place).into_iter().for_each(|byte| *byte ^= 1);
-    request.with_proof(Bytes::from(proof))
+/// The same bytes with one bit flipped.
+fn corrupted(bytes: &[u8], chance: &mut Pcg32) -> Bytes {
+    let mut bytes = bytes.to_vec();
+    let place = chance.random_range(0..bytes.len().max(1));
+    bytes.get_mut(place).into_iter().for_each(|byte| *byte ^= 1);
+    bytes.into()
 }
 
 /// Executes nothing for some committed entries. From then on its answers to clients and its snapshots are wrong.

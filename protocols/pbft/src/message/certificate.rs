@@ -2,7 +2,7 @@
 
 use qlab_kernel::fields::{List, ShortList};
 use qlab_kernel::{Index, NodeId, NodeSet, Term, wire};
-use qlab_keys::{Claim, Digest, Hasher, Signature, Signer, Statement};
+use qlab_keys::{Claim, Digest, Hasher, SIGNATURE_BYTES, Signature, Signer, Statement};
 
 use super::{ENTRIES_MAX, Signed, acceptance_statement, checkpoint_statement};
 use crate::quorum::Quorum;
@@ -100,17 +100,14 @@ impl Prepared {
             && signers().any(|signer| signer == quorum.primary(self.view))
     }
 
-    fn all_claims(&self) -> impl Iterator<Item = Claim> {
-        let statement = acceptance_statement(self.view, self.seq, &self.digest);
-        self.signatures.iter().map(move |signed| claim(*signed, statement))
-    }
-
     /// Adds the signatures that must be verified, without those in the certificates of `known`, which are valid.
     fn claims<'a>(&self, known: impl Iterator<Item = &'a Self>, claims: &mut Vec<Claim>) {
         let known: Vec<&Self> = known.filter(|other| self.certifies_the_same_as(other)).collect();
         let is_unknown = |signed: &Signed| known.iter().all(|other| !other.signatures.contains(signed));
-        let all = self.signatures.iter().zip(self.all_claims());
-        claims.extend(all.filter(|(signed, _)| is_unknown(signed)).map(|(_, claim)| claim));
+        let statement = acceptance_statement(self.view, self.seq, &self.digest);
+        claims.extend(
+            self.signatures.iter().copied().filter(is_unknown).map(|signed| claim(signed, statement)),
+        );
     }
 
     fn certifies_the_same_as(&self, other: &Self) -> bool {
@@ -178,6 +175,22 @@ impl ViewChange {
 }
 
 impl NewView {
+    /// The message that begins `view` with these votes and proposals. `sign` makes the signatures of the primary.
+    pub(crate) fn signed(
+        view: Term,
+        votes: Vec<(NodeId, Digest)>,
+        proposals: &[(Index, Digest)],
+        sign: impl Fn(&Statement) -> Signature,
+    ) -> Self {
+        let propose = |&(seq, digest): &(Index, Digest)| {
+            let signature = sign(&acceptance_statement(view, seq, &digest));
+            Proposal { seq, digest, signature }
+        };
+        let proposals = proposals.iter().map(propose).collect();
+        let unsigned = Self { view, votes, proposals, signature: Signature([0; SIGNATURE_BYTES]) };
+        Self { signature: sign(&unsigned.statement()), ..unsigned }
+    }
+
     /// The statement that the new primary signs.
     #[must_use]
     pub fn statement(&self) -> Statement {

@@ -100,7 +100,7 @@ impl Knowledge {
 
     /// The checkpoints that are stable if the adversary signs them too, oldest first.
     pub(super) fn provable_checkpoints(&self, forger: &Forger) -> Vec<(Index, Digest)> {
-        let is_provable = |signatures| signers(forger, signatures).len() >= forger.certificate();
+        let is_provable = |signatures| signers(forger, signatures).len() >= forger.quorum().certificate();
         self.checkpoints.iter().filter(|(_, signatures)| is_provable(signatures)).map(|(at, _)| *at).collect()
     }
 
@@ -116,7 +116,7 @@ impl Knowledge {
             self.acceptances.range((seq, Term::ZERO, Digest::default())..(seq, before, Digest::default()));
         let provable = all.filter(|((_, view, _), signatures)| {
             let signers = signers(forger, signatures);
-            signers.len() >= forger.certificate() && signers.contains(forger.primary(*view))
+            signers.len() >= forger.quorum().certificate() && signers.contains(forger.primary(*view))
         });
         provable.map(|((_, view, digest), _)| (*view, *digest)).collect()
     }
@@ -150,7 +150,7 @@ fn assemble(
     let seen = |node: NodeId| known.and_then(|known| known.get(&node)).filter(|_| node != forger.me);
     let mut nodes: Vec<NodeId> = NodeSet::first(forger.nodes).iter().collect();
     nodes.sort_by_key(|node| (*node != required, *node != forger.me, seen(*node).is_none()));
-    nodes.truncate(forger.certificate());
+    nodes.truncate(forger.quorum().certificate());
     nodes.sort_unstable();
     let own = forger.sign(statement);
     nodes.into_iter().map(|node| (node, seen(node).copied().unwrap_or(own))).collect()

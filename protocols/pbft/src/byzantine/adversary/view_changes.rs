@@ -11,7 +11,7 @@ use rand_pcg::Pcg32;
 use super::tactics::Evidence;
 use super::{Adversary, pick};
 use crate::byzantine::any_digest;
-use crate::message::{Message, StableCheckpoint, ViewChange};
+use crate::message::{Message, NewView, StableCheckpoint, ViewChange};
 use crate::new_view::plan;
 use crate::request::Requests;
 
@@ -58,10 +58,10 @@ impl Adversary {
     pub(super) fn new_view(&self, view: Term, chance: &mut Pcg32) -> Vec<Message> {
         let mut votes = self.knowledge.votes_of_others(&self.forger, view);
         votes.shuffle(chance);
-        votes.truncate(self.forger.certificate() - 1);
+        votes.truncate(self.forger.quorum().certificate() - 1);
         votes.push(self.any_vote(view, chance));
         votes.sort_unstable_by_key(|vote| vote.voter);
-        let Some(plan) = plan(&votes, self.forger.certificate()) else { return Vec::new() };
+        let Some(plan) = plan(&votes, self.forger.quorum().certificate()) else { return Vec::new() };
         let mut named: Vec<_> = votes.iter().map(|vote| (vote.voter, vote.digest())).collect();
         let (next, mut proposals) = (plan.last().next(), plan.proposals);
         if chance.random_ratio(self.tactics.false_new_view_percent, 100) {
@@ -75,7 +75,8 @@ impl Adversary {
                 _ => named[0].1 = any_digest(chance),
             }
         }
-        let new_view = Message::NewView(Arc::new(self.forger.new_view_message(view, named, proposals)));
+        let new_view =
+            Message::NewView(Arc::new(NewView::signed(view, named, &proposals, |it| self.forger.sign(it))));
         std::iter::once(new_view).chain(votes.into_iter().map(Message::ViewChange)).collect()
     }
 }

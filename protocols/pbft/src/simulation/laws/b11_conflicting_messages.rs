@@ -6,7 +6,7 @@ use qlab_engine::laws::{Verdict, broken};
 use qlab_kernel::{NodeId, Term};
 use qlab_keys::Digest;
 
-use crate::message::{Message, PrePrepare};
+use crate::message::Message;
 
 const LAW: &str = "B11 correct replicas never send conflicting messages";
 
@@ -18,38 +18,16 @@ pub(crate) struct Messages {
 
 impl Messages {
     pub(crate) fn check(&mut self, node: NodeId, message: &Message) -> Verdict {
-        match message {
-            Message::PrePrepare(PrePrepare { view, seq, requests, .. }) => {
-                self.check_version(node, "pre-prepare", *view, seq.0, *requests.digest())
-            }
-            Message::Prepare { view, seq, digest, .. } => {
-                self.check_version(node, "prepare", *view, seq.0, *digest)
-            }
-            Message::Commit { view, seq, digest, .. } => {
-                self.check_version(node, "commit", *view, seq.0, *digest)
-            }
-            Message::Checkpoint { seq, digest, .. } => {
-                self.check_version(node, "checkpoint", Term::ZERO, seq.0, *digest)
-            }
-            Message::ViewChange(vote) if vote.voter == node => {
-                self.check_version(node, "view-change", vote.view, 0, vote.digest())
-            }
+        let (kind, view, seq, digest) = match message {
+            Message::PrePrepare(it) => ("pre-prepare", it.view, it.seq.0, *it.requests.digest()),
+            Message::Prepare { view, seq, digest, .. } => ("prepare", *view, seq.0, *digest),
+            Message::Commit { view, seq, digest, .. } => ("commit", *view, seq.0, *digest),
+            Message::Checkpoint { seq, digest, .. } => ("checkpoint", Term::ZERO, seq.0, *digest),
+            Message::ViewChange(vote) if vote.voter == node => ("view-change", vote.view, 0, vote.digest()),
             // Also one that it forwards: it has entered the view with that message.
-            Message::NewView(new_view) => {
-                self.check_version(node, "new-view", new_view.view, 0, new_view.statement())
-            }
-            _ => Ok(()),
-        }
-    }
-
-    fn check_version(
-        &mut self,
-        node: NodeId,
-        kind: &'static str,
-        view: Term,
-        seq: u64,
-        digest: Digest,
-    ) -> Verdict {
+            Message::NewView(new_view) => ("new-view", new_view.view, 0, new_view.statement()),
+            _ => return Ok(()),
+        };
         let first = *self.sent.entry((node, kind, view.0, seq)).or_insert(digest);
         if first != digest {
             let what = format!(

@@ -21,7 +21,7 @@ const COMMITTED: &str = "B6 a new view contains all entries committed in earlier
 const COMPLETE: &str = "B6 a view-change vote reports all prepared entries of its sender";
 
 /// Every new view that a correct replica accepted.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct NewViews {
     log_window: usize,
     /// Every new view, by the statement that its primary signed.
@@ -53,13 +53,7 @@ struct StartedView {
 
 impl NewViews {
     pub(crate) fn new(log_window: usize) -> Self {
-        Self {
-            log_window,
-            checked: HashMap::new(),
-            entered: HashMap::new(),
-            unsent: HashSet::new(),
-            started: Vec::new(),
-        }
+        Self { log_window, ..Self::default() }
     }
 
     /// A process starts with the records up to `last`. A view whose record is lost binds it only if it has sent a signature in it.

@@ -164,9 +164,7 @@ impl Ledger {
         let (node, needed) = (self.disks.node(process), self.certificate_size());
         let holders =
             self.holders.entry((certificate.seq, certificate.view, certificate.digest)).or_default();
-        let is_new = !holders.contains(node);
-        holders.insert(node);
-        if !is_new || holders.len() + byzantine < needed {
+        if !holders.insert(node) || holders.len() + byzantine < needed {
             return false;
         }
         self.committed.entry(certificate.seq).or_insert(certificate);
