@@ -189,30 +189,25 @@ impl Abd {
             return;
         }
         for step in message.steps {
-            match step {
-                Step::AskTag { round, key } => self.on_ask_tag(from, round, &key),
-                Step::Ask { round, key } => self.on_ask(from, round, &key),
-                Step::Store { round, key, version } => self.on_store(from, round, &key, &version, effects),
-                answer => self.on_answer(now, from, answer, effects),
-            }
+            self.on_step(now, from, step, effects);
         }
     }
 
-    fn on_answer(&mut self, now: Time, from: NodeId, answer: Step, effects: &mut Effects<Self>) {
-        match answer {
+    fn on_step(&mut self, now: Time, from: NodeId, step: Step, effects: &mut Effects<Self>) {
+        match step {
+            Step::AskTag { round, key } => self.on_ask_tag(from, round, &key),
+            Step::Ask { round, key } => self.on_ask(from, round, &key),
+            Step::Store { round, key, version } => self.on_store(from, round, &key, &version, effects),
             Step::ToldTag { round, tag } => self.on_tag(now, from, round, tag, effects),
             Step::Told { round, version } => self.on_version(now, from, round, version, effects),
             Step::Stored { round, .. } => self.on_stored(from, round, effects),
-            Step::AskTag { .. } | Step::Ask { .. } | Step::Store { .. } => {
-                unreachable!("`on_message` handles requests")
-            }
         }
     }
 
     /// Passes this replica's own answers to its coordinator once their records are durable.
     fn process_own_answers(&mut self, now: Time, effects: &mut Effects<Self>) {
         while let Some((_, step)) = self.own.pop_front_if(|(lsn, _)| *lsn <= self.durable) {
-            self.on_answer(now, self.seat.me, step, effects);
+            self.on_step(now, self.seat.me, step, effects);
         }
     }
 }

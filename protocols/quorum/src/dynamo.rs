@@ -295,7 +295,7 @@ impl Dynamo {
     /// The homes of a key: the replicas that store it permanently.
     #[must_use]
     pub fn homes_of(&self, key: &[u8]) -> NodeSet {
-        self.homes(key)
+        self.ring.homes(self.ring.place(key).range)
     }
 
     /// Number of writes that this replica coordinates, including acknowledged ones that some home still lacks.

@@ -38,17 +38,13 @@ impl Abd {
             let lsn = effects.persist(Record::Stored { key: key.clone(), version: version.clone() });
             self.registers.set_lsn(key, lsn);
         }
-        self.held_since(key)
+        self.registers.get(key).map_or(Lsn::ZERO, |register| register.lsn)
     }
 
     /// The version held for a key, and its journal record.
     pub(super) fn held(&self, key: &[u8]) -> (Version, Lsn) {
         let register = self.registers.get(key);
         register.map_or_else(Default::default, |register| (register.version.clone(), register.lsn))
-    }
-
-    fn held_since(&self, key: &[u8]) -> Lsn {
-        self.registers.get(key).map_or(Lsn::ZERO, |register| register.lsn)
     }
 
     /// Sends a step that reports a version once the version's record `lsn` is durable.

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use qlab_causality::{HybridTime, Siblings};
-use qlab_kernel::command::VALUE_BYTES_MAX;
-use qlab_kernel::wire::put_bytes;
-use qlab_kernel::{Reader, Sink, Wire, WireError};
+use qlab_kernel::fields::OptionalValue;
+use qlab_kernel::{Reader, Sink, Wire, WireError, wire};
 
 /// A value or a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,15 +37,7 @@ impl DerefMut for State {
     }
 }
 
-impl Wire for State {
-    fn encode(&self, sink: &mut impl Sink) {
-        self.0.encode(sink);
-    }
-
-    fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        Siblings::decode(reader).map(|siblings| Self(Arc::new(siblings)))
-    }
-}
+wire!(struct State { 0 });
 
 /// Upper bound of the encoded size of a content without its value, and of its dot, in bytes.
 const CONTENT_BYTES: usize = 12 + 1 + 4 + 12;
@@ -105,21 +96,14 @@ pub fn is_tombstone(state: &State) -> bool {
 impl Wire for Content {
     fn encode(&self, sink: &mut impl Sink) {
         self.written_at.encode(sink);
-        self.value.is_some().encode(sink);
-        if let Some(value) = &self.value {
-            put_bytes(sink, value);
-        }
+        OptionalValue::encode(&self.value, sink);
     }
 
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let written_at = HybridTime::decode(reader)?;
-        let has_value = reader.bool("presence of a value")?;
+
         // Copied, because a slice would keep the whole received frame in memory.
-        let value = if has_value {
-            Some(Bytes::copy_from_slice(&reader.take_bytes("value", VALUE_BYTES_MAX)?))
-        } else {
-            None
-        };
+        let value = OptionalValue::decode(reader)?.map(|value| Bytes::copy_from_slice(&value));
         Ok(Self { written_at, value })
     }
 }

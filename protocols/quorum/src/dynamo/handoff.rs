@@ -19,7 +19,7 @@ impl Dynamo {
     /// Called after a restart, and when a key changed other than by a write that this replica coordinates. A replica that is not
     /// a home of the key hands the new state off to all homes.
     pub(super) fn renew_handoff(&mut self, now: Time, key: &Bytes) {
-        let (homes, me) = (self.homes(key), self.seat.me);
+        let (homes, me) = (self.homes_of(key), self.seat.me);
         let round = self.incarnation.next_round();
         let Some(entry) = self.store.get_mut(key) else { return };
         if !homes.contains(me) {
@@ -69,7 +69,7 @@ impl Dynamo {
     /// Forgets a key that this replica is not a home of, once all homes hold its state. The key stays while a write here learns
     /// its state from a home: the answer on its way may be older than the state that would be forgotten.
     pub(super) fn forget_if_handed_off(&mut self, key: &[u8], effects: &mut Effects<Self>) {
-        let is_home = self.homes(key).contains(self.seat.me);
+        let is_home = self.homes_of(key).contains(self.seat.me);
         let Some(entry) = self.store.get(key) else { return };
         if !is_home && entry.unacknowledged.is_empty() && !self.learning.contains_key(key) {
             self.forget(key, effects);

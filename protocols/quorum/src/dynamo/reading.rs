@@ -31,12 +31,12 @@ impl Dynamo {
     /// Whether this replica can answer a read alone: R is 1, and it is a home of the key with a durable state.
     fn can_answer_alone(&self, key: &[u8]) -> bool {
         let is_durable = self.store.get(key).is_none_or(|entry| entry.lsn <= self.durable);
-        self.quorums.read == 1 && self.homes(key).contains(self.seat.me) && is_durable
+        self.quorums.read == 1 && self.homes_of(key).contains(self.seat.me) && is_durable
     }
 
     /// The replicas that a read asks first: all homes with read repair, otherwise R of them.
     fn first_asked(&self, key: &[u8]) -> NodeSet {
-        let homes = self.homes(key);
+        let homes = self.homes_of(key);
         if self.config.read_repair {
             return homes;
         }
@@ -54,7 +54,7 @@ impl Dynamo {
         asked: NodeSet,
         effects: &mut Effects<Self>,
     ) {
-        let (me, homes) = (self.seat.me, self.homes(&key));
+        let (me, homes) = (self.seat.me, self.homes_of(&key));
         let (base, known, lsn) = self.held(&key);
         let read = Read { base, known, joined: State::default(), reports: Vec::new(), asked };
         let has_state = homes.contains(me) || self.store.get(&key).is_some();
@@ -91,7 +91,7 @@ impl Dynamo {
             return;
         }
         for key in std::mem::take(&mut self.uncompared) {
-            let homes = self.homes(&key);
+            let homes = self.homes_of(&key);
             self.read(now, None, key, homes, effects);
         }
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use qlab_kernel::eventual::{Holding, KeyTag, Version};
-use qlab_kernel::{Effects, Lsn, NodeId, NodeSet, Time, mutant};
+use qlab_kernel::{Effects, Lsn, NodeId, Time, mutant};
 
 use super::Dynamo;
 use super::content::{State, is_tombstone};
@@ -11,11 +11,6 @@ use super::message::Step;
 use super::record::{Record, item_bytes};
 
 impl Dynamo {
-    /// The replicas that store a key.
-    pub(super) fn homes(&self, key: &[u8]) -> NodeSet {
-        self.ring.homes(self.ring.place(key).range)
-    }
-
     pub(super) fn on_ask(&mut self, from: NodeId, round: u64, key: &[u8], known: Digest) {
         let (step, lsn) = match self.store.get(key) {
             Some(entry) if entry.digest == known => (Step::Same { round }, entry.lsn),
@@ -68,7 +63,7 @@ impl Dynamo {
 
     /// Tells observers which writes of a key this replica reflects, if it is a home of the key.
     fn report_holding(&self, key: &[u8], state: &State, effects: &mut Effects<Self>) {
-        let is_home = self.config.copies.is_none() || self.homes(key).contains(self.seat.me);
+        let is_home = self.config.copies.is_none() || self.homes_of(key).contains(self.seat.me);
         for writer in self.seat.members.iter().take(if is_home { state.context().len() } else { 0 }) {
             let version = Version { writer, count: state.context().get(writer) };
             effects.holds(Holding { key: KeyTag::of(key), version });

@@ -12,7 +12,7 @@ pub(crate) struct Ring {
 }
 
 /// Position of a key: its range, and its bucket in that range.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) range: u16,
     pub(crate) bucket: u16,

@@ -10,7 +10,7 @@ use super::ring::{BUCKETS, Place, Ring};
 /// Estimated memory of an entry besides its key and values, in bytes.
 const ENTRY_BYTES: usize = 320;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Entry {
     pub(crate) key: Box<[u8]>,
     pub(crate) place: Place,
@@ -148,16 +148,7 @@ impl Store {
 
     fn add(&mut self, key: &[u8]) -> usize {
         let place = self.ring.place(key);
-        let entry = Entry {
-            key: key.into(),
-            place,
-            state: State::default(),
-            digest: Digest::default(),
-            lsn: Lsn::ZERO,
-            unacknowledged: NodeSet::EMPTY,
-            round: 0,
-            is_scheduled: false,
-        };
+        let entry = Entry { key: key.into(), place, ..Entry::default() };
         self.weight_bytes += entry.weight_bytes();
         let slot = self.entries.insert(entry);
         if let Some(range) = &mut self.ranges[usize::from(place.range)] {

@@ -22,7 +22,7 @@ impl Dynamo {
     }
 
     fn examine_tombstone(&mut self, now: Time, key: &Bytes, deletion: Digest, effects: &mut Effects<Self>) {
-        let homes = self.homes(key);
+        let homes = self.homes_of(key);
         let is_held = self.store.get(key).is_some_and(|entry| entry.digest == deletion);
         if !is_held || !homes.contains(self.seat.me) {
             return;

@@ -43,7 +43,7 @@ impl Dynamo {
         effects: &mut Effects<Self>,
     ) {
         self.counts.writes += 1;
-        let homes = self.homes(&key);
+        let homes = self.homes_of(&key);
         if homes.contains(self.seat.me) {
             self.write(now, client, key, write, effects);
             return;
@@ -102,7 +102,7 @@ impl Dynamo {
         outcome: Outcome,
         effects: &mut Effects<Self>,
     ) -> u64 {
-        let (me, homes) = (self.seat.me, self.homes(&key));
+        let (me, homes) = (self.seat.me, self.homes_of(&key));
         let lsn = self.hold(now, &key, state.clone(), effects);
         let task = Task::Store { state: state.clone(), holders: NodeSet::EMPTY, outcome };
         let round = self.begin(now, Operation { key: key.clone(), homes, client: Some(client), task });
@@ -115,7 +115,7 @@ impl Dynamo {
             self.send_after(lsn, home, Step::Store { round, key: key.clone(), state: state.clone() });
         }
         if lsn <= self.durable {
-            self.stored_here(round);
+            self.add_holder(round, self.seat.me);
         } else {
             self.own.push_back((lsn, round));
         }
@@ -127,7 +127,7 @@ impl Dynamo {
         while let Some((_, round)) = self.own.pop_front_if(|(lsn, _)| *lsn <= self.durable) {
             match self.operations.get(&round).map(|operation| &operation.task) {
                 Some(Task::Store { .. }) => {
-                    self.stored_here(round);
+                    self.add_holder(round, self.seat.me);
                     self.progress_store(now, round, effects);
                 }
                 Some(Task::Read(_)) => self.on_same(now, self.seat.me, round, effects),
@@ -136,9 +136,9 @@ impl Dynamo {
         }
     }
 
-    fn stored_here(&mut self, round: u64) {
+    fn add_holder(&mut self, round: u64, holder: NodeId) {
         if let Some(Operation { task: Task::Store { holders, .. }, .. }) = self.operations.get_mut(&round) {
-            holders.insert(self.seat.me);
+            holders.insert(holder);
         }
     }
 
@@ -150,10 +150,8 @@ impl Dynamo {
         key: &[u8],
         effects: &mut Effects<Self>,
     ) {
-        if let Some(Operation { task: Task::Store { holders, .. }, .. }) = self.operations.get_mut(&round) {
-            holders.insert(from);
-            self.progress_store(now, round, effects);
-        }
+        self.add_holder(round, from);
+        self.progress_store(now, round, effects);
         if let Some(entry) = self.store.get_mut(key).filter(|entry| entry.round == round) {
             entry.unacknowledged.remove(from);
             self.forget_if_handed_off(key, effects);

@@ -6,13 +6,14 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use qlab_engine::laws::{Verdict, broken};
-use qlab_kernel::client::{AnswerBody, answers};
 use qlab_kernel::command::{ABSENT, FOUND, STORED};
-use qlab_kernel::{Batch, Command, Request, Sequence, SessionId};
+use qlab_kernel::{Command, Request};
+use qlab_parts::own_sessions::Client;
 
 use super::a1_tags::Tags;
 use super::a2_disks::Disks;
 use crate::abd::Tag;
+use crate::simulation::laws::clients::{Reply, commands, replies};
 
 const WRITTEN: &str = "A3 acknowledged writes are durable on a write quorum";
 const READ: &str = "A4 values that reads return are durable on a write quorum";
@@ -24,7 +25,7 @@ const UNWRITTEN: &str = "A6 reads return only values that a client wrote";
 #[derive(Debug)]
 pub(crate) struct Order {
     quorum: usize,
-    asked: HashMap<(SessionId, Sequence), Asked>,
+    asked: HashMap<Client, Asked>,
     /// The highest tag that was answered, by key.
     answered: HashMap<Bytes, Tag>,
 }
@@ -45,8 +46,7 @@ impl Order {
     }
 
     pub(crate) fn asked(&mut self, request: &Request) {
-        let (Request::Write(batch) | Request::Read(batch)) = request;
-        for (place, command) in commands(batch) {
+        for (place, command) in commands(request) {
             let key = Bytes::copy_from_slice(command.key());
             let value = match command {
                 Command::Put { value, .. } => Some(Bytes::copy_from_slice(value)),
@@ -59,29 +59,17 @@ impl Order {
 
     /// Checks a frame of answers.
     pub(crate) fn check(&mut self, frame: &[u8], tags: &Tags, disks: &Disks) -> Verdict {
-        for answer in answers(frame) {
-            let answer = answer.expect("correct replicas send valid answers");
-            let asked = |at: u64| (answer.session, Sequence(answer.first.0 + at));
-            match answer.body {
-                AnswerBody::Written(outcomes) => {
-                    for (at, outcome) in (0..).zip(outcomes.iter()) {
-                        if outcome.status == STORED {
-                            self.written(asked(at), tags, disks)?;
-                        }
-                    }
-                }
-                AnswerBody::Values(values) => {
-                    for (at, (status, value)) in (0..).zip(values.iter()) {
-                        self.read(asked(at), status, value, tags, disks)?;
-                    }
-                }
-                AnswerBody::Refused(_) | AnswerBody::Moved(_) => {}
+        for (client, reply) in replies(frame) {
+            match reply {
+                Reply::Written(outcome) if outcome.status == STORED => self.written(client, tags, disks)?,
+                Reply::Read((status, value)) => self.read(client, status, value, tags, disks)?,
+                Reply::Written(_) => {}
             }
         }
         Ok(())
     }
 
-    fn written(&mut self, place: (SessionId, Sequence), tags: &Tags, disks: &Disks) -> Verdict {
+    fn written(&mut self, place: Client, tags: &Tags, disks: &Disks) -> Verdict {
         let Some(Asked { key, value: Some(value), floor }) = self.asked.get(&place).cloned() else {
             return Ok(());
         };
@@ -94,14 +82,7 @@ impl Order {
         self.check_durable(WRITTEN, &key, tag, disks)
     }
 
-    fn read(
-        &mut self,
-        place: (SessionId, Sequence),
-        status: u8,
-        value: &[u8],
-        tags: &Tags,
-        disks: &Disks,
-    ) -> Verdict {
+    fn read(&mut self, place: Client, status: u8, value: &[u8], tags: &Tags, disks: &Disks) -> Verdict {
         let Some(Asked { key, floor, .. }) = self.asked.get(&place).cloned() else { return Ok(()) };
         let tag = match status {
             FOUND => tags.tag_of(&key, &Bytes::copy_from_slice(value)),
@@ -133,13 +114,4 @@ impl Order {
         *answered = tag.max(*answered);
         Ok(())
     }
-}
-
-fn commands(batch: &Batch) -> impl Iterator<Item = ((SessionId, Sequence), Command<'_>)> {
-    batch.bursts().flat_map(|burst| {
-        let session = burst.session;
-        burst
-            .commands()
-            .filter_map(move |(sequence, command)| Some(((session, sequence), Command::parse(command).ok()?)))
-    })
 }

@@ -9,14 +9,15 @@ use qlab_causality::Dot;
 use qlab_causality::context::{Reading, Update};
 use qlab_engine::laws::{Verdict, broken};
 use qlab_engine::world::WALL_CLOCKS_APART_MAX;
-use qlab_kernel::client::{AnswerBody, answers};
 use qlab_kernel::command::{ABSENT, FOUND, STORED};
-use qlab_kernel::{Batch, Command, Request, Sequence, SessionId, Time};
+use qlab_kernel::{Command, Request, Time};
+use qlab_parts::own_sessions::Client;
 
 use super::disks::Disks;
 use super::history::History;
 use crate::Dynamo;
 use crate::dynamo::{Config, State};
+use crate::simulation::laws::clients::{Reply, commands, replies};
 
 const WRITTEN: &str = "V7 acknowledged writes are durable on a write quorum";
 const DOT: &str = "V1 the answer to a put contains its dot";
@@ -29,7 +30,7 @@ pub(crate) struct Guarantees {
     write_quorum: usize,
     is_sloppy: bool,
     reads_see_writes: bool,
-    asked: HashMap<(SessionId, Sequence), Asked>,
+    asked: HashMap<Client, Asked>,
     /// Answered writes by key, in the order of their answers.
     answered: HashMap<Bytes, Vec<Answered>>,
     /// The world's time at the last burst.
@@ -73,8 +74,7 @@ impl Guarantees {
     }
 
     pub(crate) fn asked(&mut self, request: &Request, history: &mut History) {
-        let (Request::Write(batch) | Request::Read(batch)) = request;
-        for (place, command) in commands(batch) {
+        for (place, command) in commands(request) {
             if self.asked.contains_key(&place) {
                 continue;
             }
@@ -93,25 +93,13 @@ impl Guarantees {
 
     /// Checks a frame of answers.
     pub(crate) fn check(&mut self, frame: &[u8], history: &History, disks: &Disks, core: &Dynamo) -> Verdict {
-        for answer in answers(frame) {
-            let answer = answer.expect("correct replicas send valid answers");
-            let place = |at: u64| (answer.session, Sequence(answer.first.0 + at));
-            match answer.body {
-                AnswerBody::Written(outcomes) => {
-                    for (at, outcome) in (0..).zip(outcomes.iter()) {
-                        if outcome.status == STORED {
-                            self.written(place(at), outcome.number, history, disks, core)?;
-                        }
-                    }
+        for (client, reply) in replies(frame) {
+            match reply {
+                Reply::Written(outcome) if outcome.status == STORED => {
+                    self.written(client, outcome.number, history, disks, core)?
                 }
-                AnswerBody::Values(values) => {
-                    for (at, (status, value)) in (0..).zip(values.iter()) {
-                        if matches!(status, FOUND | ABSENT) {
-                            self.read(place(at), value, history)?;
-                        }
-                    }
-                }
-                AnswerBody::Refused(_) | AnswerBody::Moved(_) => {}
+                Reply::Read((FOUND | ABSENT, value)) => self.read(client, value, history)?,
+                _ => {}
             }
         }
         Ok(())
@@ -119,7 +107,7 @@ impl Guarantees {
 
     fn written(
         &mut self,
-        place: (SessionId, Sequence),
+        place: Client,
         number: u64,
         history: &History,
         disks: &Disks,
@@ -161,7 +149,7 @@ impl Guarantees {
         }
     }
 
-    fn read(&mut self, place: (SessionId, Sequence), value: &[u8], history: &History) -> Verdict {
+    fn read(&mut self, place: Client, value: &[u8], history: &History) -> Verdict {
         let Some(Asked { key, answered, .. }) = self.asked.get(&place) else { return Ok(()) };
         let reading =
             Reading::decode(Bytes::copy_from_slice(value)).expect("correct replicas send valid answers");
@@ -179,14 +167,4 @@ impl Guarantees {
             None => Ok(()),
         }
     }
-}
-
-fn commands(batch: &Batch) -> impl Iterator<Item = ((SessionId, Sequence), Command<'_>)> {
-    let bursts = batch.bursts().filter(|burst| !burst.opens_session());
-    bursts.flat_map(|burst| {
-        let session = burst.session;
-        burst.commands().filter_map(move |(sequence, command)| {
-            Command::parse(command).ok().map(|command| ((session, sequence), command))
-        })
-    })
 }
