@@ -1,7 +1,7 @@
 //! Entries, and the deltas in which they travel.
 
 use bytes::Bytes;
-use qlab_kernel::wire::put_bytes;
+use qlab_kernel::fields::{List, OptionalValue};
 use qlab_kernel::{Reader, Sink, Wire, WireError};
 
 use crate::Actor;
@@ -31,10 +31,7 @@ impl Wire for Entry {
     fn encode(&self, sink: &mut impl Sink) {
         self.version.encode(sink);
         self.key.encode(sink);
-        self.value.is_some().encode(sink);
-        if let Some(value) = &self.value {
-            put_bytes(sink, value);
-        }
+        OptionalValue::encode(&self.value, sink);
     }
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let version = reader.u64()?;
@@ -75,10 +72,7 @@ impl Wire for Delta {
         for version in [self.collected, self.after, self.version] {
             version.encode(sink);
         }
-        u32::try_from(self.entries.len()).expect("a message has fewer than 2^32 entries").encode(sink);
-        for entry in &self.entries {
-            entry.encode(sink);
-        }
+        List::<{ usize::MAX }>::encode(&self.entries, sink);
     }
 
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use qlab_kernel::wire::put_bytes;
-use qlab_kernel::{Reader, Sink, Wire, WireError};
+use qlab_kernel::{Reader, Sink, Wire, WireError, wire};
 
 /// Maximum bytes of a name.
 pub const NAME_BYTES_MAX: usize = 256;
@@ -58,18 +58,15 @@ impl Key {
     }
 }
 
-impl Wire for Kind {
-    fn encode(&self, sink: &mut impl Sink) {
-        (*self as u8).encode(sink);
-    }
-    fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let number = reader.u8()?;
-        Self::ALL
-            .get(usize::from(number))
-            .copied()
-            .ok_or(WireError::Invalid { what: "kind", value: number.into() })
-    }
-}
+wire!(enum Kind {
+    0 => Own,
+    1 => GrowSet,
+    2 => GCounter,
+    3 => PnCounter,
+    4 => LwwRegister,
+    5 => MvRegister,
+    6 => OrSet,
+});
 
 impl Wire for Key {
     fn encode(&self, sink: &mut impl Sink) {

@@ -260,12 +260,8 @@ impl Node {
                 is_valid = false;
                 continue;
             }
-            self.detect_lost_disk(Summary {
-                origin: delta.origin,
-                collected: delta.collected,
-                version: delta.version,
-                fingerprint: 0,
-            });
+            let Delta { origin, collected, version, .. } = delta;
+            self.detect_lost_disk(Summary { collected, version, ..Summary::unknown(origin) });
             // A node never takes its own entries from a peer.
             if delta.origin != self.actor() {
                 is_valid &= self.apply(delta);

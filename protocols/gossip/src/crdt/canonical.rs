@@ -31,12 +31,17 @@ pub(super) fn take_map<K: Ord, V>(
     Ok(pairs.into_iter().collect())
 }
 
-pub(super) fn put_element(sink: &mut impl Sink, element: &Bytes) {
-    put_bytes(sink, element);
-}
+/// An element of at most [`ELEMENT_BYTES_MAX`] bytes, after its length.
+pub(super) struct Element;
 
-pub(super) fn take_element(reader: &mut Reader) -> Result<Bytes, WireError> {
-    reader.take_bytes("element", ELEMENT_BYTES_MAX)
+impl Element {
+    pub(super) fn encode(element: &Bytes, sink: &mut impl Sink) {
+        put_bytes(sink, element);
+    }
+
+    pub(super) fn decode(reader: &mut Reader) -> Result<Bytes, WireError> {
+        reader.take_bytes("element", ELEMENT_BYTES_MAX)
+    }
 }
 
 /// Reads a number that must not be zero.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use qlab_kernel::{Reader, Sink, Wire, WireError, mutant};
 
-use super::canonical::{put_count, put_element, take_element, take_map};
+use super::canonical::{Element, put_count, take_map};
 use super::{Crdt, Dot, DotContext};
 use crate::Actor;
 
@@ -109,14 +109,14 @@ impl Wire for CausalStore {
         put_count(sink, self.values.len());
         for (dot, value) in &self.values {
             dot.encode(sink);
-            put_element(sink, value);
+            Element::encode(value, sink);
         }
     }
 
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let mut store = Self { seen: DotContext::decode(reader)?, ..Self::default() };
         let values =
-            take_map(reader, "order of dots", |reader| Ok((Dot::decode(reader)?, take_element(reader)?)))?;
+            take_map(reader, "order of dots", |reader| Ok((Dot::decode(reader)?, Element::decode(reader)?)))?;
         for (dot, value) in values {
             if !store.seen.contains(dot) {
                 return Err(WireError::Invalid { what: "live dot", value: dot.counter });

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use qlab_kernel::fields::List;
 use qlab_kernel::{Reader, Sink, Wire, WireError, mutant};
 
 use super::canonical::{put_count, take_map, take_positive};
@@ -119,10 +120,7 @@ impl Wire for DotContext {
         put_count(sink, self.ranges.len());
         for (actor, ranges) in &self.ranges {
             actor.encode(sink);
-            put_count(sink, ranges.len());
-            for range in ranges {
-                range.encode(sink);
-            }
+            List::<{ usize::MAX }>::encode(ranges, sink);
         }
     }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use qlab_kernel::{Reader, Sink, Wire, WireError};
 
 use super::Crdt;
-use super::canonical::{put_count, put_element, take_element, take_map};
+use super::canonical::{Element, put_count, take_map};
 
 /// A set that only grows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,11 +47,11 @@ impl Wire for GrowSet {
     fn encode(&self, sink: &mut impl Sink) {
         put_count(sink, self.elements.len());
         for element in &self.elements {
-            put_element(sink, element);
+            Element::encode(element, sink);
         }
     }
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let elements = take_map(reader, "order of elements", |reader| Ok((take_element(reader)?, ())))?;
+        let elements = take_map(reader, "order of elements", |reader| Ok((Element::decode(reader)?, ())))?;
         Ok(Self { elements: elements.into_keys().collect() })
     }
 }

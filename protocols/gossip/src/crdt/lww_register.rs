@@ -1,10 +1,10 @@
 //! The last-writer-wins register.
 
 use bytes::Bytes;
-use qlab_kernel::{Reader, Sink, Wire, WireError, wire};
+use qlab_kernel::wire;
 
 use super::Crdt;
-use super::canonical::{put_element, take_element};
+use super::canonical::Element;
 use crate::Actor;
 
 /// A register that keeps the write with the largest time. The actor and then the value break ties, so any two writes are ordered.
@@ -46,15 +46,5 @@ impl Crdt for LwwRegister {
     }
 }
 
-impl Wire for Write {
-    fn encode(&self, sink: &mut impl Sink) {
-        self.time.encode(sink);
-        self.actor.encode(sink);
-        put_element(sink, &self.value);
-    }
-    fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        Ok(Self { time: reader.u64()?, actor: Actor::decode(reader)?, value: take_element(reader)? })
-    }
-}
-
+wire!(struct Write { time, actor, value: Element });
 wire!(struct LwwRegister { last });

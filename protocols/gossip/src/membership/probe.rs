@@ -11,7 +11,7 @@ use crate::message::Body;
 use crate::roster::Laps;
 
 /// The probe of this period, and when the next one begins.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Probe {
     interval: Duration,
     timeout: Duration,
@@ -31,11 +31,8 @@ impl Probe {
             interval: config.probe_interval,
             timeout: config.probe_timeout,
             proxies: config.proxies,
-            laps: Laps::default(),
-            sequence: 0,
-            target: None,
-            indirect_probes_at: None,
             next: first,
+            ..Self::default()
         }
     }
 
