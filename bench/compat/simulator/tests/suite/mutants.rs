@@ -2,17 +2,44 @@
 //!
 //! `MUTANTS_TABLE=path` searches thoroughly and writes the table there; `MUTANTS=text,text` runs only mutants whose names contain one of
 //! the texts.
+//!
+//! Some bugs show in one world of thousands, so the search begins with the seeds that found them last. If a change of the code gives
+//! these seeds other worlds, the search goes on and only takes longer. `QLAB_GOLDEN=write` stores the new seeds.
+
+use std::collections::BTreeMap;
 
 use qlab_engine::Subject;
 use qlab_engine::mutants::{Matrix, Mutant, locks};
 use qlab_node::{systems, with_system};
 
 const HEADINGS: &str = "| mutant | killed by | faults | median seeds | most |\n|---|---|---|--:|--:|\n";
+const SEEDS_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mutant-seeds.txt");
 
-fn search<P: Subject>(matrix: &mut Matrix, mutants: &[Mutant<P>]) {
+/// The seeds that found each bug, by its name.
+type Seeds = BTreeMap<String, Vec<u64>>;
+
+fn read_seeds() -> Seeds {
+    let entry = |line: &str| {
+        let (name, seeds) = line.split_once(" = ").expect("a line has a name and seeds");
+        (name.to_owned(), seeds.split_whitespace().map(|seed| seed.parse().unwrap()).collect())
+    };
+    std::fs::read_to_string(SEEDS_FILE).unwrap().lines().map(entry).collect()
+}
+
+fn write_seeds(seeds: &Seeds) {
+    let line = |(name, seeds): (&String, &Vec<u64>)| {
+        format!("{name} = {}\n", seeds.iter().map(u64::to_string).collect::<Vec<_>>().join(" "))
+    };
+    std::fs::write(SEEDS_FILE, seeds.iter().map(line).collect::<String>()).unwrap();
+}
+
+fn search<P: Subject>(matrix: &mut Matrix, seeds: &mut Seeds, mutants: &[Mutant<P>]) {
     let only = std::env::var("MUTANTS").unwrap_or_default();
     let wanted = |mutant: &&Mutant<P>| only.split(',').any(|only| mutant.name.contains(only));
-    mutants.iter().filter(wanted).for_each(|mutant| matrix.search(mutant));
+    for mutant in mutants.iter().filter(wanted) {
+        let seeds = seeds.entry(mutant.name.to_owned()).or_default();
+        *seeds = matrix.search_from(mutant, seeds);
+    }
 }
 
 #[test]
@@ -21,15 +48,20 @@ fn search<P: Subject>(matrix: &mut Matrix, mutants: &[Mutant<P>]) {
 fn every_mutant_breaks_one_of_its_laws_and_the_same_worlds_pass_without_it() {
     let path = std::env::var_os("MUTANTS_TABLE");
     let mut matrix = Matrix { is_thorough: path.is_some(), ..Matrix::default() };
+    // The table counts the worlds until the first that finds a bug.
+    let mut seeds = if matrix.is_thorough { Seeds::new() } else { read_seeds() };
     for system in systems::NAMES {
-        with_system!(*system, S => search(&mut matrix, S::MUTANTS))
+        with_system!(*system, S => search(&mut matrix, &mut seeds, S::MUTANTS))
             .expect("the system has a name of the list");
     }
-    search(&mut matrix, &locks::<systems::Raft>());
+    search(&mut matrix, &mut seeds, &locks::<systems::Raft>());
     println!("{}", matrix.rows);
     if let Some(path) = path {
         std::fs::write(path, HEADINGS.to_owned() + &matrix.rows)
             .expect("the file of MUTANTS_TABLE can be written");
+    }
+    if std::env::var_os("QLAB_GOLDEN").is_some_and(|mode| mode == "write") {
+        write_seeds(&seeds);
     }
     assert!(matrix.failures.is_empty(), "{:#?}", matrix.failures);
 }

@@ -33,8 +33,8 @@ impl Kill {
     }
 }
 
-/// Looks for a seeded bug.
-struct Search<'a, P: Subject>(&'a Mutant<P>);
+/// Looks for a seeded bug, first with the seeds that are likely to find it.
+struct Search<'a, P: Subject>(&'a Mutant<P>, &'a [u64]);
 
 impl<P: Subject> Search<'_, P> {
     fn choice(&self) -> Choice {
@@ -63,7 +63,8 @@ impl<P: Subject> Search<'_, P> {
 
     fn kills(&self, range: u64) -> impl Iterator<Item = Kill> {
         let seeds = range * RANGE_SEEDS..range * RANGE_SEEDS + self.0.seeds_max;
-        seeds.filter_map(|seed| self.broken_law(seed).map(|law| Kill { seed, law }))
+        let likely: Vec<u64> = self.1.iter().copied().filter(|seed| seeds.contains(seed)).collect();
+        likely.into_iter().chain(seeds).filter_map(|seed| self.broken_law(seed).map(|law| Kill { seed, law }))
     }
 
     fn is_expected(&self, kill: &Kill) -> bool {
@@ -118,8 +119,14 @@ pub struct Matrix {
 impl Matrix {
     /// Looks for a bug. It is active in the whole process meanwhile, so no other test may run.
     pub fn search<P: Subject>(&mut self, mutant: &Mutant<P>) {
+        self.search_from(mutant, &[]);
+    }
+
+    /// The same, but tries the `likely` seeds before the others of their range. Returns the seeds that found the bug.
+    #[doc(hidden)]
+    pub fn search_from<P: Subject>(&mut self, mutant: &Mutant<P>, likely: &[u64]) -> Vec<u64> {
         mutants::activate(Some(mutant.name));
-        let search = Search(mutant);
+        let search = Search(mutant, likely);
         let kills = search.run(self.is_thorough);
         mutants::activate(None);
         writeln!(self.rows, "{}", search.row(&kills)).expect("writing to a string succeeds");
@@ -131,5 +138,6 @@ impl Matrix {
                 .map(|law| format!("{}: seed {seed} breaks {law} without it", mutant.name))
         };
         self.failures.par_extend(seeds.par_iter().filter_map(clean));
+        seeds
     }
 }
