@@ -1,8 +1,7 @@
 //! A simulated cluster of any size, without sockets. Messages are delayed, lost and duplicated; nodes stop and restart. The seed
 //! determines everything that happens.
 
-use std::cmp::Ordering;
-use std::collections::{BinaryHeap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use qlab_gossip::message::encoded_bytes;
@@ -57,19 +56,13 @@ pub struct World {
     lives: Vec<Life>,
     /// Nodes that are partitioned from all others.
     partitioned: HashSet<usize>,
-    queue: BinaryHeap<ScheduledEvent>,
+    /// By time, and then in the order in which they were added.
+    queue: BTreeMap<(Time, u64), Event>,
     wake_times: Vec<Time>,
     sequence: u64,
     roster: Roster,
     chance: Pcg32,
     outbox: Outbox,
-}
-
-#[derive(Debug)]
-struct ScheduledEvent {
-    at: Time,
-    sequence: u64,
-    event: Event,
 }
 
 #[derive(Debug)]
@@ -100,7 +93,7 @@ impl World {
             messages: 0,
             lives: vec![Life(0); nodes],
             partitioned: HashSet::new(),
-            queue: BinaryHeap::new(),
+            queue: BTreeMap::new(),
             wake_times: vec![NEVER; nodes],
             sequence: 0,
             roster: Roster::new((0..count).map(|node| NodeId(node as u16))),
@@ -177,10 +170,10 @@ impl World {
     /// Runs the simulation for `time`.
     pub fn run(&mut self, time: Duration) {
         let until = self.now + time;
-        while self.queue.peek().is_some_and(|scheduled| scheduled.at <= until) {
-            let scheduled = self.queue.pop().expect("the queue has a next event");
-            self.now = scheduled.at;
-            self.handle(scheduled.event);
+        while let Some(next) = self.queue.first_entry().filter(|next| next.key().0 <= until) {
+            self.now = next.key().0;
+            let event = next.remove();
+            self.handle(event);
         }
         self.now = until;
     }
@@ -261,7 +254,7 @@ impl World {
 
     fn add_event(&mut self, at: Time, event: Event) {
         self.sequence += 1;
-        self.queue.push(ScheduledEvent { at, sequence: self.sequence, event });
+        self.queue.insert((at, self.sequence), event);
     }
 
     fn check(&self, at: usize) {
@@ -276,23 +269,5 @@ impl World {
                 "S1: node {at} knows {state:?} of node {other}, whose own incarnation is {own:?}"
             );
         }
-    }
-}
-
-impl PartialEq for ScheduledEvent {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other) == Ordering::Equal
-    }
-}
-impl Eq for ScheduledEvent {}
-impl PartialOrd for ScheduledEvent {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-impl Ord for ScheduledEvent {
-    /// Reversed, because the heap pops its largest element and the earliest event is next.
-    fn cmp(&self, other: &Self) -> Ordering {
-        (other.at, other.sequence).cmp(&(self.at, self.sequence))
     }
 }
