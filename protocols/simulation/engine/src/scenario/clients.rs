@@ -70,7 +70,11 @@ impl Clients {
         let session = SessionId::owned(number as u16, 1);
         let request = match value {
             Some(value) => Request::Write(write(session, key, value)),
-            None => Request::Read(read(session, key)),
+            None => Request::Read(Batch::of(
+                session,
+                Sequence(1),
+                &[&Command::Get { key: key.as_bytes() }.to_bytes()],
+            )),
         };
         let votes = (self.matching > 1).then(|| {
             let mut votes = Votes::new(self.nodes, self.matching);
@@ -151,21 +155,17 @@ impl Clients {
 impl SentRequest {
     fn operation<'a>(&'a self, process: u32, names: &mut Names<'a>) -> Option<Operation> {
         let key = names.number(&self.key);
-        let (operation, is_done) = match (&self.value, &self.answered) {
-            (Some(value), Answered::Written) => (Operation::put(process, key, names.number(value)), true),
-            (Some(value), Answered::Not) => (Operation::put(process, key, names.number(value)), false),
-            (Some(value), Answered::Taken) => {
-                let refused = Operation::put(process, key, names.number(value));
-                return Some(refused.failed_during(self.at_ns, self.answered_at_ns));
+        let (from, to) = (self.at_ns, self.answered_at_ns);
+        let mut put = |value| Operation::put(process, key, names.number(value));
+        Some(match (&self.value, &self.answered) {
+            (Some(value), Answered::Written) => put(value).during(from, to),
+            (Some(value), Answered::Not) => put(value).unknown_since(from),
+            (Some(value), Answered::Taken) => put(value).failed_during(from, to),
+            (None, Answered::Found(value)) => {
+                Operation::get(process, key, names.number(value)).during(from, to)
             }
-            (None, Answered::Found(value)) => (Operation::get(process, key, names.number(value)), true),
-            (None, Answered::Absent) => (Operation::get(process, key, ABSENT), true),
+            (None, Answered::Absent) => Operation::get(process, key, ABSENT).during(from, to),
             _ => return None,
-        };
-        Some(if is_done {
-            operation.during(self.at_ns, self.answered_at_ns)
-        } else {
-            operation.unknown_since(self.at_ns)
         })
     }
 }
@@ -189,22 +189,8 @@ fn write(session: SessionId, key: &str, value: &str) -> Batch {
     let mut builder = BatchBuilder::new();
     builder.begin(session, Sequence::ZERO, Sequence::ZERO);
     builder.begin(session, Sequence(1), Sequence(1));
-    builder.push_bytes(&encoded(&Command::Put { key: key.as_bytes(), value: value.as_bytes() }));
+    builder.push_bytes(&Command::Put { key: key.as_bytes(), value: value.as_bytes() }.to_bytes());
     builder.finish()
-}
-
-fn read(session: SessionId, key: &str) -> Batch {
-    let mut builder = BatchBuilder::new();
-    builder.begin(session, Sequence(1), Sequence(1));
-    builder.push_bytes(&encoded(&Command::Get { key: key.as_bytes() }));
-    builder.finish()
-}
-
-/// A command's bytes.
-pub(crate) fn encoded(command: &Command<'_>) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    command.encode(&mut bytes);
-    bytes
 }
 
 fn reason(refusal: Refusal) -> String {

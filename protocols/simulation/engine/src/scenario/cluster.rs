@@ -7,7 +7,7 @@ mod view;
 use std::time::Duration;
 
 use qlab_checker::Model;
-use qlab_journal::FaultDisk;
+use qlab_journal::{FaultDisk, JournalError};
 use qlab_kernel::client::answers;
 use qlab_kernel::limits::SESSIONS_MAX;
 use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, NodeSet, Outgoing, Seat, Ticket, Time};
@@ -40,6 +40,12 @@ pub(crate) enum CommandError {
 impl From<Violation> for CommandError {
     fn from(violation: Violation) -> Self {
         Self::Broken(violation)
+    }
+}
+
+impl From<JournalError> for CommandError {
+    fn from(error: JournalError) -> Self {
+        Self::Broken(Violation { law: JOURNAL, what: error.to_string() })
     }
 }
 
@@ -107,8 +113,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
         let node = self.place(log.node)?;
         let records = S::records(log).map_err(CommandError::Impossible)?;
         let records: Vec<_> = (1..).map(Lsn).zip(records).collect();
-        write_records(log.node, self.replicas[node].disk.clone(), &records)
-            .map_err(|error| journal(&error))?;
+        write_records(log.node, self.replicas[node].disk.clone(), &records)?;
         self.clients.record_given(log);
         self.start(log.node, records)
     }
@@ -202,21 +207,18 @@ impl<S: ScenarioProtocol> Cluster<S> {
 
     // Bursts and their output.
 
-    fn burst(&mut self, node: NodeId, inputs: Vec<Input<S::Message>>) -> Result<(), CommandError> {
+    fn burst(&mut self, node: NodeId, mut inputs: Vec<Input<S::Message>>) -> Result<(), CommandError> {
         let replica = &mut self.replicas[usize::from(node.0)];
         let running = replica.running.as_mut().expect("the caller has checked that the replica runs");
         let mut output = Output::default();
         let (clock, chance) = (replica.clock, &mut self.chance);
-        let result = match &mut replica.behaviour {
-            None => running.burst_without_timeout(clock, inputs.into_iter(), |_| {}, &mut output),
-            Some(behaviour) => {
-                let received: Vec<_> =
-                    inputs.into_iter().filter_map(|input| behaviour.receive(input)).collect();
-                let tamper = |effects: &mut Effects<S>| behaviour.rewrite(clock, effects, chance);
-                running.burst_without_timeout(clock, received.into_iter(), tamper, &mut output)
-            }
+        if let Some(behaviour) = &mut replica.behaviour {
+            inputs = inputs.into_iter().filter_map(|input| behaviour.receive(input)).collect();
+        }
+        let tamper = |effects: &mut Effects<S>| {
+            replica.behaviour.iter_mut().for_each(|behaviour| behaviour.rewrite(clock, effects, chance))
         };
-        result.map_err(|error| journal(&error))?;
+        running.burst_without_timeout(clock, inputs.into_iter(), tamper, &mut output)?;
         let has_image = running.has_image();
         self.handle_output(node, output)?;
         // A host does the same: it does not wait for another input.
@@ -266,13 +268,9 @@ impl<S: ScenarioProtocol> Cluster<S> {
         self.laws.after_burst(&burst)
     }
 
-    fn print(&mut self, line: String) {
-        self.printed.push(line);
-    }
-
     fn refuse(&mut self, line: String) {
         self.answered = Answered::Refused;
-        self.print(line);
+        self.printed.push(line);
     }
 
     fn place(&self, node: NodeId) -> Result<usize, CommandError> {
@@ -306,10 +304,6 @@ impl<S: ScenarioProtocol> Cluster<S> {
 
 fn id(process: usize) -> NodeId {
     NodeId(u16::try_from(process).expect("a scenario has at most 15 replicas"))
-}
-
-fn journal(error: &qlab_journal::JournalError) -> CommandError {
-    CommandError::Broken(Violation { law: JOURNAL, what: error.to_string() })
 }
 
 fn describe_event(node: NodeId, event: &Event) -> String {

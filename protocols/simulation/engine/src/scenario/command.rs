@@ -244,8 +244,8 @@ impl fmt::Display for Command {
                 }
                 Ok(())
             }
-            Self::Wait(time) => write!(f, "wait {}", Time(*time)),
-            Self::Tick(node, time) => write!(f, "tick {node} {}", Time(*time)),
+            Self::Wait(time) => write!(f, "wait {}", written(*time)),
+            Self::Tick(node, time) => write!(f, "tick {node} {}", written(*time)),
             Self::Timeout(node) => write!(f, "timeout {node}"),
             Self::Propose { node, key, value } => write!(f, "propose {node} {key} {value}"),
             Self::Read { node, key } => write!(f, "read {node} {key}"),
@@ -338,16 +338,8 @@ impl fmt::Display for Answered {
 }
 
 /// A time as text, in the largest unit that leaves no fraction.
-struct Time(Duration);
-
-impl fmt::Display for Time {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0.as_micros() {
-            us if us % 1_000_000 == 0 => write!(f, "{}s", us / 1_000_000),
-            us if us % 1_000 == 0 => write!(f, "{}ms", us / 1_000),
-            us => write!(f, "{us}us"),
-        }
-    }
+fn written(time: Duration) -> String {
+    qlab_input::written_duration(time - Duration::from_nanos(u64::from(time.subsec_nanos() % 1_000)))
 }
 
 fn list(nodes: &[NodeId]) -> String {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use qlab_kernel::NodeId;
+use qlab_kernel::{NodeId, NodeSet};
 
 use super::command::Links;
 
@@ -75,19 +75,15 @@ impl<M: Clone> InFlight<M> {
         count
     }
 
-    /// Cuts the selected links between `nodes` replicas.
-    pub(crate) fn cut(&mut self, nodes: u16, links: impl Fn(NodeId, NodeId) -> bool) {
-        let pairs = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (NodeId(from), NodeId(to))));
+    /// Cuts the selected links between these replicas.
+    pub(crate) fn cut(&mut self, nodes: NodeSet, links: impl Fn(NodeId, NodeId) -> bool) {
+        let pairs = nodes.iter().flat_map(|from| nodes.iter().map(move |to| (from, to)));
         self.cut.extend(pairs.filter(|(from, to)| links(*from, *to)));
         self.drop_messages_on_cut_links();
     }
 
     pub(crate) fn mend(&mut self, links: &Links) {
         self.cut.retain(|(from, to)| !links.contain(*from, *to));
-    }
-
-    pub(crate) fn heal(&mut self) {
-        self.cut.clear();
     }
 
     fn drop_messages_on_cut_links(&mut self) {

@@ -166,17 +166,13 @@ impl<'a> Words<'a> {
     }
 
     fn crash(&mut self) -> Result<Crash, Unreadable> {
-        match self.peek(0) {
-            None => Ok(Crash::Idle),
-            Some("writing") => {
-                self.next += 1;
-                Ok(Crash::Writing)
-            }
-            Some("torn") => {
-                self.next += 1;
-                Ok(Crash::Torn { bytes: self.number("the number of bytes that the disk keeps")? })
-            }
-            Some(other) => self.fail(format!(
+        if self.peek(0).is_none() {
+            return Ok(Crash::Idle);
+        }
+        match self.word("the kind of crash")? {
+            "writing" => Ok(Crash::Writing),
+            "torn" => Ok(Crash::Torn { bytes: self.number("the number of bytes that the disk keeps")? }),
+            other => self.fail_back(format!(
                 "expected `writing`, `torn BYTES` or the end of the line, but found {other:?}"
             )),
         }
@@ -278,15 +274,13 @@ impl<'a> Words<'a> {
 
     fn node(&mut self) -> Result<NodeId, Unreadable> {
         let word = self.word("a replica's number")?;
-        node(word).map_or_else(
-            || {
-                self.fail_back(format!(
-                    "{word:?} is not a replica; expected a number from 0 to {}",
-                    NODES_MAX - 1
-                ))
-            },
-            Ok,
-        )
+        match node(word) {
+            Some(node) => Ok(node),
+            None => self.fail_back(format!(
+                "{word:?} is not a replica; expected a number from 0 to {}",
+                NODES_MAX - 1
+            )),
+        }
     }
 
     fn node_if_any(&mut self) -> Result<Option<NodeId>, Unreadable> {
@@ -324,13 +318,9 @@ impl<'a> Words<'a> {
     }
 
     fn word(&mut self, what: &str) -> Result<&'a str, Unreadable> {
-        match self.peek(0) {
-            Some(word) => {
-                self.next += 1;
-                Ok(word)
-            }
-            None => self.fail(format!("expected {what}")),
-        }
+        let Some(word) = self.peek(0) else { return self.fail(format!("expected {what}")) };
+        self.next += 1;
+        Ok(word)
     }
 
     fn peek(&self, ahead: usize) -> Option<&'a str> {

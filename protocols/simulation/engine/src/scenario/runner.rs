@@ -1,7 +1,7 @@
 //! Executes the commands of a scenario, one after the other.
 
 use super::cluster::{Cluster, CommandError};
-use super::command::{Command, Expectation, GivenLog, Shown};
+use super::command::{Command, Expectation, GivenLog, Links, Shown};
 use super::protocol::ScenarioProtocol;
 use super::script::{self, Line};
 use super::{Difference, ScenarioError, ScenarioOutput};
@@ -155,7 +155,7 @@ fn execute_on<S: ScenarioProtocol>(cluster: &mut Cluster<S>, command: &Command) 
         Command::Partition(groups) => return cluster.partition(groups),
         Command::Cut(links) => cluster.cut(links),
         Command::Mend(links) => cluster.mend(links),
-        Command::Heal => cluster.heal(),
+        Command::Heal => cluster.mend(&Links::ALL),
         Command::Settle => return cluster.settle(),
         Command::Byzantine { node, behaviour } => return cluster.make_byzantine(*node, behaviour),
         Command::Yield { node, to } => return cluster.yield_to(*node, *to),

@@ -4,7 +4,7 @@ use qlab_journal::FaultDisk;
 use qlab_journal::fault_disk::{Fate, SECTOR_BYTES};
 use qlab_kernel::NodeId;
 
-use super::{Cluster, CommandError, journal};
+use super::{Cluster, CommandError};
 use crate::laws::Laws;
 use crate::scenario::command::{Answered, Crash};
 use crate::scenario::protocol::ScenarioProtocol;
@@ -14,7 +14,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
     pub(crate) fn sync(&mut self, node: NodeId) -> Result<(), CommandError> {
         let process = self.running_replica(node)?;
         let running = self.replicas[process].running.as_mut().expect("the replica runs");
-        running.commit().map_err(|error| journal(&error))?;
+        running.commit()?;
         self.laws.synced(process, running.durable())?;
         self.burst(node, Vec::new())
     }
@@ -27,7 +27,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
             return Err(CommandError::Impossible(format!("{node} is down already")));
         };
         // The mark is synced first, so that only the write itself can be torn.
-        running.sync_mark().map_err(|error| journal(&error))?;
+        running.sync_mark()?;
         if crash != Crash::Idle {
             if !running.wants_commit() {
                 return Err(CommandError::Impossible(format!("{node} has nothing to write")));

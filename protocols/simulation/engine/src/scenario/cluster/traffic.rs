@@ -1,6 +1,6 @@
 //! Commands that deliver, drop and hold messages, and that cut links.
 
-use qlab_kernel::{Input, NodeId};
+use qlab_kernel::{Input, NodeId, NodeSet};
 
 use super::{Cluster, CommandError, Replica, id};
 use crate::scenario::command::{Action, Links};
@@ -59,7 +59,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
             let is_running = self.replicas[usize::from(to.0)].running.is_some();
             if is_printed {
                 let suffix = if is_running { "" } else { " (the receiver is down)" };
-                self.print(format!("{from} -> {to} {}{suffix}", S::describe(&message)));
+                self.printed.push(format!("{from} -> {to} {}{suffix}", S::describe(&message)));
             }
             if is_running {
                 inboxes[usize::from(to.0)].push(Input::Message { from, message });
@@ -77,23 +77,18 @@ impl<S: ScenarioProtocol> Cluster<S> {
             self.place(*node)?;
         }
         let group = |node: NodeId| groups.iter().position(|group| group.contains(&node));
-        self.in_flight.cut(self.nodes(), |from, to| group(from) != group(to));
+        self.in_flight.cut(NodeSet::first(self.replicas.len()), |from, to| group(from) != group(to));
         Ok(())
     }
 
     /// Cuts links.
     pub(crate) fn cut(&mut self, links: &Links) {
-        self.in_flight.cut(self.nodes(), |from, to| links.contain(from, to));
+        self.in_flight.cut(NodeSet::first(self.replicas.len()), |from, to| links.contain(from, to));
     }
 
     /// Mends links.
     pub(crate) fn mend(&mut self, links: &Links) {
         self.in_flight.mend(links);
-    }
-
-    /// Mends all links.
-    pub(crate) fn heal(&mut self) {
-        self.in_flight.heal();
     }
 
     /// Delivers and syncs until nothing is left to do.
@@ -135,10 +130,6 @@ impl<S: ScenarioProtocol> Cluster<S> {
             return Err(CommandError::Impossible(format!("more than {MESSAGES_MAX} messages are in flight")));
         }
         Ok(())
-    }
-
-    fn nodes(&self) -> u16 {
-        u16::try_from(self.replicas.len()).expect("a scenario has at most 15 replicas")
     }
 }
 

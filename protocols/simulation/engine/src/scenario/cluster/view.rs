@@ -39,7 +39,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
             }
             None => format!("{node} down"),
         };
-        self.print(line);
+        self.printed.push(line);
         Ok(())
     }
 
@@ -47,7 +47,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
     pub(crate) fn show_logs(&mut self) -> Result<(), CommandError> {
         for process in 0..self.replicas.len() {
             let log = self.state(id(process))?.map_or("down".to_owned(), |(state, _)| state.log);
-            self.print(format!("{process}: {log}").trim_end().to_owned());
+            self.printed.push(format!("{process}: {log}").trim_end().to_owned());
         }
         Ok(())
     }
