@@ -10,9 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use qlab_causality::VectorClock;
 use qlab_causality::context::{Reading, Update};
-use qlab_kernel::{
-    Batch, BatchBuilder, Command, Input, NodeId, ReplyBody, Request, Sequence, SessionId, Ticket,
-};
+use qlab_kernel::{Batch, Command, Input, NodeId, ReplyBody, Request, Sequence, SessionId, Ticket};
 use qlab_quorum::Dynamo;
 use qlab_quorum::dynamo::{Config, Conflicts};
 use rand::{RngExt, SeedableRng};
@@ -194,10 +192,7 @@ fn session(node: NodeId) -> SessionId {
 }
 
 fn batch(node: NodeId, number: u64, command: Command<'_>) -> Batch {
-    let mut builder = BatchBuilder::new();
-    builder.begin(session(node), Sequence(number), Sequence(number));
-    builder.push_bytes(&command.to_bytes());
-    builder.finish()
+    Batch::of(session(node), Sequence(number), &[&command.to_bytes()])
 }
 
 /// Sends a request after some time, and waits for its answer.

@@ -79,16 +79,9 @@ impl ByzantineClient {
     pub(crate) fn attack(&mut self, chance: &mut Pcg32) -> Vec<AttackRequest> {
         let all = NodeSet::first(self.nodes);
         match self.kind {
-            AttackKind::WithoutProof => {
-                let request = self.write(1, chance);
-                all.iter()
-                    .map(|to| AttackRequest { to, request: request.clone(), invalid_for: all })
-                    .collect()
-            }
+            AttackKind::WithoutProof => self.write_to_all(all, chance),
             AttackKind::PartialProof => {
-                let invalid_for = all.iter().filter(|_| chance.random()).collect();
-                let request = self.write(1, chance);
-                all.iter().map(|to| AttackRequest { to, request: request.clone(), invalid_for }).collect()
+                self.write_to_all(all.iter().filter(|_| chance.random()).collect(), chance)
             }
             AttackKind::ConflictingRequests => {
                 let number = self.next;
@@ -100,23 +93,15 @@ impl ByzantineClient {
             }
             AttackKind::ForeignSession => {
                 let own = std::mem::replace(&mut self.session, SessionId::owned(0, 1));
-                let request = self.write(1, chance);
+                let request = self.write_to_one(1, chance);
                 self.session = own;
-                self.to_one(request, chance).into_iter().collect()
+                vec![request]
             }
-            AttackKind::LargeRequests => {
-                let request = self.write(LARGE_VALUE_BYTES, chance);
-                self.to_one(request, chance).into_iter().collect()
-            }
-            AttackKind::ManyRequests => (0..REQUESTS_AT_ONCE)
-                .filter_map(|_| {
-                    let request = self.write(1, chance);
-                    self.to_one(request, chance)
-                })
-                .collect(),
+            AttackKind::LargeRequests => vec![self.write_to_one(LARGE_VALUE_BYTES, chance)],
+            AttackKind::ManyRequests => (0..REQUESTS_AT_ONCE).map(|_| self.write_to_one(1, chance)).collect(),
             AttackKind::ManySessions => {
                 let request = self.open_sessions();
-                self.to_one(request, chance).into_iter().collect()
+                vec![self.to_one(request, chance)]
             }
         }
     }
@@ -130,25 +115,30 @@ impl ByzantineClient {
         Request::Write(builder.finish())
     }
 
-    fn to_one(&self, request: Request, chance: &mut Pcg32) -> Option<AttackRequest> {
+    fn write_to_all(&mut self, invalid_for: NodeSet, chance: &mut Pcg32) -> Vec<AttackRequest> {
+        let (all, request) = (NodeSet::first(self.nodes), self.write(1, chance));
+        all.iter().map(|to| AttackRequest { to, request: request.clone(), invalid_for }).collect()
+    }
+
+    fn write_to_one(&mut self, bytes: usize, chance: &mut Pcg32) -> AttackRequest {
+        let request = self.write(bytes, chance);
+        self.to_one(request, chance)
+    }
+
+    fn to_one(&self, request: Request, chance: &mut Pcg32) -> AttackRequest {
         let to = NodeId(chance.random_range(0..self.nodes) as u16);
-        Some(AttackRequest { to, request, invalid_for: NodeSet::EMPTY })
+        AttackRequest { to, request, invalid_for: NodeSet::EMPTY }
     }
 
     /// The next request. One in eight opens the session.
     fn write(&mut self, bytes: usize, chance: &mut Pcg32) -> Request {
-        let mut builder = BatchBuilder::new();
         if chance.random_ratio(1, 8) {
-            builder.begin(self.session, Sequence::ZERO, Sequence::ZERO);
-            return Request::Write(builder.finish());
+            return Request::Write(Batch::of(self.session, Sequence::ZERO, &[]));
         }
         let value = vec![chance.random(); bytes];
-        let mut command = Vec::new();
-        Command::Put { key: KEY, value: &value }.encode(&mut command);
-        builder.begin(self.session, self.next, self.next);
-        builder.push_bytes(&command);
+        let batch =
+            Batch::of(self.session, self.next, &[&Command::Put { key: KEY, value: &value }.to_bytes()]);
         self.next = self.next.next();
-        let batch: Batch = builder.finish();
         Request::Write(batch)
     }
 }

@@ -9,8 +9,8 @@ mod owner_view;
 use std::time::Duration;
 
 use qlab_kernel::client::{Answer, AnswerBody};
-use qlab_kernel::{Batch, BatchBuilder, NodeId, Outcome, Refusal, Request, Sequence, SessionId, Time};
-use qlab_machines::lock::{self, Command, LockId, OwnerId, Policy, Token};
+use qlab_kernel::{Batch, NodeId, Outcome, Refusal, Request, Sequence, SessionId, Time};
+use qlab_machines::lock::{self, LockId, OwnerId, Policy, Token};
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
@@ -20,7 +20,7 @@ use self::owner_view::OwnerView;
 use crate::client_answers::ClientNumber;
 use crate::clients::{NextStep, Receivers};
 use crate::clock::Clock;
-use crate::draw::percent;
+use crate::draw::{percent, pick};
 
 /// Shortest timeout of an attempt: longer than a query may be parked. The next attempt goes to another replica.
 const TIMEOUT: Duration = Duration::from_millis(150);
@@ -50,6 +50,7 @@ pub(crate) struct LockClient {
     next: Sequence,
     pending: Option<PendingRequest>,
     next_replica: NodeId,
+    /// Number of the newest attempt. Only its timeout counts.
     attempts: u64,
     pub(crate) clock: Clock,
     owner_view: Option<OwnerView>,
@@ -64,17 +65,16 @@ struct PendingRequest {
     /// `None` while a session is being opened.
     lock_request: Option<LockRequest>,
     attempts: u32,
-    attempt_number: u64,
 }
 
 impl LockClient {
     pub(crate) fn new(number: ClientNumber, nodes: usize, locks: u64, clock: Clock) -> Self {
-        let mut lock_client = Self {
+        Self {
             number,
             nodes,
             locks,
-            session: SessionId::ZERO,
-            sessions: 0,
+            session: SessionId::owned(number as u16, 1),
+            sessions: 1,
             is_open: false,
             next: Sequence(1),
             pending: None,
@@ -83,9 +83,7 @@ impl LockClient {
             clock,
             owner_view: None,
             may_give_up: true,
-        };
-        lock_client.renew_session();
-        lock_client
+        }
     }
 
     /// Whether it waits for an answer.
@@ -111,7 +109,8 @@ impl LockClient {
     /// Makes a new request, or opens the session or an owner first. `seen` are tokens of grants reported to clients.
     pub(crate) fn ask(&mut self, now: Time, seen: &[(LockId, Token)], chance: &mut Pcg32) -> NextStep {
         if !self.is_open {
-            return self.open_session();
+            let opening = Request::Write(Batch::of(self.session, Sequence::ZERO, &[]));
+            return self.first_attempt(Sequence::ZERO, opening, None);
         }
         if percent(chance, RANDOM_REPLICA_PERCENT) {
             self.next_replica = NodeId(chance.random_range(0..self.nodes) as u16);
@@ -122,9 +121,7 @@ impl LockClient {
 
     fn lock_request(&self, seen: &[(LockId, Token)], chance: &mut Pcg32) -> LockRequest {
         if self.number == 0 && self.next == Sequence(1) {
-            return LockRequest::Policy(
-                [Policy::Detect, Policy::WaitDie, Policy::WoundWait][chance.random_range(0..3)],
-            );
+            return LockRequest::Policy(pick(chance, &[Policy::Detect, Policy::WaitDie, Policy::WoundWait]));
         }
         let Some(owner_view) = &self.owner_view else { return LockRequest::Open };
         if owner_view.aborted {
@@ -151,54 +148,33 @@ impl LockClient {
             self.owner_view = Some(OwnerView::new());
         }
         if let Some(owner_view) = &mut self.owner_view {
-            owner_view.give_up_locks(lock_request);
-            if let LockRequest::Open | LockRequest::Renew = lock_request {
-                owner_view.record_renewal(sequence, local);
-            }
+            owner_view.on_request(sequence, lock_request, local);
         }
         let value = chance.random::<u64>().to_le_bytes();
-        let batch = self.batch(sequence, &lock_request.command(self.owner().unwrap_or_default(), &value));
+        let command = lock_request.command(self.owner().unwrap_or_default(), &value);
+        let batch = Batch::of(self.session, sequence, &[&command.to_bytes()]);
         let request = if let LockRequest::Await(..) = lock_request {
             Request::Read(batch)
         } else {
             Request::Write(batch)
         };
-        self.pending = Some(PendingRequest {
-            sequence,
-            request,
-            lock_request: Some(lock_request),
-            attempts: 0,
-            attempt_number: 0,
-        });
-        self.attempt()
+        self.first_attempt(sequence, request, Some(lock_request))
     }
 
-    fn open_session(&mut self) -> NextStep {
-        let mut builder = BatchBuilder::new();
-        builder.begin(self.session, Sequence::ZERO, Sequence::ZERO);
-        let request = Request::Write(builder.finish());
-        self.pending = Some(PendingRequest {
-            sequence: Sequence::ZERO,
-            request,
-            lock_request: None,
-            attempts: 0,
-            attempt_number: 0,
-        });
+    fn first_attempt(
+        &mut self,
+        sequence: Sequence,
+        request: Request,
+        lock_request: Option<LockRequest>,
+    ) -> NextStep {
+        self.pending = Some(PendingRequest { sequence, request, lock_request, attempts: 0 });
         self.attempt()
-    }
-
-    fn batch(&self, sequence: Sequence, command: &Command<'_>) -> Batch {
-        let mut builder = BatchBuilder::new();
-        builder.begin(self.session, sequence, sequence);
-        builder.push_bytes(&command.to_bytes());
-        builder.finish()
     }
 
     fn attempt(&mut self) -> NextStep {
         let pending = self.pending.as_mut().expect("a request is pending");
         self.attempts += 1;
         pending.attempts += 1;
-        pending.attempt_number = self.attempts;
         NextStep::Ask {
             to: Receivers::One(self.next_replica),
             request: pending.request.clone(),
@@ -209,7 +185,7 @@ impl LockClient {
 
     /// An attempt timed out: tries again elsewhere, or gives up.
     pub(crate) fn on_timeout(&mut self, attempt_number: u64) -> Option<NextStep> {
-        let pending = self.pending.as_ref().filter(|pending| pending.attempt_number == attempt_number)?;
+        let pending = self.pending.as_ref().filter(|_| attempt_number == self.attempts)?;
         self.next_replica = NodeId(((usize::from(self.next_replica.0) + 1) % self.nodes) as u16);
         if pending.attempts < ATTEMPTS_MAX || !self.may_give_up {
             return Some(self.attempt());
@@ -230,36 +206,31 @@ impl LockClient {
         if answer.session != self.session || answer.first != pending.sequence {
             return None;
         }
-        let (status, number) = match answer.body {
+        let outcome = match answer.body {
             AnswerBody::Refused(Refusal::NotLeader(leader)) => return self.redirect(leader),
             AnswerBody::Refused(Refusal::Busy) | AnswerBody::Moved(_) => return None,
-            AnswerBody::Written(outcomes) => {
-                let outcome = outcomes.iter().next()?;
-                (outcome.status, outcome.number)
-            }
+            AnswerBody::Written(outcomes) => outcomes.iter().next()?,
             AnswerBody::Values(values) => {
                 let (status, value) = values.iter().next()?;
-                (status, value.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes)))
+                Outcome { status, number: value.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes)) }
             }
         };
         let pending = self.pending.take().expect("a request is pending");
         let Some(lock_request) = pending.lock_request else {
-            self.is_open = status == Outcome::OPENED;
+            self.is_open = outcome.status == Outcome::OPENED;
             return Some((NextStep::Pause, LockEvent::Nothing));
         };
-        if matches!(status, Outcome::EXPIRED | Outcome::SETTLED | Outcome::OUT_OF_WINDOW) {
+        if matches!(outcome.status, Outcome::EXPIRED | Outcome::SETTLED | Outcome::OUT_OF_WINDOW) {
             self.owner_view = None;
             self.renew_session();
             return Some((NextStep::Pause, LockEvent::Nothing));
         }
         let local = self.clock.local(now);
         let lock_event = match &mut self.owner_view {
-            Some(owner_view) => {
-                owner_view.on_answer(pending.sequence, lock_request, Outcome { status, number }, local)
-            }
+            Some(owner_view) => owner_view.on_answer(pending.sequence, lock_request, outcome, local),
             None => LockEvent::Nothing,
         };
-        let ended = status == lock::NO_OWNER || matches!(lock_request, LockRequest::Close);
+        let ended = outcome.status == lock::NO_OWNER || matches!(lock_request, LockRequest::Close);
         if ended || self.owner() == Some(OwnerId(0)) {
             self.owner_view = None;
         }

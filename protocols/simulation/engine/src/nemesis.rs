@@ -46,54 +46,38 @@ impl<S: Subject> World<'_, S> {
         until: Time,
     ) -> Result<bool, Violation> {
         let is_up = self.processes[target].running.is_some();
-        Ok(match injection.fault {
+        match injection.fault {
             Fault::Kill | Fault::PowerLoss if is_up => {
-                self.kill(target, injection.fault == Fault::PowerLoss, until)?;
-                true
+                self.kill(target, injection.fault == Fault::PowerLoss, until)?
             }
             Fault::Blackout => {
                 for process in 0..self.processes.len() {
                     let restart_at = self.now + below(&mut self.chance, injection.duration);
                     self.kill(process, true, restart_at)?;
                 }
-                true
             }
-            Fault::Pause if is_up => {
-                self.processes[target].paused_until = until;
-                true
-            }
-            Fault::SlowNode if is_up => {
-                self.processes[target].slow_until = until;
-                true
-            }
-            Fault::DiskStall if is_up => {
-                self.processes[target].stalled_until = until;
-                true
-            }
+            Fault::Pause if is_up => self.processes[target].paused_until = until,
+            Fault::SlowNode if is_up => self.processes[target].slow_until = until,
+            Fault::DiskStall if is_up => self.processes[target].stalled_until = until,
             Fault::DiskFull if is_up => {
                 let disk = &self.processes[target].disk;
                 let used = disk.segments().iter().map(|(_, bytes)| *bytes).sum::<u64>();
                 disk.set_capacity(Some(usize::try_from(used).expect("simulated disks are small")));
                 self.schedule_at(until, WorldEvent::EndFault { number });
-                true
             }
-            Fault::SyncError if is_up => {
-                self.processes[target].disk.fail_sync_after(0);
-                true
-            }
+            Fault::SyncError if is_up => self.processes[target].disk.fail_sync_after(0),
             Fault::ReadError if is_up => {
                 self.kill(target, false, self.now + injection.duration / 2)?;
                 let disk = &self.processes[target].disk;
                 let segment = disk.segments().first().map(|(segment, _)| *segment);
                 disk.fail_reads(segment);
                 self.schedule_at(until, WorldEvent::EndFault { number });
-                segment.is_some()
+                return Ok(segment.is_some());
             }
             Fault::BitFlip if self.may_lose(target) => return self.flip(target, injection.salt, until),
             Fault::Wipe if self.may_lose(target) => {
                 self.end(target)?;
                 self.wipe(target, until);
-                true
             }
             Fault::Partition | Fault::OneWay | Fault::Partial => {
                 let blocked = blocked(injection, target % self.schedule.nodes, self.schedule.nodes);
@@ -101,24 +85,20 @@ impl<S: Subject> World<'_, S> {
                 self.network.cut(Cut { id: number as u64, fault: injection.fault, blocked });
                 self.schedule_at(until, WorldEvent::EndFault { number });
                 // Counts the cut itself. Each message that it drops is counted, too.
-                any
+                return Ok(any);
             }
             Fault::ClockJump if !self.trusts_clocks() => {
-                self.processes[target].clock.jump(self.now, injection.duration);
-                true
+                self.processes[target].clock.jump(self.now, injection.duration)
             }
             Fault::ClockStrobe if !S::STEADY_CLOCKS => {
                 let healing = Time(1) + self.schedule.fault_phase;
                 self.strobe(target, until.min(healing), true);
-                true
             }
-            Fault::Transfer if is_up => {
-                self.give(target, Input::Yield { to: None });
-                true
-            }
-            Fault::Reconfigure => self.draw_change(injection.salt),
-            _ => false,
-        })
+            Fault::Transfer if is_up => self.give(target, Input::Yield { to: None }),
+            Fault::Reconfigure => return Ok(self.draw_change(injection.salt)),
+            _ => return Ok(false),
+        }
+        Ok(true)
     }
 
     /// Makes a clock run fast and slow by turns until `until`. Then it runs at the normal rate.
@@ -226,13 +206,8 @@ fn blocked(injection: Injection, target: usize, nodes: usize) -> Vec<bool> {
     let scattered: Vec<bool> = (0..nodes * nodes).map(|_| chance.random_bool(0.3)).collect();
     let is_blocked = |from: usize, to: usize| match injection.fault {
         Fault::Partition => side[from] != side[to],
-        Fault::OneWay => {
-            if sends {
-                to == target
-            } else {
-                from == target
-            }
-        }
+        Fault::OneWay if sends => to == target,
+        Fault::OneWay => from == target,
         _ => match shape {
             // All replicas reach the target, and no other replica.
             0 => from != target && to != target,

@@ -234,9 +234,7 @@ impl<P: Protocol> Running<P> {
 
     /// The value that the state machine holds under a key.
     pub(crate) fn value(&self, key: &[u8]) -> Option<Vec<u8>> {
-        let mut query = Vec::new();
-        Command::Get { key }.encode(&mut query);
-        let value = self.replica.application().kv()?.query(&query);
+        let value = self.replica.application().kv()?.query(&Command::Get { key }.to_bytes());
         (value.status == kv::FOUND).then(|| value.bytes.into_owned())
     }
 

@@ -200,11 +200,10 @@ impl Traffic {
     pub const LEAST: Self = Self { in_flight: 1, commands_max: 1, value_bytes: 8 };
 
     fn drawn(chance: &mut Pcg32) -> Self {
-        let mut pick = |choices: &[usize]| choices[chance.random_range(0..choices.len())];
         Self {
-            in_flight: pick(&[1, 1, 4, 8]),
-            commands_max: pick(&[1, 1, 1, 3]),
-            value_bytes: pick(&[8, 8, 30, 100]),
+            in_flight: pick(chance, &[1, 1, 4, 8]),
+            commands_max: pick(chance, &[1, 1, 1, 3]),
+            value_bytes: pick(chance, &[8, 8, 30, 100]),
         }
     }
 
@@ -267,12 +266,8 @@ fn draw_injections(schedule: &Schedule, chance: &mut Pcg32) -> Vec<Injection> {
     // Some worlds have hardly any rest between two faults.
     let count_max = (4 + 2 * kinds.len()) * [1, 1, 4][chance.random_range(0..3)];
     let count = chance.random_range(1..=count_max);
-    let mut injections: Vec<Injection> = (0..count)
-        .map(|_| {
-            let fault = kinds[chance.random_range(0..kinds.len())];
-            draw_injection(fault, schedule, chance)
-        })
-        .collect();
+    let mut injections: Vec<Injection> =
+        (0..count).map(|_| draw_injection(pick(chance, &kinds), schedule, chance)).collect();
     injections.sort_by_key(|injection| injection.at);
     injections
 }

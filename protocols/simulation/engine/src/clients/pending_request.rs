@@ -5,7 +5,7 @@ use std::ops::Range;
 use qlab_causality::context::{ClientContext, Update};
 use qlab_checker::{ABSENT, Function, Operation};
 use qlab_kernel::client::Answer;
-use qlab_kernel::{BatchBuilder, NodeId, Request, Sequence, SessionId, Time};
+use qlab_kernel::{Batch, BatchBuilder, NodeId, Request, Sequence, SessionId, Time};
 use qlab_machines::Command;
 
 #[derive(Debug)]
@@ -42,12 +42,10 @@ pub(super) struct Writing<'a> {
 impl PendingRequest {
     /// Opens a session.
     pub(super) fn opening(now: Time, session: SessionId) -> Self {
-        let mut builder = BatchBuilder::new();
-        builder.begin(session, Sequence::ZERO, Sequence::ZERO);
         Self {
             session,
             first: Sequence::ZERO,
-            request: Request::Write(builder.finish()),
+            request: Request::Write(Batch::of(session, Sequence::ZERO, &[])),
             operations: Vec::new(),
             invoked: now,
             was_open: false,
@@ -108,21 +106,17 @@ impl Writing<'_> {
         let key = &operation.key.to_le_bytes()[..];
         let (value, expected) = (self.value(operation.value), self.value(operation.expected));
         let expected = (operation.expected != ABSENT).then_some(&expected[..]);
-        let mut bytes = Vec::new();
         match (operation.function, self.contexts) {
-            (Function::Get, _) => Command::Get { key }.encode(&mut bytes),
+            (Function::Get, _) => Command::Get { key }.to_bytes(),
             (function, Some(contexts)) => {
                 let value = (function == Function::Put).then(|| value.into());
                 let update = Update { context: contexts[operation.key as usize].covered().clone(), value };
-                Command::Put { key, value: &update.encoded() }.encode(&mut bytes);
+                Command::Put { key, value: &update.encoded() }.to_bytes()
             }
-            (Function::Delete, None) => Command::Delete { key }.encode(&mut bytes),
-            (Function::Cas, None) => {
-                Command::CompareAndSet { key, expected, value: &value }.encode(&mut bytes);
-            }
-            _ => Command::Put { key, value: &value }.encode(&mut bytes),
+            (Function::Delete, None) => Command::Delete { key }.to_bytes(),
+            (Function::Cas, None) => Command::CompareAndSet { key, expected, value: &value }.to_bytes(),
+            _ => Command::Put { key, value: &value }.to_bytes(),
         }
-        bytes
     }
 
     /// The encoding of a value: its number, padded with zeros.

@@ -41,9 +41,7 @@ impl ExactlyOnce {
         }
         Ok(())
     }
-}
 
-impl ExactlyOnce {
     fn executed(&mut self, session: SessionId, sequence: u64, outcome: Outcome) -> Verdict {
         if outcome.status == Outcome::OPENED {
             self.opened.insert(session);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use qlab_kernel::{Outcome, Sequence, Time};
 use qlab_machines::lock::{self, Command, Holder, LockId, Mode, OwnerId, Policy, Token};
 use rand::RngExt;
+use rand::seq::IndexedRandom;
 use rand_pcg::Pcg32;
 
 use crate::draw::percent;
@@ -94,14 +95,9 @@ impl OwnerView {
         seen: &[(LockId, Token)],
         chance: &mut Pcg32,
     ) -> Option<(LockId, Token)> {
-        let (lock, token) = random_element(seen, chance)?;
+        let (lock, token) = seen.choose(chance)?;
         let is_own = self.held.get(lock).is_some_and(|held| held.token == *token);
         (!is_own).then_some((*lock, *token))
-    }
-
-    /// The opening or a renewal is about to be sent.
-    pub(super) fn record_renewal(&mut self, number: Sequence, local: Time) {
-        self.holder.ask(number, local);
     }
 
     /// The next request of an owner that stays open.
@@ -115,7 +111,7 @@ impl OwnerView {
             };
         }
         let held: Vec<(LockId, Held)> = self.held.iter().map(|(id, held)| (*id, *held)).collect();
-        match (random_element(&held, chance), chance.random_range(0..6)) {
+        match (held.choose(chance), chance.random_range(0..6)) {
             (Some((lock, held)), 0 | 1) => LockRequest::Release(*lock, held.token),
             (Some((lock, held)), 2) => LockRequest::Write(*lock, held.token),
             _ if self.held.len() >= CLAIMS_MAX => LockRequest::Renew,
@@ -124,9 +120,10 @@ impl OwnerView {
         }
     }
 
-    /// The client no longer relies on what this request gives up.
-    pub(super) fn give_up_locks(&mut self, lock_request: LockRequest) {
+    /// This request is about to be sent. A lease counts from now, and the client no longer relies on what the request gives up.
+    pub(super) fn on_request(&mut self, number: Sequence, lock_request: LockRequest, local: Time) {
         match lock_request {
+            LockRequest::Open | LockRequest::Renew => self.holder.ask(number, local),
             LockRequest::Release(lock, _) => _ = self.held.remove(&lock),
             LockRequest::Close | LockRequest::Restart => self.held.clear(),
             _ => {}
@@ -199,8 +196,4 @@ impl LockRequest {
             Self::Write(register, token) => Command::Write { register, token, value },
         }
     }
-}
-
-fn random_element<'a, T>(of: &'a [T], chance: &mut Pcg32) -> Option<&'a T> {
-    if of.is_empty() { None } else { of.get(chance.random_range(0..of.len())) }
 }

@@ -33,46 +33,44 @@ impl Kill {
     }
 }
 
-/// Looks for a seeded bug, first with the seeds that are likely to find it.
-struct Search<'a, P: Subject>(&'a Mutant<P>, &'a [u64]);
-
-impl<P: Subject> Search<'_, P> {
+/// The search for a seeded bug.
+impl<P: Subject> Mutant<P> {
     fn choice(&self) -> Choice {
-        self.0.faults.parse().expect("the names of faults are valid")
+        self.faults.parse().expect("the names of faults are valid")
     }
 
     fn setup(&self) -> Setup<P> {
-        Setup { config: self.0.config.map(|config| config()), machine: self.0.machine, ..(self.0.setup)() }
+        Setup { config: self.config.map(|config| config()), machine: self.machine, ..(self.setup)() }
     }
 
     /// Searches the first ranges, and the others if `needs_all` or if no expected law is broken. The mutant is active.
-    fn run(&self, needs_all: bool) -> Vec<Option<Kill>> {
-        let search = |range: u64| self.kills(range).next();
+    fn run(&self, needs_all: bool, likely: &[u64]) -> Vec<Option<Kill>> {
+        let search = |range: u64| self.kills(range, likely).next();
         let mut kills: Vec<Option<Kill>> = (0..FIRST_RANGES).into_par_iter().map(search).collect();
         if needs_all || self.failure(&kills).is_some() {
             kills.par_extend((FIRST_RANGES..RANGES).into_par_iter().map(search));
         }
         // Another law may be broken first in every range. The expected one must then be broken by a later seed of the first range.
         if self.failure(&kills).is_some()
-            && let Some(expected) = self.kills(0).find(|kill| self.is_expected(kill))
+            && let Some(expected) = self.kills(0, likely).find(|kill| self.is_expected(kill))
         {
             kills[0] = Some(expected);
         }
         kills
     }
 
-    fn kills(&self, range: u64) -> impl Iterator<Item = Kill> {
-        let seeds = range * RANGE_SEEDS..range * RANGE_SEEDS + self.0.seeds_max;
-        let likely: Vec<u64> = self.1.iter().copied().filter(|seed| seeds.contains(seed)).collect();
+    fn kills(&self, range: u64, likely: &[u64]) -> impl Iterator<Item = Kill> {
+        let seeds = range * RANGE_SEEDS..range * RANGE_SEEDS + self.seeds_max;
+        let likely: Vec<u64> = likely.iter().copied().filter(|seed| seeds.contains(seed)).collect();
         likely.into_iter().chain(seeds).filter_map(|seed| self.broken_law(seed).map(|law| Kill { seed, law }))
     }
 
     fn is_expected(&self, kill: &Kill) -> bool {
-        self.0.laws.contains(&kill.number()) || self.0.laws.contains(&kill.law)
+        self.laws.contains(&kill.number()) || self.laws.contains(&kill.law)
     }
 
     fn broken_law(&self, seed: u64) -> Option<&'static str> {
-        let schedule = schedule_of_variant::<P>(seed, self.choice(), self.0.variant);
+        let schedule = schedule_of_variant::<P>(seed, self.choice(), self.variant);
         Some(attempt(&schedule, &self.setup()).violation?.law)
     }
 
@@ -80,13 +78,12 @@ impl<P: Subject> Search<'_, P> {
     fn failure(&self, kills: &[Option<Kill>]) -> Option<String> {
         let found: Vec<&Kill> = kills.iter().flatten().collect();
         if found.len() < kills.len() {
-            return Some(format!("{}: found in only {} of {} ranges", self.0.name, found.len(), kills.len()));
+            return Some(format!("{}: found in only {} of {} ranges", self.name, found.len(), kills.len()));
         }
         // In some worlds another law is broken first, for example L (liveness).
         let breaks_expected_law = found.iter().any(|kill| self.is_expected(kill));
         let laws: Vec<&str> = found.iter().map(|kill| kill.law).collect();
-        (!breaks_expected_law)
-            .then(|| format!("{}: breaks {laws:?}, but none of {:?}", self.0.name, self.0.laws))
+        (!breaks_expected_law).then(|| format!("{}: breaks {laws:?}, but none of {:?}", self.name, self.laws))
     }
 
     fn row(&self, kills: &[Option<Kill>]) -> String {
@@ -97,11 +94,11 @@ impl<P: Subject> Search<'_, P> {
             kills.iter().map(|kill| kill.as_ref().map_or(u64::MAX, Kill::seeds)).collect();
         seeds.sort_unstable();
         let shown = |seeds: u64| {
-            if seeds == u64::MAX { format!("> {}", self.0.seeds_max) } else { seeds.to_string() }
+            if seeds == u64::MAX { format!("> {}", self.seeds_max) } else { seeds.to_string() }
         };
         let (median, most) = (shown(seeds[seeds.len() / 2]), shown(seeds[seeds.len() - 1]));
-        let setup = self.0.setup_name.or(self.0.variant).map(|name| format!("; {name}")).unwrap_or_default();
-        format!("| {} | {} | {}{setup} | {median} | {most} |", self.0.name, laws.join(", "), self.0.faults)
+        let setup = self.setup_name.or(self.variant).map(|name| format!("; {name}")).unwrap_or_default();
+        format!("| {} | {} | {}{setup} | {median} | {most} |", self.name, laws.join(", "), self.faults)
     }
 }
 
@@ -126,14 +123,13 @@ impl Matrix {
     #[doc(hidden)]
     pub fn search_from<P: Subject>(&mut self, mutant: &Mutant<P>, likely: &[u64]) -> Vec<u64> {
         mutants::activate(Some(mutant.name));
-        let search = Search(mutant, likely);
-        let kills = search.run(self.is_thorough);
+        let kills = mutant.run(self.is_thorough, likely);
         mutants::activate(None);
-        writeln!(self.rows, "{}", search.row(&kills)).expect("writing to a string succeeds");
-        self.failures.extend(search.failure(&kills));
+        writeln!(self.rows, "{}", mutant.row(&kills)).expect("writing to a string succeeds");
+        self.failures.extend(mutant.failure(&kills));
         let seeds: Vec<u64> = kills.iter().flatten().map(|kill| kill.seed).collect();
         let clean = |seed: &u64| {
-            search
+            mutant
                 .broken_law(*seed)
                 .map(|law| format!("{}: seed {seed} breaks {law} without it", mutant.name))
         };

@@ -68,9 +68,6 @@ impl<S: Subject> World<'_, S> {
     }
 
     fn has_other_leader(&self, old: usize) -> bool {
-        let mut others = self.processes.iter().enumerate().filter(|(process, _)| *process != old);
-        others.any(|(_, host)| {
-            host.running.as_ref().is_some_and(|running| running.core().leader() == Some(host.node))
-        })
+        self.processes.iter().enumerate().any(|(process, host)| process != old && host.leads())
     }
 }

@@ -105,10 +105,8 @@ impl<S: Subject> World<'_, S> {
             if self.starts() != starts || has_byzantine && is_one_behind {
                 return Ok(None);
             }
-            let host = &self.processes[leader];
-            let leads = host.running.as_ref().is_some_and(|it| it.core().leader() == Some(host.node));
             // The count also shows a leader that was deposed and elected again between two checks.
-            if !leads || self.outcome.marks.count("deposed") > deposed {
+            if !self.processes[leader].leads() || self.outcome.marks.count("deposed") > deposed {
                 return Ok(Some(self.now.since(began)));
             }
         }

@@ -78,10 +78,6 @@ impl<S: Subject> World<'_, S> {
         Ok(())
     }
 
-    pub(super) fn heal_lock_clients(&mut self) {
-        self.lock_clients.iter_mut().for_each(|lock_client| lock_client.may_give_up = false);
-    }
-
     /// Whether all owners and all locks are gone. They must be, once no client renews any more.
     pub(super) fn all_leases_ended(&self) -> bool {
         let mut kept = self.correct_processes().filter_map(|(_, running)| running?.locks());
