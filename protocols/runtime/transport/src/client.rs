@@ -104,7 +104,7 @@ impl ClientEndpoint {
             match change {
                 Change::Up(link) => {
                     if let Some(connection) = self.network.get(link) {
-                        connection.open(Plane::Client, self.options.limits(Plane::Client));
+                        connection.open(Plane::Client, &self.options);
                         events.push(ClientEvent::Up(link));
                     }
                 }

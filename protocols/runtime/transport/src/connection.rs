@@ -10,6 +10,7 @@ use qlab_kernel::Lane;
 use quinn_proto::{Dir, ReadError, ReadableError, SendDatagramError, StreamId, VarInt};
 
 use crate::counters::Refused;
+use crate::endpoint::Options;
 use crate::framing::{FrameDecoder, OversizedFrame};
 use crate::queue::{Dropped, FrameSink, Queue, encode_alone};
 use crate::tls::Plane;
@@ -46,13 +47,6 @@ impl CloseReason {
             Self::Timeout => "the handshake took too long",
         }
     }
-}
-
-/// The limits of a connection's queues, in bytes.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct QueueLimits {
-    pub(crate) control: usize,
-    pub(crate) bulk: usize,
 }
 
 /// A connection.
@@ -114,21 +108,12 @@ pub(crate) enum Violation {
 }
 
 impl Violation {
-    /// What the other side is told.
-    pub(crate) fn reason(&self) -> CloseReason {
+    /// What the other side is told, and under which reason it is counted, if it is an error.
+    pub(crate) fn reasons(&self) -> (CloseReason, Option<Refused>) {
         match self {
-            Self::Oversized(_) => CloseReason::OversizedFrame,
-            Self::BadStream => CloseReason::BadStream,
-            Self::Finished => CloseReason::Done,
-        }
-    }
-
-    /// Under which reason it is counted, if it is an error.
-    pub(crate) fn refused(&self) -> Option<Refused> {
-        match self {
-            Self::Oversized(_) => Some(Refused::OversizedFrame),
-            Self::BadStream => Some(Refused::BadStream),
-            Self::Finished => None,
+            Self::Oversized(_) => (CloseReason::OversizedFrame, Some(Refused::OversizedFrame)),
+            Self::BadStream => (CloseReason::BadStream, Some(Refused::BadStream)),
+            Self::Finished => (CloseReason::Done, None),
         }
     }
 }
@@ -153,7 +138,7 @@ impl Connection {
     }
 
     /// Opens this side's streams. The connection is established, and both sides agree on its plane.
-    pub(crate) fn open(&mut self, plane: Plane, limits: QueueLimits) {
+    pub(crate) fn open(&mut self, plane: Plane, options: &Options) {
         self.plane = plane;
         let mut writer = |lane, stream, tag: &[u8], limit_bytes| {
             self.writers.push(Writer {
@@ -165,7 +150,8 @@ impl Connection {
         };
         match plane {
             Plane::Peer => {
-                for ((lane, tag), limit_bytes) in LANES.into_iter().zip([limits.control, limits.bulk]) {
+                let limits = [options.control_queue_bytes_max, options.bulk_queue_bytes_max];
+                for ((lane, tag), limit_bytes) in LANES.into_iter().zip(limits) {
                     let stream = self.quic.streams().open(Dir::Uni);
                     writer(lane, stream, tag, limit_bytes);
                 }
@@ -180,7 +166,7 @@ impl Connection {
                 }
                 // The first request may have come with the end of the handshake. Otherwise the replica has no stream yet.
                 let stream = self.readers.first().map(|reader| reader.stream);
-                writer(Lane::Control, stream, b"", limits.control);
+                writer(Lane::Control, stream, b"", options.client_queue_bytes_max);
             }
         }
     }

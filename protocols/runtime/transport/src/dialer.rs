@@ -56,8 +56,7 @@ impl Dialer {
 
     /// Dials if there is no connection and the pause is over.
     pub(crate) fn dial_if_due(&mut self, network: &mut Network, now: Instant) {
-        let State::Pausing { until } = self.state else { return };
-        if until > now {
+        if self.due().is_none_or(|until| until > now) {
             return;
         }
         match network.dial(self.config.clone(), self.replica.address) {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use qlab_kernel::{Lane, NodeId, NodeSet};
 
 use crate::admission::Admission;
-use crate::connection::{CloseReason, QueueLimits};
+use crate::connection::CloseReason;
 use crate::counters::Refused;
 use crate::dialer::Dialer;
 use crate::link::LinkControl;
@@ -43,17 +43,6 @@ impl Default for Options {
             client_queue_bytes_max: 8 << 20,
             clients_max: 1024,
             link: None,
-        }
-    }
-}
-
-impl Options {
-    pub(crate) fn limits(&self, plane: Plane) -> QueueLimits {
-        match plane {
-            Plane::Peer => {
-                QueueLimits { control: self.control_queue_bytes_max, bulk: self.bulk_queue_bytes_max }
-            }
-            Plane::Client => QueueLimits { control: self.client_queue_bytes_max, bulk: 0 },
         }
     }
 }
@@ -289,7 +278,7 @@ impl Endpoint {
         match tls::proven(&connection.quic, &self.roster) {
             // The replica with the lower number dials. So there is only one connection between two replicas.
             Some((Role::Replica(node), Plane::Peer)) if is_dialed == (node > self.me) => {
-                connection.open(Plane::Peer, self.options.limits(Plane::Peer));
+                connection.open(Plane::Peer, &self.options);
                 self.admit_peer(link, node);
             }
             Some((Role::Client(index), Plane::Client)) => self.admit_client(link, index),
@@ -320,7 +309,7 @@ impl Endpoint {
             return self.refuse(link, Refused::Overload, CloseReason::Overload);
         }
         if let Some(connection) = self.network.get(link) {
-            connection.open(Plane::Client, self.options.limits(Plane::Client));
+            connection.open(Plane::Client, &self.options);
         }
         self.clients.insert(link, index);
         self.changes.push_back(Arrival::ClientUp { client: link, index });

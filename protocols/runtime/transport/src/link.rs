@@ -116,10 +116,7 @@ impl LinkControl {
 
     /// Ends all partitions. Rules stay in force.
     pub fn heal(&self) {
-        self.change(|rules| {
-            rules.blocked_to.clear();
-            rules.blocked_from.clear();
-        });
+        self.cut(&[], &[]);
     }
 
     /// Counts since the links were created.

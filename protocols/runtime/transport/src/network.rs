@@ -141,7 +141,7 @@ impl Network {
     pub(crate) fn receive(&mut self) {
         let now = clock();
         let mut received = std::mem::take(&mut self.received);
-        self.udp.receive(now, &mut received);
+        self.udp.receive(now, &mut received, &mut self.counts);
         for datagram in received.drain(..) {
             self.take(datagram, now);
         }
@@ -182,8 +182,9 @@ impl Network {
             }
             Err(violation) => {
                 tracing::warn!(remote = %connection.quic.remote_address(), %violation, "connection cut off");
-                violation.refused().into_iter().for_each(|reason| counts.refused(reason));
-                self.close(link, violation.reason());
+                let (reason, refused) = violation.reasons();
+                refused.into_iter().for_each(|refused| counts.refused(refused));
+                self.close(link, reason);
                 self.changes.push_back(Change::Down(link, ConnectionError::LocallyClosed));
                 false
             }
@@ -215,7 +216,7 @@ impl Network {
         // Connections that have more to send stay active.
         active.append(&mut self.active);
         self.active = active;
-        self.udp.flush(now);
+        self.udp.flush(now, &mut self.counts);
     }
 
     /// Time until a timer expires or a datagram of an emulated link is due; [`Duration::MAX`] if there is none.
@@ -254,16 +255,7 @@ impl Network {
             .iter()
             .flatten()
             .map(|(_, connection)| connection.quic.stats().path.lost_packets);
-        Counts {
-            quic_packets_lost: self.counts.quic_packets_lost + open.sum::<u64>(),
-            udp_datagrams_out: self.udp.counts.datagrams_out,
-            udp_bytes_out: self.udp.counts.bytes_out,
-            udp_calls_out: self.udp.counts.calls_out,
-            udp_datagrams_in: self.udp.counts.datagrams_in,
-            udp_bytes_in: self.udp.counts.bytes_in,
-            dropped_not_admitted: self.udp.counts.not_admitted,
-            ..self.counts
-        }
+        Counts { quic_packets_lost: self.counts.quic_packets_lost + open.sum::<u64>(), ..self.counts }
     }
 
     /// Closes all connections, and tells the other sides once.
@@ -427,9 +419,9 @@ impl Network {
             };
             if number > 0 {
                 // The first packet of this connection may still wait. It must not be overtaken.
-                self.udp.flush(now);
+                self.udp.flush(now, &mut self.counts);
             }
-            self.udp.send(&quic::udp_transmit(&transmit, &self.packet), now);
+            self.udp.send(&quic::udp_transmit(&transmit, &self.packet), now, &mut self.counts);
             if connection.has_sent_all(transmit.size) {
                 break;
             }
@@ -447,7 +439,7 @@ impl Network {
     }
 
     fn send(&mut self, transmit: &quinn_proto::Transmit, now: Instant) {
-        self.udp.send(&quic::udp_transmit(transmit, &self.packet), now);
+        self.udp.send(&quic::udp_transmit(transmit, &self.packet), now, &mut self.counts);
     }
 }
 

@@ -14,6 +14,7 @@ use quinn_udp::{BATCH_SIZE, EcnCodepoint, RecvMeta, Transmit, UdpSocketState};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::admission::Admission;
+use crate::counters::Counts;
 use crate::link::{LinkControl, Transit};
 use crate::tuning::{RECEIVE_BLOCK_BYTES, SEND_WAIT_MAX};
 
@@ -33,17 +34,6 @@ pub(crate) struct Received {
     pub(crate) contents: BytesMut,
 }
 
-/// Counts of one socket.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct UdpCounts {
-    pub(crate) datagrams_out: u64,
-    pub(crate) bytes_out: u64,
-    pub(crate) calls_out: u64,
-    pub(crate) datagrams_in: u64,
-    pub(crate) bytes_in: u64,
-    pub(crate) not_admitted: u64,
-}
-
 /// A UDP socket with its buffers.
 #[derive(Debug)]
 pub(crate) struct Udp {
@@ -55,7 +45,6 @@ pub(crate) struct Udp {
     gathered: Gathered,
     admission: Option<(Admission, Instant)>,
     transit: Option<Transit>,
-    pub(crate) counts: UdpCounts,
 }
 
 impl Udp {
@@ -74,7 +63,6 @@ impl Udp {
             gathered: Gathered::default(),
             admission: admission.map(|admission| (admission, now)),
             transit: link.map(Transit::new),
-            counts: UdpCounts::default(),
         })
     }
 
@@ -83,7 +71,7 @@ impl Udp {
     }
 
     /// Appends what has arrived, up to one batch. Never waits.
-    pub(crate) fn receive(&mut self, now: Instant, received: &mut Vec<Received>) {
+    pub(crate) fn receive(&mut self, now: Instant, received: &mut Vec<Received>, counts: &mut Counts) {
         let mut metas = [RecvMeta::default(); BATCH_SIZE];
         let mut buffers = self.buffers.chunks_exact_mut(STRIDE_BYTES);
         let mut slices: [IoSliceMut<'_>; BATCH_SIZE] = std::array::from_fn(|_| {
@@ -92,16 +80,16 @@ impl Udp {
         // An error concerns an earlier datagram, such as a port that is closed at the other side. QUIC's timers cover that.
         let count = self.state.recv((&self.socket).into(), &mut slices, &mut metas).unwrap_or(0);
         for (meta, buffer) in metas[..count].iter().zip(self.buffers.chunks_exact(STRIDE_BYTES)) {
-            self.counts.bytes_in += meta.len as u64;
+            counts.udp_bytes_in += meta.len as u64;
             for datagram in buffer[..meta.len].chunks(meta.stride.max(1)) {
-                self.counts.datagrams_in += 1;
+                counts.udp_datagrams_in += 1;
                 if self.transit.as_ref().is_some_and(|transit| transit.blocks(meta.addr)) {
                     continue;
                 }
                 if let Some((admission, start)) = &mut self.admission
                     && !admission.admits(datagram, meta.addr, now - *start)
                 {
-                    self.counts.not_admitted += 1;
+                    counts.dropped_not_admitted += 1;
                     continue;
                 }
                 if self.block.capacity() < datagram.len() {
@@ -116,27 +104,27 @@ impl Udp {
     }
 
     /// Sends a datagram, or several in segments. A small one may wait for [`flush`](Self::flush), to leave with others.
-    pub(crate) fn send(&mut self, transmit: &Transmit<'_>, now: Instant) {
+    pub(crate) fn send(&mut self, transmit: &Transmit<'_>, now: Instant, counts: &mut Counts) {
         let segment = transmit.segment_size.unwrap_or(transmit.contents.len()).max(1);
-        self.counts.datagrams_out += transmit.contents.len().div_ceil(segment) as u64;
-        self.counts.bytes_out += transmit.contents.len() as u64;
+        counts.udp_datagrams_out += transmit.contents.len().div_ceil(segment) as u64;
+        counts.udp_bytes_out += transmit.contents.len() as u64;
         if let Some(transit) = self.transit.as_mut().filter(|transit| transit.control.is_active()) {
             for contents in transmit.contents.chunks(segment) {
                 if transit.passes(transmit.destination, transmit.ecn, contents, now) {
                     let alone = Transmit { contents, segment_size: None, ..transmit.clone() };
-                    call(&self.state, &self.socket, &mut self.counts, &alone);
+                    call(&self.state, &self.socket, counts, &alone);
                 }
             }
         } else if transmit.contents.len() <= GATHERED_BYTES_MAX && transmit.segment_size.is_none() {
             self.gathered.push(transmit);
         } else {
-            call(&self.state, &self.socket, &mut self.counts, transmit);
+            call(&self.state, &self.socket, counts, transmit);
         }
     }
 
     /// Sends everything that waits and is due.
-    pub(crate) fn flush(&mut self, now: Instant) {
-        let Self { state, socket, counts, gathered, transit, .. } = self;
+    pub(crate) fn flush(&mut self, now: Instant, counts: &mut Counts) {
+        let Self { state, socket, gathered, transit, .. } = self;
         gathered.drain(state.max_gso_segments(), |transmit| call(state, socket, counts, transmit));
         while let Some(datagram) = transit.as_mut().and_then(|transit| transit.take_due(now)) {
             let transmit = Transmit {
@@ -174,8 +162,8 @@ impl AsFd for Udp {
 
 /// Sends in one system call. If the socket's buffer is full, it waits a moment for room. After that, and after any other error, the
 /// datagrams are lost, as on a real network.
-fn call(state: &UdpSocketState, socket: &UdpSocket, counts: &mut UdpCounts, transmit: &Transmit<'_>) {
-    counts.calls_out += 1;
+fn call(state: &UdpSocketState, socket: &UdpSocket, counts: &mut Counts, transmit: &Transmit<'_>) {
+    counts.udp_calls_out += 1;
     while let Err(error) = state.send(socket.into(), transmit) {
         let mut room = [PollFd::new(socket, PollFlags::OUT)];
         if error.kind() != io::ErrorKind::WouldBlock || !wait(&mut room, SEND_WAIT_MAX) {
