@@ -24,7 +24,7 @@ use crate::control::{ContentStatus, JournalStatus, Order, Report, Status, report
 use crate::observed::Observations;
 use crate::tamper::Tamper;
 use crate::trace::Tracer;
-use crate::usage::usage;
+use crate::usage;
 use crate::waker::Waker;
 
 /// The state of the journal, set by the journal's thread and read by the host's.
@@ -284,7 +284,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
     }
 
     fn status(&self) -> Status {
-        let (chain, usage, now) = (self.replica.application().chain(), usage(), clock::now());
+        let (chain, now) = (self.replica.application().chain(), clock::now());
         let core = self.replica.driver().core();
         Status {
             node: self.endpoint.node().0,
@@ -296,8 +296,8 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             applied_index: chain.index.0,
             chain: (chain.index > Index::ZERO)
                 .then(|| chain.hash.iter().map(|byte| format!("{byte:02x}")).collect()),
-            cpu_us: usage.cpu_us,
-            memory_peak_kib: usage.memory_peak_kib,
+            cpu_us: usage::cpu_us(),
+            memory_peak_kib: usage::memory_peak_kib().unwrap_or_default(),
             journal: journal_status(&self.journal_counters),
             transport: self.endpoint.counts(),
             readings: core.readings(self.oscillator.read(now)),

@@ -137,9 +137,7 @@ impl Disk for FileDisk {
 
     fn read(&mut self, segment: u64) -> io::Result<Bytes> {
         // A new file handle reads from the start, whatever the position of the open one is.
-        let mut content = Vec::new();
-        File::open(self.name(segment))?.read_to_end(&mut content)?;
-        Ok(content.into())
+        fs::read(self.name(segment)).map(Bytes::from)
     }
 
     fn write_at(&mut self, segment: u64, offset: u64, bytes: &[u8]) -> io::Result<()> {

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use qlab_kernel::{Lsn, NodeId, mutant};
 
 /// Frames begin and end at multiples of this, so that no write touches a block of an earlier frame.
@@ -117,19 +117,19 @@ impl Frame {
     /// The header at the start of `bytes`, whatever position it names, and the frame's digest.
     pub(crate) fn read_header(bytes: &[u8]) -> Result<(Self, u64), Flaw> {
         let header = bytes.get(..HEADER_BYTES).ok_or(Flaw::NoHeader)?;
-        let mut fields = Fields(header);
-        if fields.u32() != MAGIC {
+        let mut fields = header;
+        if fields.get_u32_le() != MAGIC {
             return Err(Flaw::NoHeader);
         }
-        let checksum = Fields(&header[CHECKSUM_AT..]).u32();
+        let checksum = (&header[CHECKSUM_AT..]).get_u32_le();
         if checksum != header_checksum(header) {
             return Err(Flaw::NoHeader);
         }
-        let version = fields.u16();
+        let version = fields.get_u16_le();
         if !(UNMARKED_VERSION..=FORMAT_VERSION).contains(&version) {
             return Err(Flaw::Version(version));
         }
-        let frame = Self::read_fields(&mut fields);
+        let frame = Self::read_fields(fields);
         // Records count from 1.
         if frame.first == Lsn::ZERO || frame.counts().iter().any(|count| *count > COUNT_MAX) {
             return Err(Flaw::NoHeader);
@@ -139,7 +139,7 @@ impl Frame {
 
     /// Whether the valid header at the start of `bytes` is in the format without marks.
     pub(crate) fn is_unmarked(bytes: &[u8]) -> bool {
-        Fields(&bytes[size_of_val(&MAGIC)..]).u16() == UNMARKED_VERSION
+        (&bytes[size_of_val(&MAGIC)..]).get_u16_le() == UNMARKED_VERSION
     }
 
     /// The header at `offset` of a segment and the frame's digest. Fails if the header names another position.
@@ -209,20 +209,20 @@ impl Frame {
         header[CHECKSUM_AT - 4..].copy_from_slice(&self.payload_checksum.to_le_bytes());
     }
 
-    fn read_fields(fields: &mut Fields<'_>) -> Self {
-        let node = NodeId(fields.u16());
+    fn read_fields(mut fields: &[u8]) -> Self {
+        let node = NodeId(fields.get_u16_le());
         Self {
-            identity: Identity { cluster: fields.u64(), node },
-            incarnation: fields.u64(),
-            segment: fields.u64(),
-            offset: fields.u32().into(),
-            segment_bytes: fields.u32(),
-            first: Lsn(fields.u64()),
-            needed_from: Lsn(fields.u64()),
-            previous: fields.u64(),
-            records: fields.u32(),
-            payload_bytes: fields.u32(),
-            payload_checksum: fields.u32(),
+            identity: Identity { cluster: fields.get_u64_le(), node },
+            incarnation: fields.get_u64_le(),
+            segment: fields.get_u64_le(),
+            offset: fields.get_u32_le().into(),
+            segment_bytes: fields.get_u32_le(),
+            first: Lsn(fields.get_u64_le()),
+            needed_from: Lsn(fields.get_u64_le()),
+            previous: fields.get_u64_le(),
+            records: fields.get_u32_le(),
+            payload_bytes: fields.get_u32_le(),
+            payload_checksum: fields.get_u32_le(),
         }
     }
 }
@@ -247,34 +247,14 @@ fn record_ranges(payload: &[u8]) -> impl Iterator<Item = Option<Range<usize>>> +
     let mut at = 0;
     std::iter::from_fn(move || {
         let rest = payload.get(at..).filter(|rest| !rest.is_empty())?;
-        let range = rest.get(..LENGTH_BYTES).map(|length| {
+        let range = rest.get(..LENGTH_BYTES).map(|mut length| {
             let start = at + LENGTH_BYTES;
-            start..start + Fields(length).u32() as usize
+            start..start + length.get_u32_le() as usize
         });
         let range = range.filter(|range| range.end <= payload.len());
         at = range.as_ref().map_or(payload.len(), |range| range.end);
         Some(range)
     })
-}
-
-/// Reads little-endian fields from the front of a header. Panics if the header is too short.
-struct Fields<'a>(&'a [u8]);
-
-impl Fields<'_> {
-    fn array<const N: usize>(&mut self) -> [u8; N] {
-        let (field, rest) = self.0.split_first_chunk().expect("callers hold a whole header");
-        self.0 = rest;
-        *field
-    }
-    fn u16(&mut self) -> u16 {
-        u16::from_le_bytes(self.array())
-    }
-    fn u32(&mut self) -> u32 {
-        u32::from_le_bytes(self.array())
-    }
-    fn u64(&mut self) -> u64 {
-        u64::from_le_bytes(self.array())
-    }
 }
 
 #[cfg(test)]
