@@ -1,6 +1,6 @@
 //! The result of a write, and the statuses that all services share.
 
-use crate::{Reader, Sink, Wire, WireError};
+use crate::wire;
 
 /// The result of a write: a status, and a number (a length, a version, a token) whose meaning the state machine defines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,12 +30,4 @@ impl Outcome {
     }
 }
 
-impl Wire for Outcome {
-    fn encode(&self, sink: &mut impl Sink) {
-        self.status.encode(sink);
-        self.number.encode(sink);
-    }
-    fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        Ok(Self { status: reader.u8()?, number: reader.u64()? })
-    }
-}
+wire!(struct Outcome { status, number });

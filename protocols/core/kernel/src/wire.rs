@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::{Index, Lsn, NodeId, Sequence, SessionId, Term};
+use crate::{Index, Lsn, NodeId, Sequence, SessionId, Term, wire};
 
 /// Why bytes cannot be decoded. The sender is at fault: the receiver closes the connection, counts the error, and continues.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -207,21 +207,13 @@ macro_rules! wire_integer {
     )*};
 }
 
-macro_rules! wire_newtype {
-    ($($type:ident => $read:ident),*) => {$(
-        impl Wire for $type {
-            fn encode(&self, sink: &mut impl Sink) {
-                sink.put(&self.0.to_le_bytes());
-            }
-            fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-                reader.$read().map(Self)
-            }
-        }
-    )*};
-}
-
 wire_integer!(u8 => u8, u16 => u16, u32 => u32, u64 => u64);
-wire_newtype!(Index => u64, Lsn => u64, NodeId => u16, Sequence => u64, SessionId => u64, Term => u64);
+wire!(struct Index { 0 });
+wire!(struct Lsn { 0 });
+wire!(struct NodeId { 0 });
+wire!(struct Sequence { 0 });
+wire!(struct SessionId { 0 });
+wire!(struct Term { 0 });
 
 impl Wire for bool {
     fn encode(&self, sink: &mut impl Sink) {

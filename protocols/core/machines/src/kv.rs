@@ -80,8 +80,7 @@ impl Machine for Kv {
         self.values.capture().behind(header)
     }
 
-    fn restore(sections: impl Iterator<Item = Section>) -> Result<Self, WireError> {
-        let mut sections = sections;
+    fn restore(mut sections: impl Iterator<Item = Section>) -> Result<Self, WireError> {
         let mut header = Reader::new(Arc::unwrap_or_clone(sections.next().unwrap_or_default()).into());
         let (revision, hash_key) = (header.u64()?, header.u64()?);
         header.finish()?;

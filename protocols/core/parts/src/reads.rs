@@ -94,11 +94,8 @@ impl WaitingReads {
 
     /// Notes that enough replicas have answered every round up to `answered`.
     pub fn confirm(&mut self, answered: u64) {
-        while let Some(round) = self.open_rounds.front().copied()
-            && round.0 <= answered
-        {
+        while let Some(round) = self.open_rounds.pop_front_if(|(round, _)| *round <= answered) {
             self.confirmed = Some(round);
-            self.open_rounds.pop_front();
         }
     }
 

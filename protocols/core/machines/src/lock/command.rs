@@ -138,18 +138,18 @@ impl<'a> Command<'a> {
     /// Appends the encoding.
     pub fn encode(&self, sink: &mut impl Sink) {
         match *self {
-            Self::Policy(policy) => sink.put(&[POLICY, policy.code()]),
+            Self::Policy(policy) => sink.put(&[POLICY, policy as u8]),
             Self::Open { ttl_ns } => put(sink, OPEN, [ttl_ns]),
             Self::Renew { owner } => put(sink, RENEW, [owner.0]),
             Self::Restart { owner } => put(sink, RESTART, [owner.0]),
             Self::Close { owner } => put(sink, CLOSE, [owner.0]),
             Self::Acquire { owner, lock, mode } => {
                 put(sink, ACQUIRE, [owner.0, lock.0]);
-                sink.put(&[mode.code()]);
+                sink.put(&[mode as u8]);
             }
             Self::Try { owner, lock, mode } => {
                 put(sink, TRY, [owner.0, lock.0]);
-                sink.put(&[mode.code()]);
+                sink.put(&[mode as u8]);
             }
             Self::Release { owner, lock, token } => put(sink, RELEASE, [owner.0, lock.0, token.0]),
             Self::Withdraw { owner, lock } => put(sink, WITHDRAW, [owner.0, lock.0]),

@@ -29,22 +29,14 @@ use super::ids::{LockId, OwnerId};
 pub enum Policy {
     /// Deadlocks are detected, and the youngest owner in one becomes a victim.
     #[default]
-    Detect,
+    Detect = 0,
     /// Owners wait for younger owners only; an owner that would wait for an older one becomes a victim.
-    WaitDie,
+    WaitDie = 1,
     /// Owners wait for older owners only; a younger owner that an older one would wait for becomes a victim.
-    WoundWait,
+    WoundWait = 2,
 }
 
 impl Policy {
-    pub(super) const fn code(self) -> u8 {
-        match self {
-            Self::Detect => 0,
-            Self::WaitDie => 1,
-            Self::WoundWait => 2,
-        }
-    }
-
     pub(super) const fn of_code(code: u8) -> Result<Self, WireError> {
         match code {
             0 => Ok(Self::Detect),

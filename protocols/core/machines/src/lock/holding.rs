@@ -14,19 +14,12 @@ use super::ids::{OwnerId, Token};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// The lock is held together with other shared claims.
-    Shared,
+    Shared = 0,
     /// The lock is held alone.
-    Exclusive,
+    Exclusive = 1,
 }
 
 impl Mode {
-    pub(super) const fn code(self) -> u8 {
-        match self {
-            Self::Shared => 0,
-            Self::Exclusive => 1,
-        }
-    }
-
     pub(super) const fn of_code(code: u8) -> Result<Self, WireError> {
         match code {
             0 => Ok(Self::Shared),
@@ -131,11 +124,8 @@ impl Lock {
 
     /// Grants the claims at the front of the queue that need not wait any more.
     pub(super) fn promote(&mut self, last_token: &mut Token) {
-        while let Some(claim) = self.queue.pop_front() {
-            if !self.admits(claim.mode) {
-                self.queue.push_front(claim);
-                return;
-            }
+        while let Some(claim) = self.queue.front().copied().filter(|claim| self.admits(claim.mode)) {
+            self.queue.pop_front();
             self.grant(claim, last_token);
             mutant!("locks: only one of several waiting shared claims is granted", { return });
         }

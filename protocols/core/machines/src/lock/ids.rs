@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use qlab_kernel::{Reader, Sink, Wire, WireError};
+use qlab_kernel::wire;
 
 macro_rules! number {
     ($(#[$doc:meta])* $name:ident) => {
@@ -16,14 +16,7 @@ macro_rules! number {
             }
         }
 
-        impl Wire for $name {
-            fn encode(&self, sink: &mut impl Sink) {
-                self.0.encode(sink);
-            }
-            fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-                reader.u64().map(Self)
-            }
-        }
+        wire!(struct $name { 0 });
     };
 }
 

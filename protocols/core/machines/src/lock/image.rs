@@ -27,7 +27,7 @@ const _: () = assert!(
 );
 
 pub(super) fn write(locks: &Locks, sink: &mut impl Sink) {
-    locks.policy.code().encode(sink);
+    (locks.policy as u8).encode(sink);
     for number in [locks.ticks, locks.now_ns, locks.last_owner.0, locks.last_token.0] {
         number.encode(sink);
     }
@@ -53,7 +53,7 @@ pub(super) fn write(locks: &Locks, sink: &mut impl Sink) {
 }
 
 fn write_lock(lock: &Lock, sink: &mut impl Sink) {
-    lock.mode.code().encode(sink);
+    (lock.mode as u8).encode(sink);
     count(lock.holders.len()).encode(sink);
     for grant in &lock.holders {
         grant.owner.encode(sink);
@@ -62,7 +62,7 @@ fn write_lock(lock: &Lock, sink: &mut impl Sink) {
     count(lock.queue.len()).encode(sink);
     for waiter in &lock.queue {
         waiter.owner.encode(sink);
-        waiter.mode.code().encode(sink);
+        (waiter.mode as u8).encode(sink);
     }
 }
 
@@ -82,7 +82,7 @@ pub(super) fn read(reader: &mut Reader) -> Result<Locks, WireError> {
     read_owners(&mut locks, reader)?;
     for _ in 0..bounded(reader.u64()?, "locks", LOCKS_MAX)? {
         let id = LockId::decode(reader)?;
-        in_order("order of locks", locks.locks.last_key_value(), id.0, |(last, _)| *last < id)?;
+        valid("order of locks", id.0, locks.locks.last_key_value().is_none_or(|(last, _)| *last < id))?;
         let lock = read_lock(&mut locks, id, reader)?;
         locks.locks.insert(id, lock);
     }
@@ -94,7 +94,7 @@ pub(super) fn read(reader: &mut Reader) -> Result<Locks, WireError> {
 fn read_owners(locks: &mut Locks, reader: &mut Reader) -> Result<(), WireError> {
     for _ in 0..bounded(reader.u64()?, "owners", OWNERS_MAX)? {
         let id = OwnerId::decode(reader)?;
-        in_order("order of owners", locks.owners.last_key_value(), id.0, |(last, _)| *last < id)?;
+        valid("order of owners", id.0, locks.owners.last_key_value().is_none_or(|(last, _)| *last < id))?;
         valid("owner", id.0, OwnerId(0) < id && id <= locks.last_owner)?;
         let ttl_ns = reader.u64()?;
         valid("time to live in nanoseconds", ttl_ns, (TTL_NS_MIN..=TTL_NS_MAX).contains(&ttl_ns))?;
@@ -108,7 +108,11 @@ fn read_lock(locks: &mut Locks, id: LockId, reader: &mut Reader) -> Result<Lock,
     let mut lock = Lock { mode: Mode::of_code(reader.u8()?)?, ..Lock::new() };
     for _ in 0..bounded(reader.u32()?.into(), "holders", OWNERS_MAX)? {
         let grant = Grant { owner: OwnerId::decode(reader)?, token: Token::decode(reader)? };
-        in_order("order of tokens", lock.holders.last(), grant.token.0, |last| last.token < grant.token)?;
+        valid(
+            "order of tokens",
+            grant.token.0,
+            lock.holders.last().is_none_or(|last| last.token < grant.token),
+        )?;
         valid("token", grant.token.0, Token(0) < grant.token && grant.token <= locks.last_token)?;
         valid("holder", grant.owner.0, locks.restore_claim(grant.owner, id))?;
         lock.holders.push(grant);
@@ -133,7 +137,7 @@ fn read_registers(locks: &mut Locks, reader: &mut Reader) -> Result<(), WireErro
     for _ in 0..bounded(reader.u64()?, "registers", REGISTERS_MAX)? {
         let id = LockId::decode(reader)?;
         let registers = &mut locks.registers.registers;
-        in_order("order of registers", registers.last_key_value(), id.0, |(last, _)| *last < id)?;
+        valid("order of registers", id.0, registers.last_key_value().is_none_or(|(last, _)| *last < id))?;
         let token = Token::decode(reader)?;
         valid("token", token.0, token <= locks.last_token)?;
         let value = reader.take_bytes("value", REGISTER_BYTES_MAX)?.to_vec();
@@ -150,15 +154,6 @@ impl Locks {
             !owner.aborted && owner.claims.len() < CLAIMS_MAX && owner.claims.insert(lock)
         })
     }
-}
-
-fn in_order<T>(
-    what: &'static str,
-    last: Option<T>,
-    value: u64,
-    precedes: impl FnOnce(T) -> bool,
-) -> Result<(), WireError> {
-    valid(what, value, last.is_none_or(precedes))
 }
 
 fn bounded(value: u64, what: &'static str, limit: usize) -> Result<u64, WireError> {

@@ -130,16 +130,14 @@ impl Metronome {
 
     /// The next tick as a request, if it is due.
     pub fn propose(&mut self, now: Time) -> Option<Batch> {
-        let Command::Tick { after, elapsed_ns } = self.tick(now).filter(|_| self.due() <= Some(now))? else {
-            return None;
-        };
+        let (after, _) = self.last_tick.filter(|_| self.due() <= Some(now))?;
         self.proposed = Some(now);
         let number = Sequence(after + 1);
         let mut builder = BatchBuilder::new();
         // A proposer does not know whether an earlier one has opened the session. Opening it twice is harmless.
         builder.begin(INTERNAL_SESSION, Sequence::ZERO, Sequence::ZERO);
         builder.begin(INTERNAL_SESSION, number, number);
-        builder.push_bytes(&Command::Tick { after, elapsed_ns }.to_bytes());
+        builder.push_bytes(&self.tick(now)?.to_bytes());
         Some(builder.finish())
     }
 }
