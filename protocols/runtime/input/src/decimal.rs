@@ -10,40 +10,30 @@ pub(crate) struct Decimal {
     exponent: i32,
 }
 
-/// Why a text does not begin with a number.
-#[derive(Debug)]
-pub(crate) enum Flaw {
-    /// It begins with something else.
-    NoNumber,
-    /// It has a fault that these words describe.
-    Other(String),
-}
-
 impl Decimal {
-    /// Splits a text into its first number and what follows. Blanks around both are removed.
-    pub(crate) fn split(text: &str) -> Result<(Self, &str), Flaw> {
+    /// Splits a text into its first number and what follows. Blanks around both are removed. An error is the fault in words:
+    /// `form` if the text does not begin with a number.
+    pub(crate) fn split<'a>(text: &'a str, form: &str) -> Result<(Self, &'a str), String> {
         let text = text.trim();
         if text.starts_with(['-', '−']) {
-            return Err(Flaw::Other("is negative".into()));
+            return Err("is negative".into());
         }
         let text = text.strip_prefix('+').unwrap_or(text);
         let is_part = |c: char| c.is_ascii_digit() || c == '.' || c == ',' || GROUP_MARKS.contains(&c);
         let (mantissa, rest) = text.split_at(text.find(|c| !is_part(c)).unwrap_or(text.len()));
         let mantissa = mantissa.trim_end();
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-        let digits = ungrouped(whole)? + fraction;
+        let digits = ungrouped(whole, form)? + fraction;
         if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
-            return Err(Flaw::NoNumber);
+            return Err(form.into());
         }
         if let Some((before, after)) = mantissa.split_once(',')
             && after.len() == 3
             && !["", "B"].contains(&rest.trim())
         {
-            return Err(Flaw::Other(format!(
-                "is ambiguous: write {before}{after} or {before}.{after} before the unit"
-            )));
+            return Err(format!("is ambiguous: write {before}{after} or {before}.{after} before the unit"));
         }
-        let too_long = || Flaw::Other("has too many digits".into());
+        let too_long = || "has too many digits".to_owned();
         let (exponent, rest) = exponent(rest).ok_or_else(too_long)?;
         let places = i16::try_from(fraction.len()).map_err(|_| too_long())?;
         let digits = digits.parse().map_err(|_| too_long())?;
@@ -83,16 +73,16 @@ impl Decimal {
 }
 
 /// The digits before the point. Marks other than `_` must divide them into thousands.
-fn ungrouped(whole: &str) -> Result<String, Flaw> {
+fn ungrouped(whole: &str, form: &str) -> Result<String, String> {
     let whole = whole.replace('_', "");
     let groups: Vec<&str> = whole.split(|c| c == ',' || GROUP_MARKS.contains(&c)).collect();
     match groups[..] {
         [_] => Ok(whole),
         _ if are_thousands(&groups) => Ok(groups.concat()),
         [before, after] if whole.contains(',') && !before.is_empty() && !after.is_empty() => {
-            Err(Flaw::Other(format!("has a comma: write one number, with a point as in {before}.{after}")))
+            Err(format!("has a comma: write one number, with a point as in {before}.{after}"))
         }
-        _ => Err(Flaw::NoNumber),
+        _ => Err(form.into()),
     }
 }
 

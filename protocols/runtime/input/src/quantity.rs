@@ -1,7 +1,7 @@
 //! Counts, sizes, shares and rates.
 
 use crate::ValueError;
-use crate::decimal::{Decimal, Flaw, are_thousands};
+use crate::decimal::{Decimal, are_thousands};
 
 /// The suffixes of counts and rates.
 const THOUSANDS: [(&str, u64); 6] =
@@ -78,10 +78,7 @@ pub fn written_number(number: f64) -> String {
 
 /// The number in `text`, and its unit. `form` says what is expected.
 fn split<'a>(text: &'a str, form: &str) -> Result<(Decimal, &'a str), ValueError> {
-    Decimal::split(text).map_err(|flaw| match flaw {
-        Flaw::NoNumber => ValueError::new(text, form),
-        Flaw::Other(reason) => ValueError::new(text, reason),
-    })
+    Decimal::split(text, form).map_err(|reason| ValueError::new(text, reason))
 }
 
 /// Reads `number`, a part of `text`, which may have a suffix for thousands.

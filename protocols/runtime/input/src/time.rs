@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::ValueError;
-use crate::decimal::{Decimal, Flaw};
+use crate::decimal::Decimal;
 
 const SECOND_NS: u64 = 1_000_000_000;
 /// The names of each unit, and its nanoseconds. The Greek letter mu and the micro sign look alike.
@@ -18,14 +18,11 @@ const UNITS: [(&[&str], u64); 6] = [
 
 /// Numbers with units, the largest unit first. Only zero needs no unit.
 pub fn duration(text: &str) -> Result<Duration, ValueError> {
+    const FORM: &str = "is not a time such as 500ms, 1.5s or 1m30s";
     let error = |reason: &str| ValueError::new(text, reason);
-    let no_time = || error("is not a time such as 500ms, 1.5s or 1m30s");
     let (mut rest, mut total_ns, mut last_unit_ns) = (text, 0_u64, u64::MAX);
     loop {
-        let (number, after) = Decimal::split(rest).map_err(|flaw| match flaw {
-            Flaw::NoNumber => no_time(),
-            Flaw::Other(reason) => error(&reason),
-        })?;
+        let (number, after) = Decimal::split(rest, FORM).map_err(|reason| error(&reason))?;
         let (unit, after) = after.split_at(after.find(|c: char| !c.is_alphabetic()).unwrap_or(after.len()));
         let unit_ns = match UNITS.iter().find(|(names, _)| names.contains(&&unit.to_lowercase()[..])) {
             Some((_, unit_ns)) if *unit_ns < last_unit_ns => *unit_ns,
@@ -33,7 +30,7 @@ pub fn duration(text: &str) -> Result<Duration, ValueError> {
             None if unit.is_empty() && after.is_empty() => {
                 return Err(error("needs a unit, such as ms, s or m"));
             }
-            _ => return Err(no_time()),
+            _ => return Err(error(FORM)),
         };
         let part = number.times(unit_ns).ok_or_else(|| error("is too long"))?;
         if !part.is_whole() {
