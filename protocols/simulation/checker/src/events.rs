@@ -232,13 +232,9 @@ impl<'a> Events<'a> {
             return Err(format!("the history has more than {OPERATIONS_MAX} operations; split the run"));
         }
         let operation = self.operation(step)?;
-        self.open(step.process, Some(self.operations.len()));
+        self.clients.entry(step.process).or_default().open = Some(self.operations.len());
         self.operations.push(operation.unknown_since(step.time));
         Ok(())
-    }
-
-    fn open(&mut self, process: u32, place: Option<usize>) {
-        self.clients.entry(process).or_default().open = place;
     }
 
     fn operation(&mut self, step: &Step) -> Result<Operation, String> {

@@ -75,7 +75,8 @@ fn impossible(operations: &[Operation], judge: &mut impl FnMut(&[Operation]) -> 
             Found::BudgetSpent => return None,
             Found::NotLinearizable => {
                 let mut contradicts = |place: &usize| {
-                    let without = prefix(&with(operations, *place, Operation::opened), moment_ns);
+                    let without =
+                        prefix(&with(operations, *place, |it| it.unknown_since(it.invoke_ns)), moment_ns);
                     judge(&without) == Found::Linearizable
                 };
                 return at_once.iter().copied().find(&mut contradicts).or(Some(at_once[0]));
@@ -83,13 +84,6 @@ fn impossible(operations: &[Operation], judge: &mut impl FnMut(&[Operation]) -> 
         }
     }
     None
-}
-
-impl Operation {
-    /// The same operation with an unknown outcome.
-    fn opened(self) -> Self {
-        self.unknown_since(self.invoke_ns)
-    }
 }
 
 /// The operations, with the one at `place` changed.

@@ -92,7 +92,9 @@ impl History {
         let mut counts: Vec<u32> = Vec::new();
         let numbers: Vec<u32> =
             self.operations.iter().map(|o| number(&mut key_numbers, &mut counts, o.key)).collect();
-        let mut ends = starts(&counts);
+        // Each end begins at the start of its group.
+        let mut ends: Vec<u32> =
+            counts.iter().scan(0, |sum, count| Some(std::mem::replace(sum, *sum + count))).collect();
         let mut order = vec![0; self.operations.len()];
         for (place, number) in numbers.iter().enumerate() {
             let end = &mut ends[*number as usize];
@@ -130,16 +132,6 @@ fn number(key_numbers: &mut HashMap<u64, u32>, counts: &mut Vec<u32>, key: u64) 
     }
     counts[number as usize] += 1;
     number
-}
-
-/// Start of each key's group.
-fn starts(counts: &[u32]) -> Vec<u32> {
-    let next = |sum: &mut u32, count: &u32| {
-        let start = *sum;
-        *sum += count;
-        Some(start)
-    };
-    counts.iter().scan(0, next).collect()
 }
 
 #[cfg(test)]

@@ -62,15 +62,11 @@ struct Content {
 
 /// The distinct contents that gets returned; `None` if one of them is no list.
 fn contents(operations: &[Operation], values: &Values) -> Option<Vec<Content>> {
-    let gets = operations.iter().filter(|operation| is_completed_get(operation));
+    let gets = operations.iter().filter(|operation| operation.is_completed_get());
     let mut ids: Vec<u64> = gets.map(|get| get.value).collect();
     ids.sort_unstable();
     ids.dedup();
     ids.into_iter().map(|value| Some(Content { value, elements: values.elements(value)? })).collect()
-}
-
-fn is_completed_get(operation: &Operation) -> bool {
-    operation.function == Function::Get && !operation.is_unknown()
 }
 
 /// The levels of the contents of a set, which are ordered by size; `None` if one of them does not include all those before it.

@@ -170,6 +170,10 @@ impl Operation {
         self.outcome == Outcome::Unknown
     }
 
+    pub(crate) fn is_completed_get(&self) -> bool {
+        self.function == Function::Get && !self.is_unknown()
+    }
+
     /// Whether the operation, with its outcome, leaves every state unchanged.
     pub(crate) fn only_observes(&self) -> bool {
         let replaces_by_the_same = self.function == Function::Cas && self.expected == self.value;

@@ -120,7 +120,7 @@ fn leave_out_unread_elements(
     values: &Values,
     judge: &mut impl FnMut(&[Operation]) -> Found,
 ) {
-    let gets = left.iter().filter(|operation| operation.function == Function::Get && !operation.is_unknown());
+    let gets = left.iter().filter(|operation| operation.is_completed_get());
     let read: HashSet<u64> = gets.flat_map(|get| values.elements(get.value).unwrap_or_default()).collect();
     let is_unread = |operation: &&Operation| operation.accumulates() && !read.contains(&operation.value);
     let unread = left.iter().filter(is_unread).copied().collect();

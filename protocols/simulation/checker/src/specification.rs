@@ -176,9 +176,7 @@ impl<'a> ListSpecification<'a> {
     /// The specification for these operations on an empty list.
     pub(crate) fn new(values: &'a Values, operations: &[Operation]) -> Self {
         let mut object = ListSpecification { values, longest: Vec::new(), read: HashMap::new() };
-        let gets = operations
-            .iter()
-            .filter(|operation| operation.function == Function::Get && !operation.is_unknown());
+        let gets = operations.iter().filter(|operation| operation.is_completed_get());
         let read: HashSet<u64> = gets.map(|get| get.value).collect();
         let lists = read.iter().filter_map(|value| values.elements(*value));
         object.longest = lists.max_by_key(Vec::len).unwrap_or_default();

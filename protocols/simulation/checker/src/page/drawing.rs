@@ -1,5 +1,6 @@
 //! The timeline of a contradiction as SVG.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 
 use qlab_input::text::Escaped;
@@ -108,9 +109,7 @@ fn write_arrow(page: &mut String, x: usize, y: usize) -> fmt::Result {
 /// The processes with their first lanes, and the lane of each bar. The lanes of a process are adjacent. It has as few lanes as
 /// possible without an overlap of bars or texts.
 fn lanes(bars: &[Bar<'_>]) -> (Vec<(u32, usize)>, Vec<usize>) {
-    let mut processes: Vec<u32> = bars.iter().map(|bar| bar.operation.process).collect();
-    processes.sort_unstable();
-    processes.dedup();
+    let processes: BTreeSet<u32> = bars.iter().map(|bar| bar.operation.process).collect();
     let (mut firsts, mut lanes) = (Vec::new(), vec![0; bars.len()]);
     let mut next = 0;
     for process in processes {
