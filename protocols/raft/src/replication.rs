@@ -339,19 +339,18 @@ impl Leader {
         membership: Membership,
         of: impl Fn(&Peer) -> T,
     ) -> T {
-        let values = || self.peers.iter().map(|peer| (peer.node, of(peer))).chain([(self.me, own)]);
-        let counts = |value: &T| {
-            let reached: NodeSet =
-                values().filter(|(_, other)| other >= value).map(|(node, _)| node).collect();
+        let mut all = [(self.me, own); NodeSet::CAPACITY];
+        let values = &mut all[..=self.peers.len()];
+        values.iter_mut().zip(&self.peers).for_each(|(value, peer)| *value = (peer.node, of(peer)));
+        values.sort_unstable_by_key(|(_, value)| Reverse(*value));
+        let mut reached = NodeSet::EMPTY;
+        let completes_quorum = |(node, _): &&(NodeId, T)| {
+            reached.insert(*node);
             let is_quorum = membership.is_quorum(reached);
             mutant!(is_quorum = wrong_quorum(is_quorum, membership, reached, self.me));
             is_quorum
         };
-        values()
-            .map(|(_, value)| value)
-            .filter(counts)
-            .max()
-            .expect("every voter has reached the smallest value")
+        values.iter().find(completes_quorum).expect("every voter has reached the smallest value").1
     }
 
     /// Whether a follower that still sends messages waits for a snapshot.
