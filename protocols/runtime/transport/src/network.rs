@@ -23,7 +23,7 @@ use crate::admission::Admission;
 use crate::connection::{CloseReason, Connection};
 use crate::counters::{Counts, Refused};
 use crate::link::LinkControl;
-use crate::tuning::{HANDSHAKES_MAX, TRANSMITS_PER_TURN, UNVALIDATED_HANDSHAKES_MAX};
+use crate::tuning::{CONNECTIONS_PER_TURN, HANDSHAKES_MAX, TRANSMITS_PER_TURN, UNVALIDATED_HANDSHAKES_MAX};
 use crate::udp::{Received, Udp, wait};
 use crate::{Dropped, FrameSink, Identity, Socket, quic};
 
@@ -67,7 +67,10 @@ pub(crate) struct Network {
     /// How connections are accepted; `None` for a client.
     accepts: Option<Arc<QuicServerConfig>>,
     handshakes: usize,
-    received: Vec<Received>,
+    /// Datagrams that were read from the socket, and wait for their turn.
+    received: VecDeque<Received>,
+    /// Whether the last turn has taken everything that had arrived.
+    is_drained: bool,
     packet: Vec<u8>,
     pub(crate) counts: Counts,
 }
@@ -98,7 +101,8 @@ impl Network {
             readable: VecDeque::new(),
             accepts: crypto,
             handshakes: 0,
-            received: Vec::new(),
+            received: VecDeque::new(),
+            is_drained: true,
             packet: Vec::new(),
             counts: Counts::default(),
         })
@@ -137,15 +141,14 @@ impl Network {
         }
     }
 
-    /// Takes what has arrived on the socket, and lets timers expire.
+    /// Takes what has arrived for up to [`CONNECTIONS_PER_TURN`] connections, and lets timers expire.
     pub(crate) fn receive(&mut self) {
-        let now = clock();
-        let mut received = std::mem::take(&mut self.received);
-        self.udp.receive(now, &mut received, &mut self.counts);
-        for datagram in received.drain(..) {
-            self.take(datagram, now);
-        }
-        self.received = received;
+        let (now, end) = (clock(), self.active.len() + CONNECTIONS_PER_TURN);
+        self.take_received(end, now);
+        self.is_drained =
+            self.received.is_empty() && self.udp.receive(now, &mut self.received, &mut self.counts);
+        self.take_received(end, now);
+        self.is_drained &= self.received.is_empty();
         self.expire(now);
         for at in 0..self.active.len() {
             self.process(self.active[at]);
@@ -212,7 +215,12 @@ impl Network {
     pub(crate) fn flush(&mut self) {
         let now = clock();
         let mut active = std::mem::take(&mut self.active);
-        active.drain(..).for_each(|link| self.transmit(link, now));
+        for (count, link) in (1..).zip(active.drain(..)) {
+            self.transmit(link, now);
+            if count % CONNECTIONS_PER_TURN == 0 {
+                self.udp.flush(now, &mut self.counts);
+            }
+        }
         // Connections that have more to send stay active.
         active.append(&mut self.active);
         self.active = active;
@@ -241,7 +249,7 @@ impl Network {
 
     /// Whether there is something to do at once.
     pub(crate) fn is_ready(&self) -> bool {
-        !self.active.is_empty() || !self.changes.is_empty()
+        !self.active.is_empty() || !self.changes.is_empty() || !self.is_drained
     }
 
     pub(crate) fn socket(&self) -> BorrowedFd<'_> {
@@ -291,6 +299,15 @@ impl Network {
         self.connections[place] = Some((link, connection));
         self.handshakes += 1;
         link
+    }
+
+    /// Takes datagrams in their order until `active_max` connections are active.
+    fn take_received(&mut self, active_max: usize, now: Instant) {
+        while self.active.len() < active_max
+            && let Some(datagram) = self.received.pop_front()
+        {
+            self.take(datagram, now);
+        }
     }
 
     fn take(&mut self, datagram: Received, now: Instant) {
@@ -411,7 +428,7 @@ impl Network {
         let Some(connection) = find(&mut self.connections, link) else { return };
         connection.is_active = false;
         connection.write();
-        let segments_max = self.udp.segments_max().min(quic::SEGMENTS_MAX);
+        let segments_max = self.udp.segments_max(connection.quic.current_mtu());
         for number in 0..TRANSMITS_PER_TURN {
             self.packet.clear();
             let Some(transmit) = connection.quic.poll_transmit(now, segments_max, &mut self.packet) else {

@@ -12,7 +12,7 @@ use rustls::crypto::SecureRandom;
 use crate::counters::Refused;
 use crate::tls::{self, Plane, TlsError};
 use crate::tuning::{
-    HANDSHAKES_MAX, INCOMING_BUFFER_BYTES, INCOMING_BUFFER_TOTAL_BYTES, LOOPBACK_MTU_BYTES, transport,
+    HANDSHAKES_MAX, INCOMING_BUFFER_BYTES, INCOMING_BUFFER_TOTAL_BYTES, JUMBO_MTU_BYTES, transport,
 };
 use crate::{Identity, ReplicaEntry, Roster};
 
@@ -24,8 +24,6 @@ const ALERT_NO_PROTOCOL: u8 = 120;
 const CONNECTION_ID_BYTES: usize = 8;
 /// A server name is required. It is neither sent nor checked.
 pub(crate) const SERVER_NAME: &str = "qlab";
-/// Number of datagrams that a connection sends at a time. All of them together must stay under 65,507 bytes.
-pub(crate) const SEGMENTS_MAX: usize = 10;
 
 /// The configuration for connections that are accepted from `remote`.
 pub(crate) fn server_config(
@@ -34,7 +32,7 @@ pub(crate) fn server_config(
 ) -> quinn_proto::ServerConfig {
     let mut config = quinn_proto::ServerConfig::with_crypto(crypto);
     config
-        .transport_config(transport(remote.ip()))
+        .transport_config(transport(remote))
         .migration(false)
         .max_incoming(HANDSHAKES_MAX)
         .incoming_buffer_size(INCOMING_BUFFER_BYTES)
@@ -52,7 +50,7 @@ pub(crate) fn client_config(
 ) -> Result<quinn_proto::ClientConfig, TlsError> {
     let crypto = tls::dialing(identity, roster, plane, replica.fingerprint)?;
     let mut config = quinn_proto::ClientConfig::new(Arc::new(crypto));
-    config.transport_config(transport(replica.address.ip()));
+    config.transport_config(transport(replica.address));
     Ok(config)
 }
 
@@ -113,7 +111,7 @@ pub(crate) fn udp_transmit<'a>(
 pub(crate) fn endpoint_config(identity: &Identity) -> EndpointConfig {
     let mut config = EndpointConfig::new(Arc::new(ResetKey(identity.derive("qlab 2026 stateless reset"))));
     config.cid_generator(|| Box::new(RandomIds(rustls::crypto::ring::default_provider().secure_random)));
-    config.max_udp_payload_size(LOOPBACK_MTU_BYTES).expect("the limit lies within QUIC's range");
+    config.max_udp_payload_size(JUMBO_MTU_BYTES).expect("the limit lies within QUIC's range");
     config
 }
 

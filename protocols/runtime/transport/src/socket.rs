@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
+use rustix::net::sockopt::{ip_mtu, ipv6_mtu};
 use socket2::{Domain, Protocol, Type};
 
 use crate::tuning::SOCKET_BUFFER_BYTES;
@@ -50,6 +51,14 @@ impl From<Socket> for std::net::UdpSocket {
     fn from(socket: Socket) -> Self {
         socket.socket.into()
     }
+}
+
+/// The largest IP packet that the kernel would send to this address. Nothing is sent.
+pub(crate) fn route_mtu(remote: SocketAddr) -> io::Result<u32> {
+    let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
+    let socket = socket2::Socket::new(Domain::for_address(remote), Type::DGRAM, Some(Protocol::UDP))?;
+    socket.connect(&remote.into())?;
+    Ok(if remote.is_ipv4() { ip_mtu(&socket) } else { ipv6_mtu(&socket) }?)
 }
 
 #[cfg(test)]

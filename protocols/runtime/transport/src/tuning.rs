@@ -20,24 +20,30 @@
 //! The acknowledgement frequency made no difference, so that extension is not used. The initial window made no difference on a
 //! connection that has run for a while. It matters at the start of a connection and on a link with delay.
 
-use std::net::IpAddr;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quinn_proto::congestion::NewRenoConfig;
 use quinn_proto::{IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 
+use crate::socket::route_mtu;
+
 /// Kernel buffers of the UDP socket, for each direction. With the default of 208 KiB a burst causes loss, and loss causes
 /// congestion collapse: throughput falls to a seventh in bulk and to a twentieth in small frames.
 pub const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 
-/// Size of datagrams on loopback. Ten of them (what quinn passes to one GSO call) must stay under 65,507 bytes. Otherwise the
-/// kernel refuses the call, quinn takes this for a failed MTU probe, and the whole batch is lost without an error.
+/// Size of datagrams on loopback. Ten of them must stay under 65,507 bytes, because quinn, the [reference](crate::Reference), passes
+/// so many to one GSO call.
 pub(crate) const LOOPBACK_MTU_BYTES: u16 = 6000;
 /// Initial size of datagrams on other paths: every path carries it.
 pub(crate) const INITIAL_MTU_BYTES: u16 = 1200;
-/// Maximum size of datagrams on other paths, if discovery finds that they pass: Ethernet less the headers of IPv6 and UDP.
-pub(crate) const ETHERNET_MTU_BYTES: u16 = 1452;
+/// Maximum size of datagrams on other paths: a jumbo frame less the headers. Discovery looks for the largest that passes.
+pub(crate) const JUMBO_MTU_BYTES: u16 = 9000 - HEADERS_BYTES;
+/// The headers of IPv6 and UDP.
+const HEADERS_BYTES: u16 = 48;
+/// Size of the packets of Ethernet, which is assumed if the kernel does not know the route.
+const ETHERNET_BYTES: u32 = 1500;
 const _: () = assert!(LOOPBACK_MTU_BYTES as usize * 10 < 65_507);
 
 /// Initial congestion window. A cluster's links have a short delay and a high bandwidth. With a smaller window, benchmarks would
@@ -108,13 +114,17 @@ pub(crate) const DATAGRAM_BLOCK_BYTES: usize = 1280;
 pub(crate) const RECEIVE_BLOCK_BYTES: usize = 64 << 10;
 /// Frames taken from one connection before it is the turn of others.
 pub(crate) const FRAMES_PER_READ: usize = 128;
-/// Calls with up to ten datagrams each that one connection sends before it is the turn of others.
+/// Connections whose datagrams are taken in one turn, and whose small datagrams wait for each other before they are sent. Without
+/// this bound, the requests of hundreds of connections travel as one burst, and the processes take turns. Smaller bounds cost
+/// more system calls and syncs than they gain.
+pub(crate) const CONNECTIONS_PER_TURN: usize = 128;
+/// Calls of up to 64 KiB each that one connection sends before it is the turn of others.
 pub(crate) const TRANSMITS_PER_TURN: usize = 20;
 /// Time that the host may wait for room in the socket's send buffer. Then a datagram is lost.
 pub(crate) const SEND_WAIT_MAX: Duration = Duration::from_millis(10);
 
 /// The transport parameters for a connection to `remote`.
-pub(crate) fn transport(remote: IpAddr) -> Arc<TransportConfig> {
+pub(crate) fn transport(remote: SocketAddr) -> Arc<TransportConfig> {
     let mut config = TransportConfig::default();
     bound_memory(&mut config);
     let mut congestion = NewRenoConfig::default();
@@ -124,14 +134,20 @@ pub(crate) fn transport(remote: IpAddr) -> Arc<TransportConfig> {
         .initial_rtt(INITIAL_RTT)
         .max_idle_timeout(Some(IdleTimeout::from(VarInt::from_u32(IDLE_TIMEOUT_MS))))
         .keep_alive_interval(Some(KEEP_ALIVE));
-    if remote.to_canonical().is_loopback() {
+    if remote.ip().to_canonical().is_loopback() {
         config.initial_mtu(LOOPBACK_MTU_BYTES).mtu_discovery_config(None);
     } else {
         let mut discovery = MtuDiscoveryConfig::default();
-        discovery.upper_bound(ETHERNET_MTU_BYTES);
+        discovery.upper_bound(datagram_bytes_max(route_mtu(remote).unwrap_or(ETHERNET_BYTES)));
         config.initial_mtu(INITIAL_MTU_BYTES).mtu_discovery_config(Some(discovery));
     }
     Arc::new(config)
+}
+
+/// Where discovery ends on a route with such packets. Each size that it tried beyond would cost three lost probes.
+fn datagram_bytes_max(packet_bytes: u32) -> u16 {
+    let packet_bytes = u16::try_from(packet_bytes).unwrap_or(u16::MAX);
+    packet_bytes.saturating_sub(HEADERS_BYTES).clamp(INITIAL_MTU_BYTES, JUMBO_MTU_BYTES)
 }
 
 fn bound_memory(config: &mut TransportConfig) {
@@ -143,4 +159,17 @@ fn bound_memory(config: &mut TransportConfig) {
         .max_concurrent_bidi_streams(VarInt::from_u32(BIDI_STREAMS_MAX))
         .datagram_receive_buffer_size(Some(DATAGRAM_BUFFER_BYTES))
         .datagram_send_buffer_size(DATAGRAM_BUFFER_BYTES);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn discovery_ends_at_the_limit_of_the_route_or_of_a_jumbo_frame() {
+        assert_eq!([576, 1420, 1500, 9000].map(datagram_bytes_max), [1200, 1372, 1452, 8952]);
+        for loopback in ["127.0.0.1:1", "[::ffff:127.0.0.1]:1"] {
+            assert_eq!(datagram_bytes_max(route_mtu(loopback.parse().unwrap()).unwrap()), 8952);
+        }
+    }
 }

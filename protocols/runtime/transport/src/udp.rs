@@ -4,6 +4,7 @@
 //! connections to the same address leave together: the kernel takes datagrams of the same size, and a smaller one at the end, in
 //! one call (generic segmentation offload).
 
+use std::collections::VecDeque;
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::fd::{AsFd, BorrowedFd};
@@ -70,8 +71,13 @@ impl Udp {
         self.socket.local_addr()
     }
 
-    /// Appends what has arrived, up to one batch. Never waits.
-    pub(crate) fn receive(&mut self, now: Instant, received: &mut Vec<Received>, counts: &mut Counts) {
+    /// Appends what has arrived, up to one batch. Never waits. Returns whether that was everything.
+    pub(crate) fn receive(
+        &mut self,
+        now: Instant,
+        received: &mut VecDeque<Received>,
+        counts: &mut Counts,
+    ) -> bool {
         let mut metas = [RecvMeta::default(); BATCH_SIZE];
         let mut buffers = self.buffers.chunks_exact_mut(STRIDE_BYTES);
         let mut slices: [IoSliceMut<'_>; BATCH_SIZE] = std::array::from_fn(|_| {
@@ -98,9 +104,10 @@ impl Udp {
                 self.block.extend_from_slice(datagram);
                 let contents = self.block.split();
                 let (source, destination, ecn) = (meta.addr, meta.dst_ip, meta.ecn);
-                received.push(Received { source, destination, ecn, contents });
+                received.push_back(Received { source, destination, ecn, contents });
             }
         }
+        count < BATCH_SIZE
     }
 
     /// Sends a datagram, or several in segments. A small one may wait for [`flush`](Self::flush), to leave with others.
@@ -148,9 +155,10 @@ impl Udp {
         !self.state.may_fragment()
     }
 
-    /// Number of datagrams that one system call can send.
-    pub(crate) fn segments_max(&self) -> usize {
-        self.state.max_gso_segments()
+    /// Number of datagrams of this size that one system call can send. The kernel refuses a longer call, and its datagrams are lost
+    /// without an error.
+    pub(crate) fn segments_max(&self, datagram_bytes: u16) -> usize {
+        self.state.max_gso_segments().min(BUFFER_BYTES / usize::from(datagram_bytes))
     }
 }
 
@@ -285,6 +293,14 @@ mod tests {
         gathered.drain(64, &mut send);
         gathered.drain(64, &mut send);
         assert_eq!(calls, [(1, Some(50), 199), (1, None, 48), (2, None, 50)]);
+    }
+
+    #[test]
+    fn a_call_has_as_many_datagrams_as_the_kernel_takes() {
+        let socket = UdpSocket::bind(address(0)).unwrap();
+        let udp = Udp::new(socket, None, None, crate::network::clock()).unwrap();
+        let expected = [45, 10, 7].map(|segments: usize| segments.min(udp.state.max_gso_segments()));
+        assert_eq!([1452, 6000, 8952].map(|bytes| udp.segments_max(bytes)), expected);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod clients;
 mod cluster;
+mod costs;
 mod flood;
 mod links;
 mod refused_connections;
