@@ -2,15 +2,16 @@
 # Installs qlab from the packages of this workspace alone, as from a registry: see the usage below.
 set -euo pipefail
 
-if (($# != 1)) || [[ $1 == -* ]]; then
+if (($# == 0)) || [[ $1 == -* ]]; then
     cat >&2 <<'USAGE'
-usage: scripts/install-packages.sh DIR
+usage: scripts/install-packages.sh DIR [FLAGS...]
 
-Installs DIR/bin/qlab from the packages that `cargo package --workspace` has written.
+Installs DIR/bin/qlab from the packages that `cargo package --workspace` has written. FLAGS go to `cargo install`.
 USAGE
     exit 2
 fi
 root=$(realpath -m "$1")
+shift
 cd "$(dirname "$0")/.."
 id=$(cargo pkgid --package qlab)
 version=${id##*[@#]}
@@ -31,4 +32,4 @@ while read -r name; do
 done < <(sed -n 's/^name = "\(qlab-.*\)"$/\1/p' "qlab-$version/Cargo.lock")
 # Points the lock file of the package to these folders. The versions of all other crates stay.
 cargo fetch --manifest-path "qlab-$version/Cargo.toml" "${patches[@]}"
-cargo install --locked --path "qlab-$version" --root "$root" "${patches[@]}"
+cargo install --locked --path "qlab-$version" --root "$root" "${patches[@]}" "$@"
