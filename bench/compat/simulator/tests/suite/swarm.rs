@@ -42,6 +42,13 @@ fn multi_paxos_transfers_leadership_in_time_to_a_lagging_successor() {
     assert_eq!(attempt::<MultiPaxos>(&world, &Setup::default()).violation, None);
 }
 
+/// In this world a slow replica has 17,000 unread messages when the others have converged.
+#[test]
+fn a_leader_is_watched_only_after_slow_replicas_have_read_their_backlog() {
+    let world = schedule_of_variant::<MultiPaxos>(1_798_380_777_055, Choice::Swarm, Some("omni"));
+    assert_eq!(attempt::<MultiPaxos>(&world, &Setup::default()).violation, None);
+}
+
 /// Events in the worlds of all systems whose replicas keep their state in a journal.
 const JOURNAL_EVENTS: &[&str] = &[
     "compacted its log",

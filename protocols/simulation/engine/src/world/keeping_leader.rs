@@ -20,6 +20,8 @@ const TIMEOUTS: u32 = 3;
 const EARLY_CHANGES_MAX: usize = 2;
 /// Messages or syncs that fit into a timeout beside Byzantine replicas, which may keep the leader busy with old requests.
 const STEPS_PER_TIMEOUT: u32 = 200;
+/// Unread inputs beyond which a process is behind. Fewer are the heartbeats of one moment.
+const BACKLOG_MIN: usize = 16;
 
 impl<S: Subject> World<'_, S> {
     pub(super) fn check_leader_stays(&mut self) -> Verdict {
@@ -29,6 +31,9 @@ impl<S: Subject> World<'_, S> {
             || !has_byzantine && !percent(&mut self.phase_chance, WORLDS_PERCENT)
         {
             return Ok(());
+        }
+        if !has_byzantine {
+            self.read_backlogs()?;
         }
         // Messages that a fault has delayed wait until the check is over.
         let (began, timely) = (self.now, self.now + self.network.conditions.latency_max * 2);
@@ -60,6 +65,18 @@ impl<S: Subject> World<'_, S> {
             self.schedule_in(at.since(began), event);
         }
         self.converge(S::convergence_timeout(&self.config))
+    }
+
+    /// Lets slow processes read what has piled up during faults. Until then, messages do not reach them in time.
+    fn read_backlogs(&mut self) -> Verdict {
+        let end = self.now + S::convergence_timeout(&self.config);
+        let burst_max = self.network.conditions.burst_inputs_max;
+        while self.now < end
+            && self.processes.iter().any(|host| host.inbox.len() > burst_max.max(BACKLOG_MIN))
+        {
+            self.run_until(self.now + CHECK_INTERVAL)?;
+        }
+        Ok(())
     }
 
     /// The correct replica that all correct replicas follow; `None` only in a protocol that tolerates Byzantine replicas. There, a
