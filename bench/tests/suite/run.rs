@@ -88,8 +88,9 @@ fn a_run_in_another_repository_records_the_commit_of_its_build() {
 #[test]
 fn faults_strike_on_time_and_their_effects_are_recorded() {
     let out = ClusterDir::new();
+    // Without syncs: while the leader waits for a disk that stalls, the election timeouts already run.
     let arguments = "--load open:2000/constant --read-fraction 0.5 --keys 100 --warmup 300ms --measure 4500ms \
-                     --faults kill-leader@1s/500ms,pause-follower@2500ms/500ms";
+                     --durability buffered --faults kill-leader@1s/500ms,pause-follower@2500ms/500ms";
     let printed = run(arguments, out.path());
     let [cell] = &printed["cells"].as_array().unwrap()[..] else { panic!("expected one cell: {printed}") };
     assert_eq!((&cell["verdict"], &cell["system"]), (&"linearizable".into(), &"raft".into()));
@@ -112,7 +113,8 @@ fn faults_strike_on_time_and_their_effects_are_recorded() {
     assert!(run.manifest.files.contains_key("faults.csv") && run.manifest.files.contains_key("slices.csv"));
     let slices = run.slices().unwrap();
     assert_eq!((slices.len(), slices[0].length_ms), (45, 100));
-    assert!(slices[5].faults.is_empty() && slices[11].faults == "kill-leader", "{slices:?}");
+    let struck = &slices[(ns(killed, "at_ns") / 100_000_000) as usize];
+    assert!(slices[5].faults.is_empty() && struck.faults == "kill-leader", "{slices:?}");
     assert_eq!(processes_of(out.path()), 0);
 }
 
