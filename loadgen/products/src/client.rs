@@ -12,6 +12,10 @@ use tokio::task::JoinHandle;
 /// A result that is still to come.
 pub type Pending<T> = Pin<Box<dyn Future<Output = Result<T, Failure>> + Send>>;
 
+/// The results of several puts, each of its own.
+#[doc(hidden)]
+pub type Outcomes = Pin<Box<dyn Future<Output = Vec<Result<(), Failure>>> + Send>>;
+
 /// One connection to a key-value store. Any number of operations may be outstanding while the caller keeps it. Keys are without the
 /// [prefix](crate::contact::Contact::prefix).
 pub trait Client: Send + Sync {
@@ -27,6 +31,21 @@ pub trait Client: Send + Sync {
     /// Most values of one put.
     fn puts_max(&self) -> usize {
         1
+    }
+
+    /// Whether puts that begin together also end together, so that [`put_each`](Self::put_each) delays none of them.
+    #[doc(hidden)]
+    fn pipelines(&self) -> bool {
+        false
+    }
+
+    /// A put of each value by itself, in one call. Only a client that [pipelines](Self::pipelines) has it.
+    #[doc(hidden)]
+    fn put_each(self: Arc<Self>, pairs: &[(&[u8], &[u8])]) -> Outcomes {
+        Box::pin(std::future::ready(vec![
+            Err(Failure::Refused("the client has no pipeline".into()));
+            pairs.len()
+        ]))
     }
 
     /// The end of the connection.

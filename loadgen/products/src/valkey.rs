@@ -2,6 +2,7 @@
 
 mod client;
 mod link;
+mod resp;
 mod steward;
 
 use std::time::Duration;

@@ -234,15 +234,16 @@ impl Shared {
         let (sender, mut requests) = mpsc::unbounded_channel();
         report(What::Up(sender));
         let mut calls = Calls::new(client.clone(), self.errors.clone());
+        let mut together = Vec::new();
         let mut ended = std::pin::pin!(client.lifetime().ended());
         loop {
             tokio::select! {
                 biased;
                 failure = &mut ended => return Err(failure),
                 frame = calls.answers() => report(What::Frame(frame)),
-                Some(request) = requests.recv() => {
-                    let waiting = std::iter::from_fn(|| requests.try_recv().ok());
-                    [request].into_iter().chain(waiting).for_each(|request| calls.start(&request, self.last_reads.read()));
+                1.. = requests.recv_many(&mut together, usize::MAX) => {
+                    calls.start(&together, self.last_reads.read());
+                    together.clear();
                 }
             }
         }

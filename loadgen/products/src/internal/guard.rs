@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
 
 use super::Care;
-use crate::client::{Client, Failure, Lifetime, Pending, Read};
+use crate::client::{Client, Failure, Lifetime, Outcomes, Pending, Read};
 use crate::stream::lock;
 
 /// What one load generator may do.
@@ -115,6 +115,21 @@ impl Guard {
         Err(self.end(self.allowance.when_spent.clone()))
     }
 
+    /// So many writes have failed in this way.
+    fn note(&self, failure: &Failure, count: u64) {
+        let Self { system, care, spent, .. } = self;
+        if care.keeps_history && matches!(failure, Failure::Busy(_)) {
+            // They are counted again when they are sent again.
+            lock(spent).writes -= count;
+        }
+        if failure.to_string().contains(care.no_space) {
+            self.end(format!(
+                "{system} has no space left, so qlab stopped at once: {failure}\n{}",
+                care.recovery
+            ));
+        }
+    }
+
     fn end(&self, reason: String) -> Failure {
         let end = lock(&self.spent).end.get_or_insert(Failure::Refused(reason)).clone();
         self.writing.end(end.clone());
@@ -147,21 +162,7 @@ impl Guarded {
     ) -> Pending<T> {
         let count = keys.len() as u64;
         let sent = self.guard.spend(keys).map(|()| send(self.client.clone()));
-        Box::pin(async move {
-            sent?.await.inspect_err(|failure| {
-                let Guard { system, care, spent, .. } = &*self.guard;
-                if care.keeps_history && matches!(failure, Failure::Busy(_)) {
-                    // They are counted again when they are sent again.
-                    lock(spent).writes -= count;
-                }
-                if failure.to_string().contains(care.no_space) {
-                    self.guard.end(format!(
-                        "{system} has no space left, so qlab stopped at once: {failure}\n{}",
-                        care.recovery
-                    ));
-                }
-            })
-        })
+        Box::pin(async move { sent?.await.inspect_err(|failure| self.guard.note(failure, count)) })
     }
 
     fn put_now(self: Arc<Self>, pairs: &[(&[u8], &[u8])]) -> Pending<()> {
@@ -204,6 +205,26 @@ impl Client for Guarded {
         Box::pin(async move {
             sleep_until(turn).await;
             self.put_now(&Vec::from_iter(pairs.iter().map(|(key, value)| (&key[..], &value[..])))).await
+        })
+    }
+
+    fn pipelines(&self) -> bool {
+        // The puts of a sweep may have to wait for their turns.
+        self.client.pipelines() && !self.guard.is_sweeping()
+    }
+
+    fn put_each(self: Arc<Self>, pairs: &[(&[u8], &[u8])]) -> Outcomes {
+        if let Err(end) = self.guard.spend(pairs.iter().map(|(key, _)| *key)) {
+            return Box::pin(std::future::ready(vec![Err(end); pairs.len()]));
+        }
+        let sent = self.client.clone().put_each(pairs);
+        Box::pin(async move {
+            let outcomes = sent.await;
+            outcomes
+                .iter()
+                .filter_map(|outcome| outcome.as_ref().err())
+                .for_each(|it| self.guard.note(it, 1));
+            outcomes
         })
     }
 

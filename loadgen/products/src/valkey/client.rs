@@ -8,27 +8,30 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use redis::aio::MultiplexedConnection;
-use redis::{Cmd, Pipeline, Value, cmd};
 use tokio::sync::{mpsc, oneshot};
 
-use super::link::{call, checked, dial};
+use super::link::{Link, checked};
+use super::resp::{Commands, Reply};
 use super::{Config, Reads};
 use crate::Settings;
-use crate::client::{Client, Failure, Lifetime, Pending, Read};
+use crate::client::{Client, Failure, Lifetime, Outcomes, Pending, Read};
 use crate::contact::Contact;
 
 /// Longest wait for the syncs of a write. Its outcome is unknown after that.
 const WAIT_MS: u64 = 5_000;
 /// The same for an administrator, whose caller wants the reason of a failure within seconds.
 const SHORT_WAIT_MS: u64 = 1_500;
-/// Most writes that share a wait.
+/// Most calls whose writes share a wait.
 const GROUP_MAX: usize = 4096;
+/// Bytes of a `SET` besides its key and value, at most.
+const SET_BYTES: usize = 32;
 /// Why an older server refuses a compare-and-set.
 pub(super) const NO_CAS: &str = "compare-and-set needs SET with IFEQ, which Valkey has from version 8.1";
 
-/// A write, and who waits for it.
-type Write = (Cmd, oneshot::Sender<Result<Value, Failure>>);
+/// Writes, and who waits for their replies.
+type Writes = (Commands, oneshot::Sender<Replies>);
+/// The reply to each of some writes, or why it has none.
+type Replies = Vec<Result<Reply, Failure>>;
 
 /// What writes wait for: the syncs of the primary and of some replicas.
 #[derive(Clone, Copy)]
@@ -39,11 +42,11 @@ struct Wait {
 
 pub(super) struct Connection {
     pub(super) contact: Arc<Contact>,
-    pub(super) primary: MultiplexedConnection,
+    pub(super) primary: Arc<Link>,
     /// The connection for usual reads, unless the primary answers them.
-    replica: Option<MultiplexedConnection>,
+    replica: Option<Arc<Link>>,
     /// Takes the writes for another connection to the primary.
-    writes: mpsc::UnboundedSender<Write>,
+    writes: mpsc::UnboundedSender<Writes>,
     lifetime: Lifetime,
 }
 
@@ -77,76 +80,83 @@ impl Connection {
     ) -> Result<Arc<Self>, Failure> {
         let config = Config::of(&contact)?;
         let mut lifetime = Lifetime::default();
-        let primary = dial(&contact, member, &mut lifetime).await?;
+        let primary = Link::dial(&contact, member, &mut lifetime).await?;
         let mut replica = None;
         if let Some(reader) = reader {
-            let connection = dial(&contact, reader, &mut lifetime).await?;
+            let connection = Link::dial(&contact, reader, &mut lifetime).await?;
             // In cluster mode, a replica answers reads only after this. Other servers may refuse it.
-            let _ = call(&connection, &cmd("READONLY")).await;
+            let _ = connection.call(&Commands::of(&["READONLY"])).await;
             replica = Some(connection);
         }
         let wait = (config.settings == Settings::Comparable)
             .then(|| Wait { replicas: contact.endpoints.len() / 2, ms: wait_ms });
         let (connection, (writes, waiting)) =
-            (dial(&contact, member, &mut lifetime).await?, mpsc::unbounded_channel());
+            (Link::dial(&contact, member, &mut lifetime).await?, mpsc::unbounded_channel());
         lifetime.spawn(async move {
-            let Err(failure) = write_groups(connection, waiting, wait).await;
+            let Err(failure) = write_groups(&connection, waiting, wait).await;
             failure
         });
         Ok(Arc::new(Self { contact, primary, replica, writes, lifetime }))
     }
 
-    /// A command on a key, with room for this many bytes of values.
-    pub(super) fn command(&self, name: &str, key: &[u8], value_bytes: usize) -> Cmd {
-        let key = self.contact.key(key);
-        let mut command = Cmd::with_capacity(5, 8 + key.len() + value_bytes);
-        command.arg(name).arg(&key[..]);
+    /// A command on a key.
+    pub(super) fn command(&self, name: &str, key: &[u8], words: &[&[u8]]) -> Commands {
+        let mut command = Commands::default();
+        command.push_on(name, [self.contact.prefix.as_bytes(), key], words);
         command
     }
 
-    fn write(&self, command: Cmd) -> impl Future<Output = Result<Value, Failure>> + use<> {
+    fn write_all(&self, commands: Commands) -> impl Future<Output = Result<Replies, Failure>> + use<> {
         let (caller, result) = oneshot::channel();
         // If the connection has ended, the caller is dropped.
-        let _ = self.writes.send((command, caller));
-        async { result.await.map_err(|_| Failure::closed())? }
+        let _ = self.writes.send((commands, caller));
+        async { result.await.map_err(|_| Failure::closed()) }
+    }
+
+    fn write(&self, command: Commands) -> impl Future<Output = Result<Reply, Failure>> + use<> {
+        let replies = self.write_all(command);
+        async { replies.await?.remove(0) }
     }
 }
 
 /// Sends the writes that have arrived as one pipeline, and answers them after the wait.
 async fn write_groups(
-    mut connection: MultiplexedConnection,
-    mut writes: mpsc::UnboundedReceiver<Write>,
+    link: &Arc<Link>,
+    mut writes: mpsc::UnboundedReceiver<Writes>,
     wait: Option<Wait>,
 ) -> Result<Infallible, Failure> {
-    let (mut group, mut callers, mut pipeline) = (Vec::new(), Vec::new(), Pipeline::new());
+    let (mut group, mut pipeline) = (Vec::new(), Commands::default());
     while writes.recv_many(&mut group, GROUP_MAX).await > 0 {
         pipeline.clear();
-        for (command, caller) in group.drain(..) {
-            pipeline.add_command(command);
-            callers.push(caller);
-        }
+        group.iter().for_each(|(commands, _)| pipeline.append(commands));
         if let Some(Wait { replicas, ms }) = wait {
             // A replica reports its progress when a wait asks for it, which is before it syncs, and otherwise once a second. The question of
             // the second wait comes after that sync.
-            pipeline.cmd("WAIT").arg(replicas).arg(ms).cmd("WAITAOF").arg(1).arg(replicas).arg(ms);
+            let (replicas, ms) = (replicas.to_string(), ms.to_string());
+            pipeline.push(&["WAIT", &replicas, &ms]);
+            pipeline.push(&["WAITAOF", "1", &replicas, &ms]);
         }
-        let answers = connection.send_packed_commands(&pipeline, 0, pipeline.len()).await;
-        let mut answers = answers.map_err(Failure::unknown)?;
-        let synced = wait.map_or(Ok(()), |wait| are_synced(answers.pop().unwrap_or_default(), wait.replicas));
-        for (caller, answer) in callers.drain(..).zip(answers) {
-            let _ = caller.send(checked(answer).and_then(|answer| synced.clone().map(|()| answer)));
+        let mut replies = link.send(&pipeline).await?.into_iter();
+        let synced = wait
+            .zip(replies.as_slice().last())
+            .map_or(Ok(()), |(wait, last)| are_synced(last.clone(), wait.replicas));
+        for (commands, caller) in group.drain(..) {
+            let own = replies.by_ref().take(commands.count);
+            let _ = caller.send(
+                own.map(|reply| checked(reply).and_then(|reply| synced.clone().map(|()| reply))).collect(),
+            );
         }
     }
     Err(Failure::closed())
 }
 
-/// Checks the counts in the answer to `WAITAOF`. The writes before it were executed in any case.
-fn are_synced(answer: Value, replicas: usize) -> Result<(), Failure> {
-    let answer = checked(answer).map_err(|failure| {
+/// Checks the counts in the reply to `WAITAOF`. The writes before it were executed in any case.
+fn are_synced(reply: Reply, replicas: usize) -> Result<(), Failure> {
+    let reply = checked(reply).map_err(|failure| {
         Failure::unknown(format!("{failure} (--option valkey.settings=defaults does not wait for syncs)"))
     })?;
-    match answer.as_sequence() {
-        Some([Value::Int(1), Value::Int(count)])
+    match reply.items() {
+        [Reply::Integer(1), Reply::Integer(count)]
             if usize::try_from(*count).is_ok_and(|it| it >= replicas) =>
         {
             Ok(())
@@ -157,12 +167,14 @@ fn are_synced(answer: Value, replicas: usize) -> Result<(), Failure> {
 
 impl Client for Connection {
     fn get(self: Arc<Self>, key: &[u8], read: Read) -> Pending<Option<Bytes>> {
-        let command = self.command("GET", key, 0);
+        let link = self.replica.as_ref().filter(|_| read == Read::Usual).unwrap_or(&self.primary);
+        let reply = link.call(&self.command("GET", key, &[]));
         Box::pin(async move {
-            let connection = self.replica.as_ref().filter(|_| read == Read::Usual).unwrap_or(&self.primary);
-            match call(connection, &command).await? {
-                Value::BulkString(value) => Ok(Some(value.into())),
-                Value::Nil => Ok(None),
+            // The connection must last until the reply.
+            let (reply, _connection) = (reply.await?, self);
+            match reply {
+                Reply::Text(value) => Ok(Some(value)),
+                Reply::Nil => Ok(None),
                 _ => Err(Failure::malformed()),
             }
         })
@@ -170,25 +182,39 @@ impl Client for Connection {
 
     fn put(self: Arc<Self>, pairs: &[(&[u8], &[u8])]) -> Pending<()> {
         let (key, value) = pairs[0];
-        let mut command = self.command("SET", key, value.len());
-        command.arg(value);
-        let written = self.write(command);
+        let written = self.write(self.command("SET", key, &[value]));
         Box::pin(async { written.await.map(drop) })
     }
 
+    fn pipelines(&self) -> bool {
+        true
+    }
+
+    fn put_each(self: Arc<Self>, pairs: &[(&[u8], &[u8])]) -> Outcomes {
+        let (prefix, count) = (self.contact.prefix.as_bytes(), pairs.len());
+        let bytes = pairs.iter().map(|(key, value)| SET_BYTES + prefix.len() + key.len() + value.len());
+        let mut commands = Commands { bytes: Vec::with_capacity(bytes.sum()), count: 0 };
+        pairs.iter().for_each(|(key, value)| commands.push_on("SET", [prefix, key], &[value]));
+        let written = self.write_all(commands);
+        Box::pin(async move {
+            match written.await {
+                Ok(replies) => replies.into_iter().map(|reply| reply.map(drop)).collect(),
+                Err(failure) => vec![Err(failure); count],
+            }
+        })
+    }
+
     fn cas(self: Arc<Self>, key: &[u8], expected: Option<&[u8]>, value: &[u8]) -> Pending<bool> {
-        let mut command = self.command("SET", key, 2 * value.len());
-        match expected {
-            Some(expected) => command.arg(value).arg("IFEQ").arg(expected),
-            None => command.arg(value).arg("NX"),
-        };
-        let written = self.write(command);
+        let written = self.write(match expected {
+            Some(expected) => self.command("SET", key, &[value, b"IFEQ", expected]),
+            None => self.command("SET", key, &[value, b"NX"]),
+        });
         Box::pin(async {
             match written.await {
                 Err(Failure::Refused(reason)) if reason.contains("syntax error") => {
                     Err(Failure::Refused(NO_CAS.into()))
                 }
-                answer => Ok(answer? != Value::Nil),
+                reply => Ok(reply? != Reply::Nil),
             }
         })
     }
@@ -204,8 +230,9 @@ mod tests {
 
     #[test]
     fn a_write_that_too_few_members_have_synced_has_an_unknown_outcome() {
-        let counts =
-            |local, replicas| are_synced(Value::Array(vec![Value::Int(local), Value::Int(replicas)]), 1);
+        let counts = |local, replicas| {
+            are_synced(Reply::List(vec![Reply::Integer(local), Reply::Integer(replicas)]), 1)
+        };
         assert_eq!((counts(1, 1), counts(1, 2)), (Ok(()), Ok(())));
         assert!([counts(1, 0), counts(0, 2)].iter().all(|synced| matches!(synced, Err(Failure::Unknown(_)))));
     }

@@ -1,21 +1,20 @@
 //! The state and the limits of a member of Valkey, and the removal of keys.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use redis::{Cmd, FromRedisValue, Pipeline, Value, cmd};
 
 use super::Config;
 use super::client::{Connection, NO_CAS};
-use super::link::{call, checked};
+use super::link::checked;
+use super::resp::{Commands, Reply};
 use crate::Settings;
 use crate::client::{Client, Failure, Pending, Read, in_time};
 use crate::internal::{Choice, Condition, MARKER, Naming, Steward, Survey};
 use crate::product::{REMOVAL_STEP_MAX, State, field};
 
 /// Keys that one step of a scan visits.
-const SCAN_COUNT: u32 = 1000;
+const SCAN_COUNT: &str = "1000";
 /// Most connections to one member that a connection of the load consists of: one for reads, and one for writes.
 const LINKS: u64 = 2;
 
@@ -23,6 +22,12 @@ const LINKS: u64 = 2;
 struct Info(String);
 
 impl Info {
+    /// From such a text, or from a list of names and values.
+    fn of(reply: &Reply) -> Self {
+        let line = |pair: &[Reply]| Some(format!("{}:{}\n", pair[0].text()?, pair.get(1)?.text()?));
+        Self(reply.text().unwrap_or_else(|| reply.items().chunks(2).filter_map(line).collect()))
+    }
+
     fn text(&self, name: &str) -> Option<&str> {
         field(&self.0, name)
     }
@@ -75,26 +80,26 @@ impl Info {
 }
 
 impl Connection {
-    async fn ask<T: FromRedisValue>(&self, command: &Cmd) -> Result<T, Failure> {
-        let answer = in_time(REMOVAL_STEP_MAX, call(&self.primary, command)).await?;
-        redis::from_redis_value(answer).map_err(|_| Failure::malformed())
+    async fn ask(&self, words: &[&str]) -> Result<Reply, Failure> {
+        in_time(REMOVAL_STEP_MAX, self.primary.call(&Commands::of(words))).await
+    }
+
+    async fn report(&self, words: &[&str]) -> Result<Info, Failure> {
+        let info = Info::of(&self.ask(words).await?);
+        if info.0.contains(':') { Ok(info) } else { Err(Failure::malformed()) }
     }
 
     /// The answer to `INFO`, or to `HELLO` for a user who may not send that.
     async fn info(&self) -> Result<Info, Failure> {
-        let fields: HashMap<String, Value> = match self.ask(&cmd("INFO")).await {
-            Err(Failure::Refused(_)) => self.ask(&cmd("HELLO")).await?,
-            report => return report.map(Info),
-        };
-        let line =
-            |(name, value)| Some(format!("{name}:{}\n", redis::from_redis_value::<String>(value).ok()?));
-        Ok(Info(fields.into_iter().filter_map(line).collect()))
+        match self.report(&["INFO"]).await {
+            Err(Failure::Refused(_)) => self.report(&["HELLO"]).await,
+            report => report,
+        }
     }
 
     /// The value of a setting; `None` if this user may not read it.
     async fn setting(&self, name: &str) -> Option<String> {
-        let mut found: HashMap<String, String> = self.ask(cmd("CONFIG").arg("GET").arg(name)).await.ok()?;
-        found.remove(name)
+        self.report(&["CONFIG", "GET", name]).await.ok()?.text(name).map(str::to_owned)
     }
 
     async fn obstacle(&self, info: &Info) -> Option<String> {
@@ -104,7 +109,7 @@ impl Connection {
         if !info.has_mode("cluster") {
             return None;
         }
-        match self.ask(cmd("CLUSTER").arg("INFO")).await.map(Info) {
+        match self.report(&["CLUSTER", "INFO"]).await {
             Ok(cluster)
                 if cluster.is("cluster_size", "1") && cluster.is("cluster_slots_assigned", "16384") =>
             {
@@ -139,10 +144,16 @@ impl Connection {
 
     /// One step of a scan: the next cursor, which is 0 at the end, and the keys under the prefix, without it.
     async fn scan(&self, cursor: u64) -> Result<(u64, Vec<Vec<u8>>), Failure> {
-        let mut scan = cmd("SCAN");
-        scan.arg(cursor).arg("MATCH").arg(self.contact.key(b"*")).arg("COUNT").arg(SCAN_COUNT);
-        let (next, keys): (u64, Vec<Vec<u8>>) = self.ask(&scan).await?;
-        let without_prefix = |key: &Vec<u8>| Some(key.strip_prefix(self.contact.prefix.as_bytes())?.to_vec());
+        let prefix = &self.contact.prefix;
+        let step = self
+            .ask(&["SCAN", &cursor.to_string(), "MATCH", &format!("{prefix}*"), "COUNT", SCAN_COUNT])
+            .await?;
+        let [next, Reply::List(keys)] = step.items() else { return Err(Failure::malformed()) };
+        let next = next.text().and_then(|next| next.parse().ok()).ok_or_else(Failure::malformed)?;
+        let without_prefix = |key: &Reply| match key {
+            Reply::Text(key) => Some(key.strip_prefix(prefix.as_bytes())?.to_vec()),
+            _ => None,
+        };
         Ok((next, keys.iter().filter_map(without_prefix).collect()))
     }
 
@@ -151,12 +162,10 @@ impl Connection {
         if keys.is_empty() {
             return Ok(0);
         }
-        let (mut pipeline, mut primary) = (Pipeline::new(), self.primary.clone());
-        keys.iter().for_each(|key| _ = pipeline.add_command(self.command("DEL", key, 0)));
-        let sent =
-            async { primary.send_packed_commands(&pipeline, 0, keys.len()).await.map_err(Failure::unknown) };
-        let answers = in_time(REMOVAL_STEP_MAX, sent).await?;
-        answers.into_iter().map(|answer| Ok(u64::from(checked(answer)? == Value::Int(1)))).sum()
+        let mut commands = Commands::default();
+        keys.iter().for_each(|key| commands.push_on("DEL", [self.contact.prefix.as_bytes(), key], &[]));
+        let replies = in_time(REMOVAL_STEP_MAX, self.primary.send(&commands)).await?;
+        replies.into_iter().map(|reply| Ok(u64::from(checked(reply)? == Reply::Integer(1)))).sum()
     }
 }
 
@@ -166,7 +175,7 @@ impl Steward for Connection {
             let info = self.info().await?;
             let (is_synced, note) = self.syncs(&info).await?;
             // The marker does not exist yet, so this writes nothing.
-            let swap = call(&self.primary, self.command("SET", MARKER, 0).arg("").arg("IFEQ").arg("")).await;
+            let swap = self.primary.call(&self.command("SET", MARKER, &[b"", b"IFEQ", b""])).await;
             let replicas = info.number("connected_slaves").filter(|_| info.leads());
             Ok(Survey {
                 condition: info.condition(),

@@ -1,5 +1,6 @@
 //! Commands as calls of a client, and their results as the answers of a replica.
 
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use qlab_kernel::client::AnswerBuilder;
 use qlab_kernel::{Burst, Index, Outcome, Refusal, Request, Sequence, SessionId};
 use qlab_machines::{Command, kv};
-use qlab_products::client::{Client, Failure, Pending, Read};
+use qlab_products::client::{Client, Failure, Outcomes, Pending, Read};
 use tokio::task::coop::unconstrained;
 
 use super::Errors;
@@ -25,6 +26,8 @@ pub(super) struct Calls {
     client: Arc<dyn Client>,
     errors: Errors,
     running: FuturesUnordered<Call>,
+    /// The puts of a client that pipelines them, oldest first. They end in this order.
+    pipelines: VecDeque<(Vec<Commands>, Outcomes)>,
     frame: AnswerBuilder,
 }
 
@@ -39,6 +42,24 @@ struct Commands {
     session: SessionId,
     first: Sequence,
     count: u32,
+}
+
+impl Commands {
+    fn follows(self, other: Self) -> bool {
+        (self.session, self.first.0) == (other.session, other.first.0 + u64::from(other.count))
+    }
+}
+
+/// Puts that share a call, and succeed or fail each by itself.
+struct Pipeline<'a> {
+    commands: Vec<Commands>,
+    pairs: Vec<(&'a [u8], &'a [u8])>,
+}
+
+impl Pipeline<'_> {
+    fn with_capacity(puts: usize) -> Self {
+        Self { commands: Vec::with_capacity(puts), pairs: Vec::with_capacity(puts) }
+    }
 }
 
 enum Awaited {
@@ -71,15 +92,27 @@ impl Future for Call {
 
 impl Calls {
     pub(super) fn new(client: Arc<dyn Client>, errors: Errors) -> Self {
-        Self { client, errors, running: FuturesUnordered::new(), frame: AnswerBuilder::new() }
+        Self {
+            client,
+            errors,
+            running: FuturesUnordered::new(),
+            pipelines: VecDeque::new(),
+            frame: AnswerBuilder::new(),
+        }
     }
 
-    pub(super) fn start(&mut self, request: &Request, read: Read) {
-        let (Request::Write(batch) | Request::Read(batch)) = request;
-        batch.bursts().for_each(|burst| self.start_burst(&burst, read));
+    /// Begins the calls for requests that have come together.
+    pub(super) fn start(&mut self, requests: &[Request], read: Read) {
+        let mut pipeline = self.client.pipelines().then(|| Pipeline::with_capacity(requests.len()));
+        for Request::Write(batch) | Request::Read(batch) in requests {
+            batch.bursts().for_each(|burst| self.start_burst(&burst, read, &mut pipeline));
+        }
+        if let Some(Pipeline { commands, pairs }) = pipeline.filter(|it| !it.pairs.is_empty()) {
+            self.pipelines.push_back((commands, self.client.clone().put_each(&pairs)));
+        }
     }
 
-    fn start_burst(&mut self, burst: &Burst<'_>, read: Read) {
+    fn start_burst<'a>(&mut self, burst: &Burst<'a>, read: Read, pipeline: &mut Option<Pipeline<'a>>) {
         let call = |first, count, result| Call {
             commands: Commands { session: burst.session, first, count },
             result,
@@ -91,6 +124,11 @@ impl Calls {
         let mut commands = burst.commands().map(|(number, bytes)| (number, Command::parse(bytes))).peekable();
         let mut pairs = Vec::new();
         while let Some((number, command)) = commands.next() {
+            if let (Some(pipeline), Ok(Command::Put { key, value })) = (&mut *pipeline, &command) {
+                pipeline.commands.push(Commands { session: burst.session, first: number, count: 1 });
+                pipeline.pairs.push((key, value));
+                continue;
+            }
             let client = self.client.clone();
             self.running.push(match command {
                 Ok(Command::Get { key }) => call(number, 1, Awaited::Get(client.get(key, read))),
@@ -127,9 +165,29 @@ impl Calls {
             while let Poll::Ready(Some((commands, answer))) = self.running.poll_next_unpin(context) {
                 self.answer(commands, answer);
             }
+            while let Some((commands, outcomes)) = self.pipelines.front_mut()
+                && let Poll::Ready(outcomes) = outcomes.as_mut().poll(context)
+            {
+                let commands = std::mem::take(commands);
+                self.answer_pipeline(commands.into_iter().zip(outcomes));
+                self.pipelines.pop_front();
+            }
             if self.frame.is_empty() { Poll::Pending } else { Poll::Ready(self.frame.finish()) }
         }))
         .await
+    }
+
+    /// Puts with consecutive numbers that have succeeded share an answer.
+    fn answer_pipeline(&mut self, outcomes: impl Iterator<Item = (Commands, Result<(), Failure>)>) {
+        let mut outcomes = outcomes.peekable();
+        while let Some((mut run, outcome)) = outcomes.next() {
+            while outcome.is_ok()
+                && outcomes.next_if(|(next, outcome)| outcome.is_ok() && next.follows(run)).is_some()
+            {
+                run.count += 1;
+            }
+            self.answer(run, Answer::Write(outcome.map(|()| kv::STORED)));
+        }
     }
 
     fn answer(&mut self, Commands { session, first, count }: Commands, answer: Answer) {
