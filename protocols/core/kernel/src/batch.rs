@@ -266,9 +266,7 @@ impl BatchBuilder {
     /// Begins a burst: commands pushed next are numbered from `first`.
     pub fn begin(&mut self, session: SessionId, first: Sequence, settled: Sequence) {
         self.burst_at = self.bytes.len();
-        for field in [session.0, first.0, settled.0, 0] {
-            self.bytes.put_u64_le(field);
-        }
+        self.bytes.extend_from_slice([session.0, first.0, settled.0, 0].map(u64::to_le_bytes).as_flattened());
     }
 
     /// Adds a command of `len` bytes to the burst begun last, written by `write`, which must append exactly `len` bytes.

@@ -239,8 +239,8 @@ impl AnswerBuilder {
 
     /// Adds the next write's outcome.
     pub fn push_outcome(&mut self, outcome: Outcome) {
-        self.bytes.put_u8(outcome.status);
-        self.bytes.put_u64_le(outcome.number);
+        self.bytes.extend_from_slice(&[outcome.status]);
+        self.bytes.extend_from_slice(&outcome.number.to_le_bytes());
         self.grow(1, OUTCOME_BYTES);
     }
 
@@ -291,10 +291,9 @@ impl AnswerBuilder {
 
     fn begin(&mut self, kind: u8, session: SessionId, first: Sequence, index: Index) {
         self.answer_at = self.bytes.len();
-        self.bytes.put_u8(kind);
-        for field in [session.0, first.0, index.0, 0, 0] {
-            self.bytes.put_u64_le(field);
-        }
+        let mut header = [kind; ANSWER_HEADER_BYTES];
+        header[1..].copy_from_slice([session.0, first.0, index.0, 0, 0].map(u64::to_le_bytes).as_flattened());
+        self.bytes.extend_from_slice(&header);
     }
 
     fn put_refusal(&mut self, count: u32, reason: u8, leader: Option<NodeId>) {
