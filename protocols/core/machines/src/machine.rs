@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use qlab_kernel::limits::{FRAME_BYTES_MAX, SESSION_WINDOW, SESSIONS_MAX, SNAPSHOT_BYTES_MAX};
+use qlab_kernel::limits::{FRAME_BYTES_MAX, SESSION_WINDOW, SESSIONS_CEILING, SNAPSHOT_BYTES_MAX};
 use qlab_kernel::{Image, Outcome, Section, WireError};
 
 use crate::answers::value_bytes;
@@ -13,7 +13,7 @@ pub use qlab_kernel::command::VALUE_BYTES_MAX;
 pub const MACHINE_BYTES_MAX: usize = 4 << 30;
 
 /// Bytes of the largest session table in a snapshot: 10 for each answer kept, 32 for each session.
-const SESSIONS_BYTES_MAX: usize = SESSIONS_MAX * (32 + 10 * SESSION_WINDOW as usize);
+const SESSIONS_BYTES_MAX: usize = SESSIONS_CEILING * (32 + 10 * SESSION_WINDOW as usize);
 const IMAGE_HEADER_BYTES_MAX: usize = 1 << 10;
 
 const _: () = assert!(IMAGE_HEADER_BYTES_MAX + SESSIONS_BYTES_MAX + MACHINE_BYTES_MAX <= SNAPSHOT_BYTES_MAX);

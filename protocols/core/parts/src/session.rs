@@ -12,7 +12,7 @@
 use std::collections::VecDeque;
 
 use crate::SharedTable;
-use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_MAX};
+use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_CEILING, SESSIONS_MAX};
 use qlab_kernel::wire::{Reader, Sink, Wire, WireError};
 use qlab_kernel::{Outcome, Sequence, SessionId, mutant};
 
@@ -48,15 +48,18 @@ impl Default for Sessions {
 }
 
 impl Sessions {
-    /// A table with room for `sessions_max` sessions, 1 to [`SESSIONS_MAX`]. The number must be the same on all replicas;
+    /// A table with room for `sessions_max` sessions, 1 to 8,192. The number must be the same on all replicas;
     /// snapshots contain it.
     #[must_use]
     pub fn new(sessions_max: usize) -> Self {
         assert!(
-            (1..=SESSIONS_MAX).contains(&sessions_max),
-            "sessions_max is {sessions_max}: expected 1 to {SESSIONS_MAX}"
+            (1..=SESSIONS_CEILING).contains(&sessions_max),
+            "sessions_max is {sessions_max}: expected 1 to {SESSIONS_CEILING}"
         );
-        Self { table: SharedTable::new(sessions_max), forgotten: SharedTable::new(SESSIONS_MAX) }
+        Self {
+            table: SharedTable::new(sessions_max),
+            forgotten: SharedTable::new(sessions_max.max(SESSIONS_MAX)),
+        }
     }
 
     /// Opens a session. If the table is full, the client with the most sessions loses one. Opening a session twice has no effect,
@@ -206,11 +209,12 @@ impl Wire for Sessions {
     }
 
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let sessions_max = bounded(reader, "room for sessions", SESSIONS_MAX as u64)?;
+        let sessions_max = bounded(reader, "room for sessions", SESSIONS_CEILING as u64)?;
         if sessions_max == 0 {
             return Err(WireError::Invalid { what: "room for sessions", value: 0 });
         }
-        let mut table = SharedTable::new(usize::try_from(sessions_max).expect("within SESSIONS_MAX"));
+        let Self { mut table, mut forgotten } =
+            Self::new(usize::try_from(sessions_max).expect("it is bounded"));
         table.restore_uses(reader.u64()?);
         for _ in 0..bounded(reader, "sessions", sessions_max)? {
             let id = SessionId::decode(reader)?;
@@ -219,9 +223,8 @@ impl Wire for Sessions {
             let answers = (0..answers).map(|_| Option::decode(reader)).collect::<Result<_, _>>()?;
             table.restore(id.owner(), id, 1, used, Session { settled, answers });
         }
-        let mut forgotten = SharedTable::new(SESSIONS_MAX);
         forgotten.restore_uses(reader.u64()?);
-        for _ in 0..bounded(reader, "forgotten sessions", SESSIONS_MAX as u64)? {
+        for _ in 0..bounded(reader, "forgotten sessions", forgotten.weight_max() as u64)? {
             let id = SessionId::decode(reader)?;
             forgotten.restore(id.owner(), id, 1, reader.u64()?, ());
         }
@@ -265,6 +268,17 @@ mod tests {
         table.open(SESSION);
         assert_eq!(run(&mut table, SESSION_WINDOW + 1, 1, 1).status, Outcome::OUT_OF_WINDOW);
         assert_eq!(run(&mut table, SESSION_WINDOW, 1, 1).status, 0);
+    }
+
+    #[test]
+    fn a_snapshot_of_the_largest_table_keeps_its_sessions_and_its_room() {
+        let mut table = Sessions::new(SESSIONS_CEILING);
+        (0..2 * SESSIONS_CEILING as u64).for_each(|id| _ = table.open(SessionId(id)));
+        let mut restored = Sessions::decode_all(table.to_bytes().into()).unwrap();
+        for id in [0, 1 << 20].map(SessionId) {
+            assert_eq!(restored.open(id), table.open(id));
+        }
+        assert_eq!((restored.len(), restored.to_bytes()), (SESSIONS_CEILING, table.to_bytes()));
     }
 
     #[test]

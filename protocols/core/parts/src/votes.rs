@@ -24,7 +24,7 @@ use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_MAX};
 use qlab_kernel::wire::WireError;
 use qlab_kernel::{Burst, NodeId, NodeSet, Refusal, Request, Sequence, SessionId};
 
-/// Sessions whose answers are voted on: twice as many as a service remembers, and as many again that the client gave up. With
+/// Sessions whose answers are voted on: two for each that a service can remember, because reads have their own. With
 /// more, the session that was begun first is removed; its commands must be requested again.
 pub const VOTED_SESSIONS_MAX: usize = 4 * SESSIONS_MAX;
 
