@@ -15,6 +15,7 @@ use siphasher::sip::SipHasher13;
 
 /// Average bytes of a page. Larger pages take longer to search and to copy, smaller ones need more pointers.
 const PAGE_BYTES: usize = 1024;
+const CACHE_LINE_BYTES: usize = 64;
 /// Bytes of an entry before its key: a part of the key's hash, then the lengths of key and value.
 pub(crate) const HEADER_BYTES: usize = 8;
 
@@ -172,6 +173,7 @@ const fn tag(hash: u64) -> u16 {
 }
 
 fn find(page: &[u8], tag: u16, key: &[u8]) -> Option<Place> {
+    prefetch(page);
     let mut begin = 0;
     while begin < page.len() {
         let place = place(page, begin).expect("a page contains only complete entries");
@@ -183,6 +185,14 @@ fn find(page: &[u8], tag: u16, key: &[u8]) -> Option<Place> {
         begin = place.value.end;
     }
     None
+}
+
+/// Asks the processor for a page all at once. Otherwise a search waits for the memory of one entry after the other.
+fn prefetch(page: &[u8]) {
+    page.iter()
+        .take(2 * PAGE_BYTES)
+        .step_by(CACHE_LINE_BYTES)
+        .for_each(|line| branches::prefetch_read_data::<u8, 0>(line));
 }
 
 /// The entry that begins at `begin`, if the page contains all of it.
