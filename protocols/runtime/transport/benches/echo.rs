@@ -78,8 +78,11 @@ fn bind() -> Socket {
 fn start_transport(
     connections: usize,
     answer: Option<&'static [u8]>,
+    datagram_bytes: u16,
 ) -> (Server, ClientEndpoint, Vec<LinkId>) {
-    let (keys, socket) = (Keys::new(), bind());
+    let (keys, mut socket, mut of_client) = (Keys::new(), bind(), bind());
+    socket.limit_datagrams(datagram_bytes);
+    of_client.limit_datagrams(datagram_bytes);
     let roster = keys.roster(socket.local_address());
     let endpoint = Endpoint::start(socket, keys.replica, roster.clone(), Options::default());
     let mut endpoint = endpoint.expect("a replica starts");
@@ -104,7 +107,7 @@ fn start_transport(
         }
     });
     let mut client =
-        ClientEndpoint::start(bind(), keys.client, roster, Options::default()).expect("a client starts");
+        ClientEndpoint::start(of_client, keys.client, roster, Options::default()).expect("a client starts");
     // A replica admits only some hundred handshakes of one client at once, and the others may miss their deadline.
     let links = (0..connections).map(|_| connect(&mut client)).collect();
     (server, client, links)
@@ -288,7 +291,8 @@ fn single_requests(criterion: &mut Criterion) {
         });
         let mut transport = None;
         group.bench_function(BenchmarkId::new("transport", connections), |bencher| {
-            let started = transport.get_or_insert_with(|| start_transport(connections, Some(ANSWER)));
+            let started =
+                transport.get_or_insert_with(|| start_transport(connections, Some(ANSWER), u16::MAX));
             bencher.iter(|| round(&mut started.1, &started.2));
         });
     }
@@ -297,7 +301,7 @@ fn single_requests(criterion: &mut Criterion) {
 
 /// Many frames on one connection, each sent back.
 fn pipelined_frames(criterion: &mut Criterion) {
-    let (_server, mut client, links) = start_transport(1, None);
+    let (_server, mut client, links) = start_transport(1, None, u16::MAX);
     let mut group = group(criterion, "pipelined_frames");
     for (bytes, count) in [(64, 10_000), (256, 10_000), (4 << 10, 10_000), (64 << 10, 1000), (1 << 20, 50)] {
         let frame = Bytes::from(vec![7; bytes]);
@@ -313,11 +317,24 @@ fn pipelined_frames(criterion: &mut Criterion) {
     group.finish();
 }
 
+/// The same with frames of 1 KiB, in the datagrams of Ethernet and of loopback.
+fn datagram_sizes(criterion: &mut Criterion) {
+    let (mut group, frame) = (group(criterion, "datagram_sizes"), Bytes::from(vec![7; 1024]));
+    group.throughput(Throughput::Elements(REQUESTS as u64));
+    for bytes in [1452, 6000] {
+        let (_server, mut client, links) = start_transport(1, None, bytes);
+        group.bench_function(BenchmarkId::from_parameter(bytes), |bencher| {
+            bencher.iter(|| pipelined(&mut client, links[0], &frame, REQUESTS));
+        });
+    }
+    group.finish();
+}
+
 fn group<'a>(criterion: &'a mut Criterion, name: &str) -> BenchmarkGroup<'a, WallTime> {
     let mut group = criterion.benchmark_group(name);
     group.measurement_time(Duration::from_secs(3)).warm_up_time(Duration::from_secs(1)).sample_size(20);
     group
 }
 
-criterion_group!(benches, single_requests, pipelined_frames);
+criterion_group!(benches, single_requests, pipelined_frames, datagram_sizes);
 criterion_main!(benches);

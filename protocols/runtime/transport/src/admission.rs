@@ -7,6 +7,8 @@
 //! There are two limits. The one for each source address keeps a single sender from using up what others need. The one for all
 //! sources together bounds the work caused by forged addresses; replicas are exempt from it. So under a flood from many
 //! addresses new clients may have to wait, while established connections and replicas that connect again do not.
+//!
+//! A handshake that proves a listed key does not count, so a client can open any number of connections one after the other.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
@@ -18,6 +20,8 @@ use crate::tuning::{ALL_SOURCES_LIMIT, Limit, SOURCE_LIMIT};
 /// Number of meters for source addresses. A hash with a secret key selects the meter; sources with the same meter share its
 /// limit.
 const PLACES: usize = 4096;
+/// Limited packets of a handshake: the first, the same with a retry token, and the acknowledgement of the answer.
+const PACKETS_OF_HANDSHAKE: u32 = 3;
 
 /// Measures packets against a [`Limit`]. Every packet that passes moves `used_until` forward by one interval of the rate.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,6 +39,12 @@ impl Meter {
             self.used_until = used_until;
         }
         passes
+    }
+
+    /// Takes back the packets of one handshake.
+    fn refund(&mut self, limit: Limit) {
+        let interval = Duration::from_secs(1) / limit.per_second;
+        self.used_until = self.used_until.saturating_sub(interval * PACKETS_OF_HANDSHAKE);
     }
 }
 
@@ -60,15 +70,28 @@ impl Admission {
         !may_begin_connection(datagram) || self.admits_beginning(source, now)
     }
 
+    /// A handshake with `source` has proven a listed key.
+    pub(crate) fn refund(&mut self, source: SocketAddr) {
+        let place = self.place(source);
+        self.sources[place].refund(SOURCE_LIMIT);
+        self.all_sources.refund(ALL_SOURCES_LIMIT);
+    }
+
     fn admits_beginning(&mut self, source: SocketAddr, now: Duration) -> bool {
+        let (place, is_replica) =
+            (self.place(source), self.replicas.contains(&(source.ip().to_canonical(), source.port())));
+        self.sources[place].admit(now, SOURCE_LIMIT)
+            && (is_replica || self.all_sources.admit(now, ALL_SOURCES_LIMIT))
+    }
+
+    /// The place of a source's meter.
+    fn place(&self, source: SocketAddr) -> usize {
         // A socket for both versions of IP reports IPv4 senders by mapped IPv6 addresses.
-        let (address, port) = (source.ip().to_canonical(), source.port());
+        let address = source.ip().to_canonical();
         // A remote host has one limit for all its ports. On the loopback address, each port has its own, because it belongs to
         // another program.
-        let sender = (address, if address.is_loopback() { port } else { 0 });
-        let place = self.secret.hash_one(sender) as usize % PLACES;
-        self.sources[place].admit(now, SOURCE_LIMIT)
-            && (self.replicas.contains(&(address, port)) || self.all_sources.admit(now, ALL_SOURCES_LIMIT))
+        self.secret.hash_one((address, if address.is_loopback() { source.port() } else { 0 })) as usize
+            % PLACES
     }
 }
 
@@ -125,6 +148,19 @@ mod tests {
         let other_port = SocketAddr::new(address(1).ip(), 9);
         assert!(!passes(&INITIAL, other_port), "a host has one limit for all its ports");
         assert!(passes(&INITIAL, address(2)), "another host has its own limit");
+    }
+
+    #[test]
+    fn handshakes_that_succeed_do_not_count_and_leave_the_burst_as_it_is() {
+        let (mut admission, now) = (Admission::new(std::iter::empty()), Duration::from_secs(1));
+        for _ in 0..10_000 {
+            assert!(
+                admission.admits(&INITIAL, address(1), now) && admission.admits(&INITIAL, address(1), now)
+            );
+            admission.refund(address(1));
+        }
+        let passed = (0..10_000).filter(|_| admission.admits(&INITIAL, address(1), now)).count();
+        assert_eq!(passed, SOURCE_LIMIT.burst as usize);
     }
 
     #[test]

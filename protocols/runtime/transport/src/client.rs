@@ -1,6 +1,7 @@
 //! The network endpoint of a client, used by load generators.
 
-use std::collections::VecDeque;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
@@ -64,6 +65,8 @@ pub struct ClientEndpoint {
     identity: Identity,
     roster: Roster,
     options: Options,
+    /// How each replica is dialled, from the first time on.
+    configs: BTreeMap<NodeId, quinn_proto::ClientConfig>,
     readable: VecDeque<LinkId>,
 }
 
@@ -76,13 +79,18 @@ impl ClientEndpoint {
         options: Options,
     ) -> Result<Self, StartError> {
         let network = Network::open(socket, &identity, None, options.link.clone())?;
-        Ok(Self { network, identity, roster, options, readable: VecDeque::new() })
+        Ok(Self { network, identity, roster, options, configs: BTreeMap::new(), readable: VecDeque::new() })
     }
 
     /// Begins to connect to a replica. [`ClientEvent::Up`] or [`ClientEvent::Down`] follows.
     pub fn dial(&mut self, node: NodeId) -> Result<LinkId, DialError> {
         let replica = self.roster.replica(node).ok_or(DialError::UnknownNode(node))?;
-        let config = quic::client_config(&self.identity, &self.roster, Plane::Client, replica)?;
+        let config = match self.configs.entry(node) {
+            Entry::Occupied(known) => known.get().clone(),
+            Entry::Vacant(new) => {
+                new.insert(quic::client_config(&self.identity, &self.roster, Plane::Client, replica)?).clone()
+            }
+        };
         let failed = |source| DialError::Address { node, source };
         self.network.dial(config, replica.address).map_err(failed)
     }

@@ -14,10 +14,11 @@ use crate::endpoint::Options;
 use crate::framing::{FrameDecoder, OversizedFrame};
 use crate::queue::{Dropped, FrameSink, Queue, encode_alone};
 use crate::tls::Plane;
-use crate::tuning::{FRAMES_PER_READ, HANDSHAKE_DEADLINE, LOOPBACK_MTU_BYTES};
+use crate::tuning::{FRAMES_PER_READ, HANDSHAKE_DEADLINE};
 
 /// The lanes that are streams, and the byte with which each begins.
 const LANES: [(Lane, &[u8; 1]); 2] = [(Lane::Control, b"c"), (Lane::Bulk, b"b")];
+const CACHE_LINE_BYTES: usize = 64;
 
 /// Why one side closed a connection. The other side receives the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,8 +67,6 @@ pub(crate) struct Connection {
     /// The earliest time at which a timer of the endpoint looks at it.
     pub(crate) wake_at: Option<Instant>,
     plane: Plane,
-    /// Whether its datagrams have a fixed maximum size.
-    is_local: bool,
     /// Whether it has ever carried a datagram beside its streams.
     sends_datagrams: bool,
     writers: Vec<Writer>,
@@ -120,7 +119,6 @@ impl Violation {
 
 impl Connection {
     pub(crate) fn new(quic: quinn_proto::Connection, now: Instant) -> Self {
-        let remote = quic.remote_address().ip();
         Self {
             quic,
             handshake_until: Some(now + HANDSHAKE_DEADLINE),
@@ -130,7 +128,6 @@ impl Connection {
             has_datagrams: false,
             wake_at: None,
             plane: Plane::Client,
-            is_local: remote.to_canonical().is_loopback(),
             sends_datagrams: false,
             writers: Vec::new(),
             readers: Vec::new(),
@@ -168,6 +165,20 @@ impl Connection {
                 let stream = self.readers.first().map(|reader| reader.stream);
                 writer(Lane::Control, stream, b"", options.client_queue_bytes_max);
             }
+        }
+    }
+
+    /// When its next timer expires.
+    pub(crate) fn deadline(&mut self) -> Option<Instant> {
+        self.quic.poll_timeout().into_iter().chain(self.handshake_until).min()
+    }
+
+    /// Asks the processor for the connection's memory all at once. Hundreds of connections do not fit into its cache, and QUIC would
+    /// wait for one line after the other.
+    pub(crate) fn prefetch(&self) {
+        let start = std::ptr::from_ref(self).cast::<u8>();
+        for offset in (0..size_of::<Self>()).step_by(CACHE_LINE_BYTES) {
+            branches::prefetch_read_data::<_, 0>(start.wrapping_add(offset));
         }
     }
 
@@ -309,11 +320,11 @@ impl Connection {
     }
 
     /// Whether a packet of this size was certainly the last one for now. This spares a call that would find nothing, which is about a
-    /// tenth of the cost of an echo. QUIC fills its packets, so nothing follows a short one, except in a handshake, after datagrams, and
-    /// where QUIC still searches for the largest packet.
+    /// tenth of the cost of an echo. QUIC fills its packets, so nothing follows a short one, except in a handshake and after
+    /// datagrams. A probe for larger packets waits until the connection has sent a long one.
     pub(crate) fn has_sent_all(&self, packet_bytes: usize) -> bool {
         let is_steady = self.handshake_until.is_none() && !self.is_closed && !self.sends_datagrams;
-        is_steady && self.is_local && packet_bytes < usize::from(LOOPBACK_MTU_BYTES) / 2
+        is_steady && packet_bytes < usize::from(self.quic.current_mtu()) / 2
     }
 
     /// Tells the other side why this one ends the connection.

@@ -23,7 +23,7 @@ use crate::admission::Admission;
 use crate::connection::{CloseReason, Connection};
 use crate::counters::{Counts, Refused};
 use crate::link::LinkControl;
-use crate::tuning::{CONNECTIONS_PER_TURN, HANDSHAKES_MAX, TRANSMITS_PER_TURN, UNVALIDATED_HANDSHAKES_MAX};
+use crate::tuning::{HANDSHAKES_MAX, TRANSMITS_PER_TURN, UNVALIDATED_HANDSHAKES_MAX, connections_per_turn};
 use crate::udp::{Received, Udp, wait};
 use crate::{Dropped, FrameSink, Identity, Socket, quic};
 
@@ -84,11 +84,11 @@ impl Network {
         link: Option<LinkControl>,
     ) -> io::Result<Self> {
         let (crypto, admission) = accepts.unzip();
+        let config = Arc::new(quic::endpoint_config(identity, socket.datagram_bytes_max));
         let udp = Udp::new(socket.into(), admission, link, clock())?;
         // This configuration is replaced for each connection, once its remote address is known.
         let address = udp.local_address()?;
         let server = crypto.clone().map(|crypto| Arc::new(quic::server_config(crypto, address)));
-        let config = Arc::new(quic::endpoint_config(identity));
         let quic = quinn_proto::Endpoint::new(config, server, udp.can_discover_mtu(), None);
         Ok(Self {
             udp,
@@ -141,9 +141,9 @@ impl Network {
         }
     }
 
-    /// Takes what has arrived for up to [`CONNECTIONS_PER_TURN`] connections, and lets timers expire.
+    /// Takes what has arrived for up to [`connections_per_turn`] connections, and lets timers expire.
     pub(crate) fn receive(&mut self) {
-        let (now, end) = (clock(), self.active.len() + CONNECTIONS_PER_TURN);
+        let (now, end) = (clock(), self.active.len() + connections_per_turn(self.quic.open_connections()));
         self.take_received(end, now);
         self.is_drained =
             self.received.is_empty() && self.udp.receive(now, &mut self.received, &mut self.counts);
@@ -217,7 +217,7 @@ impl Network {
         let mut active = std::mem::take(&mut self.active);
         for (count, link) in (1..).zip(active.drain(..)) {
             self.transmit(link, now);
-            if count % CONNECTIONS_PER_TURN == 0 {
+            if count % connections_per_turn(self.quic.open_connections()) == 0 {
                 self.udp.flush(now, &mut self.counts);
             }
         }
@@ -317,8 +317,8 @@ impl Network {
         match self.quic.handle(now, source, destination, ecn, contents, &mut self.packet) {
             Some(DatagramEvent::ConnectionEvent(handle, event)) => {
                 if let Some(Some((link, connection))) = self.connections.get_mut(handle.0) {
-                    connection.quic.handle_event(event);
                     activate(&mut self.active, *link, connection);
+                    connection.quic.handle_event(event);
                 }
             }
             Some(DatagramEvent::NewConnection(incoming)) => self.accept(incoming, now),
@@ -369,6 +369,11 @@ impl Network {
                 continue;
             };
             connection.wake_at = None;
+            // Most timers have been cancelled or put off since they were set.
+            if connection.deadline().is_none_or(|at| at > now) {
+                schedule(&mut self.timers, link, connection);
+                continue;
+            }
             activate(&mut self.active, link, connection);
             if connection.quic.poll_timeout().is_some_and(|at| at <= now) {
                 connection.quic.handle_timeout(now);
@@ -390,6 +395,9 @@ impl Network {
                     connection.handshake_until = None;
                     self.handshakes -= 1;
                     self.counts.connections += 1;
+                    if connection.quic.side().is_server() {
+                        self.udp.refund(connection.quic.remote_address());
+                    }
                     self.changes.push_back(Change::Up(link));
                 }
                 Event::ConnectionLost { reason } if !connection.is_closed => {
@@ -446,13 +454,7 @@ impl Network {
                 activate(&mut self.active, link, connection);
             }
         }
-        let timer = connection.quic.poll_timeout().into_iter().chain(connection.handshake_until).min();
-        if let Some(at) = timer
-            && connection.wake_at.is_none_or(|wake_at| at < wake_at)
-        {
-            connection.wake_at = Some(at);
-            self.timers.push(Reverse((at, link)));
-        }
+        schedule(&mut self.timers, link, connection);
     }
 
     fn send(&mut self, transmit: &quinn_proto::Transmit, now: Instant) {
@@ -474,8 +476,19 @@ fn find(connections: &mut [Option<(LinkId, Connection)>], link: LinkId) -> Optio
     (*id == link).then_some(connection)
 }
 
+/// Sets a timer for the connection's deadline, unless an earlier one is set.
+fn schedule(timers: &mut BinaryHeap<Reverse<(Instant, LinkId)>>, link: LinkId, connection: &mut Connection) {
+    if let Some(at) = connection.deadline()
+        && connection.wake_at.is_none_or(|wake_at| at < wake_at)
+    {
+        connection.wake_at = Some(at);
+        timers.push(Reverse((at, link)));
+    }
+}
+
 fn activate(active: &mut Vec<LinkId>, link: LinkId, connection: &mut Connection) {
     if !connection.is_active {
+        connection.prefetch();
         connection.is_active = true;
         active.push(link);
     }

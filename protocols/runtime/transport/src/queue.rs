@@ -70,6 +70,10 @@ impl Queue {
 
     /// Queues the whole frame and returns its size on the stream, or nothing if it does not fit.
     pub(crate) fn push(&mut self, encode: impl FnOnce(&mut FrameSink<'_>)) -> Result<usize, Dropped> {
+        if self.gathered.is_empty() {
+            // Once all frames are acknowledged, the block is used again from its start, which is still in the processor's cache.
+            let _ = self.gathered.try_reclaim(self.gathered.capacity() + 1);
+        }
         let (start, shared_before) = (self.gathered.len(), self.shared.len());
         self.gathered.extend_from_slice(&[0; HEADER_BYTES]);
         let mut sink = FrameSink { queue: self, shared_bytes: 0 };

@@ -71,7 +71,7 @@ impl Reference {
         let entry = &roster.replicas()[0];
         let crypto = tls::serving(replica, &Arc::new(roster.clone()))?;
         Ok(Self {
-            endpoint: endpoint_config(replica),
+            endpoint: endpoint_config(replica, JUMBO_MTU_BYTES),
             server: server_config(Arc::new(crypto), entry.address),
             client: client_config(client, roster, Plane::Client, entry)?,
         })
@@ -108,10 +108,10 @@ pub(crate) fn udp_transmit<'a>(
 /// A restarted node must be able to notify its peers at once that their old connections are void. Therefore its reset tokens are
 /// derived from its key instead of drawn at random, and it accepts every connection identifier as one that it may have issued
 /// before.
-pub(crate) fn endpoint_config(identity: &Identity) -> EndpointConfig {
+pub(crate) fn endpoint_config(identity: &Identity, datagram_bytes_max: u16) -> EndpointConfig {
     let mut config = EndpointConfig::new(Arc::new(ResetKey(identity.derive("qlab 2026 stateless reset"))));
     config.cid_generator(|| Box::new(RandomIds(rustls::crypto::ring::default_provider().secure_random)));
-    config.max_udp_payload_size(JUMBO_MTU_BYTES).expect("the limit lies within QUIC's range");
+    config.max_udp_payload_size(datagram_bytes_max).expect("the limit lies within QUIC's range");
     config
 }
 

@@ -6,13 +6,14 @@ use std::net::SocketAddr;
 use rustix::net::sockopt::{ip_mtu, ipv6_mtu};
 use socket2::{Domain, Protocol, Type};
 
-use crate::tuning::SOCKET_BUFFER_BYTES;
+use crate::tuning::{INITIAL_MTU_BYTES, JUMBO_MTU_BYTES, SOCKET_BUFFER_BYTES};
 
 /// A bound UDP socket with large buffers.
 #[derive(Debug)]
 pub struct Socket {
     socket: socket2::Socket,
     address: SocketAddr,
+    pub(crate) datagram_bytes_max: u16,
 }
 
 impl Socket {
@@ -26,7 +27,13 @@ impl Socket {
         socket.bind(&address.into())?;
         let bound = socket.local_addr()?.as_socket();
         let address = bound.ok_or_else(|| io::Error::other("the bound address is not an IP address"))?;
-        Ok(Self { socket, address })
+        Ok(Self { socket, address, datagram_bytes_max: JUMBO_MTU_BYTES })
+    }
+
+    /// Makes the other side of each connection send no larger datagrams. QUIC needs 1,200 bytes, which a lower limit becomes.
+    #[doc(hidden)]
+    pub fn limit_datagrams(&mut self, bytes: u16) {
+        self.datagram_bytes_max = bytes.clamp(INITIAL_MTU_BYTES, JUMBO_MTU_BYTES);
     }
 
     /// The address that the socket is bound to.

@@ -92,7 +92,7 @@ pub(crate) struct Limit {
 }
 
 /// Packets from one source address that may begin a connection. A handshake takes two to four of them from the client, so one
-/// client can open some 300 connections at once.
+/// client can have some 300 handshakes under way.
 pub(crate) const SOURCE_LIMIT: Limit = Limit { per_second: 200, burst: 1000 };
 /// The same for all sources together, replicas excepted.
 pub(crate) const ALL_SOURCES_LIMIT: Limit = Limit { per_second: 1000, burst: 4000 };
@@ -114,14 +114,17 @@ pub(crate) const DATAGRAM_BLOCK_BYTES: usize = 1280;
 pub(crate) const RECEIVE_BLOCK_BYTES: usize = 64 << 10;
 /// Frames taken from one connection before it is the turn of others.
 pub(crate) const FRAMES_PER_READ: usize = 128;
-/// Connections whose datagrams are taken in one turn, and whose small datagrams wait for each other before they are sent. Without
-/// this bound, the requests of hundreds of connections travel as one burst, and the processes take turns. Smaller bounds cost
-/// more system calls and syncs than they gain.
-pub(crate) const CONNECTIONS_PER_TURN: usize = 128;
 /// Calls of up to 64 KiB each that one connection sends before it is the turn of others.
 pub(crate) const TRANSMITS_PER_TURN: usize = 20;
 /// Time that the host may wait for room in the socket's send buffer. Then a datagram is lost.
 pub(crate) const SEND_WAIT_MAX: Duration = Duration::from_millis(10);
+
+/// Of so many connections, those whose datagrams are taken in one turn, and whose small datagrams wait for each other before they are
+/// sent. Without this bound, all requests travel as one burst, and the processes take turns. With half of them, one process works on
+/// one burst while another works on the next. Smaller bursts cost more system calls and syncs than they gain.
+pub(crate) fn connections_per_turn(connections: usize) -> usize {
+    (connections / 2).clamp(32, 128)
+}
 
 /// The transport parameters for a connection to `remote`.
 pub(crate) fn transport(remote: SocketAddr) -> Arc<TransportConfig> {

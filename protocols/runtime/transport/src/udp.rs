@@ -145,6 +145,11 @@ impl Udp {
         }
     }
 
+    /// See [`Admission::refund`].
+    pub(crate) fn refund(&mut self, source: SocketAddr) {
+        self.admission.iter_mut().for_each(|(admission, _)| admission.refund(source));
+    }
+
     /// When a datagram on an emulated link is due.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.transit.as_ref()?.next_due()

@@ -7,17 +7,41 @@ use qlab_transport::{Arrival, ClientEndpoint, ClientEvent, Endpoint, LinkId, Opt
 
 use crate::cluster::{TIMEOUT, TestCluster, any_port, now};
 
-const CONNECTIONS: usize = 200;
-
 /// A client and a replica that echoes, in one thread.
 struct Echo {
     client: ClientEndpoint,
     replica: Endpoint,
+    links: Vec<LinkId>,
     /// Most requests that the replica has got in one turn.
     burst_max: usize,
 }
 
 impl Echo {
+    fn connect(connections: usize, datagram_bytes: u16) -> Self {
+        let mut cluster = TestCluster::new(1);
+        let [replica, client] = [cluster.sockets[0].take().unwrap(), any_port()].map(|mut socket| {
+            socket.limit_datagrams(datagram_bytes);
+            socket
+        });
+        let replica =
+            Endpoint::start(replica, cluster.identities[0].clone(), cluster.roster(), Options::default());
+        let client =
+            ClientEndpoint::start(client, cluster.client.clone(), cluster.roster(), Options::default());
+        let mut echo =
+            Self { client: client.unwrap(), replica: replica.unwrap(), links: Vec::new(), burst_max: 0 };
+        for _ in 0..connections {
+            let link = echo.client.dial(NodeId(0)).unwrap();
+            assert_eq!(echo.events(1), [ClientEvent::Up(link)]);
+            echo.links.push(link);
+        }
+        echo
+    }
+
+    /// After a stall of 25 ms, acknowledgements travel alone. That only adds to a round, so the cheapest one counts.
+    fn cheapest_round(&mut self, request: &[u8]) -> [u64; 2] {
+        (0..100).map(|_| self.round(request)).min().unwrap()
+    }
+
     /// Lets both take turns until the client has had so many events.
     fn events(&mut self, count: usize) -> Vec<ClientEvent> {
         let (limit, mut events, mut arrivals) = (now() + TIMEOUT, Vec::new(), Vec::new());
@@ -41,7 +65,7 @@ impl Echo {
     }
 
     /// The datagrams and the sending calls of both sides for one request on each connection.
-    fn round(&mut self, links: &[LinkId]) -> [u64; 2] {
+    fn round(&mut self, request: &[u8]) -> [u64; 2] {
         let sent = |echo: &Self| {
             let [client, replica] = [echo.client.counts(), echo.replica.counts()];
             [
@@ -50,8 +74,8 @@ impl Echo {
             ]
         };
         let before = sent(self);
-        links.iter().for_each(|link| self.client.send(*link, |sink| sink.put(&[7; 256])).unwrap());
-        self.events(links.len());
+        self.links.iter().for_each(|link| self.client.send(*link, |sink| sink.put(request)).unwrap());
+        self.events(self.links.len());
         let after = sent(self);
         [after[0] - before[0], after[1] - before[1]]
     }
@@ -59,21 +83,18 @@ impl Echo {
 
 #[test]
 fn an_operation_takes_two_datagrams_and_shares_its_system_calls_and_a_turn_is_bounded() {
-    let mut cluster = TestCluster::new(1);
-    let (socket, identity) = (cluster.sockets[0].take().unwrap(), cluster.identities[0].clone());
-    let replica = Endpoint::start(socket, identity, cluster.roster(), Options::default()).unwrap();
-    let client =
-        ClientEndpoint::start(any_port(), cluster.client.clone(), cluster.roster(), Options::default());
-    let mut echo = Echo { client: client.unwrap(), replica, burst_max: 0 };
-    let mut connect = |_| {
-        let link = echo.client.dial(NodeId(0)).unwrap();
-        assert_eq!(echo.events(1), [ClientEvent::Up(link)]);
-        link
-    };
-    let links: Vec<LinkId> = (0..CONNECTIONS).map(&mut connect).collect();
-    // After a stall of 25 ms, acknowledgements travel alone. That only adds to a round, so the cheapest one counts.
-    let [datagrams, calls] = (0..100).map(|_| echo.round(&links)).min().unwrap();
-    assert_eq!(datagrams, 2 * CONNECTIONS as u64);
-    assert!(calls <= CONNECTIONS as u64 / 8, "{calls} calls");
-    assert!((100..=128).contains(&echo.burst_max), "{} requests in a turn", echo.burst_max);
+    for connections in [64, 200] {
+        let mut echo = Echo::connect(connections, 1452);
+        let [datagrams, calls] = echo.cheapest_round(&[7; 256]);
+        assert_eq!(datagrams, 2 * connections as u64);
+        assert!(calls <= connections as u64 / 8, "{calls} calls");
+        assert_eq!(echo.burst_max, connections / 2);
+    }
+}
+
+#[test]
+fn a_long_frame_takes_one_call_in_each_direction_whatever_the_size_of_its_datagrams() {
+    let costs = [1452, 6000].map(|bytes| Echo::connect(1, bytes).cheapest_round(&[7; 32_000]));
+    assert_eq!(costs.map(|[datagrams, _]| datagrams), [2 * 23, 2 * 6]);
+    assert_eq!(costs.map(|[_, calls]| calls), [2, 2]);
 }
