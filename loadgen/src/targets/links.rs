@@ -1,8 +1,10 @@
 //! Connections that are kept up: the common part of the targets over a network.
 //!
 //! Connections are distributed over the replicas at first, and can be redirected. If a replica cannot be reached, the connection
-//! dials the next one, or the same one again if it belongs to that replica alone.
+//! dials the next one, or the same one again if it belongs to that replica alone. Only a few dozen connections dial a
+//! replica at a time, because thousands of handshakes at once would all miss their timeout.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
@@ -15,13 +17,18 @@ use crate::target::Event;
 const DIAL_TIMEOUT_MIN: Duration = Duration::from_millis(100);
 /// See [`DIAL_TIMEOUT_MIN`].
 const DIAL_TIMEOUT_MAX: Duration = Duration::from_secs(2);
+/// A replica is dialled by as many links at once as handshakes of this length fit into the shortest timeout. It is several times what
+/// one takes.
+const HANDSHAKE_TIME: Duration = Duration::from_millis(3);
 /// Pause before the next dial.
 const REDIAL_PAUSE: Duration = Duration::from_millis(20);
 
 /// Connections of one kind to replicas, which are numbered by their places in a list. Each connection belongs to a link.
 pub(crate) trait Connections {
-    /// Begins to connect a link to the replica at `place`. An earlier connection of the link is dropped: no event of it follows.
-    /// [`Event::Up`] or [`Event::Down`] follows.
+    /// Drops the connection of a link, if it has one: no event of it follows.
+    fn hang_up(&mut self, link: usize);
+
+    /// Begins to connect a link without a connection to the replica at `place`. [`Event::Up`] or [`Event::Down`] follows.
     fn dial(&mut self, link: usize, place: usize);
 
     /// Appends what has happened to `events`, and sends what waits. Never blocks.
@@ -54,11 +61,6 @@ pub enum Reach {
 }
 
 impl Reach {
-    /// The first replica that a connection dials.
-    fn first_place(self, link: usize, places: usize) -> usize {
-        if self == Self::Near { link % places } else { 0 }
-    }
-
     fn dial_timeout(self) -> Duration {
         match self {
             Self::Near => DIAL_TIMEOUT_MIN,
@@ -72,7 +74,7 @@ impl Reach {
 #[derive(Debug)]
 pub(crate) struct Links<C> {
     pub(crate) connections: C,
-    places: usize,
+    places: Vec<Place>,
     redial: Redial,
     dial_timeout: Duration,
     links: Vec<Link>,
@@ -80,6 +82,19 @@ pub(crate) struct Links<C> {
     next_dial_ns: u64,
     pacer: Pacer,
     happened: Vec<Event>,
+}
+
+/// A replica.
+#[derive(Clone, Debug, Default)]
+struct Place {
+    /// Number of links that dial it.
+    dialing: usize,
+    /// Links that wait for their turn to dial it.
+    waiting: BTreeSet<usize>,
+    /// Since when it has been dialled without any connection coming up.
+    silent_since_ns: Option<u64>,
+    /// What its last handshake took, while links wait. They allow twice as long, so that not each must time out to learn it.
+    handshake_ns: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -94,8 +109,13 @@ struct Link {
 #[derive(Clone, Copy, Debug)]
 enum State {
     Up,
+    /// Waits for its turn to dial. At this time it moves on if other links have dialled in vain meanwhile.
+    Waiting {
+        until_ns: u64,
+    },
     /// Given up at this time.
     Dialing {
+        since_ns: u64,
         until_ns: u64,
     },
     /// Dialled again at this time.
@@ -115,18 +135,20 @@ impl<C: Connections> Links<C> {
     ) -> io::Result<Self> {
         assert!(places > 0, "connections to no replica");
         let dial_timeout = reach.dial_timeout();
-        let state = State::Pausing { until_ns: 0 };
-        let link = |link| Link { place: reach.first_place(link, places), state, dial_timeout };
-        Ok(Self {
+        let link = Link { place: 0, state: State::Pausing { until_ns: 0 }, dial_timeout };
+        let mut started = Self {
             connections,
-            places,
+            places: vec![Place::default(); places],
             redial,
             dial_timeout,
-            links: (0..links).map(link).collect(),
-            next_dial_ns: 0,
+            links: vec![link; links],
+            next_dial_ns: u64::MAX,
             pacer: Pacer::new()?,
             happened: Vec::new(),
-        })
+        };
+        let is_spread = reach == Reach::Near || redial == Redial::Same;
+        (0..links).for_each(|link| started.enqueue(link, if is_spread { link % places } else { 0 }));
+        Ok(started)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -135,21 +157,25 @@ impl<C: Connections> Links<C> {
 
     /// Replaces a connection by one to `place`, or to the next replica.
     pub(crate) fn redirect(&mut self, link: usize, place: Option<usize>) {
-        let next = (self.links[link].place + 1) % self.places;
+        let next = (self.links[link].place + 1) % self.places.len();
         self.links[link].dial_timeout = self.dial_timeout;
-        self.dial(link, place.unwrap_or(next), monotonic_ns());
+        self.enqueue(link, place.unwrap_or(next));
     }
 
     /// Waits for events of the connections and appends them to `events`. Cancel safe.
     pub(crate) async fn receive(&mut self, events: &mut Vec<Event>) {
         loop {
-            self.dial_due();
+            if self.next_dial_ns < u64::MAX {
+                self.enqueue_due(monotonic_ns());
+                self.dial_waiting();
+            }
             self.connections.take(&mut self.happened);
             if !self.happened.is_empty() {
                 self.note(events);
                 if !events.is_empty() {
                     return;
                 }
+                continue;
             }
             let time = u64::try_from(self.connections.time_to_deadline().as_nanos()).unwrap_or(u64::MAX);
             let wake_ns = monotonic_ns().saturating_add(time).min(self.next_dial_ns);
@@ -163,18 +189,23 @@ impl<C: Connections> Links<C> {
     }
 
     fn note(&mut self, events: &mut Vec<Event>) {
-        for event in self.happened.drain(..) {
+        let mut happened = std::mem::take(&mut self.happened);
+        for event in happened.drain(..) {
             match event {
                 Event::Up { link } => {
-                    self.links[link].state = State::Up;
+                    let place = self.links[link].place;
+                    if let State::Dialing { since_ns, .. } = self.set(link, place, State::Up) {
+                        self.places[place].handshake_ns = monotonic_ns() - since_ns;
+                    }
+                    self.places[place].silent_since_ns = None;
                     self.links[link].dial_timeout = self.dial_timeout;
                 }
                 Event::Down { link } => {
-                    let was_up = matches!(self.links[link].state, State::Up);
                     let until_ns = monotonic_ns() + nanoseconds(REDIAL_PAUSE);
-                    self.links[link].state = State::Pausing { until_ns };
-                    self.next_dial_ns = self.next_dial_ns.min(until_ns);
-                    if !was_up {
+                    if !matches!(
+                        self.set(link, self.links[link].place, State::Pausing { until_ns }),
+                        State::Up
+                    ) {
                         continue;
                     }
                 }
@@ -182,46 +213,145 @@ impl<C: Connections> Links<C> {
             }
             events.push(event);
         }
+        self.happened = happened;
     }
 
-    /// Dials again where a pause has ended or no replica has answered in time.
-    fn dial_due(&mut self) {
-        if self.next_dial_ns == u64::MAX {
-            return;
+    /// Changes the place and the state of a link, and returns the state before.
+    fn set(&mut self, link: usize, place: usize, state: State) -> State {
+        let before = self.links[link];
+        match before.state {
+            State::Waiting { .. } => _ = self.places[before.place].waiting.remove(&link),
+            State::Dialing { .. } => self.places[before.place].dialing -= 1,
+            State::Up | State::Pausing { .. } => {}
         }
-        let now_ns = monotonic_ns();
+        match state {
+            State::Waiting { .. } => _ = self.places[place].waiting.insert(link),
+            State::Dialing { .. } => self.places[place].dialing += 1,
+            State::Up | State::Pausing { .. } => {}
+        }
+        self.links[link] = Link { place, state, ..before };
+        self.next_dial_ns = self.next_dial_ns.min(state.until_ns());
+        before.state
+    }
+
+    /// Tries again where a pause has ended or no replica has answered in time.
+    fn enqueue_due(&mut self, now_ns: u64) {
         if now_ns < self.next_dial_ns {
             return;
         }
-        for number in 0..self.links.len() {
-            let link = &mut self.links[number];
-            let next = if self.redial == Redial::Next { (link.place + 1) % self.places } else { link.place };
-            match link.state {
-                State::Pausing { until_ns: 0 } => {
-                    let first = link.place;
-                    self.dial(number, first, now_ns);
+        for link in 0..self.links.len() {
+            let Link { place, state, dial_timeout } = self.links[link];
+            let stays = match state {
+                _ if now_ns < state.until_ns() => continue,
+                State::Waiting { .. } => self.places[place]
+                    .silent_since_ns
+                    .is_none_or(|since_ns| now_ns < since_ns + self.timeout_ns(link, place)),
+                State::Dialing { .. } => {
+                    tracing::debug!(link, place, "no answer in time");
+                    self.links[link].dial_timeout = (dial_timeout * 2).min(DIAL_TIMEOUT_MAX);
+                    false
                 }
-                State::Pausing { until_ns } if until_ns <= now_ns => self.dial(number, next, now_ns),
-                State::Dialing { until_ns } if until_ns <= now_ns => {
-                    tracing::debug!(link = number, place = link.place, "no answer in time");
-                    link.dial_timeout = (link.dial_timeout * 2).min(DIAL_TIMEOUT_MAX);
-                    self.dial(number, next, now_ns);
-                }
-                _ => {}
-            }
+                State::Up | State::Pausing { .. } => false,
+            };
+            let step = usize::from(!stays && self.redial == Redial::Next);
+            self.enqueue(link, (place + step) % self.places.len());
         }
-        let due = |link: &Link| match link.state {
-            State::Up => None,
-            State::Dialing { until_ns } | State::Pausing { until_ns } => Some(until_ns),
-        };
-        self.next_dial_ns = self.links.iter().filter_map(due).min().unwrap_or(u64::MAX);
+        self.next_dial_ns = self.links.iter().map(|link| link.state.until_ns()).min().unwrap_or(u64::MAX);
     }
 
-    fn dial(&mut self, link: usize, place: usize, now_ns: u64) {
-        let until_ns = now_ns + nanoseconds(self.links[link].dial_timeout);
-        self.links[link].place = place;
-        self.links[link].state = State::Dialing { until_ns };
-        self.next_dial_ns = self.next_dial_ns.min(until_ns);
-        self.connections.dial(link, place);
+    fn enqueue(&mut self, link: usize, place: usize) {
+        self.connections.hang_up(link);
+        if self.places[place].waiting.is_empty() {
+            self.places[place].handshake_ns = 0;
+        }
+        self.set(link, place, State::Waiting { until_ns: monotonic_ns() + self.timeout_ns(link, place) });
+    }
+
+    fn timeout_ns(&self, link: usize, place: usize) -> u64 {
+        nanoseconds(self.links[link].dial_timeout).max(2 * self.places[place].handshake_ns)
+    }
+
+    fn dial_waiting(&mut self) {
+        for place in 0..self.places.len() {
+            while let Some(&link) = self.places[place].waiting.first()
+                && HANDSHAKE_TIME * (self.places[place].dialing as u32) < self.dial_timeout
+            {
+                let since_ns = monotonic_ns();
+                self.set(
+                    link,
+                    place,
+                    State::Dialing { since_ns, until_ns: since_ns + self.timeout_ns(link, place) },
+                );
+                self.places[place].silent_since_ns.get_or_insert(since_ns);
+                self.connections.dial(link, place);
+            }
+        }
+    }
+}
+
+impl State {
+    /// When it ends by itself.
+    const fn until_ns(self) -> u64 {
+        match self {
+            Self::Up => u64::MAX,
+            Self::Waiting { until_ns } | Self::Dialing { until_ns, .. } | Self::Pausing { until_ns } => {
+                until_ns
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The link and the place of each dial.
+    impl Connections for Vec<(usize, usize)> {
+        fn hang_up(&mut self, _: usize) {}
+
+        fn dial(&mut self, link: usize, place: usize) {
+            self.push((link, place));
+        }
+
+        fn take(&mut self, _: &mut Vec<Event>) {}
+
+        fn time_to_deadline(&self) -> Duration {
+            Duration::MAX
+        }
+
+        async fn ready(&mut self) {}
+    }
+
+    #[tokio::test]
+    async fn links_dial_a_few_at_a_time_and_wait_only_for_a_replica_that_answers() {
+        let mut links = Links::start(Vec::new(), 2, 1000, Redial::Next, Reach::Near).unwrap();
+        links.dial_waiting();
+        assert_eq!(std::mem::take(&mut links.connections).len(), 2 * 34);
+        links.happened.push(Event::Up { link: 0 });
+        links.note(&mut Vec::new());
+        links.dial_waiting();
+        assert_eq!(links.connections, [(68, 0)]);
+        links.happened.push(Event::Up { link: 68 });
+        links.note(&mut Vec::new());
+        links.enqueue_due(monotonic_ns() + nanoseconds(DIAL_TIMEOUT_MIN));
+        let waiting: Vec<usize> = links.places.iter().map(|place| place.waiting.len()).collect();
+        assert_eq!(waiting, [998 - 33, 33], "only those that have dialled in vain leave replica 0");
+    }
+
+    #[tokio::test]
+    async fn links_dial_the_nearest_replica_first_however_late_they_begin() {
+        let mut links = Links::start(Vec::new(), 3, 2, Redial::Next, Reach::Distant(Duration::ZERO)).unwrap();
+        links.enqueue_due(monotonic_ns() + nanoseconds(DIAL_TIMEOUT_MAX));
+        links.dial_waiting();
+        assert_eq!(links.connections, [(0, 0), (1, 0)]);
+    }
+
+    #[tokio::test]
+    async fn more_links_dial_distant_replicas_at_a_time_and_a_bundle_reaches_all() {
+        let reach = Reach::Distant(Duration::from_millis(250));
+        let mut links = Links::start(Vec::new(), 4, 1000, Redial::Same, reach).unwrap();
+        links.dial_waiting();
+        assert_eq!(links.connections.len(), 4 * 200);
+        assert!(links.connections.iter().all(|(link, place)| link % 4 == *place));
     }
 }

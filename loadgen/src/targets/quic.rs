@@ -1,12 +1,12 @@
 //! The laboratory's replicas over QUIC.
 
-use std::collections::HashMap;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
 use qlab_kernel::{NodeId, Request, Wire};
 use qlab_transport::{ClientEndpoint, ClientEvent, Dropped, FrameSink, LinkId};
+use rustc_hash::FxHashMap;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
@@ -71,7 +71,7 @@ pub(super) struct Wires {
     socket: AsyncFd<OwnedFd>,
     /// The present connection of each link.
     present: Vec<Option<LinkId>>,
-    links: HashMap<LinkId, usize>,
+    links: FxHashMap<LinkId, usize>,
     arrived: Vec<ClientEvent>,
 }
 
@@ -83,7 +83,7 @@ impl Wires {
     pub(super) fn new(endpoint: ClientEndpoint, replicas: Vec<NodeId>, links: usize) -> io::Result<Self> {
         let socket = endpoint.as_fd().try_clone_to_owned()?;
         let socket = AsyncFd::with_interest(socket, Interest::READABLE)?;
-        let (present, links) = (vec![None; links], HashMap::new());
+        let (present, links) = (vec![None; links], FxHashMap::default());
         Ok(Self { endpoint, replicas, socket, present, links, arrived: Vec::new() })
     }
 
@@ -105,11 +105,14 @@ impl Wires {
 }
 
 impl Connections for Wires {
-    fn dial(&mut self, link: usize, place: usize) {
+    fn hang_up(&mut self, link: usize) {
         if let Some(id) = self.present[link] {
             self.remove(id);
             self.endpoint.hang_up(id);
         }
+    }
+
+    fn dial(&mut self, link: usize, place: usize) {
         match self.endpoint.dial(self.replicas[place]) {
             Ok(id) => {
                 self.present[link] = Some(id);

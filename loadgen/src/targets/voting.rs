@@ -68,11 +68,23 @@ impl<P: Prove> Voting<P> {
     /// Starts `links` bundles of connections to the replicas, in the current runtime. `votes` decides which answers count. For the
     /// endpoint's queue see [`Quic::start`](super::quic::Quic::start).
     pub fn start(endpoint: ClientEndpoint, votes: Votes, links: usize, prover: P) -> io::Result<Self> {
+        Self::start_with_reach(endpoint, votes, links, prover, Reach::Near)
+    }
+
+    /// The same for replicas that may be distant.
+    #[doc(hidden)]
+    pub fn start_with_reach(
+        endpoint: ClientEndpoint,
+        votes: Votes,
+        links: usize,
+        prover: P,
+        reach: Reach,
+    ) -> io::Result<Self> {
         let replicas: Vec<NodeId> = NodeSet::first(votes.replicas()).iter().collect();
         let places = replicas.len();
         let wires = Wires::new(endpoint, replicas.clone(), links * places)?;
         Ok(Self {
-            links: Links::start(wires, places, links * places, Redial::Same, Reach::Near)?,
+            links: Links::start(wires, places, links * places, Redial::Same, reach)?,
             replicas,
             bundles: vec![Bundle { connected: vec![false; places], up: false }; links],
             prover,
