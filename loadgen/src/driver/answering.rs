@@ -194,8 +194,14 @@ impl Driver {
             None => self.results.counters.stale += 1,
             Some(op) => {
                 let link = &mut self.links[self.sessions[number].link];
-                link.answered_ns = link.last_frame_ns;
-                link.answered_attempt_ns = link.answered_attempt_ns.max(op.attempt_ns);
+                for progress in [&mut link.progress, &mut self.progress] {
+                    progress.answered_ns = link.last_frame_ns;
+                    progress.attempt_ns = progress.attempt_ns.max(op.attempt_ns);
+                }
+                if op.kind == Kind::Put {
+                    let took_ns = now_ns.saturating_sub(op.sent_ns);
+                    self.round_trip_ns = Some(self.round_trip_ns.map_or(took_ns, |ns| ns.min(took_ns)));
+                }
                 self.results.trace(CommandId::of(answer.session, sequence), op, now_ns);
             }
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use qlab_kernel::NodeId;
 
 use super::session::{Opening, backoff_ns};
-use super::{Action, Driver, Retry, Source, nanoseconds};
+use super::{Action, Driver, Progress, Retry, Source, nanoseconds};
 
 /// Interval between checks of timeouts.
 const HOUSEKEEPING_NS: u64 = 10_000_000;
@@ -15,7 +15,7 @@ const HOUSEKEEPING_NS: u64 = 10_000_000;
 const SWEEP_GIVE_UP: Duration = Duration::from_secs(60);
 
 /// Outstanding operations from which a late answer may be due to the queue that they form.
-const QUEUE_MIN: u64 = 1024;
+pub(super) const QUEUE_MIN: u64 = 1024;
 
 /// What a check of a session's timeouts found.
 enum Overdue {
@@ -28,13 +28,25 @@ enum Overdue {
 impl Driver {
     pub(super) fn run_housekeeping(&mut self, now_ns: u64) {
         self.housekeeping_ns = now_ns + HOUSEKEEPING_NS;
-        for number in 0..self.sessions.len() {
+        if self.outstanding >= QUEUE_MIN {
+            self.queued_until_ns = now_ns + nanoseconds(self.config.give_up);
+        }
+        let sessions = &mut self.sessions;
+        self.watched_sessions.retain(|number| {
+            let session = &mut sessions[*number];
+            session.is_watched = session.waits();
+            session.is_watched
+        });
+        for at in 0..self.watched_sessions.len() {
+            let number = self.watched_sessions[at];
             self.resume(number, now_ns);
             let link = self.sessions[number].link;
             match self.expire(number, now_ns) {
                 None => {}
                 // Leaving a replica that works could lose the session, and with it the outcomes of all its writes.
-                Some(_) if !self.may_be_censored && self.is_moving_queue(link, now_ns) => {
+                Some(_)
+                    if !self.may_be_censored && self.is_moving_queue(self.links[link].progress, now_ns) =>
+                {
                     self.resend_parked(number, now_ns)
                 }
                 Some(Overdue::Timeout) if self.is_held(link) => self.resend_parked(number, now_ns),
@@ -45,14 +57,22 @@ impl Driver {
                 Some(_) => self.redirect(link, None, now_ns),
             }
         }
-        for link in 0..self.links.len() {
+        for link in std::mem::take(&mut self.watched_links) {
             self.redirect_if_due(link, now_ns);
+        }
+    }
+
+    /// Checks the timeouts of a session from now on, until it is idle.
+    pub(super) fn watch(&mut self, number: usize) {
+        if !std::mem::replace(&mut self.sessions[number].is_watched, true) {
+            self.watched_sessions.push(number);
         }
     }
 
     /// Delays the parked commands of a session.
     pub(super) fn pause(&mut self, number: usize, now_ns: u64) {
         let at_ns = self.sessions[number].pause(now_ns);
+        self.watch(number);
         self.housekeeping_ns = self.housekeeping_ns.min(at_ns);
     }
 
@@ -107,6 +127,7 @@ impl Driver {
             self.links[link].redirect = None;
             self.actions.push(Action::Redirect { link, leader });
         } else {
+            self.watched_links.push(link);
             self.housekeeping_ns = self.housekeeping_ns.min(at_ns);
         }
     }
@@ -120,17 +141,20 @@ impl Driver {
         }
     }
 
-    /// Whether many operations are outstanding, and this connection has answered one within the timeout.
-    fn is_moving_queue(&self, link: usize, now_ns: u64) -> bool {
-        self.outstanding >= QUEUE_MIN
-            && self.links[link].answered_ns + nanoseconds(self.config.timeout) > now_ns
+    /// Whether operations may be outstanding that have waited in a long queue, and one was answered within the timeout.
+    /// The last operations of a queue have waited longest, when few are left.
+    fn is_moving_queue(&self, progress: Progress, now_ns: u64) -> bool {
+        now_ns < self.queued_until_ns && progress.answered_ns + nanoseconds(self.config.timeout) > now_ns
     }
 
     /// Commands that were last sent over this connection before the returned time are overdue. In a queue that moves, a command
-    /// is overdue only once one that was sent a timeout later has overtaken it: sending it again would lengthen the queue.
+    /// is overdue only once one that was sent a timeout later has overtaken it: sending it again would lengthen the queue. A connection
+    /// with one command has no answers of its own meanwhile, so those of the others count.
     fn timeout_before_ns(&self, link: usize, now_ns: u64) -> u64 {
-        let until_ns =
-            if self.is_moving_queue(link, now_ns) { self.links[link].answered_attempt_ns } else { now_ns };
+        let moving = [self.links[link].progress, self.progress]
+            .into_iter()
+            .find(|it| self.is_moving_queue(*it, now_ns));
+        let until_ns = moving.map_or(now_ns, |progress| progress.attempt_ns);
         until_ns.saturating_sub(nanoseconds(self.config.timeout))
     }
 

@@ -17,7 +17,7 @@ use crate::mix::Class;
 pub(crate) struct Op {
     /// Intended start.
     pub(crate) intended_ns: u64,
-    /// When its first command was first sent; 0 before.
+    /// When its first command was first sent, or held back by the window; 0 before.
     pub(crate) started_ns: u64,
     /// When its present command was first sent; 0 before.
     pub(crate) sent_ns: u64,
@@ -66,6 +66,8 @@ pub(crate) struct Lane {
     slots: VecDeque<Slot>,
     /// Index of the first slot that was never sent.
     fresh: usize,
+    /// The highest number that was answered.
+    answered: u64,
     /// Number of slots to be sent again.
     parked: usize,
     /// No waiting command was last sent before this time.
@@ -74,7 +76,15 @@ pub(crate) struct Lane {
 
 impl Lane {
     pub(crate) fn new(id: SessionId) -> Self {
-        Self { id, base: 1, slots: VecDeque::new(), fresh: 0, parked: 0, oldest_attempt_ns: u64::MAX }
+        Self {
+            id,
+            base: 1,
+            slots: VecDeque::new(),
+            fresh: 0,
+            answered: 0,
+            parked: 0,
+            oldest_attempt_ns: u64::MAX,
+        }
     }
 
     pub(crate) fn id(&self) -> SessionId {
@@ -118,6 +128,7 @@ impl Lane {
         let was_parked = slot.state == State::Parked;
         slot.state = State::Done;
         let op = slot.op;
+        self.answered = self.answered.max(number.0);
         self.parked -= usize::from(was_parked);
         self.settle();
         Some(op)
@@ -149,18 +160,20 @@ impl Lane {
     }
 
     /// Calls `send` with the number and the operation of every command that is due: the parked ones if `again`, then the new ones
-    /// that fit into the window. Returns how many were sent for the first time, and how many again.
+    /// up to `window` beyond the last answered one. Returns how many were sent for the first time, and how many again.
     pub(crate) fn send_due(
         &mut self,
         now_ns: u64,
         again: bool,
+        window: u64,
         mut send: impl FnMut(Sequence, &Op),
     ) -> (u64, u64) {
         let mut resent = 0;
         if again && self.parked > 0 {
             resent = self.resend(now_ns, &mut send);
         }
-        let end = self.slots.len().min(SESSION_WINDOW as usize);
+        let overtaken = (self.answered + 1).saturating_sub(self.base);
+        let end = self.slots.len().min((overtaken + window).min(SESSION_WINDOW) as usize);
         let first = self.fresh;
         for at in first..end {
             let slot = &mut self.slots[at];
@@ -172,6 +185,9 @@ impl Lane {
             }
             send(Sequence(self.base + at as u64), &slot.op);
         }
+        // Those that the window holds back wait for the replica, not for the load generator.
+        let held = self.slots.range_mut(end..).rev().take_while(|slot| slot.op.started_ns == 0);
+        held.for_each(|slot| slot.op.started_ns = now_ns);
         if end > first {
             self.fresh = end;
             self.oldest_attempt_ns = self.oldest_attempt_ns.min(now_ns);
@@ -216,6 +232,7 @@ impl Lane {
     pub(crate) fn renumber(&mut self, id: SessionId) {
         assert_eq!(self.fresh, 0, "a command that was sent under the old id would be sent under the new one");
         self.id = id;
+        self.answered = 0;
         self.base = 1;
     }
 

@@ -114,7 +114,7 @@ impl Results {
     /// The operation's present command was never sent and never will be.
     pub(crate) fn never_sent(&mut self, op: &Op, now_ns: u64) {
         self.processes.give_back(op.process);
-        if op.started_ns == 0 {
+        if op.started_ns == 0 || matches!(op.class, Class::Read | Class::Write) {
             self.unsent(op.class, op.intended_ns, now_ns);
         } else {
             // An operation of several commands stopped half way: its outcome is unknown.

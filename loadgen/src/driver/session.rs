@@ -36,6 +36,8 @@ pub(crate) struct Session {
     pub(crate) again_at_ns: Option<u64>,
     /// Whether it is in its connection's list of sessions with something to send.
     pub(crate) dirty: bool,
+    /// Whether it is in the driver's list of sessions that may wait for something.
+    pub(crate) is_watched: bool,
     /// Pauses since the last answer.
     pub(crate) pauses: u32,
 }
@@ -49,6 +51,7 @@ impl Session {
             reads: Lane::new(draw_id(client, number, LaneKind::Reads, rng)),
             again_at_ns: None,
             dirty: false,
+            is_watched: false,
             pauses: 0,
         }
     }
@@ -65,6 +68,13 @@ impl Session {
     /// Whether both lanes have fewer than `window` slots in use.
     pub(crate) fn has_room(&self, window: usize) -> bool {
         self.writes.len() < window && self.reads.len() < window
+    }
+
+    /// Whether it waits for an answer or for the end of a pause.
+    pub(crate) fn waits(&self) -> bool {
+        self.opening != Opening::Open
+            || self.again_at_ns.is_some()
+            || self.writes.len() + self.reads.len() > 0
     }
 
     /// Delays parked commands, for longer with each refusal in a row. Returns when the pause ends.
@@ -96,7 +106,7 @@ pub(crate) enum LaneKind {
     Reads,
 }
 
-const NUMBER_BITS: u32 = 12;
+const NUMBER_BITS: u32 = 13;
 
 /// A random id whose lowest bits identify the session and its lane, so that an answer finds its lane without a table.
 fn draw_id(client: u16, number: usize, kind: LaneKind, rng: &mut Pcg64Mcg) -> SessionId {
@@ -113,4 +123,4 @@ fn kind_of(id: SessionId) -> LaneKind {
     if id.0 & 1 == 0 { LaneKind::Writes } else { LaneKind::Reads }
 }
 
-const _: () = assert!(qlab_kernel::limits::SESSIONS_MAX <= 1 << NUMBER_BITS);
+const _: () = assert!(qlab_kernel::limits::SESSIONS_CEILING <= 1 << NUMBER_BITS);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_MAX};
+use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_CEILING};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::Sender;
 use tokio::sync::watch;
@@ -162,8 +162,8 @@ impl Spec {
     /// Checks that the parameters agree with each other and with the number of connections.
     pub(super) fn check(&self, links: usize) -> Result<(), RunError> {
         let complaint = match self.load {
-            _ if !(1..=SESSIONS_MAX).contains(&self.sessions) => {
-                format!("sessions is {}, but must be 1 to {SESSIONS_MAX}", self.sessions)
+            _ if !(1..=SESSIONS_CEILING).contains(&self.sessions) => {
+                format!("sessions is {}, but must be 1 to {SESSIONS_CEILING}", self.sessions)
             }
             _ if !(1..=SESSION_WINDOW).contains(&self.window) => {
                 format!("window is {}, but must be 1 to {SESSION_WINDOW}", self.window)
