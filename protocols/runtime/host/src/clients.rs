@@ -1,28 +1,28 @@
 //! The connections of clients, their sessions, and answers to be sent.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use qlab_kernel::client::AnswerBuilder;
-use qlab_kernel::limits::{FRAME_BYTES_MAX, SESSIONS_MAX};
+use qlab_kernel::limits::{FRAME_BYTES_MAX, SESSIONS_CEILING};
 use qlab_kernel::{Batch, NodeId, Refusal, SessionId, Ticket};
 use qlab_machines::Answers;
 use qlab_parts::SharedTable;
 use qlab_transport::LinkId;
+use rustc_hash::FxHashMap;
 
-/// Maximum number of sessions whose connection is remembered: several times the number of sessions that the service keeps. Beyond
+/// Maximum number of sessions whose connection is remembered: twice the most sessions that a service keeps. Beyond
 /// it, the client with the most sessions loses the route of one. That session is answered again after its next request.
-const ROUTES_MAX: usize = 4 * SESSIONS_MAX;
+const ROUTES_MAX: usize = 2 * SESSIONS_CEILING;
 
 /// Every connected client, and the connection over which each session sent its last request.
 pub(crate) struct Clients {
     /// Whether a session that sent no request here is answered as well, over a connection of its owner.
     answers_every_session: bool,
-    answers: HashMap<LinkId, AnswerBuilder>,
-    /// The client of each connection, by its position in the roster.
-    owners: HashMap<LinkId, usize>,
-    /// The connections of each client, oldest first.
-    connections: BTreeMap<usize, Vec<LinkId>>,
+    connections: FxHashMap<LinkId, Connection>,
+    /// The connections of each client. Their numbers ascend with time.
+    by_owner: BTreeMap<usize, BTreeSet<LinkId>>,
+    /// A route may outlast its connection.
     routes: SharedTable<SessionId, LinkId>,
     /// Connections with answers to send. If a connection is listed twice, nothing is left to send the second time.
     unsent: Vec<LinkId>,
@@ -30,13 +30,18 @@ pub(crate) struct Clients {
     frames: Vec<(LinkId, Bytes)>,
 }
 
+struct Connection {
+    /// The client, by its position in the roster.
+    owner: usize,
+    answers: AnswerBuilder,
+}
+
 impl Clients {
     pub(crate) fn new(answers_every_session: bool) -> Self {
         Self {
             answers_every_session,
-            answers: HashMap::new(),
-            owners: HashMap::new(),
-            connections: BTreeMap::new(),
+            connections: FxHashMap::default(),
+            by_owner: BTreeMap::new(),
             routes: SharedTable::new(ROUTES_MAX),
             unsent: Vec::new(),
             frames: Vec::new(),
@@ -45,24 +50,19 @@ impl Clients {
 
     /// The client at position `owner` of the roster has connected.
     pub(crate) fn connect(&mut self, client: LinkId, owner: usize) {
-        self.answers.insert(client, AnswerBuilder::new());
-        self.owners.insert(client, owner);
-        self.connections.entry(owner).or_default().push(client);
+        self.connections.insert(client, Connection { owner, answers: AnswerBuilder::new() });
+        self.by_owner.entry(owner).or_default().insert(client);
     }
 
     pub(crate) fn disconnect(&mut self, client: LinkId) {
-        self.answers.remove(&client);
-        if let Some(owner) = self.owners.remove(&client)
-            && let Some(connections) = self.connections.get_mut(&owner)
-        {
-            connections.retain(|connection| *connection != client);
+        if let Some(Connection { owner, .. }) = self.connections.remove(&client) {
+            self.by_owner.entry(owner).or_default().remove(&client);
         }
-        self.routes.extract_if(|at| *at == client);
     }
 
     /// Whether every session in a request belongs to the client that sent it. No client may use the session of another.
     pub(crate) fn owns(&self, client: LinkId, batch: &Batch) -> bool {
-        self.owners.get(&client).is_some_and(|owner| batch.belongs_to(*owner))
+        self.connections.get(&client).is_some_and(|connection| batch.belongs_to(connection.owner))
     }
 
     /// Routes the answers of the sessions in a request to the connection over which it came.
@@ -80,36 +80,27 @@ impl Clients {
 
     /// Takes the answers gathered so far: one frame for each client, or more if they are long.
     pub(crate) fn take_frames(&mut self) -> impl Iterator<Item = (LinkId, Bytes)> {
-        for client in std::mem::take(&mut self.unsent) {
-            self.finish(client);
+        for client in self.unsent.drain(..) {
+            let unsent = self.connections.get_mut(&client).filter(|it| !it.answers.is_empty());
+            self.frames.extend(unsent.map(|connection| (client, connection.answers.finish())));
         }
         self.frames.drain(..)
     }
 
     fn route(&self, session: SessionId) -> Option<LinkId> {
-        let last_used = self.routes.get(&session).copied();
-        let owner = || self.connections.get(&session.owner().into())?.last().copied();
+        let last_used = self.routes.get(&session).copied().filter(|it| self.connections.contains_key(it));
+        let owner = || self.by_owner.get(&session.owner().into())?.last().copied();
         last_used.or_else(|| if self.answers_every_session { owner() } else { None })
     }
 
     fn builder(&mut self, client: LinkId, bytes: usize) -> Option<&mut AnswerBuilder> {
-        let full = self.answers.get(&client)?.len() + bytes > FRAME_BYTES_MAX;
-        if full {
-            self.finish(client);
-        }
-        let answer = self.answers.get_mut(&client)?;
-        if answer.is_empty() && self.unsent.last() != Some(&client) {
+        let answers = &mut self.connections.get_mut(&client)?.answers;
+        if answers.is_empty() {
             self.unsent.push(client);
+        } else if answers.len() + bytes > FRAME_BYTES_MAX {
+            self.frames.push((client, answers.finish()));
         }
-        Some(answer)
-    }
-
-    fn finish(&mut self, client: LinkId) {
-        if let Some(answer) = self.answers.get_mut(&client)
-            && !answer.is_empty()
-        {
-            self.frames.push((client, answer.finish()));
-        }
+        Some(answers)
     }
 }
 
@@ -123,7 +114,7 @@ impl qlab_driver::Clients for Clients {
     }
 
     fn moved(&mut self, leader: Option<NodeId>) {
-        for client in self.answers.keys().copied().collect::<Vec<_>>() {
+        for client in self.connections.keys().copied().collect::<Vec<_>>() {
             if let Some(answer) = self.builder(client, 64) {
                 answer.moved(leader);
             }
@@ -154,6 +145,7 @@ mod tests {
     fn a_client_with_too_many_sessions_loses_its_own_routes_only() {
         let mut clients = Clients::new(false);
         let (victim, flooder) = (SessionId::owned(1, 7), LinkId(2));
+        (1..=3).for_each(|owner| clients.connect(LinkId(owner), owner as usize));
         clients.set_routes(LinkId(1), &opening(std::iter::once(victim)));
         for batch in 0..5 {
             let flood = (0..ROUTES_MAX as u64 / 4).map(|number| SessionId::owned(2, batch << 32 | number));
@@ -163,7 +155,16 @@ mod tests {
         let newcomer = SessionId::owned(3, 1);
         clients.set_routes(LinkId(3), &opening(std::iter::once(newcomer)));
         assert_eq!(clients.route(newcomer), Some(LinkId(3)), "other clients can still add routes");
-        clients.disconnect(flooder);
-        assert_eq!(clients.routes.len(), 2);
+    }
+
+    #[test]
+    fn a_session_whose_connection_has_ended_is_answered_over_the_newest_one_or_not_at_all() {
+        for (answers_every_session, expected) in [(false, None), (true, Some(LinkId(3)))] {
+            let (mut clients, session) = (Clients::new(answers_every_session), SessionId::owned(0, 7));
+            (1..=3).for_each(|link| clients.connect(LinkId(link), 0));
+            clients.set_routes(LinkId(1), &opening(std::iter::once(session)));
+            clients.disconnect(LinkId(1));
+            assert_eq!(clients.route(session), expected);
+        }
     }
 }
