@@ -19,6 +19,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use qlab_host::config::Config;
 use qlab_host::control;
+use qlab_host::internal::Sizing;
 use qlab_loadgen::history::Operation;
 use qlab_loadgen::run::{Moment, Outcome};
 use qlab_products::product::Member;
@@ -114,6 +115,8 @@ pub struct Start {
     pub incarnation: u32,
     /// Whether it can be made Byzantine.
     pub is_byzantine: bool,
+    /// Its sessions, datagrams and memory.
+    pub sizing: Sizing,
 }
 
 /// A signal to a process.

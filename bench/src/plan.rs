@@ -64,6 +64,7 @@ pub use draft::{Draft, PLAN_KEYS, PlanError, flag};
 pub(crate) use duration::{HEAVY_BYTES, REST};
 pub use faults::{Change, End, Fault, Kind, OVERLOAD, Random, Schedule, Victim};
 pub use gossip::GossipSetup;
+pub(crate) use load::CLOSED_LOOP_PER_S;
 pub use load::Load;
 pub use machine::Machine;
 pub(crate) use max_rate::RATE_PER_S_MIN;

@@ -82,6 +82,8 @@ pub struct Contact {
     pub credentials: Option<Credentials>,
     /// The places of replicas and clients; `None` if everything is at one place.
     pub placement: Option<Placement>,
+    /// The largest datagram; `None` for all that the path carries.
+    pub datagram_bytes: Option<u16>,
 }
 
 impl Contact {
@@ -99,7 +101,9 @@ impl Contact {
     pub fn open_socket(&self) -> anyhow::Result<Socket> {
         let is_here = self.replicas.iter().all(|(_, address)| address.ip().is_loopback());
         let address = if is_here { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
-        Socket::bind((address, 0).into()).context("cannot open the client's socket")
+        let mut socket = Socket::bind((address, 0).into()).context("cannot open the client's socket")?;
+        self.datagram_bytes.into_iter().for_each(|bytes| socket.limit_datagrams(bytes));
+        Ok(socket)
     }
 
     /// The replicas in the order in which clients try them. Clients with a site connect to the nearest one, unless another one
@@ -220,7 +224,13 @@ impl Load {
             Some(credentials) => {
                 let prover = credentials.prover();
                 let prove: Prover = Box::new(move |request: &Request| prover.prove(request));
-                Connections::Voting(Voting::start(endpoint, credentials.votes(), self.connections, prove)?)
+                Connections::Voting(Voting::start_with_reach(
+                    endpoint,
+                    credentials.votes(),
+                    self.connections,
+                    prove,
+                    reach,
+                )?)
             }
         })
     }

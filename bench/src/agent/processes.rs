@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use qlab_host::control;
+use qlab_host::internal::Sizing;
 use qlab_products::product::{Member, Site};
 use qlab_transport::Identity;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
@@ -33,9 +34,9 @@ use crate::common::{folder, machine};
 /// The variable that configures the GNU C library. A value that the user has set applies to replicas, too.
 const TUNABLES: &str = "GLIBC_TUNABLES";
 /// Makes the allocator keep freed memory, and take new memory in large pieces of huge pages. That saves page faults in a
-/// saturated replica.
+/// saturated replica. Its cache has room for the small blocks that a whole burst frees.
 const KEEP_MEMORY: &str = "glibc.malloc.hugetlb=1:glibc.malloc.top_pad=16777216:glibc.malloc.mmap_threshold=33554432:\
-                           glibc.malloc.trim_threshold=268435456";
+                           glibc.malloc.trim_threshold=268435456:glibc.malloc.tcache_count=8192:glibc.malloc.mxfast=0";
 
 /// Longest time that a replica may take to end when ordered to.
 const STOP_TIME_MAX: Duration = Duration::from_secs(5);
@@ -126,7 +127,7 @@ impl Processes {
     }
 
     fn start(&mut self, start: &Start) -> anyhow::Result<()> {
-        let Start { config, key, incarnation, is_byzantine } = start;
+        let Start { config, key, incarnation, is_byzantine, sizing } = start;
         let (node, dir) = (config.node, &self.dir);
         fs::create_dir_all(dir).with_context(|| format!("cannot create the folder {}", dir.display()))?;
         if let Some(key) = key {
@@ -141,6 +142,7 @@ impl Processes {
             .arg(path)
             .current_dir(dir)
             .env(TUNABLES, std::env::var_os(TUNABLES).unwrap_or_else(|| KEEP_MEMORY.into()))
+            .env(Sizing::VARIABLE, serde_json::to_string(sizing)?)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
         self.spawn(command, node, *incarnation)

@@ -13,6 +13,7 @@ use anyhow::{Context, anyhow, bail};
 use qlab_host::clock::Oscillator;
 use qlab_host::config::Config;
 use qlab_host::control::{Order, Report};
+use qlab_host::internal::Sizing;
 use qlab_machines::MachineKind;
 use qlab_node::byzantine;
 use qlab_node::keys::Credentials;
@@ -69,6 +70,8 @@ pub struct FleetSpec {
     pub placement: Option<Placement>,
     /// Microseconds for which idle replicas look for news before they sleep.
     pub spin_us: u64,
+    /// Sessions, datagrams and memory of each replica.
+    pub sizing: Sizing,
     /// Whether replicas can be made Byzantine.
     pub byzantine: bool,
     /// Simulated clocks of the replicas, by number; replicas without one use the host's clock.
@@ -139,6 +142,7 @@ impl Fleet {
             client: self.client.to_pem(),
             credentials: self.credentials.clone(),
             placement: self.spec.placement.clone(),
+            datagram_bytes: self.spec.sizing.datagram_bytes,
         }
     }
 
@@ -194,9 +198,10 @@ impl Fleet {
 
     /// Starts a replica's process; the first time, with its secret key.
     fn spawn(&mut self, node: usize, key: Option<String>) -> anyhow::Result<()> {
-        let (config, is_byzantine) = (self.configs[node].clone(), self.spec.byzantine);
+        let (config, is_byzantine, sizing) =
+            (self.configs[node].clone(), self.spec.byzantine, self.spec.sizing);
         self.stations.start(node, |incarnation| {
-            agent::Order::Start(Box::new(Start { config, key, incarnation, is_byzantine }))
+            agent::Order::Start(Box::new(Start { config, key, incarnation, is_byzantine, sizing }))
         })
     }
 

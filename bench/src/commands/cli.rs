@@ -244,7 +244,7 @@ pub struct CellArgs {
     /// once].
     #[arg(long, value_name = "HOW")]
     pub key_distribution: Option<String>,
-    /// Number of client connections [default: 16].
+    /// Number of client connections: up to 6144 with a log, 3072 without, and 1024 for products and programs [default: 16].
     #[arg(long, value_name = "N,…")]
     pub connections: Vec<String>,
     /// Most operations in one request: clients pack what waits [default: 1].
@@ -253,6 +253,10 @@ pub struct CellArgs {
     /// Time for which idle replicas look for news before they sleep; each needs a processor of its own [default: 0].
     #[arg(long, value_name = "MICROSECONDS")]
     pub spin_us: Option<String>,
+    /// Largest datagram of the built-in systems, 1200 to 8952; with 1452, loopback has those of Ethernet [default: 6000 on loopback,
+    /// where that is also the most; elsewhere what the route carries].
+    #[arg(long, value_name = "BYTES,…")]
+    pub datagram_bytes: Vec<String>,
     /// Number of load generators that share the load [default: 1].
     #[arg(long, value_name = "N")]
     pub generators: Option<String>,
@@ -419,6 +423,7 @@ impl RunArgs {
             ("workload", &cell.workload),
             ("load", &self.load),
             ("connections", &cell.connections),
+            ("datagram_bytes", &cell.datagram_bytes),
             ("client_site", &cell.client_site),
         ];
         flags.into_iter().filter(|(_, lists)| !lists.is_empty()).collect()

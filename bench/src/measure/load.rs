@@ -10,7 +10,7 @@ use super::generators::Generators;
 use crate::cluster::fleet::CLIENT;
 use crate::common::{machine, resources};
 use crate::measure::probes::spread::tracked_one_in;
-use crate::plan::{Load, OVERLOAD, Placement, Point};
+use crate::plan::{CLOSED_LOOP_PER_S, Load, OVERLOAD, Placement, Point};
 use crate::trial::Trial;
 use crate::workloads::LastReads;
 
@@ -27,8 +27,6 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// The same in runs with faults: a longer timeout would hide how fast a cluster recovers.
 const FAULT_TIMEOUT: Duration = Duration::from_millis(250);
 const GIVE_UP: Duration = Duration::from_secs(10);
-/// Expected throughput of a closed loop, in operations per second; it is unknown before the run.
-pub(super) const CLOSED_LOOP_PER_S: f64 = 200_000.0;
 
 /// The load of a measurement.
 pub fn spec(trial: &Trial<'_>) -> Spec {

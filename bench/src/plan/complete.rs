@@ -47,6 +47,9 @@ impl Point {
                 "a load such as open:10% and the key percent_of, which names a cell, need each other".into(),
             );
         }
+        if !self.has("datagram_bytes") {
+            self.datagram_bytes = None;
+        }
         self.check_generators()?;
         self.check_faults()?;
         self.machine.check(self)?;

@@ -5,6 +5,7 @@ use qlab_report::{Durability, Verdict};
 
 use super::point::NOT_IN_NAMES;
 use super::preset::{key_distribution, range, value_sizes};
+use super::size::CONNECTIONS_MAX;
 use super::{Load, Machine, Point, Preset, Random, Scalar, Sites, System};
 
 /// Highest number of replicas of one system.
@@ -17,14 +18,14 @@ const KEYS_MAX: i64 = 1 << 31;
 const PACK_MAX: i64 = 4096;
 /// Longest time that idle replicas may look for news. A longer one keeps a processor busy for nothing.
 const SPIN_US_MAX: i64 = 1000;
-/// Highest number of client connections.
-const CONNECTIONS_MAX: i64 = 1024;
+/// Sizes of datagrams, from the least that QUIC needs to what a jumbo frame carries.
+const DATAGRAM_BYTES: (i64, i64) = (1200, 8952);
 /// Load generators per cell.
 const GENERATORS_MAX: i64 = 64;
 
 impl Point {
     /// The keys of a cell besides its name and the tables of switches.
-    pub const KEYS: [&'static str; 25] = [
+    pub const KEYS: [&'static str; 26] = [
         "system",
         "program",
         "replicas",
@@ -40,6 +41,7 @@ impl Point {
         "connections",
         "pack",
         "spin_us",
+        "datagram_bytes",
         "generators",
         "faults",
         "expected",
@@ -89,9 +91,10 @@ impl Point {
             "key_distribution" => self.key_distribution = key_distribution(&value.word::<String>()?)?,
             "load" => self.load = value.word()?,
             "percent_of" => self.percent_of = Some(value.word()?),
-            "connections" => self.connections = value.whole((1, CONNECTIONS_MAX))?,
+            "connections" => self.connections = value.whole((1, CONNECTIONS_MAX.into()))?,
             "pack" => self.pack = value.whole((1, PACK_MAX))?,
             "spin_us" => self.spin_us = value.whole((0, SPIN_US_MAX))?,
+            "datagram_bytes" => self.datagram_bytes = Some(value.whole(DATAGRAM_BYTES)?),
             "generators" => self.generators = value.whole((1, GENERATORS_MAX))?,
             "faults" => {
                 self.random = Random::read(&value.word::<String>()?)?;

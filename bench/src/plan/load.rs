@@ -7,6 +7,8 @@ use qlab_report::objective::Objective;
 
 /// Highest share of another cell's throughput that can be offered, in percent.
 const PERCENT_MAX: f64 = 200.0;
+/// Expected throughput of a closed loop, in operations per second; it is unknown before the run.
+pub(crate) const CLOSED_LOOP_PER_S: f64 = 200_000.0;
 
 /// How requests arrive.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -69,6 +69,8 @@ pub struct Point {
     pub pack: u32,
     /// Microseconds for which idle replicas look for news before they sleep.
     pub spin_us: u64,
+    /// The largest datagram; `None` for all that the path carries.
+    pub datagram_bytes: Option<u16>,
     /// Load generators that share the load.
     pub generators: u32,
     /// The replicated state machine.
@@ -148,6 +150,7 @@ impl Point {
             connections: 16,
             pack: 1,
             spin_us: 0,
+            datagram_bytes: None,
             generators: 1,
             machine: Machine::default(),
             sites: Sites::default(),
@@ -236,6 +239,7 @@ impl Point {
             .chain(self.objective.map(|objective| (OBJECTIVE.to_owned(), objective.to_string())))
             .chain((self.pack > 1).then(|| ("pack".to_owned(), self.pack.to_string())))
             .chain((self.spin_us > 0).then(|| ("spin_us".to_owned(), self.spin_us.to_string())))
+            .chain(self.datagram_bytes.map(|bytes| ("datagram_bytes".to_owned(), bytes.to_string())))
             .chain((self.generators > 1).then(|| ("generators".to_owned(), self.generators.to_string())))
             .collect()
     }

@@ -1,5 +1,6 @@
 //! Whether a cell fits: its state into the replicas' stores, and its outstanding requests into their queues.
 
+use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::history::KEY_BYTES;
 use qlab_machines::kv::{ENTRY_BYTES, STORE_BYTES_MAX};
@@ -9,6 +10,14 @@ use qlab_system::Keys;
 
 use super::{Load, Point};
 
+/// Most connections to a system with a log. Each has a session, and a quarter of the table is left for those that clients have given up.
+pub(super) const CONNECTIONS_MAX: u32 = SESSIONS_CEILING as u32 / 4 * 3;
+/// The same where each replica has its own sessions.
+const CONNECTIONS_WITHOUT_LOG_MAX: u32 = SESSIONS_MAX as u32 / 4 * 3;
+/// Connections that every cell may have. A system from outside takes up to three sockets for each, and all are dialled at once.
+const CONNECTIONS_OF_ANY_CELL: u32 = 1024;
+/// Most bytes of one value for each connection, if there are more connections than that.
+const VALUES_OF_CONNECTIONS_BYTES_MAX: u32 = 128 << 20;
 /// Highest number of unanswered requests of one connection.
 const WINDOW_MAX: u32 = 4096;
 /// Most bytes of the values in all unanswered requests. With more, replicas need longer than clients wait before they retry.
@@ -55,6 +64,14 @@ impl Point {
                 bytes(store_bytes_max as f64)
             ));
         }
+        if self.has("connections") && self.connections > self.connections_max() {
+            return Err(format!(
+                "connections is {}, but {} with {values} takes at most {}: use fewer",
+                self.connections,
+                self.system,
+                self.connections_max()
+            ));
+        }
         let unanswered_max = self.window() * self.connections;
         match self.load {
             Load::Offered(Offered::Closed { outstanding }) if outstanding > unanswered_max => {
@@ -62,6 +79,15 @@ impl Point {
             }
             _ => Ok(()),
         }
+    }
+
+    fn connections_max(&self) -> u32 {
+        let of_system = match self.system.outsider() {
+            Some(_) => CONNECTIONS_OF_ANY_CELL,
+            None if self.has_store() || self.system.has_leader() => CONNECTIONS_MAX,
+            None => CONNECTIONS_WITHOUT_LOG_MAX,
+        };
+        (VALUES_OF_CONNECTIONS_BYTES_MAX / self.values.largest()).clamp(CONNECTIONS_OF_ANY_CELL, of_system)
     }
 
     /// Says why a closed loop has too many outstanding requests.
@@ -110,6 +136,33 @@ mod tests {
         assert!(point("keys = 1000\nvalue_bytes = 131072").is_ok());
         let fresh = "keys = 100000\nvalue_bytes = 131072\nkey_distribution = \"fresh\"";
         assert_eq!(point(fresh).unwrap().needed_bytes(), 0, "nothing is written before the load");
+    }
+
+    #[test]
+    fn connections_are_limited_by_the_system_and_by_the_values() {
+        for (system, value_bytes, max) in [
+            ("raft", 256, 6144),
+            ("unreplicated", 256, 6144),
+            ("abd", 256, 3072),
+            ("valkey", 256, 1024),
+            ("raft", 65_536, 2048),
+        ] {
+            let with = |count| {
+                point(&format!("system = {system:?}\nvalue_bytes = {value_bytes}\nconnections = {count}"))
+            };
+            assert_eq!(with(max).unwrap().connections, max);
+            assert!(with(max + 1).unwrap_err().contains(&max.to_string()), "{system}");
+        }
+    }
+
+    #[test]
+    fn the_size_of_datagrams_is_a_key_of_every_built_in_system_and_changes_nothing_else() {
+        for system in ["raft", "gossip", "clock"] {
+            let cell = format!("system = {system:?}");
+            let expected = Point { datagram_bytes: Some(1452), ..point(&cell).unwrap() };
+            assert_eq!(point(&format!("{cell}\ndatagram_bytes = 1452")), Ok(expected));
+        }
+        assert!(point("system = \"etcd\"\ndatagram_bytes = 1452").unwrap_err().contains("datagram_bytes"));
     }
 
     #[test]

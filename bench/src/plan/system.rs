@@ -145,6 +145,7 @@ impl System {
     pub(super) fn has(self, key: &str, is_study: bool) -> bool {
         match self.0.keys {
             _ if key == "program" => self == Self::PROGRAM,
+            _ if key == "datagram_bytes" => self.outsider().is_none(),
             // Values are numbers, and a node says itself what they survive.
             _ if self.is_routed() => !["value_bytes", "durability", "spin_us"].contains(&key),
             Keys::Nothing => COMMON_KEYS.contains(&key),

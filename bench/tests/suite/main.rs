@@ -4,6 +4,7 @@ mod ab;
 mod answers;
 mod book;
 mod check;
+mod connections;
 mod documents;
 mod eventual;
 mod faults;
@@ -86,6 +87,7 @@ fn cluster(system: &str, replicas: u16, dir: &ClusterDir) -> FleetSpec {
         placement: None,
         byzantine: false,
         spin_us: 0,
+        sizing: qlab_host::internal::Sizing::default(),
         oscillators: Vec::new(),
     }
 }

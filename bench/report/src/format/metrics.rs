@@ -138,7 +138,7 @@ metrics! {
     // Format 4.
     PLAN_CELL = stored("plan_cell", Text, "the cell's name in the plan, without the values that vary").at(&["place", "cell"]);
     SEARCH_STEPS = stored("search_steps", Words, "how a search for a capacity came to this row: rate, again (the rate failed once), repeat (of the whole search), overload").at(&["place", "steps"]);
-    MEMORY_PEAK = stored("memory_peak_bytes", Bytes, "peak of the resident memory of the largest replica, since its start; empty if one was killed, like the counts that follow");
+    MEMORY_PEAK = stored("memory_peak_bytes", Bytes, "peak of the resident memory of the largest replica, since its start, less the warmed pages that it has not used; empty if one was killed, like the counts that follow");
     ENTRIES = stored("entries", Count, "log entries executed; this and the next columns count all replicas together, during the window. For an eventually consistent store they are the window's share of the counts until it converged").at(&["activity", "entries"]);
     COMMANDS = stored("commands", Count, "commands in these entries").at(&["activity", "commands"]);
     QUERIES = stored("queries", Count, "reads that a state machine answered").at(&["activity", "queries"]);

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use qlab_host::control::{Observation, Order, Report, Status};
+use qlab_host::internal::Sizing;
 use qlab_host::trace::Trace;
+use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
+use qlab_loadgen::arrivals::Load as Offered;
 use qlab_report::{Activity, Interference};
 use qlab_system::Leader;
 
@@ -15,12 +18,22 @@ use crate::cluster::disturbance::Disturbance;
 use crate::cluster::used::Used;
 use crate::cluster::{Cluster, Instruction, until};
 use crate::common::interrupt::Interrupt;
+use crate::common::machine;
 use crate::hosts::clock::ClockWatches;
-use crate::plan::{Kind, Subject};
+use crate::plan::{CLOSED_LOOP_PER_S, Kind, Load, Subject};
 use crate::trial::Trial;
 
 /// Longest time until the first replica leads a cluster with sites.
 const TRANSFER_TIME_MAX: Duration = Duration::from_secs(30);
+/// Operations per second that one client of a closed loop is expected to make. Memory that is warmed for nothing must be freed again,
+/// which can stall the next measurement.
+const CLIENT_PER_S: f64 = 1000.0;
+/// Bytes of an operation besides its value.
+const OPERATION_BYTES: u64 = 64;
+/// Most memory that a replica warms: a log at its longest. The allocator keeps 256 MiB.
+const WARM_BYTES_MAX: u64 = 192 << 20;
+/// All replicas together warm at most the memory of this host machine divided by this.
+const WARM_MEMORY_SHARE: u64 = 16;
 
 /// Starts the replicas of a measurement. `clocks` are those of its host machines.
 pub(in crate::cluster) fn start(trial: &Trial<'_>, clocks: &ClockWatches) -> anyhow::Result<Fleet> {
@@ -185,11 +198,37 @@ fn spec(trial: &Trial<'_>, clocks: &ClockWatches) -> anyhow::Result<FleetSpec> {
         placement: point.placement.clone(),
         byzantine: faults.has_byzantine(),
         spin_us: point.spin_us,
+        sizing: sizing(trial),
         oscillators: match &point.subject {
             Subject::Clocks(setup) => setup.oscillators(point.replicas, now_ns),
             Subject::Service | Subject::Gossip(_) => Vec::new(),
         },
     })
+}
+
+/// Fits the replicas to the load.
+fn sizing(trial: &Trial<'_>) -> Sizing {
+    let point = trial.point;
+    let seconds = (point.warmup(trial.plan.warmup) + trial.measure()).as_secs_f64();
+    let per_s = match point.load {
+        Load::Offered(Offered::Closed { outstanding }) => {
+            (f64::from(outstanding) * CLIENT_PER_S).min(CLOSED_LOOP_PER_S)
+        }
+        load => load.rate_per_s().unwrap_or_default(),
+    };
+    let writes = per_s * seconds * (1.0 - point.mix.read_fraction()) + f64::from(point.keys);
+    // A replica may hold a write twice: in its log, and in the block in which it arrived.
+    let growth = 2 * writes as u64 * (u64::from(point.values.largest()) + OPERATION_BYTES);
+    let share =
+        machine::memory_limit_bytes().unwrap_or_default() / WARM_MEMORY_SHARE / u64::from(point.processes());
+    // With faults, replicas are asked for their status every few milliseconds, and counting warmed pages would slow them.
+    let warms = point.is_service() && point.faults.is_overload_only();
+    Sizing {
+        // The rest is for sessions that clients have given up.
+        sessions: (2 * point.connections as usize).clamp(SESSIONS_MAX, SESSIONS_CEILING),
+        datagram_bytes: point.datagram_bytes,
+        warm_bytes: if warms { growth.min(share).min(WARM_BYTES_MAX) } else { 0 },
+    }
 }
 
 fn used(status: &Status) -> Used {

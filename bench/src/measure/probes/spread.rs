@@ -28,8 +28,7 @@ use self::visibility::Visibility;
 use super::{Evidence, Probe, Probed};
 use crate::cluster::{Cluster, Instruction, until};
 use crate::common::clock::Stopwatch;
-use crate::measure::load::CLOSED_LOOP_PER_S;
-use crate::plan::{Load, Subject};
+use crate::plan::{CLOSED_LOOP_PER_S, Load, Subject};
 use crate::trial::Trial;
 use crate::workloads::verdict::Judgement;
 

@@ -171,7 +171,7 @@ pub struct Status {
     pub content: Option<ContentStatus>,
     /// Processor time of the process so far, in microseconds: user and system.
     pub cpu_us: u64,
-    /// Peak of the resident memory, in KiB.
+    /// Peak of the resident memory, less the warmed pages that were not used, in KiB.
     pub memory_peak_kib: u64,
     /// Commands executed.
     pub commands: u64,

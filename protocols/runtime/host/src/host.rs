@@ -24,7 +24,7 @@ use crate::control::{ContentStatus, JournalStatus, Order, Report, Status, report
 use crate::observed::Observations;
 use crate::tamper::Tamper;
 use crate::trace::Tracer;
-use crate::usage;
+use crate::usage::{self, Memory};
 use crate::waker::Waker;
 
 /// The state of the journal, set by the journal's thread and read by the host's.
@@ -80,6 +80,7 @@ pub(crate) struct Host<P: Protocol, T> {
     pub(crate) backlog_max: usize,
     /// The clock that the core reads.
     pub(crate) oscillator: Oscillator,
+    pub(crate) memory: Memory,
     /// Inputs that did not come from a connection.
     pub(crate) next: Vec<Input<P::Message>>,
 }
@@ -297,7 +298,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             chain: (chain.index > Index::ZERO)
                 .then(|| chain.hash.iter().map(|byte| format!("{byte:02x}")).collect()),
             cpu_us: usage::cpu_us(),
-            memory_peak_kib: usage::memory_peak_kib().unwrap_or_default(),
+            memory_peak_kib: self.memory.peak_kib().unwrap_or_default(),
             journal: journal_status(&self.journal_counters),
             transport: self.endpoint.counts(),
             readings: core.readings(self.oscillator.read(now)),

@@ -29,6 +29,8 @@ pub mod config;
 pub mod control;
 pub mod earlier;
 mod host;
+#[doc(hidden)]
+pub mod internal;
 pub mod keys;
 mod observed;
 pub mod process;

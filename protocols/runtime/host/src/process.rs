@@ -13,7 +13,7 @@ use qlab_driver::Replica;
 use qlab_journal::{
     Disk, Durability, FileDisk, Journal, JournalOptions, JournalThread, MemoryDisk, Pressure, VolatileDisk,
 };
-use qlab_kernel::limits::SESSIONS_MAX;
+use qlab_kernel::limits::SESSIONS_CEILING;
 use qlab_kernel::{Lsn, NodeId, Protocol};
 use qlab_machines::{Application, MachineKind};
 use qlab_transport::{Endpoint, Identity, LinkControl, Options, ReplicaEntry, Roster, Socket};
@@ -22,16 +22,20 @@ use crate::clients::Clients;
 use crate::config::{Config, Distances};
 use crate::control::{Order, Report, Status, report};
 use crate::host::{self, Host};
+use crate::internal::Sizing;
 use crate::observed::Observations;
 use crate::records::decode;
 use crate::tamper::Tamper;
 use crate::trace::{JournalTrace, Tracer};
+use crate::usage::Memory;
 use crate::waker::Waker;
 use crate::{clock, earlier};
 
 /// Bytes that may wait on a client's connection: requests at the client, and answers at the replica. A frame that finds the queue
 /// full is lost until the client retries.
 pub const CLIENT_QUEUE_BYTES: usize = 64 << 20;
+/// Connections of clients: one for each session, and as many whose end the replica has not noticed yet.
+const CLIENTS_MAX: usize = 2 * SESSIONS_CEILING;
 /// Commands that may wait at a replica whose peers are near. Further requests stay in the clients' connections. With
 /// 2,048, so many commands of CASPaxos compete for their keys that some never succeed.
 const BACKLOG_MAX: usize = 512;
@@ -62,10 +66,15 @@ pub fn serve<P: Protocol>(
     tamper: impl Tamper<P>,
     takes: impl FnMut(&str) -> bool + Send + 'static,
 ) -> anyhow::Result<()> {
-    let Some(Connected { endpoint, link, orders, waker }) = connect(config, takes)? else { return Ok(()) };
+    let sizing = Sizing::read()?;
+    // After a crash, the time would count as that of the recovery.
+    let memory = Memory::warm(if config.first_start { sizing.warm_bytes } else { 0 });
+    let Some(Connected { endpoint, link, orders, waker }) = connect(config, sizing, takes)? else {
+        return Ok(());
+    };
     let seat = config.seat();
     let machine: MachineKind = config.machine.parse()?;
-    let application = || Application::new(machine, config.hash_key, SESSIONS_MAX);
+    let application = || Application::new(machine, config.hash_key, sizing.sessions);
     if !config.first_start && config.data.is_dir() {
         earlier::check_journal::<P>(&config.data, seat, options, application())?;
     }
@@ -95,6 +104,7 @@ pub fn serve<P: Protocol>(
         spin: Duration::from_micros(config.spin_us),
         backlog_max: BACKLOG_MAX + (config.round_trip_us / BACKLOG_GAP_US) as usize,
         oscillator: config.oscillator,
+        memory,
         next: Vec::new(),
     };
     // Restores the state machine.
@@ -114,12 +124,13 @@ struct Connected {
 /// Reports the replica's address, waits for the order to start, and connects to the other replicas. `None` if the orders end first.
 fn connect(
     config: &Config,
+    sizing: Sizing,
     takes: impl FnMut(&str) -> bool + Send + 'static,
 ) -> anyhow::Result<Option<Connected>> {
     // However the parent process ends, the kernel then kills this replica.
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
         .context("cannot request a signal for the end of the parent process")?;
-    let socket = Socket::bind(config.listen)
+    let mut socket = Socket::bind(config.listen)
         .with_context(|| format!("cannot listen on {}: is the port in use?", config.listen))?;
     report(&Report::Listening { address: socket.local_address() });
     let waker = Arc::new(Waker::new().context("cannot create an event: too few file descriptors?")?);
@@ -129,9 +140,14 @@ fn connect(
         Ok(other) => bail!("the first order must be start, not {other:?}"),
         Err(_) => return Ok(None),
     };
+    sizing.datagram_bytes.into_iter().for_each(|bytes| socket.limit_datagrams(bytes));
     let link = config.emulated_link.then(|| emulated_link(config, &addresses));
-    let options =
-        Options { client_queue_bytes_max: CLIENT_QUEUE_BYTES, link: link.clone(), ..Options::default() };
+    let options = Options {
+        client_queue_bytes_max: CLIENT_QUEUE_BYTES,
+        clients_max: CLIENTS_MAX,
+        link: link.clone(),
+        ..Options::default()
+    };
     let identity = Identity::load(&config.identity)?;
     let endpoint = Endpoint::start(socket, identity, roster(config, &addresses)?, options)?;
     Ok(Some(Connected { endpoint, link, orders, waker }))

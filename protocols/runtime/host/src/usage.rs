@@ -1,14 +1,63 @@
 //! The resources that this process has used.
 
+use std::fs;
+use std::hint::black_box;
+use std::io::{BufRead, BufReader};
+
 /// Processor time since the process began.
 pub(crate) fn cpu_us() -> u64 {
     let used = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     u64::try_from(used.tv_sec * 1_000_000 + used.tv_nsec / 1000).unwrap_or_default()
 }
 
-/// The most memory that it has had.
-pub(crate) fn memory_peak_kib() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-    line.trim().strip_suffix("kB")?.trim().parse().ok()
+/// The memory of this process.
+///
+/// A replica's log grows for many seconds before its memory is used again. Each fresh page stops the replica while the kernel clears
+/// it, and far longer if a hypervisor must provide it first. So the pages are touched beforehand, and left to the allocator.
+#[derive(Debug)]
+pub(crate) struct Memory {
+    warm_kib: u64,
+}
+
+/// Size of the allocations that warm memory: below that from which the allocator maps each by itself.
+const PIECE_BYTES: usize = 4 << 20;
+/// What is written to this file clears the marks of the pages that were used (1), or resets the peak (5).
+const CLEAR_REFS: &str = "/proc/self/clear_refs";
+
+impl Memory {
+    /// Touches so many bytes and frees them, unless the kernel cannot tell later which of them were used.
+    pub(crate) fn warm(bytes: u64) -> Self {
+        let pieces = bytes / PIECE_BYTES as u64;
+        if pieces == 0 || fs::write(CLEAR_REFS, "1").is_err() {
+            return Self { warm_kib: 0 };
+        }
+        drop(black_box(Vec::from_iter((0..pieces).map(|_| vec![1_u8; PIECE_BYTES]))));
+        for what in ["1", "5"] {
+            let _ = fs::write(CLEAR_REFS, what);
+        }
+        Self { warm_kib: (pieces * PIECE_BYTES as u64) >> 10 }
+    }
+
+    /// The most memory that the process has had, without what was only warmed.
+    pub(crate) fn peak_kib(&self) -> Option<u64> {
+        let peak = field_kib(lines("/proc/self/status")?, "VmHWM:")?;
+        Some(peak.saturating_sub(if self.warm_kib > 0 { unused_heap_kib()?.min(self.warm_kib) } else { 0 }))
+    }
+}
+
+/// The pages of the heap that were not used since their marks were cleared.
+fn unused_heap_kib() -> Option<u64> {
+    let mut heap = lines("/proc/self/smaps")?.skip_while(|line| !line.ends_with("[heap]"));
+    // An allocator without this heap has not kept the pages.
+    let resident = field_kib(&mut heap, "Rss:").unwrap_or_default();
+    Some(resident.saturating_sub(field_kib(heap, "Referenced:").unwrap_or_default()))
+}
+
+/// The kernel makes only the lines that are read.
+fn lines(path: &str) -> Option<impl Iterator<Item = String>> {
+    Some(BufReader::new(fs::File::open(path).ok()?).lines().map_while(Result::ok))
+}
+
+fn field_kib(mut lines: impl Iterator<Item = String>, name: &str) -> Option<u64> {
+    lines.find_map(|line| line.strip_prefix(name)?.trim().strip_suffix("kB")?.trim().parse().ok())
 }

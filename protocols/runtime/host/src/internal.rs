@@ -1,0 +1,43 @@
+//! What only the laboratory's own crates use. It is not promised.
+
+use anyhow::{Context, ensure};
+use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
+use serde::{Deserialize, Serialize};
+
+/// How a replica is fitted to a measurement. It reads this as JSON from the environment variable [`Sizing::VARIABLE`], if that is set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Sizing {
+    /// Sessions that the service remembers. The number must be equal on all replicas, and at each start.
+    pub sessions: usize,
+    /// The largest datagram that the replica takes; `None` for all that the path carries.
+    pub datagram_bytes: Option<u16>,
+    /// Memory that the replica takes from the kernel before its first start, so that the load causes no page faults.
+    pub warm_bytes: u64,
+}
+
+impl Sizing {
+    /// The name of the variable.
+    pub const VARIABLE: &str = "QLAB_REPLICA_SIZING";
+
+    pub(crate) fn read() -> anyhow::Result<Self> {
+        let Ok(text) = std::env::var(Self::VARIABLE) else { return Ok(Self::default()) };
+        Self::parse(&text)
+            .with_context(|| format!("in the variable {}, which only qlab should set", Self::VARIABLE))
+    }
+
+    fn parse(text: &str) -> anyhow::Result<Self> {
+        let sizing: Self = serde_json::from_str(text)?;
+        ensure!(
+            (1..=SESSIONS_CEILING).contains(&sizing.sessions),
+            "sessions must be 1 to {SESSIONS_CEILING}"
+        );
+        Ok(sizing)
+    }
+}
+
+impl Default for Sizing {
+    fn default() -> Self {
+        Self { sessions: SESSIONS_MAX, datagram_bytes: None, warm_bytes: 0 }
+    }
+}
