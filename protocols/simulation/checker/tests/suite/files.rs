@@ -333,7 +333,11 @@ fn assert_read_or_refused(file: &[u8]) {
         Ok(history) => {
             let again = written(&history);
             let history_again = read(&again[..]).expect("a written history can be read");
-            assert_eq!(in_words(&history_again), in_words(&history));
+            // JSON has no keywords: they are written as strings.
+            let mut expected = in_words(&history);
+            expected.iter_mut().for_each(|(.., words)| *words = words.replace("Keyword(\"", "Text(\":"));
+            expected.sort();
+            assert_eq!(in_words(&history_again), expected);
         }
         Err(error) => {
             let lines = file.split(|byte| b"\r\n".contains(byte)).count() as u64;
