@@ -103,8 +103,11 @@ fn a_run_stops_when_another_client_fills_the_space_of_its_budget() {
     let etcd = with_small_quota(&mut servers);
     let child = etcd.run("--load open:10 --keys 10 --measure 60s").spawn().unwrap();
     etcd.await_load("");
-    etcd.0.sh("yes | head -c 1000000 > value").unwrap();
-    (0..5).for_each(|_| _ = etcd.ctl("put own < value").unwrap());
+    // In small steps: the file can grow by several times a value, and must not reach the quota itself.
+    etcd.0.sh("yes | head -c 100000 > value").unwrap();
+    while etcd.status()["dbSize"].as_u64().unwrap() < QUOTA_BYTES * 55 / 100 {
+        etcd.ctl("put own < value").unwrap();
+    }
     expect_failure(child.wait_with_output().unwrap(), &["stopped at its budget, because a member has grown"]);
 }
 
