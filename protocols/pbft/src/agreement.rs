@@ -99,6 +99,7 @@ impl Pbft {
             self.accept(now, pre_prepare, effects);
             return;
         }
+        self.view_timer.become_wary();
         for request in doubts {
             // Early: a doubt is no vote on this entry.
             effects.send_early(

@@ -323,6 +323,12 @@ fn a_backup_of_pbft_that_the_primary_leaves_out_answers_clients() {
     check_pbft(32_005_145);
 }
 
+/// Two faulty clients send MACs that are valid at only some replicas, and could each end a view of every primary.
+#[test]
+fn faulty_clients_do_not_drive_up_the_view_timeouts_of_pbft() {
+    check_pbft(33_013_770);
+}
+
 fn check_pbft(seed: u64) {
     let world = |seed| attempt(&schedule::<Pbft>(seed, Choice::Swarm), &Setup::<Pbft>::default());
     let summary = campaign(seed..seed + 1, &world, &|_| ());
