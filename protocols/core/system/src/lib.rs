@@ -40,6 +40,18 @@ pub trait System: Protocol<Config: Configuration> {
     /// Those of its [counters](Protocol::counters) that results show. Each must never fall.
     const COUNTERS: &'static [Counter] = &[];
 
+    /// Its formulas with this configuration.
+    #[doc(hidden)]
+    fn formulas(_config: &Self::Config) -> Formulas {
+        Self::FORMULAS
+    }
+
+    /// Whether replicas lead in turn without any fault. Then no role lasts, and clients send each request to all replicas.
+    #[doc(hidden)]
+    fn rotates_leader(_config: &Self::Config) -> bool {
+        false
+    }
+
     /// Gives a replica its keys. Only systems that tolerate Byzantine replicas have keys.
     fn set_keys(_config: &mut Self::Config, _keys: Keyring) {}
 
