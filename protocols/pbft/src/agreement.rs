@@ -40,7 +40,7 @@ impl Pbft {
             let requests = Requests::new(taken);
             self.relaying.remove_received(&requests);
             let (view, seq) = (self.view, self.next);
-            let signature = self.sign(&acceptance_statement(view, seq, requests.digest()));
+            let signature = self.authenticator.sign(&acceptance_statement(view, seq, requests.digest()));
             let pre_prepare = PrePrepare { view, seq, requests, signature };
             self.next = seq.next();
             self.accept(now, pre_prepare.clone(), effects);
@@ -145,7 +145,7 @@ impl Pbft {
             return;
         }
         let (view, me) = (self.view, self.seat.me);
-        let signature = self.sign(&acceptance_statement(view, seq, &digest));
+        let signature = self.authenticator.sign(&acceptance_statement(view, seq, &digest));
         self.slots.at(seq).add_prepare(me, Acceptance { digest, signature, validity: Validity::Valid });
         self.broadcast(Message::Prepare { view, seq, digest, signature }, effects);
         self.burst.has_voted = true;

@@ -20,7 +20,9 @@ mod state;
 mod views;
 mod votes;
 
-use qlab_kernel::{Effects, Index, Input, NodeId, NodeSet, Outgoing, Term, Time};
+use qlab_bft::byzantine::{any_digest, edit};
+use qlab_bft::quorum::Quorum;
+use qlab_kernel::{Effects, Index, Input, NodeId, NodeSet, Term, Time};
 use qlab_keys::{Digest, SIGNATURE_BYTES, Signature, Statement};
 use qlab_system::Byzantine;
 use rand::RngExt;
@@ -29,7 +31,6 @@ use rand_pcg::Pcg32;
 use crate::message::{
     Message, PrePrepare, Prepared, StableCheckpoint, ViewChange, acceptance_statement, checkpoint_statement,
 };
-use crate::quorum::Quorum;
 use crate::request::Requests;
 use crate::{Config, Pbft};
 
@@ -143,21 +144,6 @@ impl Byzantine<Pbft> for Alternating {
         }
         self.behaviours[self.current].rewrite(now, effects, chance);
     }
-}
-
-/// Replaces each message to be sent by the result of `change`, and sends the results without waiting for the disk.
-fn edit(effects: &mut Effects<Pbft>, mut change: impl FnMut(NodeId, Message) -> Option<Message>) {
-    let sends: Vec<Outgoing<Message>> = effects.take_sends().collect();
-    for Outgoing { to, message, .. } in sends {
-        if let Some(message) = change(to, message) {
-            effects.send_early(to, message);
-        }
-    }
-}
-
-/// A random digest.
-fn any_digest(chance: &mut Pcg32) -> Digest {
-    Digest(std::array::from_fn(|_| chance.random()))
 }
 
 /// Looks up a behaviour by its name in a scenario.

@@ -58,7 +58,7 @@ impl Pbft {
                 }
             }
         }
-        let verdicts = self.verify_all(&claims);
+        let verdicts = self.authenticator.verify_all(&claims);
         let primary = self.quorum.primary(self.view);
         for (&(seq, signer), &is_valid) in places.iter().zip(&verdicts) {
             mutant!("pbft: an invalid signature enters a certificate", is_valid = true);

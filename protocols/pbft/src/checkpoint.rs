@@ -86,7 +86,7 @@ impl Pbft {
 
     /// Adds this replica's own signature for the checkpoint at `seq`, whose record is `lsn`.
     pub(crate) fn reach_checkpoint(&mut self, seq: Index, digest: Digest, lsn: Lsn) {
-        let signature = self.sign(&checkpoint_statement(seq, &digest));
+        let signature = self.authenticator.sign(&checkpoint_statement(seq, &digest));
         self.checkpoints.reached.insert(seq, (digest, lsn));
         self.checkpoints.votes.entry(seq).or_default().insert(self.seat.me, (digest, signature));
     }
@@ -122,7 +122,7 @@ impl Pbft {
             return;
         }
         let claim = crate::message::claim((from, signature), checkpoint_statement(seq, &digest));
-        if !self.are_valid(&[claim]) {
+        if !self.authenticator.are_valid(&[claim]) {
             effects.event(Event::Misbehaved(from));
             return;
         }
@@ -149,9 +149,9 @@ impl Pbft {
         }
         let mut claims = Vec::new();
         stable.claims(&mut claims);
-        if stable.is_formed(self.quorum) && self.are_valid(&claims) {
+        if stable.is_formed(self.quorum) && self.authenticator.are_valid(&claims) {
             self.learn_stable(stable, effects);
-            self.request_newest_snapshot(effects);
+            self.checkpoints.wanted.iter().for_each(|wanted| self.state_transfer.prefer(wanted, effects));
         } else {
             effects.event(Event::Misbehaved(from));
         }

@@ -4,9 +4,10 @@
 //! that it had executed since. It thus reproduces the state at the stable checkpoint, which peers may need. Not every
 //! checkpoint's snapshot is written to the journal: a replica writes its snapshots only as fast as its log grows.
 
-use qlab_kernel::{Commit, Effects, Event, Image, Index, Lsn, Term, mutant};
+use qlab_bft::state_transfer::Arrived;
+use qlab_kernel::{Commit, Effects, Event, Image, Index, Term, mutant};
 use qlab_parts::Snapshot;
-use qlab_parts::snapshot::{Chunk, removable_up_to};
+use qlab_parts::snapshot::removable_up_to;
 
 use crate::Pbft;
 use crate::message::StableCheckpoint;
@@ -58,15 +59,9 @@ impl Pbft {
         }
     }
 
-    /// Installs a peer's snapshot at a stable checkpoint. All its pieces but the last are in the journal, from record `first` on.
-    pub(crate) fn install(
-        &mut self,
-        snapshot: Snapshot,
-        stable: StableCheckpoint,
-        last_chunk: Chunk,
-        first: Lsn,
-        effects: &mut Effects<Self>,
-    ) {
+    /// Installs a peer's snapshot at a stable checkpoint.
+    pub(crate) fn install(&mut self, arrived: Arrived<StableCheckpoint>, effects: &mut Effects<Self>) {
+        let Arrived { snapshot, stable, last_chunk, first } = arrived;
         let index = snapshot.index;
         effects.commit(Commit::Restore { index, image: snapshot.image.clone() });
         (self.executed, self.history) = (index, stable.digest);

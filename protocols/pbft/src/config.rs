@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use qlab_bft::quorum;
 use qlab_kernel::limits::{BATCH_BYTES_MAX, FRAME_BYTES_MAX, SNAPSHOT_CHUNK_BYTES};
 use qlab_keys::{Authentication, Keyring};
 use qlab_parts::config::{in_range, millis, require};
@@ -116,9 +117,7 @@ impl Default for Config {
 
 impl Configuration for Config {
     fn validate(&self, replicas: usize) -> Result<(), ConfigError> {
-        require(replicas >= 4 && replicas % 3 == 1, || {
-            format!("{replicas} replicas are not 3f + 1: choose 4, 7, 10, …")
-        })?;
+        quorum::check_size(replicas)?;
         require(!self.status_interval.is_zero() && self.status_interval * 2 <= self.view_timeout, || {
             "view_timeout must be at least twice status_interval, which must be above zero; otherwise one lost message \
              can cause a view change"

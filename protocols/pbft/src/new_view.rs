@@ -3,12 +3,12 @@
 use std::borrow::Borrow;
 use std::sync::Arc;
 
+use qlab_bft::quorum::Quorum;
 use qlab_kernel::{Effects, Event, Index, Lsn, NodeId, Term, Time, mutant};
 use qlab_keys::Digest;
 
 use crate::Pbft;
 use crate::message::{Message, NewView, PrePrepare, Proposal, StableCheckpoint, ViewChange};
-use crate::quorum::Quorum;
 use crate::record::Record;
 use crate::request::Requests;
 
@@ -110,7 +110,8 @@ impl Pbft {
         let votes = self.usable_votes(effects);
         let Some(plan) = plan(&votes, self.quorum.certificate()) else { return };
         let named = votes.iter().map(|vote| (vote.voter, vote.digest())).collect();
-        let new_view = Arc::new(NewView::signed(view, named, &plan.proposals, |it| self.sign(it)));
+        let new_view =
+            Arc::new(NewView::signed(view, named, &plan.proposals, |it| self.authenticator.sign(it)));
         self.enter(now, &new_view, votes, &plan, effects);
         for peer in self.seat.peers().iter() {
             // Gated: after a crash, this primary must know that it has begun this view, so that it does not begin it again.
@@ -156,7 +157,7 @@ impl Pbft {
         }
         let signed = (self.quorum.primary(view), new_view.signature);
         let claim = crate::message::claim(signed, new_view.statement());
-        if self.are_valid(&[claim]) { Ok(()) } else { Err(NewViewFault::NotFromPrimary) }
+        if self.authenticator.are_valid(&[claim]) { Ok(()) } else { Err(NewViewFault::NotFromPrimary) }
     }
 
     /// Enters the view of a pending new-view message once all its votes are here.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use qlab_bft::authentication::Authenticator;
+use qlab_bft::quorum::matching;
 use qlab_kernel::{Protocol, Seat};
 use qlab_keys::Keyring;
 use qlab_system::distance::{large_window, millis};
@@ -30,11 +32,7 @@ impl System for Pbft {
         awaited_peers: |_, replicas| 2 * ((replicas - 1) / 3),
     };
 
-    const COUNTERS: &'static [Counter] = &[
-        Counter { name: "signatures", meaning: "signatures made" },
-        Counter { name: "verifications", meaning: "signatures verified, alone or in batches" },
-        Counter { name: "proofs", meaning: "proofs of clients that were checked one by one" },
-    ];
+    const COUNTERS: &'static [Counter] = &Authenticator::COUNTERS;
 
     fn set_keys(config: &mut Self::Config, keys: Keyring) {
         config.keys = keys;
@@ -56,11 +54,6 @@ impl System for Pbft {
         let timeouts = [("view_timeout_ms", 12 * round_trip), ("status_interval_ms", 3 * round_trip)];
         millis(&timeouts).into_iter().chain(large_window()).collect()
     }
-}
-
-/// Answers that a client waits for: f + 1, so that one is from a correct replica.
-const fn matching(replicas: usize) -> usize {
-    replicas.saturating_sub(1) / 3 + 1
 }
 
 /// Every replica syncs once, signs once, and verifies the 2f other signatures of its certificate.

@@ -73,7 +73,7 @@ impl Pbft {
         }
         self.state_transfer.forget_old(now, self.config.status_interval);
         if !makes_no_progress {
-            self.end_state_transfer();
+            self.state_transfer.end();
             return;
         }
         self.transfer.turn += 1;
@@ -82,7 +82,9 @@ impl Pbft {
         for (seq, digest) in lacking.take(self.config.window_entries).collect::<Vec<_>>() {
             self.fetch_body(seq, digest, effects);
         }
-        self.continue_state_transfer(effects);
+        if let Some(wanted) = self.checkpoints.wanted.as_ref().filter(|_| self.is_behind()) {
+            self.state_transfer.pursue(wanted, effects);
+        }
     }
 
     pub(crate) fn on_status(

@@ -126,7 +126,7 @@ impl Pbft {
         mutant!("pbft: a view-change message omits the prepared requests", prepared = Vec::new());
         let unsigned = Signature([0; SIGNATURE_BYTES]);
         let mut vote = ViewChange { view, voter: self.seat.me, stable, prepared, signature: unsigned };
-        vote.signature = self.sign(&vote.digest());
+        vote.signature = self.authenticator.sign(&vote.digest());
         vote
     }
 
@@ -182,7 +182,7 @@ impl Pbft {
         }
         let known = |seq| self.certificates(seq);
         let claims = mutant!(vote.claims(known), ONLY_OWN_SIGNATURE, vec![vote.claims(known)[0]]);
-        match self.verify_all(&claims).iter().position(|good| !good) {
+        match self.authenticator.verify_all(&claims).iter().position(|good| !good) {
             None => Ok(()),
             Some(0) => Err(VoteFault::Signature),
             Some(_) => Err(VoteFault::Content),

@@ -1,81 +1,30 @@
 //! The behaviours of a Byzantine replica in a measured run. Where the simulator has the same one, its code is used.
 
-use std::time::Duration;
-
-use qlab_kernel::{Batch, Effects, Input, Lsn, Outgoing, Request, SessionId, Time};
+use qlab_bft::byzantine::{Censoring, Silent, Slow};
+use qlab_kernel::{Batch, Effects, Time};
 use qlab_system::{Behaviour, Byzantine};
 use rand_pcg::Pcg32;
 
 use super::{BadSignatures, Equivocating, Forger, WrongBodies};
-use crate::{Config, Message, Pbft};
+use crate::{Message, Pbft};
 
 /// Starts a behaviour of a replica that holds these keys.
 pub(crate) fn begin(behaviour: Behaviour, forger: &Forger) -> Box<dyn Byzantine<Pbft>> {
     match behaviour {
-        Behaviour::Silent => Box::new(Silent),
-        Behaviour::Slow => Box::new(Slow::within(&forger.config)),
+        Behaviour::Silent => {
+            Box::new(Silent(|message| matches!(message, Message::PrePrepare(_) | Message::NewView(_))))
+        }
+        Behaviour::Slow => {
+            Box::new(Slow::within(forger.config.view_timeout, forger.config.status_interval, relayed))
+        }
         Behaviour::Equivocating => {
             let peers = forger.peers();
             let half = peers.iter().take(peers.len() / 2).collect();
             Box::new(Equivocating::with_alternative_for(forger.clone(), half))
         }
-        Behaviour::Censoring => Box::new(Censoring::default()),
+        Behaviour::Censoring => Box::new(Censoring::new(relayed)),
         Behaviour::Forging => Box::new(Forging { proofs: WrongBodies::new(forger.clone()) }),
     }
-}
-
-/// Drops the messages that only a primary sends.
-struct Silent;
-
-impl Byzantine<Pbft> for Silent {
-    fn rewrite(&mut self, _: Time, effects: &mut Effects<Pbft>, _: &mut Pcg32) {
-        let sends: Vec<Outgoing<Message>> = effects.take_sends().collect();
-        for Outgoing { to, after, message } in sends {
-            match message {
-                Message::PrePrepare(_) | Message::NewView(_) => {}
-                _ if after == Lsn::ZERO => effects.send_early(to, message),
-                _ => effects.send(to, message),
-            }
-        }
-    }
-}
-
-/// Delays each request until shortly before the view timeout of backups that received it at once.
-struct Slow {
-    delay: Duration,
-}
-
-impl Slow {
-    /// The rest of the view timeout is left for the agreement itself.
-    fn within(config: &Config) -> Self {
-        Self { delay: config.view_timeout - config.status_interval }
-    }
-}
-
-impl Byzantine<Pbft> for Slow {
-    fn delay(&self, input: &Input<Message>) -> Duration {
-        if commands_of(input).is_some() { self.delay } else { Duration::ZERO }
-    }
-
-    fn rewrite(&mut self, _: Time, _: &mut Effects<Pbft>, _: &mut Pcg32) {}
-}
-
-/// Drops the requests of the session from which the first request arrives.
-#[derive(Default)]
-struct Censoring {
-    censored: Option<SessionId>,
-}
-
-impl Byzantine<Pbft> for Censoring {
-    fn receive(&mut self, input: Input<Message>) -> Option<Input<Message>> {
-        let sessions: Vec<SessionId> =
-            commands_of(&input).into_iter().flat_map(Batch::bursts).map(|burst| burst.session).collect();
-        self.censored = self.censored.or(sessions.first().copied());
-        let is_censored = self.censored.is_some_and(|censored| sessions.contains(&censored));
-        (!is_censored).then_some(input)
-    }
-
-    fn rewrite(&mut self, _: Time, _: &mut Effects<Pbft>, _: &mut Pcg32) {}
 }
 
 /// Sends invalid signatures, and corrupts the proofs of clients.
@@ -90,21 +39,23 @@ impl Byzantine<Pbft> for Forging {
     }
 }
 
-/// The commands of an input, if it is a request of a client or one that another replica passes on.
-pub(super) fn commands_of(input: &Input<Message>) -> Option<&Batch> {
-    match input {
-        Input::Request { request: Request::Write(batch) | Request::Read(batch), .. } => Some(batch),
-        Input::Message { message: Message::Relay(request), .. } => Some(request.batch()),
+/// The commands of a request that another replica passes on.
+pub(super) fn relayed(message: &Message) -> Option<&Batch> {
+    match message {
+        Message::Relay(request) => Some(request.batch()),
         _ => None,
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use crate::Config;
     use crate::message::PrePrepare;
     use crate::request::{ClientRequest, Requests};
     use bytes::Bytes;
-    use qlab_kernel::{Index, NodeId, Sequence, Term, Ticket};
+    use qlab_kernel::{Index, Input, Lsn, NodeId, Request, Sequence, SessionId, Term, Ticket};
     use qlab_keys::{Digest, Keyring, SIGNATURE_BYTES, Signature};
 
     use super::*;

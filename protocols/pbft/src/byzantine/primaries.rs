@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use qlab_bft::byzantine::commands_of;
 use qlab_kernel::{Effects, Index, Input, NodeId, NodeSet, Term, Time};
 use qlab_keys::{Digest, Signature};
 use qlab_system::Byzantine;
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
-use super::measured::commands_of;
+use super::measured::relayed;
 use super::{Forger, VotingForAll, edit};
 use crate::message::{Message, PrePrepare, Prepared, Signed, ViewChange, acceptance_statement};
 use crate::request::Requests;
@@ -187,8 +188,9 @@ impl Censoring {
 
 impl Byzantine<Pbft> for Censoring {
     fn receive(&mut self, input: Input<Message>) -> Option<Input<Message>> {
-        let client =
-            commands_of(&input).and_then(|batch| batch.bursts().next()).map(|burst| burst.session.owner());
+        let client = commands_of(&input, relayed)
+            .and_then(|batch| batch.bursts().next())
+            .map(|burst| burst.session.owner());
         (client != Some(self.client)).then_some(input)
     }
 

@@ -1,7 +1,7 @@
 //! Attacks on the state: wrong checkpoints, snapshot chunks and request bodies, and wrong answers to clients.
 
-use bytes::Bytes;
-use qlab_kernel::{Batch, Commit, Effects, Time};
+use qlab_bft::byzantine::{corrupted, skip_entries, with_invalid_proofs};
+use qlab_kernel::{Effects, Time};
 use qlab_system::Byzantine;
 use rand::RngExt;
 use rand_pcg::Pcg32;
@@ -87,35 +87,12 @@ impl Byzantine<Pbft> for WrongBodies {
     }
 }
 
-fn with_invalid_proofs(requests: &Requests, chance: &mut Pcg32) -> Requests {
-    Requests::new(requests.iter().map(|it| it.with_proof(corrupted(it.proof(), chance))).collect())
-}
-
-/// The same bytes with one bit flipped.
-fn corrupted(bytes: &[u8], chance: &mut Pcg32) -> Bytes {
-    let mut bytes = bytes.to_vec();
-    let place = chance.random_range(0..bytes.len().max(1));
-    bytes.get_mut(place).into_iter().for_each(|byte| *byte ^= 1);
-    bytes.into()
-}
-
 /// Executes nothing for some committed entries. From then on its answers to clients and its snapshots are wrong.
 #[derive(Debug)]
 pub struct WrongAnswers;
 
 impl Byzantine<Pbft> for WrongAnswers {
     fn rewrite(&mut self, _: Time, effects: &mut Effects<Pbft>, chance: &mut Pcg32) {
-        let commits: Vec<Commit> = effects.take_commits().collect();
-        for commit in commits {
-            effects.commit(match commit {
-                Commit::Apply { index, .. } if chance.random_ratio(1, 5) => {
-                    Commit::Apply { index, batch: Batch::default() }
-                }
-                Commit::Tentative { index, view, .. } if chance.random_ratio(1, 5) => {
-                    Commit::Tentative { index, batch: Batch::default(), view }
-                }
-                other => other,
-            });
-        }
+        skip_entries(effects, chance);
     }
 }

@@ -1,11 +1,11 @@
 //! Certificates, and the messages of a view change, which contain them.
 
+use qlab_bft::quorum::Quorum;
 use qlab_kernel::fields::{List, ShortList};
 use qlab_kernel::{Index, NodeId, NodeSet, Term, wire};
 use qlab_keys::{Claim, Digest, Hasher, SIGNATURE_BYTES, Signature, Signer, Statement};
 
 use super::{ENTRIES_MAX, Signed, acceptance_statement, checkpoint_statement};
-use crate::quorum::Quorum;
 
 /// Proof that a quorum has durably executed the same entries up to `seq` (OSDI '99 §4.3). Sequence number 0 is the common initial
 /// state and needs no signatures.

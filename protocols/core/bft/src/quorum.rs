@@ -1,50 +1,64 @@
 //! The primary of a view, and the sizes of quorums.
 
 use qlab_kernel::{NodeId, NodeSet, Term};
+use qlab_parts::ConfigError;
+use qlab_parts::config::require;
+
+/// Refuses a number of replicas that tolerates nothing, or no more than a smaller one.
+pub fn check_size(replicas: usize) -> Result<(), ConfigError> {
+    require(replicas >= 4 && replicas % 3 == 1, || {
+        format!("{replicas} replicas are not 3f + 1: choose 4, 7, 10, …")
+    })
+}
+
+/// Answers that a client waits for: f + 1, so that one is from a correct replica.
+pub const fn matching(replicas: usize) -> usize {
+    replicas.saturating_sub(1) / 3 + 1
+}
 
 /// The members of a cluster of 3f + 1 replicas.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Quorum {
+pub struct Quorum {
     members: NodeSet,
 }
 
 impl Quorum {
-    pub(crate) const fn of(members: NodeSet) -> Self {
+    pub const fn of(members: NodeSet) -> Self {
         Self { members }
     }
 
-    /// The paper's *f*: the maximum number of Byzantine replicas.
-    pub(crate) const fn faulty(self) -> usize {
+    /// *f*: the maximum number of Byzantine replicas.
+    pub const fn faulty(self) -> usize {
         (self.members.len() - 1) / 3
     }
 
     /// f + 1: at least one of them is correct.
-    pub(crate) const fn weak(self) -> usize {
+    pub const fn weak(self) -> usize {
         self.faulty() + 1
     }
 
     /// 2f: the number of matching prepares from backups that make an entry prepared.
-    pub(crate) const fn prepares(self) -> usize {
+    pub const fn prepares(self) -> usize {
         2 * self.faulty()
     }
 
     /// 2f + 1: any two quorums of this size share a correct replica.
-    pub(crate) const fn certificate(self) -> usize {
+    pub const fn certificate(self) -> usize {
         2 * self.faulty() + 1
     }
 
-    /// The paper's *p = v mod |R|*.
-    pub(crate) fn primary(self, view: Term) -> NodeId {
+    /// PBFT's *p = v mod |R|*.
+    pub fn primary(self, view: Term) -> NodeId {
         let place = view.0 % self.members.len() as u64;
         self.members.iter().nth(place as usize).expect("a remainder is below the number of members")
     }
 
-    pub(crate) fn has(self, node: NodeId) -> bool {
+    pub fn has(self, node: NodeId) -> bool {
         self.members.contains(node)
     }
 
     /// Whether all nodes are members and in strictly ascending order, so that none counts twice.
-    pub(crate) fn are_distinct(self, nodes: impl Iterator<Item = NodeId>) -> bool {
+    pub fn are_distinct(self, nodes: impl Iterator<Item = NodeId>) -> bool {
         let mut before = None;
         nodes.into_iter().all(|node| {
             let ascends = before.is_none_or(|before| before < node);

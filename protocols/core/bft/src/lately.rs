@@ -13,7 +13,7 @@ const REQUESTS_MAX: usize = 1 << 16;
 
 /// The latest requests of some kind, each with its time.
 #[derive(Debug, Default)]
-pub(crate) struct Lately {
+pub struct Lately {
     /// Whole entries, oldest first. Their requests are indexed when the set is first asked, which a backup rarely does while all is well.
     entries: VecDeque<(Time, Requests)>,
     requests_in_entries: usize,
@@ -25,7 +25,7 @@ pub(crate) struct Lately {
 
 impl Lately {
     /// Adds one request.
-    pub(crate) fn add(&mut self, now: Time, digest: Digest) {
+    pub fn add(&mut self, now: Time, digest: Digest) {
         self.order.push_back((now, digest));
         self.added_at.insert(digest, now);
         if self.order.len() > REQUESTS_MAX
@@ -37,7 +37,7 @@ impl Lately {
     }
 
     /// Adds the requests of an entry, and forgets the entries that were added at least `memory` ago.
-    pub(crate) fn add_entry(&mut self, now: Time, requests: Requests, memory: Duration) {
+    pub fn add_entry(&mut self, now: Time, requests: Requests, memory: Duration) {
         self.requests_in_entries += requests.len();
         self.entries.push_back((now, requests));
         while let Some((_, oldest)) = self
@@ -49,12 +49,12 @@ impl Lately {
     }
 
     /// Whether the request was added by itself, at any time, and has not been displaced by later ones.
-    pub(crate) fn remembers(&self, digest: &Digest) -> bool {
+    pub fn remembers(&self, digest: &Digest) -> bool {
         self.added_at.contains_key(digest)
     }
 
     /// Whether the request was added less than `memory` ago.
-    pub(crate) fn contains(&mut self, now: Time, digest: &Digest, memory: Duration) -> bool {
+    pub fn contains(&mut self, now: Time, digest: &Digest, memory: Duration) -> bool {
         while let Some((at, requests)) = self.entries.pop_front() {
             requests.iter().map(ClientRequest::digest).for_each(|digest| self.add(at, *digest));
         }
@@ -65,19 +65,19 @@ impl Lately {
 
 /// The latest copies of requests that each peer has vouched for, or has doubted. No peer displaces the opinions of another.
 #[derive(Debug, Default)]
-pub(crate) struct Opinions(BTreeMap<NodeId, Lately>);
+pub struct Opinions(BTreeMap<NodeId, Lately>);
 
 impl Opinions {
-    pub(crate) fn add(&mut self, now: Time, peer: NodeId, copy: Digest) {
+    pub fn add(&mut self, now: Time, peer: NodeId, copy: Digest) {
         self.0.entry(peer).or_default().add(now, copy);
     }
 
     /// The peers that have this opinion of a copy.
-    pub(crate) fn of(&self, copy: &Digest) -> NodeSet {
+    pub fn of(&self, copy: &Digest) -> NodeSet {
         self.0.iter().filter(|(_, copies)| copies.remembers(copy)).map(|(peer, _)| *peer).collect()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }

@@ -1,0 +1,115 @@
+//! The signatures of a replica and the proofs of its clients. Each operation is counted.
+
+use std::cell::Cell;
+
+use qlab_kernel::{NodeId, Readings};
+use qlab_keys::{Authentication, Claim, Keyring, SIGNATURE_BYTES, Signature, Signer, Statement};
+use qlab_system::Counter;
+
+use crate::request::ClientRequest;
+
+/// Counts of cryptographic operations: the computing cost of Byzantine fault tolerance.
+#[derive(Clone, Debug, Default)]
+pub struct Work {
+    signed: Cell<u64>,
+    verified: Cell<u64>,
+    proofs: Cell<u64>,
+}
+
+impl Work {
+    /// Signatures made.
+    #[must_use]
+    pub fn signed(&self) -> u64 {
+        self.signed.get()
+    }
+
+    /// Signatures verified, alone or in batches.
+    #[must_use]
+    pub fn verified(&self) -> u64 {
+        self.verified.get()
+    }
+
+    /// Client proofs that were checked one by one: MACs or signatures.
+    #[must_use]
+    pub fn proofs(&self) -> u64 {
+        self.proofs.get()
+    }
+}
+
+/// The keys of one replica at work.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Authenticator {
+    me: NodeId,
+    keys: Keyring,
+    clients: Authentication,
+    work: Work,
+}
+
+#[doc(hidden)]
+impl Authenticator {
+    pub const COUNTERS: [Counter; 3] = [
+        Counter { name: "signatures", meaning: "signatures made" },
+        Counter { name: "verifications", meaning: "signatures verified, alone or in batches" },
+        Counter { name: "proofs", meaning: "proofs of clients that were checked one by one" },
+    ];
+
+    pub fn new(me: NodeId, keys: &Keyring, clients: Authentication) -> Self {
+        Self { me, keys: keys.clone(), clients, work: Work::default() }
+    }
+
+    pub fn sign(&self, statement: &Statement) -> Signature {
+        self.work.signed.update(|count| count + 1);
+        self.keys.sign(self.me, statement)
+    }
+
+    pub fn verify_all(&self, claims: &[Claim]) -> Vec<bool> {
+        self.work.verified.update(|count| count + claims.len() as u64);
+        self.keys.verify_all(claims)
+    }
+
+    pub fn are_valid(&self, claims: &[Claim]) -> bool {
+        self.verify_all(claims).into_iter().all(|good| good)
+    }
+
+    /// Whether the proof of a request is valid at this replica. A MAC may be invalid at others.
+    pub fn is_proved(&self, request: &ClientRequest) -> bool {
+        self.work.proofs.update(|count| count + 1);
+        self.work.verified.update(|count| count + u64::from(self.clients == Authentication::Signatures));
+        self.keys.proves(self.me, self.clients, request.client(), request.digest(), request.proof())
+    }
+
+    /// The requests whose proofs are invalid at this replica. Signatures are verified as one batch.
+    pub fn unproved<'a>(&self, requests: impl Iterator<Item = &'a ClientRequest>) -> Vec<&'a ClientRequest> {
+        if self.clients == Authentication::Macs {
+            return requests.filter(|request| !self.is_proved(request)).collect();
+        }
+        let (requests, claims): (Vec<_>, Vec<_>) = requests.map(|request| (request, signed(request))).unzip();
+        let verdicts = requests.into_iter().zip(self.verify_all(&claims));
+        verdicts.filter(|(_, good)| !good).map(|(request, _)| request).collect()
+    }
+
+    pub const fn work(&self) -> &Work {
+        &self.work
+    }
+
+    pub fn counters(&self) -> Vec<(&'static str, u64)> {
+        let counts = [self.work.signed(), self.work.verified(), self.work.proofs()];
+        Self::COUNTERS.iter().map(|counter| counter.name).zip(counts).collect()
+    }
+
+    pub fn readings(&self) -> Readings {
+        Readings { signatures: Some(self.work.signed() + self.work.verified()), ..Readings::default() }
+    }
+}
+
+/// A signed request as a claim to verify. A proof of the wrong length becomes an invalid signature.
+fn signed(request: &ClientRequest) -> Claim {
+    let signature =
+        <[u8; SIGNATURE_BYTES]>::try_from(&request.proof()[..]).unwrap_or([0xff; SIGNATURE_BYTES]);
+    Claim {
+        signer: Signer::Client(request.client()),
+        statement: *request.digest(),
+        signature: Signature(signature),
+    }
+}
