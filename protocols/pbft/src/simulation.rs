@@ -97,15 +97,8 @@ impl Subject for Pbft {
         if drawn == 1 { 7 } else { 4 }
     }
 
-    /// An operation costs a hundred messages, so that worlds are shorter and have fewer operations.
     fn adapt(schedule: &mut Schedule) {
-        schedule.halve_durations();
-        schedule.partition_by_view();
-        schedule.clients = schedule.clients.div_ceil(2);
-        schedule.traffic.in_flight = schedule.traffic.in_flight.min(4);
-        // A replica that takes one message per burst is too slow for the messages of seven replicas.
-        schedule.conditions.burst_inputs_max = schedule.conditions.burst_inputs_max.max(64);
-        schedule.conditions.think_max = schedule.conditions.think_max.max(Duration::from_millis(10)) * 2;
+        schedule.adapt_to_byzantine_agreement();
     }
 
     /// The larger of two draws: few worlds have none.

@@ -55,11 +55,14 @@ impl<P: Protocol> Replica<P> {
     pub fn recover(
         seat: Seat,
         config: &P::Config,
-        application: Application,
+        mut application: Application,
         now: Time,
         records: impl Iterator<Item = (Lsn, P::Record)>,
         durable: Lsn,
     ) -> Self {
+        if P::EVERY_REPLICA_TICKS {
+            application.act_in_unison();
+        }
         let driver = Driver::recover(seat, config, now, records, durable);
         Self { driver, application, me: seat.me, images: Vec::new() }
     }
@@ -75,7 +78,7 @@ impl<P: Protocol> Replica<P> {
         tamper: impl FnOnce(&mut Effects<P>),
     ) {
         self.begin((now, wall), durable, inputs);
-        if self.leads()
+        if self.ticks()
             && let Some(batch) = self.application.propose(now)
         {
             let request = Request::Write(batch);
@@ -150,6 +153,10 @@ impl<P: Protocol> Replica<P> {
         self.driver.core().leader() == Some(self.me)
     }
 
+    fn ticks(&self) -> bool {
+        P::EVERY_REPLICA_TICKS || self.leads()
+    }
+
     /// Whether a snapshot waits for the core. Then the next burst is due at once, without any input.
     pub const fn has_image(&self) -> bool {
         !self.images.is_empty()
@@ -157,7 +164,7 @@ impl<P: Protocol> Replica<P> {
 
     /// The time at which the next burst is due if no input arrives.
     pub fn deadline(&self) -> Option<Time> {
-        let own = self.application.deadline().filter(|_| self.leads());
+        let own = self.application.deadline().filter(|_| self.ticks());
         self.driver.core().deadline().into_iter().chain(own).min()
     }
 }

@@ -30,6 +30,10 @@ pub trait Protocol: Sized {
     /// Whether every replica answers all clients that are connected to it, because a client accepts a result only from several
     /// replicas. In other protocols a replica answers only the requests that it received itself.
     const EVERY_REPLICA_ANSWERS: bool = false;
+    /// Whether no replica's clock is trusted. Then every replica requests the same ticks of the lock service, each by its own clock, and
+    /// the protocol must commit only a tick that a correct replica has requested. In other protocols only the leader requests ticks.
+    #[doc(hidden)]
+    const EVERY_REPLICA_TICKS: bool = false;
     /// The configuration, which must be equal on all replicas.
     type Config: Clone;
     /// The messages between replicas.

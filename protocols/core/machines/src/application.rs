@@ -6,6 +6,7 @@ use std::str::FromStr;
 use qlab_kernel::{Batch, Chain, Image, Index, Term, Time};
 
 use crate::lock::Metronome;
+use crate::lock::lease::TICK_INTERVAL;
 use crate::parked::Parked;
 use crate::{Answers, Kv, Locks, RestoreError, Service};
 
@@ -71,6 +72,14 @@ struct LockState {
     metronome: Metronome,
 }
 
+impl LockState {
+    /// The time by which parked queries are answered in unison; `None` if each replica uses its clock.
+    fn common_time(&self) -> Option<Time> {
+        let ticks = self.service.machine().ticks();
+        self.metronome.is_in_unison.then(|| Time(ticks * TICK_INTERVAL.as_nanos() as u64))
+    }
+}
+
 impl Application {
     /// Creates a state machine of this kind in its initial state: [`Service::new`].
     #[must_use]
@@ -84,11 +93,24 @@ impl Application {
         })
     }
 
+    /// Makes all replicas request equal ticks, and answer a parked query after the same entry, so that a client can compare their answers.
+    #[doc(hidden)]
+    pub fn act_in_unison(&mut self) {
+        if let State::Locks(state) = &mut self.0 {
+            state.metronome.is_in_unison = true;
+        }
+    }
+
     /// Executes an entry: [`Service::apply`].
     pub fn apply(&mut self, index: Index, batch: &Batch, answers: &mut impl Answers) {
         match &mut self.0 {
             State::Kv(service) => service.apply(index, batch, answers),
-            State::Locks(state) => state.service.apply(index, batch, answers),
+            State::Locks(state) => {
+                state.service.apply(index, batch, answers);
+                if let Some(now) = state.common_time() {
+                    state.parked.answer(&state.service, now, answers);
+                }
+            }
         }
     }
 
@@ -121,6 +143,7 @@ impl Application {
             State::Kv(service) => service.query(batch, unordered_in, answers),
             State::Locks(state) => {
                 assert_eq!(unordered_in, None, "queries of locks must be ordered");
+                let now = state.common_time().unwrap_or(now);
                 state.parked.query(&state.service, batch, now, answers);
             }
         }
@@ -130,7 +153,9 @@ impl Application {
     pub fn conclude(&mut self, now: Time, answers: &mut impl Answers) {
         if let State::Locks(state) = &mut self.0 {
             state.metronome.hear(state.service.machine().ticks(), now);
-            state.parked.answer(&state.service, now, answers);
+            if !state.metronome.is_in_unison {
+                state.parked.answer(&state.service, now, answers);
+            }
         }
     }
 

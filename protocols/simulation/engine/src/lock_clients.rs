@@ -11,6 +11,7 @@ use std::time::Duration;
 use qlab_kernel::client::{Answer, AnswerBody};
 use qlab_kernel::{Batch, NodeId, Outcome, Refusal, Request, Sequence, SessionId, Time};
 use qlab_machines::lock::{self, LockId, OwnerId, Policy, Token};
+use qlab_parts::Votes;
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
@@ -52,6 +53,8 @@ pub(crate) struct LockClient {
     next_replica: NodeId,
     /// Number of the newest attempt. Only its timeout counts.
     attempts: u64,
+    /// Counts matching answers, where the answer of one replica is not enough. Requests then go to all replicas.
+    pub(crate) votes: Option<Votes>,
     pub(crate) clock: Clock,
     owner_view: Option<OwnerView>,
     /// Clients give up requests in the fault phase; afterwards they retry until they are answered.
@@ -68,7 +71,13 @@ struct PendingRequest {
 }
 
 impl LockClient {
-    pub(crate) fn new(number: ClientNumber, nodes: usize, locks: u64, clock: Clock) -> Self {
+    pub(crate) fn new(
+        number: ClientNumber,
+        nodes: usize,
+        locks: u64,
+        clock: Clock,
+        votes: Option<Votes>,
+    ) -> Self {
         Self {
             number,
             nodes,
@@ -80,6 +89,7 @@ impl LockClient {
             pending: None,
             next_replica: NodeId((number as usize % nodes) as u16),
             attempts: 0,
+            votes,
             clock,
             owner_view: None,
             may_give_up: true,
@@ -175,8 +185,9 @@ impl LockClient {
         let pending = self.pending.as_mut().expect("a request is pending");
         self.attempts += 1;
         pending.attempts += 1;
+        self.votes.iter_mut().for_each(|votes| _ = votes.asked(&pending.request));
         NextStep::Ask {
-            to: Receivers::One(self.next_replica),
+            to: if self.votes.is_some() { Receivers::All } else { Receivers::One(self.next_replica) },
             request: pending.request.clone(),
             timeout: TIMEOUT,
             attempt_number: self.attempts,

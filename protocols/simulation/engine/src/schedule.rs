@@ -165,6 +165,18 @@ impl Schedule {
         }
     }
 
+    /// Adds partitions by view. An operation costs up to a hundred messages, so worlds are shorter and have fewer operations.
+    #[doc(hidden)]
+    pub fn adapt_to_byzantine_agreement(&mut self) {
+        self.halve_durations();
+        self.partition_by_view();
+        self.clients = self.clients.div_ceil(2);
+        self.traffic.in_flight = self.traffic.in_flight.min(4);
+        // A replica that takes one message per burst is too slow for the messages of seven replicas.
+        self.conditions.burst_inputs_max = self.conditions.burst_inputs_max.max(64);
+        self.conditions.think_max = self.conditions.think_max.max(Duration::from_millis(10)) * 2;
+    }
+
     /// Adds changes of the voters. Half of them begin just before another fault, which then meets a change that is under way.
     pub fn add_changes_of_members(&mut self) {
         let mut chance = Pcg32::seed_from_u64(self.seed ^ 0xC0F1_u64 << 40);

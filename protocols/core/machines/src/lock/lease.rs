@@ -16,6 +16,9 @@
 //! Ticks are sent in [a session of the replicas' own](INTERNAL_SESSION), each under its own number. So it does not matter which
 //! replica proposes them and how often. Clients use other sessions and cannot make time pass.
 //!
+//! Where replicas may be Byzantine, every replica makes each tick, and all ticks count [`TICK_INTERVAL`]. The protocol commits one only
+//! after a correct replica has made it. That replica is the proposer of the argument above.
+//!
 //! All this relies on ρ. A process that is paused between reading its clock and acting, or a host that was suspended together
 //! with its clock, may act after its lease has ended. So a resource that must not be damaged checks fencing tokens.
 
@@ -103,6 +106,8 @@ pub struct Metronome {
     last_tick: Option<(u64, Time)>,
     /// The time when this replica last proposed a tick.
     proposed: Option<Time>,
+    /// Whether a tick counts at most [`TICK_INTERVAL`], so that the due ticks of all replicas are equal.
+    pub(crate) is_in_unison: bool,
 }
 
 impl Metronome {
@@ -118,7 +123,8 @@ impl Metronome {
     #[must_use]
     pub fn tick(&self, now: Time) -> Option<Command<'static>> {
         let (after, since) = self.last_tick?;
-        Some(Command::Tick { after, elapsed_ns: now.0.saturating_sub(since.0) })
+        let until = if self.is_in_unison { now.min(since + TICK_INTERVAL) } else { now };
+        Some(Command::Tick { after, elapsed_ns: until.0.saturating_sub(since.0) })
     }
 
     /// The time at which the next tick is due. A lost tick is proposed again after the same interval.

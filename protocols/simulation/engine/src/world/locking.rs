@@ -1,9 +1,11 @@
 //! Worlds with the lock service: its clients, and the clocks that leases depend on.
 
-use qlab_kernel::Time;
+use bytes::Bytes;
 use qlab_kernel::client::answers;
+use qlab_kernel::{NodeId, Time};
 use qlab_machines::MachineKind;
 use qlab_machines::lock::lease::CLOCK_DRIFT_PPM_MAX;
+use qlab_parts::Votes;
 use rand::RngExt;
 
 use super::World;
@@ -32,7 +34,9 @@ impl<S: Subject> World<'_, S> {
                 let half_ppm = i64::from(self.clock_drift_ppm() / 2 * self.setup.drift_factor);
                 clock.set_drift(self.now, self.chance.random_range(-half_ppm..=half_ppm));
             }
-            self.lock_clients.push(LockClient::new(number, self.schedule.nodes, self.schedule.keys, clock));
+            let (nodes, matching) = (self.schedule.nodes, S::matching(self.schedule.nodes));
+            let votes = (matching > 1).then(|| Votes::new(nodes, matching));
+            self.lock_clients.push(LockClient::new(number, nodes, self.schedule.keys, clock, votes));
         }
     }
 
@@ -59,8 +63,13 @@ impl<S: Subject> World<'_, S> {
         }
     }
 
-    pub(super) fn on_lock_answer(&mut self, client: ClientNumber, frame: &[u8]) -> Verdict {
-        for answer in answers(frame) {
+    pub(super) fn on_lock_answer(&mut self, client: ClientNumber, from: NodeId, frame: Bytes) -> Verdict {
+        let mut accepted = Vec::new();
+        match &mut self.lock_clients[client as usize].votes {
+            Some(votes) => _ = votes.take(from, &frame, &mut accepted),
+            None => accepted.push(frame),
+        }
+        for answer in accepted.iter().flat_map(|frame| answers(frame)) {
             let answer = answer.expect("accepted frames are well-formed");
             let lock_client = &mut self.lock_clients[client as usize];
             let Some((step, lock_event)) = lock_client.on_answer(self.now, &answer) else { continue };
