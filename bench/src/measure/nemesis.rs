@@ -166,7 +166,7 @@ impl Nemesis {
     /// Whether a replica must have the common state at the end: it votes, and it was not Byzantine.
     pub fn must_agree(&self, node: usize) -> bool {
         let was_byzantine = |(strike, _): &(Strike, Phase)| {
-            matches!(strike.fault.kind, Kind::Byzantine(_)) && strike.victims.contains(&node)
+            strike.fault.kind.is_byzantine() && strike.victims.contains(&node)
         };
         self.voters.nodes.contains(&node) && !self.strikes.iter().any(was_byzantine)
     }
@@ -203,7 +203,7 @@ impl Nemesis {
             (Kind::Transfer, Some(node)) => {
                 cluster.instruct(Instruction::Order(node, Order::Yield { to: None }))
             }
-            (Kind::Byzantine(behaviour), Some(node)) => {
+            (Kind::Byzantine(_, behaviour), Some(node)) => {
                 cluster.instruct(Instruction::Behave(node, Some(behaviour)))
             }
             (Kind::Change(_), _) => self.voters.pursue(strike, cluster).map(drop),
@@ -243,7 +243,7 @@ impl Nemesis {
             (strike.until_ns, *phase) = (Some(monotonic_ns()), Phase::Over);
         }
         match (kind, strike.node()) {
-            (Kind::Byzantine(_), Some(node)) if is_over => cluster.instruct(Instruction::Behave(node, None)),
+            (Kind::Byzantine(..), Some(node)) if is_over => cluster.instruct(Instruction::Behave(node, None)),
             _ => Ok(()),
         }
     }

@@ -114,7 +114,7 @@ impl Schedule {
 
     /// Whether a replica becomes Byzantine.
     pub fn has_byzantine(&self) -> bool {
-        self.faults.iter().any(|fault| matches!(fault.kind, Kind::Byzantine(_)))
+        self.faults.iter().any(|fault| fault.kind.is_byzantine())
     }
 
     /// Whether it has a fault of this kind.
@@ -330,7 +330,7 @@ mod tests {
     #[test]
     fn every_byzantine_fault_applies_to_the_leader() {
         let behaviours = Kind::NAMES.iter().filter_map(|(name, kind)| match kind {
-            Kind::Byzantine(behaviour) => Some((*name, *behaviour)),
+            Kind::Byzantine(Victim::Leader, behaviour) => Some((*name, *behaviour)),
             _ => None,
         });
         let behaviours: Vec<_> = behaviours.collect();

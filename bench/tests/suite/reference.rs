@@ -139,9 +139,9 @@ fn faults() -> String {
     let files = ["bench/src/plan/faults/kind.rs", "protocols/core/system/src/byzantine.rs"].map(String::from);
     let source = Source::read(&files, "not set");
     let doc = |kind: Kind| match kind {
-        Kind::Byzantine(behaviour) => {
+        Kind::Byzantine(_, behaviour) => {
             format!(
-                "The leader becomes Byzantine. {}",
+                "A replica becomes Byzantine. {}",
                 source.variant_doc("Behaviour", &format!("{behaviour:?}"))
             )
         }

@@ -101,15 +101,16 @@ DURATION is 1s. Replicas are numbered from 0.
                                  and printed
 The members of a product can only be killed and paused. The nodes of --program
 also take the faults of links.
-Byzantine faults, for systems such as pbft. Each must be alone in its cell.
-  silent-leader                  the primary proposes nothing
-  slow-leader                    the primary delays each request by almost the
-                                 view timeout
-  equivocating-leader            the primary sends conflicting proposals, and
-                                 votes for every proposal
-  censoring-leader               the primary ignores the requests of one session
-  forging-leader                 the primary sends invalid signatures, and
-                                 corrupts the proofs of clients
+Byzantine faults, for systems that tolerate them. Each also takes -follower.
+A cell with these has no other faults, and strikes at most f of 3f + 1 replicas.
+  silent-leader, silent:2        the replica proposes nothing when it leads
+  slow-leader, slow:2            it delays requests by almost the timeout that
+                                 replaces a leader
+  equivocating-leader,           it sends conflicting proposals when it leads,
+  equivocating:2                 and votes for every proposal
+  censoring-leader, censoring:2  it ignores the requests of one session
+  forging-leader, forging:2      it sends invalid signatures, and corrupts the
+                                 proofs of clients
 
 If a table is too wide for the terminal, its texts are wrapped, or its rows and
 columns are exchanged. Tables in a file or a pipe have their full width.

@@ -52,9 +52,9 @@ pub enum Kind {
     Delay(Duration),
     /// An open loop offers twice its rate.
     Overload,
-    /// The leader becomes Byzantine, and remains so if it loses leadership. The messages that it has sent stay effective after
+    /// A replica becomes Byzantine, and remains so if its role changes. The messages that it has sent stay effective after
     /// the fault, so it counts as faulty for the rest of the run.
-    Byzantine(Behaviour),
+    Byzantine(Victim, Behaviour),
     /// The last replicas are killed for good: the option `gossip.kills`.
     Crash {
         /// Their number.
@@ -120,7 +120,7 @@ impl Share {
 
 impl Kind {
     /// Every name that a schedule may have, and an example of each argument. A kind with several names is written by the first one.
-    pub const NAMES: [(&'static str, Self); 36] = [
+    pub const NAMES: [(&'static str, Self); 46] = [
         ("kill-leader", Self::Kill(Victim::Leader)),
         ("kill-follower", Self::Kill(Victim::Follower)),
         ("kill:2", Self::Kill(Victim::Replica(2))),
@@ -155,11 +155,21 @@ impl Kind {
         ("delay", Self::Delay(DELAY_DEFAULT)),
         ("delay:5ms", Self::Delay(Duration::from_millis(5))),
         (OVERLOAD_KIND, Self::Overload),
-        ("silent-leader", Self::Byzantine(Behaviour::Silent)),
-        ("slow-leader", Self::Byzantine(Behaviour::Slow)),
-        ("equivocating-leader", Self::Byzantine(Behaviour::Equivocating)),
-        ("censoring-leader", Self::Byzantine(Behaviour::Censoring)),
-        ("forging-leader", Self::Byzantine(Behaviour::Forging)),
+        ("silent-leader", Self::Byzantine(Victim::Leader, Behaviour::Silent)),
+        ("silent-follower", Self::Byzantine(Victim::Follower, Behaviour::Silent)),
+        ("silent:2", Self::Byzantine(Victim::Replica(2), Behaviour::Silent)),
+        ("slow-leader", Self::Byzantine(Victim::Leader, Behaviour::Slow)),
+        ("slow-follower", Self::Byzantine(Victim::Follower, Behaviour::Slow)),
+        ("slow:2", Self::Byzantine(Victim::Replica(2), Behaviour::Slow)),
+        ("equivocating-leader", Self::Byzantine(Victim::Leader, Behaviour::Equivocating)),
+        ("equivocating-follower", Self::Byzantine(Victim::Follower, Behaviour::Equivocating)),
+        ("equivocating:2", Self::Byzantine(Victim::Replica(2), Behaviour::Equivocating)),
+        ("censoring-leader", Self::Byzantine(Victim::Leader, Behaviour::Censoring)),
+        ("censoring-follower", Self::Byzantine(Victim::Follower, Behaviour::Censoring)),
+        ("censoring:2", Self::Byzantine(Victim::Replica(2), Behaviour::Censoring)),
+        ("forging-leader", Self::Byzantine(Victim::Leader, Behaviour::Forging)),
+        ("forging-follower", Self::Byzantine(Victim::Follower, Behaviour::Forging)),
+        ("forging:2", Self::Byzantine(Victim::Replica(2), Behaviour::Forging)),
     ];
 
     /// The replicas that it names by role or number.
@@ -168,11 +178,12 @@ impl Kind {
             Self::Kill(victim)
             | Self::Pause(victim)
             | Self::Partition(victim)
-            | Self::SlowDisk(victim, _) => vec![victim],
+            | Self::SlowDisk(victim, _)
+            | Self::Byzantine(victim, _) => vec![victim],
             Self::Cut(from, to) | Self::CutOneWay(from, to) => {
                 [from, to].into_iter().flat_map(End::victims).collect()
             }
-            Self::Transfer | Self::Byzantine(_) | Self::Change(_) => vec![Victim::Leader],
+            Self::Transfer | Self::Change(_) => vec![Victim::Leader],
             _ => Vec::new(),
         };
         named.into_iter()
@@ -194,6 +205,10 @@ impl Kind {
                 | Self::LoseSite(_)
                 | Self::Crash { .. }
         )
+    }
+
+    pub(crate) fn is_byzantine(self) -> bool {
+        matches!(self, Self::Byzantine(..))
     }
 
     /// Whether it cuts the links between two ends.
@@ -244,6 +259,9 @@ impl FromStr for Kind {
             Self::Partition(_) if takes_victim || known == "partition" => {
                 argument.parse().map(Self::Partition)
             }
+            Self::Byzantine(_, behaviour) if takes_victim => {
+                argument.parse().map(|victim| Self::Byzantine(victim, behaviour))
+            }
             // A kind is copied freely, and a plan names few sites.
             Self::LoseSite(_) => Ok(Self::LoseSite(plain_name(argument).leak())),
             Self::Cut(..) => ends(argument).map(|(from, to)| Self::Cut(from, to)),
@@ -280,6 +298,7 @@ impl fmt::Display for Kind {
             Self::SlowDisk(victim, time) => write!(f, "slow-disk:{victim}:{}", written(time)),
             Self::Loss(Share(ppm)) => write!(f, "loss:{}%", qlab_input::written_number(f64::from(ppm) / 1e4)),
             Self::Delay(time) => write!(f, "delay:{}", written(time)),
+            Self::Byzantine(victim, behaviour) => write!(f, "{}:{victim}", behaviour.name()),
             Self::Crash { .. } => f.write_str("gossip.kills"),
             Self::Split => f.write_str("gossip.partition"),
             Self::Isolate { .. } => f.write_str("clock.isolated"),
@@ -374,6 +393,9 @@ mod tests {
             ("slow-disk-follower:2s", "slow-disk-follower:2s"),
             ("slow-disk:0:20ms", "slow-disk:0:20ms"),
             ("slow-disk:50ms", "slow-disk"),
+            ("Silent: 0", "silent:0"),
+            ("slow:1", "slow:1"),
+            ("forging:leader", "forging-leader"),
             ("loss:0.3", "loss:30%"),
             ("loss:0.5%", "loss:0.5%"),
             ("delay:2000us", "delay:2ms"),
@@ -393,6 +415,9 @@ mod tests {
             ("kill:-1", "write its number, from 0, or leader or follower"),
             ("kill:others", "is no replica"),
             ("kill-leader:2", "kill-leader takes no argument: remove :2"),
+            ("silent", "silent needs its victims, as in silent:2"),
+            ("slow:2s", "is no replica"),
+            ("slow-leader:2", "takes no argument"),
             ("power-loss:1", "takes no argument"),
             ("cut:1", "write its two ends"),
             ("cut:1-1", "the same replica"),

@@ -21,16 +21,17 @@ impl Point {
         let alone = faults.iter().find_map(|fault| self.refusal_of(fault.kind, self.voters_before(fault)));
         let refusal = alone
             .or_else(|| self.refusal_of_changes())
-            .or_else(|| self.refusal_of_mixture().map(str::to_owned));
+            .or_else(|| self.refusal_of_mixture().map(str::to_owned))
+            .or_else(|| self.refusal_of_byzantine());
         refusal.map_or(Ok(()), |reason| Err(format!("faults: {reason}")))
     }
 
     fn refusal_of_mixture(&self) -> Option<&'static str> {
         let faults = self.faults.faults();
         let has_other_kills = faults.iter().any(|fault| fault.kind.kills() && fault.kind != Kind::PowerLoss);
-        if self.faults.has_byzantine() && faults.len() > 1 {
+        if self.faults.has_byzantine() && !faults.iter().all(|fault| fault.kind.is_byzantine()) {
             Some(
-                "a Byzantine fault cannot be combined with other faults: its replica counts as faulty until the end",
+                "a Byzantine fault cannot be combined with other faults, except Byzantine ones: its replica counts as faulty until the end",
             )
         } else if self.faults.losses().next().is_some() && self.faults.changes().next().is_some() {
             Some("lose-site cannot be combined with a change of the voters: name its replicas, as in kill:2")
@@ -44,6 +45,32 @@ impl Point {
         } else {
             None
         }
+    }
+
+    /// At most f replicas may ever be Byzantine, each with one behaviour at a time. A role can be any replica.
+    fn refusal_of_byzantine(&self) -> Option<String> {
+        let faults = Vec::from_iter(self.faults.faults().iter().filter(|fault| fault.kind.is_byzantine()));
+        let number = |fault: &Fault| match fault.kind {
+            Kind::Byzantine(Victim::Replica(number), _) => Some(number),
+            _ => None,
+        };
+        let numbers = BTreeSet::from_iter(faults.iter().copied().filter_map(number));
+        let faulty = numbers.len() + faults.iter().filter(|fault| fault.kind.has_roles()).count();
+        let (replicas, needed) = (self.replicas as usize, 3 * faulty + 1);
+        // The system itself refuses a size that tolerates no fault.
+        if faulty > 1 && replicas < needed {
+            return Some(format!(
+                "up to {faulty} replicas become Byzantine, but {replicas} replicas tolerate {}: strike fewer, or choose {needed} replicas",
+                (replicas - 1) / 3
+            ));
+        }
+        faults.iter().enumerate().find_map(|(place, later)| {
+            let may_share_victim = |earlier| number(earlier).zip(number(later)).is_none_or(|(a, b)| a == b);
+            let earlier = faults[..place].iter().find(|it| later.start < it.end() && may_share_victim(it))?;
+            Some(format!(
+                "{later} may strike the replica of {earlier}, which has one behaviour at a time: name two replicas by number, or let it begin later"
+            ))
+        })
     }
 
     /// Number of the voters when a fault begins.
@@ -78,10 +105,10 @@ impl Point {
     fn system_refusal_of(&self, kind: Kind) -> Option<&'static str> {
         let (system, about) = (self.system, self.system.about());
         Some(match kind {
-            Kind::Byzantine(_) if !about.tolerates_byzantine => {
+            Kind::Byzantine(..) if !about.tolerates_byzantine => {
                 "Byzantine faults need a system that tolerates them, such as pbft"
             }
-            Kind::Byzantine(behaviour)
+            Kind::Byzantine(_, behaviour)
                 if self.configured().is_ok_and(|own| !own.behaviours.contains(&behaviour)) =>
             {
                 "this system does not have this Byzantine behaviour: add it to its function misbehave"
@@ -224,6 +251,27 @@ mod tests {
             assert!(refusal.contains(reason), "{faults}: {refusal}");
         }
         assert!(plan("measure = \"3s\"", "", "random").unwrap_err().contains("at least 4s"));
+    }
+
+    #[test]
+    fn at_most_f_replicas_become_byzantine_each_with_one_behaviour_at_a_time() {
+        let refusal = |replicas: u32, faults| {
+            plan("", &format!("system = 'pbft'\nreplicas = {replicas}"), faults).err()
+        };
+        assert_eq!(refusal(4, "silent:1@1s,forging:1@2s"), None);
+        assert_eq!(refusal(7, "silent:1@1s,forging:2@1s"), None);
+        assert_eq!(refusal(7, "silent-leader@1s,silent-leader@3s"), None);
+        for (replicas, faults, reason) in [
+            (4, "silent:4@1s", "silent:4: there is no replica 4"),
+            (4, "silent:1@1s,slow:2@3s", "4 replicas tolerate 1: strike fewer, or choose 7 replicas"),
+            (4, "silent-leader@1s,silent-leader@3s", "up to 2 replicas become Byzantine"),
+            (4, "silent:1@1s,slow:1@1500ms", "one behaviour at a time"),
+            (7, "silent:1@1s,slow-leader@1500ms", "one behaviour at a time"),
+            (7, "silent:1@1s,kill:2@3s", "cannot be combined with other faults"),
+        ] {
+            let refusal = refusal(replicas, faults).expect(faults);
+            assert!(refusal.contains(reason), "{faults}: {refusal}");
+        }
     }
 
     #[test]

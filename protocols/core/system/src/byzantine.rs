@@ -35,14 +35,14 @@ impl<P: Protocol> Byzantine<P> for SendsBeforeSync {
     }
 }
 
-/// What a Byzantine replica does in a measured run. The descriptions are those of PBFT.
+/// What a Byzantine replica does in a measured run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Behaviour {
-    /// As primary, it proposes nothing and begins no view; its votes are correct.
+    /// When it leads, it proposes nothing; its votes are correct.
     Silent,
-    /// It delays every request by the view timeout minus one status interval.
+    /// It delays requests by almost the timeout after which a leader is replaced.
     Slow,
-    /// As primary, it sends one proposal to half of the other replicas and another to the rest, both with valid signatures. It votes for
+    /// When it leads, it sends one proposal to half of the other replicas and another to the rest, both with valid signatures. It votes for
     /// every proposal.
     Equivocating,
     /// It ignores the first session from which it receives a request, even if other replicas relay the requests.
