@@ -8,7 +8,7 @@ use qlab_node::entry::{self, Entry};
 use qlab_node::internal::awaited_peers;
 use qlab_node::systems::NAMES;
 use qlab_node::with_system;
-use qlab_system::{About, Counter, Options, OptionsError, System};
+use qlab_system::{About, Counter, Formulas, Options, OptionsError, System};
 
 /// The flags of the command line list the systems, and clap makes their parsers without any argument. So a process has one registry.
 static INSTALLED: OnceLock<Registry> = OnceLock::new();
@@ -18,15 +18,41 @@ static INSTALLED: OnceLock<Registry> = OnceLock::new();
 pub struct Registry {
     entries: Vec<Entry>,
     /// By the place of the entry. Programs build entries, so these get no further field.
-    awaited_peers: Vec<AwaitedPeers>,
+    hooks: Vec<Hooks>,
 }
 
-type AwaitedPeers = fn(&Options, usize) -> Result<usize, OptionsError>;
+/// The functions of a system that its [`Entry`] lacks.
+#[derive(Clone, Copy, Debug)]
+struct Hooks {
+    awaited_peers: fn(&Options, usize) -> Result<usize, OptionsError>,
+    variant: fn(Options) -> Option<Variant>,
+}
+
+/// The variant of a protocol that its options choose.
+pub(crate) struct Variant {
+    pub(crate) formulas: Formulas,
+    pub(crate) options_in_formulas: &'static [&'static str],
+    pub(crate) rotates_leader: bool,
+}
+
+impl Hooks {
+    fn of<S: System>() -> Self {
+        let variant = |options: Options| {
+            let config: S::Config = options.try_into().ok()?;
+            Some(Variant {
+                formulas: S::formulas(&config),
+                options_in_formulas: S::OPTIONS_IN_FORMULAS,
+                rotates_leader: S::rotates_leader(&config),
+            })
+        };
+        Self { awaited_peers: awaited_peers::<S>, variant }
+    }
+}
 
 /// The built-in systems.
 pub fn builtin() -> Registry {
-    let of = |name: &&str| with_system!(*name, S => awaited_peers::<S> as AwaitedPeers);
-    Registry { entries: entry::builtin(), awaited_peers: NAMES.iter().filter_map(of).collect() }
+    let of = |name: &&str| with_system!(*name, S => Hooks::of::<S>());
+    Registry { entries: entry::builtin(), hooks: NAMES.iter().filter_map(of).collect() }
 }
 
 impl Registry {
@@ -40,7 +66,7 @@ impl Registry {
             panic!("cannot add the system {:?}: {reason}", S::ABOUT.name);
         }
         self.entries.push(Entry::of::<S>());
-        self.awaited_peers.push(awaited_peers::<S>);
+        self.hooks.push(Hooks::of::<S>());
         self
     }
 
@@ -80,8 +106,16 @@ impl Registry {
 
     /// Most peers that a replica waits for before it answers; `None` for an unknown system or invalid options.
     pub(crate) fn awaited_peers(&self, name: &str, options: &Options, replicas: usize) -> Option<usize> {
-        let place = self.entries.iter().position(|entry| entry.about.name == name)?;
-        self.awaited_peers[place](options, replicas).ok()
+        (self.hooks(name)?.awaited_peers)(options, replicas).ok()
+    }
+
+    /// `None` for an unknown system or options that cannot be read.
+    pub(crate) fn variant(&self, name: &str, options: Options) -> Option<Variant> {
+        (self.hooks(name)?.variant)(options)
+    }
+
+    fn hooks(&self, name: &str) -> Option<Hooks> {
+        self.entries.iter().position(|entry| entry.about.name == name).map(|place| self.hooks[place])
     }
 }
 
@@ -114,7 +148,7 @@ mod tests {
 
     #[test]
     fn every_built_in_system_could_be_added_from_outside() {
-        let empty = Registry { entries: Vec::new(), awaited_peers: Vec::new() };
+        let empty = Registry { entries: Vec::new(), hooks: Vec::new() };
         for name in NAMES {
             let added =
                 with_system!(*name, S => empty.obstacle(&S::ABOUT, S::COUNTERS).or_else(contradiction::<S>));

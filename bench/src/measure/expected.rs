@@ -17,24 +17,31 @@ const IDLE_PER_S_MAX: f64 = 250.0;
 pub fn expected_cost(point: &Point) -> Option<Cost> {
     let is_idle = point.load.rate_per_s().is_some_and(|rate_per_s| rate_per_s <= IDLE_PER_S_MAX);
     let is_durable = point.durability == Durability::Fdatasync;
-    if !(is_plain(point) && is_idle && is_durable && point.mix.read_fraction() == 0.0) {
+    if !(is_idle && is_durable && point.mix.read_fraction() == 0.0) {
         return None;
     }
-    (point.system.formulas().cost)(point.system.about(), point.replicas)
+    (formulas(point, &[])?.cost)(point.system.about(), point.replicas)
 }
 
-/// Whether no option, fault or state machine changes the steps of a write.
-fn is_plain(point: &Point) -> bool {
-    point.switches.is_empty() && point.faults.is_empty() && point.machine.kind == MachineKind::Kv
+/// The formulas of a point, unless a fault, the state machine or an option may change the steps of a write in a way that they do not
+/// account for. The caller accounts for `known_options`.
+fn formulas(point: &Point, known_options: &[&str]) -> Option<Formulas> {
+    let variant = point.variant()?;
+    let is_known = |switch: &String| {
+        let option = switch.split_once('.').map_or("", |(_, option)| option);
+        known_options.contains(&option) || variant.options_in_formulas.contains(&option)
+    };
+    let is_plain = point.faults.is_empty() && point.machine.kind == MachineKind::Kv;
+    (is_plain && point.switches.keys().all(is_known)).then_some(variant.formulas)
 }
 
-/// The expected median latency of a point, if the replica `leader` leads. `None` unless the clients are at one site, if writes are not the majority of
+/// The expected median latency of a point, if the replica `leader` leads, or none for long. `None` unless the clients are at one site, if writes are not the majority of
 /// the operations, and if options of the protocol or faults may change the number of steps.
 pub fn expected_latency(point: &Point, leader: Option<usize>) -> Option<Duration> {
-    if !is_plain(point) || point.mix.read_fraction() >= 0.5 || point.client_sites() > 1 {
+    if point.mix.read_fraction() >= 0.5 || point.client_sites() > 1 {
         return None;
     }
-    (point.system.formulas().latency)(point.system.about(), &point.placement.as_ref()?.places(), leader)
+    (formulas(point, &[])?.latency)(point.system.about(), &point.placement.as_ref()?.places(), leader)
 }
 
 /// The least latencies of a read and of a write for the clients of one site. A read takes one round trip to a majority, and none under a
@@ -42,13 +49,8 @@ pub fn expected_latency(point: &Point, leader: Option<usize>) -> Option<Duration
 pub(super) fn expected_at(point: &Point, view: &Placement, leader: Option<usize>) -> [Option<Duration>; 2] {
     let (about, places) = (point.system.about(), view.places());
     let reads = point.switches.get(&format!("{}.reads", point.system));
-    if point.switches.len() > usize::from(reads.is_some())
-        || !point.faults.is_empty()
-        || point.machine.kind != MachineKind::Kv
-    {
-        return [None; 2];
-    }
-    let write = (point.system.formulas().latency)(about, &places, leader);
+    let Some(formulas) = formulas(point, &["reads"]) else { return [None; 2] };
+    let write = (formulas.latency)(about, &places, leader);
     let has_lease = reads.is_some_and(|reads| reads == "lease");
     let of_read = About { quorum_round_trips: about.quorum_round_trips.min((!has_lease).into()), ..*about };
     let is_read_known = write.is_some() && !about.tolerates_byzantine && !point.system.writes_once();

@@ -11,8 +11,14 @@ pub(super) fn of(points: &[Point]) -> impl Iterator<Item = String> {
     let is_floor_alone = points.iter().all(is_floor);
     let placed = points.iter().filter(move |point| is_floor_alone || !is_floor(point));
     let on_timeouts = placed.clone().filter_map(on_timeouts);
+    let on_rotation = placed.clone().filter_map(on_rotation);
     let on_sites = placed.filter_map(|point| point.sites.note_on_unused(point.processes()));
-    points.iter().filter_map(Point::note_on_keys).chain(on_sites).chain(on_timeouts)
+    points.iter().filter_map(Point::note_on_keys).chain(on_sites).chain(on_timeouts).chain(on_rotation)
+}
+
+fn on_rotation(point: &Point) -> Option<String> {
+    (point.placement.is_some() && point.rotates_leader())
+        .then(|| format!("leader_site does not apply to {} while its leaders rotate", point.system))
 }
 
 fn on_timeouts(point: &Point) -> Option<String> {

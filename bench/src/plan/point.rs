@@ -19,7 +19,7 @@ use super::{
     Fault, Kind, Load, Machine, Placement, Preset, Running, Scalar, Schedule, Sites, Slo, Subject, System,
     earlier,
 };
-use crate::registry::Registry;
+use crate::registry::{Registry, Variant};
 
 /// Characters that would break the tables and the tags of histograms.
 pub(super) const NOT_IN_NAMES: [char; 4] = [' ', ',', '|', '\n'];
@@ -105,7 +105,12 @@ impl Point {
     /// Whether a parameter of a cell has a meaning for it.
     pub fn has(&self, key: &str) -> bool {
         let is_of_keys = ["keys", "key_distribution"].contains(&key);
-        self.system.has(key, self.is_study()) && !(is_of_keys && self.requests().is_some())
+        let is_void = if key == Sites::LEADER {
+            self.rotates_leader()
+        } else {
+            is_of_keys && self.requests().is_some()
+        };
+        self.system.has(key, self.is_study()) && !is_void
     }
 
     /// Whether clients send requests.
@@ -144,6 +149,16 @@ impl Point {
     pub fn awaited_peers(&self) -> usize {
         let (name, replicas) = (self.system.name(), self.replicas as usize);
         Registry::installed().awaited_peers(name, &self.options(), replicas).unwrap_or_default()
+    }
+
+    /// The variant of its protocol; `None` for a system from outside.
+    pub(crate) fn variant(&self) -> Option<Variant> {
+        Registry::installed().variant(self.system.name(), self.options())
+    }
+
+    /// Whether its replicas lead in turn, so that no role lasts.
+    pub(crate) fn rotates_leader(&self) -> bool {
+        self.variant().is_some_and(|variant| variant.rotates_leader)
     }
 
     /// The point of a cell without any parameter.

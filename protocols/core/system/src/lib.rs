@@ -40,6 +40,10 @@ pub trait System: Protocol<Config: Configuration> {
     /// Those of its [counters](Protocol::counters) that results show. Each must never fall.
     const COUNTERS: &'static [Counter] = &[];
 
+    /// The options that [`formulas`](Self::formulas) accounts for. Nothing is expected of a cell that sets any other one.
+    #[doc(hidden)]
+    const OPTIONS_IN_FORMULAS: &'static [&'static str] = &[];
+
     /// Its formulas with this configuration.
     #[doc(hidden)]
     fn formulas(_config: &Self::Config) -> Formulas {
