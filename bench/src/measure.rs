@@ -119,7 +119,7 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
     Ok(Measurement { prediction: Some(prediction), ..measured })
 }
 
-/// In a model, it also returns what each seat has used, and which replica leads at the end.
+/// In a model, it also returns what each seat has used, and which replica leads at the end, unless leaders rotate.
 fn carry_out(
     trial: &Trial<'_>,
     spec: &Spec,
@@ -174,7 +174,7 @@ fn carry_out(
     let traces = is_traced.then(|| cluster.traces()).transpose()?;
     let conditions = condition_watch.finish(at_generators)?;
     let statuses = if trial.model.is_some() { cluster.statuses()? } else { Vec::new() };
-    let leader = nemesis::leader(&statuses, cluster.replicas());
+    let leader = nemesis::leader(&statuses, cluster.replicas()).filter(|_| !point.rotates_leader());
     let claims = cluster.claims();
     let not_removed = cluster.stop().err().map(|error| format!("{error:#}"));
     let has_left_keys = not_removed.is_some() && point.running.is_some();

@@ -47,6 +47,8 @@ pub struct Nemesis {
     begun_ns: Option<u64>,
     /// Whether the system has a leader.
     has_leader: bool,
+    /// Whether its replicas lead in turn.
+    rotates_leader: bool,
     /// The course of each fault, in the order of their times, and how far it is.
     strikes: Vec<(Strike, Phase)>,
     voters: Voters,
@@ -77,6 +79,7 @@ impl Nemesis {
         Self {
             begun_ns: None,
             has_leader,
+            rotates_leader: false,
             strikes: schedule
                 .faults()
                 .iter()
@@ -92,6 +95,7 @@ impl Nemesis {
     pub fn of(trial: &Trial<'_>) -> Self {
         let mut nemesis =
             Self::new(&trial.faults(), trial.point.replicas as usize, trial.point.system.has_leader());
+        nemesis.rotates_leader = trial.point.rotates_leader();
         for (strike, _) in &mut nemesis.strikes {
             if let (Kind::LoseSite(site), Some(placement)) = (strike.fault.kind, &trial.point.placement) {
                 strike.victims = placement.replicas_at(site);
@@ -188,7 +192,7 @@ impl Nemesis {
         let needs_statuses =
             shared.is_none() && (kind.has_roles() || matches!(kind, Kind::KillMajority | Kind::LoseSite(_)));
         let serving = if needs_statuses { cluster.statuses()? } else { Vec::new() };
-        let roles = shared.unwrap_or_else(|| Roles::of(&serving, &self.voters.nodes, self.has_leader));
+        let roles = shared.unwrap_or_else(|| self.roles(kind, &serving));
         let (strike, phase) = &mut self.strikes[number];
         let aimed = match kind {
             Kind::Change(change) => self.voters.aim(change, strike, roles, &serving),
@@ -208,6 +212,16 @@ impl Nemesis {
             }
             (Kind::Change(_), _) => self.voters.pursue(strike, cluster).map(drop),
             _ => self.enforce(cluster),
+        }
+    }
+
+    /// The roles of this moment, for a fault of this kind.
+    fn roles(&self, kind: Kind, serving: &[Status]) -> Roles {
+        match kind {
+            _ if !self.rotates_leader => Roles::of(serving, &self.voters.nodes, self.has_leader),
+            // The row would name the site of a leader that does not last.
+            Kind::LoseSite(_) => Roles::default(),
+            _ => Roles::in_rotation(serving, &self.voters.nodes),
         }
     }
 
@@ -234,7 +248,7 @@ impl Nemesis {
             }
             _ => is_late && !is_for_good(strike),
         };
-        if is_over && self.has_leader && matches!(kind, Kind::LoseSite(_)) {
+        if is_over && self.has_leader && !self.rotates_leader && matches!(kind, Kind::LoseSite(_)) {
             strike.leader_after = leader(&cluster.statuses()?, self.voters.nodes.len());
         }
         if is_over && kind.kills() {

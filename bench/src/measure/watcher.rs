@@ -111,7 +111,11 @@ impl<'a> Watcher<'a> {
         outcome: &mut Outcome,
     ) -> anyhow::Result<Concluded> {
         self.probe.as_mut().map_or(Ok(()), |probe| probe.conclude(cluster, self.trial))?;
-        let used = self.used();
+        let mut used = self.used();
+        if self.trial.point.rotates_leader() {
+            // A replica can have the same role at both edges of the window by chance.
+            used.iter_mut().for_each(|used| used.leads = None);
+        }
         let Self { trial, nemesis, check, probe, condition_watch, .. } = self;
         let findings = check.finish(outcome, &mut Checked { cluster, nemesis: &nemesis, trial })?;
         Ok(Concluded { findings, used, strikes: nemesis.into_strikes(), probe, condition_watch })
@@ -140,7 +144,10 @@ impl<'a> Watcher<'a> {
                 cluster.note_edge();
             }
             Moment::Progress(progress) => live.note(progress, |second| {
-                let leader = self.trial.point.system.has_leader().then(|| leader(cluster)).transpose()?;
+                let leader = match self.trial.point.rotates_leader() {
+                    true => Some("leaders rotate".to_owned()),
+                    false => self.trial.point.system.has_leader().then(|| leader(cluster)).transpose()?,
+                };
                 Ok(State { leader, faults: self.nemesis.lasting(&second) })
             })?,
             Moment::Drained => {

@@ -6,6 +6,8 @@
 //! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). All further requests go to all replicas, too, until f + 1 of
 //! them name a primary again. A request that opens a session always goes to all replicas, so that each knows where the session
 //! is answered. Answers of all bundles are counted together, because a replica may answer over any of them.
+//!
+//! Replicas that lead in turn name no primary. Every request then goes to all of them, and a change of the leader sends nothing again.
 
 use std::io;
 

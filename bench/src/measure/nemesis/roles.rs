@@ -25,6 +25,17 @@ impl Roles {
         Self { leader, follower: leader.and_then(|leader| after(leader, voters).find(serves)) }
     }
 
+    /// Where leaders rotate, replicas seldom agree on one. The leader is the serving replica that most of them name.
+    pub(super) fn in_rotation(serving: &[Status], voters: &BTreeSet<usize>) -> Self {
+        let serves = |node: &usize| serving.iter().any(|status| usize::from(status.node) == *node);
+        let support = |own: &&Status| {
+            let names_it = |status: &&Status| status.leader == Some(own.node);
+            (serving.iter().filter(names_it).count(), names_it(own))
+        };
+        let leader = serving.iter().max_by_key(support).map(|status| usize::from(status.node));
+        Self { leader, follower: leader.and_then(|leader| after(leader, voters).find(serves)) }
+    }
+
     /// The replica; `None` if no replica has this role.
     pub(super) fn victim(self, victim: Victim) -> Option<usize> {
         match victim {
@@ -95,6 +106,20 @@ mod tests {
         assert_eq!(roles(&[(0, Some(1)), (1, Some(1)), (2, Some(1))], true), (Some(1), Some(2)));
         let one_is_down = [(0, Some(1)), (1, Some(1))];
         assert_eq!(roles(&one_is_down, true).1, Some(0), "a replica that is down is not struck again");
+    }
+
+    #[test]
+    fn a_rotating_leader_needs_no_majority_but_must_serve() {
+        let roles = |named: &[u16]| {
+            let status =
+                |(node, leader): (u16, &u16)| Status { node, leader: Some(*leader), ..Status::default() };
+            let roles = Roles::in_rotation(&Vec::from_iter((0..).zip(named).map(status)), &(0..4).collect());
+            roles.leader.zip(roles.follower)
+        };
+        assert_eq!(roles(&[1, 2, 1, 0]), Some((1, 2)));
+        assert_eq!(roles(&[0, 2, 3, 1]), Some((0, 1)), "only replica 0 names itself");
+        assert_eq!(roles(&[3, 3, 3]), Some((2, 0)), "replica 3 is down");
+        assert_eq!(roles(&[]), None);
     }
 
     #[test]

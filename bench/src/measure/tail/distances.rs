@@ -36,7 +36,9 @@ impl Distances {
     /// Those of a point whose faults had this course.
     pub fn of(point: &Point, strikes: &[Strike]) -> Self {
         let (processes, awaited_peers) = (point.processes() as usize, point.awaited_peers());
-        let round_trips = u64::from(point.system.about().quorum_round_trips.max(1));
+        // Where leaders rotate, a replica learns of a commit from the next leader.
+        let round_trips =
+            u64::from(point.system.about().quorum_round_trips.max(1)) + u64::from(point.rotates_leader());
         let flight = |view: Option<&Placement>, node| {
             let Some(placement) = view else {
                 return Flight { round_trips, ..Flight::default() };
