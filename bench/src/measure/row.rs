@@ -85,6 +85,10 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let hand_overs = measured.outcome.recorder.hand_overs();
     let client_us = measured.outcome.cpu_ns as f64 / 1000.0;
     let replicas_us: f64 = measured.used.iter().map(|used| used.cpu_us as f64).sum();
+    let [leader_us, follower_us] = match trial.point.rotates_leader() {
+        true => busiest_cpu_us(&measured.used),
+        false => [true, false].map(|leads| mean_cpu_us(&measured.used, leads)),
+    };
     let leader = sites::leader(measured);
     let site_of = |leader: usize| Some(trial.point.placement.as_ref()?.replicas[leader].clone());
     let expected = expected_latency(trial.point, leader);
@@ -122,8 +126,8 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         cpu_us_per_op: per_op((!measured.used.is_empty()).then_some(client_us + replicas_us)),
         cpu_us_per_op_by_role: CpuByRole {
             client: per_op(Some(client_us)),
-            leader: per_op(mean_cpu_us(&measured.used, true)),
-            follower: per_op(mean_cpu_us(&measured.used, false)),
+            leader: per_op(leader_us),
+            follower: per_op(follower_us),
         },
         operations_per_request,
         fsyncs_per_op: per_op(sum(|used| used.syncs).map(|syncs| syncs as f64)),
@@ -247,6 +251,14 @@ fn active(faults: &[FaultEffect], start_ns: u64, end_ns: u64) -> String {
             && fault.until_ns.is_none_or(|until_ns| until_ns > start_ns)
     };
     faults.iter().filter(lasts).map(|fault| &fault.kind[..]).collect::<Vec<_>>().join(" ")
+}
+
+/// The processor time of the busiest replica, and the mean of the others.
+fn busiest_cpu_us(used: &[Used]) -> [Option<f64>; 2] {
+    let times_us = || used.iter().map(|used| used.cpu_us as f64);
+    let busiest_us = times_us().reduce(f64::max);
+    let of_others = |busiest_us| (times_us().sum::<f64>() - busiest_us) / (used.len() - 1) as f64;
+    [busiest_us, busiest_us.filter(|_| used.len() > 1).map(of_others)]
 }
 
 fn mean_cpu_us(used: &[Used], leads: bool) -> Option<f64> {

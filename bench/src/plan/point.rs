@@ -7,7 +7,7 @@ use qlab_loadgen::keys::KeyDistribution;
 use qlab_loadgen::mix::Mix;
 use qlab_loadgen::values::ValueSizes;
 use qlab_node::entry::{Configured, Entry};
-use qlab_report::cell::{OBJECTIVE, UNKNOWN_DURABILITY};
+use qlab_report::cell::{OBJECTIVE, ROTATING_ROLES, UNKNOWN_DURABILITY};
 use qlab_report::objective::Objective;
 use qlab_report::place::{Place, Step};
 use qlab_report::{Durability, Verdict};
@@ -255,6 +255,7 @@ impl Point {
             ("cluster", self.running.as_ref().map(|_| "running".to_owned())),
             // Until the cluster has said what it is.
             (UNKNOWN_DURABILITY.0, self.running.as_ref().map(|_| UNKNOWN_DURABILITY.1.to_owned())),
+            (ROTATING_ROLES.0, self.rotates_leader().then(|| ROTATING_ROLES.1.to_owned())),
             ("workload", self.preset.as_ref().map(|preset| as_one_word(&preset.name))),
             ("rmw_fraction", share(self.mix.modify_fraction())),
             ("insert_fraction", share(self.mix.insert_fraction())),

@@ -7,6 +7,9 @@ use crate::format::{
     numbers::{bytes, count},
 };
 
+/// How the load of some rows differs from that of the others.
+const ON_ROTATION: &str = "clients send each request to all replicas where leaders rotate";
+
 /// A parameter that gets a column if it varies, and a place in the caption otherwise.
 pub(crate) struct Parameter {
     pub(crate) metric: Metric,
@@ -70,6 +73,7 @@ pub(crate) fn shared_parameters<'a>(cells: impl IntoIterator<Item = &'a Cell>) -
         .iter()
         .filter(|parameter| parameter.is_shared(&cells))
         .filter_map(in_words)
+        .chain(cells.iter().any(|cell| cell.rotates_leader()).then(|| ON_ROTATION.to_owned()))
         .collect::<Vec<_>>()
         .join(", ")
 }

@@ -9,6 +9,7 @@ use crate::{Cell, spread::Spread};
 /// One system: its name, and the median processor time of each of [`ROLES`], in microseconds.
 type Bar = (String, Vec<f64>);
 const ROLES: [&str; 3] = ["load generators", "leader", "followers"];
+const ROLES_WITH_ROTATION: [&str; 3] = ["load generators", "leader or busiest", "other replicas"];
 
 /// The chart of one cell; `None` if no processor time was measured in it.
 pub fn draw(name: &str, cells: &[Cell]) -> Result<Option<String>, ChartError> {
@@ -20,7 +21,8 @@ pub(super) fn draw_on(sheet: Sheet, name: &str, cells: &[Cell]) -> Result<Option
     let systems = BTreeSet::from_iter(own.iter().map(|cell| &cell.system[..]));
     let mut bars: Vec<Bar> = systems.into_iter().filter_map(|system| bar(system, &own)).collect();
     bars.sort_by(|a, b| a.1.iter().sum::<f64>().total_cmp(&b.1.iter().sum()));
-    Bars::new(&format!("{name}: µs of processor time per operation"), &ROLES, bars, count).draw(sheet)
+    let roles = if own.iter().any(|cell| cell.rotates_leader()) { &ROLES_WITH_ROTATION } else { &ROLES };
+    Bars::new(&format!("{name}: µs of processor time per operation"), roles, bars, count).draw(sheet)
 }
 
 fn bar(system: &str, cells: &[&Cell]) -> Option<Bar> {

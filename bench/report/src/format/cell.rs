@@ -29,6 +29,10 @@ pub const OBJECTIVE: &str = "objective";
 #[doc(hidden)]
 pub const UNKNOWN_DURABILITY: (&str, &str) = ("durability", "unknown");
 
+/// The switch of a row whose replicas lead in turn, with its value.
+#[doc(hidden)]
+pub const ROTATING_ROLES: (&str, &str) = ("roles", "rotating");
+
 /// Ends an open loop whose operations have equal distances.
 const CONSTANT: &str = "/constant";
 
@@ -211,6 +215,11 @@ pub struct Cell {
 }
 
 impl Cell {
+    /// Whether its replicas lead in turn.
+    pub(crate) fn rotates_leader(&self) -> bool {
+        self.switches.get(ROTATING_ROLES.0).is_some_and(|roles| roles == ROTATING_ROLES.1)
+    }
+
     /// Operations without a result: refused, never sent or given up.
     pub const fn failed(&self) -> u64 {
         self.errors.saturating_add(self.unknown)

@@ -58,7 +58,7 @@ metrics! {
     UNKNOWN = stored("unknown", Count, "operations that were given up, so that their outcome is unknown");
     CPU = stored("cpu_us_per_op", Microseconds, "processor time per operation, of all replicas and load generators").shown("CPU\nµs/op");
     CLIENT_CPU = stored("client_cpu_us_per_op", Microseconds, "processor time per operation, of all load generators").at(&["cpu_us_per_op_by_role", "client"]);
-    LEADER_CPU = stored("leader_cpu_us_per_op", Microseconds, "processor time per operation, of the leader").at(&["cpu_us_per_op_by_role", "leader"]);
+    LEADER_CPU = stored("leader_cpu_us_per_op", Microseconds, "processor time per operation, of the leader; in a row with the switch `roles=rotating`, of the busiest replica").at(&["cpu_us_per_op_by_role", "leader"]);
     FOLLOWER_CPU = stored("follower_cpu_us_per_op", Microseconds, "processor time per operation, mean of the followers").at(&["cpu_us_per_op_by_role", "follower"]);
     OPERATIONS_PER_REQUEST = stored("operations_per_request", Number, "operations that a request carried on average");
     FSYNCS = stored("fsyncs_per_op", Number, "disk syncs per operation, all replicas").shown("fsyncs\n/op");

@@ -53,6 +53,7 @@ const COLUMNS: &[Column] = &[
     (WRITE_P99, of_mix),
     (VISIBLE_P99, figure),
     (CPU, figure),
+    (BUSIEST_CPU, figure),
     (FSYNCS, figure),
     (EXPECTED_FSYNCS, figure),
     (MESSAGES, figure),
@@ -131,9 +132,12 @@ pub(crate) fn all(cells: &[Cell]) -> MetricTable {
     let rows: Vec<Rounds<'_>> = rows(cells).into_iter().map(Rounds::of).collect();
     // Without an eventually consistent store, visibility would repeat the response time.
     let has_eventual = rows.iter().any(|it| it.row.is_eventual());
+    let has_rotation = cells.iter().any(Cell::rotates_leader);
     let is_shown = |(metric, read): &Column| {
         let is_present = |it| !["", ABSENT].contains(&&read(it, metric).value[..]);
-        (has_eventual || *metric != VISIBLE_P99) && rows.iter().any(is_present)
+        (has_eventual || *metric != VISIBLE_P99)
+            && (has_rotation || *metric != BUSIEST_CPU)
+            && rows.iter().any(is_present)
     };
     table(&rows, COLUMNS.iter().copied().filter(is_shown).collect())
 }

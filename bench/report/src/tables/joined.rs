@@ -90,6 +90,10 @@ pub(crate) fn layout(all: &[Joined<'_>]) -> Option<Layout> {
     if all.iter().any(|it| it.row.cpu_us_per_op.is_some()) {
         add(metrics::CPU.heading, &|it| number(or_absent(median(it.row.cpu_us_per_op), count)));
     }
+    if cells().any(Cell::rotates_leader) {
+        let cpu_us = |it: &Joined<'_>| median(it.row.spread(|cell| cell.cpu_us_per_op_by_role.leader));
+        add(metrics::BUSIEST_CPU.heading, &|it| number(or_absent(cpu_us(it), count)));
+    }
     Some(layout.with_failures(all.iter().map(|it| it.row.failed())))
 }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub struct CpuByRole {
     /// All load generators together.
     pub client: Option<f64>,
-    /// The replica that orders the operations.
+    /// The replica that orders the operations; the busiest one where leaders rotate.
     pub leader: Option<f64>,
     /// The mean of the other replicas.
     pub follower: Option<f64>,

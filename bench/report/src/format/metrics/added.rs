@@ -26,6 +26,7 @@ pub(crate) const WRITE_P50: Metric = WRITE.part("p50", "write\np50");
 pub(crate) const WRITE_P99: Metric = WRITE.part("p99", "write\np99");
 pub(crate) const SYNCING_SHARE: Metric = derived("syncing", Share, "the part of the window in which a member of etcd synced its log", "syncing");
 pub(crate) const SERVER_CORES: Metric = derived("server_cores", Number, "the processors that a member of etcd used, on average", "CPU\ncores");
+pub(crate) const BUSIEST_CPU: Metric = super::LEADER_CPU.shown("leader or busiest\nCPU µs/op");
 pub(crate) const USED_BY: Metric = derived("used_by", Text, "the replica whose use is predicted", "use by");
 pub(crate) const LOOP_USE: Metric = derived("loop_use", Share, "the part of one core that the main loop of a replica uses", "loop\n%");
 pub(crate) const JOURNAL_USE: Metric = derived("journal_use", Share, "the part of one core that the journal thread of a replica uses", "journal\n%");
@@ -44,4 +45,4 @@ pub(crate) const P50_AFTER: Metric = derived("p50_after", Nanoseconds, "median r
 pub(crate) const P99_AFTER: Metric = derived("p99_after", Nanoseconds, "p99 of the response times in the last third of the loss of a site", "p99\nafter");
 
 /// What only tables have.
-pub(super) const ADDED_SHOWN: &[Metric] = &[READ_P50, READ_P99, WRITE_P50, WRITE_P99, SYNCING_SHARE, SERVER_CORES, USED_BY, LOOP_USE, JOURNAL_USE, DISK_USE, SYNC_WAIT, LINK_USE, READ_EXPECTED, WRITE_EXPECTED, SITES_MEAN, WORST_SITE, WORST_MEAN, WORST_P99, LOST_SITE, LEADER_AFTER, P50_AFTER, P99_AFTER];
+pub(super) const ADDED_SHOWN: &[Metric] = &[READ_P50, READ_P99, WRITE_P50, WRITE_P99, SYNCING_SHARE, SERVER_CORES, BUSIEST_CPU, USED_BY, LOOP_USE, JOURNAL_USE, DISK_USE, SYNC_WAIT, LINK_USE, READ_EXPECTED, WRITE_EXPECTED, SITES_MEAN, WORST_SITE, WORST_MEAN, WORST_P99, LOST_SITE, LEADER_AFTER, P50_AFTER, P99_AFTER];
