@@ -3,6 +3,7 @@
 pub use qlab_clocks::sync::Clock;
 pub use qlab_epaxos::EPaxos;
 pub use qlab_gossip::{Gossip, GossipStore};
+pub use qlab_jolteon::Jolteon;
 pub use qlab_paxos::{CasPaxos, MultiPaxos, Paxos};
 pub use qlab_pbft::Pbft;
 pub use qlab_quorum::{Abd, Dynamo};
@@ -19,7 +20,7 @@ macro_rules! with_system {
     ($name:expr, $system:ident => $do:expr) => { $crate::with_system!(@every pick [$name, $system => $do]) };
     (@every $rule:ident $args:tt) => {
         $crate::with_system!(
-            @$rule $args Unreplicated Raft MultiPaxos Paxos CasPaxos EPaxos Pbft Abd Dynamo GossipStore Clock
+            @$rule $args Unreplicated Raft MultiPaxos Paxos CasPaxos EPaxos Pbft Jolteon Abd Dynamo GossipStore Clock
         )
     };
     (@names [] $($each:ident)*) => { [$(<$crate::systems::$each as $crate::systems::System>::ABOUT.name),*] };

@@ -77,6 +77,14 @@ impl Opinions {
         self.0.iter().filter(|(_, copies)| copies.remembers(copy)).map(|(peer, _)| *peer).collect()
     }
 
+    /// The peers that have stated it less than `memory` ago.
+    pub fn within(&mut self, now: Time, copy: &Digest, memory: Duration) -> NodeSet {
+        self.0
+            .iter_mut()
+            .filter_map(|(peer, copies)| copies.contains(now, copy, memory).then_some(*peer))
+            .collect()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

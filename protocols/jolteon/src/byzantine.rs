@@ -1,0 +1,74 @@
+//! The behaviours of a Byzantine replica in a measured run. Simulations draw them, too.
+
+use qlab_bft::byzantine::{Censoring, Silent, Slow, edit, with_invalid_proofs};
+use qlab_bft::request::Requests;
+use qlab_kernel::{Effects, Seat, Time};
+use qlab_system::{Behaviour, Byzantine};
+use rand::RngExt;
+use rand_pcg::Pcg32;
+
+use crate::Jolteon;
+use crate::block::Block;
+use crate::config::Config;
+use crate::message::Message;
+
+pub(crate) fn begin(behaviour: Behaviour, seat: Seat, config: &Config) -> Box<dyn Byzantine<Jolteon>> {
+    match behaviour {
+        Behaviour::Silent => Box::new(Silent(|message| matches!(message, Message::Proposal { .. }))),
+        Behaviour::Slow => Box::new(Slow::within(config.round_timeout, config.status_interval, |_| None)),
+        Behaviour::Equivocating => Box::new(Equivocating { seat, earlier: Requests::null() }),
+        Behaviour::Censoring => Box::new(Censoring::new(|_| None)),
+        Behaviour::Forging => Box::new(Forging),
+    }
+}
+
+/// Sends half of its peers another valid block of the same round: an empty one, or one with requests that it has proposed before.
+struct Equivocating {
+    seat: Seat,
+    earlier: Requests,
+}
+
+impl Byzantine<Jolteon> for Equivocating {
+    fn rewrite(&mut self, _: Time, effects: &mut Effects<Jolteon>, _: &mut Pcg32) {
+        let peers = self.seat.peers();
+        edit(effects, |to, mut message| {
+            if let Message::Proposal { block, .. } = &mut message
+                && peers.iter().take(peers.len() / 2).any(|peer| peer == to)
+            {
+                let other = if block.requests.is_empty() {
+                    self.earlier.clone()
+                } else {
+                    self.earlier = block.requests.clone();
+                    Requests::null()
+                };
+                *block = Block::new(block.id.round, block.qc.clone(), other);
+            }
+            Some(message)
+        });
+    }
+}
+
+/// Corrupts half of its signatures, and the proofs of clients in half of its proposals.
+struct Forging;
+
+impl Byzantine<Jolteon> for Forging {
+    fn rewrite(&mut self, _: Time, effects: &mut Effects<Jolteon>, chance: &mut Pcg32) {
+        edit(effects, |_, mut message| {
+            match &mut message {
+                _ if chance.random() => {}
+                Message::Proposal { block, .. } => {
+                    *block = Block::new(
+                        block.id.round,
+                        block.qc.clone(),
+                        with_invalid_proofs(&block.requests, chance),
+                    );
+                }
+                Message::Vote { signature, .. }
+                | Message::Timeout { signature, .. }
+                | Message::Checkpoint { signature, .. } => signature.0[0] ^= 1,
+                _ => {}
+            }
+            Some(message)
+        });
+    }
+}

@@ -1,0 +1,115 @@
+//! Fetches the blocks that a replica lacks below its highest QC.
+//!
+//! The correct signers of that QC have the block and all its ancestors on their disks, back to a stable checkpoint. The replica asks the
+//! signers in turn. One that cannot help has a later commit or checkpoint, and answers with its certificates. Blocks arrive oldest first,
+//! so they are executed as they come. One QC proves all blocks of a message, so catching up verifies fewer signatures than taking part.
+
+use std::sync::Arc;
+
+use qlab_kernel::{Effects, NodeId, NodeSet, Time, mutant};
+
+use crate::Jolteon;
+use crate::block::Block;
+use crate::certificate::{BlockId, Qc};
+use crate::message::{ITEMS_MAX, Message, Record};
+use crate::verification::{Checked, require};
+
+/// Most messages in one answer.
+const ANSWER_MESSAGES: usize = 8;
+/// A missing block is mostly on its way. A replica waits for this part of a status interval before it asks.
+const PATIENCE_DIVISOR: u32 = 4;
+
+#[derive(Debug, Default)]
+pub(crate) struct Fetching {
+    /// When the next signer is asked; `None` while no block is missing.
+    pub(crate) due: Option<Time>,
+    /// The last block that an answer has brought.
+    fetched: BlockId,
+    /// The peer that was asked last, until its answer ends.
+    source: Option<NodeId>,
+    turn: usize,
+}
+
+impl Jolteon {
+    pub(crate) fn fetch(&mut self, now: Time, effects: &mut Effects<Self>) {
+        let (qc, interval) = (Arc::clone(&self.safety.certificates.high), self.config.status_interval);
+        if self.tree.contains(qc.block()) {
+            self.fetching.due = None;
+        } else if *self.fetching.due.get_or_insert(now + interval / PATIENCE_DIVISOR) <= now {
+            let signers: NodeSet = qc.signatures.iter().map(|(signer, _)| *signer).collect();
+            let source = self.peer_in_turn(signers, self.fetching.turn);
+            let Fetching { fetched, turn, .. } = self.fetching;
+            let executed = self.tree.root();
+            let fetched = if self.tree.contains(fetched) { fetched } else { executed };
+            self.fetching =
+                Fetching { due: Some(now + interval), fetched, source: Some(source), turn: turn + 1 };
+            self.tell(source, Message::Fetch { qc, fetched, executed }, effects);
+        }
+    }
+
+    pub(crate) fn on_fetch(
+        &mut self,
+        from: NodeId,
+        qc: &Qc,
+        ancestors: [BlockId; 2],
+        effects: &mut Effects<Self>,
+    ) -> Checked {
+        // The QC is only sent back, but must fit beside the blocks.
+        require(qc.signatures.len() == self.quorum.certificate())?;
+        let mut tips = [&self.safety.certificates.high, qc];
+        tips.sort_by_key(|tip| std::cmp::Reverse(tip.round()));
+        match tips.iter().find_map(|tip| ancestors.iter().find_map(|ancestor| self.answer(*ancestor, tip))) {
+            Some(messages) => messages.into_iter().for_each(|message| self.tell(from, message, effects)),
+            None => self.send_certificates(from, effects),
+        }
+        Ok(())
+    }
+
+    fn answer(&self, ancestor: BlockId, tip: &Qc) -> Option<Vec<Message>> {
+        let mut chain = self.tree.chain(ancestor, tip.block())?.peekable();
+        let mut messages = Vec::new();
+        while let Some(first) = chain.next_if(|_| messages.len() < ANSWER_MESSAGES) {
+            let (mut blocks, mut bytes) = (vec![first.clone()], first.bytes());
+            while let Some(block) = chain
+                .next_if(|next| blocks.len() < ITEMS_MAX && bytes + next.bytes() <= self.config.fetched_bytes)
+            {
+                bytes += block.bytes();
+                blocks.push(block.clone());
+            }
+            let qc = Arc::clone(chain.peek().map_or(tip, |next| &next.qc));
+            let ends_answer = chain.peek().is_none() || messages.len() + 1 == ANSWER_MESSAGES;
+            messages.push(Message::Blocks { blocks, qc, ends_answer });
+        }
+        Some(messages)
+    }
+
+    pub(crate) fn on_blocks(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        (blocks, qc): (&[Block], &Qc),
+        ends_answer: bool,
+        effects: &mut Effects<Self>,
+    ) -> Checked {
+        let certified = || blocks.iter().zip(blocks.iter().skip(1).map(|child| &child.qc).chain([qc]));
+        require(mutant!(certified().all(|(block, qc)| block.id == qc.block()), UNLINKED, true))?;
+        self.verify_qc(qc)?;
+        let (rule, before) = (self.config.commit_rule, self.fetching.fetched);
+        for (block, qc) in certified() {
+            self.safety.observe_qc(qc, rule);
+            let is_new = self.tree.add(block, || effects.persist_unawaited(Record::Block(block.clone())));
+            // Known blocks count, too: an answer may consist of them.
+            if is_new || self.tree.contains(block.id) && self.fetching.source == Some(from) {
+                self.fetching.fetched = block.id;
+            }
+            self.execute_up_to(now, rule.commits(&qc.of), effects);
+        }
+        if ends_answer
+            && self.fetching.source.take_if(|source| *source == from).is_some()
+            && self.fetching.fetched != before
+        {
+            self.fetching.due = Some(now);
+        }
+        Ok(())
+    }
+}

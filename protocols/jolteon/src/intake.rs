@@ -1,0 +1,133 @@
+//! Requests from clients, and the vouches for them. The reasons are in `mempool`.
+
+use bytes::Bytes;
+use qlab_bft::lately::{Lately, Opinions};
+use qlab_bft::request::ClientRequest;
+use qlab_kernel::{Effects, NodeId, NodeSet, Refusal, Request, Ticket, Time};
+use qlab_keys::{Authentication, Digest};
+use qlab_machines::service::INTERNAL_SESSION;
+
+use crate::Jolteon;
+use crate::block::body_bytes_max;
+use crate::config::Leader;
+use crate::message::{ITEMS_MAX, Message};
+
+/// Round timeouts for which a replica stays wary, for each replica of the cluster. Crashed leaders cost less than one.
+const WARY_TIMEOUTS: u32 = 4;
+/// Round timeouts for which a replica keeps a request that is not confirmed.
+const KEPT_TIMEOUTS: u32 = 4;
+
+#[derive(Debug, Default)]
+pub(crate) struct Intake {
+    /// A request may arrive after the block that contains it.
+    pub(crate) executed: Lately,
+    vouches: Opinions,
+    /// The requests for which this replica vouches at the end of the burst.
+    to_vouch: Vec<Digest>,
+    wary_until: Option<Time>,
+}
+
+impl Intake {
+    pub(crate) const fn is_wary(&self) -> bool {
+        self.wary_until.is_some()
+    }
+
+    /// Whether a leader proposes this request only when it is confirmed.
+    pub(crate) const fn needs_vouches(&self, request: &ClientRequest) -> bool {
+        self.is_wary() || is_tick(request)
+    }
+}
+
+/// Whether a request is in the session of the replicas. Hosts accept no such request from a client.
+pub(crate) const fn is_tick(request: &ClientRequest) -> bool {
+    request.client() == INTERNAL_SESSION.owner()
+}
+
+impl Jolteon {
+    pub(crate) fn on_request(
+        &mut self,
+        now: Time,
+        ticket: Ticket,
+        request: Request,
+        proof: Bytes,
+        effects: &mut Effects<Self>,
+    ) {
+        // A request with an invalid proof is not answered, because its client is unknown.
+        let is_authentic =
+            |request: &ClientRequest| is_tick(request) || self.authenticator.is_proved(request);
+        let Some(request) = ClientRequest::new(request, proof).filter(is_authentic) else { return };
+        let batch = request.batch().clone();
+        if !self.admit(now, request) {
+            effects.refuse(ticket, batch, Refusal::Busy);
+        } else if self.config.leader == Leader::Stable && !self.leads() && !self.intake.is_wary() {
+            // A client that is told no leader sends its requests to all replicas.
+            effects.refuse(ticket, batch, Refusal::NotLeader(Some(self.round_leader())));
+        }
+    }
+
+    /// Returns false if there is no room for the request.
+    fn admit(&mut self, now: Time, request: ClientRequest) -> bool {
+        // A retry is executed again, for its answer. A stable leader takes it sooner than those that would blame it for ignoring it.
+        let memory =
+            if self.is_stable_leader() { self.config.status_interval } else { self.config.round_timeout };
+        let digest = *request.digest();
+        if self.mempool.contains(&digest) || self.intake.executed.contains(now, &digest, memory) {
+            return true;
+        }
+        let needs_vouches = self.intake.needs_vouches(&request);
+        let is_added = request.len() <= body_bytes_max(self.quorum)
+            && self.mempool.add(now, request, self.config.client_bytes_max);
+        if is_added && needs_vouches {
+            self.intake.to_vouch.push(digest);
+        }
+        is_added
+    }
+
+    /// Whether a request comes from its client, whatever the proof of a copy says.
+    pub(crate) fn is_vouched_for(&self, digest: &Digest) -> bool {
+        self.mempool.contains(digest) || self.intake.vouches.of(digest).len() >= self.quorum.weak()
+    }
+
+    pub(crate) fn on_vouch(&mut self, now: Time, from: NodeId, requests: &[Digest]) {
+        for digest in requests {
+            self.intake.vouches.add(now, from, *digest);
+            self.mempool.count(now, digest, NodeSet::from_iter([from]), 2 * self.quorum.faulty());
+        }
+    }
+
+    /// A signature is valid at all replicas or at none, so only MACs give a reason.
+    pub(crate) fn become_wary(&mut self, now: Time) {
+        let until = now + self.current_timeout() * WARY_TIMEOUTS * self.seat.members.len() as u32;
+        if self.config.authentication == Authentication::Macs
+            && self.intake.wary_until.replace(until).is_none()
+        {
+            self.vouch_for_oldest(|_| true);
+        }
+    }
+
+    /// Called in each status interval.
+    pub(crate) fn review_requests(&mut self, now: Time) {
+        self.intake.wary_until.take_if(|until| *until <= now);
+        self.mempool.expire(now, self.config.round_timeout * KEPT_TIMEOUTS);
+        let interval = self.config.status_interval;
+        self.vouch_for_oldest(|since| since + interval <= now);
+    }
+
+    fn vouch_for_oldest(&mut self, is_due: impl Fn(Time) -> bool) {
+        let oldest = self.mempool.in_turn(0, |waiting| is_due(waiting.since)).take(ITEMS_MAX);
+        self.intake.to_vouch.extend(oldest.map(ClientRequest::digest));
+    }
+
+    pub(crate) fn send_vouches(&mut self, now: Time, effects: &mut Effects<Self>) {
+        let requests = std::mem::take(&mut self.intake.to_vouch);
+        for digest in &requests {
+            if self.mempool.vouch(now, digest) {
+                let earlier = self.intake.vouches.within(now, digest, self.config.status_interval);
+                self.mempool.count(now, digest, earlier, 2 * self.quorum.faulty());
+            }
+        }
+        for requests in requests.chunks(ITEMS_MAX) {
+            self.tell_all(&Message::Vouch { requests: requests.to_vec() }, effects);
+        }
+    }
+}

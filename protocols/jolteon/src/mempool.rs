@@ -1,0 +1,150 @@
+//! Requests that a replica has from their clients and has not executed.
+//!
+//! A replica *vouches* to all peers for a request that has waited for a status interval, and again in each interval. A request is
+//! *confirmed* once 2f + 1 replicas have vouched. A replica forgets one that stays unconfirmed; its client retries. While all is well,
+//! no request waits that long. Vouches serve three purposes, and agreement depends on none of them.
+//!
+//! - **Timers** run only for confirmed requests. So a request that few replicas have makes none of them time out alone.
+//! - **A MAC may be valid at only some replicas.** A replica also believes a request that f + 1 replicas vouch for. If it cannot
+//!   authenticate a proposal, it makes all replicas *wary* for a while. They then vouch at once, and propose only confirmed requests. For
+//!   these, f + 1 correct replicas have vouched to all, so all correct replicas vote.
+//! - **Ticks of the lock service** have no client. Each replica makes the same tick when its own clock allows it, and vouches at once. A
+//!   leader proposes it when it is confirmed. So a Byzantine leader cannot shorten a lease.
+//!
+//! A Byzantine replica can keep the others wary, which costs a message delay and messages between all replicas. A faulty client that
+//! sends a request to all but a stable leader deposes that leader, which serves the other clients until then.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::time::Duration;
+
+use qlab_bft::request::ClientRequest;
+use qlab_kernel::{NodeSet, Time};
+use qlab_keys::Digest;
+
+/// Number of clients that can use their whole share at the same time.
+const FULL_SHARES: usize = 8;
+
+/// A client, and the number of the request's arrival.
+type Place = (u16, u64);
+
+#[derive(Debug, Default)]
+pub(crate) struct Mempool {
+    /// Nothing may depend on the order of this map: it differs from run to run.
+    places: HashMap<Digest, Place>,
+    queues: BTreeMap<u16, Queue>,
+    confirmed: BTreeSet<Place>,
+    arrivals: u64,
+    bytes: usize,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    requests: BTreeMap<u64, Waiting>,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+pub(crate) struct Waiting {
+    pub(crate) request: ClientRequest,
+    pub(crate) since: Time,
+    /// When this replica first vouched or the request was last confirmed, and the peers that have vouched since.
+    vouched: Option<(Time, NodeSet)>,
+}
+
+impl Mempool {
+    /// Returns false if there is no room. The first request of a client always has room, so faulty clients cannot exclude it.
+    pub(crate) fn add(&mut self, now: Time, request: ClientRequest, client_bytes_max: usize) -> bool {
+        let queue = self.queues.entry(request.client()).or_default();
+        if queue.bytes >= client_bytes_max || queue.bytes > 0 && self.bytes >= FULL_SHARES * client_bytes_max
+        {
+            return false;
+        }
+        self.arrivals += 1;
+        self.bytes += request.len();
+        queue.bytes += request.len();
+        let earlier = self.places.insert(*request.digest(), (request.client(), self.arrivals));
+        assert!(earlier.is_none(), "a request waits only once");
+        queue.requests.insert(self.arrivals, Waiting { request, since: now, vouched: None });
+        true
+    }
+
+    pub(crate) fn remove(&mut self, digest: &Digest) {
+        if self.places.is_empty() {
+            return;
+        }
+        let Some((client, arrival)) = self.places.remove(digest) else { return };
+        let queue = self.queues.get_mut(&client).expect("a place is in a queue");
+        let bytes = queue.requests.remove(&arrival).expect("a place has a request").request.len();
+        self.bytes -= bytes;
+        queue.bytes -= bytes;
+        if queue.requests.is_empty() {
+            self.queues.remove(&client);
+        }
+        self.confirmed.remove(&(client, arrival));
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.places.len()
+    }
+
+    pub(crate) fn contains(&self, digest: &Digest) -> bool {
+        self.places.contains_key(digest)
+    }
+
+    pub(crate) fn is_confirmed(&self, digest: &Digest) -> bool {
+        self.places.get(digest).is_some_and(|place| self.confirmed.contains(place))
+    }
+
+    /// The requests that `qualify`, one of each client in turn, beginning after client `last`. A client's oldest comes first.
+    pub(crate) fn in_turn(
+        &self,
+        last: u16,
+        qualify: impl Fn(&Waiting) -> bool,
+    ) -> impl Iterator<Item = &ClientRequest> {
+        let mut turns: VecDeque<_> = self.queues.values().map(|queue| queue.requests.values()).collect();
+        turns.rotate_left(self.queues.range(..=last).count());
+        std::iter::from_fn(move || {
+            loop {
+                let mut queue = turns.pop_front()?;
+                if let Some(waiting) = queue.find(|waiting| qualify(waiting)) {
+                    turns.push_back(queue);
+                    return Some(&waiting.request);
+                }
+            }
+        })
+    }
+
+    /// The oldest confirmed request of the next client after `last`.
+    pub(crate) fn next_confirmed(&self, last: u16) -> Option<&ClientRequest> {
+        let (client, arrival) = self.confirmed.range((last, u64::MAX)..).next().or(self.confirmed.first())?;
+        Some(&self.queues[client].requests[arrival].request)
+    }
+
+    /// Notes that this replica vouches for a request. Returns whether it does so for the first time.
+    pub(crate) fn vouch(&mut self, now: Time, digest: &Digest) -> bool {
+        let first = self.get_mut(digest).filter(|waiting| waiting.vouched.is_none());
+        first.map(|waiting| waiting.vouched = Some((now, NodeSet::EMPTY))).is_some()
+    }
+
+    /// Counts the vouches of peers, if this replica has vouched itself. `needed` of them confirm the request.
+    pub(crate) fn count(&mut self, now: Time, digest: &Digest, peers: NodeSet, needed: usize) {
+        let Some((at, vouchers)) = self.get_mut(digest).and_then(|it| it.vouched.as_mut()) else { return };
+        *vouchers = vouchers.union(peers);
+        if vouchers.len() >= needed {
+            (*at, *vouchers) = (now, NodeSet::EMPTY);
+            self.confirmed.insert(self.places[digest]);
+        }
+    }
+
+    /// Forgets the requests that have not been confirmed for this long.
+    pub(crate) fn expire(&mut self, now: Time, age: Duration) {
+        let is_old = |waiting: &Waiting| waiting.vouched.is_some_and(|(at, _)| at + age <= now);
+        let old: Vec<Digest> = self.in_turn(0, is_old).map(|request| *request.digest()).collect();
+        old.iter().for_each(|digest| self.remove(digest));
+    }
+
+    fn get_mut(&mut self, digest: &Digest) -> Option<&mut Waiting> {
+        let (client, arrival) = self.places.get(digest)?;
+        self.queues.get_mut(client)?.requests.get_mut(arrival)
+    }
+}

@@ -1,0 +1,206 @@
+//! When a replica gives up a leader, and how replicas reach the same round.
+//!
+//! A replica waits for two things, each for one timeout in each view. One is the next execution, while a certified block has requests.
+//! The other is one confirmed request, of each client in turn. That one deposes a stable leader that censors a client or proposes only
+//! empty blocks. A replica that lacks blocks blames no leader, but joins f + 1 replicas that do.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use qlab_kernel::{Effects, Event, Index, NodeId, Term, Time};
+use qlab_keys::{Digest, Signature};
+
+use crate::Jolteon;
+use crate::certificate::{Certificates, Signable, Tc, Timeout};
+use crate::config::Leader;
+use crate::message::Message;
+use crate::rounds::Round;
+use crate::verification::Checked;
+
+/// Maximum number of times that the timeout is doubled.
+const DOUBLINGS_MAX: u64 = 10;
+/// Views by which the last commit trails when all is well.
+const COMMIT_LAG_VIEWS: u64 = 3;
+
+#[derive(Debug, Default)]
+pub(crate) struct Pacemaker {
+    /// The view in which the timers run.
+    view: Term,
+    /// Since when this replica waits for an execution after this entry.
+    awaited_entry: Option<(Index, Time)>,
+    awaited_request: Option<(Digest, Time)>,
+    /// The client whose request was awaited last.
+    client: u16,
+    /// The latest valid timeout of each replica.
+    timeouts: BTreeMap<NodeId, (Timeout, Signature)>,
+    /// The round of the last vote at the previous status interval.
+    voted: Round,
+    /// Selects the next peer to ask for certificates.
+    turn: usize,
+}
+
+impl Pacemaker {
+    pub(crate) fn in_view(view: Term) -> Self {
+        Self { view, ..Self::default() }
+    }
+}
+
+impl Jolteon {
+    /// Depends only on certificates, so the timeouts of replicas do not drift apart. Crashed leaders alone never double it.
+    pub(crate) fn current_timeout(&self) -> Duration {
+        let [committed, current] =
+            [self.committed().round, self.safety.round()].map(|round| self.rotation.view(round).0);
+        let rotations =
+            (current - committed).saturating_sub(COMMIT_LAG_VIEWS) / self.seat.members.len() as u64;
+        self.config.round_timeout * (1 << rotations.min(DOUBLINGS_MAX))
+    }
+
+    pub(crate) fn view_deadline(&self) -> Option<Time> {
+        let Pacemaker { awaited_entry, awaited_request, .. } = self.pacemaker;
+        let since =
+            awaited_entry.map(|(_, since)| since).into_iter().chain(awaited_request.map(|(_, since)| since));
+        since.min().filter(|_| !self.safety.has_timed_out()).map(|since| since + self.current_timeout())
+    }
+
+    /// Starts and stops the timers after the inputs of a burst, and times out if one has expired.
+    pub(crate) fn keep_pace(&mut self, now: Time, effects: &mut Effects<Self>) {
+        let (view, uncommitted) = (self.rotation.view(self.safety.round()), self.uncommitted_requests());
+        let before = std::mem::replace(&mut self.pacemaker.view, view);
+        if view != before && self.config.leader == Leader::Stable {
+            self.report_view(before, view, effects);
+        }
+        let Pacemaker { awaited_entry, awaited_request, client, .. } = &mut self.pacemaker;
+        if view != before || uncommitted.is_none() {
+            (*awaited_entry, *awaited_request) = (None, None);
+        }
+        let Some(uncommitted) = uncommitted else { return };
+        let running = awaited_entry.filter(|(index, _)| *index == self.applied);
+        *awaited_entry = (uncommitted > 0).then(|| running.unwrap_or((self.applied, now)));
+        *awaited_request =
+            awaited_request.filter(|(digest, _)| self.mempool.contains(digest)).or_else(|| {
+                let request = self.mempool.next_confirmed(*client)?;
+                *client = request.client();
+                Some((*request.digest(), now))
+            });
+        if self.view_deadline().is_some_and(|deadline| deadline <= now) {
+            self.time_out(effects);
+        }
+    }
+
+    fn report_view(&self, before: Term, view: Term, effects: &mut Effects<Self>) {
+        if self.quorum.primary(before) == self.seat.me {
+            effects.event(Event::Deposed(before));
+        }
+        effects.event(Event::ViewEntered(view));
+        if self.leads() {
+            effects.event(Event::Elected(view));
+        }
+    }
+
+    fn time_out(&mut self, effects: &mut Effects<Self>) {
+        self.safety.timed_out = self.rotation.last_of_view(self.safety.round());
+        self.persist_state(effects);
+        self.counts.timeouts += 1;
+        effects.event(Event::Campaigned(self.rotation.view(self.safety.timed_out).next()));
+        self.send_timeout(effects);
+    }
+
+    fn send_timeout(&mut self, effects: &mut Effects<Self>) {
+        let (round, certificates) = (self.safety.timed_out, self.safety.certificates.clone());
+        let signature =
+            self.authenticator.sign(&Timeout { round, high_round: certificates.high.round() }.statement());
+        self.promise(self.seat.members, &Message::Timeout { round, certificates, signature }, effects);
+    }
+
+    pub(crate) fn on_timeout(
+        &mut self,
+        from: NodeId,
+        round: Round,
+        certificates: Certificates,
+        signature: Signature,
+        effects: &mut Effects<Self>,
+    ) -> Checked {
+        let timeout = Timeout { round, high_round: certificates.high.round() };
+        self.on_certificates(certificates, effects)?;
+        if round != self.rotation.last_of_view(self.safety.round()) {
+            self.send_certificates(from, effects);
+            return Ok(());
+        }
+        self.pacemaker.timeouts.retain(|_, (held, _)| held.round == round);
+        if self.pacemaker.timeouts.contains_key(&from) {
+            return Ok(());
+        }
+        self.verify_signature(from, &timeout, signature)?;
+        let timeouts = &mut self.pacemaker.timeouts;
+        timeouts.insert(from, (timeout, signature));
+        if timeouts.len() == self.quorum.certificate() {
+            let signatures = timeouts
+                .iter()
+                .map(|(signer, (it, signature))| (*signer, (it.high_round, *signature)))
+                .collect();
+            self.enter_after(&Arc::new(Tc { round, signatures }), effects);
+        } else if timeouts.len() >= self.quorum.weak() && !self.safety.has_timed_out() {
+            self.time_out(effects);
+        }
+        Ok(())
+    }
+
+    fn enter_after(&mut self, tc: &Arc<Tc>, effects: &mut Effects<Self>) {
+        if self.safety.observe_tc(tc) {
+            self.send_certificates(self.round_leader(), effects);
+        }
+    }
+
+    /// Verifies and adopts the certificates that are news here.
+    pub(crate) fn on_certificates(
+        &mut self,
+        certificates: Certificates,
+        effects: &mut Effects<Self>,
+    ) -> Checked {
+        let (Certificates { high, commit, tc, stable }, rule) = (certificates, self.config.commit_rule);
+        for qc in [high, commit] {
+            if qc.round() > self.safety.certificates.high.round()
+                || rule.commits(&qc.of).round > self.committed().round
+            {
+                self.verify_qc(&qc)?;
+                self.safety.observe_qc(&qc, rule);
+            }
+        }
+        if let Some(tc) = tc.filter(|tc| tc.round >= self.safety.round()) {
+            self.verify_tc(&tc)?;
+            self.enter_after(&tc, effects);
+        }
+        if stable.of.index > self.stable().index {
+            self.verify_certificate(&stable, None)?;
+            self.stabilize(stable, effects);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn send_certificates(&mut self, to: NodeId, effects: &mut Effects<Self>) {
+        if to != self.seat.me {
+            self.tell(to, Message::Certificates(self.safety.certificates.clone()), effects);
+        }
+    }
+
+    /// Called in each status interval. A replica that has not voted asks one peer, so an idle cluster sends a linear number of messages.
+    pub(crate) fn repeat_and_ask(&mut self, effects: &mut Effects<Self>) {
+        if self.safety.has_timed_out() {
+            self.send_timeout(effects);
+        }
+        if std::mem::replace(&mut self.pacemaker.voted, self.safety.voted.round) != self.safety.voted.round {
+            return;
+        }
+        self.repeat_round(effects);
+        self.pacemaker.turn += 1;
+        let (round, high_round) = (self.safety.round(), self.safety.certificates.high.round());
+        let status = Message::Status {
+            round,
+            high_round,
+            committed: self.committed().round,
+            stable: self.stable().index,
+        };
+        self.tell(self.peer_in_turn(self.seat.members, self.pacemaker.turn), status, effects);
+    }
+}

@@ -1,0 +1,105 @@
+//! What a leader does: it makes a QC from votes, and proposes the next block.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+use qlab_bft::request::{ClientRequest, REQUESTS_MAX, Requests};
+use qlab_kernel::{Effects, Event, NodeId, Time};
+use qlab_keys::{Digest, Signature};
+
+use crate::Jolteon;
+use crate::block::{Block, body_bytes_max};
+use crate::certificate::{Certificate, Signable, Vote};
+use crate::mempool::Waiting;
+use crate::message::Message;
+use crate::rounds::Round;
+
+#[derive(Debug, Default)]
+pub(crate) struct Proposing {
+    /// The latest vote of each replica.
+    votes: BTreeMap<NodeId, Received>,
+    /// The round of the highest QC when requests were last executed. Peers may lack that QC until a block carries it.
+    pub(crate) unannounced: Option<Round>,
+}
+
+#[derive(Debug)]
+struct Received {
+    vote: Vote,
+    signature: Signature,
+    is_verified: bool,
+}
+
+impl Jolteon {
+    /// Signatures are verified together, once they are enough for a QC.
+    pub(crate) fn on_vote(
+        &mut self,
+        from: NodeId,
+        vote: Vote,
+        signature: Signature,
+        effects: &mut Effects<Self>,
+    ) {
+        let (round, votes) = (vote.block.round, &mut self.proposing.votes);
+        let is_latest = votes.get(&from).is_none_or(|held| held.vote.block.round < round);
+        if round <= self.safety.certificates.high.round() || !is_latest {
+            return;
+        }
+        votes.insert(from, Received { vote, signature, is_verified: from == self.seat.me });
+        if votes.values().filter(|held| held.vote == vote).count() < self.quorum.certificate() {
+            return;
+        }
+        let unverified = votes.iter().filter(|(_, held)| held.vote == vote && !held.is_verified);
+        let (voters, claims): (Vec<_>, Vec<_>) =
+            unverified.map(|(voter, held)| (*voter, vote.claim(*voter, held.signature))).unzip();
+        for (voter, is_valid) in voters.into_iter().zip(self.authenticator.verify_all(&claims)) {
+            if is_valid {
+                votes.entry(voter).and_modify(|held| held.is_verified = true);
+            } else {
+                votes.remove(&voter);
+                effects.event(Event::Misbehaved(voter));
+            }
+        }
+        let matching = votes.iter().filter(|(_, held)| held.vote == vote);
+        let signatures: Vec<_> = matching.map(|(voter, held)| (*voter, held.signature)).collect();
+        if signatures.len() == self.quorum.certificate() {
+            self.safety.observe_qc(&Arc::new(Certificate { of: vote, signatures }), self.config.commit_rule);
+        }
+    }
+
+    /// Proposes waiting requests. Proposes an empty block if earlier requests need it for their commit, or for their answers.
+    pub(crate) fn propose(&mut self, now: Time, effects: &mut Effects<Self>) {
+        if !self.leads() || !self.safety.is_open() {
+            return;
+        }
+        let qc = Arc::clone(&self.safety.certificates.high);
+        let Some(branch) = self.tree.branch(qc.block()) else { return };
+        let taken = self.requests_after(&branch);
+        let is_settled = branch.iter().all(|block| block.requests.is_empty());
+        if taken.is_empty() && is_settled && self.proposing.unannounced != Some(qc.round()) {
+            return;
+        }
+        let block = Block::new(self.safety.round(), qc, Requests::new(taken));
+        let tc = self.safety.certificates.tc.clone();
+        self.counts.blocks += 1;
+        self.tell_all(&Message::Proposal { block: block.clone(), tc: tc.clone() }, effects);
+        self.voting.add_own(block, tc);
+        self.store_proposals(effects);
+        self.vote(now, effects);
+    }
+
+    /// The requests for a block that extends `branch`. The clients' turns continue along the chain, so a lost block costs no client its turn.
+    fn requests_after(&self, branch: &[&Block]) -> Vec<ClientRequest> {
+        let earlier = || branch.iter().flat_map(|block| block.requests.iter());
+        let ordered: HashSet<&Digest> = earlier().map(ClientRequest::digest).collect();
+        let last = earlier().next_back().map_or(self.last_client, ClientRequest::client);
+        let qualifies = |Waiting { request, .. }: &Waiting| {
+            !ordered.contains(request.digest())
+                && (!self.intake.needs_vouches(request) || self.mempool.is_confirmed(request.digest()))
+        };
+        let (bytes_max, mut bytes) = (self.config.block_bytes.min(body_bytes_max(self.quorum)), 0);
+        let fitting = self.mempool.in_turn(last, qualifies).take_while(|request| {
+            bytes += request.len();
+            bytes <= bytes_max || bytes == request.len()
+        });
+        fitting.take(if self.config.batching { REQUESTS_MAX } else { 1 }).cloned().collect()
+    }
+}
