@@ -84,7 +84,7 @@ use crate::common::files::{is_path, read_file};
 pub const MAIN_JOB: &str = "comparison";
 
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 27] = [
+const EMBEDDED: [(&str, &str); 30] = [
     (MAIN_JOB, include_str!("../plans/comparison.toml")),
     ("quick", include_str!("../plans/quick.toml")),
     ("floor", include_str!("../plans/floor.toml")),
@@ -103,6 +103,9 @@ const EMBEDDED: [(&str, &str); 27] = [
     ("membership", include_str!("../plans/membership.toml")),
     ("random-faults", include_str!("../plans/random-faults.toml")),
     ("byzantine", include_str!("../plans/byzantine.toml")),
+    ("bft", include_str!("../plans/bft.toml")),
+    ("bft-regions", include_str!("../plans/bft-regions.toml")),
+    ("bft-small", include_str!("../plans/bft-small.toml")),
     ("products", include_str!("../plans/products.toml")),
     ("products-faults", include_str!("../plans/products-faults.toml")),
     ("products-control", include_str!("../plans/products-control.toml")),
@@ -328,6 +331,7 @@ mod tests {
             error,
             "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, ablation, ablation-capacity, \
              quorum, wan, locks, faults, quorum-faults, outages, partitions, membership, random-faults, byzantine, \
+             bft, bft-regions, bft-small, \
              products, products-faults, products-control, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \
              clock-quick, or give the path of a .toml file"
         );

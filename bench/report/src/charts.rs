@@ -48,7 +48,7 @@ use plotters::{drawing::DrawingAreaErrorKind, style::RGBColor};
 pub(crate) use self::sheet::is_chart;
 
 /// The colours of all charts.
-pub(crate) const COLOURS: [RGBColor; 12] = [
+pub(crate) const COLOURS: [RGBColor; 13] = [
     RGBColor(31, 119, 180),
     RGBColor(214, 95, 14),
     RGBColor(44, 140, 60),
@@ -61,10 +61,11 @@ pub(crate) const COLOURS: [RGBColor; 12] = [
     RGBColor(230, 120, 200),
     RGBColor(20, 40, 140),
     RGBColor(240, 175, 0),
+    RGBColor(120, 20, 20),
 ];
 
 /// The systems that have a colour of their own, in the order of [`COLOURS`].
-const COLOURED: [&str; 11] = [
+const COLOURED: [&str; 12] = [
     "raft",
     "multi-paxos",
     "gossip",
@@ -76,6 +77,7 @@ const COLOURED: [&str; 11] = [
     "unreplicated",
     "etcd",
     "epaxos",
+    "jolteon",
 ];
 
 /// The colours of lines that show these systems. A system's first line has the same colour in every chart. Further lines, and those

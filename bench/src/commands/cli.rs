@@ -224,7 +224,7 @@ pub struct CellArgs {
     /// unknown name lists all.
     #[arg(long, value_name = "SYSTEM.OPTION=VALUE,…")]
     pub option: Vec<String>,
-    /// Number of replicas, 1 to 63, or a range such as 3..15. Of several, a system skips those that it cannot have [default: 3, for pbft 4]; the unreplicated server always has one.
+    /// Number of replicas, 1 to 63, or a range such as 3..15. Of several, a system skips those that it cannot have [default: 3, for a Byzantine protocol 4]; the unreplicated server always has one.
     #[arg(long, value_name = "N,…", conflicts_with = "endpoints")]
     pub replicas: Vec<String>,
     /// Instead of replicas, the number f of faults that are tolerated: 2f + 1 replicas, or 3f + 1 for a Byzantine protocol.
