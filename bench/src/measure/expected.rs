@@ -140,6 +140,16 @@ mod tests {
     }
 
     #[test]
+    fn options_that_the_formulas_account_for_keep_the_expected_latency() {
+        let expected = |option: &str| expected_ms("jolteon", "virginia", &format!("jolteon.{option}"));
+        assert!(
+            expected("commit_rule = 'two-chain'").unwrap() < expected("commit_rule = 'three-chain'").unwrap()
+        );
+        assert!(expected("leader = 'stable'").is_some());
+        assert_eq!(expected("batching = false"), None);
+    }
+
+    #[test]
     fn nothing_is_expected_where_the_number_of_steps_is_not_certain() {
         for more in ["read_fraction = 0.5", "faults = \"delay@1s\"", "raft.leader_write = \"first\""] {
             assert_eq!(expected_ms("raft", "virginia", more), None, "{more}");

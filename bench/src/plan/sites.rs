@@ -276,6 +276,17 @@ mod tests {
     }
 
     #[test]
+    fn only_a_stable_leader_has_a_site() {
+        let text = "name = 'x'\n[[cell]]\nname = 'a'\nsystem = 'jolteon'\nsites = 'virginia+ireland'\n\
+            leader_site = 'all'\njolteon.leader = ['rotating', 'stable']";
+        let plan = Draft::parse("x", text).and_then(Draft::finish).unwrap();
+        assert_eq!(
+            Vec::from_iter(plan.points.iter().map(|point| point.rotates_leader())),
+            [true, false, false]
+        );
+    }
+
+    #[test]
     fn each_site_leads_in_turn_in_systems_with_a_leader() {
         let cell = "system = ['raft', 'abd']\nsites = 'virginia+ireland+tokyo+london'\nleader_site = 'all'\nclient_site = 'all'";
         let plan = plan(cell).unwrap();

@@ -19,6 +19,7 @@ mod products;
 mod programs;
 mod reference;
 mod releases;
+mod rotation;
 mod run;
 mod running;
 mod schedules;

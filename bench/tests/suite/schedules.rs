@@ -18,7 +18,7 @@ fn faults_of(cell: &Value) -> &Vec<Value> {
     faults
 }
 
-const STORES: &str = "unreplicated,raft,multi-paxos,pbft,abd,caspaxos,paxos,epaxos,dynamo,gossip";
+const STORES: &str = "unreplicated,raft,multi-paxos,pbft,jolteon,abd,caspaxos,paxos,epaxos,dynamo,gossip";
 
 /// The exit code and the rows of a run in which all replicas end once. Every key is written again several times afterwards.
 fn after_an_outage(fault: &str, flags: &str) -> (Option<i32>, Vec<Value>) {
@@ -34,12 +34,12 @@ fn after_an_outage(fault: &str, flags: &str) -> (Option<i32>, Vec<Value>) {
 #[test]
 fn no_store_loses_a_synced_write_when_the_power_fails() {
     let (code, cells) = after_an_outage("power-loss", &format!("--system {STORES} --read-fraction 0.5"));
-    assert_eq!((code, cells.iter().map(|cell| faults_of(cell).len()).sum::<usize>()), (Some(0), 10));
+    assert_eq!((code, cells.iter().map(|cell| faults_of(cell).len()).sum::<usize>()), (Some(0), 11));
 }
 
 #[test]
 fn every_store_without_syncs_is_violated_by_a_power_failure_although_its_keys_are_only_overwritten() {
-    expect_violations(&format!("--system {STORES}"), 10);
+    expect_violations(&format!("--system {STORES}"), 11);
 }
 
 #[test]

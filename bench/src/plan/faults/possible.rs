@@ -289,7 +289,7 @@ mod tests {
 
     #[test]
     fn a_random_schedule_depends_on_its_seed_alone_and_can_be_typed_back() {
-        for system in ["raft", "pbft", "dynamo", "unreplicated", "etcd"] {
+        for system in ["raft", "pbft", "jolteon", "dynamo", "unreplicated", "etcd"] {
             let cell = format!("system = \"{system}\"");
             let drawn =
                 |header: &str, faults: &str| plan(header, &cell, faults).unwrap().points[0].faults.clone();

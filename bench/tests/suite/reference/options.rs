@@ -31,7 +31,10 @@ fn declaration(system: &str) -> (&'static str, Vec<String>) {
     match system {
         "gossip" => ("GossipSetup", vec!["bench/src/plan/gossip.rs".into()]),
         "clock" => ("ClockSetup", vec!["bench/src/plan/clocks.rs".into()]),
-        "pbft" => ("Config", [config("pbft/src"), vec!["protocols/core/keys/src/lib.rs".into()]].concat()),
+        "pbft" | "jolteon" => (
+            "Config",
+            [config(&format!("{system}/src")), vec!["protocols/core/keys/src/lib.rs".into()]].concat(),
+        ),
         "multi-paxos" => ("Config", config("paxos/src/multi")),
         "paxos" => ("Config", config("paxos/src/single")),
         "caspaxos" => ("Config", config("paxos/src/cas")),
