@@ -9,28 +9,34 @@ use rand_pcg::Pcg32;
 
 use crate::Jolteon;
 use crate::block::Block;
+use crate::certificate::Signable;
 use crate::config::Config;
 use crate::message::Message;
+use crate::rounds::Rotation;
 
 pub(crate) fn begin(behaviour: Behaviour, seat: Seat, config: &Config) -> Box<dyn Byzantine<Jolteon>> {
     match behaviour {
         Behaviour::Silent => Box::new(Silent(|message| matches!(message, Message::Proposal { .. }))),
         Behaviour::Slow => Box::new(Slow::within(config.round_timeout, config.status_interval, |_| None)),
-        Behaviour::Equivocating => Box::new(Equivocating { seat, earlier: Requests::null() }),
+        Behaviour::Equivocating => {
+            Box::new(Equivocating { seat, config: config.clone(), earlier: Requests::null() })
+        }
         Behaviour::Censoring => Box::new(Censoring::new(|_| None)),
         Behaviour::Forging => Box::new(Forging),
     }
 }
 
 /// Sends half of its peers another valid block of the same round: an empty one, or one with requests that it has proposed before.
+/// Votes for both.
 struct Equivocating {
     seat: Seat,
+    config: Config,
     earlier: Requests,
 }
 
 impl Byzantine<Jolteon> for Equivocating {
     fn rewrite(&mut self, _: Time, effects: &mut Effects<Jolteon>, _: &mut Pcg32) {
-        let peers = self.seat.peers();
+        let (peers, mut second) = (self.seat.peers(), None);
         edit(effects, |to, mut message| {
             if let Message::Proposal { block, .. } = &mut message
                 && peers.iter().take(peers.len() / 2).any(|peer| peer == to)
@@ -42,9 +48,16 @@ impl Byzantine<Jolteon> for Equivocating {
                     Requests::null()
                 };
                 *block = Block::new(block.id.round, block.qc.clone(), other);
+                second = Some(block.vote());
             }
             Some(message)
         });
+        let Some(vote) = second else { return };
+        let next_leader = Rotation::new(self.seat.members, &self.config).leader(vote.block.round.next());
+        if next_leader != self.seat.me {
+            let signature = self.config.keys.sign(self.seat.me, &vote.statement());
+            effects.send_early(next_leader, Message::Vote { vote, signature });
+        }
     }
 }
 

@@ -20,15 +20,19 @@ use crate::tree::Tree;
 use crate::verification::Checked;
 
 /// Signed checkpoints that are kept for each replica.
-const SIGNED_MAX: usize = 16;
+const SIGNED_MAX: usize = 128;
+/// Most blocks between two checkpoints. Each round may leave an abandoned block in the journal, however small the executed one is.
+const BLOCKS_MAX: usize = 1024;
+/// Status intervals after which a replica asks for a snapshot although blocks arrive. A Byzantine peer may send one at a time.
+const INTERVALS_BEHIND_MAX: u32 = 20;
 
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
     /// Bytes of the blocks that were executed since the last checkpoint.
     bytes: usize,
-    /// That checkpoint, and whether this replica has signed it since its start.
+    /// That checkpoint, and those that this replica has yet to sign.
     reached: Checkpoint,
-    is_signed: bool,
+    unsigned: Vec<Checkpoint>,
     signed: BTreeMap<NodeId, BTreeMap<Index, (Checkpoint, Signature)>>,
     pub(crate) snapshots: BTreeMap<Index, Snapshot>,
     /// The last stable checkpoint that was considered for the journal.
@@ -37,6 +41,8 @@ pub(crate) struct Checkpoints {
     pub(crate) transfer: StateTransfer<Checkpoint>,
     /// The last executed block at the previous status interval.
     executed: BlockId,
+    /// Status intervals for which this replica has been behind the stable checkpoint.
+    intervals_behind: u32,
 }
 
 impl Checkpoints {
@@ -45,19 +51,20 @@ impl Checkpoints {
         Self {
             bytes: 0,
             reached: Checkpoint::default(),
-            is_signed: true,
+            unsigned: Vec::new(),
             signed: BTreeMap::new(),
             snapshots: base.map(|snapshot| (snapshot.index, snapshot)).into_iter().collect(),
             considered: images.index(),
             images,
             transfer: StateTransfer::new(seat, chunk_bytes),
             executed: BlockId::default(),
+            intervals_behind: 0,
         }
     }
 
     /// Counts an executed block. Returns whether it is a checkpoint.
     pub(crate) fn count(&mut self, block_bytes: usize, interval_bytes: usize) -> bool {
-        self.images.log_grew(block_bytes);
+        let block_bytes = block_bytes.max(interval_bytes.div_ceil(BLOCKS_MAX));
         let is_due = self.bytes + block_bytes >= interval_bytes;
         self.bytes = if is_due { 0 } else { self.bytes + block_bytes };
         is_due
@@ -71,8 +78,9 @@ impl Jolteon {
     }
 
     pub(crate) fn reach(&mut self, checkpoint: Checkpoint, effects: &mut Effects<Self>) {
-        (self.checkpoints.reached, self.checkpoints.is_signed) = (checkpoint, false);
+        self.checkpoints.reached = checkpoint;
         if checkpoint.index >= self.stable().index {
+            self.checkpoints.unsigned.push(checkpoint);
             effects.commit(Commit::Capture);
         }
     }
@@ -81,14 +89,9 @@ impl Jolteon {
         self.checkpoints.snapshots.insert(index, Snapshot { index, term: Term::ZERO, image });
     }
 
-    fn sign_checkpoint(&mut self, effects: &mut Effects<Self>) {
-        let (checkpoint, was_signed) =
-            (self.checkpoints.reached, std::mem::replace(&mut self.checkpoints.is_signed, true));
+    fn sign_checkpoint(&mut self, checkpoint: Checkpoint, effects: &mut Effects<Self>) {
         if checkpoint.index <= self.stable().index {
             return;
-        }
-        if !was_signed {
-            self.persist_state(effects);
         }
         let signature = self.authenticator.sign(&checkpoint.statement());
         self.promise(self.seat.members, &Message::Checkpoint { checkpoint, signature }, effects);
@@ -132,11 +135,15 @@ impl Jolteon {
 
     /// Called in each status interval. A replica that is behind the stable checkpoint and gets no blocks asks for the snapshot.
     pub(crate) fn review_checkpoints(&mut self, now: Time, effects: &mut Effects<Self>) {
-        self.sign_checkpoint(effects);
+        if self.checkpoints.unsigned.is_empty() {
+            self.sign_checkpoint(self.checkpoints.reached, effects);
+        }
         let (stable, root) = (self.stable(), self.tree.root());
-        let Checkpoints { transfer, executed, .. } = &mut self.checkpoints;
+        let Checkpoints { transfer, executed, intervals_behind, .. } = &mut self.checkpoints;
         transfer.forget_old(now, self.config.status_interval);
-        if std::mem::replace(executed, root) == root && stable.index > self.applied {
+        *intervals_behind = if stable.index > self.applied { *intervals_behind + 1 } else { 0 };
+        let gets_blocks = std::mem::replace(executed, root) != root;
+        if *intervals_behind > if gets_blocks { INTERVALS_BEHIND_MAX } else { 0 } {
             transfer.pursue(&stable, effects);
         } else {
             transfer.end();
@@ -146,10 +153,14 @@ impl Jolteon {
 
 /// Snapshots in memory and in the journal.
 impl Jolteon {
-    /// Signs a new checkpoint, drops what the stable one replaces, and writes the pieces of a snapshot that are due.
+    /// Signs new checkpoints, drops what the stable one replaces, and writes the pieces of a snapshot that are due.
     pub(crate) fn compact(&mut self, effects: &mut Effects<Self>) {
-        if !self.checkpoints.is_signed {
-            self.sign_checkpoint(effects);
+        for checkpoint in std::mem::take(&mut self.checkpoints.unsigned) {
+            self.persist_state(effects);
+            self.sign_checkpoint(checkpoint, effects);
+        }
+        if let bytes @ 1.. = self.tree.take_added_bytes() {
+            self.checkpoints.images.log_grew(bytes);
         }
         let (stable, retained_bytes) = (self.stable(), self.config.retained_log_bytes);
         let Checkpoints { snapshots, considered, images, transfer, .. } = &mut self.checkpoints;
@@ -192,6 +203,7 @@ impl Jolteon {
         (self.tree, self.applied, self.mempool) =
             (Tree::with_root(stable.block), stable.index, Mempool::default());
         (self.checkpoints.bytes, self.checkpoints.considered) = (0, stable.index);
+        self.checkpoints.intervals_behind = 0;
         self.checkpoints.images.installed(&snapshot, first, last);
         self.checkpoints.snapshots.insert(stable.index, snapshot);
         self.fetching.due = Some(now);

@@ -31,9 +31,9 @@ pub struct Config {
     /// Bytes at which a block takes no further request, at most 1 MiB. A round trip orders one block, so this limits the throughput
     /// between distant replicas.
     pub block_bytes: usize,
-    /// Bytes of executed blocks between two checkpoints.
+    /// Bytes of executed blocks between two checkpoints. There is one at least every 1,024 blocks.
     pub checkpoint_bytes: usize,
-    /// Minimum bytes of executed blocks before a snapshot replaces them in the journal.
+    /// Minimum bytes of blocks before a snapshot replaces them in the journal.
     pub snapshot_log_bytes: usize,
     #[serde(skip)]
     pub(crate) keys: Keyring,

@@ -30,8 +30,7 @@ impl Jolteon {
             self.applied = self.applied.next();
             effects.commit(Commit::Apply { index: self.applied, batch: writes(&mut self.packer, &requests) });
         }
-        if let Some(last) = requests.iter().next_back() {
-            self.last_client = last.client();
+        if !requests.is_empty() {
             self.proposing.unannounced = Some(self.safety.certificates.high.round());
             answer_reads(&requests, effects);
             requests.iter().for_each(|request| self.mempool.remove(request.digest()));

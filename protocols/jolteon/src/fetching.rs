@@ -4,6 +4,7 @@
 //! signers in turn. One that cannot help has a later commit or checkpoint, and answers with its certificates. Blocks arrive oldest first,
 //! so they are executed as they come. One QC proves all blocks of a message, so catching up verifies fewer signatures than taking part.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use qlab_kernel::{Effects, NodeId, NodeSet, Time, mutant};
@@ -23,8 +24,8 @@ const PATIENCE_DIVISOR: u32 = 4;
 pub(crate) struct Fetching {
     /// When the next signer is asked; `None` while no block is missing.
     pub(crate) due: Option<Time>,
-    /// The last block that an answer has brought.
-    fetched: BlockId,
+    /// The last block that each peer has brought. If they shared one, a Byzantine peer could set it back.
+    fetched: BTreeMap<NodeId, BlockId>,
     /// The peer that was asked last, until its answer ends.
     source: Option<NodeId>,
     turn: usize,
@@ -38,11 +39,16 @@ impl Jolteon {
         } else if *self.fetching.due.get_or_insert(now + interval / PATIENCE_DIVISOR) <= now {
             let signers: NodeSet = qc.signatures.iter().map(|(signer, _)| *signer).collect();
             let source = self.peer_in_turn(signers, self.fetching.turn);
-            let Fetching { fetched, turn, .. } = self.fetching;
             let executed = self.tree.root();
-            let fetched = if self.tree.contains(fetched) { fetched } else { executed };
-            self.fetching =
-                Fetching { due: Some(now + interval), fetched, source: Some(source), turn: turn + 1 };
+            let fetched = self
+                .fetching
+                .fetched
+                .get(&source)
+                .copied()
+                .filter(|it| self.tree.contains(*it))
+                .unwrap_or(executed);
+            (self.fetching.due, self.fetching.source) = (Some(now + interval), Some(source));
+            self.fetching.turn += 1;
             self.tell(source, Message::Fetch { qc, fetched, executed }, effects);
         }
     }
@@ -94,20 +100,17 @@ impl Jolteon {
         let certified = || blocks.iter().zip(blocks.iter().skip(1).map(|child| &child.qc).chain([qc]));
         require(mutant!(certified().all(|(block, qc)| block.id == qc.block()), UNLINKED, true))?;
         self.verify_qc(qc)?;
-        let (rule, before) = (self.config.commit_rule, self.fetching.fetched);
+        let (rule, mut has_advanced) = (self.config.commit_rule, false);
         for (block, qc) in certified() {
             self.safety.observe_qc(qc, rule);
-            let is_new = self.tree.add(block, || effects.persist_unawaited(Record::Block(block.clone())));
+            self.tree.add(block, || effects.persist_unawaited(Record::Block(block.clone())));
             // Known blocks count, too: an answer may consist of them.
-            if is_new || self.tree.contains(block.id) && self.fetching.source == Some(from) {
-                self.fetching.fetched = block.id;
+            if self.tree.contains(block.id) {
+                has_advanced = self.fetching.fetched.insert(from, block.id) != Some(block.id);
             }
             self.execute_up_to(now, rule.commits(&qc.of), effects);
         }
-        if ends_answer
-            && self.fetching.source.take_if(|source| *source == from).is_some()
-            && self.fetching.fetched != before
-        {
+        if ends_answer && self.fetching.source.take_if(|source| *source == from).is_some() && has_advanced {
             self.fetching.due = Some(now);
         }
         Ok(())

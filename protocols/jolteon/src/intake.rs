@@ -95,10 +95,12 @@ impl Jolteon {
         }
     }
 
-    /// A signature is valid at all replicas or at none, so only MACs give a reason.
+    /// A signature is valid at all replicas or at none, so only MACs give a reason. A stable leader ignores it: its clients send
+    /// to no peer that could vouch, and if its block stalls, its successor is wary.
     pub(crate) fn become_wary(&mut self, now: Time) {
         let until = now + self.current_timeout() * WARY_TIMEOUTS * self.seat.members.len() as u32;
         if self.config.authentication == Authentication::Macs
+            && !self.is_stable_leader()
             && self.intake.wary_until.replace(until).is_none()
         {
             self.vouch_for_oldest(|_| true);

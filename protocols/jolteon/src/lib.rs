@@ -16,8 +16,8 @@
 //!
 //! # Why it is safe
 //!
-//! 1. A correct replica votes in ascending rounds, and in none up to a round that it has timed out. That round, its highest QC, its lock
-//!    and the block are durable before a vote or timeout counts, at a peer or at itself. So restarts change none of this.
+//! 1. A correct replica votes in ascending rounds, and in none up to a round that it has timed out. A vote or timeout counts, at a peer or at
+//!    itself, only when its round is durable, and with a vote also the block, its QC and the lock. So restarts change none of this.
 //! 2. Two quorums share a correct replica. By point 1, a round has at most one certified block. Its QC names its true ancestors, and
 //!    the QC inside it is valid, because correct voters have checked that.
 //! 3. **Two chains.** Let B of round r and its child of round r + 1 be certified. Then f + 1 correct replicas had the QC of B before they

@@ -11,7 +11,7 @@
 //! - **Ticks of the lock service** have no client. Each replica makes the same tick when its own clock allows it, and vouches at once. A
 //!   leader proposes it when it is confirmed. So a Byzantine leader cannot shorten a lease.
 //!
-//! A Byzantine replica can keep the others wary, which costs a message delay and messages between all replicas. A faulty client that
+//! A Byzantine replica can keep rotating leaders wary, which costs a message delay and messages between all replicas. A faulty client that
 //! sends a request to all but a stable leader deposes that leader, which serves the other clients until then.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};

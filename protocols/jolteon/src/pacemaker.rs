@@ -2,7 +2,11 @@
 //!
 //! A replica waits for two things, each for one timeout in each view. One is the next execution, while a certified block has requests.
 //! The other is one confirmed request, of each client in turn. That one deposes a stable leader that censors a client or proposes only
-//! empty blocks. A replica that lacks blocks blames no leader, but joins f + 1 replicas that do.
+//! empty blocks. A replica that lacks blocks blames no leader, but joins f + 1 replicas that do. Its timers run on, or a leader
+//! could restart them by sending blocks out of order.
+//!
+//! As in PBFT, a replica that gives up a stable leader alone only follows until the view ends. It repeats its timeout meanwhile, and f
+//! Byzantine replicas can end the view with it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -60,7 +64,11 @@ impl Jolteon {
         let Pacemaker { awaited_entry, awaited_request, .. } = self.pacemaker;
         let since =
             awaited_entry.map(|(_, since)| since).into_iter().chain(awaited_request.map(|(_, since)| since));
-        since.min().filter(|_| !self.safety.has_timed_out()).map(|since| since + self.current_timeout())
+        since.min().filter(|_| self.may_blame()).map(|since| since + self.current_timeout())
+    }
+
+    fn may_blame(&self) -> bool {
+        !self.safety.has_timed_out() && self.uncommitted_requests().is_some()
     }
 
     /// Starts and stops the timers after the inputs of a burst, and times out if one has expired.
@@ -71,7 +79,7 @@ impl Jolteon {
             self.report_view(before, view, effects);
         }
         let Pacemaker { awaited_entry, awaited_request, client, .. } = &mut self.pacemaker;
-        if view != before || uncommitted.is_none() {
+        if view != before {
             (*awaited_entry, *awaited_request) = (None, None);
         }
         let Some(uncommitted) = uncommitted else { return };

@@ -18,6 +18,8 @@ use crate::rounds::Round;
 pub(crate) struct Proposing {
     /// The latest vote of each replica.
     votes: BTreeMap<NodeId, Received>,
+    /// The client whose request this replica proposed last. Each leader keeps its own turn, which no Byzantine one can reset.
+    last_client: u16,
     /// The round of the highest QC when requests were last executed. Peers may lack that QC until a block carries it.
     pub(crate) unannounced: Option<Round>,
 }
@@ -77,6 +79,7 @@ impl Jolteon {
         if taken.is_empty() && is_settled && self.proposing.unannounced != Some(qc.round()) {
             return;
         }
+        self.proposing.last_client = taken.last().map_or(self.proposing.last_client, ClientRequest::client);
         let block = Block::new(self.safety.round(), qc, Requests::new(taken));
         let tc = self.safety.certificates.tc.clone();
         self.counts.blocks += 1;
@@ -86,17 +89,16 @@ impl Jolteon {
         self.vote(now, effects);
     }
 
-    /// The requests for a block that extends `branch`. The clients' turns continue along the chain, so a lost block costs no client its turn.
+    /// The requests for a block that extends `branch`.
     fn requests_after(&self, branch: &[&Block]) -> Vec<ClientRequest> {
-        let earlier = || branch.iter().flat_map(|block| block.requests.iter());
-        let ordered: HashSet<&Digest> = earlier().map(ClientRequest::digest).collect();
-        let last = earlier().next_back().map_or(self.last_client, ClientRequest::client);
+        let earlier = branch.iter().flat_map(|block| block.requests.iter());
+        let ordered: HashSet<&Digest> = earlier.map(ClientRequest::digest).collect();
         let qualifies = |Waiting { request, .. }: &Waiting| {
             !ordered.contains(request.digest())
                 && (!self.intake.needs_vouches(request) || self.mempool.is_confirmed(request.digest()))
         };
         let (bytes_max, mut bytes) = (self.config.block_bytes.min(body_bytes_max(self.quorum)), 0);
-        let fitting = self.mempool.in_turn(last, qualifies).take_while(|request| {
+        let fitting = self.mempool.in_turn(self.proposing.last_client, qualifies).take_while(|request| {
             bytes += request.len();
             bytes <= bytes_max || bytes == request.len()
         });

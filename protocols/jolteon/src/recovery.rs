@@ -74,7 +74,6 @@ pub(crate) fn recover(
         safety,
         tree,
         applied: base.index,
-        last_client: 0,
         packer: Default::default(),
         mempool: Default::default(),
         intake: Default::default(),

@@ -35,9 +35,8 @@ pub struct Jolteon {
 
     pub(crate) safety: Safety,
     pub(crate) tree: Tree,
-    /// The last entry of the state machine, and the client of the last executed request.
+    /// The last entry of the state machine.
     pub(crate) applied: Index,
-    pub(crate) last_client: u16,
     pub(crate) packer: qlab_parts::Intake,
 
     pub(crate) mempool: Mempool,

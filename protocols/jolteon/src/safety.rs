@@ -16,7 +16,7 @@ pub struct Safety {
     pub(crate) voted: BlockId,
     pub(crate) timed_out: Round,
     /// The paper's *r_lock*. Only the three-chain rule reads it.
-    locked: Round,
+    pub(crate) locked: Round,
     pub(crate) certificates: Certificates,
 }
 

@@ -174,6 +174,30 @@ fn a_stable_leader_that_ignores_one_client_is_replaced_although_it_serves_anothe
 }
 
 #[test]
+fn a_stable_leader_cannot_restart_timers_by_sending_blocks_out_of_order() {
+    let mut world = World::new(4, stable());
+    world.send(1, &[0]);
+    for turn in 0..8 {
+        let mut is_first = true;
+        world.cluster.network = Box::new(move |_, to, message| {
+            let is_aimed_at = to.0 == 1 + turn % 3 && matches!(message, Message::Proposal { .. });
+            (!(is_aimed_at && std::mem::take(&mut is_first))).then_some(message)
+        });
+        world.write(1);
+        world.cluster.pass(TIMEOUT / 5);
+    }
+    assert_eq!(world.cluster.members[2].core().leader(), Some(NodeId(1)));
+}
+
+#[test]
+fn a_doubt_does_not_make_a_stable_leader_wait_for_vouches() {
+    let mut world = World::new(4, stable());
+    world.cluster.members[0].give(Input::Message { from: NodeId(3), message: Message::Doubt });
+    world.write(1);
+    assert_eq!(world.applied(), [1; 4]);
+}
+
+#[test]
 fn macs_that_are_valid_only_at_the_leaders_cost_one_round() {
     let mut world = World::new(4, Config::default());
     for _ in 0..6 {

@@ -17,6 +17,7 @@ pub(crate) struct Tree {
     /// Executed blocks that peers may still fetch, oldest first.
     history: VecDeque<Executed>,
     history_bytes: usize,
+    added_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -48,9 +49,15 @@ impl Tree {
     pub(crate) fn add(&mut self, block: &Block, record: impl FnOnce() -> Lsn) -> bool {
         let fits = self.contains(block.parent()) && !self.contains(block.id);
         if fits {
+            self.added_bytes += block.bytes();
             self.pending.insert(block.id, (block.clone(), record()));
         }
         fits
+    }
+
+    /// Bytes of the blocks that were added since the last call.
+    pub(crate) fn take_added_bytes(&mut self) -> usize {
+        std::mem::take(&mut self.added_bytes)
     }
 
     /// The blocks after the root up to `tip`, oldest first; `None` if `tip` is missing or does not extend the root.

@@ -62,14 +62,15 @@ impl Jolteon {
     pub(crate) fn store_proposals(&mut self, effects: &mut Effects<Self>) {
         let proposals = &mut self.voting.proposals;
         proposals.retain(|round, _| *round > self.tree.root().round);
+        // First, or the leader of a forgotten round could have one block after another stored.
+        while proposals.len() > PROPOSALS_MAX {
+            proposals.pop_first();
+        }
         for Proposal { block, .. } in proposals.values() {
             let is_new = self.tree.add(block, || effects.persist_unawaited(Record::Block(block.clone())));
             if is_new && self.mempool.len() > 0 {
                 block.requests.iter().for_each(|request| effects.batches(request.batch()));
             }
-        }
-        while proposals.len() > PROPOSALS_MAX {
-            proposals.pop_first();
         }
     }
 

@@ -1,4 +1,7 @@
 //! Client requests, and the bodies of log entries that contain them.
+//!
+//! A proof never expires, and only the table of sessions keeps a request from being executed twice. That table remembers the last 4,096
+//! evicted sessions or more. A Byzantine leader can replay the requests of an older one.
 
 use std::sync::Arc;
 

@@ -2,6 +2,8 @@
 //!
 //! At least f + 1 correct replicas have the snapshot at the last stable checkpoint. One peer sends it, piece by piece; the others send the
 //! hashes of the same pieces. A piece is correct if f + 1 replicas report the same hash for it, because one of them is correct.
+//!
+//! A source is replaced only if it stops or lies. A Byzantine one can slow a transfer to one piece in three status intervals.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

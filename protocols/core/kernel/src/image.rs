@@ -95,6 +95,13 @@ impl Image {
         groups.is_empty()
     }
 
+    /// Whether one is a clone of the other.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_shared_with(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     /// The BLAKE3 hash of all bytes.
     #[must_use]
     pub fn hash(&self) -> [u8; 32] {

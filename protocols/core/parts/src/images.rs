@@ -121,7 +121,10 @@ impl Images {
 
     /// Frees an image in steps, once nothing else holds it.
     pub fn free_later(&mut self, image: Image) {
-        self.to_free.push_back(image);
+        // Two clones in the queue would wait for each other for ever.
+        if !self.to_free.iter().any(|queued| queued.is_shared_with(&image)) {
+            self.to_free.push_back(image);
+        }
     }
 
     /// Whether to ask the state machine for a snapshot after `applied`: a peer needs one, or the log has grown by at least
@@ -275,6 +278,15 @@ mod tests {
     /// A snapshot whose image has 9 bytes.
     fn image(index: u64) -> Snapshot {
         Snapshot { index: Index(index), term: Term::ZERO, image: Bytes::from_static(b"state").into() }
+    }
+
+    #[test]
+    fn an_image_that_is_handed_over_twice_is_freed() {
+        let (mut images, image) = (Images::default(), Image::from(bytes::Bytes::from_static(b"state")));
+        images.free_later(image.clone());
+        images.free_later(image);
+        images.log_grew(1);
+        assert!(images.to_free.is_empty());
     }
 
     #[test]

@@ -12,8 +12,9 @@ use qlab_keys::{Digest, request_statement};
 
 use crate::Jolteon;
 use crate::block::Block;
-use crate::certificate::{BlockId, Qc};
+use crate::certificate::{BlockId, Certificates, Qc};
 use crate::config::{CommitRule, Config};
+use crate::intake::is_tick;
 use crate::message::{Message, Record};
 use crate::rounds::Round;
 
@@ -25,12 +26,16 @@ const REPORTED: &str = "J3 a timeout reports the certificate of every block that
 const EXTENDS: &str = "J4 later certified blocks extend a committed block";
 const COMMITTED: &str = "J5 replicas execute only committed blocks";
 const AUTHENTIC: &str = "J6 certified blocks contain only requests that their clients sent";
+const SIGNED: &str = "J7 timeout certificates and stable checkpoints rest on 2f + 1 disks";
 
 /// What a disk says about the promises of its replica.
 #[derive(Clone, Debug, Default)]
 struct Promises {
     voted: Round,
     timed_out: Round,
+    high_round: Round,
+    locked: Round,
+    executed: Round,
     blocks: BTreeSet<BlockId>,
 }
 
@@ -40,7 +45,9 @@ impl Content for Promises {
     fn apply(&mut self, record: &Record) {
         match record {
             Record::Block(block) => _ = self.blocks.insert(block.id),
-            Record::State { safety, .. } => {
+            Record::State { safety, executed } => {
+                (self.high_round, self.locked, self.executed) =
+                    (safety.certificates.high.round(), safety.locked, executed.round);
                 (self.voted, self.timed_out) =
                     (self.voted.max(safety.voted.round), self.timed_out.max(safety.timed_out));
             }
@@ -53,7 +60,6 @@ impl Content for Promises {
 #[derive(Clone, Debug, Default)]
 struct Sent {
     votes: BTreeMap<Round, BlockId>,
-    timed_out: Round,
     /// The highest round of a QC in a block that it has voted for.
     high_round: Round,
 }
@@ -75,6 +81,8 @@ pub struct JolteonLaws {
     committed: BTreeSet<BlockId>,
     /// The requests of each correct client.
     asked: BTreeMap<u16, BTreeSet<Digest>>,
+    /// What correct replicas have vouched for. They do so at once for their own ticks.
+    vouched: BTreeSet<Digest>,
 }
 
 impl Laws<Jolteon> for JolteonLaws {
@@ -89,6 +97,7 @@ impl Laws<Jolteon> for JolteonLaws {
             certified: BTreeMap::from([Default::default()]),
             committed: BTreeSet::from([BlockId::default()]),
             asked: BTreeMap::new(),
+            vouched: BTreeSet::new(),
         }
     }
 
@@ -97,17 +106,12 @@ impl Laws<Jolteon> for JolteonLaws {
         for outgoing in &output.released {
             match &outgoing.message {
                 Message::Vote { vote, .. } => {
-                    if vote.block.round <= self.sent[process].timed_out {
-                        return broken(
-                            ONE_VOTE,
-                            format!("{node} votes for {:?} after its timeout", vote.block),
-                        );
-                    }
                     self.count_vote(node, vote.block)?;
                 }
                 Message::Timeout { round, certificates, .. } => {
                     self.check_timeout(node, *round, certificates.high.round())?
                 }
+                Message::Vouch { requests } => self.vouched.extend(requests),
                 _ => {}
             }
         }
@@ -116,10 +120,21 @@ impl Laws<Jolteon> for JolteonLaws {
                 self.check_qc(node, &block.qc)?;
                 self.blocks.entry(block.id).or_insert_with(|| (block.clone(), NodeSet::EMPTY));
             }
+            if let (Record::State { safety, .. }, before) = (record, &self.disks.disk(process).written)
+                && (before.voted.next()..=before.timed_out).contains(&safety.voted.round)
+            {
+                return broken(ONE_VOTE, format!("{node} votes for {:?} after its timeout", safety.voted));
+            }
             self.disks.write(process, *lsn, record.clone());
         }
         self.check_qc(node, &core.safety.certificates.high)?;
         self.check_qc(node, &core.safety.certificates.commit)?;
+        let Certificates { tc, stable, .. } = &core.safety.certificates;
+        if !self.has_quorum(|disk| tc.as_ref().is_none_or(|tc| disk.timed_out >= tc.round))
+            || !self.has_quorum(|disk| disk.executed >= stable.of.block.round)
+        {
+            return broken(SIGNED, format!("{node} holds {tc:?} and {stable:?}"));
+        }
         if !self.committed.contains(&core.tree.root()) {
             return broken(COMMITTED, format!("{node} has executed {:?}", core.tree.root()));
         }
@@ -146,9 +161,15 @@ impl Laws<Jolteon> for JolteonLaws {
 }
 
 impl JolteonLaws {
-    fn check_timeout(&mut self, node: NodeId, round: Round, high_round: Round) -> Verdict {
-        let (sent, disk) = (&mut self.sent[usize::from(node.0)], &self.disks.disk(node.0.into()).durable);
-        sent.timed_out = sent.timed_out.max(round);
+    /// Whether the Byzantine replicas and the correct ones with such a disk are 2f + 1.
+    fn has_quorum(&self, holds: impl Fn(&Promises) -> bool) -> bool {
+        let correct = NodeSet::first(self.disks.nodes()).difference(self.byzantine).iter();
+        correct.filter(|node| holds(&self.disks.disk(node.0.into()).durable)).count() + self.byzantine.len()
+            >= self.quorum.certificate()
+    }
+
+    fn check_timeout(&self, node: NodeId, round: Round, high_round: Round) -> Verdict {
+        let (sent, disk) = (&self.sent[usize::from(node.0)], &self.disks.disk(node.0.into()).durable);
         if disk.timed_out < round {
             return broken(DURABLE, format!("{node} times out {round:?}"));
         }
@@ -162,14 +183,16 @@ impl JolteonLaws {
 
     /// A leader's vote to itself shows only here.
     fn check_qc(&mut self, holder: NodeId, qc: &Qc) -> Verdict {
-        if self.certified.get(&qc.round()) == Some(&qc.block()) {
+        if qc.round() == Round(0) {
             return Ok(());
         }
         let signers: NodeSet = qc.signatures.iter().map(|(signer, _)| *signer).collect();
-        if signers.len() < self.quorum.certificate() {
+        let is_true = self.blocks.get(&qc.block()).is_some_and(|(block, _)| block.vote() == qc.of);
+        if signers.len() < self.quorum.certificate() || !is_true {
             return broken(VALID_QC, format!("{holder} holds {qc:?}"));
         }
-        signers.difference(self.byzantine).iter().try_for_each(|voter| self.count_vote(voter, qc.block()))
+        let uncounted = signers.difference(self.byzantine).difference(self.blocks[&qc.block()].1);
+        uncounted.iter().try_for_each(|voter| self.count_vote(voter, qc.block()))
     }
 
     fn count_vote(&mut self, voter: NodeId, id: BlockId) -> Verdict {
@@ -181,6 +204,9 @@ impl JolteonLaws {
             return broken(ONE_VOTE, format!("{voter} votes for {other:?} and {id:?}"));
         }
         let (block, voters) = self.blocks.get_mut(&id).expect("a durable block is known");
+        if disk.high_round < block.qc.round() || disk.locked < block.qc.of.parent.round {
+            return broken(DURABLE, format!("{voter} votes for {id:?} without the QC or the lock"));
+        }
         sent.high_round = sent.high_round.max(block.qc.round());
         if voters.insert(voter) && voters.len() + self.byzantine.len() == self.quorum.certificate() {
             self.certify(id)?;
@@ -193,7 +219,9 @@ impl JolteonLaws {
             return broken(ONE_BLOCK, format!("{other:?} and {id:?}"));
         }
         for request in self.blocks[&id].0.requests.iter() {
-            if self.asked.get(&request.client()).is_some_and(|asked| !asked.contains(request.digest())) {
+            if self.asked.get(&request.client()).is_some_and(|asked| !asked.contains(request.digest()))
+                || is_tick(request) && !self.vouched.contains(request.digest())
+            {
                 return broken(AUTHENTIC, format!("{id:?} contains {request:?}"));
             }
         }
