@@ -2,7 +2,7 @@
 
 use qlab_bft::byzantine::{Censoring, Silent, Slow, edit, with_invalid_proofs};
 use qlab_bft::request::Requests;
-use qlab_kernel::{Effects, Seat, Time};
+use qlab_kernel::{Effects, NodeId, Seat, Time};
 use qlab_system::{Behaviour, Byzantine};
 use rand::RngExt;
 use rand_pcg::Pcg32;
@@ -11,12 +11,14 @@ use crate::Jolteon;
 use crate::block::Block;
 use crate::certificate::Signable;
 use crate::config::Config;
-use crate::message::Message;
+use crate::message::{Message, Record};
 use crate::rounds::Rotation;
 
 pub(crate) fn begin(behaviour: Behaviour, seat: Seat, config: &Config) -> Box<dyn Byzantine<Jolteon>> {
     match behaviour {
-        Behaviour::Silent => Box::new(Silent(|message| matches!(message, Message::Proposal { .. }))),
+        Behaviour::Silent => {
+            Box::new(Silent(|message| matches!(message, Message::Proposal { .. } | Message::Outline(_))))
+        }
         Behaviour::Slow => Box::new(Slow::within(config.round_timeout, config.status_interval, |_| None)),
         Behaviour::Equivocating => {
             Box::new(Equivocating { seat, config: config.clone(), earlier: Requests::null() })
@@ -24,6 +26,27 @@ pub(crate) fn begin(behaviour: Behaviour, seat: Seat, config: &Config) -> Box<dy
         Behaviour::Censoring => Box::new(Censoring::new(|_| None)),
         Behaviour::Forging => Box::new(Forging),
     }
+}
+
+/// The blocks that the core has stored in this burst.
+pub(crate) fn stored(effects: &Effects<Jolteon>) -> Vec<Block> {
+    let block = |(_, record): (_, &Record)| {
+        if let Record::Block(block) = record { Some(block.clone()) } else { None }
+    };
+    effects.records().filter_map(block).collect()
+}
+
+/// Changes or drops messages, after replacing each outline by its proposal.
+pub(crate) fn edit_whole(
+    effects: &mut Effects<Jolteon>,
+    mut change: impl FnMut(NodeId, Message) -> Option<Message>,
+) {
+    let blocks = stored(effects);
+    edit(effects, |to, message| {
+        let Message::Outline(outline) = message else { return change(to, message) };
+        let block = blocks.iter().find(|block| block.id == outline.block)?.clone();
+        change(to, Message::Proposal { block, tc: outline.tc.clone() })
+    });
 }
 
 /// Sends half of its peers another valid block of the same round: an empty one, or one with requests that it has proposed before.
@@ -37,7 +60,7 @@ struct Equivocating {
 impl Byzantine<Jolteon> for Equivocating {
     fn rewrite(&mut self, _: Time, effects: &mut Effects<Jolteon>, _: &mut Pcg32) {
         let (peers, mut second) = (self.seat.peers(), None);
-        edit(effects, |to, mut message| {
+        edit_whole(effects, |to, mut message| {
             if let Message::Proposal { block, .. } = &mut message
                 && peers.iter().take(peers.len() / 2).any(|peer| peer == to)
             {
@@ -66,7 +89,7 @@ struct Forging;
 
 impl Byzantine<Jolteon> for Forging {
     fn rewrite(&mut self, _: Time, effects: &mut Effects<Jolteon>, chance: &mut Pcg32) {
-        edit(effects, |_, mut message| {
+        edit_whole(effects, |_, mut message| {
             match &mut message {
                 _ if chance.random() => {}
                 Message::Proposal { block, .. } => {

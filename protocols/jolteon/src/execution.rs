@@ -33,8 +33,7 @@ impl Jolteon {
         if !requests.is_empty() {
             self.proposing.unannounced = Some(self.safety.certificates.high.round());
             answer_reads(&requests, effects);
-            requests.iter().for_each(|request| self.mempool.remove(request.digest()));
-            self.intake.executed.add_entry(now, requests, self.config.round_timeout);
+            self.retire(now, requests);
         }
         if is_checkpoint {
             self.reach(Checkpoint { index: self.applied, block: id }, effects);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use qlab_bft::lately::{Lately, Opinions};
-use qlab_bft::request::ClientRequest;
+use qlab_bft::request::{ClientRequest, Requests};
 use qlab_kernel::{Effects, NodeId, NodeSet, Refusal, Request, Ticket, Time};
 use qlab_keys::{Authentication, Digest};
 use qlab_machines::service::INTERNAL_SESSION;
@@ -20,7 +20,7 @@ const KEPT_TIMEOUTS: u32 = 4;
 #[derive(Debug, Default)]
 pub(crate) struct Intake {
     /// A request may arrive after the block that contains it.
-    pub(crate) executed: Lately,
+    executed: Lately,
     vouches: Opinions,
     /// The requests for which this replica vouches at the end of the burst.
     to_vouch: Vec<Digest>,
@@ -67,11 +67,11 @@ impl Jolteon {
 
     /// Returns false if there is no room for the request.
     fn admit(&mut self, now: Time, request: ClientRequest) -> bool {
-        // A retry is executed again, for its answer. A stable leader takes it sooner than those that would blame it for ignoring it.
-        let memory =
-            if self.is_stable_leader() { self.config.status_interval } else { self.config.round_timeout };
+        // A retry is executed again, for its answer. A stable leader must not ignore one for which its peers would blame it.
         let digest = *request.digest();
-        if self.mempool.contains(&digest) || self.intake.executed.contains(now, &digest, memory) {
+        let is_late = !self.is_stable_leader()
+            && self.intake.executed.contains(now, &digest, self.config.round_timeout);
+        if is_late || self.mempool.contains(&digest) {
             return true;
         }
         let needs_vouches = self.intake.needs_vouches(&request);
@@ -81,6 +81,19 @@ impl Jolteon {
             self.intake.to_vouch.push(digest);
         }
         is_added
+    }
+
+    /// Ends the wait for executed requests. A rotating leader need only remember those that have yet to arrive.
+    pub(crate) fn retire(&mut self, now: Time, requests: Requests) {
+        let rotates = self.config.leader == Leader::Rotating;
+        for digest in requests.iter().map(ClientRequest::digest) {
+            if !self.mempool.remove(digest) && rotates {
+                self.intake.executed.add(now, *digest);
+            }
+        }
+        if !rotates {
+            self.intake.executed.add_entry(now, requests, self.config.round_timeout);
+        }
     }
 
     /// Whether a request comes from its client, whatever the proof of a copy says.

@@ -8,7 +8,7 @@
 //! # Differences from the paper
 //!
 //! - Certificates list their signatures. There are no threshold signatures, so each replica verifies up to 2f + 1 for a block.
-//! - Blocks contain the requests, as PBFT's entries do. There is no separate layer that spreads them.
+//! - No separate layer spreads requests. Clients send them to all rotating leaders; a stable leader passes them on, as in PBFT.
 //! - A leader holds a *view* of one or more rounds, and a timeout is always for the last round of the view: see `rounds`.
 //! - A vote also names the block's parent and grandparent, so one QC proves a commit.
 //! - An idle cluster proposes nothing and runs no timer.
@@ -53,7 +53,7 @@
 //! | `safety` | the durable state, with **the rules for votes and commits** |
 //! | `replica` | inputs, and the order of work in a burst |
 //! | `verification` | checks of signatures and certificates |
-//! | `proposing`, `voting` | the steady state |
+//! | `proposing`, `outlines`, `voting` | the steady state |
 //! | `pacemaker` | timers, timeouts, and the exchange of certificates |
 //! | `mempool`, `intake` | requests that wait, and who knows that they are authentic |
 //! | `tree`, `execution` | blocks before and after their commit |
@@ -75,6 +75,7 @@ mod formulas;
 mod intake;
 mod mempool;
 mod message;
+mod outlines;
 mod pacemaker;
 mod proposing;
 mod recovery;

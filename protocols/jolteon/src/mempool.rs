@@ -14,9 +14,10 @@
 //! A Byzantine replica can keep rotating leaders wary, which costs a message delay and messages between all replicas. A faulty client that
 //! sends a request to all but a stable leader deposes that leader, which serves the other clients until then.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use hashbrown::HashMap;
 use qlab_bft::request::ClientRequest;
 use qlab_kernel::{NodeSet, Time};
 use qlab_keys::Digest;
@@ -68,11 +69,9 @@ impl Mempool {
         true
     }
 
-    pub(crate) fn remove(&mut self, digest: &Digest) {
-        if self.places.is_empty() {
-            return;
-        }
-        let Some((client, arrival)) = self.places.remove(digest) else { return };
+    /// Returns whether the request was here.
+    pub(crate) fn remove(&mut self, digest: &Digest) -> bool {
+        let Some((client, arrival)) = self.places.remove(digest) else { return false };
         let queue = self.queues.get_mut(&client).expect("a place is in a queue");
         let bytes = queue.requests.remove(&arrival).expect("a place has a request").request.len();
         self.bytes -= bytes;
@@ -81,6 +80,7 @@ impl Mempool {
             self.queues.remove(&client);
         }
         self.confirmed.remove(&(client, arrival));
+        true
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -89,6 +89,11 @@ impl Mempool {
 
     pub(crate) fn contains(&self, digest: &Digest) -> bool {
         self.places.contains_key(digest)
+    }
+
+    pub(crate) fn get(&self, digest: &Digest) -> Option<&ClientRequest> {
+        let (client, arrival) = self.places.get(digest)?;
+        Some(&self.queues[client].requests[arrival].request)
     }
 
     pub(crate) fn is_confirmed(&self, digest: &Digest) -> bool {
@@ -140,7 +145,7 @@ impl Mempool {
     pub(crate) fn expire(&mut self, now: Time, age: Duration) {
         let is_old = |waiting: &Waiting| waiting.vouched.is_some_and(|(at, _)| at + age <= now);
         let old: Vec<Digest> = self.in_turn(0, is_old).map(|request| *request.digest()).collect();
-        old.iter().for_each(|digest| self.remove(digest));
+        old.iter().for_each(|digest| _ = self.remove(digest));
     }
 
     fn get_mut(&mut self, digest: &Digest) -> Option<&mut Waiting> {

@@ -9,6 +9,7 @@ use qlab_parts::snapshot::Chunk;
 
 use crate::block::Block;
 use crate::certificate::{BlockId, Certificates, Checkpoint, Qc, Tc, Vote};
+use crate::outlines::Outline;
 use crate::rounds::Round;
 use crate::safety::Safety;
 
@@ -23,6 +24,9 @@ pub enum Message {
         block: Block,
         tc: Option<Arc<Tc>>,
     },
+    Outline(Arc<Outline>),
+    /// The sender cannot fill the outline of this round.
+    WantProposal(Round),
     /// To the leader of the next round.
     Vote {
         vote: Vote,
@@ -80,7 +84,7 @@ pub enum Message {
 impl qlab_kernel::Message for Message {
     fn lane(&self) -> Lane {
         match self {
-            Self::Proposal { .. } | Self::Blocks { .. } | Self::State(_) => Lane::Bulk,
+            Self::Proposal { .. } | Self::Outline(_) | Self::Blocks { .. } | Self::State(_) => Lane::Bulk,
             _ => Lane::Control,
         }
     }
@@ -113,6 +117,8 @@ wire!(enum Message {
     10 => FetchState { index, have_bytes, hashes },
     11 => State(chunk),
     12 => StateHashes { index, offset, digests: ShortList<ITEMS_MAX> },
+    13 => Outline(outline),
+    14 => WantProposal(round),
 });
 wire!(enum Record {
     0 => Block(block),

@@ -1,8 +1,9 @@
 //! What a leader does: it makes a QC from votes, and proposes the next block.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hashbrown::HashSet;
 use qlab_bft::request::{ClientRequest, REQUESTS_MAX, Requests};
 use qlab_kernel::{Effects, Event, NodeId, Time};
 use qlab_keys::{Digest, Signature};
@@ -10,8 +11,10 @@ use qlab_keys::{Digest, Signature};
 use crate::Jolteon;
 use crate::block::{Block, body_bytes_max};
 use crate::certificate::{Certificate, Signable, Vote};
+use crate::config::Leader;
 use crate::mempool::Waiting;
 use crate::message::Message;
+use crate::outlines::Outline;
 use crate::rounds::Round;
 
 #[derive(Debug, Default)]
@@ -83,7 +86,13 @@ impl Jolteon {
         let block = Block::new(self.safety.round(), qc, Requests::new(taken));
         let tc = self.safety.certificates.tc.clone();
         self.counts.blocks += 1;
-        self.tell_all(&Message::Proposal { block: block.clone(), tc: tc.clone() }, effects);
+        let proposal = match self.config.leader {
+            Leader::Rotating if !block.requests.is_empty() => {
+                Message::Outline(Arc::new(Outline::of(&block, tc.clone())))
+            }
+            _ => Message::Proposal { block: block.clone(), tc: tc.clone() },
+        };
+        self.tell_all(&proposal, effects);
         self.voting.add_own(block, tc);
         self.store_proposals(effects);
         self.vote(now, effects);

@@ -78,6 +78,7 @@ pub(crate) fn recover(
         mempool: Default::default(),
         intake: Default::default(),
         proposing: Default::default(),
+        outlines: Vec::new(),
         voting: Default::default(),
         fetching: Default::default(),
         checkpoints: Checkpoints::new(seat, config.snapshot_chunk_bytes, images, snapshot),

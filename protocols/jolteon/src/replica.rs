@@ -15,6 +15,7 @@ use crate::fetching::Fetching;
 use crate::intake::Intake;
 use crate::mempool::Mempool;
 use crate::message::{Message, Record};
+use crate::outlines::Unfilled;
 use crate::pacemaker::Pacemaker;
 use crate::proposing::Proposing;
 use crate::recovery;
@@ -42,6 +43,7 @@ pub struct Jolteon {
     pub(crate) mempool: Mempool,
     pub(crate) intake: Intake,
     pub(crate) proposing: Proposing,
+    pub(crate) outlines: Vec<Unfilled>,
     pub(crate) voting: Voting,
     pub(crate) pacemaker: Pacemaker,
     pub(crate) fetching: Fetching,
@@ -110,6 +112,7 @@ impl Protocol for Jolteon {
     }
 
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
+        self.fill_outlines(now, effects);
         self.store_proposals(effects);
         self.execute_committed(now, effects);
         self.vote(now, effects);
@@ -122,7 +125,8 @@ impl Protocol for Jolteon {
     }
 
     fn deadline(&self) -> Option<Time> {
-        [Some(self.status_at), self.view_deadline(), self.fetching.due].into_iter().flatten().min()
+        let outline = self.outlines.first().map(|oldest| oldest.until);
+        [Some(self.status_at), outline, self.view_deadline(), self.fetching.due].into_iter().flatten().min()
     }
 
     fn leader(&self) -> Option<NodeId> {
@@ -172,6 +176,8 @@ impl Jolteon {
     ) -> Checked {
         match message {
             Message::Proposal { block, tc } => self.on_proposal(from, block, tc)?,
+            Message::Outline(outline) => self.on_outline(now, from, outline),
+            Message::WantProposal(round) => self.send_proposal(from, round, effects),
             Message::Vote { vote, signature } => self.on_vote(from, vote, signature, effects),
             Message::Timeout { round, certificates, signature } => {
                 self.on_timeout(from, round, certificates, signature, effects)?

@@ -33,20 +33,19 @@ impl World {
         Self { cluster: Cluster::new(replicas, &config), config, requests: 0 }
     }
 
-    /// A client sends a new request to all replicas. Its MAC is invalid at those in `invalid_at`.
-    fn send(&mut self, client: u16, invalid_at: &[usize]) {
+    /// A new request of a client. Its MAC is invalid at those in `invalid_at`.
+    fn request(&mut self, client: u16, invalid_at: &[usize]) -> Input<Message> {
         self.requests += 1;
         let request =
             Request::Write(Batch::of(SessionId::owned(client, 1), Sequence(self.requests), &[b"x"]));
         let mut proof = self.config.keys.prover(client, Authentication::Macs).prove(&request).to_vec();
         invalid_at.iter().for_each(|replica| proof[replica * MAC_BYTES] ^= 1);
-        for member in &mut self.cluster.members {
-            member.give(Input::Request {
-                ticket: Ticket(1),
-                request: request.clone(),
-                proof: proof.clone().into(),
-            });
-        }
+        Input::Request { ticket: Ticket(1), request, proof: proof.into() }
+    }
+
+    fn send(&mut self, client: u16, invalid_at: &[usize]) {
+        let request = self.request(client, invalid_at);
+        self.cluster.members.iter_mut().for_each(|member| member.give(request.clone()));
     }
 
     fn write(&mut self, count: usize) {
@@ -195,6 +194,19 @@ fn a_doubt_does_not_make_a_stable_leader_wait_for_vouches() {
     world.cluster.members[0].give(Input::Message { from: NodeId(3), message: Message::Doubt });
     world.write(1);
     assert_eq!(world.applied(), [1; 4]);
+}
+
+#[test]
+fn a_request_that_only_a_rotating_leader_has_costs_no_round() {
+    let mut world = World::new(4, Config::default());
+    let request = world.request(0, &[]);
+    world.cluster.members[0].give(request.clone());
+    world.cluster.settle();
+    world.cluster.pass(TIMEOUT / 50);
+    assert_eq!(world.applied(), [1; 4]);
+    world.cluster.members[1..].iter_mut().for_each(|member| member.give(request.clone()));
+    world.cluster.pass(4 * TIMEOUT);
+    assert_eq!((world.applied(), world.total("timeouts")), (vec![1; 4], 0), "late copies are ignored");
 }
 
 #[test]

@@ -58,6 +58,16 @@ impl Jolteon {
         Ok(())
     }
 
+    pub(crate) fn send_proposal(&mut self, to: NodeId, round: Round, effects: &mut Effects<Self>) {
+        let own = self.voting.proposals.get(&round).filter(|_| self.rotation.leader(round) == self.seat.me);
+        match own {
+            Some(Proposal { block, tc, .. }) => {
+                self.tell(to, Message::Proposal { block: block.clone(), tc: tc.clone() }, effects)
+            }
+            None => self.send_certificates(to, effects),
+        }
+    }
+
     /// Adds the proposed blocks whose parents are here to the tree. Their records become durable with the next vote.
     pub(crate) fn store_proposals(&mut self, effects: &mut Effects<Self>) {
         let proposals = &mut self.voting.proposals;

@@ -139,6 +139,12 @@ impl Requests {
         Self::trusted(list)
     }
 
+    /// The same, or `None` if they do not fit.
+    #[doc(hidden)]
+    pub fn fitting(list: Vec<ClientRequest>) -> Option<Self> {
+        fits(&list).then(|| Self::trusted(list))
+    }
+
     /// The null request (OSDI '99 §4.4).
     #[must_use]
     pub fn null() -> Self {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use qlab_bft::byzantine::{any_digest, corrupted, edit, skip_entries, with_invalid_proofs};
+use qlab_bft::byzantine::{any_digest, corrupted, skip_entries, with_invalid_proofs};
 use qlab_bft::request::{ClientRequest, Requests};
 use qlab_engine::pick;
 use qlab_kernel::{Batch, Command, Effects, Index, Input, NodeId, NodeSet, Request, Seat, Sequence, Time};
@@ -17,10 +17,12 @@ use rand_pcg::Pcg32;
 use super::knowledge::Knowledge;
 use crate::Jolteon;
 use crate::block::Block;
+use crate::byzantine::{edit_whole, stored};
 use crate::certificate::{Certificates, Checkpoint, Qc, Timeout, Vote};
 use crate::config::Config;
 use crate::intake::is_tick;
 use crate::message::Message;
+use crate::outlines::Outline;
 use crate::rounds::{Rotation, Round};
 
 /// Shortest time between two of its own proposals. Otherwise a stable leader would fill a world with empty rounds.
@@ -92,7 +94,11 @@ impl Byzantine<Jolteon> for Adversary {
         if self.lies {
             skip_entries(effects, chance);
         }
-        edit(effects, |to, message| self.alter(to, message, chance));
+        // Its core has filled the outlines of other leaders.
+        for block in stored(effects) {
+            self.hear(self.seat.me, &Message::Proposal { block, tc: None });
+        }
+        edit_whole(effects, |to, message| self.alter(to, message, chance));
         if self.tactics.leads && self.proposed.1 <= now {
             self.lead(now, effects, chance);
         }
@@ -223,7 +229,12 @@ impl Adversary {
                     signature: knowledge.sign(&Timeout { round, high_round: qc.round() }),
                 }
             }
-            3 | 4 => self.proposal(Round(0), chance)?,
+            3 | 4 => match self.proposal(Round(0), chance)? {
+                Message::Proposal { block, tc } if chance.random() => {
+                    Message::Outline(Outline::of(&block, tc).into())
+                }
+                proposal => proposal,
+            },
             5 => Message::Certificates(certificates),
             6 => Message::Vote { vote: block.vote(), signature: knowledge.sign(&block.vote()) },
             7 => Message::Vouch {
