@@ -57,7 +57,7 @@ pub struct SimArgs {
     /// System under test. Without it, all systems are tested, one after the other.
     #[arg(value_parser = flags::names(Registry::installed().entries().iter().map(|entry| entry.about.name)))]
     system: Option<String>,
-    /// State machine that is replicated: a key-value store, or locks (raft, multi-paxos and unreplicated only).
+    /// State machine that is replicated: a key-value store, or locks (raft, multi-paxos, jolteon and unreplicated only).
     #[arg(long, value_name = "NAME", default_value_t = MachineKind::Kv, value_parser = machine_kind)]
     machine: MachineKind,
     /// Simulations of a feature that the system's usual ones leave off; see below.

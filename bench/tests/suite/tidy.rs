@@ -52,6 +52,7 @@ const HOMES: [(&str, &str); 12] = [
     ("protocols/paxos/", "paxos multi-paxos caspaxos"),
     ("protocols/epaxos/", "epaxos"),
     ("protocols/pbft/", "pbft"),
+    ("protocols/jolteon/", "jolteon"),
     ("protocols/quorum/", "abd dynamo"),
     ("protocols/gossip/", "gossip"),
     ("protocols/clocks/", "clock"),
@@ -71,7 +72,7 @@ const NAMES_AS_DATA: &[(&str, &str, &str)] = &[
     ("bench/report/src/book/partitions.rs", "raft multi-paxos pbft", "a table of published figures"),
     (
         "bench/report/src/charts.rs",
-        "unreplicated raft multi-paxos paxos caspaxos pbft abd dynamo gossip etcd epaxos",
+        "unreplicated raft multi-paxos paxos caspaxos pbft abd dynamo gossip etcd epaxos jolteon",
         "the colours",
     ),
     ("bench/report/src/format/manifest/versions.rs", "etcd", "formats 1 to 3 have a field for its version"),
@@ -126,7 +127,7 @@ const CHANGED_NAMES: &[(&str, isize, &str)] = &[
     ("qlab-engine", 8, "a protocol states when it must make progress and keep its leader"),
     ("qlab-engine", 3, "with a `Description`, a protocol states each fact once"),
     ("qlab-epaxos", 7, "a new protocol: its type, and its `Config` with five options"),
-    ("qlab-node", 1, "EPaxos* is a built-in system"),
+    ("qlab-node", 2, "EPaxos* and Jolteon are built-in systems"),
     ("qlab-system", 1, "a system states for how many peers a replica waits before it answers"),
 ];
 

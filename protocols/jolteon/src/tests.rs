@@ -123,6 +123,20 @@ fn a_block_takes_two_messages_for_each_peer_and_a_write_one_proof_at_each_replic
 }
 
 #[test]
+fn an_entry_of_pbft_takes_n_times_as_many_messages() {
+    for replicas in (4..=31).step_by(3) {
+        let keys = Keyring::simulated(replicas, 1, 1);
+        let request = Request::Write(Batch::of(SessionId::owned(0, 1), Sequence(1), &[b"x"]));
+        let proof = keys.prover(0, Authentication::Macs).prove(&request);
+        let mut cluster = Cluster::<qlab_pbft::Pbft>::new(replicas, &qlab_pbft::Config::new(keys));
+        cluster.members[0].give(Input::Request { ticket: Ticket(1), request, proof });
+        cluster.settle();
+        assert!(cluster.members.iter().all(|member| member.state.index.0 == 1));
+        assert_eq!(cluster.delivered, 2 * replicas * (replicas - 1));
+    }
+}
+
+#[test]
 fn a_crashed_leader_costs_two_timeouts_in_each_rotation() {
     for config in all_kinds().filter(|config| config.leader == Leader::Rotating) {
         let mut world = World::new(4, Config { batching: false, ..config });

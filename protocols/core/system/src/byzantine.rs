@@ -42,7 +42,7 @@ pub enum Behaviour {
     Silent,
     /// It delays requests by almost the timeout after which a leader is replaced.
     Slow,
-    /// When it leads, it sends one proposal to half of the other replicas and another to the rest, both with valid signatures. It votes for
+    /// When it leads, it sends one proposal to half of the other replicas and another to the rest, both valid. It votes for
     /// every proposal.
     Equivocating,
     /// It ignores the first session from which it receives a request, even if other replicas relay the requests.

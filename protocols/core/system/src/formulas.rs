@@ -9,7 +9,7 @@
 //! | `abd`, `paxos` | clients ⇄ nearest replica, that replica ⇄ nearest majority, twice |
 //! | `dynamo`, `gossip` | clients ⇄ nearest replica |
 //!
-//! ⇄ is a round trip. PBFT and EPaxos* have formulas of their own. CASPaxos needs a second round trip to a majority if another replica changed the register
+//! ⇄ is a round trip. PBFT, Jolteon and EPaxos* have formulas of their own. CASPaxos needs a second round trip to a majority if another replica changed the register
 //! last. With all clients at one site, that does not happen.
 //!
 //! A round trip to a quorum takes 2 (n − 1) messages, because every replica is asked. Every replica syncs once.

@@ -1,6 +1,6 @@
 //! Positive controls: worlds with a defect must break a law, and the same worlds without the defect must not.
 //!
-//! The controls for crash faults use Raft. Those for Byzantine faults use PBFT, where f + 1 Byzantine replicas or twins make the others disagree.
+//! The controls for crash faults use Raft. Those for Byzantine faults use PBFT and Jolteon, where f + 1 Byzantine replicas or twins make the others disagree.
 
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use qlab_clocks::sync::{self, Clock};
 use qlab_engine::campaign::schedule;
 use qlab_engine::{Schedule, Setup, Subject, attempt};
 use qlab_gossip::Gossip;
+use qlab_jolteon::Jolteon;
 use qlab_kernel::{NodeId, NodeSet};
 use qlab_pbft::Pbft;
 use qlab_pbft::byzantine::{Equivocating, Forger};
@@ -172,6 +173,23 @@ fn correct_replicas_disagree_with_f_plus_one_twins_under_partitions() {
         faults: "partition",
         seeds: 10,
         laws: DISAGREEMENT_LAWS,
+    }
+    .check();
+}
+
+/// Without Jolteon's own laws, so that replicas must really apply different entries.
+#[test]
+fn replicas_of_jolteon_disagree_with_f_plus_one_twins() {
+    fn twins(twins: usize) -> Setup<Jolteon> {
+        Setup { twins, byzantine_replicas: Some(0), checks_own_laws: false, ..Setup::default() }
+    }
+    Control::<Jolteon> {
+        nodes: [4, 4],
+        with_defect: || twins(2),
+        without_defect: || twins(1),
+        faults: "partition",
+        seeds: 40,
+        laws: &["G5"],
     }
     .check();
 }

@@ -7,6 +7,7 @@ use qlab_clocks::sync::Clock;
 use qlab_engine::campaign::{schedule, schedule_of_variant};
 use qlab_engine::{Choice, Fault, Schedule, Setup, Subject, Summary, attempt, campaign};
 use qlab_gossip::GossipStore;
+use qlab_jolteon::Jolteon;
 use qlab_kernel::Protocol;
 use qlab_machines::MachineKind;
 use qlab_node::systems::{self, Keys, Leader, System};
@@ -134,15 +135,17 @@ fn multi_paxos_breaks_no_law_with_the_election_of_omni_paxos() {
 }
 
 #[test]
-fn pbft_breaks_no_law_in_a_swarm_with_byzantine_replicas_and_clients() {
+fn pbft_and_jolteon_break_no_law_in_a_swarm_with_byzantine_replicas_and_clients() {
     let events = ["saw misbehaviour", "view entered", "kept its leader beside Byzantine replicas"];
     swarm_with_leaders::<Pbft>(0..300, 5_000, &[LASTING_EVENTS, &events].concat());
+    swarm_with_leaders::<Jolteon>(0..200, 5_000, &[LASTING_EVENTS, &events].concat());
 }
 
 #[test]
 fn the_lock_service_breaks_no_law_on_any_replicated_log() {
     swarm_with_locks::<Raft>(0..300);
     swarm_with_locks::<MultiPaxos>(0..200);
+    swarm_with_locks::<Jolteon>(0..150);
     swarm_with_locks::<Unreplicated>(0..100);
 }
 
