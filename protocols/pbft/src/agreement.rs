@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use qlab_kernel::{Effects, Event, Index, NodeId, Time, mutant};
-use qlab_keys::{Digest, Signature};
+use qlab_keys::{Authentication, Digest, Signature};
 
 use crate::Pbft;
 use crate::message::{Message, PrePrepare, acceptance_statement};
@@ -99,7 +99,9 @@ impl Pbft {
             self.accept(now, pre_prepare, effects);
             return;
         }
-        self.view_timer.become_wary();
+        if self.config.authentication == Authentication::Macs {
+            self.view_timer.become_wary();
+        }
         for request in doubts {
             // Early: a doubt is no vote on this entry.
             effects.send_early(
