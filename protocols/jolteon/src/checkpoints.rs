@@ -21,9 +21,13 @@ use crate::verification::Checked;
 
 /// Signed checkpoints that are kept for each replica.
 const SIGNED_MAX: usize = 128;
+/// Snapshots from the stable checkpoint on, beyond which a replica takes no part. Byzantine voters that sign no checkpoint could otherwise
+/// fill its memory and its journal while a correct replica is cut off.
+const SNAPSHOTS_MAX: usize = 8;
 /// Most blocks between two checkpoints. Each round may leave an abandoned block in the journal, however small the executed one is.
 const BLOCKS_MAX: usize = 1024;
-/// Status intervals after which a replica asks for a snapshot although blocks arrive. A Byzantine peer may send one at a time.
+/// Status intervals after which a replica asks for a snapshot although blocks arrive, unless they come from f + 1 peers. A Byzantine
+/// one may send one at a time.
 const INTERVALS_BEHIND_MAX: u32 = 20;
 
 #[derive(Debug)]
@@ -62,6 +66,11 @@ impl Checkpoints {
         }
     }
 
+    /// Whether this replica may propose and vote: PBFT's high watermark.
+    pub(crate) fn has_room(&self) -> bool {
+        self.snapshots.len() <= SNAPSHOTS_MAX
+    }
+
     /// Counts an executed block. Returns whether it is a checkpoint.
     pub(crate) fn count(&mut self, block_bytes: usize, interval_bytes: usize) -> bool {
         let block_bytes = block_bytes.max(interval_bytes.div_ceil(BLOCKS_MAX));
@@ -87,6 +96,7 @@ impl Jolteon {
 
     pub(crate) fn on_captured(&mut self, index: Index, image: Image) {
         self.checkpoints.snapshots.insert(index, Snapshot { index, term: Term::ZERO, image });
+        self.drop_old_snapshots();
     }
 
     fn sign_checkpoint(&mut self, checkpoint: Checkpoint, effects: &mut Effects<Self>) {
@@ -130,7 +140,13 @@ impl Jolteon {
         if stable.of.block.round <= self.committed().round {
             self.checkpoints.transfer.prefer(&stable.of, effects);
             self.safety.certificates.stable = stable;
+            self.drop_old_snapshots();
         }
+    }
+
+    fn drop_old_snapshots(&mut self) {
+        let (stable, Checkpoints { snapshots, images, .. }) = (self.stable(), &mut self.checkpoints);
+        snapshots.extract_if(..stable.index, |_, _| true).for_each(|(_, old)| images.free_later(old.image));
     }
 
     /// Called in each status interval. A replica that is behind the stable checkpoint and gets no blocks asks for the snapshot.
@@ -141,7 +157,9 @@ impl Jolteon {
         let (stable, root) = (self.stable(), self.tree.root());
         let Checkpoints { transfer, executed, intervals_behind, .. } = &mut self.checkpoints;
         transfer.forget_old(now, self.config.status_interval);
-        *intervals_behind = if stable.index > self.applied { *intervals_behind + 1 } else { 0 };
+        let is_supplied = self.fetching.take_suppliers(self.quorum.weak());
+        *intervals_behind =
+            if stable.index > self.applied && !is_supplied { *intervals_behind + 1 } else { 0 };
         let gets_blocks = std::mem::replace(executed, root) != root;
         if *intervals_behind > if gets_blocks { INTERVALS_BEHIND_MAX } else { 0 } {
             transfer.pursue(&stable, effects);
@@ -164,7 +182,6 @@ impl Jolteon {
         }
         let (stable, retained_bytes) = (self.stable(), self.config.retained_log_bytes);
         let Checkpoints { snapshots, considered, images, transfer, .. } = &mut self.checkpoints;
-        snapshots.extract_if(..stable.index, |_, _| true).for_each(|(_, old)| images.free_later(old.image));
         let excess_bytes = self.tree.history_bytes().saturating_sub(retained_bytes);
         self.tree.cut(removable_up_to(stable.index, excess_bytes, transfer.sent_snapshots()), retained_bytes);
         if let Some(snapshot) = snapshots.get(&stable.index).filter(|_| *considered < stable.index) {

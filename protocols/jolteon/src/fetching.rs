@@ -29,6 +29,15 @@ pub(crate) struct Fetching {
     /// The peer that was asked last, until its answer ends.
     source: Option<NodeId>,
     turn: usize,
+    /// The peers that have brought blocks lately.
+    suppliers: NodeSet,
+}
+
+impl Fetching {
+    /// Whether so many peers have brought blocks since this was last true.
+    pub(crate) fn take_suppliers(&mut self, count: usize) -> bool {
+        self.suppliers.len() >= count && !std::mem::take(&mut self.suppliers).is_empty()
+    }
 }
 
 impl Jolteon {
@@ -106,6 +115,7 @@ impl Jolteon {
             self.tree.add(block, || effects.persist_unawaited(Record::Block(block.clone())));
             // Known blocks count, too: an answer may consist of them.
             if self.tree.contains(block.id) {
+                self.fetching.suppliers.insert(from);
                 has_advanced = self.fetching.fetched.insert(from, block.id) != Some(block.id);
             }
             self.execute_up_to(now, rule.commits(&qc.of), effects);

@@ -72,7 +72,7 @@ impl Jolteon {
 
     /// Proposes waiting requests. Proposes an empty block if earlier requests need it for their commit, or for their answers.
     pub(crate) fn propose(&mut self, now: Time, effects: &mut Effects<Self>) {
-        if !self.leads() || !self.safety.is_open() {
+        if !self.leads() || !self.safety.is_open() || !self.checkpoints.has_room() {
             return;
         }
         let qc = Arc::clone(&self.safety.certificates.high);

@@ -195,6 +195,7 @@ impl Jolteon {
             Message::Vouch { requests } => self.on_vouch(now, from, &requests),
             Message::Doubt => self.become_wary(now),
             Message::Fetch { qc, fetched, executed } => {
+                self.checkpoints.transfer.keep_for(from, now);
                 self.on_fetch(from, &qc, [fetched, executed], effects)?
             }
             Message::Blocks { blocks, qc, ends_answer } => {

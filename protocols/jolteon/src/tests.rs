@@ -261,6 +261,18 @@ fn a_replica_catches_up_by_blocks_or_by_a_snapshot_and_keeps_that_across_a_resta
 }
 
 #[test]
+fn replicas_stop_while_no_checkpoint_becomes_stable_and_then_go_on() {
+    let mut world = World::new(4, Config { checkpoint_bytes: 2_000, ..Config::default() });
+    world.cluster.network =
+        Box::new(|_, _, message| (!matches!(message, Message::Checkpoint { .. })).then_some(message));
+    world.write(100);
+    assert!(world.total("blocks") < 60);
+    world.cluster.network = qlab_driver::cluster::reliable();
+    world.cluster.pass(TIMEOUT);
+    assert!(world.cluster.members.iter().all(|member| member.core().mempool.len() == 0));
+}
+
+#[test]
 fn a_client_beyond_its_share_is_refused_and_another_is_not() {
     let mut world = World::new(4, Config { client_bytes_max: 1, ..Config::default() });
     [0, 0, 1].into_iter().for_each(|client| world.send(client, &[]));

@@ -14,7 +14,7 @@ use crate::message::{Message, Record};
 use crate::rounds::Round;
 use crate::verification::{Checked, require};
 
-/// Proposals that a replica keeps while it lacks their ancestors.
+/// Proposals that a replica keeps: it may lack their ancestors, and a peer may ask for an own one after its commit.
 const PROPOSALS_MAX: usize = 64;
 
 #[derive(Debug, Default)]
@@ -71,12 +71,11 @@ impl Jolteon {
     /// Adds the proposed blocks whose parents are here to the tree. Their records become durable with the next vote.
     pub(crate) fn store_proposals(&mut self, effects: &mut Effects<Self>) {
         let proposals = &mut self.voting.proposals;
-        proposals.retain(|round, _| *round > self.tree.root().round);
         // First, or the leader of a forgotten round could have one block after another stored.
         while proposals.len() > PROPOSALS_MAX {
             proposals.pop_first();
         }
-        for Proposal { block, .. } in proposals.values() {
+        for (_, Proposal { block, .. }) in proposals.range(self.tree.root().round.next()..) {
             let is_new = self.tree.add(block, || effects.persist_unawaited(Record::Block(block.clone())));
             if is_new && self.mempool.len() > 0 {
                 block.requests.iter().for_each(|request| effects.batches(request.batch()));
@@ -89,6 +88,7 @@ impl Jolteon {
         let Some(Proposal { block, tc, .. }) = self.voting.proposals.get(&round) else { return };
         let vote = block.vote();
         if !self.safety.may_vote(block, tc.as_deref(), self.config.commit_rule)
+            || !self.checkpoints.has_room()
             || self.tree.branch(block.id).is_none()
             || !mutant!(self.authenticate(now, round, effects), FORGED_REQUEST, true)
         {

@@ -131,6 +131,11 @@ impl<S: Stable> StateTransfer<S> {
         self.outgoing.retain(|_, (_, asked_at)| *asked_at + status_interval * SNAPSHOT_KEPT_INTERVALS >= now);
     }
 
+    /// The receiver of a snapshot fetches the entries after it, so it counts as still asking.
+    pub fn keep_for(&mut self, peer: NodeId, now: Time) {
+        self.outgoing.entry(peer).and_modify(|(_, asked_at)| *asked_at = now);
+    }
+
     /// Answers a request for pieces or their hashes. Returns false if the snapshot is neither among `held` nor being sent to that peer.
     pub fn serve(
         &mut self,
