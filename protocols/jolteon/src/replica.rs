@@ -144,8 +144,11 @@ impl Protocol for Jolteon {
     }
 
     fn backlog(&self) -> usize {
-        // Replicas that must hold the same requests go on reading, and refuse what does not fit.
-        if !self.is_stable_leader() || self.intake.is_wary() {
+        // A replica goes on reading while it may need the same requests as its peers: for an outline, or to confirm one.
+        let keeps_up =
+            self.outlines.is_empty() && self.status_at < self.voting.voted_at + self.config.round_timeout;
+        let proposes = self.is_stable_leader() || self.config.leader == Leader::Rotating && keeps_up;
+        if !proposes || self.intake.is_wary() {
             return 0;
         }
         let proposed = self.requests_up_to(self.safety.voted);

@@ -273,6 +273,17 @@ fn replicas_stop_while_no_checkpoint_becomes_stable_and_then_go_on() {
 }
 
 #[test]
+fn rotating_leaders_push_back_until_rounds_stall() {
+    let mut world = World::new(4, Config::default());
+    (0..10).for_each(|_| world.send(0, &[]));
+    world.deliver();
+    assert_eq!(world.cluster.members[2].core().backlog(), 9);
+    world.cluster.disconnected = NodeSet::first(4);
+    world.cluster.pass(TIMEOUT);
+    assert_eq!(world.cluster.members[2].core().backlog(), 0);
+}
+
+#[test]
 fn a_client_beyond_its_share_is_refused_and_another_is_not() {
     let mut world = World::new(4, Config { client_bytes_max: 1, ..Config::default() });
     [0, 0, 1].into_iter().for_each(|client| world.send(client, &[]));

@@ -23,6 +23,7 @@ pub(crate) struct Voting {
     proposals: BTreeMap<Round, Proposal>,
     /// This replica's last vote. It need not verify that signature in a QC.
     pub(crate) last: Option<(Vote, Signature)>,
+    pub(crate) voted_at: Time,
 }
 
 #[derive(Debug)]
@@ -97,7 +98,7 @@ impl Jolteon {
         self.safety.voted = vote.block;
         self.persist_state(effects);
         let signature = self.authenticator.sign(&vote.statement());
-        self.voting.last = Some((vote, signature));
+        (self.voting.last, self.voting.voted_at) = (Some((vote, signature)), now);
         self.send_vote(vote, signature, effects);
     }
 
