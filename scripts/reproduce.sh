@@ -4,10 +4,12 @@ set -euo pipefail
 
 usage() {
     cat <<'USAGE'
-usage: scripts/reproduce.sh PLAN
+usage: scripts/reproduce.sh [--predict] PLAN
 
-Builds qlab, tests this host machine, runs PLAN, validates the result files, and updates the generated tables.
+Builds qlab, tests this host machine, runs PLAN, compresses and validates the result files, and updates the generated tables.
 PLAN is the name of a plan (quick, floor) or the path of a .toml file.
+
+  --predict  predict PLAN for a machine each, as the plan PLAN-predicted-lan
 
 The run is written to results/runs/PLAN/MACHINE/. Nothing is committed. Do not use the host machine for anything else meanwhile.
 Exit code: 0, the code of the first step that failed, or 2 for invalid arguments.
@@ -24,6 +26,11 @@ announce() {
     printf '\n== %s\n' "$1" >&2
 }
 
+verb=run
+if [[ ${1-} == --predict ]]; then
+    verb=predict
+    shift
+fi
 case ${1-} in
     -h | --help) usage; exit 0 ;;
     '') refuse 'missing PLAN' ;;
@@ -38,7 +45,7 @@ fi
 command -v cargo >/dev/null || refuse 'cargo is not on the PATH: install the Rust version that Cargo.toml requires (rust-version)'
 
 cd "$(dirname "$0")/.."
-if [[ -n $(git status --porcelain --untracked-files=no 2>/dev/null || echo unknown) ]]; then
+if [[ -n $(git status --porcelain --untracked-files=no -- ':!results' ':!README.md' 2>/dev/null || echo unknown) ]]; then
     printf 'reproduce.sh: this is not a clean checkout; run.json will record this\n' >&2
 fi
 
@@ -50,9 +57,10 @@ announce 'host machine (resolve every WARN before you publish)'
 "$qlab" doctor
 
 announce "plan $1"
-"$qlab" run "$plan" --out results
+"$qlab" "$verb" "$plan" --out results
 
 announce 'result files of all runs'
+"$qlab" results compress results
 "$qlab" results validate results
 
 announce 'generated tables'

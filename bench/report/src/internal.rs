@@ -6,7 +6,10 @@ pub use crate::format::{
     by_site::{AtSite, SiteLoss},
     operations::{Kind, Outcome, Sample, Sampled},
     prediction::{Bottleneck, Prediction, ReplicaUse, Resource},
-    run_dir::stored::{of_contents, read_any},
+    run_dir::{
+        compressed::compress,
+        stored::{of_contents, read_any},
+    },
 };
 pub use crate::pages::{
     export::{others as other_exports, write as export},

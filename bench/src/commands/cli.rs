@@ -378,6 +378,12 @@ pub enum ResultsVerb {
         #[arg(value_parser = path())]
         dir: Option<PathBuf>,
     },
+    /// Compress the logs, histograms and time series of finished runs with gzip. qlab reads both forms, and gunzip undoes it.
+    Compress {
+        /// A folder that was given to --out, or the folder of one run. Runs of formats before 9 stay as they are.
+        #[arg(value_parser = path())]
+        dir: PathBuf,
+    },
 }
 
 impl RunArgs {

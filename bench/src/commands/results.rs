@@ -1,4 +1,4 @@
-//! The commands for stored results: `qlab report`, `qlab compare`, `qlab trend` and `qlab results validate`.
+//! The commands for stored results: `qlab report`, `qlab compare`, `qlab trend` and `qlab results`.
 
 mod compare;
 mod history;
@@ -122,6 +122,20 @@ fn is_unchanged(run: &Run) -> anyhow::Result<bool> {
     let changed = changed_files(run)?;
     changed.iter().for_each(|what| console::note(format!("{}: {what}", run.dir.display())));
     Ok(changed.is_empty())
+}
+
+/// Compresses the run in `dir`, or all runs under it.
+pub(crate) fn compress(dir: &Path) -> anyhow::Result<ExitCode> {
+    let runs = if dir.join(MANIFEST_FILE).exists() { vec![Run::read(dir)?] } else { Run::read_all(dir)? };
+    if runs.is_empty() {
+        let dir = dir.display();
+        return Ok(exit::usage(format!(
+            "{dir}: found no finished run; name a folder that was given to --out, or that of a run"
+        )));
+    }
+    let files = runs.iter().map(internal::compress).sum::<Result<usize, _>>()?;
+    print(&format!("{} runs, {files} files compressed\n", runs.len()))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Checks everything under `dir`, or in the folders of published and of own results.

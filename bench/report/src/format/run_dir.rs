@@ -4,6 +4,7 @@
 //! disk. A folder without the suffix is therefore complete. A folder with the suffix was left behind by a killed run, and is read only
 //! if it is named.
 
+pub(crate) mod compressed;
 mod predicted;
 pub(crate) mod stored;
 
@@ -442,8 +443,11 @@ pub(crate) fn write_new(dir: &Path, stem: &str, content: &impl Serialize) -> Res
     Ok(path)
 }
 
-/// BLAKE3 of a file, in hexadecimal.
+/// BLAKE3 of the plain content of a file, in hexadecimal.
 pub(crate) fn hash_file(path: &Path) -> Result<String, RunError> {
+    if compressed::is_compressed(path) {
+        return Ok(blake3::hash(&compressed::content(path)?).to_hex().to_string());
+    }
     let mut hasher = blake3::Hasher::new();
     let copied = File::open(path).and_then(|mut file| io::copy(&mut file, &mut hasher));
     copied.map_err(at(path))?;
@@ -457,7 +461,7 @@ pub(crate) fn file_name(path: &Path) -> String {
 
 /// The content of a file of a run. In an unfinished one, a last line without its end is left out.
 fn read(path: &Path) -> Result<Vec<u8>, RunError> {
-    let mut bytes = fs::read(path).map_err(at(path))?;
+    let mut bytes = compressed::content(path)?;
     if path.parent().is_some_and(is_partial) {
         bytes.truncate(bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1));
     }

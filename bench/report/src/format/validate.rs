@@ -16,8 +16,9 @@ use crate::format::{
     manifest::{FORMAT, Summary},
     quantiles::samples,
     run_dir::{
-        CELLS_FILE, HLOG_FILE, MANIFEST_FILE, PAGE_FILE, PLAN_FILE, entries_of, file_name, files_of,
-        hash_file, is_partial, read_json,
+        CELLS_FILE, HLOG_FILE, MANIFEST_FILE, PAGE_FILE, PLAN_FILE,
+        compressed::{is_compressed, plain_name},
+        entries_of, file_name, files_of, hash_file, is_partial, read_json,
     },
     study::STUDIES,
     utc,
@@ -169,7 +170,8 @@ fn manifest_problems(run: &Run) -> Vec<String> {
 
 fn file_problems(run: &Run) -> Result<Vec<String>, RunError> {
     let is_known = |name: &String| {
-        run.manifest.files.contains_key(name) || [MANIFEST_FILE, PAGE_FILE].contains(&&name[..])
+        [name, plain_name(name)].iter().any(|name| run.manifest.files.contains_key(*name))
+            || [MANIFEST_FILE, PAGE_FILE].contains(&&name[..])
     };
     let unknown = files_of(&run.dir)?.into_iter().map(|path| file_name(&path)).filter(|name| !is_known(name));
     Ok(unknown.map(|name| format!("{name}: not in the manifest")).chain(changed_files(run)?).collect())
@@ -183,7 +185,7 @@ pub fn changed_files(run: &Run) -> Result<Vec<String>, RunError> {
     for name in names {
         let path = run.dir.join(name);
         match run.manifest.files.get(name) {
-            _ if !path.is_file() => changed.push(format!("{name}: missing")),
+            _ if !path.is_file() && !is_compressed(&path) => changed.push(format!("{name}: missing")),
             Some(hash) if *hash != hash_file(&path)? => {
                 let unix = std::fs::read_to_string(&path).unwrap_or_default().replace("\r\n", "\n");
                 let is_converted = blake3::hash(unix.as_bytes()).to_hex().as_str() == hash;

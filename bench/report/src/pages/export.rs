@@ -11,10 +11,11 @@ use crate::analysis::selection::Selection;
 use crate::charts::{self, catalogue, sheet::Sheet};
 use crate::format::{
     files,
-    run_dir::{at, entries_of},
+    run_dir::{at, compressed, entries_of, file_name},
 };
 use crate::pages::page::PageError;
 use crate::tables::{capacity, fault_table, joined, latex, markdown, server, sites, usage};
+use crate::{Run, RunError};
 
 /// The first lines, by which a later export recognises its files.
 const MARKDOWN_BEGINNING: &str = "<!-- Written by qlab report. -->\n\n";
@@ -25,7 +26,7 @@ const STEM_BYTES_MAX: usize = 100;
 /// A file, and what recognises an earlier one.
 struct File {
     name: String,
-    text: String,
+    bytes: Vec<u8>,
     is_own: fn(&str) -> bool,
 }
 
@@ -43,7 +44,9 @@ pub fn write(selection: &Selection, dir: &Path) -> Result<Vec<PathBuf>, PageErro
     let all = Vec::from_iter(files_of(selection)?.into_iter().map(|file| (dir.join(&file.name), file)));
     fs::create_dir_all(dir).map_err(at(dir))?;
     for (path, file) in &all {
-        if path.is_dir() || !files::is_replaceable(path, file.is_own).map_err(at(path))? {
+        let is_own =
+            |beginning: &str| (file.is_own)(beginning) || fs::read(path).is_ok_and(|it| it == file.bytes);
+        if path.is_dir() || !files::is_replaceable(path, is_own).map_err(at(path))? {
             return refusal(
                 path,
                 ErrorKind::AlreadyExists,
@@ -51,7 +54,7 @@ pub fn write(selection: &Selection, dir: &Path) -> Result<Vec<PathBuf>, PageErro
             );
         }
     }
-    all.iter().try_for_each(|(path, file)| fs::write(path, &file.text).map_err(at(path)))?;
+    all.iter().try_for_each(|(path, file)| fs::write(path, &file.bytes).map_err(at(path)))?;
     Ok(all.into_iter().map(|(path, _)| path).collect())
 }
 
@@ -69,8 +72,11 @@ fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
     let (cells, records) = (&selection.run.cells, selection.records()?);
     let rows = joined::of(cells, &records.latencies);
     let text = joined::csv(&rows, cells, &records.latencies);
-    let mut files =
-        vec![File { name: "table.csv".to_owned(), text, is_own: |it| it.starts_with(joined::CSV_BEGINNING) }];
+    let mut files = vec![File {
+        name: "table.csv".to_owned(),
+        bytes: text.into(),
+        is_own: |it| it.starts_with(joined::CSV_BEGINNING),
+    }];
     let [by_site, lost_sites, site_means] = sites::layouts(cells, false);
     let tables = [
         ("table", joined::layout(&rows)),
@@ -88,11 +94,15 @@ fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
         let text = format!("{MARKDOWN_BEGINNING}{}", markdown::table_of_text(&layout));
         files.push(File {
             name: format!("{stem}.md"),
-            text,
+            bytes: text.into(),
             is_own: |it| it.starts_with(MARKDOWN_BEGINNING),
         });
         let text = format!("{LATEX_BEGINNING}{}", latex::table(&layout));
-        files.push(File { name: format!("{stem}.tex"), text, is_own: |it| it.starts_with(LATEX_BEGINNING) });
+        files.push(File {
+            name: format!("{stem}.tex"),
+            bytes: text.into(),
+            is_own: |it| it.starts_with(LATEX_BEGINNING),
+        });
     }
     let mut taken = BTreeSet::new();
     for chart in catalogue::draw(cells, &records, Sheet::COLUMN)? {
@@ -100,9 +110,24 @@ fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
         let names = (1..)
             .map(|number| if number == 1 { format!("{stem}.svg") } else { format!("{stem}-{number}.svg") });
         let name = names.into_iter().find(|name| taken.insert(name.clone())).expect("numbers do not end");
-        files.push(File { name, text: chart.svg, is_own: charts::is_chart });
+        files.push(File { name, bytes: chart.svg.into(), is_own: charts::is_chart });
     }
+    files.extend(unpacked(&selection.run)?);
     Ok(files)
+}
+
+/// The compressed files of a run, whole and plain. Nothing in them shows that they were exported, so their names begin with the run's.
+fn unpacked(run: &Run) -> Result<Vec<File>, RunError> {
+    let paths =
+        entries_of(&run.dir)?.into_iter().map(|path| run.dir.join(compressed::plain_name(&file_name(&path))));
+    let file = |path: PathBuf| {
+        let name = format!("{}-{}", stem(&run.manifest.run), file_name(&path));
+        Ok(File { name, bytes: compressed::content(&path)?, is_own: |_| false })
+    };
+    paths
+        .filter(|path| compressed::is_compressed(path) && run.manifest.files.contains_key(&file_name(path)))
+        .map(file)
+        .collect()
 }
 
 /// A name in lower-case letters, digits and dashes, so that it is no path.
