@@ -54,6 +54,7 @@ use std::{
     time::Duration,
 };
 
+use qlab_report::place::CONFIRM;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 
@@ -133,6 +134,9 @@ pub struct Plan {
     pub warmup: Duration,
     /// Duration of each measurement.
     pub measure: Duration,
+    /// Duration for which each capacity must hold once more, and at least that of a measurement. If it does not hold, the search steps down.
+    /// By default, capacities are not confirmed.
+    pub(crate) confirm: Option<Duration>,
     /// Seed of the order of measurements and of the tapes.
     pub seed: u64,
     /// Whether each round has its own order; by default it has.
@@ -197,7 +201,7 @@ impl Plan {
     pub fn varied(&self) -> Vec<String> {
         let keys: BTreeSet<&String> =
             self.points.iter().flat_map(|point| point.place.varied.keys()).collect();
-        keys.into_iter().cloned().collect()
+        keys.into_iter().cloned().chain(self.confirm.map(|_| CONFIRM.to_owned())).collect()
     }
 
     /// The meanings of the counters that the systems declare, by system and name.

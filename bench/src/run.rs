@@ -288,8 +288,21 @@ impl<'a> Runner<'a> {
         Ok(())
     }
 
-    /// Measures the rates that a search asks for.
+    /// Searches a capacity, and confirms it if the plan says so.
     fn search(&mut self, trial: &Trial<'_>, search: &mut Search) -> anyhow::Result<()> {
+        self.measure_rates(trial, search)?;
+        let Some((window, mut confirmation)) = self.plan.confirm.zip(search.confirmation()) else {
+            return Ok(());
+        };
+        let (plan, point) = (&Plan { measure: window, ..self.plan.clone() }, &trial.point.confirming(window));
+        self.wait_for_rest();
+        self.measure_rates(&Trial { plan, point, dir: trial.dir.clone(), ..*trial }, &mut confirmation)?;
+        search.adopt(&confirmation);
+        Ok(())
+    }
+
+    /// Measures the rates that a search asks for.
+    fn measure_rates(&mut self, trial: &Trial<'_>, search: &mut Search) -> anyhow::Result<()> {
         let objective = trial.point.objective.context("the point has no objective")?;
         while let Some((rate_per_s, again)) = search.next().filter(|_| !self.interrupt.is_requested()) {
             if again {

@@ -27,8 +27,8 @@ const POINTS_MAX: usize = 1000;
 /// Stands for the file of a plan that flags describe.
 const COMMAND_LINE: &str = "command line";
 /// The keys of a plan.
-pub const PLAN_KEYS: [&str; 8] =
-    ["name", "description", "rounds", "warmup", "measure", "seed", "shuffle", "cell"];
+pub const PLAN_KEYS: [&str; 9] =
+    ["name", "description", "rounds", "warmup", "measure", "confirm", "seed", "shuffle", "cell"];
 
 /// Why a plan cannot run.
 #[derive(Debug, thiserror::Error)]
@@ -265,12 +265,18 @@ impl Draft {
         self.notes.extend(drawn.map(|point| {
             format!("{}, {}: random has drawn --faults {}", point.cell, point.system, point.faults)
         }));
+        let confirm = self.header("confirm", None, |value| duration(value, MEASURE_MIN).map(Some))?;
+        let has_search = points.iter().any(|point| point.objective.is_some());
+        if confirm.is_some() && !has_search {
+            self.note("confirm has no effect, because no cell searches a capacity".to_owned());
+        }
         Ok(Plan {
             name: self.header("name", String::new(), plan_name)?,
             description: self.header("description", String::new(), Scalar::word)?,
             rounds: self.header("rounds", 1, |value| value.whole((1, ROUNDS_MAX)))?,
             warmup: self.header("warmup", Duration::from_secs(2), |value| duration(value, Duration::ZERO))?,
             measure,
+            confirm: confirm.filter(|_| has_search).map(|window| window.max(measure)),
             seed,
             shuffle: self.header("shuffle", true, Scalar::boolean)?,
             max_rate_per_s: None,

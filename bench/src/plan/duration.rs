@@ -14,6 +14,8 @@ pub(crate) const HEAVY_BYTES: f64 = 32e6;
 /// About how many measurements a search for a capacity takes in the first round, and in each later one.
 const SEARCH_FIRST: u32 = 14;
 const SEARCH_LATER: u32 = 6;
+/// About how many measurements confirm a capacity.
+const CONFIRMATIONS: f64 = 2.5;
 /// Seconds to start and end a cluster and to cool down, further ones for each replica, and further ones for a system from outside.
 const START_S: f64 = 0.7;
 const REPLICA_START_S: f64 = 0.02;
@@ -41,11 +43,16 @@ impl Plan {
         for slot in self.schedule() {
             let point = &self.points[slot.point];
             let load_s = (point.warmup(self.warmup) + self.measure).as_secs_f64();
-            let one_s = point.overhead_s() + load_s + point.expected_per_s() * load_s / JUDGED_PER_S;
+            let whole_s =
+                |load_s| point.overhead_s() + load_s + point.expected_per_s() * load_s / JUDGED_PER_S;
+            let one_s = whole_s(load_s);
             if point.objective.is_some() {
                 // A search rests about once in each round.
                 now_s += one_s * f64::from(if slot.round == 1 { SEARCH_FIRST } else { SEARCH_LATER })
                     + REST.as_secs_f64();
+                if let Some(window) = self.confirm {
+                    now_s += CONFIRMATIONS * whole_s((point.warmup(self.warmup) + window).as_secs_f64());
+                }
             } else if !point.subject.is_simulated() {
                 let is_closed = matches!(point.load, Load::Offered(Offered::Closed { .. }));
                 now_s = if is_closed { now_s } else { now_s.max(rested_s) } + one_s;

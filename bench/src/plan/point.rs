@@ -234,6 +234,13 @@ impl Point {
         self.cell = self.place.name("");
     }
 
+    /// The point whose rates confirm this one's capacity, in windows of this length.
+    pub(crate) fn confirming(&self, window: Duration) -> Self {
+        let mut point = self.clone();
+        point.vary(qlab_report::place::CONFIRM, &Scalar::Text(qlab_input::written_duration(window)));
+        point
+    }
+
     /// The point that offers 1.5 times the capacity for a while.
     pub fn overloaded(&self, capacity_per_s: f64) -> Self {
         let point = self.at_rate(BEFORE_OVERLOAD * capacity_per_s, false);

@@ -42,13 +42,16 @@ impl Preview<'_> {
 
     /// The cells, the placement and the duration, for people.
     pub fn text(&self) -> String {
-        let Plan { name, rounds, warmup, measure, .. } = self.plan;
+        let Plan { name, rounds, warmup, measure, confirm, .. } = self.plan;
+        let confirmed = confirm.map(|window| format!(", confirmed: {window:?}")).unwrap_or_default();
         let headings =
             ["cell", "system", "replicas", "durability", "load", "values", "reads", "keys", "other"];
         let layout = Layout {
             headings: headings.map(String::from).into(),
             rows: self.plan.points.iter().map(row).collect(),
-            caption: format!("plan {name}, rounds: {rounds}, warm-up: {warmup:?}, measured: {measure:?}"),
+            caption: format!(
+                "plan {name}, rounds: {rounds}, warm-up: {warmup:?}, measured: {measure:?}{confirmed}"
+            ),
         };
         let simulated = self.plan.points.iter().any(|point| point.subject.is_simulated());
         let duration = format!(

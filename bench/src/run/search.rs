@@ -100,6 +100,20 @@ impl Search {
         }
     }
 
+    /// The search that confirms this one's capacity: it begins there, and never goes higher. `None` if no rate passed.
+    pub(super) fn confirmation(&self) -> Option<Self> {
+        self.passed.map(|step| Self { end: self.end.min(step + 1), ..self.around(step) })
+    }
+
+    /// Takes the result of its confirmation.
+    pub(super) fn adopt(&mut self, confirmation: &Self) {
+        (self.passed, self.failed) = (confirmation.passed, confirmation.failed.or(self.failed));
+        self.has_violation |= confirmation.has_violation;
+        if confirmation.has_lost_leader {
+            (self.end, self.has_lost_leader) = (confirmation.end, true);
+        }
+    }
+
     fn around(&self, step: usize) -> Self {
         self.beginning_at(step, 1)
     }
@@ -215,6 +229,20 @@ mod tests {
             response_ns: Quantiles { p99: Some(p99), ..Quantiles::default() },
             verdict: Verdict::Linearizable,
             ..Cell::default()
+        }
+    }
+
+    #[test]
+    fn a_confirmation_only_steps_down_and_does_not_limit_the_next_round() {
+        for (lasting_per_s, confirmed_per_s) in [(1e6, Some(100e3)), (75e3, Some(71e3)), (1.0, None)] {
+            let mut search = Search::default();
+            finish(&mut search, 100e3);
+            let mut confirmation = search.confirmation().unwrap();
+            finish(&mut confirmation, lasting_per_s);
+            search.adopt(&confirmation);
+            let mut next = search.next_round();
+            finish(&mut next, 200e3);
+            assert_eq!((search.passed_per_s(), next.passed_per_s()), (confirmed_per_s, Some(200e3)));
         }
     }
 

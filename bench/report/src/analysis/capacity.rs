@@ -11,7 +11,7 @@ pub use self::steps::verdicts_in_words;
 use crate::analysis::objective::Objective;
 use crate::format::{
     numbers::{ABSENT, count},
-    place::{SEARCH_PREFIX, Step},
+    place::{CONFIRM, SEARCH_PREFIX, Step},
 };
 use crate::{Cell, FaultEffect, OVERLOAD_KIND, Reason, Verdict};
 
@@ -87,17 +87,22 @@ pub(crate) struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// A rate that was measured several times passes if one measurement did, and fails because of the system if all did.
+    /// A rate that was measured several times passes if one measurement did, and fails because of the system if all did. In a search
+    /// with confirmations, only these can pass.
     fn of(cells: &[&'a Cell], objective: Objective) -> Self {
         let at_rates = || cells.iter().copied().filter(|cell| cell.fault_schedule.is_none());
         let rate = |cell: &Cell| cell.offered_per_s.unwrap_or(0.0);
         let obstacle = |cell: &Cell| Obstacle::of(cell, objective);
-        let pass =
-            at_rates().filter(|cell| obstacle(cell).is_none()).max_by(|a, b| rate(a).total_cmp(&rate(b)));
+        let is_confirmed = at_rates().any(is_confirmation);
+        let passes =
+            || at_rates().filter(|cell| is_confirmation(cell) == is_confirmed && obstacle(cell).is_none());
+        let pass = passes().max_by(|a, b| rate(a).total_cmp(&rate(b)));
         let reached = pass.map_or(0.0, rate);
         let is_of_system = |cell: &Cell| obstacle(cell).is_some_and(Obstacle::is_of_system);
-        let fail = at_rates()
-            .filter(|cell| rate(cell) > reached)
+        let failures = || at_rates().filter(|cell| rate(cell) > reached && obstacle(cell).is_some());
+        let has_stepped_down = failures().any(is_confirmation);
+        let fail = failures()
+            .filter(|cell| is_confirmation(cell) == has_stepped_down)
             .min_by(|a, b| rate(a).total_cmp(&rate(b)).then(is_of_system(a).cmp(&is_of_system(b))));
         let overload = cells.iter().find_map(|cell| {
             cell.faults.iter().find(|fault| fault.kind == OVERLOAD_KIND).map(|fault| (*cell, fault))
@@ -108,7 +113,7 @@ impl<'a> Search<'a> {
             .filter(|cell| rate(cell) > reached || cell.fault_schedule.is_some())
             .collect();
         let is_repeat = |cell: &Cell| cell.place().steps.contains(&Step::Repeat);
-        let first_passes = at_rates().filter(|cell| !is_repeat(cell) && obstacle(cell).is_none());
+        let first_passes = passes().filter(|cell| !is_repeat(cell));
         let before_repeat_per_s =
             at_rates().any(is_repeat).then(|| first_passes.map(rate).fold(0.0, f64::max));
         Self { pass, fail, obstacle: fail.and_then(obstacle), overload, beyond, before_repeat_per_s }
@@ -132,6 +137,11 @@ impl<'a> Search<'a> {
     pub(crate) fn under_overload(&self) -> Option<f64> {
         Some(self.overload?.1.answered_per_s()? / self.before_repeat_per_s.or(self.passed_per_s())?)
     }
+}
+
+/// Whether a row measures a rate of a search again, with a window of another length.
+pub(crate) fn is_confirmation(cell: &Cell) -> bool {
+    cell.place().varied.contains_key(CONFIRM)
 }
 
 /// The capacity of a system in one cell of a plan.
@@ -252,6 +262,25 @@ mod tests {
         tables::capacity::definition,
         testing::{cell_of, fault, searched as at},
     };
+
+    #[test]
+    fn only_a_confirmed_rate_is_the_capacity() {
+        let long = |rate_per_s: f64, p99_ms| Cell {
+            cell: name_at("capacity/confirm=30s", &format!("open:{rate_per_s}"), false),
+            measure_ms: 30_000,
+            ..at(rate_per_s, p99_ms)
+        };
+        for (confirmations, interval) in [
+            (vec![long(2e3, 1)], "2k–4k"),
+            (vec![long(2e3, 20), long(1e3, 1)], "1k–2k"),
+            (vec![long(2e3, 20), long(1e3, 20)], "< 1k"),
+        ] {
+            let cells = [vec![at(1e3, 1), at(2e3, 1), at(4e3, 20)], confirmations].concat();
+            let found = capacities(&cells);
+            assert_eq!((found.len(), &found[0].interval()[..]), (1, interval));
+            assert_eq!(definition(&found).contains("(confirmed for 30 s)"), found[0].passed().is_some());
+        }
+    }
 
     #[test]
     fn a_repeated_search_counts_with_its_better_result_and_the_caption_says_so() {

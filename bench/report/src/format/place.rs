@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 /// The parameter that holds the load.
 pub(crate) const LOAD: &str = "load";
+/// The parameter of the rows that confirm a capacity, with the length of their window. [`Step`] cannot grow.
+#[doc(hidden)]
+pub const CONFIRM: &str = "confirm";
 /// Begins the load of a search for a capacity, before its objective.
 pub const SEARCH_PREFIX: &str = "capacity:";
 
@@ -64,7 +67,7 @@ impl Place {
     pub(crate) fn without_rate(&self) -> Option<Self> {
         if self.steps.contains(&Step::Rate) {
             // A search is a load, too, but its rates differ from those of a search for another objective.
-            return Some(Self { steps: Vec::new(), ..self.clone() });
+            return Some(Self { steps: Vec::new(), ..self.without(CONFIRM) });
         }
         self.varied.get(LOAD).filter(|load| !load.starts_with(SEARCH_PREFIX)).map(|_| self.without(LOAD))
     }

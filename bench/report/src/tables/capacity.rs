@@ -1,7 +1,7 @@
 //! The capacities of a run, as a table.
 
 use crate::analysis::{
-    capacity::{Capacity, GOODPUT_MIN, Obstacle, Search, capacities, visible_p99_ns},
+    capacity::{Capacity, GOODPUT_MIN, Obstacle, Search, capacities, is_confirmation, visible_p99_ns},
     objective::Objective,
     parameters::shared_parameters,
 };
@@ -58,6 +58,10 @@ pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
         objective += &format!(" and visible p99 ≤ {}", nanoseconds(eventual.objective.visible_ns() as f64));
     }
     let searches = capacities.iter().flat_map(|capacity| &capacity.searches);
+    let passes = || searches.clone().filter_map(|search| search.pass);
+    if let Some(cell) = passes().next().filter(|_| passes().all(is_confirmation)) {
+        objective += &format!(" (confirmed for {} s)", cell.measure_ms as f64 / 1e3);
+    }
     let repeats = match searches.filter(|search| search.before_repeat_per_s.is_some()).count() {
         0 => String::new(),
         count => format!(" (searches that ended far below the median and were repeated: {count})"),
