@@ -32,6 +32,8 @@ pub mod tail;
 pub mod validity;
 mod watcher;
 
+use std::time::Duration;
+
 use qlab_host::trace::Trace;
 use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::run::{Outcome, Spec};
@@ -65,6 +67,8 @@ pub struct Measurement {
     pub clock_error_ns: Option<u64>,
     /// Resources that each replica used for the window; empty if the window was never reached, or if a replica was killed or the voters changed in it.
     pub used: Vec<Used>,
+    /// Times of a long window, each with the peak of the largest replica's memory until then, in bytes.
+    pub(crate) memory_peaks: Vec<(Duration, u64)>,
     /// What the kernels of the host machines did to the window.
     pub interference: Interference,
     /// Where the time of the requests went; `None` if the replicas are not the laboratory's own, or if there is no load.
@@ -153,7 +157,7 @@ fn carry_out(
         remarks.push(format!("the load ended early with {operations} operations in memory: {why_full}"));
     }
     let sample = sample::of(&outcome.history, outcome.recorder.window());
-    let Concluded { findings, used, mut strikes, probe, condition_watch } =
+    let Concluded { findings, used, memory_peaks, mut strikes, probe, condition_watch } =
         watcher.conclude(&mut *cluster, &mut outcome)?;
     let Findings { mut judgement, freshness, visible_ns, converged_after_ns, remark } = findings;
     remarks.extend(remark.filter(|_| point.objective.is_none()));
@@ -195,6 +199,7 @@ fn carry_out(
         clock_error_ns,
         sample,
         used,
+        memory_peaks,
         interference: conditions.interference,
         strikes,
         judgement,

@@ -397,6 +397,7 @@ impl<'a> Runner<'a> {
         self.writer.append_slices(&row::slices(cell, &measured.outcome.recorder))?;
         row::course(cell, measured).map_or(Ok(()), |course| self.writer.append_course(&course))?;
         row::sample(cell, measured).map_or(Ok(()), |sample| self.writer.append_sample(&sample))?;
+        row::memory(cell, measured).try_for_each(|reading| self.writer.append_memory(&reading))?;
         if cell.verdict == Verdict::Violated {
             self.keep_violation(cell, measured)?;
         }

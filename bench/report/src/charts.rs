@@ -7,6 +7,7 @@
 //! | [`sweep`] | throughput or latency, and visibility, over another parameter |
 //! | [`staleness`] | stale reads over the time since the key's last write |
 //! | [`recovery`] | throughput and latency over time, with faults as shaded spans |
+//! | `memory` | the memory of the replicas over time |
 //! | `operations` | sampled operations over time, by kind and outcome |
 //! | [`spectrum`] | latency over percentiles |
 //! | [`stages`] | the stages of the median request and of the slowest ones |
@@ -29,6 +30,7 @@ pub mod course;
 pub mod effects;
 mod lines;
 pub mod load;
+pub(crate) mod memory;
 mod operations;
 pub(crate) mod plot;
 pub mod recovery;

@@ -15,6 +15,7 @@ pub mod gossip;
 pub mod hlog;
 pub mod limits;
 pub mod manifest;
+pub(crate) mod memory;
 pub mod metrics;
 pub mod numbers;
 pub(crate) mod operations;

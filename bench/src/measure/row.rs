@@ -6,7 +6,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Recorder;
-use qlab_report::internal::{Added, AtSite, Sample};
+use qlab_report::internal::{Added, AtSite, MemoryReading, Sample};
 use qlab_report::quantiles::{is_known, samples};
 use qlab_report::tail::Course;
 use qlab_report::{
@@ -16,6 +16,7 @@ use qlab_report::{
 use qlab_system::Counter;
 
 use crate::cluster::used::Used;
+use crate::common::clock::milliseconds;
 use crate::measure::effects::{Loop, effects, outage};
 use crate::measure::expected::{expected_cost, expected_latency};
 use crate::measure::validity::{Facts, validity};
@@ -212,6 +213,17 @@ pub fn sample(cell: &Cell, measured: &Measurement) -> Option<Sample> {
         cell: cell.clone(),
         round: *round,
         operations: measured.sample.clone(),
+    })
+}
+
+/// The memory of the replicas over time.
+pub(crate) fn memory(cell: &Cell, measured: &Measurement) -> impl Iterator<Item = MemoryReading> {
+    measured.memory_peaks.iter().map(|&(at, memory_peak_bytes)| MemoryReading {
+        system: cell.system.clone(),
+        cell: cell.cell.clone(),
+        round: cell.round,
+        at_ms: milliseconds(at),
+        memory_peak_bytes,
     })
 }
 

@@ -269,6 +269,7 @@ mod tests {
             strike
         };
         Measurement {
+            memory_peaks: Vec::new(),
             prediction: None,
             by_site: Vec::new(),
             sample: Vec::new(),

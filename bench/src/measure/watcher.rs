@@ -17,6 +17,10 @@ use crate::cluster::{Cluster, Instruction};
 use crate::trial::Trial;
 use crate::workloads::{Check, Findings, Replicas, Settling};
 
+/// Time between two readings of the replicas' memory. Each reading interrupts the replicas, so only long windows have any.
+const MEMORY_INTERVAL: Duration = Duration::from_secs(10);
+const MEMORY_WINDOW_MIN: Duration = Duration::from_secs(60);
+
 pub(super) struct Watcher<'a> {
     trial: &'a Trial<'a>,
     nemesis: Nemesis,
@@ -25,6 +29,7 @@ pub(super) struct Watcher<'a> {
     condition_watch: ConditionWatch,
     /// The replicas' resources at the start of the window, at its end, and when the replicas had converged.
     edges: Vec<Vec<Used>>,
+    memory_peaks: Vec<(Duration, u64)>,
     /// When the load ended; `None` before that, and once the last reads may begin.
     drained_ns: Option<u64>,
     /// Tells the load generators that the last reads may begin.
@@ -35,6 +40,7 @@ pub(super) struct Watcher<'a> {
 pub(super) struct Concluded {
     pub(super) findings: Findings,
     pub(super) used: Vec<Used>,
+    pub(super) memory_peaks: Vec<(Duration, u64)>,
     pub(super) strikes: Vec<Strike>,
     pub(super) probe: Option<Box<dyn Probe>>,
     pub(super) condition_watch: ConditionWatch,
@@ -68,7 +74,17 @@ impl<'a> Watcher<'a> {
         settled: watch::Sender<bool>,
     ) -> Self {
         let (nemesis, probe) = (Nemesis::of(trial), probes::of(trial));
-        Self { trial, nemesis, check, probe, condition_watch, edges: Vec::new(), drained_ns: None, settled }
+        Self {
+            trial,
+            nemesis,
+            check,
+            probe,
+            condition_watch,
+            edges: Vec::new(),
+            memory_peaks: Vec::new(),
+            drained_ns: None,
+            settled,
+        }
     }
 
     pub(super) fn prepare(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
@@ -116,9 +132,16 @@ impl<'a> Watcher<'a> {
             // A replica can have the same role at both edges of the window by chance.
             used.iter_mut().for_each(|used| used.leads = None);
         }
-        let Self { trial, nemesis, check, probe, condition_watch, .. } = self;
+        let Self { trial, nemesis, check, probe, condition_watch, memory_peaks, .. } = self;
         let findings = check.finish(outcome, &mut Checked { cluster, nemesis: &nemesis, trial })?;
-        Ok(Concluded { findings, used, strikes: nemesis.into_strikes(), probe, condition_watch })
+        Ok(Concluded {
+            findings,
+            used,
+            memory_peaks,
+            strikes: nemesis.into_strikes(),
+            probe,
+            condition_watch,
+        })
     }
 
     fn on_moment(
@@ -143,18 +166,33 @@ impl<'a> Watcher<'a> {
                 self.edges.push(cluster.used()?);
                 cluster.note_edge();
             }
-            Moment::Progress(progress) => live.note(progress, |second| {
-                let leader = match self.trial.point.rotates_leader() {
-                    true => Some("leaders rotate".to_owned()),
-                    false => self.trial.point.system.has_leader().then(|| leader(cluster)).transpose()?,
-                };
-                Ok(State { leader, faults: self.nemesis.lasting(&second) })
-            })?,
+            Moment::Progress(progress) => {
+                self.read_memory(cluster, Duration::from_nanos(progress.length_ns))?;
+                live.note(progress, |second| {
+                    let leader = match self.trial.point.rotates_leader() {
+                        true => Some("leaders rotate".to_owned()),
+                        false => self.trial.point.system.has_leader().then(|| leader(cluster)).transpose()?,
+                    };
+                    Ok(State { leader, faults: self.nemesis.lasting(&second) })
+                })?;
+            }
             Moment::Drained => {
                 self.offer(cluster, Instruction::Trace(false))?;
                 self.drained_ns = Some(now_ns);
             }
             Moment::Connected | Moment::Preloaded | Moment::Ready | Moment::Verified => {}
+        }
+        Ok(())
+    }
+
+    /// Reads the peak of the largest replica, if that is due at this time of the window. Under faults, a replica may not answer.
+    fn read_memory(&mut self, cluster: &mut dyn Cluster, at: Duration) -> anyhow::Result<()> {
+        let is_due = at.as_nanos().is_multiple_of(MEMORY_INTERVAL.as_nanos())
+            // Each load generator reports each time.
+            && self.memory_peaks.last().is_none_or(|(last, _)| *last < at);
+        if is_due && self.trial.measure() >= MEMORY_WINDOW_MIN && self.trial.faults().is_empty() {
+            let peak_bytes = cluster.used()?.iter().filter_map(|used| used.memory_peak_bytes).max();
+            self.memory_peaks.extend(peak_bytes.map(|bytes| (at, bytes)));
         }
         Ok(())
     }

@@ -1,8 +1,8 @@
 //! All charts of a run, in the order of its page.
 
 use super::{
-    ChartError, closed, cost, course, effects, load, operations, recovery, regions, sheet::Sheet, spectrum,
-    spread, stages, staleness, sweep, totals,
+    ChartError, closed, cost, course, effects, load, memory, operations, recovery, regions, sheet::Sheet,
+    spectrum, spread, stages, staleness, sweep, totals,
 };
 use crate::Cell;
 use crate::analysis::{bases::common_rate, causes, ratios::Metric};
@@ -26,7 +26,7 @@ pub(crate) const RATIOS: &str = "Comparison";
 pub(crate) const STAGES: &str = "Where the time went";
 
 pub(crate) fn draw(cells: &[Cell], records: &Records, sheet: Sheet) -> Result<Vec<Drawn>, ChartError> {
-    let (Records { latencies, slices, courses, samples }, mut all) = (records, Vec::new());
+    let (Records { latencies, slices, courses, samples, memory }, mut all) = (records, Vec::new());
     let mut add = |name: &str, heading, svg: Result<Option<String>, ChartError>| {
         svg.map(|svg| all.extend(svg.map(|svg| Drawn { name: name.to_owned(), heading, svg })))
     };
@@ -58,6 +58,7 @@ pub(crate) fn draw(cells: &[Cell], records: &Records, sheet: Sheet) -> Result<Ve
     for (cell, chart) in recovery::charts(cells, slices) {
         add(&format!("over-time-{cell}"), "Throughput and latency over time", chart.draw(sheet))?;
     }
+    add("memory", "Memory over time", memory::chart(cells, memory).draw(sheet))?;
     add("operations", "Operations over time", operations::chart(cells, samples).draw(sheet))?;
     let (rate, explained) = (common_rate(cells), explained(cells));
     if let Some(cell) = rate {

@@ -1,6 +1,6 @@
 //! What a run has recorded besides its rows.
 
-use crate::format::{course::Course, operations::Sample};
+use crate::format::{course::Course, memory::MemoryReading, operations::Sample};
 use crate::{LatencyRecord, Run, RunError, Slice};
 
 /// Each record names the cell of its row.
@@ -9,6 +9,7 @@ pub(crate) struct Records {
     pub(crate) slices: Vec<Slice>,
     pub(crate) courses: Vec<Course>,
     pub(crate) samples: Vec<Sample>,
+    pub(crate) memory: Vec<MemoryReading>,
 }
 
 impl Records {
@@ -18,6 +19,7 @@ impl Records {
             slices: run.slices()?,
             courses: run.courses()?,
             samples: run.samples()?,
+            memory: run.memory()?,
         })
     }
 
@@ -26,6 +28,7 @@ impl Records {
         (self.latencies.iter_mut().map(|it| &mut it.key.cell))
             .chain(self.slices.iter_mut().map(|it| &mut it.cell))
             .chain(self.courses.iter_mut().map(|it| &mut it.cell))
+            .chain(self.memory.iter_mut().map(|it| &mut it.cell))
             .chain(self.samples.iter_mut().map(|it| &mut it.cell))
     }
 }

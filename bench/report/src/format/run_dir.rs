@@ -24,6 +24,7 @@ use crate::format::{
     faults::{FaultRow, attach, correct_backlogs, count_failures, read_faults},
     hlog::{HlogError, HlogWriter, read_hlog},
     manifest::{FORMAT, Summary, to_sorted_json},
+    memory::MemoryReading,
     operations::Sample,
     prediction::Label,
     slices::read_slices,
@@ -50,6 +51,8 @@ pub const COURSES_FILE: &str = "courses.jsonl";
 pub(crate) const PAGE_FILE: &str = "report.html";
 /// File name of the samples of operations. The file exists only if a row has one.
 const SAMPLES_FILE: &str = "operations.jsonl";
+/// File name of the memory over time. The file exists only if a window was long enough.
+const MEMORY_FILE: &str = "memory.jsonl";
 /// The manifest as it was when the run began. Only an unfinished run has it.
 const BEGUN_FILE: &str = "begun.json";
 
@@ -200,6 +203,12 @@ impl RunWriter {
     #[doc(hidden)]
     pub fn append_sample(&mut self, sample: &Sample) -> Result<(), RunError> {
         append_line(&self.partial.join(SAMPLES_FILE), &self.labelled(sample))
+    }
+
+    /// Appends a reading of the replicas' memory. For the crates of the laboratory only.
+    #[doc(hidden)]
+    pub fn append_memory(&mut self, reading: &MemoryReading) -> Result<(), RunError> {
+        append_line(&self.partial.join(MEMORY_FILE), reading)
     }
 
     /// Records the next measurement, in the order of execution.
@@ -362,6 +371,10 @@ impl Run {
     /// Reads the courses of the run's measurements; empty if it recorded none.
     pub fn courses(&self) -> Result<Vec<Course>, RunError> {
         read_lines(&self.dir.join(COURSES_FILE))
+    }
+
+    pub(crate) fn memory(&self) -> Result<Vec<MemoryReading>, RunError> {
+        read_lines(&self.dir.join(MEMORY_FILE))
     }
 
     pub(crate) fn samples(&self) -> Result<Vec<Sample>, RunError> {
