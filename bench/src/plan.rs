@@ -85,13 +85,22 @@ use crate::common::files::{is_path, read_file};
 pub const MAIN_JOB: &str = "comparison";
 
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 30] = [
+const EMBEDDED: [(&str, &str); 39] = [
     (MAIN_JOB, include_str!("../plans/comparison.toml")),
     ("quick", include_str!("../plans/quick.toml")),
     ("floor", include_str!("../plans/floor.toml")),
     ("single", include_str!("../plans/single.toml")),
     ("layers", include_str!("../plans/layers.toml")),
     ("overview", include_str!("../plans/overview.toml")),
+    ("headline", include_str!("../plans/headline.toml")),
+    ("headline-capacity", include_str!("../plans/headline-capacity.toml")),
+    ("headline-faults", include_str!("../plans/headline-faults.toml")),
+    ("headline-machines", include_str!("../plans/headline-machines.toml")),
+    ("endurance", include_str!("../plans/endurance.toml")),
+    ("scaling", include_str!("../plans/scaling.toml")),
+    ("connections", include_str!("../plans/connections.toml")),
+    ("regions", include_str!("../plans/regions.toml")),
+    ("pipelining", include_str!("../plans/pipelining.toml")),
     ("ablation", include_str!("../plans/ablation.toml")),
     ("ablation-capacity", include_str!("../plans/ablation-capacity.toml")),
     ("quorum", include_str!("../plans/quorum.toml")),
@@ -333,7 +342,9 @@ mod tests {
         let error = Plan::draft("flor").unwrap_err().to_string();
         assert_eq!(
             error,
-            "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, ablation, ablation-capacity, \
+            "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, \
+             headline, headline-capacity, headline-faults, headline-machines, endurance, scaling, connections, regions, pipelining, \
+             ablation, ablation-capacity, \
              quorum, wan, locks, faults, quorum-faults, outages, partitions, membership, random-faults, byzantine, \
              bft, bft-regions, bft-small, \
              products, products-faults, products-control, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \
