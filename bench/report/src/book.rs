@@ -3,8 +3,13 @@
 //! `blocks` lists the kinds of blocks. A chart is a file of its own: `results/book/charts/PLAN-KIND.svg`. Other files in that folder are neither replaced nor removed.
 
 mod blocks;
+mod conditions;
 mod drawings;
+mod drift;
+mod grid;
+mod headline;
 mod partitions;
+mod samples;
 mod trials;
 
 use std::{
@@ -95,7 +100,9 @@ pub enum Mode {
 pub fn refresh(root: &Path, mode: Mode, tolerates: fn(&str) -> String) -> Result<Vec<Stale>, BookError> {
     let results = root.join(RESULTS);
     let (runs, campaigns) = (Run::read_all(&results)?, Campaign::read_all(&results)?);
-    let found = Found { dir: results.clone(), runs, campaigns, tolerates };
+    let mut published = runs.clone();
+    published.iter_mut().filter(|run| samples::applies_to(run)).for_each(|run| samples::thin(&mut run.cells));
+    let found = Found { dir: results.clone(), runs: published, campaigns, tolerates };
     let mut drawings = Drawings::of_runs(&found)?;
     let mut stale = Vec::new();
     for path in documents(root, &results)? {
@@ -103,7 +110,7 @@ pub fn refresh(root: &Path, mode: Mode, tolerates: fn(&str) -> String) -> Result
     }
     stale.extend(drawings.refresh(&results, mode)?);
     if mode == Mode::Write {
-        let sections: String = newest_runs(&found.runs).map(page::section).collect::<Result<_, _>>()?;
+        let sections: String = newest_runs(&runs).map(page::section).collect::<Result<_, _>>()?;
         let path = results.join(page::PAGE_FILE);
         page::replace(&path, "Results", &sections).map_err(|reason| BookError::Io { path, reason })?;
     }

@@ -73,7 +73,7 @@ fn value(cell: &Cell, name: &str) -> Option<String> {
 }
 
 /// An option without its system means that of every system.
-fn is_named(key: &str, name: &str) -> bool {
+pub(crate) fn is_named(key: &str, name: &str) -> bool {
     key == name || key.split_once('.').is_some_and(|(_, option)| option == name)
 }
 

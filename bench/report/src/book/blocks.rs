@@ -7,6 +7,10 @@
 //! |---|---|
 //! | `summary PLAN` | one row for each system: its capacities, and its latency and processor time if all rounds have a common rate; with `chart PLAN` |
 //! | `headline PLAN` | that table without ranges, p99.9 and columns of lower bounds, and with its conditions |
+//! | `headline RATES FAULTS CAPACITY PREDICTION` | four plans in one table, by guarantee |
+//! | `grid PLAN PARAMETER FIGURE`, `sweep PLAN` | a figure for each value of a parameter; a chart of the first parameter |
+//! | `drift PLAN`, `course PLAN` | the first tenth of the window beside the last; charts of throughput, latency and memory over time |
+//! | `sites PLAN`, `site-means PLAN` | latencies of clients that are at several sites at once; their means |
 //! | `chart PLAN` | latency over load, if the run has five rounds |
 //! | `capacity PLAN` | the capacities that the run found, with that chart |
 //! | `overload PLAN` | what the systems did under more than their capacity |
@@ -28,12 +32,17 @@
 use std::collections::BTreeSet;
 
 use super::drawings::{self, Drawings, has_faults};
-use super::{CHARTS, Found, newest, newest_runs, partitions, trials};
+use super::{
+    CHARTS, Found, conditions, drift, grid, headline::Headline, newest, newest_runs, partitions, samples,
+    trials,
+};
 use crate::analysis::{bases, capacity::verdicts_in_words, ratios::FLOOR};
 use crate::format::{
     campaign::newest as newest_campaigns,
+    manifest::Summary,
     metrics::{CELL, FAULT, SYSTEM, VALIDITY},
-    prediction::{Label, labelled},
+    numbers::ABSENT,
+    prediction::{Label, labelled, reworded},
     run_dir::CELLS_FILE,
 };
 use crate::tables::{
@@ -41,16 +50,17 @@ use crate::tables::{
     layout::{Layout, word},
     markdown,
     metric_table::MetricTable,
-    overload, ratio_table, regions,
+    overload, ratio_table, regions, sites,
     summary::{self, Overview},
 };
 use crate::{
     Cell, Machine, Run, Status, Study, Validity,
-    charts::{self, ChartError, totals},
+    charts::{self, ChartError, sheet::Sheet, totals},
 };
 
 const UNKNOWN: &str = "unknown block; choose summary, headline, chart, capacity, overload, table, rows, throughput, errors, freshness, \
-                       ratios, regions, faults or partitions with a PLAN; answer, ladder, cost or settings with a PLAN and a CELL; \
+                       ratios, regions, sites, site-means, sweep, drift, course, faults or partitions with a PLAN; \
+                       grid with a PLAN, a PARAMETER and a FIGURE; answer, ladder, cost or settings with a PLAN and a CELL; \
                        campaign with a SYSTEM; study with a NAME; or runs, campaigns or trials";
 
 /// A file with blocks.
@@ -96,6 +106,18 @@ impl Document<'_> {
                 let text = parts.collect::<Result<Vec<_>, _>>()?.join("\n");
                 Ok(if text.is_empty() { "No run with faults is committed.\n".to_owned() } else { text })
             }
+            ["headline", rates, faults, measured, predicted] => {
+                let run = |plan| newest(plan, &found.runs);
+                let headline = Headline {
+                    rates: &run(rates)?.cells,
+                    records: &run(rates)?.latencies().map_err(|error| error.to_string())?,
+                    faults: &run(faults)?.cells,
+                    measured: &run(measured)?.cells,
+                    predicted: &run(predicted)?.cells,
+                    tolerates: found.tolerates,
+                };
+                Ok(markdown::table(&headline.layout()?))
+            }
             [kind, plan, ref rest @ ..] => {
                 let run = newest(plan, &found.runs)?;
                 let (arguments, cells) = match (kind, rest) {
@@ -114,25 +136,53 @@ impl Document<'_> {
         let name = |kind| drawings::name(&run.manifest.plan, kind);
         let drawn = |svg| drawings::labelled(svg, cells);
         let tolerates = self.found.tolerates;
-        let overview = || Overview::of(cells, run.latencies().map_err(|error| error.to_string())?, tolerates);
+        let overview = || {
+            Overview::of(
+                cells,
+                run.latencies().map_err(|error| error.to_string())?,
+                tolerates,
+                samples::applies_to(run),
+            )
+        };
         let brief = |all: MetricTable| with_doubts(all.brief(None), &all, cells);
+        let memory = || run.memory().map_err(|error| error.to_string());
         let (chart, table) = match *words {
             ["answer", cell] => return summary::answer(cells, cell).map(|text| labelled(text, cells)),
             ["chart"] => return Ok(self.link(&name("load")).trim_end().to_owned() + "\n"),
             ["cost", cell] => return self.add(&name("cost"), drawn(charts::cost::draw(cell, cells))),
             ["throughput"] => {
-                return self
-                    .add(&name("throughput"), drawn(totals::throughput(charts::sheet::Sheet::PAGE, cells)));
+                return self.add(&name("throughput"), drawn(totals::throughput(Sheet::PAGE, cells)));
             }
             ["errors"] => return self.add(&name("errors"), drawn(totals::clock_errors(cells))),
             ["headline"] => return Ok(markdown::table(&overview()?.headline(&run.manifest).labelled(cells))),
+            ["sweep"] => return self.add(&name("sweep"), drawn(charts::sweep::draw(cells))),
+            ["course"] => {
+                let course = charts::recovery::draw(cells, &samples::slices(run, cells)?);
+                let memory = charts::memory::chart(cells, &memory()?).draw(Sheet::PAGE);
+                return Ok(
+                    self.add(&name("course"), drawn(course))? + &self.add(&name("memory"), drawn(memory))?
+                );
+            }
+            ["drift"] => (None, drift::layout(cells, &samples::slices(run, cells)?, &memory()?)),
+            ["grid", parameter, figure] => (None, grid::layout(cells, parameter, figure)?),
+            [kind @ ("sites" | "site-means")] => {
+                let [latencies, _, means] = sites::layouts(cells, false);
+                (
+                    None,
+                    if kind == "sites" { latencies } else { means }
+                        .ok_or("the run has no clients at several sites")?,
+                )
+            }
             ["summary"] => (Some("load"), overview()?.table()),
             ["capacity"] => (Some("load"), capacity::layout(cells).ok_or("the run has no capacities")?),
             ["overload"] => (None, overload::layout(cells)),
             ["ladder", cell] => (None, ladder::layout(&run.manifest, cells, cell)?),
             ["table"] => (Some("spread"), brief(figures::all(cells))),
             ["rows"] => (None, Layout::of(cells)),
-            ["freshness"] => (Some("staleness"), brief(figures::freshness(cells))),
+            ["freshness"] => {
+                self.add(&name("staleness"), drawn(charts::staleness::draw(&run.cells)))?;
+                (Some("staleness"), brief(figures::freshness(cells)))
+            }
             ["ratios"] => (None, ratio_table::systems(cells, FLOOR).layout()),
             ["ratios", base] => (None, ratio_table::systems(cells, base).layout()),
             ["settings", base] => {
@@ -142,14 +192,20 @@ impl Document<'_> {
             ["regions"] => (Some("regions"), regions::table(cells)),
             ["faults"] => {
                 let all = fault_table::table(cells).ok_or("the run has no faults")?;
-                let slices = run.slices().map_err(|error| error.to_string())?;
+                let slices = samples::slices(run, cells)?;
                 self.add(&name("recovery"), drawn(charts::recovery::draw(cells, &slices)))?;
                 (Some("recovery"), with_doubts(faults(&all), &all, cells))
             }
             _ => return Err(UNKNOWN.to_owned()),
         };
         let chart = chart.map(|kind| self.link(&name(kind))).unwrap_or_default();
-        Ok(chart + &markdown::table(&table.labelled(cells)) + &self.origin(run, cells))
+        let conditions = match words {
+            // Its caption names the one rate that it shows.
+            ["summary"] => String::new(),
+            _ => conditions::sentence(cells, &table.caption),
+        };
+        let table = markdown::table(&without_empty_columns(table).labelled(cells));
+        Ok(format!("{chart}{table}\n{conditions}{}", self.origin(run, cells)))
     }
 
     /// Keeps a chart, and links to it.
@@ -175,19 +231,35 @@ impl Document<'_> {
         format!("![{shown}]({}{CHARTS}/{name})\n\n", self.results)
     }
 
-    /// Where the figures of these cells come from, with a link to all rows.
+    /// Where the figures of these cells come from, with a link to all rows. The page of the run counts the doubts.
     fn origin(&self, run: &Run, cells: &[Cell]) -> String {
         let dir = run.dir.strip_prefix(&self.found.dir).unwrap_or(&run.dir);
         let computed = if Label::of(cells).is_some() { "computed on " } else { "" };
+        let verdicts = Summary::of(cells).verdicts_in_words();
+        let is_valid = cells.iter().all(|cell| cell.validity == Validity::Valid);
+        let doubts = if is_valid { "" } else { " `qlab report` lists the doubts." };
         format!(
-            "\n[All rows of `{}`]({}{}/{CELLS_FILE}): {computed}{}. These figures come from {}.\n",
+            "[All rows of `{}`]({}{}/{CELLS_FILE}): {computed}{}. These figures come from {}.{doubts}\n",
             run.manifest.plan,
             self.results,
             dir.display(),
             run.manifest.conditions(Machine::processors),
-            verdicts_in_words(cells)
+            if computed.is_empty() { verdicts } else { reworded(&verdicts) }
         )
     }
+}
+
+/// The table without the columns in which no row has a value, such as a quantile with too few samples.
+fn without_empty_columns(mut table: Layout) -> Layout {
+    for column in (0..table.headings.len()).rev() {
+        if !table.rows.is_empty()
+            && table.rows.iter().all(|row| row[column].value.trim_end_matches('?') == ABSENT)
+        {
+            table.headings.remove(column);
+            table.rows.iter_mut().for_each(|row| _ = row.remove(column));
+        }
+    }
+    table
 }
 
 /// The rows of the cells with these names, which commas separate. A name may leave out its last parts.

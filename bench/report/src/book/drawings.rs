@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{BookError, CHARTS, Found, Mode, Stale, newest_runs};
-use crate::analysis::{capacity, objective::Objective, ratios::Metric};
+use crate::analysis::{objective::Objective, ratios::Metric};
 use crate::format::{files, run_dir::file_name};
 use crate::tables::{ratio_table, summary};
 use crate::{
@@ -16,7 +16,10 @@ use crate::{
 };
 
 /// The kinds of charts, with which the names of their files end, and what each shows.
-pub(super) const KINDS: [(&str, &str); 11] = [
+pub(super) const KINDS: [(&str, &str); 14] = [
+    ("course", "throughput and latency over time"),
+    ("memory", "memory over time"),
+    ("sweep", "effect of a parameter"),
     ("recovery", "throughput and latency over time, faults shaded"),
     ("spread", "rounds over the number of nodes"),
     ("regions", "median latency by site of the clients"),
@@ -58,11 +61,10 @@ impl Drawings {
     pub(super) fn of_runs(found: &Found) -> Result<Self, BookError> {
         let mut all = BTreeMap::new();
         for run in newest_runs(&found.runs) {
-            let (over_load, staleness) = if has_curves(run) {
-                // In the chart of staleness, each rate would make a line.
-                (charts::load::draw_merged(&run.cells, &run.latencies()?, Metric::P99), Ok(None))
+            let over_load = if has_curves(run) {
+                charts::load::draw_merged(&run.cells, &run.latencies()?, Metric::P99)
             } else {
-                (Ok(None), charts::staleness::draw(&run.cells))
+                Ok(None)
             };
             let effects = ratio_table::of_default(&run.cells);
             let drawn = [
@@ -70,7 +72,6 @@ impl Drawings {
                 ("load", over_load),
                 ("regions", charts::regions::draw(Sheet::PAGE, &run.cells)),
                 ("effects", effects.map_or(Ok(None), |effects| charts::effects::draw(&effects))),
-                ("staleness", staleness),
             ];
             for (kind, svg) in drawn {
                 let name = name(&run.manifest.plan, kind);
@@ -112,10 +113,9 @@ fn chart_paths(results: &Path) -> impl Iterator<Item = PathBuf> {
     of_plans.chain([CAMPAIGNS, TRIALS].map(String::from)).map(|name| results.join(CHARTS).join(name))
 }
 
-/// Whether a search for capacities has also measured common rates, in enough rounds to publish their curves.
+/// Whether a run has measured common rates, in enough rounds to publish their curves.
 fn has_curves(run: &Run) -> bool {
     run.cells.iter().any(|cell| cell.round >= CURVE_ROUNDS_MIN)
-        && !capacity::capacities(&run.cells).is_empty()
         && summary::repeated_rate(&run.cells).is_some()
 }
 

@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 /// Minimum number of samples beyond a quantile: q is known only when n·(1−q) is at least this.
 pub const SAMPLES_BEYOND_MIN: u64 = 10;
 
+/// The same for a quantile in the book. A short run of one's own shows more, or the first table would have no p99.
+const PUBLISHED_BEYOND_MIN: u64 = 100;
+
 /// Quantiles of one latency histogram, in nanoseconds; `None` if there are too few samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quantiles {
@@ -36,6 +39,13 @@ impl Quantiles {
         };
         let max = (count > 0).then(|| histogram.max());
         Self { p50: at(500), p90: at(900), p99: at(990), p999: at(999), max, count }
+    }
+
+    /// Those that the book shows if all rounds together have `count` samples.
+    pub(crate) fn published(self, count: u64) -> Self {
+        let [p50, p90, p99, p999] =
+            self.with_shares().map(|(share, ns)| ns.filter(|_| is_published(count, share)));
+        Self { p50, p90, p99, p999, ..self }
     }
 
     /// The quantiles in ascending order, each with its share in thousandths.
@@ -75,6 +85,11 @@ pub fn samples(operations: u64, operations_per_request: Option<f64>) -> u64 {
 /// 100·(1−0.9) is less than 10 in floating point.
 pub fn is_known(count: u64, per_mille: u64) -> bool {
     count.saturating_mul(1000 - per_mille) >= SAMPLES_BEYOND_MIN * 1000
+}
+
+/// Whether they are enough for the book.
+pub(crate) fn is_published(count: u64, per_mille: u64) -> bool {
+    count.saturating_mul(1000 - per_mille) >= PUBLISHED_BEYOND_MIN * 1000
 }
 
 #[cfg(test)]

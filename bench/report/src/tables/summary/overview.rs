@@ -44,6 +44,7 @@ struct System<'a> {
     rows: Vec<&'a Cell>,
     /// Its rows at the [`repeated_rate`].
     at_rate: Vec<&'a Cell>,
+    is_strict: bool,
 }
 
 struct Column {
@@ -52,11 +53,13 @@ struct Column {
 }
 
 impl<'a> Overview<'a> {
-    /// `tolerates` describes the faults that a system tolerates. Fails if the rows have no capacities.
+    /// `tolerates` describes the faults that a system tolerates. With `is_strict`, only [published](Quantiles::published) quantiles are
+    /// shown. Fails if the rows have no capacities.
     pub(crate) fn of(
         cells: &'a [Cell],
         records: Vec<LatencyRecord>,
         tolerates: fn(&str) -> String,
+        is_strict: bool,
     ) -> Result<Self, String> {
         let capacities = capacities(cells);
         let mut objectives: Vec<Objective> = capacities.iter().map(|capacity| capacity.objective).collect();
@@ -67,7 +70,7 @@ impl<'a> Overview<'a> {
         let system = |capacity: &Capacity<'a>| {
             let rows: Vec<&Cell> = cells.iter().filter(|cell| cell.system == capacity.system).collect();
             let at_rate = rows.iter().copied().filter(|cell| Some(&cell.cell[..]) == rate_cell).collect();
-            System { name: capacity.system, rows, at_rate }
+            System { name: capacity.system, rows, at_rate, is_strict }
         };
         let mut systems: Vec<System<'a>> =
             capacities.iter().filter(|it| it.objective == loosest).map(system).collect();
@@ -166,7 +169,7 @@ impl<'a> Overview<'a> {
         let latency = |heading, of: fn(&Quantiles) -> Option<u64>| {
             self.column(heading, |system| {
                 let merged = Quantiles::merged(&self.records, &system.at_rate).unwrap_or_default();
-                system.time(of(&merged), |cell| of(&cell.response_ns))
+                system.time(of(&system.shown(merged)), |cell| of(&cell.response_ns))
             })
         };
         let cpu = self.column(CPU.heading, |system| {
@@ -259,7 +262,11 @@ impl System<'_> {
             return number(ABSENT);
         };
         let count = samples(times.len(), self.at_rate[0].operations_per_request);
-        self.time(Quantiles::of_samples(&times, count).p99, |cell| cell.visible_ns.p99)
+        self.time(self.shown(Quantiles::of_samples(&times, count)).p99, |cell| cell.visible_ns.p99)
+    }
+
+    fn shown(&self, merged: Quantiles) -> Quantiles {
+        if self.is_strict { merged.published(merged.count) } else { merged }
     }
 
     fn time(&self, merged_ns: Option<u64>, of_round: impl Fn(&Cell) -> Option<u64>) -> Entry {
@@ -325,7 +332,7 @@ mod tests {
     fn the_headline_has_costs_at_the_common_rate_copies_and_conditions_but_no_lower_bounds() {
         let cells =
             [measured("gossip", 3, Some(1.0)), measured("raft", 3, None), measured("pbft", 4, None)].concat();
-        let overview = Overview::of(&cells, Vec::new(), |_| "crashes".into()).unwrap();
+        let overview = Overview::of(&cells, Vec::new(), |_| "crashes".into(), true).unwrap();
         let headline = overview.headline(&manifest("overview"));
         let column = |heading: &str| {
             let at = headline.headings.iter().position(|own| own == heading).expect(heading);

@@ -1,0 +1,94 @@
+//! The beginning of the window beside its end: whether the warm-up was long enough, and whether a long run holds.
+
+use super::grid::{legend, mark};
+use crate::analysis::rows::{Row, rows};
+use crate::format::{
+    memory::MemoryReading,
+    metrics::{CELL, P50, P99, SYSTEM, THROUGHPUT, headings},
+    numbers::{bytes, count, nanoseconds, or_absent},
+};
+use crate::tables::layout::{Entry, Layout, number, word};
+use crate::{Cell, Slice, spread::Spread};
+
+/// The window is divided into so many parts, of which the first and the last are compared.
+const PARTS: u64 = 10;
+
+pub(super) fn layout(cells: &[Cell], slices: &[Slice], memory: &[MemoryReading]) -> Layout {
+    let all = rows(cells);
+    let line = |row: &Row<'_>| {
+        let of_slices = |of: fn(&Slice) -> Option<f64>| {
+            ends(row.first, slices).map(|part| Spread::of(part.into_iter().filter_map(of)))
+        };
+        let mut line = vec![
+            word(&row.first.cell),
+            word(format!("`{}`{}", row.first.system, mark(row))),
+            entry(of_slices(|it| Some(it.throughput_per_s())), count),
+            entry(of_slices(|it| Some(it.response_p50_ns? as f64)), nanoseconds),
+            entry(of_slices(|it| Some(it.response_p99_ns? as f64)), nanoseconds),
+        ];
+        line.extend((!memory.is_empty()).then(|| entry(peaks(row, memory), bytes)));
+        line
+    };
+    let mut headings = headings([CELL, SYSTEM, THROUGHPUT, P50, P99]);
+    headings.extend((!memory.is_empty()).then(|| "peak memory".to_owned()));
+    let caption = format!(
+        "First tenth of the window → last tenth: the median of their slices in all rounds.{}",
+        legend(cells)
+    );
+    Layout { headings, rows: all.iter().map(line).collect(), caption }
+        .with_failures(all.iter().map(Row::failed))
+}
+
+/// The slices of all rounds that overlap the first part, and those that overlap the last.
+fn ends<'a>(row: &Cell, slices: &'a [Slice]) -> [Vec<&'a Slice>; 2] {
+    let own = || slices.iter().filter(|it| it.cell == row.cell && it.system == row.system);
+    let (part_ms, start_ms) = (row.measure_ms / PARTS, |it: &Slice| it.at_ms.unsigned_abs());
+    [
+        own().filter(|it| start_ms(it) < part_ms).collect(),
+        own().filter(|it| start_ms(it) + it.length_ms > row.measure_ms - part_ms).collect(),
+    ]
+}
+
+/// The first reading after the first part, and the last reading.
+fn peaks(row: &Row<'_>, memory: &[MemoryReading]) -> [Option<Spread>; 2] {
+    let own = |cell: &Cell| {
+        let own = memory.iter().filter(|it| it.at_ms >= cell.measure_ms / PARTS && it.key() == cell.key());
+        Vec::from_iter(own.map(|it| it.memory_peak_bytes as f64))
+    };
+    [row.spread(|cell| own(cell).first().copied()), row.spread(|cell| own(cell).pop())]
+}
+
+fn entry(ends: [Option<Spread>; 2], form: fn(f64) -> String) -> Entry {
+    number(ends.map(|end| or_absent(end.map(|it| it.median), form)).join(" → "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{cell, fault_run};
+
+    #[test]
+    fn a_falling_throughput_and_a_growing_memory_show() {
+        let (row, any) = (Cell { measure_ms: 10_000, ..cell() }, fault_run().1.remove(0));
+        let slices = Vec::from_iter((0..10_u64).map(|second| Slice {
+            system: row.system.clone(),
+            cell: row.cell.clone(),
+            at_ms: 1_000 * second.cast_signed(),
+            length_ms: 1_000,
+            operations: 900 - second,
+            ..any.clone()
+        }));
+        let memory =
+            [(500, 100), (1_000, 200), (10_000, 700)].map(|(at_ms, memory_peak_bytes)| MemoryReading {
+                system: row.system.clone(),
+                cell: row.cell.clone(),
+                round: 1,
+                at_ms,
+                memory_peak_bytes,
+            });
+        let cells = [row];
+        let line = layout(&cells, &slices, &memory).rows.remove(0);
+        assert_eq!([&line[2].value, &line[5].value], ["900 → 891", "200 B → 700 B"]);
+        assert_eq!(crate::charts::memory::chart(&cells, &memory).figures.len(), 1);
+    }
+}

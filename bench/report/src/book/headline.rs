@@ -1,0 +1,206 @@
+//! The table of the front page. It joins four runs by system and options, and groups the rows by guarantee.
+
+use super::{
+    conditions,
+    grid::{legend, mark},
+};
+use crate::analysis::{
+    capacity::{Capacity, capacities},
+    rows::{Row, rows},
+};
+use crate::format::{
+    metrics::{GUARANTEE, P50, P99, SYSTEM, TOLERATES},
+    numbers::{ABSENT, count, nanoseconds, or_absent},
+    prediction::{Label, Prediction},
+};
+use crate::tables::{
+    capacity::definition,
+    layout::{Entry, Layout, number, word},
+};
+use crate::{Cell, LatencyRecord, Quantiles, Reason, Verdict};
+
+/// The rows of the four runs.
+pub(super) struct Headline<'a> {
+    /// Open loops. Those with the lowest rate give the rows of the table.
+    pub(super) rates: &'a [Cell],
+    /// The histograms of these.
+    pub(super) records: &'a [LatencyRecord],
+    pub(super) faults: &'a [Cell],
+    pub(super) measured: &'a [Cell],
+    pub(super) predicted: &'a [Cell],
+    pub(super) tolerates: fn(&str) -> String,
+}
+
+impl Headline<'_> {
+    pub(super) fn layout(&self) -> Result<Layout, String> {
+        let are_measured = [self.rates, self.faults, self.measured].iter().all(|it| Label::of(it).is_none());
+        let label = Label::of(self.predicted)
+            .filter(|_| are_measured)
+            .ok_or("the last run must be a prediction, and no other")?;
+        let lowest = self
+            .rates
+            .iter()
+            .filter_map(|cell| cell.offered_per_s)
+            .reduce(f64::min)
+            .ok_or("the first run has no open loop")?;
+        let at_rate =
+            Vec::from_iter(self.rates.iter().filter(|cell| cell.offered_per_s == Some(lowest)).cloned());
+        let (measured, predicted) = (capacities(self.measured), capacities(self.predicted));
+        let mut all = rows(&at_rate);
+        let per_s =
+            |row: &Row<'_>| capacity_of(row, &measured).and_then(Capacity::passed_per_s).unwrap_or(0.0);
+        all.sort_by(|a, b| {
+            a.first.freshness.promise.cmp(&b.first.freshness.promise).then(per_s(b).total_cmp(&per_s(a)))
+        });
+        let headings = [
+            GUARANTEE.heading,
+            SYSTEM.heading,
+            TOLERATES.heading,
+            "verdict under faults",
+            "capacity /s, measured",
+            "capacity /s, predicted",
+            P50.heading,
+            P99.heading,
+        ];
+        let caption = format!(
+            "Measured {}. The other capacity is {}. Latencies are of all rounds together.{} {}",
+            definition(&measured),
+            label.words(),
+            legend(&at_rate),
+            conditions::sentence(&at_rate, "").trim_end()
+        );
+        let rows = all
+            .iter()
+            .map(|row| self.line(row, capacity_of(row, &measured), capacity_of(row, &predicted)))
+            .collect();
+        Ok(Layout { headings: headings.map(String::from).into(), rows, caption })
+    }
+
+    fn line(
+        &self,
+        row: &Row<'_>,
+        measured: Option<&Capacity<'_>>,
+        predicted: Option<&Capacity<'_>>,
+    ) -> Vec<Entry> {
+        let merged = Quantiles::merged(self.records, &row.cells).unwrap_or_default();
+        let merged = merged.published(merged.count);
+        let time = |ns: Option<u64>| number(or_absent(ns.map(|ns| ns as f64), nanoseconds) + &mark(row));
+        let copies = row.spread(|cell| cell.convergence.copies_at_acknowledgement);
+        let loss =
+            copies.filter(|it| it.median.round() < 2.0).map_or("", |_| "; can lose writes if one stays down");
+        vec![
+            word(row.first.freshness.promise.as_deref().unwrap_or(row.verdict.name())),
+            Entry { detail: options(row.first), ..word(format!("`{}`", row.first.system)) },
+            word((self.tolerates)(&row.first.system) + loss),
+            self.under_faults(row),
+            capacity(measured),
+            Entry { detail: predicted.and_then(bottleneck).unwrap_or_default(), ..capacity(predicted) },
+            time(merged.p50),
+            Entry { detail: failures(row.failed()), ..time(merged.p99) },
+        ]
+    }
+
+    /// The worst verdict.
+    fn under_faults(&self, row: &Row<'_>) -> Entry {
+        let own = || self.faults.iter().filter(|cell| cell.fault_schedule.is_some() && is_of(row, cell));
+        let verdict = own().map(|cell| cell.verdict).max().map_or(ABSENT, Verdict::name);
+        let missed = if own().any(|cell| cell.reasons.contains(&Reason::FaultMissed)) {
+            " (a fault was missed)"
+        } else {
+            ""
+        };
+        Entry { detail: failures(own().map(Cell::failed).sum()), ..word(format!("{verdict}{missed}")) }
+    }
+}
+
+fn capacity_of<'a>(row: &Row<'_>, all: &'a [Capacity<'a>]) -> Option<&'a Capacity<'a>> {
+    all.iter().find(|it| it.passed().or(it.first_failed()).is_some_and(|cell| is_of(row, cell)))
+}
+
+/// Whether a row of another run has the same system, configuration and operations.
+fn is_of(row: &Row<'_>, other: &Cell) -> bool {
+    let setting = |it: &Cell| {
+        (options(it), it.replicas, it.durability, it.value_bytes, it.read_fraction, it.keys, it.connections)
+    };
+    row.first.system == other.system && setting(row.first) == setting(other)
+}
+
+fn options(cell: &Cell) -> String {
+    let prefix = format!("{}.", cell.system);
+    let own = cell
+        .switches
+        .iter()
+        .filter_map(|(key, value)| Some(format!("{}={value}", key.strip_prefix(&prefix)?)));
+    Vec::from_iter(own).join(", ")
+}
+
+fn capacity(found: Option<&Capacity<'_>>) -> Entry {
+    match found {
+        Some(found) if found.is_violated() => number(Verdict::Violated.name()),
+        found => found.map_or(number(ABSENT), Capacity::entry),
+    }
+}
+
+/// What limits the first rate that failed, without its share.
+fn bottleneck(found: &Capacity<'_>) -> Option<String> {
+    let sentence = Prediction::of(found.first_failed()?)?.bottleneck?.sentence;
+    Some(sentence.rsplit_once(": ")?.0.to_owned())
+}
+
+fn failures(failed: u64) -> String {
+    if failed == 0 { String::new() } else { format!("{} operations failed", count(failed as f64)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::prediction::{Bottleneck, Resource};
+    use crate::testing::{cell, latencies, searched};
+
+    /// The same row of a store that waits for so many copies.
+    fn eventual(copies: u32, cell: Cell) -> Cell {
+        let mut cell = Cell { system: "dynamo".into(), cell: format!("w{copies}-{}", cell.cell), ..cell };
+        cell.switches.insert("dynamo.quorum_write".into(), copies.to_string());
+        cell.freshness.promise = Some("eventual".into());
+        cell.convergence.copies_at_acknowledgement = Some(copies.into());
+        cell
+    }
+
+    #[test]
+    fn runs_are_joined_by_system_and_options_and_a_weaker_guarantee_comes_last() {
+        let open = || Cell { offered_per_s: Some(500.0), ..cell() };
+        let rates = [eventual(2, open()), eventual(1, open()), open()];
+        let faults = [eventual(
+            2,
+            Cell { fault_schedule: Some("kill:0@1s".into()), verdict: Verdict::Violated, ..cell() },
+        )];
+        let measured = [searched(1e3, 1), eventual(1, searched(4e3, 1)), eventual(2, searched(2e3, 1))];
+        let mut predicted = [searched(8e3, 1), searched(9e3, 90)];
+        let sentence = "limited by the leader's loop: 99 % of a core".to_owned();
+        let bottleneck = Some(Bottleneck {
+            resource: Resource::Loop,
+            replica: Some(0),
+            share: 0.99,
+            is_saturated: true,
+            sentence,
+        });
+        Prediction { bottleneck, ..Prediction::default() }.store(&mut predicted[1]);
+        let headline = Headline {
+            rates: &rates,
+            records: &latencies(&rates[2]),
+            faults: &faults,
+            measured: &measured,
+            predicted: &predicted,
+            tolerates: |_| "crashes".into(),
+        };
+        let layout = headline.layout().unwrap();
+        let column = |at: usize| Vec::from_iter(layout.rows.iter().map(|row| &row[at].value[..]));
+        assert_eq!(column(0), ["linearizable", "eventual", "eventual"]);
+        assert_eq!(column(2), ["crashes", "crashes; can lose writes if one stays down", "crashes"]);
+        assert_eq!(column(3), [ABSENT, ABSENT, "VIOLATED"]);
+        assert_eq!(column(4), ["≥ 1k", "≥ 4k", "≥ 2k"]);
+        assert_eq!(layout.rows[0][5].detail, "limited by the leader's loop");
+        assert_eq!((layout.headings.len(), column(7)[0]), (8, "1.23 ms"));
+        assert!(Headline { measured: &predicted, ..headline }.layout().is_err());
+    }
+}
