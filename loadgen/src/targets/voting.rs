@@ -4,16 +4,18 @@
 //! them, a read goes to all of them, without a proof. Any other request goes to the primary that the replicas named last,
 //! followed by a proof of the client's identity. If no answer comes, the driver sends it again, to all replicas; then the
 //! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). All further requests go to all replicas, too, until f + 1 of
-//! them name a primary again. A request that opens a session always goes to all replicas, so that each knows where the session
-//! is answered. Answers of all bundles are counted together, because a replica may answer over any of them.
+//! them name a primary again. An opening and the first request of a session go to all replicas, so that each knows which generator
+//! awaits its answers. Sessions of reads have no opening.
+//! Answers of all bundles are counted together, because a replica may answer over any of them.
 //!
 //! Replicas that lead in turn name no primary. Every request then goes to all of them, and a change of the leader sends nothing again.
 
+use std::collections::BTreeSet;
 use std::io;
 
 use bytes::Bytes;
 use qlab_kernel::client::AnswerBuilder;
-use qlab_kernel::{NodeId, NodeSet, Request, Sink, Wire};
+use qlab_kernel::{NodeId, NodeSet, Request, SessionId, Sink, Wire};
 use qlab_parts::Votes;
 use qlab_transport::ClientEndpoint;
 
@@ -58,6 +60,8 @@ struct Bundle {
     connected: Vec<bool>,
     /// Whether the driver may use it. It comes up when all but f replicas are connected, and goes down when fewer than f + 1 are.
     up: bool,
+    /// The sessions that all replicas have heard of since the last of them connected.
+    introduced: BTreeSet<SessionId>,
 }
 
 impl Bundle {
@@ -88,7 +92,10 @@ impl<P: Prove> Voting<P> {
         Ok(Self {
             links: Links::start(wires, places, links * places, Redial::Same, reach)?,
             replicas,
-            bundles: vec![Bundle { connected: vec![false; places], up: false }; links],
+            bundles: vec![
+                Bundle { connected: vec![false; places], up: false, introduced: BTreeSet::new() };
+                links
+            ],
             prover,
             votes,
             primary: None,
@@ -99,10 +106,12 @@ impl<P: Prove> Voting<P> {
     }
 
     /// Index of the only replica that gets the request; `None` if it goes to all replicas.
-    fn receiver(&self, link: usize, request: &Request) -> Option<usize> {
+    fn receiver(&mut self, link: usize, request: &Request) -> Option<usize> {
         let (Request::Write(batch) | Request::Read(batch)) = request;
+        let new_sessions =
+            batch.bursts().filter(|burst| self.bundles[link].introduced.insert(burst.session)).count();
         let primary = self.primary.filter(|primary| self.bundles[link].connected[*primary])?;
-        (!batch.opens_session()).then_some(primary)
+        (new_sessions == 0 && !batch.opens_session()).then_some(primary)
     }
 
     fn on_event(&mut self, event: Event) {
@@ -120,6 +129,7 @@ impl<P: Prove> Voting<P> {
         let enough = self.replicas.len() - (self.votes.matching() - 1);
         let bundle = &mut self.bundles[link];
         bundle.connected[place] = true;
+        bundle.introduced.clear();
         if !bundle.up && bundle.connections() >= enough {
             bundle.up = true;
             self.output.push(Event::Up { link });

@@ -1,7 +1,7 @@
 //! Whole runs over QUIC against four replicas, one of which may send wrong answers, be silent or vanish. Instead of a
 //! protocol there is one lock: all replicas execute the requests that the primary receives at once, in one order.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -46,6 +46,9 @@ struct State {
     /// Number of requests that backups received.
     backups_asked: u64,
     requests: u64,
+    /// The sessions of all executed requests, and those that a backup has received.
+    executed: HashSet<SessionId>,
+    introduced: HashSet<SessionId>,
     /// A replica that is to stop.
     stopping: Option<u16>,
 }
@@ -105,6 +108,7 @@ impl State {
     fn relay(&mut self, me: u16, from: LinkId, request: &Request, replicas: &mut Replicas) {
         self.backups_asked += 1;
         let (Request::Write(batch) | Request::Read(batch)) = request;
+        self.introduced.extend(batch.bursts().map(|burst| burst.session));
         let mut refused = AnswerBuilder::new();
         let primary = Refusal::NotLeader(Some(NodeId(self.primary)));
         batch.bursts().for_each(|burst| refused.refuse(&burst, primary));
@@ -130,6 +134,7 @@ impl State {
     fn execute(&mut self, request: &Request, replicas: &mut Replicas) {
         let (Request::Write(batch) | Request::Read(batch)) = request;
         let session = batch.bursts().next().expect("no request is empty").session;
+        self.executed.insert(session);
         for me in 0..REPLICAS {
             let mut frames = Frames::default();
             let replica = &mut self.replicas[usize::from(me)];
@@ -204,7 +209,7 @@ fn wrong_answers_of_a_backup_are_ignored_and_only_the_primary_gets_requests() {
     let (outcome, state) = execute(&without_timeouts, |state| state.byzantine = Some(2), |_, _| {});
     assert_successful(&outcome);
     assert_eq!((outcome.counters.redirects, outcome.counters.timeouts), (0, 0));
-    assert!(state.backups_asked > 0, "no backup received the opening of a session");
+    assert_eq!(state.introduced, state.executed, "backups cannot tell which generator has a session");
     assert!(state.requests > 10 * state.backups_asked, "backups received other requests, too");
 }
 
