@@ -36,6 +36,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         measure: trial.measure(),
         is_open_loop: point.load.rate_per_s().is_some(),
         is_service: point.is_service(),
+        round_trip: point.placement.as_ref().map(|sites| sites.longest_round_trip()).unwrap_or_default(),
     });
     let has_outage = measured.strikes.is_empty() && point.is_service();
     let mut cell = Cell {

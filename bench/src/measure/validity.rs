@@ -57,6 +57,8 @@ pub struct Facts<'a> {
     pub is_open_loop: bool,
     /// Whether the row measures how a system serves its clients.
     pub is_service: bool,
+    /// The longest round trip between its sites. A system that orders one batch in each may be silent for so long.
+    pub(crate) round_trip: Duration,
 }
 
 /// The validity of a row, and the reasons for doubt.
@@ -67,6 +69,7 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
     let generator_share = outcome.busiest_cpu_ns as f64 / facts.measure.as_nanos() as f64;
     let answered = samples(total.answered, outcome.counters.operations_per_request());
     let verdict = facts.measured.judgement.verdict;
+    let is_silent = silence(facts.measured).is_some_and(|ns| Duration::from_nanos(ns) > facts.round_trip);
     let doubts = [
         (generator_share > GENERATOR_CPU_SHARE_MAX, Reason::GeneratorBound),
         (facts.is_late(), Reason::LateSend),
@@ -80,7 +83,7 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
         (clock_error(facts.measured).is_some() || has_vague_clocks(facts.measured), Reason::Clock),
         (facts.faults.iter().any(is_missed), Reason::FaultMissed),
         (matches!(verdict, Verdict::Unknown | Verdict::Unchecked), Reason::Unchecked),
-        (silence(facts.measured).is_some() && facts.has_waiting_clients(), Reason::Silence),
+        (is_silent && facts.has_waiting_clients(), Reason::Silence),
         (outcome.stopped, Reason::Stopped),
         (outcome.handed_over_ns.is_some_and(|at_ns| at_ns < window.end_ns), Reason::JudgeBusy),
         (facts.measured.probed.visibility.as_ref().is_some_and(|it| it.grows), Reason::FallsBehind),
@@ -314,7 +317,14 @@ mod tests {
         let outcome = &measured.outcome;
         let faults = effects(&measured.strikes, &outcome.recorder, Loop::Open);
         let measure = Duration::from_nanos(outcome.recorder.window().len_ns());
-        let facts = Facts { measured, faults: &faults, measure, is_open_loop: true, is_service: true };
+        let facts = Facts {
+            measured,
+            faults: &faults,
+            measure,
+            is_open_loop: true,
+            is_service: true,
+            round_trip: Duration::ZERO,
+        };
         validity(&facts).1
     }
 
@@ -440,12 +450,20 @@ mod tests {
         let mut measured = measured(&[(0, 0); 12], None);
         let is_silence = |measured: &Measurement| reasons(measured).contains(&Reason::Silence);
         let measure = Duration::from_nanos(12 * SLICE_NS);
-        let closed =
-            Facts { measured: &measured, faults: &[], measure, is_open_loop: false, is_service: true };
+        let closed = Facts {
+            measured: &measured,
+            faults: &[],
+            measure,
+            is_open_loop: false,
+            is_service: true,
+            round_trip: Duration::ZERO,
+        };
         assert!(
             validity(&closed).1.contains(&Reason::Silence),
             "a closed loop offers nothing while it waits"
         );
+        let distant = Facts { round_trip: 2 * measure, ..closed };
+        assert!(!validity(&distant).1.contains(&Reason::Silence), "no round trip has passed");
         assert_eq!(reasons(&measured), [Reason::LowSamples], "nothing was due in an open loop");
         let times = Times { intended_ns: 0, sent_ns: 0, completed_ns: 9 };
         measured.outcome.recorder.answered(Class::Write, times, false);
@@ -461,7 +479,14 @@ mod tests {
         let mut measured = measured(&[(200, 200); 12], None);
         measured.outcome.stopped = true;
         let measure = Duration::from_nanos(measured.outcome.recorder.window().len_ns());
-        let facts = Facts { measured: &measured, faults: &[], measure, is_open_loop: true, is_service: true };
+        let facts = Facts {
+            measured: &measured,
+            faults: &[],
+            measure,
+            is_open_loop: true,
+            is_service: true,
+            round_trip: Duration::ZERO,
+        };
         assert_eq!(validity(&facts), (Validity::Invalid, vec![Reason::Stopped]));
     }
 
