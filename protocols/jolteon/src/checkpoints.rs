@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use qlab_bft::state_transfer::{Arrived, Stable, StateTransfer};
-use qlab_kernel::{Commit, Effects, Event, Image, Index, NodeId, Seat, Term, Time};
+use qlab_kernel::{Commit, Effects, Event, Image, Index, NodeId, NodeSet, Seat, Term, Time};
 use qlab_keys::{Digest, Signature};
 use qlab_parts::snapshot::{Chunk, removable_up_to};
 use qlab_parts::{Images, Snapshot};
@@ -162,6 +162,7 @@ impl Jolteon {
             if stable.index > self.applied && !is_supplied { *intervals_behind + 1 } else { 0 };
         let gets_blocks = std::mem::replace(executed, root) != root;
         if *intervals_behind > if gets_blocks { INTERVALS_BEHIND_MAX } else { 0 } {
+            self.fetching.suppliers = NodeSet::EMPTY;
             transfer.pursue(&stable, effects);
         } else {
             transfer.end();

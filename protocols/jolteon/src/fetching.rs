@@ -29,8 +29,8 @@ pub(crate) struct Fetching {
     /// The peer that was asked last, until its answer ends.
     source: Option<NodeId>,
     turn: usize,
-    /// The peers that have brought blocks lately.
-    suppliers: NodeSet,
+    /// The peers that have brought blocks since enough had, or since this replica last turned to a snapshot.
+    pub(crate) suppliers: NodeSet,
 }
 
 impl Fetching {
