@@ -46,7 +46,7 @@ const MODULE_FOLDERS: [(&str, &[&str]); 2] = [
 ];
 
 /// The crate or the adapter of each system.
-const HOMES: [(&str, &str); 12] = [
+const HOMES: [(&str, &str); 13] = [
     ("protocols/unreplicated/", "unreplicated"),
     ("protocols/raft/", "raft"),
     ("protocols/paxos/", "paxos multi-paxos caspaxos"),
@@ -123,10 +123,13 @@ const RELEASED_NAMES: &[(&str, isize)] = &[
 
 /// How these numbers have changed since, and why. Every public name is promised from the next release on.
 const CHANGED_NAMES: &[(&str, isize, &str)] = &[
-    ("qlab", 103, "not promised: the modules are public for tests and benchmarks"),
+    ("qlab", 105, "not promised: the modules are public for tests and benchmarks"),
     ("qlab-engine", 8, "a protocol states when it must make progress and keep its leader"),
     ("qlab-engine", 3, "with a `Description`, a protocol states each fact once"),
     ("qlab-epaxos", 7, "a new protocol: its type, and its `Config` with five options"),
+    ("qlab-jolteon", 17, "a new protocol: its type, and its `Config` with nine options and their values"),
+    ("qlab-bft", 25, "PBFT's requests and `Work` have moved here"),
+    ("qlab-pbft", -18, "it re-exports those types, whose methods count in qlab-bft"),
     ("qlab-node", 2, "EPaxos* and Jolteon are built-in systems"),
     ("qlab-system", 1, "a system states for how many peers a replica waits before it answers"),
 ];
