@@ -94,8 +94,8 @@ mod tests {
     }
 
     #[test]
-    fn the_lock_service_needs_a_log_and_a_trusted_leader() {
-        let with_locks = [Unreplicated::NAME, Raft::NAME, MultiPaxos::NAME];
+    fn the_lock_service_needs_a_log_and_ticks_that_can_be_trusted() {
+        let with_locks = [Unreplicated::NAME, Raft::NAME, MultiPaxos::NAME, Jolteon::NAME];
         for system in NAMES {
             assert!(check_machine(system, MachineKind::Kv).is_ok());
             match check_machine(system, MachineKind::Locks) {

@@ -145,7 +145,7 @@ fn pbft_and_jolteon_break_no_law_in_a_swarm_with_byzantine_replicas_and_clients(
 fn the_lock_service_breaks_no_law_on_any_replicated_log() {
     swarm_with_locks::<Raft>(0..300);
     swarm_with_locks::<MultiPaxos>(0..200);
-    swarm_with_locks::<Jolteon>(0..150);
+    swarm_with_locks::<Jolteon>(0..220);
     swarm_with_locks::<Unreplicated>(0..100);
 }
 
@@ -264,7 +264,7 @@ fn seeds_vary_every_field_of_the_configurations() {
             // Variants change these.
             Raft::NAME => &["learner_bytes_per_second", "pre_vote", "spares"],
             MultiPaxos::NAME => &["election"],
-            Pbft::NAME => &["keys"],
+            Pbft::NAME | Jolteon::NAME => &["keys"],
             Clock::NAME => &["references"],
             _ => &[],
         };
