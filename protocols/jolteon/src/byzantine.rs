@@ -2,7 +2,7 @@
 
 use qlab_bft::byzantine::{Censoring, Silent, Slow, edit, with_invalid_proofs};
 use qlab_bft::request::Requests;
-use qlab_kernel::{Effects, NodeId, Seat, Time};
+use qlab_kernel::{Batch, Effects, NodeId, Seat, Time};
 use qlab_system::{Behaviour, Byzantine};
 use rand::RngExt;
 use rand_pcg::Pcg32;
@@ -19,13 +19,17 @@ pub(crate) fn begin(behaviour: Behaviour, seat: Seat, config: &Config) -> Box<dy
         Behaviour::Silent => {
             Box::new(Silent(|message| matches!(message, Message::Proposal { .. } | Message::Outline(_))))
         }
-        Behaviour::Slow => Box::new(Slow::within(config.round_timeout, config.status_interval, |_| None)),
+        Behaviour::Slow => Box::new(Slow::within(config.round_timeout, config.status_interval, relayed)),
         Behaviour::Equivocating => {
             Box::new(Equivocating { seat, config: config.clone(), earlier: Requests::null() })
         }
-        Behaviour::Censoring => Box::new(Censoring::new(|_| None)),
+        Behaviour::Censoring => Box::new(Censoring::new(relayed)),
         Behaviour::Forging => Box::new(Forging),
     }
+}
+
+fn relayed(message: &Message) -> Option<&Batch> {
+    if let Message::Relay(request) = message { Some(request.batch()) } else { None }
 }
 
 /// The blocks that the core has stored in this burst.

@@ -67,11 +67,8 @@ impl Jolteon {
 
     /// Returns false if there is no room for the request.
     fn admit(&mut self, now: Time, request: ClientRequest) -> bool {
-        // A retry is executed again, for its answer. A stable leader must not ignore one for which its peers would blame it.
         let digest = *request.digest();
-        let is_late = !self.is_stable_leader()
-            && self.intake.executed.contains(now, &digest, self.config.round_timeout);
-        if is_late || self.mempool.contains(&digest) {
+        if self.is_late(now, &digest) || self.mempool.contains(&digest) {
             return true;
         }
         let needs_vouches = self.intake.needs_vouches(&request);
@@ -81,6 +78,21 @@ impl Jolteon {
             self.intake.to_vouch.push(digest);
         }
         is_added
+    }
+
+    /// A retry is executed again, for its answer. A stable leader must not ignore one for which its peers would blame it.
+    fn is_late(&mut self, now: Time, digest: &Digest) -> bool {
+        !self.is_stable_leader() && self.intake.executed.contains(now, digest, self.config.round_timeout)
+    }
+
+    pub(crate) fn on_relay(&mut self, now: Time, request: ClientRequest) {
+        let digest = *request.digest();
+        let vouchers = self.intake.vouches.within(now, &digest, 2 * self.config.status_interval);
+        let is_wanted = self.config.leader == Leader::Stable && vouchers.len() >= self.quorum.weak();
+        if is_wanted && request.len() <= body_bytes_max(self.quorum) && !self.is_late(now, &digest) {
+            self.mempool.add_relayed(now, request);
+            self.intake.to_vouch.push(digest);
+        }
     }
 
     /// Ends the wait for executed requests. A rotating leader need only remember those that have yet to arrive.

@@ -11,8 +11,12 @@
 //! - **Ticks of the lock service** have no client. Each replica makes the same tick when its own clock allows it, and vouches at once. A
 //!   leader proposes it when it is confirmed. So a Byzantine leader cannot shorten a lease.
 //!
-//! A Byzantine replica can keep rotating leaders wary, which costs a message delay and messages between all replicas. A faulty client that
-//! sends a request to all but a stable leader deposes that leader, which serves the other clients until then.
+//! A Byzantine replica can keep rotating leaders wary, which costs a message delay and messages between all replicas.
+//!
+//! **A correct stable leader is not blamed for a request that it lacks.** A replica *relays* the request for which its timer runs to all
+//! peers. A peer takes it if f + 1 replicas have vouched lately, even beyond the client's share, and vouches itself. For a confirmed
+//! request f + 1 correct replicas have, so all correct ones follow and the leader confirms it, as in Bracha's broadcast. A relayed proof
+//! may be corrupt, so a leader proposes such a request only when it is confirmed.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -48,6 +52,7 @@ struct Queue {
 pub(crate) struct Waiting {
     pub(crate) request: ClientRequest,
     pub(crate) since: Time,
+    pub(crate) is_relayed: bool,
     /// When this replica first vouched or the request was last confirmed, and the peers that have vouched since.
     vouched: Option<(Time, NodeSet)>,
 }
@@ -56,7 +61,8 @@ impl Mempool {
     /// Returns false if there is no room. The first request of a client always has room, so faulty clients cannot exclude it.
     pub(crate) fn add(&mut self, now: Time, request: ClientRequest, client_bytes_max: usize) -> bool {
         let queue = self.queues.entry(request.client()).or_default();
-        if queue.bytes >= client_bytes_max || queue.bytes > 0 && self.bytes >= FULL_SHARES * client_bytes_max
+        if queue.bytes >= client_bytes_max
+            || queue.bytes > 0 && self.bytes >= client_bytes_max.saturating_mul(FULL_SHARES)
         {
             return false;
         }
@@ -65,8 +71,18 @@ impl Mempool {
         queue.bytes += request.len();
         let earlier = self.places.insert(*request.digest(), (request.client(), self.arrivals));
         assert!(earlier.is_none(), "a request waits only once");
-        queue.requests.insert(self.arrivals, Waiting { request, since: now, vouched: None });
+        queue
+            .requests
+            .insert(self.arrivals, Waiting { request, since: now, is_relayed: false, vouched: None });
         true
+    }
+
+    /// Needs no room, because a correct peer had room for the request.
+    pub(crate) fn add_relayed(&mut self, now: Time, request: ClientRequest) {
+        let digest = *request.digest();
+        if !self.contains(&digest) && self.add(now, request, usize::MAX) {
+            self.get_mut(&digest).expect("the request was added").is_relayed = true;
+        }
     }
 
     /// Returns whether the request was here.

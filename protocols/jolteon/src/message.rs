@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use qlab_bft::request::ClientRequest;
 use qlab_kernel::fields::ShortList;
 use qlab_kernel::{Index, Lane, wire};
 use qlab_keys::{Digest, Signature};
@@ -50,6 +51,8 @@ pub enum Message {
     Vouch {
         requests: Vec<Digest>,
     },
+    /// The sender will blame a stable leader that does not order this request.
+    Relay(ClientRequest),
     /// The sender cannot authenticate a proposal.
     Doubt,
     /// Asks for the blocks up to that of `qc`: after `fetched` if that is an ancestor, and otherwise after `executed`.
@@ -84,7 +87,11 @@ pub enum Message {
 impl qlab_kernel::Message for Message {
     fn lane(&self) -> Lane {
         match self {
-            Self::Proposal { .. } | Self::Outline(_) | Self::Blocks { .. } | Self::State(_) => Lane::Bulk,
+            Self::Proposal { .. }
+            | Self::Outline(_)
+            | Self::Relay(_)
+            | Self::Blocks { .. }
+            | Self::State(_) => Lane::Bulk,
             _ => Lane::Control,
         }
     }
@@ -119,6 +126,7 @@ wire!(enum Message {
     12 => StateHashes { index, offset, digests: ShortList<ITEMS_MAX> },
     13 => Outline(outline),
     14 => WantProposal(round),
+    15 => Relay(request),
 });
 wire!(enum Record {
     0 => Block(block),

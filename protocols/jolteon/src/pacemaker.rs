@@ -83,6 +83,7 @@ impl Jolteon {
             (*awaited_entry, *awaited_request) = (None, None);
         }
         let Some(uncommitted) = uncommitted else { return };
+        let awaited_before = *awaited_request;
         let running = awaited_entry.filter(|(index, _)| *index == self.applied);
         *awaited_entry = (uncommitted > 0).then(|| running.unwrap_or((self.applied, now)));
         *awaited_request =
@@ -91,8 +92,18 @@ impl Jolteon {
                 *client = request.client();
                 Some((*request.digest(), now))
             });
+        if *awaited_request != awaited_before {
+            self.relay_awaited(effects);
+        }
         if self.view_deadline().is_some_and(|deadline| deadline <= now) {
             self.time_out(effects);
+        }
+    }
+
+    fn relay_awaited(&mut self, effects: &mut Effects<Self>) {
+        let awaited = self.pacemaker.awaited_request.and_then(|(digest, _)| self.mempool.get(&digest));
+        if let Some(request) = awaited.filter(|_| self.config.leader == Leader::Stable && !self.leads()) {
+            self.tell_all(&Message::Relay(request.clone()), effects);
         }
     }
 
@@ -194,6 +205,7 @@ impl Jolteon {
 
     /// Called in each status interval. A replica that has not voted asks one peer, so an idle cluster sends a linear number of messages.
     pub(crate) fn repeat_and_ask(&mut self, effects: &mut Effects<Self>) {
+        self.relay_awaited(effects);
         if self.safety.has_timed_out() {
             self.send_timeout(effects);
         }

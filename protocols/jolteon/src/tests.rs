@@ -177,6 +177,8 @@ fn rotating_leaders_are_never_named_to_clients() {
 #[test]
 fn a_stable_leader_that_ignores_one_client_is_replaced_although_it_serves_another() {
     let mut world = World::new(4, stable());
+    world.cluster.network =
+        Box::new(|_, _, message| (!matches!(message, Message::Relay(_))).then_some(message));
     world.send(1, &[0]);
     for _ in 0..8 {
         world.write(1);
@@ -194,12 +196,21 @@ fn a_stable_leader_cannot_restart_timers_by_sending_blocks_out_of_order() {
         let mut is_first = true;
         world.cluster.network = Box::new(move |_, to, message| {
             let is_aimed_at = to.0 == 1 + turn % 3 && matches!(message, Message::Proposal { .. });
-            (!(is_aimed_at && std::mem::take(&mut is_first))).then_some(message)
+            (!(is_aimed_at && std::mem::take(&mut is_first) || matches!(message, Message::Relay(_))))
+                .then_some(message)
         });
         world.write(1);
         world.cluster.pass(TIMEOUT / 5);
     }
     assert_eq!(world.cluster.members[2].core().leader(), Some(NodeId(1)));
+}
+
+#[test]
+fn a_stable_leader_gets_a_request_that_it_lacks_from_its_peers_and_stays() {
+    let mut world = World::new(7, stable());
+    world.send(1, &[0, 6]);
+    world.cluster.pass(10 * TIMEOUT);
+    assert_eq!((world.applied(), world.total("timeouts")), (vec![1; 7], 0));
 }
 
 #[test]

@@ -219,7 +219,7 @@ impl Adversary {
             tc: knowledge.tc(),
             ..Certificates::default()
         };
-        Some(match chance.random_range(0..12) {
+        Some(match chance.random_range(0..13) {
             0..3 => {
                 let latest = knowledge.tc().map_or(Round(0), |tc| tc.round).max(knowledge.qc(0).round());
                 let round = self.rotation.last_of_view(Round(latest.0 + chance.random_range(0..3)));
@@ -250,6 +250,7 @@ impl Adversary {
                 let checkpoint = Checkpoint { index: Index(chance.random_range(0..200)), block: block.id };
                 Message::Checkpoint { checkpoint, signature: knowledge.sign(&checkpoint) }
             }
+            11 => Message::Relay(self.body(chance).iter().next()?.clone()),
             _ => self.tactics.forges.then_some(Message::Doubt)?,
         })
     }
