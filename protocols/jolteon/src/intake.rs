@@ -68,7 +68,8 @@ impl Jolteon {
     /// Returns false if there is no room for the request.
     fn admit(&mut self, now: Time, request: ClientRequest) -> bool {
         let digest = *request.digest();
-        if self.is_late(now, &digest) || self.mempool.contains(&digest) {
+        // A retry is executed again, for its answer. A stable leader must not ignore one for which its peers would blame it.
+        if !self.is_stable_leader() && self.is_late(now, &digest) || self.mempool.contains(&digest) {
             return true;
         }
         let needs_vouches = self.intake.needs_vouches(&request);
@@ -80,14 +81,15 @@ impl Jolteon {
         is_added
     }
 
-    /// A retry is executed again, for its answer. A stable leader must not ignore one for which its peers would blame it.
     fn is_late(&mut self, now: Time, digest: &Digest) -> bool {
-        !self.is_stable_leader() && self.intake.executed.contains(now, digest, self.config.round_timeout)
+        self.intake.executed.contains(now, digest, self.config.round_timeout)
     }
 
+    /// Vouches from before an execution are too old by the time that the request is taken again.
     pub(crate) fn on_relay(&mut self, now: Time, request: ClientRequest) {
         let digest = *request.digest();
-        let vouchers = self.intake.vouches.within(now, &digest, 2 * self.config.status_interval);
+        let vouchers =
+            self.intake.vouches.within(now, &digest, 2 * self.config.status_interval).without(self.seat.me);
         let is_wanted = self.config.leader == Leader::Stable && vouchers.len() >= self.quorum.weak();
         if is_wanted && request.len() <= body_bytes_max(self.quorum) && !self.is_late(now, &digest) {
             self.mempool.add_relayed(now, request);
@@ -150,7 +152,9 @@ impl Jolteon {
         for digest in &requests {
             if self.mempool.vouch(now, digest) {
                 let earlier = self.intake.vouches.within(now, digest, self.config.status_interval);
-                self.mempool.count(now, digest, earlier, 2 * self.quorum.faulty());
+                self.mempool.count(now, digest, earlier.without(self.seat.me), 2 * self.quorum.faulty());
+                // A leader may count on this vouch after the request has left the mempool.
+                self.intake.vouches.add(now, self.seat.me, *digest);
             }
         }
         for requests in requests.chunks(ITEMS_MAX) {

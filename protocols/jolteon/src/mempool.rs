@@ -13,10 +13,11 @@
 //!
 //! A Byzantine replica can keep rotating leaders wary, which costs a message delay and messages between all replicas.
 //!
-//! **A correct stable leader is not blamed for a request that it lacks.** A replica *relays* the request for which its timer runs to all
+//! **A stable leader gets a request before it is blamed for it.** A replica *relays* the request for which its timer runs to all
 //! peers. A peer takes it if f + 1 replicas have vouched lately, even beyond the client's share, and vouches itself. For a confirmed
 //! request f + 1 correct replicas have, so all correct ones follow and the leader confirms it, as in Bracha's broadcast. A relayed proof
-//! may be corrupt, so a leader proposes such a request only when it is confirmed.
+//! may be corrupt, so a leader proposes such a request only when it is confirmed. One gap remains: a Byzantine replica that
+//! delays its vouch can confirm a request that the other vouchers have forgotten. Peers then refuse the relay, which can cost a view.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
