@@ -134,6 +134,10 @@ pub struct RunWriter {
     failure: Option<RunError>,
 }
 
+// Releases promise both. Only the stored error lacks them, and it is never changed in place.
+impl std::panic::UnwindSafe for RunWriter {}
+impl std::panic::RefUnwindSafe for RunWriter {}
+
 impl RunWriter {
     /// Creates the run's folder under `results`. This function and [`finish`](Self::finish) fill in `run`, `machine_key`,
     /// `status`, `finished`, `summary` and `files` of the manifest. `plan_toml` is the plan exactly as run. `systems` and
