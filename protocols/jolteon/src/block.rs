@@ -18,7 +18,7 @@ pub struct Block {
 }
 
 impl Block {
-    /// The digest covers the signatures of the QC. So whoever knows that the block is certified need not verify them.
+    /// The digest covers the signatures of the QC. So a replica need not verify them in a certified block.
     pub(crate) fn new(round: Round, qc: Qc, requests: Requests) -> Self {
         let digest = Hasher::new("jolteon block").field(&round).field(&qc).field(requests.digest()).finish();
         Self { id: BlockId { round, digest }, qc, requests }

@@ -72,7 +72,7 @@ pub enum CommitRule {
     ThreeChain,
 }
 
-/// With placeholder keys, which the host replaces by the replica's own. Where PBFT has the same option, it has the same default.
+/// With placeholder keys, which the host replaces by the replica's own. Timeouts and checkpoints have the defaults of PBFT.
 impl Default for Config {
     fn default() -> Self {
         Self {

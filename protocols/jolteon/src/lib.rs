@@ -38,7 +38,7 @@
 //!
 //! - **Their timers run.** A correct client repeats its request to all of them, so all wait for it: see `mempool`.
 //! - **They meet in a view.** Timeouts are repeated. They carry their sender's certificates, and a stale one is answered with newer
-//!   ones. Whoever enters a view by a TC sends it to the leader, with a QC that is as high as any in it.
+//!   ones. A replica that enters a view by a TC sends it to the leader, with a QC that is as high as any in it.
 //! - **A correct leader's block is certified**, if the next leader is correct. It extends that QC, which no lock exceeds. Its ancestors can
 //!   be fetched: see `fetching`. Its requests can be authenticated, at the latest after one lost round: see `mempool`.
 //! - **Enough correct leaders follow each other**: see `rounds`. They go on proposing until the last request is committed and announced.

@@ -1,4 +1,4 @@
-//! Requests that a replica has from their clients and has not executed.
+//! Requests that a replica has from their clients or by a relay, and has not executed.
 //!
 //! A replica *vouches* to all peers for a request that has waited for a status interval, and again in each interval. A request is
 //! *confirmed* once 2f + 1 replicas have vouched. A replica forgets one that stays unconfirmed; its client retries. While all is well,

@@ -47,7 +47,7 @@ pub enum Message {
         stable: Index,
     },
     Certificates(Certificates),
-    /// The sender has these requests from their clients, and waits for them.
+    /// The sender knows that these requests come from their clients, and waits for them.
     Vouch {
         requests: Vec<Digest>,
     },
