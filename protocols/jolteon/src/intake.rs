@@ -1,5 +1,8 @@
 //! Requests from clients, and the vouches for them. The reasons are in `mempool`.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use bytes::Bytes;
 use qlab_bft::lately::{Lately, Opinions};
 use qlab_bft::request::{ClientRequest, Requests};
@@ -16,6 +19,12 @@ use crate::message::{ITEMS_MAX, Message};
 const WARY_TIMEOUTS: u32 = 4;
 /// Round timeouts for which a replica keeps a request that is not confirmed.
 const KEPT_TIMEOUTS: u32 = 4;
+/// Status intervals for which a vouch can start a timer.
+pub(crate) const TIMER_INTERVALS: u32 = 2;
+/// Status intervals for which a vouch supports a relay. The vouch and the relay may each take one to arrive.
+const RELAY_INTERVALS: u32 = TIMER_INTERVALS + 2;
+/// Most relays of one peer that count in a status interval. Each causes a vouch, and a flood of these would displace all others.
+const RELAYS_MAX: usize = 256;
 
 #[derive(Debug, Default)]
 pub(crate) struct Intake {
@@ -25,11 +34,18 @@ pub(crate) struct Intake {
     /// The requests for which this replica vouches at the end of the burst.
     to_vouch: Vec<Digest>,
     wary_until: Option<Time>,
+    /// The relays of each peer in this status interval.
+    relays: BTreeMap<NodeId, usize>,
 }
 
 impl Intake {
     pub(crate) const fn is_wary(&self) -> bool {
         self.wary_until.is_some()
+    }
+
+    /// How many replicas have vouched less than `memory` ago, this one included.
+    pub(crate) fn vouchers(&mut self, now: Time, digest: &Digest, memory: Duration) -> usize {
+        self.vouches.within(now, digest, memory).len()
     }
 
     /// Whether a leader proposes this request only when it is confirmed.
@@ -69,7 +85,7 @@ impl Jolteon {
     fn admit(&mut self, now: Time, request: ClientRequest) -> bool {
         let digest = *request.digest();
         // A retry is executed again, for its answer. A stable leader must not ignore one for which its peers would blame it.
-        if !self.is_stable_leader() && self.is_late(now, &digest) || self.mempool.contains(&digest) {
+        if !self.is_stable_leader() && self.is_late(now, &digest) || self.mempool.has_from_client(&digest) {
             return true;
         }
         let needs_vouches = self.intake.needs_vouches(&request);
@@ -82,17 +98,25 @@ impl Jolteon {
     }
 
     fn is_late(&mut self, now: Time, digest: &Digest) -> bool {
-        self.intake.executed.contains(now, digest, self.config.round_timeout)
+        self.intake.executed.contains(now, digest, self.late_for())
     }
 
-    /// Vouches from before an execution are too old by the time that the request is taken again.
-    pub(crate) fn on_relay(&mut self, now: Time, request: ClientRequest) {
+    /// How long an executed request is not taken again. By then the earlier vouches for it support no relay.
+    fn late_for(&self) -> Duration {
+        self.config.round_timeout.max(self.config.status_interval * (RELAY_INTERVALS + 2))
+    }
+
+    pub(crate) fn on_relay(&mut self, now: Time, from: NodeId, request: ClientRequest) {
+        let relays = self.intake.relays.entry(from).or_default();
+        *relays += 1;
+        if *relays > RELAYS_MAX {
+            return;
+        }
         let digest = *request.digest();
-        let vouchers =
-            self.intake.vouches.within(now, &digest, 2 * self.config.status_interval).without(self.seat.me);
-        let is_wanted = self.config.leader == Leader::Stable && vouchers.len() >= self.quorum.weak();
+        let vouchers = self.intake.vouchers(now, &digest, self.config.status_interval * RELAY_INTERVALS);
+        let is_wanted = self.config.leader == Leader::Stable && vouchers >= self.quorum.weak();
         if is_wanted && request.len() <= body_bytes_max(self.quorum) && !self.is_late(now, &digest) {
-            self.mempool.add_relayed(now, request);
+            self.mempool.add_relayed(now, from, request);
             self.intake.to_vouch.push(digest);
         }
     }
@@ -106,7 +130,7 @@ impl Jolteon {
             }
         }
         if !rotates {
-            self.intake.executed.add_entry(now, requests, self.config.round_timeout);
+            self.intake.executed.add_entry(now, requests, self.late_for());
         }
     }
 
@@ -137,6 +161,7 @@ impl Jolteon {
     /// Called in each status interval.
     pub(crate) fn review_requests(&mut self, now: Time) {
         self.intake.wary_until.take_if(|until| *until <= now);
+        self.intake.relays.clear();
         self.mempool.expire(now, self.config.round_timeout * KEPT_TIMEOUTS);
         let interval = self.config.status_interval;
         self.vouch_for_oldest(|since| since + interval <= now);
@@ -153,9 +178,9 @@ impl Jolteon {
             if self.mempool.vouch(now, digest) {
                 let earlier = self.intake.vouches.within(now, digest, self.config.status_interval);
                 self.mempool.count(now, digest, earlier.without(self.seat.me), 2 * self.quorum.faulty());
-                // A leader may count on this vouch after the request has left the mempool.
-                self.intake.vouches.add(now, self.seat.me, *digest);
             }
+            // A leader may count on this vouch after the request has left the mempool.
+            self.intake.vouches.add(now, self.seat.me, *digest);
         }
         for requests in requests.chunks(ITEMS_MAX) {
             self.tell_all(&Message::Vouch { requests: requests.to_vec() }, effects);

@@ -13,18 +13,21 @@
 //!
 //! A Byzantine replica can keep rotating leaders wary, which costs a message delay and messages between all replicas.
 //!
-//! **A stable leader gets a request before it is blamed for it.** A replica *relays* the request for which its timer runs to all
-//! peers. A peer takes it if f + 1 replicas have vouched lately, even beyond the client's share, and vouches itself. For a confirmed
-//! request f + 1 correct replicas have, so all correct ones follow and the leader confirms it, as in Bracha's broadcast. A relayed proof
-//! may be corrupt, so a leader proposes such a request only when it is confirmed. One gap remains: a Byzantine replica that
-//! delays its vouch can confirm a request that the other vouchers have forgotten. Peers then refuse the relay, which can cost a view.
+//! **A stable leader gets a request before it is blamed for it.** A timer starts only if 2f + 1 replicas have vouched in the last two
+//! intervals. The replica then vouches and *relays* the request to all peers, and again in each interval. A peer takes it if f + 1
+//! replicas have vouched in the last four, and vouches itself. While a message takes less than an interval, every correct peer has such
+//! vouches from f + 1 correct replicas. So all follow and the leader confirms the request, as in Bracha's broadcast. The timeout must
+//! cover these two message delays and a commit.
+//!
+//! A relayed proof may be corrupt, so a leader proposes such a request only when it is confirmed, or when the client's own copy has
+//! replaced it. It needs no room in the client's share: a replica awaits one request at a time, so only its latest relay is kept.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use hashbrown::HashMap;
 use qlab_bft::request::ClientRequest;
-use qlab_kernel::{NodeSet, Time};
+use qlab_kernel::{NodeId, NodeSet, Time};
 use qlab_keys::Digest;
 
 /// Number of clients that can use their whole share at the same time.
@@ -38,7 +41,9 @@ pub(crate) struct Mempool {
     /// Nothing may depend on the order of this map: it differs from run to run.
     places: HashMap<Digest, Place>,
     queues: BTreeMap<u16, Queue>,
-    confirmed: BTreeSet<Place>,
+    /// Confirmed requests for which a timer may start.
+    awaitable: BTreeSet<Place>,
+    latest_relays: BTreeMap<NodeId, Digest>,
     arrivals: u64,
     bytes: usize,
 }
@@ -54,6 +59,7 @@ pub(crate) struct Waiting {
     pub(crate) request: ClientRequest,
     pub(crate) since: Time,
     pub(crate) is_relayed: bool,
+    pub(crate) is_confirmed: bool,
     /// When this replica first vouched or the request was last confirmed, and the peers that have vouched since.
     vouched: Option<(Time, NodeSet)>,
 }
@@ -67,36 +73,49 @@ impl Mempool {
         {
             return false;
         }
-        self.arrivals += 1;
         self.bytes += request.len();
         queue.bytes += request.len();
-        let earlier = self.places.insert(*request.digest(), (request.client(), self.arrivals));
-        assert!(earlier.is_none(), "a request waits only once");
-        queue
-            .requests
-            .insert(self.arrivals, Waiting { request, since: now, is_relayed: false, vouched: None });
+        if let Some(waiting) = self.get_mut(request.digest()) {
+            assert!(waiting.is_relayed, "a client's copy is added only once");
+            (waiting.request, waiting.is_relayed) = (request, false);
+        } else {
+            self.insert(now, request, false);
+        }
         true
     }
 
-    /// Needs no room, because a correct peer had room for the request.
-    pub(crate) fn add_relayed(&mut self, now: Time, request: ClientRequest) {
-        let digest = *request.digest();
-        if !self.contains(&digest) && self.add(now, request, usize::MAX) {
-            self.get_mut(&digest).expect("the request was added").is_relayed = true;
+    pub(crate) fn add_relayed(&mut self, now: Time, from: NodeId, request: ClientRequest) {
+        if let Some(earlier) = self.latest_relays.insert(from, *request.digest())
+            && !self.latest_relays.values().any(|latest| *latest == earlier)
+            && !self.has_from_client(&earlier)
+        {
+            self.remove(&earlier);
         }
+        if !self.contains(request.digest()) {
+            self.insert(now, request, true);
+        }
+    }
+
+    fn insert(&mut self, now: Time, request: ClientRequest, is_relayed: bool) {
+        self.arrivals += 1;
+        self.places.insert(*request.digest(), (request.client(), self.arrivals));
+        let queue = self.queues.entry(request.client()).or_default();
+        let waiting = Waiting { request, since: now, is_relayed, is_confirmed: false, vouched: None };
+        queue.requests.insert(self.arrivals, waiting);
     }
 
     /// Returns whether the request was here.
     pub(crate) fn remove(&mut self, digest: &Digest) -> bool {
         let Some((client, arrival)) = self.places.remove(digest) else { return false };
         let queue = self.queues.get_mut(&client).expect("a place is in a queue");
-        let bytes = queue.requests.remove(&arrival).expect("a place has a request").request.len();
+        let waiting = queue.requests.remove(&arrival).expect("a place has a request");
+        let bytes = if waiting.is_relayed { 0 } else { waiting.request.len() };
         self.bytes -= bytes;
         queue.bytes -= bytes;
         if queue.requests.is_empty() {
             self.queues.remove(&client);
         }
-        self.confirmed.remove(&(client, arrival));
+        self.awaitable.remove(&(client, arrival));
         true
     }
 
@@ -109,12 +128,11 @@ impl Mempool {
     }
 
     pub(crate) fn get(&self, digest: &Digest) -> Option<&ClientRequest> {
-        let (client, arrival) = self.places.get(digest)?;
-        Some(&self.queues[client].requests[arrival].request)
+        self.waiting(digest).map(|waiting| &waiting.request)
     }
 
-    pub(crate) fn is_confirmed(&self, digest: &Digest) -> bool {
-        self.places.get(digest).is_some_and(|place| self.confirmed.contains(place))
+    pub(crate) fn has_from_client(&self, digest: &Digest) -> bool {
+        self.waiting(digest).is_some_and(|waiting| !waiting.is_relayed)
     }
 
     /// The requests that `qualify`, one of each client in turn, beginning after client `last`. A client's oldest comes first.
@@ -136,10 +154,21 @@ impl Mempool {
         })
     }
 
-    /// The oldest confirmed request of the next client after `last`.
-    pub(crate) fn next_confirmed(&self, last: u16) -> Option<&ClientRequest> {
-        let (client, arrival) = self.confirmed.range((last, u64::MAX)..).next().or(self.confirmed.first())?;
-        Some(&self.queues[client].requests[arrival].request)
+    /// The oldest confirmed request of the next client after `last`. One that is not fresh is left out until it is confirmed again.
+    pub(crate) fn next_to_await(
+        &mut self,
+        last: u16,
+        mut is_fresh: impl FnMut(&Digest) -> bool,
+    ) -> Option<&ClientRequest> {
+        loop {
+            let (client, arrival) =
+                *self.awaitable.range((last, u64::MAX)..).next().or(self.awaitable.first())?;
+            let request = &self.queues[&client].requests[&arrival].request;
+            if is_fresh(request.digest()) {
+                return Some(request);
+            }
+            self.awaitable.remove(&(client, arrival));
+        }
     }
 
     /// Notes that this replica vouches for a request. Returns whether it does so for the first time.
@@ -150,11 +179,13 @@ impl Mempool {
 
     /// Counts the vouches of peers, if this replica has vouched itself. `needed` of them confirm the request.
     pub(crate) fn count(&mut self, now: Time, digest: &Digest, peers: NodeSet, needed: usize) {
-        let Some((at, vouchers)) = self.get_mut(digest).and_then(|it| it.vouched.as_mut()) else { return };
+        let Some(Waiting { vouched: Some((at, vouchers)), is_confirmed, .. }) = self.get_mut(digest) else {
+            return;
+        };
         *vouchers = vouchers.union(peers);
         if vouchers.len() >= needed {
-            (*at, *vouchers) = (now, NodeSet::EMPTY);
-            self.confirmed.insert(self.places[digest]);
+            (*at, *vouchers, *is_confirmed) = (now, NodeSet::EMPTY, true);
+            self.awaitable.insert(self.places[digest]);
         }
     }
 
@@ -163,6 +194,11 @@ impl Mempool {
         let is_old = |waiting: &Waiting| waiting.vouched.is_some_and(|(at, _)| at + age <= now);
         let old: Vec<Digest> = self.in_turn(0, is_old).map(|request| *request.digest()).collect();
         old.iter().for_each(|digest| _ = self.remove(digest));
+    }
+
+    fn waiting(&self, digest: &Digest) -> Option<&Waiting> {
+        let (client, arrival) = self.places.get(digest)?;
+        Some(&self.queues[client].requests[arrival])
     }
 
     fn get_mut(&mut self, digest: &Digest) -> Option<&mut Waiting> {

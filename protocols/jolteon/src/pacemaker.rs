@@ -18,6 +18,7 @@ use qlab_keys::{Digest, Signature};
 use crate::Jolteon;
 use crate::certificate::{Certificates, Signable, Tc, Timeout};
 use crate::config::Leader;
+use crate::intake::TIMER_INTERVALS;
 use crate::message::Message;
 use crate::rounds::Round;
 use crate::verification::Checked;
@@ -88,7 +89,10 @@ impl Jolteon {
         *awaited_entry = (uncommitted > 0).then(|| running.unwrap_or((self.applied, now)));
         *awaited_request =
             awaited_request.filter(|(digest, _)| self.mempool.contains(digest)).or_else(|| {
-                let request = self.mempool.next_confirmed(*client)?;
+                let memory = self.config.status_interval * TIMER_INTERVALS;
+                let request = self.mempool.next_to_await(*client, |digest| {
+                    self.intake.vouchers(now, digest, memory) >= self.quorum.certificate()
+                })?;
                 *client = request.client();
                 Some((*request.digest(), now))
             });
@@ -102,8 +106,12 @@ impl Jolteon {
 
     fn relay_awaited(&mut self, effects: &mut Effects<Self>) {
         let awaited = self.pacemaker.awaited_request.and_then(|(digest, _)| self.mempool.get(&digest));
-        if let Some(request) = awaited.filter(|_| self.config.leader == Leader::Stable && !self.leads()) {
-            self.tell_all(&Message::Relay(request.clone()), effects);
+        if let Some(request) =
+            awaited.filter(|_| self.config.leader == Leader::Stable && !self.leads()).cloned()
+        {
+            // The request may not be among the oldest, for which this replica vouches anyway.
+            self.tell_all(&Message::Vouch { requests: vec![*request.digest()] }, effects);
+            self.tell_all(&Message::Relay(request), effects);
         }
     }
 

@@ -102,10 +102,9 @@ impl Jolteon {
     fn requests_after(&self, branch: &[&Block]) -> Vec<ClientRequest> {
         let earlier = branch.iter().flat_map(|block| block.requests.iter());
         let ordered: HashSet<&Digest> = earlier.map(ClientRequest::digest).collect();
-        let qualifies = |Waiting { request, is_relayed, .. }: &Waiting| {
+        let qualifies = |Waiting { request, is_relayed, is_confirmed, .. }: &Waiting| {
             !ordered.contains(request.digest())
-                && (!is_relayed && !self.intake.needs_vouches(request)
-                    || self.mempool.is_confirmed(request.digest()))
+                && (!is_relayed && !self.intake.needs_vouches(request) || *is_confirmed)
         };
         let (bytes_max, mut bytes) = (self.config.block_bytes.min(body_bytes_max(self.quorum)), 0);
         let fitting = self.mempool.in_turn(self.proposing.last_client, qualifies).take_while(|request| {

@@ -196,7 +196,7 @@ impl Jolteon {
             }
             Message::Certificates(certificates) => self.on_certificates(certificates, effects)?,
             Message::Vouch { requests } => self.on_vouch(now, from, &requests),
-            Message::Relay(request) => self.on_relay(now, request),
+            Message::Relay(request) => self.on_relay(now, from, request),
             Message::Doubt => self.become_wary(now),
             Message::Fetch { qc, fetched, executed } => {
                 self.checkpoints.transfer.keep_for(from, now);

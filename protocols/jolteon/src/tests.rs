@@ -1,5 +1,7 @@
 //! Whole clusters in virtual time, with the figures that the paper publishes.
 
+mod relays;
+
 use std::time::Duration;
 
 use qlab_bft::quorum::Quorum;
@@ -203,14 +205,6 @@ fn a_stable_leader_cannot_restart_timers_by_sending_blocks_out_of_order() {
         world.cluster.pass(TIMEOUT / 5);
     }
     assert_eq!(world.cluster.members[2].core().leader(), Some(NodeId(1)));
-}
-
-#[test]
-fn a_stable_leader_gets_a_request_that_it_lacks_from_its_peers_and_stays() {
-    let mut world = World::new(7, stable());
-    world.send(1, &[0, 6]);
-    world.cluster.pass(10 * TIMEOUT);
-    assert_eq!((world.applied(), world.total("timeouts")), (vec![1; 7], 0));
 }
 
 #[test]
