@@ -1,5 +1,8 @@
 //! The cluster on which `qlab predict` runs a measurement in virtual time.
 //!
+//! Formulas miss batching, and network simulators charge nothing for computing. So a prediction runs the real code, and all its threads
+//! take turns on one real thread.
+//!
 //! | module | what it holds |
 //! |---|---|
 //! | `blueprint` | a cluster file |

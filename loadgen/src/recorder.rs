@@ -3,6 +3,9 @@
 //! An operation belongs to the window that contains its *intended* start, however late it ends, so slow operations are not cut
 //! off. Only throughput counts completions by the time at which they happened. Every operation is recorded: one without an answer
 //! enters the response histogram with the time it has waited, and is counted.
+//!
+//! Histograms have three significant digits, and two for lag and service. For a write of `dynamo` that is held back, the lag ends when it
+//! is held.
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};

@@ -9,6 +9,9 @@
 //!   version would make larger batches, and their savings would hide most of its additional work.
 //! - **alone** measures latency and processor time at a low rate, with one version at a time.
 //!
+//! In the stage `together`, the versions start independently. Their windows overlap less if one starts much later. Their rows are
+//! `MACHINE_BUSY`, and only their ratios have a meaning.
+//!
 //! | module | what it holds |
 //! |---|---|
 //! | [`programs`] | the two programs, which are built first if they are given as git revisions |

@@ -1,4 +1,6 @@
 //! `qlab predict`: a run in virtual time, on a cluster that a file describes.
+//!
+//! It is stored under a plan name of its own, so nothing that looks for a measured plan finds it.
 
 mod accuracy;
 mod cases;

@@ -1,4 +1,7 @@
 //! The answers without which a verdict could not fail.
+//!
+//! A verdict needs evidence. It is `unknown` if the load sent reads, writes, swaps or acquisitions and none of that kind succeeded, if no
+//! wrong expectation was answered as a mismatch, or if nothing was ever written.
 
 #[cfg(test)]
 mod tests;

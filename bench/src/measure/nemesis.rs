@@ -6,6 +6,7 @@
 //! is missed. If the caller itself comes too late, a kill still strikes, because the state that it destroys does not depend on its length.
 //!
 //! Faults may overlap. So no fault undoes anything: after each beginning and end, the cluster is given the sum of those that last.
+//! In that sum, delays add up, and a replica stays down until the last of its kills ends.
 //!
 //! | module | what it holds |
 //! |---|---|

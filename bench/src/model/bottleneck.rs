@@ -2,6 +2,8 @@
 //!
 //! The busiest resource need not be the limit. A follower counts only if the leader must wait for it. A loop that batches is busy long
 //! before its limit, so a full link or disk comes first. A journal that commits in groups always has a sync under way, so that comes last.
+//!
+//! Where leaders rotate, any replica can be the bottleneck, and is named by its number.
 
 use qlab_os::model::{Disk, Hardware, SeatUsage};
 use qlab_report::internal::{Bottleneck, Prediction, ReplicaUse, Resource};

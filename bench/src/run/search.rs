@@ -7,6 +7,11 @@
 //!
 //! A gentle search is for a cluster that has other clients. It offers a higher rate only after one that passed, and never again a rate at
 //! which the cluster has lost its leader.
+//!
+//! With `confirm = "30s"`, a search measures its result again for that long, and steps down in such windows if the rate fails. Only these
+//! rows, named `confirm=30s`, can then give the capacity. `--max-rate` ends a search at that rate, and leaves out an overload above it.
+//!
+//! After a gentle round in which no rate passed, the next begins at the lowest rate, 100 per second. No overload follows a lost leader.
 
 use qlab_report::Cell;
 use qlab_report::capacity::{Objective, Obstacle};

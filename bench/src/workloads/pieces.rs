@@ -3,6 +3,12 @@
 //! Judging during a run uses one thread, so that the replicas keep the other processors. It begins when memory is full. Several
 //! generators hand over their own pieces. Only load generators on this host machine do: sending pieces from others during a run would
 //! disturb the measured network, and the order of their operations is known best after the run.
+//!
+//! Replicas with a log also keep a hash of all entries that they applied. If the hashes differ after the load, the row is `VIOLATED`,
+//! whatever the clients saw. It is `unknown` if the replicas do not reach one index within 20 seconds, or if a key cannot be read at the
+//! end.
+//!
+//! A piece is a sixteenth of the memory for the history. The load never waits for the judge: if four pieces wait, it ends as `INVALID`.
 
 use std::thread::JoinHandle;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! `qlab predict --validate`: measures and predicts each case in alternation.
+//!
+//! Each case runs saturated, and at half of the measured rate. The command prints the errors, and
+//! keeps them as two studies. A missed target does not change its exit code.
 
 use std::path::Path;
 use std::process::ExitCode;

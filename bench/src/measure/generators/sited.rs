@@ -1,4 +1,7 @@
 //! Divides a load among generators at several sites.
+//!
+//! Each site has its own load generator, with its share of the connections and of the arrivals of one tape. In a closed loop, it has its
+//! share of the outstanding requests. One history is judged.
 
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::clock::nanoseconds;

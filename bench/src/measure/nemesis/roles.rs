@@ -1,4 +1,6 @@
 //! Which replica has which role at a moment, according to the statuses of those that serve.
+//!
+//! Where leaders rotate, no fault waits for a leader. The fault stays with its replica when the turn of that replica ends.
 
 use std::collections::BTreeSet;
 

@@ -6,6 +6,9 @@
 //!
 //! With several host machines, all references run on the first one, whose clock is the true time. The true time of a reading on
 //! another one is known as an interval. Only what contradicts the whole interval counts as wrong.
+//!
+//! A bound is useful if it is below the largest offset of the oscillators, which a clock that ignores its references cannot achieve. That
+//! limit is at least 200 ms plus the emulated round trip. A clock may claim nothing only if at most half of the references are true.
 
 mod figures;
 

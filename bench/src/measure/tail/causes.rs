@@ -5,6 +5,20 @@
 //! processor. What no stall explains counts for the stage's own resource.
 //!
 //! While a datagram is on its way, no stall delays it. So stalls explain only the part of a stage that exceeds its [`Flight`] time.
+//!
+//! Stalls below 0.1 ms and bursts below 0.5 ms count as `network`. So do ordinary syncs of peers in runs of minutes, because a process
+//! keeps its 32,768 longest stalls. Waits for a processor are placed to within 4 ms.
+//!
+//! A pause of the host machine is known only from a load generator that oversleeps. In closed loops and on several host machines, the pause
+//! is attributed to whatever it interrupted, such as a sync.
+//!
+//! If several replicas receive a request, its stages are those of the first one that answers. The wait for further answers counts as
+//! `network`.
+//!
+//! The record does not say which peers formed a quorum. The analysis takes the peers that stalled least. That is wrong for a peer that is
+//! cut off, or that a thrifty leader leaves out. For `dynamo`, the quorum is the larger of R and W.
+//!
+//! The round trips between real host machines are not known, so a stall during one of them counts as its cause.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

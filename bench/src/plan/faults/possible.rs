@@ -1,4 +1,9 @@
 //! The faults that a point can take. All others are refused before the run, with the reason.
+//!
+//! A Byzantine replica is a process with its own keys and journal, which is correct until it is ordered to deviate. Its messages still act
+//! after the fault, so it counts as faulty until the end. The comparison of hashes leaves this replica out. The cell can have further
+//! faults only if they are Byzantine, and strike at most f of its 3f + 1 replicas. Each fault that names a role counts as one more replica.
+//! Byzantine faults that overlap must name different replicas by number: `silent:1@2s,forging:4@2s`.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,6 @@
 //! `broadcast`: the [set](super::g_set) under other names. Each node first gets a topology, which it may ignore: all nodes can reach each other.
+//!
+//! A node gets `topology` before any message of another node.
 
 use qlab_report::Verdict;
 use serde_json::{Value, json};

@@ -2,6 +2,11 @@
 //!
 //! A read may be stale. But it returns only elements that a client has added, and all that the same node had returned before it began. After
 //! the load, every node must have each element that was acknowledged or that another node has. A read takes time for its own elements only.
+//!
+//! Rows report the time until a value is visible. For `g-set` and `broadcast`, it is the time from the sending until the start of the last
+//! read that missed the value, and at least until the acknowledgement. Maelstrom's stable latency ends at the same read. This is a lower
+//! bound, which falls short by up to the time between two reads of a node; a note gives that time. A row has no such figure if the load did
+//! not read every node. A capacity is judged by this lower bound, and not by its growth.
 
 use qlab_report::Verdict;
 use qlab_report::numbers::nanoseconds;

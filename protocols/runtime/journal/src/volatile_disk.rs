@@ -1,4 +1,7 @@
 //! A disk for real processes on which the end of the process has the effect of a power failure.
+//!
+//! This disk serves the fault `power-loss`. The fault cannot find a missing sync of a directory, because names change at once. Nor can it
+//! find a sync that does nothing, or a mistake in the use of `O_DIRECT`, because the kernel keeps what it was given.
 
 use std::io;
 
