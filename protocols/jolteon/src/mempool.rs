@@ -20,7 +20,8 @@
 //! cover these two message delays and a commit.
 //!
 //! A relayed proof may be corrupt, so a leader proposes such a request only when it is confirmed, or when the client's own copy has
-//! replaced it. It needs no room in the client's share: a replica awaits one request at a time, so only its latest relay is kept.
+//! replaced it. It needs no room in the client's share: a replica awaits one request at a time, so each replica keeps the latest
+//! relay of each peer, and the request of its own timer. A peer that awaits more than 256 in one interval is ignored until the next.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -43,7 +44,7 @@ pub(crate) struct Mempool {
     queues: BTreeMap<u16, Queue>,
     /// Confirmed requests for which a timer may start.
     awaitable: BTreeSet<Place>,
-    latest_relays: BTreeMap<NodeId, Digest>,
+    awaited_by: BTreeMap<NodeId, Digest>,
     arrivals: u64,
     bytes: usize,
 }
@@ -85,14 +86,19 @@ impl Mempool {
     }
 
     pub(crate) fn add_relayed(&mut self, now: Time, from: NodeId, request: ClientRequest) {
-        if let Some(earlier) = self.latest_relays.insert(from, *request.digest())
-            && !self.latest_relays.values().any(|latest| *latest == earlier)
-            && !self.has_from_client(&earlier)
-        {
-            self.remove(&earlier);
-        }
+        self.keep_for(from, *request.digest());
         if !self.contains(request.digest()) {
             self.insert(now, request, true);
+        }
+    }
+
+    /// Keeps the request that a replica awaits, in place of its previous one.
+    pub(crate) fn keep_for(&mut self, replica: NodeId, digest: Digest) {
+        if let Some(previous) = self.awaited_by.insert(replica, digest)
+            && !self.awaited_by.values().any(|awaited| *awaited == previous)
+            && !self.has_from_client(&previous)
+        {
+            self.remove(&previous);
         }
     }
 
@@ -129,6 +135,10 @@ impl Mempool {
 
     pub(crate) fn get(&self, digest: &Digest) -> Option<&ClientRequest> {
         self.waiting(digest).map(|waiting| &waiting.request)
+    }
+
+    pub(crate) fn is_confirmed(&self, digest: &Digest) -> bool {
+        self.waiting(digest).is_some_and(|waiting| waiting.is_confirmed)
     }
 
     pub(crate) fn has_from_client(&self, digest: &Digest) -> bool {

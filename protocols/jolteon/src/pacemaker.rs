@@ -88,7 +88,7 @@ impl Jolteon {
         let running = awaited_entry.filter(|(index, _)| *index == self.applied);
         *awaited_entry = (uncommitted > 0).then(|| running.unwrap_or((self.applied, now)));
         *awaited_request =
-            awaited_request.filter(|(digest, _)| self.mempool.contains(digest)).or_else(|| {
+            awaited_request.filter(|(digest, _)| self.mempool.is_confirmed(digest)).or_else(|| {
                 let memory = self.config.status_interval * TIMER_INTERVALS;
                 let request = self.mempool.next_to_await(*client, |digest| {
                     self.intake.vouchers(now, digest, memory) >= self.quorum.certificate()
@@ -96,7 +96,10 @@ impl Jolteon {
                 *client = request.client();
                 Some((*request.digest(), now))
             });
-        if *awaited_request != awaited_before {
+        if let Some((digest, _)) = *awaited_request
+            && *awaited_request != awaited_before
+        {
+            self.mempool.keep_for(self.seat.me, digest);
             self.relay_awaited(effects);
         }
         if self.view_deadline().is_some_and(|deadline| deadline <= now) {

@@ -93,6 +93,7 @@ fn only_the_latest_relay_of_each_peer_is_kept() {
     let requests = [(); 4].map(|()| world.request(1, &[]));
     let member = &mut world.cluster.members[1];
     member.give(requests[1].clone());
+    vouched_relay(BYZANTINE, &requests[1]).into_iter().for_each(|input| member.give(input));
     let relays = [(NodeId(2), &requests[0])].into_iter().chain(requests.iter().map(|it| (BYZANTINE, it)));
     relays.flat_map(|(from, request)| vouched_relay(from, request)).for_each(|input| member.give(input));
     assert_eq!(
@@ -131,4 +132,19 @@ fn a_flood_of_relays_causes_few_vouches() {
         .chain(vec![relay; 5_000])
         .for_each(|input| world.cluster.members[1].give(input));
     assert!((3..1_000).contains(&world.total("messages")));
+}
+
+#[test]
+fn a_relay_does_not_displace_the_request_of_a_running_timer() {
+    let mut world = world();
+    let requests = [(); 3].map(|()| world.request(1, &[]));
+    let member = &mut world.cluster.members[1];
+    requests
+        .iter()
+        .flat_map(|request| vouched_relay(BYZANTINE, request))
+        .for_each(|input| member.give(input));
+    assert_eq!(
+        requests.map(|it| member.core().mempool.is_confirmed(copy(&it).digest())),
+        [true, false, true]
+    );
 }
