@@ -4,8 +4,7 @@
 //! off. Only throughput counts completions by the time at which they happened. Every operation is recorded: one without an answer
 //! enters the response histogram with the time it has waited, and is counted.
 //!
-//! Histograms have three significant digits, and two for lag and service. For a write of `dynamo` that is held back, the lag ends when it
-//! is held.
+//! Recording counts as processor time of the load generator; `cargo bench -p qlab-loadgen --bench record` measures it.
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};

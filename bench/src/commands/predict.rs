@@ -1,6 +1,6 @@
 //! `qlab predict`: a run in virtual time, on a cluster that a file describes.
 //!
-//! It is stored under a plan name of its own, so nothing that looks for a measured plan finds it.
+//! A prediction is stored under a plan name of its own, so a search for measured runs does not find it.
 
 mod accuracy;
 mod cases;

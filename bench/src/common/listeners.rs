@@ -1,6 +1,4 @@
 //! The processes of this host machine that serve at given addresses.
-//!
-//! Named members of a cluster that already runs do not count as other programs, if `qlab` may see their sockets.
 
 use std::fs;
 use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};

@@ -1,7 +1,7 @@
 //! Describes real host machines as a cluster file.
 //!
 //! `qlab doctor` measures a bandwidth with one TCP connection to the next host machine, so it finds the slower of the two links. If it
-//! finds none, the file says so.
+//! cannot measure a bandwidth, the file says so.
 
 use std::fs;
 use std::io::Write;

@@ -1,6 +1,4 @@
 //! The load of a measurement, as its generators need it.
-//!
-//! Every key is written once before the warm-up, except for locks and write-once registers.
 
 use std::time::Duration;
 

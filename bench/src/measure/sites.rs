@@ -1,10 +1,7 @@
 //! The figures of a row for each site of clients.
 //!
-//! `lose-site:ireland@2s/10s` kills the replicas at a site. Its clients begin no operation meanwhile, and their load does not move
-//! elsewhere. They finish the operations that they have begun, so that these can be judged. Without a duration, the site is lost until the
-//! window ends, by default for 12 s. Its replicas then restart for the verdict.
-//!
-//! The usual effects of faults count only the sites that are never lost, if there are any. While a site is lost, the judge frees no memory.
+//! For the loss of a site, each other site has its longest time without an answer, and its latency in the last third of the loss. The
+//! clients of the lost site finish the operations that they have begun, so that these can be judged.
 
 use qlab_loadgen::clock::nanoseconds;
 use qlab_loadgen::mix::Class;

@@ -3,9 +3,7 @@
 //! The stages of a request come from two clocks, each of which only measures lengths, so they need no synchronisation. Its `causes`
 //! come from the stalls of all processes at that time.
 //!
-//! Load generators and replicas record the times of one sample of up to 32,768 reads and writes. No message carries anything for it.
-//!
-//! The terminal names the largest cause if the p99 of an open loop is at least four medians.
+//! Load generators and replicas trace the same sample of up to 32,768 reads and writes. Tracing adds nothing to any message.
 
 mod causes;
 mod distances;

@@ -3,8 +3,6 @@
 //! In a cell with faults, the effects of the faults are the measurement. There, steadiness and errors are checked before the
 //! first fault. The generator's lag is checked at its median, because its tail consists of operations that waited for an
 //! unavailable system.
-//!
-//! `ERRORS` omits the unknown outcomes of the last slice before the first fault.
 
 use std::time::Duration;
 

@@ -3,9 +3,6 @@
 //! Gossip serves the same loads as every other store. A *study* is a cell that measures only how single updates spread: it compares
 //! gossip with no other store, and has only the keys [`STUDY_KEYS`], with few small updates at equal intervals. Each update has a
 //! key of its own, and the replicas may share host machines.
-//!
-//! A study has at most 10,000 updates per second, of at most 512 bytes; by default 10 of 32 bytes. With a key of its own, no update spreads
-//! as part of a later one. No update is written at a node that will be killed, because it could be lost.
 
 use std::ops::Range;
 

@@ -1,8 +1,4 @@
 //! Notes on parameters that do not have the effect which their values suggest, and on the timeouts that sites set.
-//!
-//! With `conflict`, the keys must outnumber the operations that begin within the longest latency. A note asks for the operations of four
-//! round trips between the farthest sites, and of at least 100 ms; in a closed loop, for ten times the outstanding operations. An outage
-//! needs more.
 
 use qlab_report::numbers::nanoseconds;
 

@@ -1,8 +1,7 @@
 //! Sites of a cell: where its replicas and its clients are, and the timeouts that suit the distances between them.
 //!
-//! Timeouts follow the longest round trip L, which counts as at least 40 ms: 4 to 8 L for elections, 12 L for views of `pbft` and
-//! `jolteon`, 3 L and 5 L for their status, 4 L for other messages, 16 L for clients. Leaders may have 1,024 entries in flight. Options
-//! replace these. A run prints them.
+//! Timeouts follow the longest round trip. Clients wait for 16 such round trips. Each system derives its own timeouts in
+//! `System::options_for_distance`, and the options of a plan replace those.
 
 mod clients;
 

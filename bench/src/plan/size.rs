@@ -1,6 +1,4 @@
 //! Whether a cell fits: its state into the replicas' stores, and its outstanding requests into their queues.
-//!
-//! The values of all unanswered requests are limited to 16 MiB, or to one for each connection; a closed loop that needs more is refused.
 
 use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
 use qlab_loadgen::arrivals::Load as Offered;

@@ -3,8 +3,8 @@
 //! The load generator only says when a read or a write is due. A workload's `Ledger` makes the request, and judges each answer as it
 //! arrives. So no answer is kept, although a read may return a whole set. To add a workload, write a file like `echo.rs`, and list it below.
 //!
-//! Maelstrom reads once, 10 seconds after the load. Here the check ends when the sets are right, or when the counters have stayed right for
-//! 1 second, or for 5 seconds in a cell with faults. So it misses an error that a node makes only later.
+//! Maelstrom reads once after the load. Here the check ends as soon as the sets are right, or the counters have stayed right for one of
+//! `STABLE_TIMES`. So it misses an error that a node makes only later.
 
 mod clients;
 

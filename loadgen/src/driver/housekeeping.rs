@@ -1,8 +1,8 @@
 //! Work that falls due by time: timeouts, ends of pauses, and delayed redirects.
 //!
-//! While at least 1,024 operations are outstanding, and until those would be given up, a client stays with a replica that answers. It
-//! repeats a command only if another, sent at least a timeout later, has been answered. A connection without answers goes by those of the
-//! others, and then leaves its replica. A client of `pbft` then asks all replicas, because the primary may censor.
+//! While at least 1,024 operations are outstanding, and until those would be given up, a client stays with a replica that answers. A
+//! connection without answers leaves its replica once later commands of other connections have overtaken its own. A client of `pbft` then
+//! asks all replicas, because the primary may censor.
 
 use std::ops::Range;
 use std::time::Duration;

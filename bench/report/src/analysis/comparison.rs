@@ -7,6 +7,10 @@
 //!
 //! A time or a rate has changed if the test for all figures together rejects that the runs are equal, its own interval excludes 0, and the
 //! change exceeds the threshold. It has not changed if its interval lies within the threshold. Counts are compared by their values.
+//!
+//! Under `closed:1` with only reads or only writes and no faults, the counts of a linearizable protocol do not depend on the host machine,
+//! so one round decides. Under other loads, operations share messages and syncs, and more so on a slower machine. There a count `differs`
+//! if the ranges of four or more rounds do not overlap, which does not decide the exit code.
 
 mod base;
 mod quantity;

@@ -1,9 +1,9 @@
 //! The laboratory's own replicas as the cluster of a measurement.
 //!
-//! A log grows for many seconds, and each fresh page stops its replica. So a built-in replica first *warms* the memory that the load is
-//! expected to need: it touches up to 192 MiB and leaves them to its allocator. All replicas together warm at most a sixteenth of the
-//! memory, and none do with faults other than `overload`. `memory_peak_bytes` leaves out the warmed pages that the kernel reports as
-//! unused, so it is an estimate: too high if the peak came early, and too low if the kernel is short of memory.
+//! A log grows for many seconds, and each fresh page stops its replica. So a replica first *warms* the memory that the load is expected to
+//! need: it touches the pages and leaves them to its allocator. No replica does so with faults other than `overload`. `memory_peak_bytes`
+//! leaves out the warmed pages that the kernel reports as unused, so it is an estimate: too high if the peak came early, and too low if the
+//! kernel is short of memory.
 
 use std::time::Duration;
 

@@ -1,7 +1,4 @@
 //! The programs that are compared: given as files, or built from git revisions.
-//!
-//! Each measurement runs its own copy of the program. Processes of one file share cached code, which would favour the old version, because
-//! it runs twice.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! The rows that a comparison measures, and which of them can be compared.
 //!
-//! A round is replaced if a version has `GENERATOR_BOUND`, `ERRORS`, `SILENCE` or `STOPPED`, or answers clearly less than 95 % of its load.
-//! The third such round of a stage gives SLOWER if the old version always kept up, and otherwise CANNOT TELL.
+//! A version has not kept up if its row has `GENERATOR_BOUND`, `ERRORS`, `SILENCE` or `STOPPED`, or if it answers clearly less than 95 % of
+//! its load.
 
 use qlab_report::{Cell, Reason};
 use serde::Serialize;

@@ -1,16 +1,4 @@
 //! `qlab compare`.
-//!
-//! Cells match by their parameters, whatever their names; the others are listed. A base for capacities needs a known capacity in four
-//! rounds. If the floor lacks that, another system is the base.
-//!
-//! If two runs are equal, it does not matter which run a round belongs to. So the test shuffles the rounds between the runs, in every way
-//! or 4,000 times. Each shuffle gives a largest difference among all figures, measured by Welch's t. A figure has changed if few shuffles
-//! reach its real difference (Westfall and Young).
-//!
-//! Messages, bytes and syncs for an operation have no base and no threshold. They are equal within 1 %, which heartbeats can cause. Under
-//! `closed:1` with only reads or only writes, those of a linearizable protocol do not depend on the host machine, so one round decides.
-//! Under other loads, operations share messages and syncs, and more so on a slower machine. There a count `differs` if the ranges of four
-//! or more rounds do not overlap, which does not decide the exit code.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -3,9 +3,8 @@
 //! At a low rate, the number of answers in a slice says little: of ten operations a second, none is due in a third of the slices. What
 //! became of the operations that were due does not depend on that chance.
 //!
-//! If the count of a slice is within four standard deviations of the usual one, its share of prompt answers counts instead, where that is
-//! higher. In an open loop, prompt means within 100 ms or twice the p99 before the first fault, whichever is longer. In a closed loop, it
-//! means within twice the p90.
+//! In an open loop, prompt means within the length of a slice or twice the p99 before the first fault, whichever is longer. In a closed
+//! loop, it means within twice the p90.
 
 use qlab_loadgen::recorder::Slice;
 

@@ -1,8 +1,7 @@
 //! Changes of the voters: which replicas go and come, and when a change is complete.
 //!
-//! Each replica that will join runs from the start, as an empty spare with the next number. It catches up as a learner.
-//! `raft.learner_bytes_per_second` limits the rate of a snapshot, but not that of the log. Once a majority of the new voters has caught up
-//! and answers, the voters change by joint consensus. A removed replica continues to run, and its hash is not compared. A change waits for
+//! Each replica that will join runs from the start, as an empty spare with the next number. It catches up as a learner. Once a majority of
+//! the new voters has caught up and answers, the voters change by joint consensus. A removed replica continues to run. A change waits for
 //! the one before it.
 
 use std::collections::BTreeSet;

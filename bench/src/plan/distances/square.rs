@@ -2,8 +2,7 @@
 //!
 //! Such a matrix is usually measured. So a pair gets the mean of its two directions, and the times within sites are ignored.
 //!
-//! Commas, semicolons or tabs separate the fields, and a comma within a time begins its fraction. One direction of a pair may be empty.
-//! Directions that differ by more than a factor of two and more than 10 ms are refused.
+//! Commas, semicolons or tabs separate the fields. One direction of a pair may be empty.
 
 use std::collections::{BTreeMap, BTreeSet};
 

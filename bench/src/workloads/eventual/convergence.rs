@@ -1,7 +1,7 @@
 //! Waits after the load until the replicas of an eventually consistent store are equal.
 //!
-//! The replicas report equal hashes, and keep no write for another replica. If they differ and stand still for 30 seconds, or four
-//! intervals of repair if that is longer, the row is `VIOLATED`. If they still change after four times as long, it is `unknown`.
+//! Replicas are equal when they report equal hashes, and keep no write for another replica. If they differ and have stopped changing, the
+//! row is `VIOLATED`. If they still change when the wait ends, it is `unknown`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,6 +1,4 @@
 //! Keys of etcd.
-//!
-//! Packed puts are sent as transactions of at most 128 distinct keys.
 
 use std::sync::Arc;
 

@@ -4,8 +4,7 @@
 //! when the log has grown by the length of the last one, and writes it piece by piece as the log grows further. Only one snapshot
 //! is written at a time. A peer's snapshot that arrives replaces a local one that is not complete.
 //!
-//! A snapshot shares the memory of the state, and is written at most as fast as the log grows. PBFT and Jolteon also keep their last stable
-//! checkpoint in memory.
+//! A snapshot shares the memory of the state. PBFT and Jolteon also keep their last stable checkpoint in memory.
 
 use std::collections::VecDeque;
 

@@ -1,7 +1,7 @@
 //! A replica process from start to end.
 //!
-//! A replica at which 512 commands wait reads no more requests; in `pbft` and `jolteon`, the backups of a stable leader read on, and refuse
-//! a client beyond 8 MiB. The limit grows by 200 for each millisecond of the longest round trip.
+//! `BACKLOG_MAX` sets the back-pressure on clients. In `pbft` and `jolteon`, the backups of a stable leader continue to read requests, and
+//! refuse a client beyond `client_bytes_max`.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
