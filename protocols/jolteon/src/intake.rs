@@ -19,7 +19,7 @@ use crate::message::{ITEMS_MAX, Message};
 const WARY_TIMEOUTS: u32 = 4;
 /// Round timeouts for which a replica keeps a request that is not confirmed.
 const KEPT_TIMEOUTS: u32 = 4;
-/// Status intervals for which a vouch can start a timer.
+/// Status intervals for which a vouch supports a timer.
 pub(crate) const TIMER_INTERVALS: u32 = 2;
 /// Status intervals for which a vouch supports a relay. The vouch and the relay may each take one to arrive.
 const RELAY_INTERVALS: u32 = TIMER_INTERVALS + 2;
@@ -43,9 +43,9 @@ impl Intake {
         self.wary_until.is_some()
     }
 
-    /// How many replicas have vouched less than `memory` ago, this one included.
-    pub(crate) fn vouchers(&mut self, now: Time, digest: &Digest, memory: Duration) -> usize {
-        self.vouches.within(now, digest, memory).len()
+    /// The replicas that have vouched less than `memory` ago.
+    pub(crate) fn vouchers(&mut self, now: Time, digest: &Digest, memory: Duration) -> NodeSet {
+        self.vouches.within(now, digest, memory)
     }
 
     /// Whether a leader proposes this request only when it is confirmed.
@@ -114,7 +114,7 @@ impl Jolteon {
         }
         let digest = *request.digest();
         let vouchers = self.intake.vouchers(now, &digest, self.config.status_interval * RELAY_INTERVALS);
-        let is_wanted = self.config.leader == Leader::Stable && vouchers >= self.quorum.weak();
+        let is_wanted = self.config.leader == Leader::Stable && vouchers.len() >= self.quorum.weak();
         if is_wanted && request.len() <= body_bytes_max(self.quorum) && !self.is_late(now, &digest) {
             self.mempool.add_relayed(now, from, request);
             self.intake.to_vouch.push(digest);

@@ -13,11 +13,14 @@
 //!
 //! A Byzantine replica can keep rotating leaders wary, which costs a message delay and messages between all replicas.
 //!
-//! **A stable leader gets a request before it is blamed for it.** A timer starts only if 2f + 1 replicas have vouched in the last two
+//! **A stable leader gets a request before it is blamed for it.** A timer starts only if 2f peers have vouched in the last two
 //! intervals. The replica then vouches and *relays* the request to all peers, and again in each interval. A peer takes it if f + 1
 //! replicas have vouched in the last four, and vouches itself. While a message takes less than an interval, every correct peer has such
 //! vouches from f + 1 correct replicas. So all follow and the leader confirms the request, as in Bracha's broadcast. The timeout must
 //! cover these two message delays and a commit.
+//!
+//! Vouches that a fault has delayed look fresh, although their senders may have forgotten the request. So a replica blames a stable leader
+//! only if the vouches are still fresh when the timer ends. For a censored request they are, because correct peers answer each relay.
 //!
 //! A relayed proof may be corrupt, so a leader proposes such a request only when it is confirmed, or when the client's own copy has
 //! replaced it. It needs no room in the client's share: a replica awaits one request at a time, so each replica keeps the latest

@@ -79,6 +79,7 @@ impl Jolteon {
         if view != before && self.config.leader == Leader::Stable {
             self.report_view(before, view, effects);
         }
+        let (timeout, memory) = (self.current_timeout(), self.config.status_interval * TIMER_INTERVALS);
         let Pacemaker { awaited_entry, awaited_request, client, .. } = &mut self.pacemaker;
         if view != before {
             (*awaited_entry, *awaited_request) = (None, None);
@@ -87,12 +88,15 @@ impl Jolteon {
         let awaited_before = *awaited_request;
         let running = awaited_entry.filter(|(index, _)| *index == self.applied);
         *awaited_entry = (uncommitted > 0).then(|| running.unwrap_or((self.applied, now)));
+        let mut is_fresh = |digest: &Digest| {
+            self.intake.vouchers(now, digest, memory).without(self.seat.me).len() >= 2 * self.quorum.faulty()
+        };
+        if self.config.leader == Leader::Stable {
+            awaited_request.take_if(|(digest, since)| *since + timeout <= now && !is_fresh(digest));
+        }
         *awaited_request =
             awaited_request.filter(|(digest, _)| self.mempool.is_confirmed(digest)).or_else(|| {
-                let memory = self.config.status_interval * TIMER_INTERVALS;
-                let request = self.mempool.next_to_await(*client, |digest| {
-                    self.intake.vouchers(now, digest, memory) >= self.quorum.certificate()
-                })?;
+                let request = self.mempool.next_to_await(*client, is_fresh)?;
                 *client = request.client();
                 Some((*request.digest(), now))
             });

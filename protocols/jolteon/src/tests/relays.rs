@@ -148,3 +148,15 @@ fn a_relay_does_not_displace_the_request_of_a_running_timer() {
         [true, false, true]
     );
 }
+
+#[test]
+fn vouches_that_a_fault_has_delayed_make_no_replica_time_out() {
+    let mut world = world();
+    let request = world.request(1, &[]);
+    world.cluster.members[2].give(request.clone());
+    world.cluster.pass(TIMEOUT);
+    [0, 1].into_iter().for_each(|peer| world.cluster.members[2].give(vouch(NodeId(peer), &request)));
+    assert!(world.cluster.members[2].core().view_deadline().is_some());
+    world.cluster.pass(6 * TIMEOUT);
+    assert_eq!((world.cluster.members[2].core().mempool.len(), world.total("timeouts")), (0, 0));
+}
