@@ -21,6 +21,7 @@
 //!
 //! Vouches that a fault has delayed look fresh, although their senders may have forgotten the request. So a replica blames a stable leader
 //! only if the vouches are still fresh when the timer ends. For a censored request they are, because correct peers answer each relay.
+//! That assumes that no replica vouches for 65,536 requests in one interval, which would displace its earlier vouches.
 //!
 //! A relayed proof may be corrupt, so a leader proposes such a request only when it is confirmed, or when the client's own copy has
 //! replaced it. It needs no room in the client's share: a replica awaits one request at a time, so each replica keeps the latest
