@@ -10,10 +10,11 @@ use std::process::Command;
 use crate::{hosts, in_repository, text};
 
 /// Makes the folder in which the commands of a document run: a repository with two revisions, each of which adds one of the pair of
-/// published runs, and the scenarios. `$0` is the root of this repository.
+/// sample runs, and the scenarios. `$0` is the root of this repository.
 const SET_UP: &str = "git init -q -b main .
-    mkdir -p results/runs protocols/raft
-    cp -R \"$0\"/results/runs/requests results/runs
+    mkdir -p results/runs protocols/raft bench/tests
+    cp -R \"$0\"/bench/tests/samples bench/tests
+    cp -R bench/tests/samples/runs/requests results/runs
     for run in results/runs/requests/*/*; do
         git add $run; git -c user.name=test -c user.email=test@example.org commit -q --no-gpg-sign -m $run
     done

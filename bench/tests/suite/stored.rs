@@ -10,10 +10,14 @@ use tempfile::TempDir;
 
 use crate::{ClusterDir, in_repository, printed_in, qlab, qlab_in, text, wait_until};
 
-/// The published pair of runs, the earlier one first.
+/// The pair of sample runs, the earlier one first.
 fn pair() -> [PathBuf; 2] {
-    let machine =
-        fs::read_dir(in_repository("results/runs/requests")).unwrap().next().unwrap().unwrap().path();
+    let machine = fs::read_dir(in_repository("bench/tests/samples/runs/requests"))
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
     let mut runs = Vec::from_iter(fs::read_dir(machine).unwrap().map(|entry| entry.unwrap().path()));
     runs.sort();
     runs.try_into().unwrap()
@@ -47,7 +51,7 @@ fn json_in(dir: &Path, arguments: &str) -> Value {
 }
 
 #[test]
-fn the_published_pair_shows_that_raft_about_doubled_and_that_the_floor_moved_with_it() {
+fn the_sample_pair_shows_that_raft_about_doubled_and_that_the_floor_moved_with_it() {
     let (dir, [before, after]) = (repository(), pair().map(|run| run.display().to_string()));
     let compared = json_in(dir.path(), &format!("compare '{before}' '{after}'"));
     let figures = compared["figures"].as_array().unwrap();
