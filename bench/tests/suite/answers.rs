@@ -103,6 +103,15 @@ fn the_front_page() {
     let page = Page::read("../README");
     let copies = ["gossip", "dynamo"].map(|system| page.figure(&[system], "copies at ack"));
     page.says("acknowledge a write that one replica has", copies.iter().all(|copies| *copies < 1.1));
+    let capacity = |system| page.figure(&[system], "capacity /s, p99 ≤ 50 ms");
+    let of_logs = capacity("raft").min(capacity("multi-paxos"));
+    page.says(
+        "sustain the highest rates",
+        ["abd", "caspaxos", "pbft", "etcd"].iter().all(|it| capacity(it) < of_logs),
+    );
+    page.says("about a quarter", (0.2..0.3).contains(&(capacity("pbft") / of_logs)));
+    let p50 = |system| page.figure(&[system], "p50");
+    page.says("answer sooner", p50("gossip").max(p50("dynamo")) < p50("raft").min(p50("multi-paxos")));
     let capacities = page.figures(&[], "capacity /s, p99 ≤ 50 ms");
     page.says(
         "below most capacities",
