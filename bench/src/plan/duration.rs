@@ -15,7 +15,7 @@ pub(crate) const HEAVY_BYTES: f64 = 32e6;
 const SEARCH_FIRST: u32 = 14;
 const SEARCH_LATER: u32 = 6;
 /// About how many measurements confirm a capacity.
-const CONFIRMATIONS: f64 = 2.5;
+const CONFIRMATIONS: f64 = 4.0;
 /// Seconds to start and end a cluster and to cool down, further ones for each replica, and further ones for a system from outside.
 const START_S: f64 = 0.7;
 const REPLICA_START_S: f64 = 0.02;
@@ -51,7 +51,8 @@ impl Plan {
                 now_s += one_s * f64::from(if slot.round == 1 { SEARCH_FIRST } else { SEARCH_LATER })
                     + REST.as_secs_f64();
                 if let Some(window) = self.confirm {
-                    now_s += CONFIRMATIONS * whole_s((point.warmup(self.warmup) + window).as_secs_f64());
+                    let load_s = (point.warmup(self.warmup) + window).as_secs_f64();
+                    now_s += CONFIRMATIONS * (whole_s(load_s) + REST.as_secs_f64());
                 }
             } else if !point.subject.is_simulated() {
                 let is_closed = matches!(point.load, Load::Offered(Offered::Closed { .. }));
