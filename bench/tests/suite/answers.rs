@@ -79,6 +79,12 @@ fn speed() {
         "about a quarter",
         groups[2].iter().all(|it| (0.2..0.3).contains(&(capacity(it) / capacity("raft")))),
     );
+    let confirmed = |system| page.figure(&["load", system], "capacity/s");
+    let of_logs = confirmed("raft").min(confirmed("multi-paxos"));
+    page.says(
+        "if a rate must hold for 30 s",
+        ["abd", "pbft", "caspaxos"].iter().all(|it| confirmed(it) < of_logs),
+    );
     let eventual = ["gossip", "dynamo"];
     let of = |system, heading| page.figure(&[system], heading);
     page.says("one replica has on disk", eventual.iter().all(|it| of(it, "copies at ack") < 1.1));
