@@ -24,8 +24,10 @@
 //! That assumes that no replica vouches for 65,536 requests in one interval, which would displace its earlier vouches.
 //!
 //! A relayed proof may be corrupt, so a leader proposes such a request only when it is confirmed, or when the client's own copy has
-//! replaced it. It needs no room in the client's share: a replica awaits one request at a time, so each replica keeps the latest
-//! relay of each peer, and the request of its own timer. A peer that awaits more than 256 in one interval is ignored until the next.
+//! replaced it. A relayed request needs no room in the client's share, because a replica keeps only the latest one of each peer, and the
+//! one for which its own timer runs. It ignores a peer's relays beyond 256 in an interval.
+//!
+//! None of this is durable. A replica that has restarted lacks the earlier vouches and may refuse a relay, which can cost a view.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -48,6 +50,7 @@ pub(crate) struct Mempool {
     queues: BTreeMap<u16, Queue>,
     /// Confirmed requests for which a timer may start.
     awaitable: BTreeSet<Place>,
+    /// The latest relay of each peer, and the request of this replica's latest timer.
     awaited_by: BTreeMap<NodeId, Digest>,
     arrivals: u64,
     bytes: usize,
