@@ -1,5 +1,7 @@
 //! The parameters of cells in tables: a column for each that varies, and a caption for the others.
 
+use std::{cmp::Reverse, collections::BTreeMap};
+
 use crate::Cell;
 use crate::format::{
     cell::{OBJECTIVE, UNKNOWN_DURABILITY},
@@ -76,6 +78,29 @@ pub(crate) fn shared_parameters<'a>(cells: impl IntoIterator<Item = &'a Cell>) -
         .chain(cells.iter().any(|cell| cell.rotates_leader()).then(|| ON_ROTATION.to_owned()))
         .collect::<Vec<_>>()
         .join(", ")
+}
+
+/// The replicas and the durability of these rows in words, for a table that has a row for each system and no column for either.
+pub(crate) fn replicas_and_durability(cells: &[&Cell]) -> String {
+    let replicas = usual_and_exceptions(cells, |cell| {
+        format!("{} replica{}", cell.replicas, if cell.replicas == 1 { "" } else { "s" })
+    });
+    let durability = usual_and_exceptions(cells, |cell| format!("durability `{}`", cell.durability.name()));
+    format!("{replicas}, {durability}")
+}
+
+/// The value that most systems have, and then the others with their systems: ``3 replicas (`pbft`: 4 replicas)``.
+pub(crate) fn usual_and_exceptions(cells: &[&Cell], describe: fn(&Cell) -> String) -> String {
+    let mut systems: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for cell in cells {
+        systems.entry(describe(cell)).or_default().push(format!("`{}`", cell.system));
+    }
+    let mut systems = Vec::from_iter(systems);
+    systems.sort_by_key(|(_, systems)| Reverse(systems.len()));
+    let Some(((usual, _), others)) = systems.split_first() else { return String::new() };
+    let others: Vec<String> =
+        others.iter().map(|(value, systems)| format!("{}: {value}", systems.join(", "))).collect();
+    if others.is_empty() { usual.clone() } else { format!("{usual} ({})", others.join("; ")) }
 }
 
 impl Parameter {

@@ -1,20 +1,18 @@
 //! The table of the front page. It joins four runs by system and options, and groups the rows by guarantee.
 
-use super::{
-    conditions,
-    grid::{legend, mark},
-};
+use super::grid::{legend, mark};
 use crate::analysis::{
     capacity::{Capacity, capacities},
+    parameters::{replicas_and_durability, shared_parameters},
     rows::{Row, rows},
 };
 use crate::format::{
     metrics::{GUARANTEE, P50, P99, SYSTEM, TOLERATES},
-    numbers::{ABSENT, count, nanoseconds, or_absent},
+    numbers::{ABSENT, count, nanoseconds, or_absent, range},
     prediction::{Label, Prediction},
 };
 use crate::tables::{
-    capacity::definition,
+    capacity::{demands, median_in_words},
     layout::{Entry, Layout, number, word},
 };
 use crate::{Cell, LatencyRecord, Quantiles, Reason, Verdict};
@@ -63,11 +61,17 @@ impl Headline<'_> {
             P99.heading,
         ];
         let caption = format!(
-            "Measured {}. The other capacity is {}. Latencies are of all rounds together.{} {}",
-            definition(&measured),
+            "Measured capacity: the highest rate with {}, {}. The other is {}, with its bottleneck. \
+             Latencies: at {}/s, {} rounds of {} s merged. Ranges contain all rounds.{} Conditions: {}, {}.",
+            demands(&measured),
+            median_in_words(measured.iter().map(|it| it.searches.len()).max().unwrap_or_default()),
             label.words(),
+            count(lowest),
+            all[0].cells.len(),
+            all[0].first.measure_ms as f64 / 1e3,
             legend(&at_rate),
-            conditions::sentence(&at_rate, "").trim_end()
+            replicas_and_durability(&Vec::from_iter(all.iter().map(|row| row.first))),
+            shared_parameters(&at_rate)
         );
         let rows = all
             .iter()
@@ -85,6 +89,12 @@ impl Headline<'_> {
         let merged = Quantiles::merged(self.records, &row.cells).unwrap_or_default();
         let merged = merged.published(merged.count);
         let time = |ns: Option<u64>| number(or_absent(ns.map(|ns| ns as f64), nanoseconds) + &mark(row));
+        // One stall can set the p99 of all rounds together. Their range shows whether it did.
+        let tails = row.spread(|cell| merged.p99.and(cell.response_ns.p99).map(|ns| ns as f64));
+        let below_p99 = match row.failed() {
+            0 => tails.map(|it| range(it.min, it.max, nanoseconds)).unwrap_or_default(),
+            failed => failures(failed),
+        };
         let copies = row.spread(|cell| cell.convergence.copies_at_acknowledgement);
         let loss =
             copies.filter(|it| it.median.round() < 2.0).map_or("", |_| "; can lose writes if one stays down");
@@ -96,7 +106,7 @@ impl Headline<'_> {
             capacity(measured),
             Entry { detail: predicted.and_then(bottleneck).unwrap_or_default(), ..capacity(predicted) },
             time(merged.p50),
-            Entry { detail: failures(row.failed()), ..time(merged.p99) },
+            Entry { detail: below_p99, ..time(merged.p99) },
         ]
     }
 
@@ -144,11 +154,11 @@ fn capacity(found: Option<&Capacity<'_>>) -> Entry {
 /// What limits the first rate that failed, without its share.
 fn bottleneck(found: &Capacity<'_>) -> Option<String> {
     let sentence = Prediction::of(found.first_failed()?)?.bottleneck?.sentence;
-    Some(sentence.rsplit_once(": ")?.0.to_owned())
+    Some(sentence.rsplit_once(": ")?.0.trim_start_matches("limited by ").to_owned())
 }
 
 fn failures(failed: u64) -> String {
-    if failed == 0 { String::new() } else { format!("{} operations failed", count(failed as f64)) }
+    if failed == 0 { String::new() } else { format!("{} failed", count(failed as f64)) }
 }
 
 #[cfg(test)]
@@ -199,7 +209,8 @@ mod tests {
         assert_eq!(column(2), ["crashes", "crashes; can lose writes if one stays down", "crashes"]);
         assert_eq!(column(3), [ABSENT, ABSENT, "VIOLATED"]);
         assert_eq!(column(4), ["≥ 1k", "≥ 4k", "≥ 2k"]);
-        assert_eq!(layout.rows[0][5].detail, "limited by the leader's loop");
+        assert_eq!(layout.rows[0][5].detail, "the leader's loop");
+        assert!(layout.caption.contains("at 500/s") && layout.caption.contains(", durability `"));
         assert_eq!((layout.headings.len(), column(7)[0]), (8, "1.23 ms"));
         assert!(Headline { measured: &predicted, ..headline }.layout().is_err());
     }

@@ -48,20 +48,8 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
 
 /// What the column `capacity` shows.
 pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
-    let mut objective = match capacities {
-        [first, others @ ..] if others.iter().all(|it| it.objective == first.objective) => {
-            first.objective.in_words()
-        }
-        _ => "a latency within the objective".to_owned(),
-    };
-    if let Some(eventual) = capacities.iter().find(|capacity| capacity.has_visibility()) {
-        objective += &format!(" and visible p99 ≤ {}", nanoseconds(eventual.objective.visible_ns() as f64));
-    }
+    let objective = demands(capacities);
     let searches = capacities.iter().flat_map(|capacity| &capacity.searches);
-    let passes = || searches.clone().filter_map(|search| search.pass);
-    if let Some(cell) = passes().next().filter(|_| passes().all(is_confirmation)) {
-        objective += &format!(" (confirmed for {} s)", cell.measure_ms as f64 / 1e3);
-    }
     let repeats = match searches.filter(|search| search.before_repeat_per_s.is_some()).count() {
         0 => String::new(),
         count => format!(" (searches that ended far below the median and were repeated: {count})"),
@@ -75,6 +63,24 @@ pub(crate) fn definition(capacities: &[Capacity<'_>]) -> String {
             median_in_words(rounds)
         ),
     }
+}
+
+/// What a rate had to meet in these searches: `p99 ≤ 50 ms (confirmed for 30 s)`.
+pub(crate) fn demands(capacities: &[Capacity<'_>]) -> String {
+    let mut objective = match capacities {
+        [first, others @ ..] if others.iter().all(|it| it.objective == first.objective) => {
+            first.objective.in_words()
+        }
+        _ => "a latency within the objective".to_owned(),
+    };
+    if let Some(eventual) = capacities.iter().find(|capacity| capacity.has_visibility()) {
+        objective += &format!(" and visible p99 ≤ {}", nanoseconds(eventual.objective.visible_ns() as f64));
+    }
+    let passes = || capacities.iter().flat_map(|it| &it.searches).filter_map(|search| search.pass);
+    if let Some(cell) = passes().next().filter(|_| passes().all(is_confirmation)) {
+        objective += &format!(" (confirmed for {} s)", cell.measure_ms as f64 / 1e3);
+    }
+    objective
 }
 
 /// Which of this number of rounds gives the capacity.

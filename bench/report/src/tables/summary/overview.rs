@@ -4,13 +4,12 @@
 //! its processor time per operation would only repeat that capacity.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use super::repeated_rate;
 use crate::analysis::{
     capacity::{Capacity, capacities},
     objective::Objective,
-    parameters::shared_parameters,
+    parameters::{replicas_and_durability, shared_parameters, usual_and_exceptions},
 };
 use crate::format::{
     hlog::merged,
@@ -210,22 +209,11 @@ impl<'a> Overview<'a> {
 
     /// Replicas, durability and window of the measurements that passed at the capacities.
     fn conditions(&self) -> String {
-        let of_systems = |describe: fn(&Cell) -> String| {
-            let passed = self
-                .capacities
-                .iter()
-                .filter(|it| it.objective == self.objectives[0])
-                .filter_map(Capacity::passed);
-            usual_and_exceptions(passed.map(|cell| (describe(cell), &cell.system[..])))
-        };
-        let conditions = [
-            of_systems(|cell| {
-                format!("{} replica{}", cell.replicas, if cell.replicas == 1 { "" } else { "s" })
-            }),
-            of_systems(|cell| format!("durability `{}`", cell.durability.name())),
-            of_systems(|cell| format!("windows of {} s", cell.measure_ms as f64 / 1000.0)),
-        ];
-        conditions.join(", ")
+        let loosest = self.capacities.iter().filter(|it| it.objective == self.objectives[0]);
+        let passed = Vec::from_iter(loosest.filter_map(Capacity::passed));
+        let windows =
+            usual_and_exceptions(&passed, |cell| format!("windows of {} s", cell.measure_ms as f64 / 1000.0));
+        format!("{}, {windows}", replicas_and_durability(&passed))
     }
 }
 
@@ -285,18 +273,6 @@ impl System<'_> {
             ..number(or_absent(figure, form) + doubt)
         }
     }
-}
-
-/// The value that most systems have, and then the others with their systems: ``3 replicas (`pbft`: 4 replicas)``.
-fn usual_and_exceptions<'a>(values: impl Iterator<Item = (String, &'a str)>) -> String {
-    let mut systems: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    values.for_each(|(value, system)| systems.entry(value).or_default().push(format!("`{system}`")));
-    let mut systems = Vec::from_iter(systems);
-    systems.sort_by_key(|(_, systems)| Reverse(systems.len()));
-    let Some(((usual, _), others)) = systems.split_first() else { return String::new() };
-    let others: Vec<String> =
-        others.iter().map(|(value, systems)| format!("{}: {value}", systems.join(", "))).collect();
-    if others.is_empty() { usual.clone() } else { format!("{usual} ({})", others.join("; ")) }
 }
 
 #[cfg(test)]
