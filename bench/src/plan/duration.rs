@@ -128,7 +128,9 @@ mod tests {
     fn the_estimate_for_each_published_run_is_within_a_factor_of_one_and_a_half() {
         let runs = Run::read_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../results")).unwrap();
         assert!(runs.len() > 10);
-        for Run { dir, manifest, .. } in runs {
+        // The estimate is for real time. A prediction takes as long as its threads compute.
+        let measured = runs.into_iter().filter(|run| !run.manifest.plan.contains("-predicted-"));
+        for Run { dir, manifest, .. } in measured {
             let text = std::fs::read_to_string(dir.join("plan.toml")).unwrap();
             let plan = Draft::parse("plan.toml", &text).and_then(Draft::finish).unwrap();
             let ratio = manifest.finished.duration_since(manifest.started).as_secs_f64()
