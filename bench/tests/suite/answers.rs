@@ -1,22 +1,28 @@
 //! The answer on each page of `results` follows from the tables of that page. If a new run contradicts it, rewrite the answer and its test.
 
-use std::fs;
+use std::{fs, ops::Range};
+
+use qlab_report::{Cell, Run};
 
 use crate::in_repository;
 
 struct Page(String);
 
 impl Page {
+    /// Without the marks of code.
     fn read(name: &str) -> Self {
-        Self(fs::read_to_string(in_repository(&format!("results/{name}.md"))).unwrap())
+        Self(fs::read_to_string(in_repository(&format!("results/{name}.md"))).unwrap().replace('`', ""))
+    }
+
+    /// The part from this heading to the next.
+    fn section(&self, heading: &str) -> Self {
+        Self(self.0.split("\n## ").find(|it| it.starts_with(heading)).expect(heading).to_owned())
     }
 
     /// The entries under a heading, in all rows that have each of these entries, without their second lines.
     fn entries(&self, with: &[&str], heading: &str) -> Vec<&str> {
         fn values(line: &str) -> Vec<&str> {
-            line.split('|')
-                .filter_map(|entry| Some(entry.split("<br>").next()?.trim().trim_matches('`')))
-                .collect()
+            line.split('|').filter_map(|entry| Some(entry.split("<br>").next()?.trim())).collect()
         }
         let mut found = Vec::new();
         for table in
@@ -67,62 +73,67 @@ impl Page {
     }
 }
 
+const MEASURED: &str = "capacity /s, measured";
+const LOGS: [&str; 2] = ["raft", "multi-paxos"];
+const QUORUM_STORES: [&str; 3] = ["abd", "caspaxos", "dynamo"];
+
+/// The rows of the published run of a plan.
+fn rows_of(plan: &str) -> Vec<Cell> {
+    let runs = Run::read_all(&in_repository("results")).unwrap();
+    runs.into_iter().find(|run| run.manifest.plan == plan).expect(plan).cells
+}
+
+/// Whether every measured capacity of these systems is such a share of that of each log.
+fn have_share(page: &Page, systems: &[&str], share: Range<f64>) -> bool {
+    let mut capacities = systems.iter().flat_map(|it| page.figures(&[it], MEASURED));
+    capacities.all(|own| LOGS.iter().all(|log| share.contains(&(own / page.figure(&[log], MEASURED)))))
+}
+
 #[test]
 fn speed() {
     let page = Page::read("speed");
-    let capacity = |system| page.figure(&[system], "capacity /s, p99 ≤ 50 ms");
-    let groups = [&["raft", "multi-paxos"][..], &["abd"], &["pbft", "caspaxos"]];
-    let is_above =
-        |pair: &[&[&'static str]]| pair[0].iter().all(|a| pair[1].iter().all(|b| capacity(a) > capacity(b)));
-    page.says("sustain the highest rates", groups.windows(2).all(is_above));
-    page.says(
-        "about a quarter",
-        groups[2].iter().all(|it| (0.2..0.3).contains(&(capacity(it) / capacity("raft")))),
-    );
-    let confirmed = |system| page.figure(&["load", system], "capacity/s");
-    let of_logs = confirmed("raft").min(confirmed("multi-paxos"));
-    page.says(
-        "if a rate must hold for 30 s",
-        ["abd", "pbft", "caspaxos"].iter().all(|it| confirmed(it) < of_logs),
-    );
-    let eventual = ["gossip", "dynamo"];
     let of = |system, heading| page.figure(&[system], heading);
-    page.says("one replica has on disk", eventual.iter().all(|it| of(it, "copies at ack") < 1.1));
-    page.says("answer sooner than Raft", eventual.iter().all(|it| of(it, "p50") < of("raft", "p50")));
-    page.says("more than ten times as long", of("gossip", "visible p99") > 10.0 * of("raft", "visible p99"));
-    page.says("less than twice the time of Raft", of("etcd", "CPU µs/op") < 2.0 * of("raft", "CPU µs/op"));
-    page.says("about a fifth of the reads", (0.17..0.23).contains(&of("gossip", "stale reads")));
-    let overloads = page.figures(&[], "overload");
+    page.says("a little over half", have_share(&page, &["gossip"], 0.5..0.6));
+    page.says("the quorum stores less than half", have_share(&page, &QUORUM_STORES, 0.0..0.5));
+    page.says("reaches a fifth", have_share(&page, &["pbft"], 0.18..0.22));
+    let of_dynamo = page.figures(&["dynamo"], "p50");
+    page.says("a lower median latency than Raft", of("gossip", "p50").max(of_dynamo[0]) < of("raft", "p50"));
+    page.says("loses that lead", of_dynamo[1] > of("raft", "p50"));
+    let rates = rows_of("headline");
+    let is_overloaded = |system: &str| {
+        let offered = rates.iter().filter(|it| it.system == system).filter_map(|it| it.offered_per_s);
+        offered.fold(0.0, f64::max) > 1.5 * page.figure(&[system], MEASURED)
+    };
+    page.says("Each line ends beyond", rates.iter().all(|it| is_overloaded(&it.system)));
+    let visible = |system| of(system, "load=open:4000");
+    page.says("more than ten times as long", visible("gossip rates") > 10.0 * visible("raft rates"));
+    page.says("every system answers more", page.figures(&[], "overload").iter().all(|it| *it > 1.0));
+    page.says("None gives up", !page.0.contains("| failed |"));
+    page.says("within five seconds", page.figures(&[], "drained after").iter().all(|it| *it < 5.0));
+    let predicted = |system| of(system, "capacity /s, predicted");
+    let gain = |system| predicted(system) / of(system, MEASURED);
+    page.says("gain little", LOGS.iter().all(|it| gain(it) < 1.3));
+    let least = gain("gossip").min(gain("dynamo"));
+    page.says("gain most", LOGS.iter().chain(&["abd", "caspaxos", "pbft"]).all(|it| gain(it) < least));
     page.says(
-        "Most others answer more",
-        2 * overloads.iter().filter(|it| **it > 1.0).count() > overloads.len(),
+        "draws level",
+        LOGS.iter().all(|it| (0.85..1.15).contains(&(predicted("gossip") / predicted(it)))),
     );
-    let built_in = || groups.into_iter().flatten().chain(&eventual);
-    page.says("within five seconds", built_in().all(|system| page.figure(&[system], "drained after") < 5.0));
-    page.says("PBFT answers clearly less", page.figure(&["pbft"], "overload") < 0.9);
-    let has_failed = |system: &&str| page.0.contains("| failed |") && page.figure(&[system], "failed") > 0.0;
-    page.says("No built-in system gives up", !built_in().any(has_failed));
+    page.says("About a fifth of the reads", (0.17..0.23).contains(&of("gossip", "stale reads")));
 }
 
 #[test]
 fn the_front_page() {
     let page = Page::read("../README");
-    let copies = ["gossip", "dynamo"].map(|system| page.figure(&[system], "copies at ack"));
-    page.says("acknowledge a write that one replica has", copies.iter().all(|copies| *copies < 1.1));
-    let capacity = |system| page.figure(&[system], "capacity /s, p99 ≤ 50 ms");
-    let of_logs = capacity("raft").min(capacity("multi-paxos"));
     page.says(
-        "sustain the highest rates",
-        ["abd", "caspaxos", "pbft", "etcd"].iter().all(|it| capacity(it) < of_logs),
+        "about twice the rate of quorum storage and gossip, or more",
+        have_share(&page, &QUORUM_STORES, 0.0..0.5) && have_share(&page, &["gossip"], 0.0..0.6),
     );
-    page.says("about a quarter", (0.2..0.3).contains(&(capacity("pbft") / of_logs)));
+    page.says("a fifth of their rate", have_share(&page, &["pbft"], 0.18..0.22));
     let p50 = |system| page.figure(&[system], "p50");
     page.says("answer sooner", p50("gossip").max(p50("dynamo")) < p50("raft").min(p50("multi-paxos")));
-    let capacities = page.figures(&[], "capacity /s, p99 ≤ 50 ms");
-    page.says(
-        "below most capacities",
-        2 * capacities.iter().filter(|it| **it > 48e3).count() > capacities.len(),
-    );
+    let is_alone = |system| page.entries(&[system], "tolerates")[0].contains("can lose writes");
+    page.says("acknowledge a write that one replica has", is_alone("gossip") && is_alone("dynamo"));
     assert!(!page.0.contains('≥'), "a lower bound is no headline");
 }
 
@@ -135,11 +146,9 @@ fn products() {
         ["etcd", "zookeeper"].iter().all(|it| capacity("valkey") > 10.0 * capacity(it)),
     );
     page.says("Raft more still", capacity("raft") > capacity("valkey"));
-    let by_capacity = |page: &Page| ["etcd", "raft"].map(|it| page.figure(&[it], "capacity /s, p99 ≤ 50 ms"));
     let by_one_client = |systems| Page::read("single").figure(&["one-client", systems], "throughput");
-    let of_capacities = [&page, &Page::read("speed")].map(by_capacity).map(|[etcd, raft]| etcd / raft);
     let ratios = [
-        of_capacities[0].max(of_capacities[1]),
+        capacity("etcd") / capacity("raft"),
         Page::read("registers").figure(&["mixed", "etcd ÷ raft"], "throughput"),
         by_one_client("etcd ÷ unreplicated") / by_one_client("raft ÷ unreplicated"),
     ];
@@ -162,7 +171,15 @@ fn faults() {
     let leaderless = ["abd", "dynamo", "gossip", "paxos"];
     page.says("continue to answer", leaderless.iter().all(|system| gap(system, "kill:2") < 0.1));
     page.says("hardly shows", gap("raft", "cut-one-way:leader-follower") < 0.05);
-    let outages = ["kill-all", "power-loss"].map(|fault| page.figures(&[fault], "unavailable")).concat();
+    let common = page.section("One schedule for all");
+    common.says("Every verdict holds", rows_of("headline-faults").iter().all(|it| it.verdict.holds()));
+    let failed = |system: &&str| common.figures(&[system], "failed").iter().sum::<f64>() > 0.0;
+    common.says("retry until they have an answer", !LOGS.iter().chain(&["pbft"]).any(failed));
+    common.says("give up operations", QUORUM_STORES.iter().chain(&["gossip"]).all(failed));
+    let longest = common.figures(&["power-loss"], "unavailable").into_iter().fold(0.0, f64::max);
+    common.says("takes longest", common.figure(&["multi-paxos", "power-loss"], "unavailable") == longest);
+    let at_once = page.section("All replicas at once");
+    let outages = ["kill-all", "power-loss"].map(|fault| at_once.figures(&[fault], "unavailable")).concat();
     page.says(
         "less than one and a half seconds",
         outages.len() == 18 && outages.iter().all(|gap| *gap < 1.5),
@@ -214,6 +231,12 @@ fn single_requests() {
 #[test]
 fn optimisations() {
     let page = Page::read("optimisations");
+    let gain = |row| page.figure(&[row], "window_entries=8") / page.figure(&[row], "window_entries=1");
+    page.says("almost eight times", (7.5..8.0).contains(&gain("raft batching=false")));
+    page.says("PBFT four times", (3.7..4.3).contains(&gain("pbft batching=false")));
+    page.says("less than a fifth", gain("raft batching=true").max(gain("pbft batching=true")) < 1.2);
+    let wide = page.figure(&[], "batching=false") / page.figure(&[], "batching=true");
+    page.says("three quarters", (0.7..0.8).contains(&wide));
     let throughput = |system, setting| page.figure(&[system, setting], "throughput");
     let is_clear = |system, setting, heading| page.entries(&[system, setting], heading)[0].contains('*');
     let [raft, pbft] = ["raft", "pbft"].map(|system| throughput(system, "no-batching"));
@@ -271,7 +294,7 @@ fn regions() {
     let mut tails = page.figures(&["caspaxos"], "p99").into_iter().zip(page.figures(&["caspaxos"], "p50"));
     page.says("more than half a round trip", tails.all(|(p99, p50)| p99 > 1.5 * p50));
     let far = |system| page.figures(&[system, "ireland"], "p50")[0];
-    page.says("there `caspaxos` is faster", far("caspaxos") < far("raft"));
+    page.says("there caspaxos is faster", far("caspaxos") < far("raft"));
 }
 
 #[test]
