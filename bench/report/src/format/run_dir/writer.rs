@@ -1,0 +1,303 @@
+//! Writes a run's folder row by row, and gives it its final name.
+
+mod predicted;
+
+use std::{
+    fs::{self, File},
+    hash::{BuildHasher, Hasher, RandomState},
+    io::Write,
+    path::{Path, PathBuf},
+};
+
+use serde::Serialize;
+
+use super::{
+    BEGUN_FILE, CELLS_FILE, COURSES_FILE, FAULTS_FILE, HLOG_FILE, MANIFEST_FILE, MEMORY_FILE, PAGE_FILE,
+    PARTIAL_SUFFIX, PLAN_FILE, RunError, SAMPLES_FILE, SLICES_FILE, at, columns, csv_error, file_name,
+    files_of, hash_file, hlog, json_error, sync_parent,
+};
+use crate::format::{
+    columns::CellsWriter,
+    course::Course,
+    faults::FaultRow,
+    hlog::HlogWriter,
+    manifest::{Summary, to_sorted_json},
+    memory::MemoryReading,
+    operations::Sample,
+    prediction::Label,
+    utc,
+};
+use crate::{Cell, Health, LatencyRecord, Manifest, Slice, Status};
+
+/// Writes one run's folder.
+///
+/// If it is dropped without [`finish`](Self::finish), the `.partial` folder remains, with every row appended so far.
+pub struct RunWriter {
+    partial: PathBuf,
+    complete: PathBuf,
+    manifest: Manifest,
+    rows: Vec<Cell>,
+    cells: CellsWriter<File>,
+    hlog: HlogWriter<File>,
+    slices: Option<csv::Writer<File>>,
+    faults: Option<csv::Writer<File>>,
+    /// How many of the folders of the host machine and of the plan were created for this run.
+    created_parents: usize,
+    /// `None` if the run is measured.
+    label: Option<Label>,
+    /// Why the folder could not become that of a prediction.
+    failure: Option<RunError>,
+}
+
+// Releases promise both. Only the stored error lacks them, and it is never changed in place.
+impl std::panic::UnwindSafe for RunWriter {}
+impl std::panic::RefUnwindSafe for RunWriter {}
+
+impl RunWriter {
+    /// Creates the run's folder under `results`. This function and [`finish`](Self::finish) fill in `run`, `machine_key`,
+    /// `status`, `finished`, `summary` and `files` of the manifest. `plan_toml` is the plan exactly as run. `systems` and
+    /// `switch_names` are those of all its cells.
+    pub fn create(
+        results: &Path,
+        mut manifest: Manifest,
+        plan_toml: &str,
+        systems: &[&str],
+        switch_names: &[String],
+    ) -> Result<Self, RunError> {
+        manifest.machine_key = manifest.machine.key();
+        manifest.run = run_name(&manifest);
+        let parent = results.join("runs").join(&manifest.plan).join(&manifest.machine_key);
+        let (complete, partial) =
+            (parent.join(&manifest.run), parent.join(manifest.run.clone() + PARTIAL_SUFFIX));
+        let created_parents = parent.ancestors().take(2).filter(|dir| !dir.exists()).count();
+        fs::create_dir_all(&parent).map_err(at(&parent))?;
+        fs::create_dir(&partial).map_err(at(&partial))?;
+        write_file(&partial.join(PLAN_FILE), plan_toml.as_bytes())?;
+        write_json(&partial.join(BEGUN_FILE), &Manifest { status: Status::Interrupted, ..manifest.clone() })?;
+        let cells =
+            CellsWriter::of_run(new_file(&partial.join(CELLS_FILE))?, systems, switch_names, &manifest)
+                .map_err(columns(&partial))?;
+        let hlog = HlogWriter::new(new_file(&partial.join(HLOG_FILE))?).map_err(hlog(&partial))?;
+        Ok(Self {
+            partial,
+            complete,
+            manifest,
+            rows: Vec::new(),
+            cells,
+            hlog,
+            slices: None,
+            faults: None,
+            created_parents,
+            label: None,
+            failure: None,
+        })
+    }
+
+    /// Appends one row, its histograms and the effects of its faults, and flushes them to the kernel.
+    pub fn append(&mut self, cell: &Cell, latencies: &[LatencyRecord]) -> Result<(), RunError> {
+        self.failure.take().map_or(Ok(()), Err)?;
+        self.cells.write(cell).map_err(columns(&self.partial))?;
+        latencies.iter().try_for_each(|record| self.hlog.write(record)).map_err(hlog(&self.partial))?;
+        append_rows(
+            &mut self.faults,
+            &self.partial.join(FAULTS_FILE),
+            &FaultRow::of(cell),
+            self.label.as_ref(),
+        )?;
+        self.rows.push(cell.clone());
+        Ok(())
+    }
+
+    /// Appends slices of a time series. The first slice creates the file.
+    pub fn append_slices(&mut self, slices: &[Slice]) -> Result<(), RunError> {
+        append_rows(&mut self.slices, &self.partial.join(SLICES_FILE), slices, self.label.as_ref())
+    }
+
+    /// Appends the course of a measurement. The first one creates the file.
+    pub fn append_course(&mut self, course: &Course) -> Result<(), RunError> {
+        append_line(&self.partial.join(COURSES_FILE), &self.labelled(course))
+    }
+
+    /// Appends a sample of the operations of a measurement. For the crates of the laboratory only.
+    #[doc(hidden)]
+    pub fn append_sample(&mut self, sample: &Sample) -> Result<(), RunError> {
+        append_line(&self.partial.join(SAMPLES_FILE), &self.labelled(sample))
+    }
+
+    /// Appends a reading of the replicas' memory. For the crates of the laboratory only.
+    #[doc(hidden)]
+    pub fn append_memory(&mut self, reading: &MemoryReading) -> Result<(), RunError> {
+        append_line(&self.partial.join(MEMORY_FILE), reading)
+    }
+
+    /// Records the next measurement, in the order of execution.
+    pub fn note_order(&mut self, step: String) {
+        self.manifest.design.order.push(step);
+    }
+
+    /// Records a remark on the run.
+    pub fn note_remark(&mut self, remark: String) {
+        self.manifest.remarks.push(remark);
+    }
+
+    /// Records the version of a product that was measured.
+    pub fn note_version(&mut self, product: &str, version: &str) {
+        self.manifest.set_version(product, version);
+    }
+
+    /// The folder under its temporary name, for additional files. They are hashed with the others.
+    pub fn dir(&self) -> &Path {
+        &self.partial
+    }
+
+    /// The rows so far.
+    pub fn cells(&self) -> &[Cell] {
+        &self.rows
+    }
+
+    /// Writes the manifest, syncs all files and gives the folder its final name. Returns the folder.
+    pub fn finish(mut self, status: Status, health_after: Health) -> Result<PathBuf, RunError> {
+        self.failure.take().map_or(Ok(()), Err)?;
+        self.manifest.status = status;
+        self.manifest.finished = utc::now();
+        self.manifest.health_after = health_after;
+        self.manifest.summary = Summary::of(&self.rows);
+        let begun = self.partial.join(BEGUN_FILE);
+        fs::remove_file(&begun).map_err(at(&begun))?;
+        // `qlab report` may have made a page meanwhile.
+        for path in files_of(&self.partial)?.into_iter().filter(|path| !path.ends_with(PAGE_FILE)) {
+            File::open(&path).and_then(|file| file.sync_all()).map_err(at(&path))?;
+            self.manifest.files.insert(file_name(&path), hash_file(&path)?);
+        }
+        write_json(&self.partial.join(MANIFEST_FILE), &self.labelled(&self.manifest))?;
+        fs::rename(&self.partial, &self.complete).map_err(at(&self.partial))?;
+        sync_parent(&self.complete)?;
+        Ok(self.complete)
+    }
+}
+
+fn write_json(path: &Path, manifest: &impl Serialize) -> Result<(), RunError> {
+    write_file(path, to_sorted_json(manifest).map_err(json_error(path))?.as_bytes())
+}
+
+/// Appends a line of JSON to a file, which the first line creates.
+fn append_line(path: &Path, value: &impl Serialize) -> Result<(), RunError> {
+    let line = serde_json::to_string(value).map_err(json_error(path))? + "\n";
+    let file = File::options().append(true).create(true).open(path);
+    file.and_then(|mut file| file.write_all(line.as_bytes())).map_err(at(path))
+}
+
+/// Appends rows to a file, which the first row creates.
+fn append_rows(
+    file: &mut Option<csv::Writer<File>>,
+    path: &Path,
+    rows: &[impl Serialize],
+    label: Option<&Label>,
+) -> Result<(), RunError> {
+    if file.is_none() && !rows.is_empty() {
+        *file = Some(csv::Writer::from_writer(new_file(path)?));
+    }
+    let Some(file) = file else { return Ok(()) };
+    let written = rows.iter().try_for_each(|row| match label {
+        Some(label) => file.serialize((row, label)),
+        None => file.serialize(row),
+    });
+    written.and_then(|()| Ok(file.flush()?)).map_err(csv_error(path))
+}
+
+/// `UTC-GIT8-ID6`: sorts by time. The last part distinguishes two runs that began in the same second.
+fn run_name(manifest: &Manifest) -> String {
+    let commit = manifest.code.commit();
+    let commit = if commit.is_empty() { "unknown".to_owned() } else { commit };
+    let id = RandomState::new().build_hasher().finish() & 0xff_ffff;
+    format!("{}-{commit}-{id:06x}", utc::compact(manifest.started))
+}
+
+fn new_file(path: &Path) -> Result<File, RunError> {
+    File::create_new(path).map_err(at(path))
+}
+
+fn write_file(path: &Path, bytes: &[u8]) -> Result<(), RunError> {
+    let mut file = new_file(path)?;
+    file.write_all(bytes).and_then(|()| file.sync_all()).map_err(at(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{cell, fault_run, manifest, write_run};
+    use crate::{Run, format::columns::read_cells};
+
+    #[test]
+    fn a_finished_run_is_read_back_unchanged() {
+        let results = tempfile::tempdir().unwrap();
+        let dir = write_run(results.path(), "quick", &[cell()]);
+        let run = Run::read(&dir).unwrap();
+        assert_eq!(run.cells, [cell()]);
+        assert_eq!((run.manifest.status, run.manifest.summary.cells), (Status::Complete, 1));
+        assert_eq!(run.latencies().unwrap().len(), 3);
+        assert_eq!(Run::read_all(results.path()).unwrap(), [run]);
+    }
+
+    #[test]
+    fn the_path_of_a_run_contains_its_plan_and_machine() {
+        let results = tempfile::tempdir().unwrap();
+        let dir = write_run(results.path(), "quick", &[]);
+        let start = results.path().join("runs/quick").join(manifest("quick").machine.key());
+        assert_eq!(dir.parent().unwrap(), start);
+        let name = file_name(&dir);
+        assert!(name.starts_with("20010909T014640Z-0123abcd-") && name.len() == 32, "{name}");
+    }
+
+    #[test]
+    fn unfinished_runs_are_ignored() {
+        let results = tempfile::tempdir().unwrap();
+        let mut writer = RunWriter::create(results.path(), manifest("quick"), "", &[], &[]).unwrap();
+        writer.append(&cell(), &[]).unwrap();
+        let partial = writer.partial.clone();
+        drop(writer);
+        assert_eq!(read_cells(File::open(partial.join(CELLS_FILE)).unwrap()).unwrap(), [cell()]);
+        assert!(matches!(Run::read(&partial), Err(RunError::Partial(_))));
+        assert_eq!(Run::read_all(results.path()).unwrap(), []);
+    }
+
+    #[test]
+    fn an_interrupted_run_keeps_its_rows_and_is_marked_as_interrupted() {
+        let results = tempfile::tempdir().unwrap();
+        let mut writer = RunWriter::create(results.path(), manifest("quick"), "", &[], &[]).unwrap();
+        writer.append(&cell(), &[]).unwrap();
+        let dir = writer.finish(Status::Interrupted, Health::default()).unwrap();
+        let run = Run::read(&dir).unwrap();
+        assert_eq!(
+            (run.manifest.status, run.cells.len(), run.manifest.is_usable()),
+            (Status::Interrupted, 1, false)
+        );
+    }
+
+    #[test]
+    fn the_file_of_slices_is_created_with_the_first_slice() {
+        let results = tempfile::tempdir().unwrap();
+        let mut writer = RunWriter::create(results.path(), manifest("quick"), "", &[], &[]).unwrap();
+        writer.append_slices(&[]).unwrap();
+        assert!(!writer.partial.join(SLICES_FILE).exists());
+        let (cells, slices) = fault_run();
+        writer.append(&cells[0], &[]).unwrap();
+        slices.iter().for_each(|slice| writer.append_slices(std::slice::from_ref(slice)).unwrap());
+        let dir = writer.finish(Status::Complete, Health::default()).unwrap();
+        assert_eq!(Run::read(&dir).unwrap().slices().unwrap(), slices);
+    }
+
+    #[test]
+    fn effects_of_faults_are_written_to_their_own_file_and_read_back() {
+        let results = tempfile::tempdir().unwrap();
+        let (cells, _) = fault_run();
+        let dir = write_run(results.path(), "faults", &cells);
+        let run = Run::read(&dir).unwrap();
+        assert_eq!(run.cells, cells);
+        assert!(run.manifest.files.contains_key(FAULTS_FILE));
+        let without_faults = Run::read(&write_run(results.path(), "quick", &[cell()])).unwrap();
+        assert!(
+            without_faults.faults().unwrap().is_empty() && !without_faults.dir.join(FAULTS_FILE).exists()
+        );
+    }
+}
