@@ -1,6 +1,6 @@
 //! Throughput and p99 (p50 if slices are too small for p99) over time, with faults as shaded spans.
 //!
-//! Each cell has a figure, or one for each system if it has many. Lines are medians over repeats, and the band around the throughput is
+//! Each cell has a figure, or one for each system if any has many. Lines are medians over repeats, and the band around the throughput is
 //! their range. In a run with faults, only the cells with faults are drawn.
 
 use std::collections::BTreeMap;
@@ -146,8 +146,8 @@ fn chart(cells: &[Figure<'_>]) -> Chart {
     systems.dedup();
     let colours = colours(systems.iter().copied());
     let (mut figures, mut key) = (Vec::new(), "line and band: median and range of the rounds".to_owned());
+    let is_divided = cells.iter().any(|cell| cell.series.len() > SYSTEMS_MAX);
     for cell in cells {
-        let is_divided = cell.series.len() > SYSTEMS_MAX;
         let (shaded, kinds) = shading(&cell.spans);
         let of_cell = format!("{}{kinds}", cell.cell);
         for shown in
@@ -259,6 +259,18 @@ mod tests {
         };
         assert_eq!(titles(&["a", "b", "c"]).len(), 1);
         assert_eq!(titles(&["a", "b", "c", "d"]), ["a", "b", "c", "d"]);
+    }
+
+    #[test]
+    fn a_cell_with_one_system_is_titled_like_its_neighbours() {
+        let (_, slices) = fault_run();
+        let places = [("all", "a"), ("all", "b"), ("all", "c"), ("all", "d"), ("alone", "e")];
+        let slices = places.map(|(cell, system)| Slice {
+            cell: cell.into(),
+            system: system.into(),
+            ..slices[0].clone()
+        });
+        assert_eq!(chart(&figures(&[], &slices)).figures[4].title, "e alone");
     }
 
     #[test]
