@@ -120,7 +120,7 @@ impl Point {
 mod tests {
     use std::path::Path;
 
-    use qlab_report::Run;
+    use qlab_report::{Run, internal::Prediction};
 
     use crate::plan::Draft;
 
@@ -128,15 +128,15 @@ mod tests {
     fn the_estimate_for_each_published_run_is_within_a_factor_of_one_and_a_half() {
         let runs = Run::read_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../results")).unwrap();
         assert!(runs.len() > 10);
-        // The estimate is for real time. A prediction takes as long as its threads compute.
-        let measured = runs.into_iter().filter(|run| !run.manifest.plan.contains("-predicted-"));
-        for Run { dir, manifest, .. } in measured {
+        for Run { dir, manifest, cells } in runs {
             let text = std::fs::read_to_string(dir.join("plan.toml")).unwrap();
             let plan = Draft::parse("plan.toml", &text).and_then(Draft::finish).unwrap();
             let ratio = manifest.finished.duration_since(manifest.started).as_secs_f64()
                 / plan.duration().as_secs_f64();
             let is_simulated = plan.points.iter().any(|point| point.subject.is_simulated());
-            assert!(is_simulated || (1.0 / 1.5..=1.5).contains(&ratio), "{}: {ratio}", plan.name);
+            // A prediction takes as long as its threads compute, which a dry run says.
+            let most = if Prediction::of(&cells[0]).is_some() { f64::INFINITY } else { 1.5 };
+            assert!(is_simulated || (1.0 / 1.5..=most).contains(&ratio), "{}: {ratio}", plan.name);
         }
     }
 }

@@ -57,11 +57,7 @@ impl Preview<'_> {
         let duration = format!(
             "this would take about {}{}, and write to {}",
             in_words(self.plan.duration()),
-            match (self.cluster, simulated) {
-                (Some(_), _) => " if measured (a prediction can take much longer)",
-                (None, true) => " besides the simulations",
-                (None, false) => "",
-            },
+            if simulated { " besides the simulations" } else { "" },
             self.out.display()
         );
         let lines = self.placement().into_iter().chain(self.left_out()).chain([duration]);

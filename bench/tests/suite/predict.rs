@@ -143,3 +143,12 @@ fn a_prediction_states_each_published_miss() {
         assert!(said.contains(&format!("{found:.0} %, above the target of {wanted:.0} %")), "{said}");
     }
 }
+
+#[test]
+fn a_dry_run_says_that_its_duration_is_virtual() {
+    let dir = tempfile::tempdir().unwrap();
+    for flags in ["", "--json"] {
+        let printed = printed_in(dir.path(), &format!("predict --system raft --dry-run {flags}"));
+        assert!(printed.contains("computing them may take many times as long"), "{printed}");
+    }
+}
