@@ -1,8 +1,8 @@
 //! The answer on each page of `results` follows from the tables of that page. If a new run contradicts it, rewrite the answer and its test.
 
-use std::{fs, ops::Range};
+use std::{fs, ops::Range, path::PathBuf};
 
-use qlab_report::{Cell, Run};
+use qlab_report::{Cell, Run, run_dir::run_dirs};
 
 use crate::in_repository;
 
@@ -74,19 +74,26 @@ impl Page {
 }
 
 const MEASURED: &str = "capacity /s, measured";
+const PREDICTED: &str = "capacity /s, predicted";
 const LOGS: [&str; 2] = ["raft", "multi-paxos"];
 const QUORUM_STORES: [&str; 3] = ["abd", "caspaxos", "dynamo"];
 
 /// The rows of the published run of a plan.
 fn rows_of(plan: &str) -> Vec<Cell> {
-    let runs = Run::read_all(&in_repository("results")).unwrap();
-    runs.into_iter().find(|run| run.manifest.plan == plan).expect(plan).cells
+    let dirs = run_dirs(&in_repository("results")).unwrap();
+    let is_of_plan = |dir: &&PathBuf| dir.ancestors().nth(2).is_some_and(|it| it.ends_with(plan));
+    Run::read(dirs.iter().find(is_of_plan).expect(plan)).unwrap().cells
 }
 
 /// Whether every measured capacity of these systems is such a share of that of each log.
 fn have_share(page: &Page, systems: &[&str], share: Range<f64>) -> bool {
     let mut capacities = systems.iter().flat_map(|it| page.figures(&[it], MEASURED));
     capacities.all(|own| LOGS.iter().all(|log| share.contains(&(own / page.figure(&[log], MEASURED)))))
+}
+
+fn gossip_draws_level(page: &Page) -> bool {
+    let predicted = |system| page.figure(&[system], PREDICTED);
+    LOGS.iter().all(|it| (0.85..1.15).contains(&(predicted("gossip") / predicted(it))))
 }
 
 #[test]
@@ -110,15 +117,11 @@ fn speed() {
     page.says("every system answers more", page.figures(&[], "overload").iter().all(|it| *it > 1.0));
     page.says("None gives up", !page.0.contains("| failed |"));
     page.says("within five seconds", page.figures(&[], "drained after").iter().all(|it| *it < 5.0));
-    let predicted = |system| of(system, "capacity /s, predicted");
-    let gain = |system| predicted(system) / of(system, MEASURED);
+    let gain = |system| of(system, PREDICTED) / of(system, MEASURED);
     page.says("gain little", LOGS.iter().all(|it| gain(it) < 1.3));
     let least = gain("gossip").min(gain("dynamo"));
     page.says("gain most", LOGS.iter().chain(&["abd", "caspaxos", "pbft"]).all(|it| gain(it) < least));
-    page.says(
-        "draws level",
-        LOGS.iter().all(|it| (0.85..1.15).contains(&(predicted("gossip") / predicted(it)))),
-    );
+    page.says("draws level", gossip_draws_level(&page));
     page.says("About a fifth of the reads", (0.17..0.23).contains(&of("gossip", "stale reads")));
 }
 
@@ -134,6 +137,7 @@ fn the_front_page() {
     page.says("answer sooner", p50("gossip").max(p50("dynamo")) < p50("raft").min(p50("multi-paxos")));
     let is_alone = |system| page.entries(&[system], "tolerates")[0].contains("can lose writes");
     page.says("acknowledge a write that one replica has", is_alone("gossip") && is_alone("dynamo"));
+    page.says("predicted to draw level", gossip_draws_level(&page));
     assert!(!page.0.contains('≥'), "a lower bound is no headline");
 }
 

@@ -60,12 +60,14 @@ impl Headline<'_> {
             P50.heading,
             P99.heading,
         ];
+        let passes = predicted.iter().flat_map(|it| &it.searches).filter_map(|search| search.pass);
         let caption = format!(
-            "Measured capacity: the highest rate with {}, {}. The other is {}, with its bottleneck. \
-             Latencies: at {}/s, {} rounds of {} s merged. Ranges contain all rounds.{} Conditions: {}, {}.",
+            "Measured capacity: the highest rate with {}, {}. The other is {} from windows of {} s, with its bottleneck. \
+             Latencies: at {}/s, {} rounds of {} s merged. Ranges contain all rounds. failed: operations without a result.{} Conditions: {}, {}.",
             demands(&measured),
             median_in_words(measured.iter().map(|it| it.searches.len()).max().unwrap_or_default()),
             label.words(),
+            passes.map(|cell| cell.measure_ms).min().unwrap_or_default() as f64 / 1e3,
             count(lowest),
             all[0].cells.len(),
             all[0].first.measure_ms as f64 / 1e3,
@@ -179,13 +181,16 @@ mod tests {
     #[test]
     fn runs_are_joined_by_system_and_options_and_a_weaker_guarantee_comes_last() {
         let open = || Cell { offered_per_s: Some(500.0), ..cell() };
-        let rates = [eventual(2, open()), eventual(1, open()), open()];
+        let mut stalled = Cell { round: 2, ..open() };
+        stalled.response_ns.p99 = Some(90_000_000);
+        let rates = [eventual(2, open()), eventual(1, open()), open(), stalled];
         let faults = [eventual(
             2,
             Cell { fault_schedule: Some("kill:0@1s".into()), verdict: Verdict::Violated, ..cell() },
         )];
         let measured = [searched(1e3, 1), eventual(1, searched(4e3, 1)), eventual(2, searched(2e3, 1))];
         let mut predicted = [searched(8e3, 1), searched(9e3, 90)];
+        (predicted[0].measure_ms, predicted[1].measure_ms) = (1_000, 8_000);
         let sentence = "limited by the leader's loop: 99 % of a core".to_owned();
         let bottleneck = Some(Bottleneck {
             resource: Resource::Loop,
@@ -197,7 +202,7 @@ mod tests {
         Prediction { bottleneck, ..Prediction::default() }.store(&mut predicted[1]);
         let headline = Headline {
             rates: &rates,
-            records: &latencies(&rates[2]),
+            records: &[latencies(&rates[2]), latencies(&rates[3])].concat(),
             faults: &faults,
             measured: &measured,
             predicted: &predicted,
@@ -211,7 +216,9 @@ mod tests {
         assert_eq!(column(4), ["≥ 1k", "≥ 4k", "≥ 2k"]);
         assert_eq!(layout.rows[0][5].detail, "the leader's loop");
         assert!(layout.caption.contains("at 500/s") && layout.caption.contains(", durability `"));
-        assert_eq!((layout.headings.len(), column(7)[0]), (8, "1.23 ms"));
+        assert_eq!((layout.headings.len(), column(7)[0]), (8, "90.0 ms"));
+        assert_eq!(layout.rows[0][7].detail, "1.23–90.0 ms");
+        assert!(layout.caption.contains("from windows of 1 s"), "{}", layout.caption);
         assert!(Headline { measured: &predicted, ..headline }.layout().is_err());
     }
 }
