@@ -41,19 +41,8 @@ impl Page {
         found
     }
 
-    /// The same as numbers: times in seconds, and shares from 0 to 1.
+    /// The same as numbers.
     fn figures(&self, with: &[&str], heading: &str) -> Vec<f64> {
-        let number = |entry: &str| {
-            let entry = entry.split(" (").next()?.trim_matches(['≥', ' ', '×', '*', '?']);
-            let time = qlab_input::duration(entry).map(|time| time.as_secs_f64());
-            let percent = entry.strip_suffix(" %").and_then(|share| Some(share.parse::<f64>().ok()? / 100.0));
-            let count = qlab_input::count(entry).map(|count| count as f64);
-            percent
-                .or(qlab_input::number(entry).ok())
-                .or(count.ok())
-                .or(time.ok())
-                .or((entry == "at once").then_some(0.0))
-        };
         self.entries(with, heading).into_iter().map(|entry| number(entry).expect(entry)).collect()
     }
 
@@ -71,6 +60,20 @@ impl Page {
         );
         assert!(is_true, "the table contradicts: {words}");
     }
+}
+
+/// A time in seconds, a size in bytes, a share from 0 to 1, or a count.
+fn number(entry: &str) -> Option<f64> {
+    let entry = entry.split(" (").next()?.trim_matches(['≥', ' ', '×', '*', '?']);
+    let time = qlab_input::duration(entry).map(|time| time.as_secs_f64());
+    let before = |unit| entry.strip_suffix(unit)?.parse::<f64>().ok();
+    let count = qlab_input::count(entry).map(|count| count as f64);
+    (before(" %").map(|percent| percent / 100.0))
+        .or(before(" MB").map(|megabytes| megabytes * 1e6))
+        .or(qlab_input::number(entry).ok())
+        .or(count.ok())
+        .or(time.ok())
+        .or((entry == "at once").then_some(0.0))
 }
 
 const MEASURED: &str = "capacity /s, measured";
@@ -91,11 +94,6 @@ fn have_share(page: &Page, systems: &[&str], share: Range<f64>) -> bool {
     capacities.all(|own| LOGS.iter().all(|log| share.contains(&(own / page.figure(&[log], MEASURED)))))
 }
 
-fn gossip_draws_level(page: &Page) -> bool {
-    let predicted = |system| page.figure(&[system], PREDICTED);
-    LOGS.iter().all(|it| (0.85..1.15).contains(&(predicted("gossip") / predicted(it))))
-}
-
 #[test]
 fn speed() {
     let page = Page::read("speed");
@@ -114,31 +112,90 @@ fn speed() {
     page.says("Each line ends beyond", rates.iter().all(|it| is_overloaded(&it.system)));
     let visible = |system| of(system, "load=open:4000");
     page.says("more than ten times as long", visible("gossip rates") > 10.0 * visible("raft rates"));
-    page.says("every system answers more", page.figures(&[], "overload").iter().all(|it| *it > 1.0));
+    page.says(
+        "every replicated system answers more",
+        page.figures(&[], "overload").iter().all(|it| *it > 1.0),
+    );
     page.says("None gives up", !page.0.contains("| failed |"));
     page.says("within five seconds", page.figures(&[], "drained after").iter().all(|it| *it < 5.0));
     let gain = |system| of(system, PREDICTED) / of(system, MEASURED);
     page.says("gain little", LOGS.iter().all(|it| gain(it) < 1.3));
     let least = gain("gossip").min(gain("dynamo"));
     page.says("gain most", LOGS.iter().chain(&["abd", "caspaxos", "pbft"]).all(|it| gain(it) < least));
-    page.says("draws level", gossip_draws_level(&page));
+    let is_level = |log| (0.85..1.15).contains(&(of("gossip", PREDICTED) / of(log, PREDICTED)));
+    page.says("draws level", LOGS.into_iter().all(is_level));
+    let of_floor = rates.iter().filter(|it| it.system == "unreplicated" && it.offered_per_s == Some(450e3));
+    let answered =
+        of_floor.filter(|it| it.throughput_per_s > Some(445e3) && it.response_ns.p99 < Some(100_000_000));
+    page.says("answered 450k in every round", answered.count() == 5);
+    let in_memory = |system| of(system, "throughput/s");
+    page.says("ahead of the logs", LOGS.iter().all(|it| in_memory("gossip") > in_memory(it)));
     page.says("About a fifth of the reads", (0.17..0.23).contains(&of("gossip", "stale reads")));
 }
 
 #[test]
 fn the_front_page() {
     let page = Page::read("../README");
-    page.says(
-        "about twice the rate of quorum storage and gossip, or more",
-        have_share(&page, &QUORUM_STORES, 0.0..0.5) && have_share(&page, &["gossip"], 0.0..0.6),
-    );
-    page.says("a fifth of their rate", have_share(&page, &["pbft"], 0.18..0.22));
+    page.says("about half their rate", have_share(&page, &["gossip"], 0.45..0.6));
+    page.says("quorum storage less", have_share(&page, &QUORUM_STORES, 0.0..0.45));
+    page.says("PBFT a fifth", have_share(&page, &["pbft"], 0.18..0.22));
     let p50 = |system| page.figure(&[system], "p50");
     page.says("answer sooner", p50("gossip").max(p50("dynamo")) < p50("raft").min(p50("multi-paxos")));
     let is_alone = |system| page.entries(&[system], "tolerates")[0].contains("can lose writes");
     page.says("acknowledge a write that one replica has", is_alone("gossip") && is_alone("dynamo"));
-    page.says("predicted to draw level", gossip_draws_level(&page));
     assert!(!page.0.contains('≥'), "a lower bound is no headline");
+}
+
+#[test]
+fn scaling() {
+    let page = Page::read("scaling");
+    let [throughput, p50] = [0, 1];
+    let at = |table: usize, system, replicas| page.figures(&[system], &format!("replicas={replicas}"))[table];
+    let byzantine = ["pbft", "jolteon"];
+    let growth = |table, system| {
+        at(table, system, 31) / at(table, system, if byzantine.contains(&system) { 4 } else { 3 })
+    };
+    let systems = page.entries(&[], "system");
+    page.says("Every system is slower", systems.iter().all(|it| growth(throughput, it) < 1.0));
+    let ratio = |of, to, replicas| at(throughput, of, replicas) / at(throughput, to, replicas);
+    for log in LOGS {
+        page.says("keep less than a third", growth(throughput, log) < 0.33);
+        page.says("twice as many", (1.9..2.1).contains(&ratio("epaxos", log, 31)));
+        page.says("grows by less than a third", growth(p50, log) < 1.33);
+    }
+    page.says("keeps an eighth", (0.115..0.135).contains(&growth(throughput, "pbft")));
+    page.says("up to seven", [4, 7].iter().all(|it| (0.9..1.1).contains(&ratio("jolteon", "pbft", *it))));
+    page.says("four times", (3.7..4.3).contains(&ratio("jolteon", "pbft", 31)));
+    page.says("takes longer", [4, 7, 13, 31].iter().all(|it| at(p50, "jolteon", *it) > at(p50, "pbft", *it)));
+    page.says("triples", byzantine.iter().all(|it| (2.8..3.3).contains(&growth(p50, it))));
+}
+
+#[test]
+fn connections() {
+    let page = Page::read("connections");
+    for system in ["unreplicated", "raft", "pbft"] {
+        // Throughput, p50, p99 and memory.
+        let [few, more @ ..] =
+            [16, 128, 1024, 5000].map(|it| page.figures(&[system], &format!("connections={it}")));
+        page.says("about a tenth", (0.07..0.13).contains(&(more[2][0] / few[0])));
+        page.says("by less than half", more.iter().all(|it| it[1] < 1.5 * few[1]));
+        page.says("higher from 128 connections on", more.iter().all(|it| it[2] > few[2]));
+        page.says("40 to 50 kB", (40.0..=50.0).contains(&((more[2][3] - few[3]) / 4_984e3).round()));
+    }
+}
+
+#[test]
+fn endurance() {
+    let page = Page::read("endurance");
+    let all_change = |heading, by: Range<f64>| {
+        page.entries(&["steady"], heading).iter().all(|entry| {
+            let (first, last) = entry.split_once(" → ").expect(entry);
+            by.contains(&(number(last).expect(last) / number(first).expect(first)))
+        })
+    };
+    page.says("keep up", all_change("throughput/s", 0.99..1.01));
+    page.says("within a tenth", all_change("p99", 0.9..1.1));
+    page.says("by up to a third", all_change("peak memory", 1.01..1.34));
 }
 
 #[test]
@@ -295,8 +352,15 @@ fn regions() {
         "almost nothing else",
         pairs.into_iter().all(|(measured, expected)| measured - expected < 0.005),
     );
-    let mut tails = page.figures(&["caspaxos"], "p99").into_iter().zip(page.figures(&["caspaxos"], "p50"));
-    page.says("more than half a round trip", tails.all(|(p99, p50)| p99 > 1.5 * p50));
+    let mean = |system: &str| page.figure(&[system], "mean of all sites");
+    let means = ["epaxos", "caspaxos", "abd", "raft", "pbft", "jolteon"].map(mean);
+    page.says("the lowest mean latency", means.is_sorted());
+    page.says("more than half as long again", LOGS.iter().all(|it| mean(it) > 1.5 * mean("epaxos")));
+    let at = |system, site, heading| page.figure(&[system, site], heading);
+    let takes_two = |site| at("caspaxos", site, "write p50") >= at("abd", site, "write expected");
+    page.says("the median write takes two", ["ireland", "california", "tokyo"].into_iter().all(takes_two));
+    let reads_later = |log| at(log, "virginia", "read p50") > at(log, "virginia", "write p50");
+    page.says("a read takes longer than a write", LOGS.into_iter().all(reads_later));
     let far = |system| page.figures(&[system, "ireland"], "p50")[0];
     page.says("there caspaxos is faster", far("caspaxos") < far("raft"));
 }

@@ -32,7 +32,7 @@ pub(super) fn layout(cells: &[Cell], slices: &[Slice], memory: &[MemoryReading])
     let mut headings = headings([CELL, SYSTEM, THROUGHPUT, P50, P99]);
     headings.extend((!memory.is_empty()).then(|| "peak memory".to_owned()));
     let caption = format!(
-        "First tenth of the window → last tenth: the median of their slices in all rounds.{}",
+        "First tenth of the window → last tenth: the median of their slices in all rounds, and the memory at their end.{}",
         legend(cells)
     );
     Layout { headings, rows: all.iter().map(line).collect(), caption }
