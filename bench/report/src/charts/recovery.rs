@@ -17,7 +17,7 @@ use crate::format::numbers::{count, nanoseconds};
 use crate::{Cell, Slice, spread::Spread};
 
 /// Most cells of a chart. A run with more has none.
-const CELLS_MAX: usize = 12;
+const CELLS_MAX: usize = 15;
 /// Most systems in one figure. These lines lie on each other more than those of other charts.
 const SYSTEMS_MAX: usize = 3;
 /// Where the axis of the throughput ends at most, relative to the usual throughput. An overload fits; the answers to a backlog may not.
