@@ -2,7 +2,7 @@
 
 use std::{fs, ops::Range, path::PathBuf};
 
-use qlab_report::{Cell, Run, run_dir::run_dirs};
+use qlab_report::{Cell, Run, Verdict, run_dir::run_dirs};
 
 use crate::in_repository;
 
@@ -229,8 +229,8 @@ fn faults() {
         ["kill-leader", "pause-leader"].iter().all(|it| gap("raft", it) < 0.5),
     );
     page.says("more than a second", ["kill-leader", "pause-leader"].iter().all(|it| gap("etcd", it) > 1.0));
-    let leaderless = ["abd", "dynamo", "gossip", "paxos"];
-    page.says("continue to answer", leaderless.iter().all(|system| gap(system, "kill:2") < 0.1));
+    let gaps = page.section("Without a leader").figures(&[], "unavailable");
+    page.says("continue to answer", gaps.len() == 16 && gaps.iter().all(|gap| *gap < 0.1));
     page.says("hardly shows", gap("raft", "cut-one-way:leader-follower") < 0.05);
     let common = page.section("One schedule for all");
     common.says("Every verdict holds", rows_of("headline-faults").iter().all(|it| it.verdict.holds()));
@@ -243,9 +243,13 @@ fn faults() {
     let outages = ["kill-all", "power-loss"].map(|fault| at_once.figures(&[fault], "unavailable")).concat();
     page.says(
         "less than one and a half seconds",
-        outages.len() == 18 && outages.iter().all(|gap| *gap < 1.5),
+        outages.len() == 22 && outages.iter().all(|gap| *gap < 1.5),
     );
-    page.says("The stored control shows that", page.entries(&["control"], "verdict") == ["VIOLATED"]);
+    let (controls, synced): (Vec<_>, Vec<_>) =
+        rows_of("outages").into_iter().partition(|it| it.cell == "control");
+    page.says("No store loses", synced.iter().all(|it| it.verdict.holds()));
+    let violated = controls.iter().filter(|it| it.verdict == Verdict::Violated).count();
+    page.says("all its 33 measurements are VIOLATED", [controls.len(), violated] == [33; 2]);
     let changes = ["replace-follower", "replace-leader", "grow"];
     let figure = |change, heading| page.figure(&[change], heading);
     page.says("no gap exceeds 100 ms", changes.iter().all(|it| figure(*it, "unavailable") <= 0.1));
@@ -254,6 +258,7 @@ fn faults() {
         changes.iter().all(|it| figure(*it, "p99 meanwhile") <= 3.0 * figure(*it, "p99 before")),
     );
     page.says("within a second", page.figure(&["silent-leader"], "unavailable") < 1.0);
+    page.says("as long as the fault lasts", page.figure(&["silent:1"], "recovered") >= 3.0);
     page.says("A slow one stays", page.figure(&["slow-leader"], "below half") >= 3.0);
 }
 
