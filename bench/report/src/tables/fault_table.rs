@@ -119,6 +119,16 @@ fn spread(
     Entry { detail: details.join("\n"), ..number(value) }
 }
 
+/// Copies notes such as `not 1/3` to a table with the same rows and no ranges. A median leaves those rounds out, and would hide them.
+pub(crate) fn keep_missing_rounds(brief: &mut Layout, whole: &Layout) {
+    for (to, heading) in brief.headings.iter().enumerate() {
+        let Some(from) = whole.headings.iter().position(|it| it == heading) else { continue };
+        for (row, source) in brief.rows.iter_mut().zip(&whole.rows) {
+            row[to].detail.extend(source[from].detail.lines().filter(|line| line.contains('/')));
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -212,6 +222,16 @@ mod tests {
         let values: Vec<String> =
             layout(&cells).unwrap().rows.remove(0).into_iter().map(|entry| entry.value).collect();
         assert_eq!((&values[4][..], values[8..].join(", ")), ("1→3", "900 ms, 2 ms, 5 ms".to_owned()));
+    }
+
+    #[test]
+    fn a_brief_table_counts_the_rounds_without_a_recovery() {
+        let cells = [Some(7), None, Some(19)]
+            .map(|recovered_ns| Cell { faults: vec![FaultEffect { recovered_ns, ..fault() }], ..cell() });
+        let whole = table(&cells).unwrap();
+        let mut brief = whole.brief(None);
+        keep_missing_rounds(&mut brief, &whole.layout);
+        assert_eq!(String::from_iter(brief.rows[0].iter().map(|entry| &entry.detail[..])), "not 1/3");
     }
 
     #[test]
