@@ -217,7 +217,7 @@ mod tests {
         assert_eq!(layout.rows[0][5].detail, "the leader's loop");
         assert!(layout.caption.contains("at 500/s") && layout.caption.contains(", durability `"));
         assert_eq!((layout.headings.len(), column(7)[0]), (8, "90.0 ms"));
-        assert_eq!(layout.rows[0][7].detail, "1.23–90.0 ms");
+        assert_eq!(layout.rows[0][7].detail, "1.23–90 ms");
         assert!(layout.caption.contains("from windows of 1 s"), "{}", layout.caption);
         assert!(Headline { measured: &predicted, ..headline }.layout().is_err());
     }
