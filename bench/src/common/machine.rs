@@ -141,15 +141,12 @@ pub(crate) struct CpuTicks {
     /// Neither idle nor in an interrupt; stolen time included.
     pub(crate) busy: u64,
     pub(crate) stolen: u64,
-    /// The number of processors in these sums.
-    pub(crate) processors: u64,
 }
 
 impl CpuTicks {
     /// Reads the first line of `/proc/stat`, which has the sums of all processors.
     fn parse(stat: &str) -> Option<Self> {
-        let processors = stat.lines().skip(1).filter(|line| line.starts_with("cpu")).count() as u64;
-        Some(Self { processors, ..Self::of_fields(stat.lines().next()?.strip_prefix("cpu ")?)? })
+        Self::of_fields(stat.lines().next()?.strip_prefix("cpu ")?)
     }
 
     /// The sums of these processors in `/proc/stat`.
@@ -162,7 +159,6 @@ impl CpuTicks {
             total: a.total + b.total,
             busy: a.busy + b.busy,
             stolen: a.stolen + b.stolen,
-            processors: a.processors + b.processors,
         };
         // A container may number its processors differently there.
         stat.lines().filter_map(of_line).reduce(add).or_else(|| Self::parse(stat))
@@ -173,7 +169,7 @@ impl CpuTicks {
         let fields = fields.split_whitespace();
         let ticks: Vec<u64> = fields.take(8).map(|field| field.parse().ok()).collect::<Option<_>>()?;
         let [user, nice, system, _, _, _, _, stolen] = ticks[..] else { return None };
-        Some(Self { total: ticks.iter().sum(), busy: user + nice + system + stolen, stolen, processors: 1 })
+        Some(Self { total: ticks.iter().sum(), busy: user + nice + system + stolen, stolen })
     }
 
     pub(crate) fn steal_fraction_since(self, start: Self) -> Option<f64> {
@@ -216,7 +212,7 @@ mod tests {
     fn stolen_time_is_a_share_of_the_window() {
         let ticks = |text: &str| CpuTicks::parse(text);
         let start = ticks("cpu  10 0 10 70 5 0 0 5 3 0\ncpu0 1\n").unwrap();
-        assert_eq!(start, CpuTicks { total: 100, busy: 25, stolen: 5, processors: 1 });
+        assert_eq!(start, CpuTicks { total: 100, busy: 25, stolen: 5 });
         let later = ticks("cpu  60 0 10 95 5 0 0 30 9 0\n").unwrap();
         assert_eq!(later.steal_fraction_since(start), Some(0.25));
         assert_eq!(start.steal_fraction_since(start), None);

@@ -2,8 +2,7 @@
 
 use std::fs;
 
-use qlab_os::clock::monotonic_ns;
-use rustix::{param::clock_ticks_per_second, process::getpid};
+use rustix::process::getpid;
 
 use crate::common::cores::Cores;
 use crate::common::machine::CpuTicks;
@@ -21,15 +20,12 @@ pub struct ProcessorTime {
     machine: CpuTicks,
     /// Of this process and its children, including children that have ended.
     own: u64,
-    /// The time of the reading.
-    at: u64,
 }
 
 impl ProcessorTime {
     /// Reads the present values; `None` if the kernel does not provide them. The processes `members` count as this program's.
     pub fn read(members: &[i32]) -> Option<Self> {
         let machine = CpuTicks::of_processors(&fs::read_to_string("/proc/stat").ok()?, &Cores::allowed())?;
-        let at = monotonic_ns() / (1_000_000_000 / clock_ticks_per_second());
         let stats = fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| {
             entry.file_name().to_str()?.parse::<u32>().ok()?;
             // A process may end at any time.
@@ -39,7 +35,7 @@ impl ProcessorTime {
         let own = stats
             .filter(|process| process.id == me || process.parent == me || members.contains(&process.id))
             .map(|process| process.ticks);
-        Some(Self { machine, own: own.sum(), at })
+        Some(Self { machine, own: own.sum() })
     }
 
     /// The share of all processor time since `start` that the hypervisor withheld.
@@ -53,12 +49,7 @@ impl ProcessorTime {
         let total = self.machine.total.checked_sub(start.machine.total).filter(|ticks| *ticks > 0)?;
         let busy = self.machine.busy.saturating_sub(start.machine.busy);
         let own = self.own.saturating_sub(start.own) + ROUNDING_TICKS;
-        // Many kernels measure idle time, but sample busy time at their timer. A periodic load that is awake at every sample makes the
-        // sum exceed the time that passed. Stolen time is exact, although it can also count as idle.
-        let stolen = self.machine.stolen.saturating_sub(start.machine.stolen);
-        let passed = (self.at.saturating_sub(start.at) * self.machine.processors).max(1);
-        let excess = total.saturating_sub(passed + stolen);
-        Some(busy.saturating_sub(own + excess) as f64 / (total - excess) as f64)
+        Some(busy.saturating_sub(own) as f64 / total as f64)
     }
 }
 
@@ -96,25 +87,12 @@ mod tests {
     #[test]
     fn processor_time_of_other_programs_is_foreign() {
         let at = |total, busy, own| {
-            let machine = CpuTicks { total, busy, stolen: 0, processors: 2 };
-            ProcessorTime { machine, own, at: total / 2 }
+            let machine = CpuTicks { total, busy, stolen: 0 };
+            ProcessorTime { machine, own }
         };
         assert_eq!(at(300, 250, 80).foreign_share_since(at(100, 100, 40)), Some(0.5));
         assert_eq!(at(300, 250, 300).foreign_share_since(at(100, 100, 40)), Some(0.0));
         assert_eq!(at(100, 100, 40).foreign_share_since(at(100, 100, 40)), None);
-    }
-
-    #[test]
-    fn a_load_that_is_awake_at_every_sample_is_not_foreign_and_hides_nothing() {
-        let reading = |at, [idle, busy, stolen]: [u64; 3], own| {
-            let machine =
-                CpuTicks { total: idle + busy + stolen, busy: busy + stolen, stolen, processors: 2 };
-            ProcessorTime { machine, own, at }
-        };
-        let foreign = |ticks| reading(100, ticks, 16).foreign_share_since(reading(0, [0; 3], 0));
-        assert_eq!(foreign([184, 100, 0]), Some(0.0));
-        assert_eq!(foreign([84, 200, 0]), Some(0.45), "another program has one processor");
-        assert_eq!(foreign([184, 16, 50]), Some(0.16), "the hypervisor delays idle processors");
     }
 
     #[test]
