@@ -193,7 +193,8 @@ fn endurance() {
             by.contains(&(number(last).expect(last) / number(first).expect(first)))
         })
     };
-    page.says("keep up", all_change("throughput/s", 0.99..1.01));
+    let keeps_up = |row: &Cell| row.throughput_per_s > Some(19_800.0) && row.verdict.holds();
+    page.says("keep up", all_change("throughput/s", 0.99..1.01) && rows_of("endurance").iter().all(keeps_up));
     page.says("within a tenth", all_change("p99", 0.9..1.1));
     page.says("by up to a third", all_change("peak memory", 1.01..1.34));
 }
