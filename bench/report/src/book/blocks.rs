@@ -290,8 +290,7 @@ fn with_doubts(mut brief: Layout, all: &MetricTable, cells: &[Cell]) -> Layout {
 /// The brief table of faults. It has no names of cells if system and fault identify each row.
 fn faults(all: &MetricTable) -> Layout {
     let names: BTreeSet<_> = all.values([SYSTEM, FAULT]).collect();
-    let mut brief = all.brief((names.len() == all.layout.rows.len()).then_some(CELL));
-    fault_table::keep_missing_rounds(&mut brief, &all.layout);
+    let brief = all.brief((names.len() == all.layout.rows.len()).then_some(CELL));
     let caption = brief.caption.find("unavailable:").map_or("", |at| &brief.caption[at..]).to_owned();
     Layout { caption, ..brief }
 }

@@ -61,13 +61,14 @@ impl Headline<'_> {
             P99.heading,
         ];
         let passes = predicted.iter().flat_map(|it| &it.searches).filter_map(|search| search.pass);
+        let window_ms = passes.map(|cell| cell.measure_ms).min().ok_or("no rate of the prediction passed")?;
         let caption = format!(
             "Measured capacity: the highest rate with {}, {}. The other is {} from windows of {} s, with its bottleneck. \
              Latencies: at {}/s, {} rounds of {} s merged. Ranges contain all rounds. failed: operations without a result.{} Conditions: {}, {}.",
             demands(&measured),
             median_in_words(measured.iter().map(|it| it.searches.len()).max().unwrap_or_default()),
             label.words(),
-            passes.map(|cell| cell.measure_ms).min().unwrap_or_default() as f64 / 1e3,
+            window_ms as f64 / 1e3,
             count(lowest),
             all[0].cells.len(),
             all[0].first.measure_ms as f64 / 1e3,

@@ -101,7 +101,7 @@ fn time(repeats: &[&FaultEffect], of: fn(&FaultEffect) -> Option<u64>, none: &st
     spread(repeats, |fault| of(fault).map(|ns| ns as f64), nanoseconds, none)
 }
 
-/// Median and range of a value. `none` labels the repeats without a value, whose number is added.
+/// Median and range of a value. `none` labels the repeats without one. Their number stands beside the median, which leaves them out.
 fn spread(
     repeats: &[&FaultEffect],
     of: impl Fn(&FaultEffect) -> Option<f64>,
@@ -110,29 +110,15 @@ fn spread(
 ) -> Entry {
     let figures: Vec<f64> = repeats.iter().filter_map(|fault| of(fault)).collect();
     let absent = repeats.len() - figures.len();
-    let spread = Spread::of(figures.into_iter());
-    let value = spread.map_or_else(|| none.to_owned(), |spread| form(spread.median));
-    let mut details: Vec<String> =
-        spread.map(|spread| range(spread.min, spread.max, form)).into_iter().collect();
-    details.retain(|detail| !detail.is_empty());
-    details.extend((absent > 0 && spread.is_some()).then(|| format!("{none} {absent}/{}", repeats.len())));
-    Entry { detail: details.join("\n"), ..number(value) }
-}
-
-/// Copies notes such as `not 1/3` to a table with the same rows and no ranges. A median leaves those rounds out, and would hide them.
-pub(crate) fn keep_missing_rounds(brief: &mut Layout, whole: &Layout) {
-    for (to, heading) in brief.headings.iter().enumerate() {
-        let Some(from) = whole.headings.iter().position(|it| it == heading) else { continue };
-        for (row, source) in brief.rows.iter_mut().zip(&whole.rows) {
-            row[to].detail.extend(source[from].detail.lines().filter(|line| line.contains('/')));
-        }
-    }
+    let Some(spread) = Spread::of(figures.into_iter()) else { return number(none.to_owned()) };
+    let left_out = if absent > 0 { format!(" ({none} {absent}/{})", repeats.len()) } else { String::new() };
+    Entry { detail: range(spread.min, spread.max, form), ..number(form(spread.median) + &left_out) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tables::markdown;
+    use crate::tables::{latex, markdown};
     use crate::testing::{assert_golden, cell, fault, fault_run};
 
     #[test]
@@ -191,7 +177,7 @@ mod tests {
         assert_eq!(layout.headings.last().map(String::as_str), Some(MEANWHILE.heading));
         // Over the 348 ms that it lasted.
         let entry = layout.rows[0].last().unwrap();
-        assert_eq!((&entry.value[..], &entry.detail[..]), ("750", "500–1k\n– 1/3"));
+        assert_eq!((&entry.value[..], &entry.detail[..]), ("750 (– 1/3)", "500–1k"));
     }
 
     #[test]
@@ -225,13 +211,13 @@ mod tests {
     }
 
     #[test]
-    fn a_brief_table_counts_the_rounds_without_a_recovery() {
+    fn tables_without_ranges_count_the_rounds_without_a_recovery() {
         let cells = [Some(7), None, Some(19)]
             .map(|recovered_ns| Cell { faults: vec![FaultEffect { recovered_ns, ..fault() }], ..cell() });
-        let whole = table(&cells).unwrap();
-        let mut brief = whole.brief(None);
-        keep_missing_rounds(&mut brief, &whole.layout);
-        assert_eq!(String::from_iter(brief.rows[0].iter().map(|entry| &entry.detail[..])), "not 1/3");
+        let whole = layout(&cells).unwrap();
+        for text in [markdown::table(&whole.brief()), latex::table(&whole)] {
+            assert!(text.contains("ns (not 1/3)"), "{text}");
+        }
     }
 
     #[test]

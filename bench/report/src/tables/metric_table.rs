@@ -1,5 +1,6 @@
 //! A table that knows the metric of each column, so that columns can be chosen.
 
+use crate::Verdict;
 use crate::format::metrics::{self, Metric, headings};
 use crate::tables::layout::{Entry, Layout};
 
@@ -69,12 +70,13 @@ impl MetricTable {
     }
 
     /// The most important columns except for `left_out`, without ranges and details. A column in which all rows are equal is left out, too,
-    /// unless another one is compared with it.
+    /// unless another one is compared with it, or it reports a violation.
     pub(crate) fn brief(&self, left_out: Option<Metric>) -> Layout {
         let Layout { headings, rows, caption } = &self.layout;
         let varies = |column: &usize| {
             rows.len() == 1
                 || self.metrics[*column] == metrics::P99_BEFORE
+                || rows.iter().any(|row| row[*column].value == Verdict::Violated.name())
                 || rows.iter().any(|row| row[*column].value != rows[0][*column].value)
         };
         let wanted = BRIEF.iter().filter(|metric| Some(**metric) != left_out);
@@ -95,5 +97,20 @@ impl MetricTable {
 
     fn place(&self, metric: &Metric) -> Option<usize> {
         self.metrics.iter().position(|own| own == metric)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Cell, testing::cell_of};
+
+    #[test]
+    fn a_brief_table_keeps_a_verdict_of_all_rows_if_it_is_a_violation() {
+        let has_verdict = |verdict| {
+            let cells = ["raft", "pbft"].map(|system| Cell { verdict, ..cell_of(system, 1, 2e3) });
+            Layout::of(&cells).brief().headings.iter().any(|it| it == metrics::VERDICT.heading)
+        };
+        assert_eq!([Verdict::Linearizable, Verdict::Violated].map(has_verdict), [false, true]);
     }
 }
