@@ -107,9 +107,10 @@ fn median(row: &Row<'_>, of: fn(Server) -> Option<u64>) -> Option<f64> {
     Some(row.spread(|cell| Some(of(Added::of(cell).server?)? as f64))?.median)
 }
 
-/// A time relative to the window.
+/// A time relative to the window. A rate that was confirmed has windows of two lengths.
 fn share(row: &Row<'_>, of: fn(Server) -> Option<u64>) -> Option<f64> {
-    Some(median(row, of)? / (1e6 * row.first.measure_ms as f64))
+    let share = |cell: &Cell| Some(of(Added::of(cell).server?)? as f64 / (1e6 * cell.measure_ms as f64));
+    Some(row.spread(share)?.median)
 }
 
 fn percent(share: f64) -> String {
@@ -140,6 +141,19 @@ mod tests {
                 && caption(32, 200).contains("slower than etcd asks")
         );
         assert_eq!(layout(&[cell_of("raft", 1, 900.0)]), None);
+    }
+
+    #[test]
+    fn each_time_is_a_share_of_its_own_window() {
+        let cells = [4_000, 30_000, 30_000].map(|measure_ms| {
+            let mut cell = Cell { measure_ms, ..searched(1_000.0, 1) };
+            let half = Some(measure_ms * 500_000);
+            let server = Some(Server { syncing_ns: half, cpu_ns: half, ..Server::default() });
+            Added { server, ..Added::default() }.store(&mut cell);
+            cell
+        });
+        let row = layout(&cells).unwrap().rows.remove(0);
+        assert_eq!([&row[4].value, &row[7].value], ["50 %", "0.50"]);
     }
 
     #[test]
