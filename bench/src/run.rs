@@ -38,6 +38,7 @@ use crate::common::calibration::Calibration;
 use crate::common::clock::{Stopwatch, milliseconds, wait};
 use crate::common::interrupt::Interrupt;
 use crate::common::machine::{self, HealthProbe};
+use crate::common::processors::FOREIGN_SHARE_MAX;
 use crate::common::work::WorkDir;
 use crate::common::{code, console, echo};
 use crate::hosts::{Agent, reach};
@@ -183,7 +184,7 @@ impl<'a> Runner<'a> {
         }
         if self.model.is_some_and(|model| model.calibration.is_disturbed) {
             self.remark(
-                "other programs ran during the calibration, so syncs and wake-ups may be too slow: end them"
+                "the calibration lost processor time, so syncs and wake-ups may be too slow: end any other programs"
                     .into(),
             );
         }
@@ -354,7 +355,10 @@ impl<'a> Runner<'a> {
         }
         self.writer.note_order(step.clone());
         self.keep(&cell, &measured, started)?;
-        if cell.reasons.contains(&Reason::MachineBusy) {
+        // A hypervisor cannot be ended, and has a remark of its own.
+        let of_programs =
+            cell.interference.foreign_share.unwrap_or(0.0) - cell.interference.stolen_share.unwrap_or(0.0);
+        if cell.reasons.contains(&Reason::MachineBusy) && of_programs > FOREIGN_SHARE_MAX {
             let others =
                 if seen.has_hidden_processes { "those that are not members of the cluster" } else { "them" };
             self.remark(format!(

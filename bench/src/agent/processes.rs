@@ -105,7 +105,8 @@ impl Processes {
             }
             Order::Interference => {
                 let now = KernelCounters::read(&[]);
-                let interference = self.counters.replace(now).map(|before| now.since(before));
+                let interference = self.counters.as_ref().map(|before| now.since(before));
+                self.counters = Some(now);
                 self.report(Report::Interference(interference.unwrap_or_default()));
             }
             Order::Spin { threads } => self.spinning = Spinning::start(threads),

@@ -41,7 +41,7 @@ impl Calibration {
         let mut costs = sockets::costs(&cores)?;
         let disk = disk::probe(dir, &cores, &mut costs)?;
         let foreign =
-            ProcessorTime::read(&[]).zip(before).and_then(|(now, before)| now.foreign_share_since(before));
+            ProcessorTime::read(&[]).zip(before).and_then(|(now, before)| now.foreign_share_since(&before));
         Ok(Self {
             cores: cores.len().max(1),
             costs,

@@ -147,7 +147,7 @@ fn processors(effective: u32) -> Check {
 
 /// The processor time that other programs used during the other checks.
 fn other_programs(start: Option<ProcessorTime>) -> Check {
-    let share = ProcessorTime::read(&[]).zip(start).and_then(|(now, start)| now.foreign_share_since(start));
+    let share = ProcessorTime::read(&[]).zip(start).and_then(|(now, start)| now.foreign_share_since(&start));
     let value = share.map_or_else(
         || "unknown".to_owned(),
         |share| format!("{:.0} % of the processor time", 100.0 * share),

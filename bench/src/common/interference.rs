@@ -8,7 +8,7 @@ use crate::common::cgroups::Cgroups;
 use crate::common::processors::ProcessorTime;
 
 /// The kernel's counters at one moment; `None` where it does not provide one.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub struct KernelCounters {
     processors: Option<ProcessorTime>,
     throttled_ns: Option<u64>,
@@ -26,9 +26,9 @@ impl KernelCounters {
     }
 
     /// The interference since `start`.
-    pub fn since(self, start: Self) -> Interference {
-        let growth = |of: fn(Self) -> Option<u64>| Some(of(self)?.saturating_sub(of(start)?));
-        let processors = self.processors.zip(start.processors);
+    pub fn since(&self, start: &Self) -> Interference {
+        let growth = |of: fn(&Self) -> Option<u64>| Some(of(self)?.saturating_sub(of(start)?));
+        let processors = self.processors.as_ref().zip(start.processors.as_ref());
         Interference {
             foreign_share: processors.and_then(|(now, start)| now.foreign_share_since(start)),
             stolen_share: processors.and_then(|(now, start)| now.stolen_share_since(start)),
@@ -61,6 +61,6 @@ mod tests {
         for _ in 0..100 {
             socket.send_to(&[0; 1000], socket.local_addr().unwrap()).unwrap();
         }
-        assert!(KernelCounters::read(&[]).since(start).dropped_datagrams >= Some(80));
+        assert!(KernelCounters::read(&[]).since(&start).dropped_datagrams >= Some(80));
     }
 }

@@ -1,6 +1,6 @@
 //! Processor time, as used by this program with its replicas, or by anything else.
 
-use std::fs;
+use std::{collections::BTreeMap, fs};
 
 use rustix::process::getpid;
 
@@ -14,12 +14,14 @@ pub const FOREIGN_SHARE_MAX: f64 = 0.05;
 const ROUNDING_TICKS: u64 = 10;
 
 /// Processor time since the host machine started, in ticks.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub struct ProcessorTime {
     /// Of the processors that this program may use.
     machine: CpuTicks,
     /// Of this process and its children, including children that have ended.
     own: u64,
+    /// Of each other process, by its id; `None` if some are hidden, as in a container.
+    others: Option<BTreeMap<i32, u64>>,
 }
 
 impl ProcessorTime {
@@ -32,24 +34,42 @@ impl ProcessorTime {
             ProcessTicks::parse(&fs::read_to_string(entry.path().join("stat")).ok()?)
         });
         let me = getpid().as_raw_pid();
-        let own = stats
-            .filter(|process| process.id == me || process.parent == me || members.contains(&process.id))
-            .map(|process| process.ticks);
-        Some(Self { machine, own: own.sum() })
+        let (own, others): (Vec<_>, Vec<_>) = stats
+            .partition(|process| process.id == me || process.parent == me || members.contains(&process.id));
+        // Whatever hides processes also hides the threads of the kernel.
+        let sees_all = others.iter().any(|process| process.is_kernel_thread);
+        Some(Self {
+            machine,
+            own: own.iter().map(|process| process.ticks).sum(),
+            others: sees_all.then(|| others.iter().map(|process| (process.id, process.ticks)).collect()),
+        })
     }
 
     /// The share of all processor time since `start` that the hypervisor withheld.
-    pub fn stolen_share_since(self, start: Self) -> Option<f64> {
+    pub fn stolen_share_since(&self, start: &Self) -> Option<f64> {
         self.machine.steal_fraction_since(start.machine)
     }
 
     /// The share of all processor time since `start` that other programs used, or the hypervisor. Time in interrupts is left out:
     /// some kernels count it for the interrupted process, and others do not.
-    pub fn foreign_share_since(self, start: Self) -> Option<f64> {
+    ///
+    /// Many kernels sample a processor's busy time at their timer, and overrate a load with the same period. They measure the times of
+    /// processes, so those limit the result. They cannot replace it, because they include processors that this program does not use.
+    pub fn foreign_share_since(&self, start: &Self) -> Option<f64> {
         let total = self.machine.total.checked_sub(start.machine.total).filter(|ticks| *ticks > 0)?;
         let busy = self.machine.busy.saturating_sub(start.machine.busy);
         let own = self.own.saturating_sub(start.own) + ROUNDING_TICKS;
-        Some(busy.saturating_sub(own) as f64 / total as f64)
+        let stolen = self.machine.stolen.saturating_sub(start.machine.stolen);
+        // Stolen time is added last: interrupts that count for this program must not make up for it.
+        let sampled = busy.saturating_sub(stolen + own);
+        let others = self.others_since(start).map_or(sampled, |measured| measured.min(sampled));
+        Some((others + stolen) as f64 / total as f64)
+    }
+
+    /// The time of other processes since `start`. One that has ended counts if its parent waited for it.
+    fn others_since(&self, start: &Self) -> Option<u64> {
+        let (now, before) = (self.others.as_ref()?, start.others.as_ref()?);
+        Some(now.iter().map(|(id, ticks)| ticks.saturating_sub(*before.get(id).unwrap_or(&0))).sum())
     }
 }
 
@@ -58,18 +78,23 @@ impl ProcessorTime {
 struct ProcessTicks {
     id: i32,
     parent: i32,
+    is_kernel_thread: bool,
     /// Of itself and of its children that have ended.
     ticks: u64,
 }
 
 impl ProcessTicks {
-    /// `id (name) state parent …`: times are fields 14 to 17.
+    /// `PF_KTHREAD` of Linux.
+    const KERNEL_THREAD: u32 = 0x0020_0000;
+
+    /// `id (name) state parent …`: flags are field 9, and times are fields 14 to 17.
     fn parse(stat: &str) -> Option<Self> {
         let (id, rest) = stat.split_once(' ')?;
         let fields: Vec<&str> = rest.rsplit_once(") ")?.1.split(' ').collect();
         let times = fields.get(11..15)?.iter().map(|field| field.parse::<u64>().ok());
         let ticks = times.sum::<Option<u64>>()?;
-        Some(Self { id: id.parse().ok()?, parent: fields.get(1)?.parse().ok()?, ticks })
+        let is_kernel_thread = fields.get(6)?.parse::<u32>().ok()? & Self::KERNEL_THREAD != 0;
+        Some(Self { id: id.parse().ok()?, parent: fields.get(1)?.parse().ok()?, is_kernel_thread, ticks })
     }
 }
 
@@ -80,7 +105,15 @@ mod tests {
     #[test]
     fn the_parent_and_the_times_of_a_process_are_parsed() {
         let stat = "71 (a) b) S 9 71 71 0 -1 4194560 108 0 0 0 100 20 3 4 20 0 1 0 53 2498560 388\n";
-        assert_eq!(ProcessTicks::parse(stat), Some(ProcessTicks { id: 71, parent: 9, ticks: 127 }));
+        assert_eq!(
+            ProcessTicks::parse(stat),
+            Some(ProcessTicks { id: 71, parent: 9, is_kernel_thread: false, ticks: 127 })
+        );
+        assert!(
+            ProcessTicks::parse("2 (kthreadd) S 0 0 0 0 -1 2129984 0 0 0 0 1 0 0 0 20")
+                .unwrap()
+                .is_kernel_thread
+        );
         assert_eq!(ProcessTicks::parse("71 (a) S 9"), None);
     }
 
@@ -88,11 +121,37 @@ mod tests {
     fn processor_time_of_other_programs_is_foreign() {
         let at = |total, busy, own| {
             let machine = CpuTicks { total, busy, stolen: 0 };
-            ProcessorTime { machine, own }
+            ProcessorTime { machine, own, others: None }
         };
-        assert_eq!(at(300, 250, 80).foreign_share_since(at(100, 100, 40)), Some(0.5));
-        assert_eq!(at(300, 250, 300).foreign_share_since(at(100, 100, 40)), Some(0.0));
-        assert_eq!(at(100, 100, 40).foreign_share_since(at(100, 100, 40)), None);
+        assert_eq!(at(300, 250, 80).foreign_share_since(&at(100, 100, 40)), Some(0.5));
+        assert_eq!(at(300, 250, 300).foreign_share_since(&at(100, 100, 40)), Some(0.0));
+        assert_eq!(at(100, 100, 40).foreign_share_since(&at(100, 100, 40)), None);
+    }
+
+    #[test]
+    fn a_load_that_is_awake_at_every_sample_is_not_foreign_and_hides_nothing() {
+        let at = |total, busy, stolen, others: &[(i32, u64)]| ProcessorTime {
+            machine: CpuTicks { total, busy, stolen },
+            own: 0,
+            others: Some(others.iter().copied().collect()),
+        };
+        let start = at(0, 0, 0, &[(1, 7), (2, 900)]);
+        let foreign =
+            |stolen, others: &[_]| at(200, 110, stolen, others).foreign_share_since(&start).unwrap();
+        assert_eq!(foreign(0, &[(1, 7), (2, 900)]), 0.0);
+        assert_eq!(foreign(20, &[(1, 7), (2, 900)]), 0.1, "the hypervisor");
+        assert_eq!(foreign(0, &[(1, 27), (3, 30)]), 0.25, "one process ran, one ended and one began");
+        assert_eq!(foreign(0, &[(1, 800)]), 0.5, "it ran on other processors, too");
+    }
+
+    #[test]
+    fn stolen_time_is_foreign_whatever_this_program_used() {
+        let at = |total, busy, stolen, own| ProcessorTime {
+            machine: CpuTicks { total, busy, stolen },
+            own,
+            others: None,
+        };
+        assert_eq!(at(200, 170, 20, 180).foreign_share_since(&at(0, 0, 0, 0)), Some(0.1));
     }
 
     #[test]

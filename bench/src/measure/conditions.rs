@@ -58,6 +58,7 @@ impl ConditionWatch {
         self.usages.extend(model::is_active().then(Usage::now));
         let here = self
             .at_start
+            .as_ref()
             .map(|start| KernelCounters::read(cluster.foreign_processes()).since(start))
             .unwrap_or_default();
         self.interference = here.and(cluster.interference()?);

@@ -120,7 +120,7 @@ metrics! {
     AFTER_LOAD = stored("converged_after_load_ns", Nanoseconds, "from the last answer until the replicas reported equal content; they are asked every 5 ms, or every twentieth of the time that has passed").at(&["convergence", "after_load_ns"]).shown("converged\nafter load");
     AFTER_FAULT = stored("converged_after_fault_ns", Nanoseconds, "from the end of a partition, pause or restart until all replicas held the earlier writes").at(&["convergence", "after_fault_ns"]).shown("converged\nafter fault");
     OVERWRITTEN = stored("overwritten_writes", Share, "writes that lost to a concurrent one: the replica that accepted the next write of the key had never held them; for gossip only").at(&["convergence", "overwritten"]).shown("over-\nwritten");
-    FOREIGN = stored("foreign_share", Share, "processor time that other programs used, on the busiest host machine").at(&["interference", "foreign_share"]);
+    FOREIGN = stored("foreign_share", Share, "processor time that other programs used or a hypervisor withheld, on the busiest host machine").at(&["interference", "foreign_share"]);
     THROTTLED = stored("throttled_ns", Nanoseconds, "time for which a quota of processor time stopped processes").at(&["interference", "throttled_ns"]);
     DROPPED = stored("dropped_datagrams", Count, "UDP datagrams that the kernels dropped because a socket's buffer was full, of all programs in the network namespace").at(&["interference", "dropped_datagrams"]);
     RETRIES = stored("retries", Count, "commands that clients sent again, from the start of the window on").shown("retries");

@@ -249,7 +249,7 @@ impl Bench<'_> {
         );
         if cell.reasons.contains(&Reason::MachineBusy) {
             console::note(format!(
-                "round {round}, {}, {}: other programs have used the machine",
+                "round {round}, {}, {}: other programs or a hypervisor took processor time",
                 point.system, case.conditions
             ));
         }

@@ -85,7 +85,7 @@ impl Reason {
             "LOW_SAMPLES",
             "fewer than 1,000 of the requests that were due in the window were answered",
         ),
-        (Self::MachineBusy, "MACHINE_BUSY", "other programs used the host machine"),
+        (Self::MachineBusy, "MACHINE_BUSY", "other programs or a hypervisor took processor time"),
         (Self::Clock, "CLOCK", "the clocks of several host machines are not known well enough"),
         (Self::FaultMissed, "FAULT_MISSED", "a fault did not happen as planned"),
         (Self::Unchecked, "UNCHECKED", "there is no verdict"),
