@@ -1,5 +1,7 @@
 //! Published experiments, with the source's figure beside the measured one.
 
+use std::time::Duration;
+
 use qlab_published::elections::{self, Delays};
 use qlab_published::staleness;
 use serde_json::{Value, json};
@@ -9,8 +11,8 @@ const READS_PER_WORLD: u64 = 2_500;
 
 /// Ongaro's election times, from as many elections as he made.
 pub(super) fn elections(_worlds: u64) -> Vec<Value> {
-    let row = |figure: &elections::Figure, delays: Delays| {
-        let (measured, (min, max)) = (figure.measure(delays), figure.timeouts_ms);
+    let row = |(figure, delays, measured): (elections::Figure, Delays, Duration)| {
+        let (min, max) = figure.timeouts_ms;
         let delays = match delays {
             Delays::Network => "network",
             Delays::Disk => "disk",
@@ -28,10 +30,7 @@ pub(super) fn elections(_worlds: u64) -> Vec<Value> {
             "agrees": yes_or_no(figure.agrees(measured)),
         })
     };
-    elections::FIGURES
-        .iter()
-        .flat_map(|figure| figure.delays().iter().map(|delays| row(figure, *delays)))
-        .collect()
+    elections::measure_all(&elections::FIGURES).into_iter().map(row).collect()
 }
 
 /// The stale reads of Bailis et al.

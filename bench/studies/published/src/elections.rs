@@ -146,6 +146,23 @@ pub const FIGURES: [Figure; 9] = [
     wan(2, Statistic::PerMille(999), 3_000, Tolerance::AtMost),
 ];
 
+/// Measures every figure under each reading of its settings. Figures with the same settings share their elections.
+#[doc(hidden)]
+#[must_use]
+pub fn measure_all(figures: &[Figure]) -> Vec<(Figure, Delays, Duration)> {
+    let settings = |figure: &Figure| (figure.is_wan, figure.timeouts_ms, figure.down, figure.trials);
+    let mut measured = Vec::new();
+    for alike in figures.chunk_by(|a, b| settings(a) == settings(b)) {
+        let readings = Vec::from_iter(alike[0].delays().iter().map(|it| (*it, alike[0].sorted_times(*it))));
+        for figure in alike {
+            measured.extend(
+                readings.iter().map(|(delays, times)| (*figure, *delays, figure.statistic.of(times))),
+            );
+        }
+    }
+    measured
+}
+
 impl Figure {
     /// The readings of its settings.
     #[must_use]
@@ -156,9 +173,13 @@ impl Figure {
     /// The same figure of as many elections of this Raft.
     #[must_use]
     pub fn measure(&self, delays: Delays) -> Duration {
+        self.statistic.of(&self.sorted_times(delays))
+    }
+
+    fn sorted_times(&self, delays: Delays) -> Vec<Duration> {
         let mut times: Vec<Duration> = (0..self.trials).map(|seed| self.elect(delays, seed)).collect();
         times.sort_unstable();
-        self.statistic.of(&times)
+        times
     }
 
     /// Whether a measured figure agrees.

@@ -17,6 +17,13 @@ fn elections_without_random_timeouts_take_more_than_ten_seconds() {
     assert!(figure.delays().iter().all(|delays| figure.agrees(figure.measure(*delays))));
 }
 
+#[test]
+fn figures_that_share_their_elections_are_the_same_as_alone() {
+    let shared = elections::measure_all(&elections::FIGURES.map(|it| elections::Figure { trials: 3, ..it }));
+    assert_eq!(shared.len(), 19);
+    assert!(shared.iter().all(|(figure, delays, measured)| figure.measure(*delays) == *measured));
+}
+
 /// The thesis does not say how soon a request for a vote arrives.
 #[test]
 fn elections_on_a_lan_are_slower_than_published_unless_requests_arrive_at_once() {
