@@ -135,7 +135,8 @@ impl<'a> Search<'a> {
 
     /// The throughput during the overload, relative to the capacity that was known then.
     pub(crate) fn under_overload(&self) -> Option<f64> {
-        Some(self.overload?.1.answered_per_s()? / self.before_repeat_per_s.or(self.passed_per_s())?)
+        let (cell, overload) = self.overload?;
+        Some(overload.answered_per_s(cell.measure_ms)? / self.before_repeat_per_s.or(self.passed_per_s())?)
     }
 }
 

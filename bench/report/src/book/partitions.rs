@@ -87,7 +87,7 @@ fn row(partition: usize, contender: &Contender, rounds: &[&Cell]) -> Option<Vec<
         Some(Spread::of(figures?.into_iter())?.median)
     };
     let gap_ns = median(|_, cut| Some(cut.unavailable_ns? as f64))?;
-    let answered = median(|cell, cut| Some(cut.answered_per_s()? / cell.offered_per_s?))?;
+    let answered = median(|cell, cut| Some(cut.answered_per_s(cell.measure_ms)? / cell.offered_per_s?))?;
     let measured = match answered {
         ..STUCK_SHARE => "stuck".to_owned(),
         _ if PARTITIONS[partition] == "chained" => "continues".to_owned(),

@@ -18,6 +18,8 @@ use crate::{Cell, FaultEffect, OVERLOAD_KIND, TRANSFER_LEADER, spread::Spread};
 
 /// Identifies a fault over all repeats: the cell, the system, and the fault's index.
 type Key<'a> = (&'a str, &'a str, usize);
+/// A fault, and the row that has it.
+type Repeat<'a> = (&'a FaultEffect, &'a Cell);
 
 /// The table of the faults of a run's cells; `None` if there were none.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
@@ -25,11 +27,11 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
 }
 
 pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
-    let mut faults: BTreeMap<Key<'_>, Vec<&FaultEffect>> = BTreeMap::new();
+    let mut faults: BTreeMap<Key<'_>, Vec<Repeat<'_>>> = BTreeMap::new();
     // The overloads of a search for a capacity are in its own table.
     for cell in cells.iter().filter(|cell| Objective::of(cell).is_none()) {
         for (number, fault) in cell.faults.iter().enumerate() {
-            faults.entry((&cell.cell, &cell.system, number)).or_default().push(fault);
+            faults.entry((&cell.cell, &cell.system, number)).or_default().push((fault, cell));
         }
     }
     let repeats = faults.values().map(Vec::len).max()?;
@@ -37,16 +39,16 @@ pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
         if repeats == 1 { String::new() } else { format!(", median and min–max of {repeats} repeats") };
     let mut metrics = vec![CELL, SYSTEM, FAULT, STRUCK_AT, VICTIM, UNAVAILABLE, DEGRADED, RECOVERED];
     // Runs of format 1 may lack this.
-    let has_rate = faults.values().flatten().any(|fault| fault.answered.is_some());
+    let has_rate = faults.values().flatten().any(|(fault, _)| fault.answered.is_some());
     metrics.extend(has_rate.then_some(MEANWHILE));
-    let has_changes = faults.values().flatten().any(|fault| fault.is_change());
+    let has_changes = faults.values().flatten().any(|(fault, _)| fault.is_change());
     metrics.extend([CAUGHT_UP, P99_BEFORE, P99_MEANWHILE].into_iter().filter(|_| has_changes));
     let changes = if has_changes {
         "; caught up: until the new replica voted; p99: of the operations due before the first fault, and until this one was over"
     } else {
         ""
     };
-    let transfers = if faults.values().flatten().any(|fault| fault.kind == TRANSFER_LEADER) {
+    let transfers = if faults.values().flatten().any(|(fault, _)| fault.kind == TRANSFER_LEADER) {
         "replica: 0→1 if 0 handed leadership over to 1, 0→failed if the first election chose no successor; "
     } else {
         ""
@@ -58,27 +60,27 @@ pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
         "{transfers}unavailable: longest time without an answer; below half, recovered: against the throughput before the first \
          fault{meanwhile}{changes}{of_repeats}"
     );
-    let failed = faults.values().map(|repeats| repeats.iter().map(|fault| fault.failed).sum());
+    let failed = faults.values().map(|repeats| repeats.iter().map(|(fault, _)| fault.failed).sum());
     Some(MetricTable::new(metrics, rows, caption, failed))
 }
 
-fn entries((cell, system, _): Key<'_>, repeats: &[&FaultEffect], metrics: &[Metric]) -> Vec<Entry> {
-    let nodes: Vec<String> = repeats.iter().map(|fault| replica(fault)).collect();
+fn entries((cell, system, _): Key<'_>, repeats: &[Repeat<'_>], metrics: &[Metric]) -> Vec<Entry> {
+    let nodes: Vec<String> = repeats.iter().map(|(fault, _)| replica(fault)).collect();
     // Without answers before the first fault, there is no throughput to recover to. An overload needs none.
-    let can_recover = |fault: &&FaultEffect| {
+    let can_recover = |(fault, _): &Repeat<'_>| {
         fault.at_ns.is_some() && (fault.degraded_ns.is_some() || fault.kind == OVERLOAD_KIND)
     };
     let unrecovered = if repeats.iter().any(can_recover) { "not" } else { ABSENT };
     let all = [
         (CELL, word(cell)),
         (SYSTEM, word(system)),
-        (FAULT, word(&repeats[0].kind)),
+        (FAULT, word(&repeats[0].0.kind)),
         (STRUCK_AT, time(repeats, |fault| fault.at_ns, "missed")),
         (VICTIM, number(nodes.join(" "))),
         (UNAVAILABLE, time(repeats, |fault| fault.unavailable_ns, ABSENT)),
         (DEGRADED, time(repeats, |fault| fault.degraded_ns, ABSENT)),
         (RECOVERED, time(repeats, |fault| fault.recovered_ns, unrecovered)),
-        (MEANWHILE, spread(repeats, FaultEffect::answered_per_s, count, ABSENT)),
+        (MEANWHILE, spread(repeats, |(fault, row)| fault.answered_per_s(row.measure_ms), count, ABSENT)),
         (CAUGHT_UP, time(repeats, |fault| fault.caught_up_ns, ABSENT)),
         (P99_BEFORE, time(repeats, |fault| fault.p99_before_ns, ABSENT)),
         (P99_MEANWHILE, time(repeats, |fault| fault.p99_meanwhile_ns, ABSENT)),
@@ -97,18 +99,18 @@ fn replica(fault: &FaultEffect) -> String {
     }
 }
 
-fn time(repeats: &[&FaultEffect], of: fn(&FaultEffect) -> Option<u64>, none: &str) -> Entry {
-    spread(repeats, |fault| of(fault).map(|ns| ns as f64), nanoseconds, none)
+fn time(repeats: &[Repeat<'_>], of: fn(&FaultEffect) -> Option<u64>, none: &str) -> Entry {
+    spread(repeats, |(fault, _)| of(fault).map(|ns| ns as f64), nanoseconds, none)
 }
 
 /// Median and range of a value. `none` labels the repeats without one. Their number stands beside the median, which leaves them out.
 fn spread(
-    repeats: &[&FaultEffect],
-    of: impl Fn(&FaultEffect) -> Option<f64>,
+    repeats: &[Repeat<'_>],
+    of: impl Fn(&Repeat<'_>) -> Option<f64>,
     form: fn(f64) -> String,
     none: &str,
 ) -> Entry {
-    let figures: Vec<f64> = repeats.iter().filter_map(|fault| of(fault)).collect();
+    let figures: Vec<f64> = repeats.iter().filter_map(of).collect();
     let absent = repeats.len() - figures.len();
     let Some(spread) = Spread::of(figures.into_iter()) else { return number(none.to_owned()) };
     let left_out = if absent > 0 { format!(" ({none} {absent}/{})", repeats.len()) } else { String::new() };
@@ -178,6 +180,14 @@ mod tests {
         // Over the 348 ms that it lasted.
         let entry = layout.rows[0].last().unwrap();
         assert_eq!((&entry.value[..], &entry.detail[..]), ("750 (– 1/3)", "500–1k"));
+    }
+
+    #[test]
+    fn throughput_during_a_fault_ends_with_the_load() {
+        let (at_ns, until_ns) = (Some(1_000_000_000), Some(9_000_000_000));
+        let faults = vec![FaultEffect { at_ns, until_ns, answered: Some(3_000), ..fault() }];
+        let layout = layout(&[Cell { faults, measure_ms: 7_000, ..cell() }]).unwrap();
+        assert_eq!(layout.rows[0].last().unwrap().value, "500");
     }
 
     #[test]

@@ -18,7 +18,7 @@ pub(crate) fn layout(cells: &[Cell]) -> Layout {
         let (search, (cell, effect)) = capacity.searches.iter().find_map(|it| Some((it, it.overload?)))?;
         let figures = [
             or_absent(search.before_repeat_per_s.or(search.passed_per_s()), count),
-            or_absent(effect.answered_per_s(), count),
+            or_absent(effect.answered_per_s(cell.measure_ms), count),
             or_absent(search.under_overload(), ratio),
             drained_after(cell, effect),
         ];
