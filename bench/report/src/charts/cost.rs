@@ -8,8 +8,10 @@ use crate::{Cell, spread::Spread};
 
 /// One system: its name, and the median processor time of each of [`ROLES`], in microseconds.
 type Bar = (String, Vec<f64>);
-const ROLES: [&str; 3] = ["load generators", "leader", "followers"];
-const ROLES_WITH_ROTATION: [&str; 3] = ["load generators", "leader or busiest", "other replicas"];
+/// The last is for systems without a leader, and for products, whose time is not divided by role.
+const ROLES: [&str; 4] = ["load generators", "leader", "followers", "all replicas"];
+const ROLES_WITH_ROTATION: [&str; 4] =
+    ["load generators", "leader or busiest", "other replicas", "all replicas"];
 
 /// The chart of one cell; `None` if no processor time was measured in it.
 pub fn draw(name: &str, cells: &[Cell]) -> Result<Option<String>, ChartError> {
@@ -22,6 +24,7 @@ pub(super) fn draw_on(sheet: Sheet, name: &str, cells: &[Cell]) -> Result<Option
     let mut bars: Vec<Bar> = systems.into_iter().filter_map(|system| bar(system, &own)).collect();
     bars.sort_by(|a, b| a.1.iter().sum::<f64>().total_cmp(&b.1.iter().sum()));
     let roles = if own.iter().any(|cell| cell.rotates_leader()) { &ROLES_WITH_ROTATION } else { &ROLES };
+    let roles = &roles[..bars.iter().map(|(_, parts)| parts.len()).max().unwrap_or(0)];
     Bars::new(&format!("{name}: µs of processor time per operation"), roles, bars, count).draw(sheet)
 }
 
@@ -32,9 +35,11 @@ fn bar(system: &str, cells: &[&Cell]) -> Option<Bar> {
     };
     let all = median(&|cell| cell.cpu_us_per_op)?;
     let client = median(&|cell| cell.cpu_us_per_op_by_role.client).unwrap_or(0.0);
-    // Systems without roles have one part for all replicas.
-    let leader = median(&|cell| cell.cpu_us_per_op_by_role.leader).unwrap_or(0.0);
-    Some((system.to_owned(), vec![client, leader, (all - client - leader).max(0.0)]))
+    let parts = match median(&|cell| cell.cpu_us_per_op_by_role.leader) {
+        Some(leader) => vec![client, leader, (all - client - leader).max(0.0)],
+        None => vec![client, 0.0, 0.0, (all - client).max(0.0)],
+    };
+    Some((system.to_owned(), parts))
 }
 
 #[cfg(test)]
@@ -50,5 +55,18 @@ mod tests {
         assert!(chart.find("abd").unwrap() < chart.find("raft").unwrap(), "{chart}");
         assert!(chart.contains("81.4"), "{chart}");
         assert!(draw("another", &cells).unwrap().is_none());
+    }
+
+    #[test]
+    fn replicas_without_roles_are_no_followers() {
+        for (leader, parts) in [(Some(30.0), &[10.0, 30.0, 60.0][..]), (None, &[10.0, 0.0, 0.0, 90.0])] {
+            let mut cell = Cell { cpu_us_per_op: Some(100.0), ..cell_of("etcd", 1, 1.0) };
+            (cell.cpu_us_per_op_by_role.client, cell.cpu_us_per_op_by_role.leader) = (Some(10.0), leader);
+            assert_eq!(bar("etcd", &[&cell]).unwrap().1, parts);
+            assert_eq!(
+                draw("saturated", &[cell]).unwrap().unwrap().contains("all replicas"),
+                leader.is_none()
+            );
+        }
     }
 }

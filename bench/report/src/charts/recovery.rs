@@ -38,7 +38,7 @@ struct Figure<'a> {
     cell: &'a str,
     /// By system.
     series: BTreeMap<&'a str, Vec<Point>>,
-    spans: Vec<Span<'a>>,
+    rows: Vec<&'a Cell>,
     /// The end of the window, in seconds.
     end_s: f64,
     /// The highest rate that an open loop offers outside faults; 0 for a closed loop.
@@ -86,13 +86,13 @@ fn figures<'a>(cells: &'a [Cell], slices: &'a [Slice]) -> Vec<Figure<'a>> {
     }
     let has_faults = cells.iter().any(|cell| !cell.faults.is_empty());
     let figure = |(cell, systems): (&'a str, BTreeMap<&'a str, Vec<&Slice>>)| {
-        let spans = spans(cells.iter().filter(|row| row.cell == cell));
+        let rows = Vec::from_iter(cells.iter().filter(|row| row.cell == cell));
         let ends_ms =
             systems.values().flatten().map(|slice| slice.at_ms.saturating_add_unsigned(slice.length_ms));
         let end_s = ends_ms.max().unwrap_or(0) as f64 / 1000.0;
         let series = systems.into_iter().map(|(system, slices)| (system, points(&slices))).collect();
-        let offered = cells.iter().filter(|row| row.cell == cell).filter_map(|row| row.offered_per_s);
-        Figure { cell, series, spans, end_s, offered_per_s: offered.fold(0.0, f64::max) }
+        let offered_per_s = rows.iter().filter_map(|row| row.offered_per_s).fold(0.0, f64::max);
+        Figure { cell, series, rows, end_s, offered_per_s }
     };
     by_cell.retain(|cell, _| has_faults != spans(cells.iter().filter(|row| row.cell == *cell)).is_empty());
     if by_cell.len() > CELLS_MAX {
@@ -148,7 +148,7 @@ fn chart(cells: &[Figure<'_>]) -> Chart {
     let (mut figures, mut key) = (Vec::new(), "line and band: median and range of the rounds".to_owned());
     let is_divided = cells.iter().any(|cell| cell.series.len() > SYSTEMS_MAX);
     for cell in cells {
-        let (shaded, kinds) = shading(&cell.spans);
+        let (_, kinds) = shading(&spans(cell.rows.iter().copied()));
         let of_cell = format!("{}{kinds}", cell.cell);
         for shown in
             Vec::from_iter(cell.series.keys().copied()).chunks(if is_divided { 1 } else { SYSTEMS_MAX })
@@ -165,7 +165,9 @@ fn chart(cells: &[Figure<'_>]) -> Chart {
             };
             let x = Axis::linear("seconds", plain, 0.0..cell.end_s);
             let plots = vec![cell.throughput(named.clone()), cell.latency(named)];
-            figures.push(plot::Figure { title, x, shaded: shaded.clone(), plots });
+            let (shaded, _) =
+                shading(&spans(cell.rows.iter().copied().filter(|row| shown.contains(&&row.system[..]))));
+            figures.push(plot::Figure { title, x, shaded, plots });
         }
         if is_divided && cells.len() == 1 {
             key = format!("{of_cell}; {key}");
@@ -235,7 +237,7 @@ mod tests {
     #[test]
     fn a_run_without_slices_has_no_chart_and_one_without_faults_has_no_spans() {
         let (cells, slices) = fault_run();
-        assert!(figures(&[cell()], &slices)[0].spans.is_empty());
+        assert!(chart(&figures(&[cell()], &slices)).figures[0].shaded.is_empty());
         assert!(draw(&cells, &[]).unwrap().is_none());
     }
 
@@ -262,6 +264,17 @@ mod tests {
     }
 
     #[test]
+    fn a_system_that_restarts_slowly_shades_only_its_own_figure() {
+        let (cells, slices) = fault_run();
+        let systems = ["a", "b", "c", "d"];
+        let mut cells = systems.map(|it| Cell { system: it.into(), ..cells[0].clone() });
+        let slices = systems.map(|it| Slice { system: it.into(), ..slices[0].clone() });
+        cells[3].faults[0].until_ns = Some(1_000_000_000);
+        let ends = chart(&figures(&cells, &slices)).figures.into_iter().map(|it| it.shaded[0].1);
+        assert_eq!(Vec::from_iter(ends), [0.75, 0.75, 0.75, 1.0]);
+    }
+
+    #[test]
     fn a_cell_with_one_system_is_titled_like_its_neighbours() {
         let (_, slices) = fault_run();
         let places = [("all", "a"), ("all", "b"), ("all", "c"), ("all", "d"), ("alone", "e")];
@@ -285,7 +298,7 @@ mod tests {
             (points[4].throughput_per_s.max, points[4].p99_ms, points[8].p99_ms),
             (0.0, Some(300.0), None)
         );
-        let span = &figures[0].spans[0];
+        let span = &spans(figures[0].rows.iter().copied())[0];
         assert_eq!((span.kind, span.from_s, span.to_s), ("kill-leader", 0.402, 0.75));
     }
 }
