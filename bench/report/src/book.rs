@@ -8,6 +8,7 @@ mod drawings;
 mod drift;
 mod grid;
 mod headline;
+mod ladder;
 mod partitions;
 mod samples;
 mod trials;

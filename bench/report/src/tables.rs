@@ -8,7 +8,6 @@ pub mod counters;
 pub mod fault_table;
 pub(crate) mod figures;
 pub(crate) mod joined;
-pub(crate) mod ladder;
 pub(crate) mod latex;
 pub mod layout;
 pub mod markdown;

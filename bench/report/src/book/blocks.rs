@@ -33,8 +33,8 @@ use std::collections::BTreeSet;
 
 use super::drawings::{self, Drawings, has_faults};
 use super::{
-    CHARTS, Found, conditions, drift, grid, headline::Headline, newest, newest_runs, partitions, samples,
-    trials,
+    CHARTS, Found, conditions, drift, grid, headline::Headline, ladder, newest, newest_runs, partitions,
+    samples, trials,
 };
 use crate::analysis::{bases, capacity::verdicts_in_words, ratios::FLOOR};
 use crate::format::{
@@ -46,7 +46,7 @@ use crate::format::{
     run_dir::CELLS_FILE,
 };
 use crate::tables::{
-    campaign, capacity, fault_table, figures, ladder,
+    campaign, capacity, fault_table, figures,
     layout::{Layout, word},
     markdown,
     metric_table::MetricTable,
@@ -120,11 +120,14 @@ impl Document<'_> {
             }
             [kind, plan, ref rest @ ..] => {
                 let run = newest(plan, &found.runs)?;
-                let (arguments, cells) = match (kind, rest) {
+                let (arguments, mut cells) = match (kind, rest) {
                     (_, [arguments @ .., "in", names]) => (arguments, select(&run.cells, names)?),
                     ("rows", [name]) => (&[][..], select(&run.cells, name)?),
                     _ => (rest, run.cells.clone()),
                 };
+                if kind == "freshness" {
+                    cells.retain(|cell| cell.freshness.promise.is_some());
+                }
                 self.of_run(&[&[kind][..], arguments].concat(), run, &cells)
             }
             _ => Err(UNKNOWN.to_owned()),

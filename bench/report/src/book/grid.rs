@@ -63,7 +63,8 @@ pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<La
     Ok(layout.with_failures(lines.values().map(|own| own.values().map(Row::failed).sum())))
 }
 
-fn entry(row: &Row<'_>, metric: &Metric) -> Entry {
+/// The median of a figure, with its mark and its range.
+pub(super) fn entry(row: &Row<'_>, metric: &Metric) -> Entry {
     let (spread, form) = (row.spread(|cell| metric.of(&cell.to_json()).as_f64()), metric.unit.form());
     Entry {
         detail: spread.map(|it| range(it.min, it.max, form)).unwrap_or_default(),

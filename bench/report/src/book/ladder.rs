@@ -1,7 +1,8 @@
 //! The ladder of costs: what each layer adds to the processor time of an operation.
 
+use super::grid::{entry, legend};
 use crate::analysis::{ratios::FLOOR, rows::rows};
-use crate::format::numbers::count;
+use crate::format::{metrics::CPU, numbers::count};
 use crate::tables::layout::{Layout, number, word};
 use crate::{Cell, Manifest};
 
@@ -14,46 +15,44 @@ const LAYERS: [(&str, &str, &str); 4] = [
 ];
 
 /// The table of a run whose cell `cell` was also measured without disks, in `cell`-memory.
-pub(crate) fn layout(manifest: &Manifest, cells: &[Cell], cell: &str) -> Result<Layout, String> {
+pub(super) fn layout(manifest: &Manifest, cells: &[Cell], cell: &str) -> Result<Layout, String> {
     let echo = manifest.echo.ok_or("the run did not measure the transport")?;
-    let failed_in = |(_, system, ending): (&str, &str, &str)| {
-        let rows = cells.iter().filter(|row| row.system == system && row.cell == format!("{cell}{ending}"));
-        rows.map(Cell::failed).sum::<u64>()
-    };
-    let failed = [0, 0].into_iter().chain(LAYERS.map(failed_in));
-    let usable = Vec::from_iter(cells.iter().filter(|cell| cell.is_usable()).cloned());
-    let all = rows(&usable);
-    let cost = |system: &str, name: &str| {
-        let row = all.iter().find(|row| row.first.system == system && row.first.cell == name);
-        let cost = row.and_then(|row| row.cpu_us_per_op).map(|spread| spread.median);
-        cost.ok_or_else(|| format!("the run has no costs of {system} in the cell {name:?}"))
-    };
+    let transport = |layer, cost| ([word(layer), word(""), number(count(cost))], cost, 0);
     let mut rungs = vec![
-        ("UDP, with a system call for each message", "", echo.udp_us_per_op),
-        ("QUIC, with several messages in a system call", "", echo.quic_us_per_op),
+        transport("UDP, with a system call for each message", echo.udp_us_per_op),
+        transport("QUIC, with several messages in a system call", echo.quic_us_per_op),
     ];
+    let all = rows(cells);
     for (layer, system, ending) in LAYERS {
-        rungs.push((layer, system, cost(system, &format!("{cell}{ending}"))?));
+        let name = format!("{cell}{ending}");
+        let row = all.iter().find(|row| row.first.system == system && row.first.cell == name);
+        let (row, cost) = (row.and_then(|row| Some((row, row.cpu_us_per_op?.median))))
+            .ok_or_else(|| format!("the run has no costs of {system} in the cell {name:?}"))?;
+        rungs.push(([word(layer), word(format!("`{system}`")), entry(row, &CPU)], cost, row.failed()));
     }
-    let below = std::iter::once(0.0).chain(rungs.iter().map(|(.., cost)| *cost));
-    let entries = |((layer, system, cost), below): (&(&str, &str, f64), f64)| {
-        let system = if system.is_empty() { String::new() } else { format!("`{system}`") };
-        vec![word(*layer), word(system), number(count(*cost)), number(count(cost - below))]
-    };
+    let failed = Vec::from_iter(rungs.iter().map(|(.., failed)| *failed));
+    let mut below = 0.0;
+    let lines = rungs.into_iter().map(|(entries, cost, _)| {
+        let added = cost - std::mem::replace(&mut below, cost);
+        entries.into_iter().chain([number(count(added))]).collect()
+    });
     Ok(Layout {
         headings: ["layer", "system", "CPU µs/op", "more than above"].map(String::from).into(),
-        rows: rungs.iter().zip(below).map(entries).collect(),
-        caption: "Processor time of all processes for one put, clients included; median of the valid rounds."
-            .to_owned(),
+        rows: lines.collect(),
+        caption: format!(
+            "Processor time of all processes for one put, clients included: the median of the rounds, and their range. \
+             UDP and QUIC are echoes, measured before the first round.{}",
+            legend(cells)
+        ),
     }
-    .with_failures(failed))
+    .with_failures(failed.into_iter()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::EchoCosts;
     use crate::testing::{cell_of, manifest};
+    use crate::{EchoCosts, Validity};
 
     fn measured(system: &str, cell: &str, cpu_us: f64) -> Cell {
         Cell { cell: cell.to_owned(), cpu_us_per_op: Some(cpu_us), ..cell_of(system, 1, 1_000.0) }
@@ -77,5 +76,9 @@ mod tests {
         let table = layout(&manifest, &cells, "one").unwrap();
         let failed: Vec<&str> = table.rows.iter().map(|row| &row[4].value[..]).collect();
         assert_eq!(failed, ["0", "0", "0", "0", "3", "0"]);
+        let suspect = |cpu_us| Cell { validity: Validity::Suspect, ..measured("pbft", "one", cpu_us) };
+        cells.extend([suspect(170.0), suspect(190.0)]);
+        let cost = &layout(&manifest, &cells, "one").unwrap().rows[5][2];
+        assert_eq!([&cost.value, &cost.detail], ["170?", "150–190"], "suspect rounds count, and are marked");
     }
 }
