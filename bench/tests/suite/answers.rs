@@ -203,19 +203,18 @@ fn endurance() {
 fn products() {
     let page = Page::read("products");
     let capacity = |system| page.figure(&[system], "capacity /s, p99 ≤ 50 ms");
-    page.says(
-        "more than ten times",
-        ["etcd", "zookeeper"].iter().all(|it| capacity("valkey") > 10.0 * capacity(it)),
-    );
-    page.says("Raft more still", capacity("raft") > capacity("valkey"));
+    let ratio = |of, to| capacity(of) / capacity(to);
+    page.says("about four times", (3.5..4.5).contains(&ratio("valkey", "etcd")));
+    page.says("more than twice", (2.0..3.0).contains(&ratio("etcd", "zookeeper")));
+    page.says("ten times that of Valkey", (9.5..10.5).contains(&ratio("raft", "valkey")));
     let by_one_client = |systems| Page::read("single").figure(&["one-client", systems], "throughput");
     let ratios = [
-        capacity("etcd") / capacity("raft"),
+        ratio("etcd", "raft"),
         Page::read("registers").figure(&["mixed", "etcd ÷ raft"], "throughput"),
         by_one_client("etcd ÷ unreplicated") / by_one_client("raft ÷ unreplicated"),
     ];
     page.says("depends on what is measured", ratios.is_sorted());
-    page.says("within 2 ms", page.figures(&[], "p50").iter().all(|p50| *p50 <= 0.002));
+    page.says("within 3 ms", page.figures(&[], "p50").iter().all(|p50| *p50 <= 0.003));
     let gaps = ["raft", "zookeeper", "etcd", "valkey"].map(|system| page.figure(&[system], "unavailable"));
     page.says("in this order of speed", gaps.is_sorted() && gaps[2] < 4.0);
     page.says("after four seconds", gaps[3] >= 4.0);
@@ -277,7 +276,7 @@ fn published() {
     let is_as_published = |system| stuck(system, "published") == stuck(system, "measured");
     let others = ["Raft", "Raft without pre-vote", "Omni-Paxos's election"];
     page.says(
-        "except Multi-Paxos",
+        "but this one recovers",
         others.into_iter().all(is_as_published) && !is_as_published("Multi-Paxos"),
     );
     let passes = |system| stuck(system, "measured") == [false; 3];
@@ -288,11 +287,19 @@ fn published() {
 fn single_requests() {
     let page = Page::read("single");
     let ratio = |cell, systems| page.figure(&[cell, systems], "throughput");
-    page.says("about twice as long", (0.4..0.6).contains(&ratio("one-client", "raft ÷ unreplicated")));
+    page.says(
+        "a little over twice as long",
+        (0.4..0.5).contains(&ratio("one-client", "raft ÷ unreplicated")),
+    );
     page.says("about five times", (0.17..0.23).contains(&ratio("one-client", "pbft ÷ unreplicated")));
     let cost = |cell, systems| page.figure(&[cell, systems], "CPU/op");
     let gains = |systems| cost("64-clients", systems) < cost("one-client", systems);
     page.says("Many clients share", gains("raft ÷ unreplicated") && gains("pbft ÷ unreplicated"));
+    let [udp, quic, memory, journal, raft, pbft] = page.figures(&[], "CPU µs/op").try_into().unwrap();
+    page.says("adds more than half", (1.5..2.0).contains(&(journal / memory)));
+    page.says("Raft then doubles it", (1.8..2.2).contains(&(raft / journal)));
+    page.says("more than three times", (3.0..4.0).contains(&(pbft / raft)));
+    page.says("QUIC needs less", quic < udp);
 }
 
 #[test]
@@ -308,14 +315,22 @@ fn optimisations() {
     let is_clear = |system, setting, heading| page.entries(&[system, setting], heading)[0].contains('*');
     let [raft, pbft] = ["raft", "pbft"].map(|system| throughput(system, "no-batching"));
     page.says("batching matters most", raft.max(pbft) < throughput("pbft", "signatures"));
-    page.says(
-        "then packed requests",
-        throughput("pbft", "signatures") < 1.0 / throughput("pbft", "packed-requests"),
-    );
-    let quorums = ["thrifty", "quorums-3-1"].map(|setting| throughput("multi-paxos", setting));
-    page.says("about a fifth", quorums.iter().all(|gain| (1.15..1.25).contains(gain)));
+    for (words, system, setting, ratio) in [
+        ("come next", "pbft", "signatures", 0.0..0.5),
+        ("loses about a seventh", "raft", "no-pipelining", 0.84..0.88),
+        ("gains about a sixth", "multi-paxos", "thrifty", 1.15..1.19),
+        ("a lease raises the throughput", "raft", "reads-lease", 1.0..2.0),
+        ("unordered reads lower it", "pbft", "reads-unordered", 0.0..1.0),
+    ] {
+        page.says(
+            words,
+            ratio.contains(&throughput(system, setting)) && is_clear(system, setting, "throughput"),
+        );
+    }
     let unclear = [
-        ("raft", "no-pipelining"),
+        ("multi-paxos", "quorums-3-1"),
+        ("raft", "leader-writes-first"),
+        ("pbft", "packed-requests"),
         ("pbft", "no-pipelining"),
         ("raft", "packed-requests"),
         ("pbft", "tentative-execution"),
@@ -330,24 +345,32 @@ fn optimisations() {
         page.figure(&["leader-writes-first"], "p50") > 1.0 && is_clear("raft", "leader-writes-first", "p50"),
     );
     page.says(
-        "Both answer reads sooner",
-        ["reads-lease", "reads-unordered"].iter().all(|it| page.figure(&[it], "p50") < 1.0),
+        "Both save processor time",
+        ["reads-lease", "reads-unordered"].iter().all(|it| page.figure(&[it], "CPU/op") < 1.0),
     );
-    page.says("unordered reads lower the throughput", throughput("pbft", "reads-unordered") < 1.0);
+    page.says("nearly halves", (0.5..0.6).contains(&page.figure(&["reads-lease"], "p50")));
     let clear = page.entries(&[], "capacity").into_iter().filter(|entry| entry.contains('*')).count();
-    let both = is_clear("raft", "no-batching", "capacity") && is_clear("pbft", "signatures", "capacity");
-    page.says("Only batching and MACs", both && clear == 2);
+    let raise = [("raft", "no-batching"), ("pbft", "signatures"), ("raft", "no-pipelining")];
+    let are_clear = raise.iter().all(|(system, it)| is_clear(system, it, "capacity"));
+    page.says("Batching, MACs and pipelining", are_clear && clear == raise.len());
+    page.says("loses about a quarter", (0.7..0.8).contains(&page.figure(&["no-pipelining"], "capacity")));
 }
 
 #[test]
 fn registers() {
     let page = Page::read("registers");
-    let stale = |cell| page.figure(&[cell], "stale reads");
-    page.says("hardly ever stale", stale("one-copy/load=open:20000") < 0.001);
+    page.says("fewer than one in 10,000", page.figures(&[], "stale reads").iter().all(|it| *it < 1e-4));
     let of_gossip = Page::read("speed").figure(&["gossip"], "stale reads");
     page.says("about a fifth", (0.17..0.23).contains(&of_gossip));
-    page.says("several of 100 reads", (0.02..0.1).contains(&stale("one-copy/load=open:150000")));
-    page.says("two of the three copies", stale("two-copies/load=open:150000") == 0.0);
+    let missed = |rate| page.entries(&[&format!("two-copies/load=open:{rate}")], "writes missed");
+    page.says("two of the three copies", [20_000, 150_000].map(missed) == [["–"]; 2]);
+    let of = |cell, system| page.figure(&[cell, &format!("{system} ÷ raft")], "throughput");
+    page.says(
+        "slower than Raft",
+        QUORUM_STORES.iter().all(|it| of("mixed", *it).max(of("contended", it)) < 1.0),
+    );
+    let [abd, caspaxos, dynamo] = QUORUM_STORES.map(|it| of("contended", it) / of("mixed", it));
+    page.says("costs dynamo the most", dynamo < abd.min(caspaxos));
 }
 
 #[test]
@@ -374,18 +397,42 @@ fn regions() {
 #[test]
 fn locks() {
     let page = Page::read("locks");
-    let costs = ["raft", "multi-paxos"].map(|system| page.figure(&[system, "uncontended"], "CPU/op"));
+    let costs = page.figures(&["uncontended"], "CPU/op");
     page.says("more than one put and less than two", costs.iter().all(|cost| (1.0..2.0).contains(cost)));
-    page.says("about a tenth", (0.07..0.13).contains(&page.figure(&["raft", "contended"], "throughput")));
+    page.says("less than a tenth", page.figures(&["contended"], "throughput").iter().all(|it| *it < 0.1));
+    page.says("about a hundredth", page.figures(&["holder-dies"], "throughput") == [0.01; 2]);
 }
 
 #[test]
 fn gossip() {
     let page = Page::read("gossip");
-    let mut rounds = page.figures(&[], "rounds to all").into_iter().zip(page.figures(&[], "rounds expected"));
+    let rounds = |part: &Page| {
+        part.figures(&[], "rounds to all").into_iter().zip(part.figures(&[], "rounds expected"))
+    };
+    let (simulated, processes) = (page.section("# How fast"), page.section("Processes"));
+    simulated.says(
+        "within one round of the theory",
+        rounds(&simulated).all(|(found, expected)| (found - expected).abs() < 1.0),
+    );
+    simulated.says("in seven rounds", simulated.entries(&[], "rounds to all").last() == Some(&"7.0"));
+    processes.says(
+        "about half",
+        rounds(&processes).all(|(found, expected)| (0.4..0.6).contains(&(found / expected))),
+    );
+}
+
+#[test]
+fn prediction() {
+    let page = Page::read("prediction");
+    let worst = |figure| page.figures(&[figure], "found percent").into_iter().fold(0.0, f64::max);
+    page.says("below 15 %", worst("throughput: median error") < 15.0);
+    page.says("within a third", worst("throughput: error of nine in ten") < 33.3);
+    page.says("keep their order", worst("pairs 30 % apart: in the wrong order") == 0.0);
+    page.says("The drawn cases miss two targets", page.entries(&["NO"], "set") == ["drawn"; 2]);
+    let errors = page.entries(&[], "error percent");
     page.says(
-        "within about one round of the theory",
-        rounds.all(|(found, expected)| (found - expected).abs() < 1.25),
+        "Most errors are optimistic",
+        errors.iter().filter(|it| it.starts_with('-')).count() < errors.len() / 2,
     );
 }
 
@@ -396,6 +443,11 @@ fn clocks() {
     let others: Vec<&str> =
         page.entries(&[], "verdict").into_iter().filter(|verdict| *verdict != "sound").collect();
     page.says("contains the true time", is_sound && others == ["refused", "VIOLATED"]);
+    let bound = |cell| page.figure(&[cell], "bound p99");
+    let on_loopback = ["one-source", "busy-machine", "one-of-three-barely-false", "two-of-five-false"];
+    page.says("below 250 µs", on_loopback.into_iter().all(|it| bound(it) < 250e-6));
+    page.says("They grow", bound("isolated") > 250e-6);
+    page.says("reach 10 ms", (0.01..0.011).contains(&bound("slow-link")));
 }
 
 #[test]
