@@ -54,6 +54,12 @@ impl Sightings {
         self.replacements.push(Replacement { replaced, by });
     }
 
+    /// Converts the times to another clock.
+    #[doc(hidden)]
+    pub fn convert_times(&mut self, convert: impl Fn(u64) -> u64) {
+        self.reads.iter_mut().for_each(|read| read.sent_ns = convert(read.sent_ns));
+    }
+
     /// All reads, in the order in which they were answered.
     #[must_use]
     pub fn reads(&self) -> &[Sighting] {

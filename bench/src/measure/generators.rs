@@ -12,6 +12,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
+use qlab_clocks::sync::interval::Interval;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::history::{Kind, NEVER, Operation};
 use qlab_loadgen::internal::{Audit, Portion};
@@ -28,7 +29,7 @@ use crate::cluster::Cluster;
 use crate::common::clock::wait;
 use crate::common::interrupt::Interrupt;
 use crate::hosts::Agent;
-use crate::hosts::clock::{ClockWatch, EXCHANGE_INTERVAL, Offsets};
+use crate::hosts::clock::{ClockWatch, EXCHANGE_INTERVAL};
 use crate::plan::{Placement, Schedule};
 use crate::trial::Trial;
 
@@ -305,9 +306,13 @@ fn offer_there(
     outcome.recorder.begin_at(window.start_ns.wrapping_sub(ahead_ns));
     let offsets = is_shared.then(|| clock.finish());
     let operations = operations.into_iter().flatten();
-    // With a single generator, all times are of one clock.
-    let convert = |operation| offsets.as_ref().map_or(operation, |offsets| widened(operation, offsets));
-    operations.map(convert).for_each(|operation| outcome.history.push(operation));
+    // A single generator's times are of one clock, so they keep their exact order and only move with the window.
+    let moved = |there_ns: u64| there_ns.wrapping_sub(ahead_ns);
+    let here = |there_ns| {
+        offsets.as_ref().map_or_else(|| Interval::around(moved(there_ns), 0), |it| it.here(there_ns))
+    };
+    operations.for_each(|operation| outcome.history.push(widened(operation, here)));
+    outcome.sightings.iter_mut().for_each(|sightings| sightings.convert_times(moved));
     Ok(Loaded {
         outcome,
         by_site: Vec::new(),
@@ -317,12 +322,12 @@ fn offer_there(
 }
 
 /// The operation by this host machine's clock, with the longest duration that it can have had.
-fn widened(operation: Operation, offsets: &Offsets) -> Operation {
+fn widened(operation: Operation, here: impl Fn(u64) -> Interval) -> Operation {
     let Operation { sent_ns, completed_ns, expected, .. } = operation;
-    let earliest_ns = |there_ns| offsets.here(there_ns).earliest_ns;
+    let earliest_ns = |there_ns| here(there_ns).earliest_ns;
     Operation {
         sent_ns: earliest_ns(sent_ns),
-        completed_ns: if completed_ns == NEVER { NEVER } else { offsets.here(completed_ns).latest_ns },
+        completed_ns: if completed_ns == NEVER { NEVER } else { here(completed_ns).latest_ns },
         // The holder of a lock has relied on it at least until then.
         expected: if operation.kind == Kind::Acquire { earliest_ns(expected) } else { expected },
         ..operation
