@@ -86,6 +86,7 @@ impl Check for Converging {
             skew_ns: self.skew_ns.unwrap_or(0) + self.wall_offset_ns.abs_diff(wall_offset_ns()),
             comparison: &self.comparison,
             has_last_reads: outcome.verified,
+            window: outcome.recorder.window(),
         };
         let history = std::mem::take(&mut outcome.history);
         let (judgement, freshness) = judge(&history, &facts);

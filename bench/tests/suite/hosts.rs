@@ -98,6 +98,31 @@ fn load_generators_on_other_host_machines_share_a_load() {
     wait_until("the end of all processes", || processes_of(dir.path()) == 0);
 }
 
+/// Real host machines have booted at different times. Here each gets a monotonic clock that is some days ahead.
+#[test]
+#[ignore = "needs time namespaces"]
+fn the_history_of_a_generator_with_another_clock_lies_in_the_window() {
+    let dir = ClusterDir::new();
+    let script =
+        r#"ahead=${1#host}00000; shift; exec unshare --map-root-user --time --monotonic $ahead --fork "$@""#;
+    let hosts = some_hosts(4, dir.path(), script);
+    for (system, verdict) in [
+        ("gossip --read-fraction 0.5", "converged"),
+        ("dynamo --read-fraction 0.5", "converged"),
+        ("raft --machine locks", "exclusive"),
+    ] {
+        let flags =
+            format!("--system {system} --replicas 3 --load open:200 --keys 20 --warmup 200ms --measure 1s");
+        let printed = run(&format!("{flags} --hosts {hosts}"), &dir.path().join("out"));
+        let (cell, run_dir) = (&printed["cells"][0], Path::new(printed["run_dir"].as_str().unwrap()));
+        assert_eq!(cell["verdict"], verdict, "{cell}");
+        if verdict == "converged" {
+            assert!(cell["freshness"]["stale"].is_f64() && cell["visible_ns"]["count"] != 0, "{cell}");
+            assert!(fs::read(run_dir.join("operations.jsonl")).unwrap().len() > 1_000);
+        }
+    }
+}
+
 #[test]
 fn gossip_and_clocks_on_several_host_machines_have_the_same_verdicts_as_on_one() {
     let dir = ClusterDir::new();

@@ -10,6 +10,7 @@ use qlab_checker::NEVER_NS;
 use qlab_checker::eventual::{self, Cases, Conflicts, Findings, Staleness, Write};
 use qlab_loadgen::history::{ABSENT, End, History, Kind};
 use qlab_loadgen::sightings::Sightings;
+use qlab_loadgen::window::Window;
 use qlab_report::{Freshness, Verdict};
 use qlab_system::Eventual;
 
@@ -28,11 +29,13 @@ pub(super) struct Facts<'a> {
     pub(super) comparison: &'a Comparison,
     /// Whether every key was read after that.
     pub(super) has_last_reads: bool,
+    /// Shares of stale reads are of this time. The verdict is of the whole history.
+    pub(super) window: Window,
 }
 
 /// Judges a history.
 pub(super) fn judge(history: &History, facts: &Facts<'_>) -> (Judgement, Freshness) {
-    let Findings { unwritten, lost, unread_keys, staleness } = check(history, facts);
+    let (Findings { unwritten, lost, unread_keys, staleness }, in_window) = check(history, facts);
     let example =
         |cases: Cases| cases.first.map(|(key, _)| format!("such as at key {key}")).unwrap_or_default();
     let mut judgement = Judgement::of(Verdict::Converged, history.len() as u64);
@@ -64,10 +67,10 @@ pub(super) fn judge(history: &History, facts: &Facts<'_>) -> (Judgement, Freshne
         }
         Comparison::Equal { .. } => {}
     }
-    (judgement, freshness(&staleness, facts.eventual.promise))
+    (judgement, freshness(&in_window, &staleness, facts.eventual.promise))
 }
 
-fn check(history: &History, facts: &Facts<'_>) -> Findings {
+fn check(history: &History, facts: &Facts<'_>) -> (Findings, Staleness) {
     let mut checked = eventual::History::default();
     let seen = first_reads_of_unknown_writes(history);
     for operation in history.iter() {
@@ -96,10 +99,11 @@ fn check(history: &History, facts: &Facts<'_>) -> Findings {
         }
         replacements.extend(sightings.replacements().iter().map(|pair| (pair.replaced, pair.by)));
     }
-    checked.check(&match facts.eventual.last_writer_wins {
+    let conflicts = match facts.eventual.last_writer_wins {
         true => Conflicts::LastWriterWins { skew_ns: facts.skew_ns },
         false => Conflicts::Siblings { replacements },
-    })
+    };
+    checked.check_with_window(&conflicts, &(facts.window.start_ns..facts.window.end_ns))
 }
 
 /// For the value of each write of unknown outcome, when a read first returned it.
@@ -116,15 +120,16 @@ fn first_reads_of_unknown_writes(history: &History) -> HashMap<u64, u64> {
 }
 
 /// The figures for a row of a store with this promise; `None` where nothing was counted.
-fn freshness(staleness: &Staleness, promise: &str) -> Freshness {
+fn freshness(in_window: &Staleness, overall: &Staleness, promise: &str) -> Freshness {
     let share = |part: u64, all: u64| (all > 0).then(|| part as f64 / all as f64);
     let [below_1ms, below_2ms, below_5ms, below_10ms, below_50ms, later] =
-        staleness.by_age.map(|(reads, stale)| share(reads - stale, reads));
+        in_window.by_age.map(|(reads, stale)| share(reads - stale, reads));
     Freshness {
         promise: Some(promise.to_owned()),
-        stale: share(staleness.stale, staleness.reads),
-        missed_writes: share(staleness.missed, staleness.stale),
-        values_per_read: share(staleness.values, staleness.reads),
+        stale: share(in_window.stale, in_window.reads),
+        missed_writes: share(in_window.missed, in_window.stale),
+        // Under a load without reads, only the last reads show that siblings pile up.
+        values_per_read: share(overall.values, overall.reads),
         repairs_per_op: None,
         below_1ms,
         below_2ms,
@@ -176,9 +181,19 @@ mod tests {
         }
         replaced.iter().for_each(|(replaced, by)| sightings.replaced(*replaced, *by));
         let sightings = (store.0 == "dynamo").then_some(&sightings);
-        judge(&history, &Facts { eventual, sightings, skew_ns: 0, comparison, has_last_reads: true })
-            .0
-            .verdict
+        judge(
+            &history,
+            &Facts {
+                eventual,
+                sightings,
+                skew_ns: 0,
+                comparison,
+                has_last_reads: true,
+                window: Window::NONE,
+            },
+        )
+        .0
+        .verdict
     }
 
     const STORES: [(&str, &str); 3] =
@@ -234,6 +249,32 @@ mod tests {
             let returning = [put(1, 0, End::Unknown), get(1, 10), put(2, 20, End::Ok), get(1, 30)];
             assert_eq!(verdict(store, &returning, &[(1, 2)], &EQUAL), Verdict::Violated, "{store:?}");
         }
+    }
+
+    #[test]
+    fn the_warm_up_and_the_last_reads_do_not_lower_the_share_of_stale_reads() {
+        let gossip: System = "gossip".parse().unwrap();
+        let eventual =
+            &(gossip.entry().unwrap().configure)(&"".parse().unwrap(), 3).unwrap().eventual.unwrap();
+        let mut history = History::default();
+        for operation in
+            [put(1, 0, End::Ok), get(1, 8), put(2, 10, End::Ok), get(1, 20), get(2, 25), get(2, 30)]
+        {
+            history.push(operation);
+        }
+        let stale_until = |end_ns| {
+            let window = Window { start_ns: 10, end_ns };
+            let facts = Facts {
+                eventual,
+                sightings: None,
+                skew_ns: 0,
+                comparison: &EQUAL,
+                has_last_reads: true,
+                window,
+            };
+            judge(&history, &facts).1.stale
+        };
+        assert_eq!([30, 20].map(stale_until), [Some(0.5), None]);
     }
 
     #[test]

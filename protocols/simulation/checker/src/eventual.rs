@@ -8,7 +8,7 @@
 //! [`Conflicts`] says which writes may follow another. A read is stale if it does not reflect a write that was acknowledged before
 //! the read was sent. Values must be unique.
 
-use std::collections::HashSet;
+use std::{collections::HashSet, ops::Range};
 
 use rayon::prelude::*;
 
@@ -71,6 +71,21 @@ struct Read {
     count: usize,
 }
 
+impl Read {
+    fn values<'a>(&self, found: &'a [u64]) -> &'a [u64] {
+        &found[self.first..self.first + self.count]
+    }
+}
+
+/// How far a read was behind the writes that were acknowledged before it.
+#[derive(Clone, Copy)]
+struct Lag {
+    /// The time since the last of these writes.
+    age_ns: u64,
+    /// Those that it does not reflect.
+    missed: u64,
+}
+
 /// The result of a check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
@@ -108,6 +123,19 @@ pub struct Staleness {
     pub by_age: [(u64, u64); AGES_NS.len()],
 }
 
+impl Staleness {
+    fn add(&mut self, read: &Read, Lag { age_ns, missed }: Lag) {
+        let class = AGES_NS.partition_point(|end_ns| *end_ns <= age_ns).min(AGES_NS.len() - 1);
+        let (reads, stale) = &mut self.by_age[class];
+        *reads += 1;
+        *stale += u64::from(missed > 0);
+        self.reads += 1;
+        self.stale += u64::from(missed > 0);
+        self.values += read.count as u64;
+        self.missed += missed;
+    }
+}
+
 impl History {
     /// Adds a write. One that certainly had no effect is left out.
     pub fn write(&mut self, write: Write) {
@@ -123,21 +151,40 @@ impl History {
 
     /// Checks the history, key by key.
     #[must_use]
-    pub fn check(mut self, conflicts: &Conflicts) -> Findings {
+    pub fn check(self, conflicts: &Conflicts) -> Findings {
+        self.check_with_window(conflicts, &(0..0)).0
+    }
+
+    /// The same, and the staleness of the reads that were sent in a window. The last reads would lower every share of stale ones.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn check_with_window(
+        mut self,
+        conflicts: &Conflicts,
+        window_ns: &Range<u64>,
+    ) -> (Findings, Staleness) {
         self.writes.par_sort_unstable_by_key(|write| (write.key, write.acknowledged_ns));
         self.reads.par_sort_unstable_by_key(|read| (read.key, read.sent_ns));
         let order = Order::of(conflicts);
         let (mut writes, mut reads) = (&self.writes[..], &self.reads[..]);
-        let mut findings = Findings::default();
+        let (mut findings, mut in_window) = (Findings::default(), Staleness::default());
         while let Some(key) =
             writes.first().map(|it| it.key).into_iter().chain(reads.first().map(|it| it.key)).min()
         {
             let (of_writes, of_reads);
             (of_writes, writes) = writes.split_at(writes.iter().take_while(|write| write.key == key).count());
             (of_reads, reads) = reads.split_at(reads.iter().take_while(|read| read.key == key).count());
-            Key::new(of_writes, &order).check(of_reads, &self.found, &mut findings);
+            let key = Key::new(of_writes, &order);
+            key.check(of_reads, &self.found, &mut findings);
+            for read in of_reads {
+                let Some(lag) = key.lag(read.sent_ns, read.values(&self.found)) else { continue };
+                findings.staleness.add(read, lag);
+                if window_ns.contains(&read.sent_ns) {
+                    in_window.add(read, lag);
+                }
+            }
         }
-        findings
+        (findings, in_window)
     }
 }
 
@@ -188,16 +235,16 @@ impl<'a> Key<'a> {
     }
 
     fn check(&self, reads: &[Read], found: &[u64], findings: &mut Findings) {
-        let found = |read: &Read| &found[read.first..read.first + read.count];
         for read in reads {
-            let unwritten = found(read).iter().filter(|value| self.effective_ns(**value).is_none());
+            let unwritten = read.values(found).iter().filter(|value| self.effective_ns(**value).is_none());
             unwritten.for_each(|value| findings.unwritten.add(read.key, *value));
-            self.count_staleness(read.sent_ns, found(read), &mut findings.staleness);
         }
         let Some(last_write) = self.acknowledged.last() else { return };
         match reads.last().filter(|read| read.sent_ns >= last_write.acknowledged_ns) {
             None => findings.unread_keys += 1,
-            Some(read) => self.lost(found(read)).for_each(|write| findings.lost.add(write.key, write.value)),
+            Some(read) => {
+                self.lost(read.values(found)).for_each(|write| findings.lost.add(write.key, write.value))
+            }
         }
     }
 
@@ -247,20 +294,13 @@ impl<'a> Key<'a> {
         }
     }
 
-    fn count_staleness(&self, sent_ns: u64, found: &[u64], staleness: &mut Staleness) {
+    /// `None` before the first acknowledged write.
+    fn lag(&self, sent_ns: u64, found: &[u64]) -> Option<Lag> {
         let before =
             &self.acknowledged[..self.acknowledged.partition_point(|it| it.acknowledged_ns < sent_ns)];
-        let Some(last) = before.last() else { return };
+        let last = before.last()?;
         let missed = before.iter().rev().take(WRITES_MAX).filter(|it| !self.is_reflected(it, found)).count();
-        let (reads, stale) = &mut staleness.by_age[AGES_NS
-            .partition_point(|end_ns| *end_ns <= sent_ns - last.acknowledged_ns)
-            .min(AGES_NS.len() - 1)];
-        *reads += 1;
-        *stale += u64::from(missed > 0);
-        staleness.reads += 1;
-        staleness.stale += u64::from(missed > 0);
-        staleness.values += found.len() as u64;
-        staleness.missed += missed as u64;
+        Some(Lag { age_ns: sent_ns - last.acknowledged_ns, missed: missed as u64 })
     }
 }
 
