@@ -213,8 +213,10 @@ fn products() {
         Page::read("registers").figure(&["mixed", "etcd ÷ raft"], "throughput"),
         by_one_client("etcd ÷ unreplicated") / by_one_client("raft ÷ unreplicated"),
     ];
-    page.says("depends on what is measured", ratios.is_sorted());
-    page.says("within 3 ms", page.figures(&[], "p50").iter().all(|p50| *p50 <= 0.003));
+    page.says("2 % of the capacity", (0.015..0.025).contains(&ratios[0]));
+    page.says("9 % of the throughput", (0.085..0.095).contains(&ratios[1]));
+    page.says("half [with one client]", (0.45..0.55).contains(&ratios[2]));
+    page.says("below 3 ms", page.figures(&[], "p50").iter().all(|p50| *p50 <= 0.003));
     let gaps = ["raft", "zookeeper", "etcd", "valkey"].map(|system| page.figure(&[system], "unavailable"));
     page.says("in this order of speed", gaps.is_sorted() && gaps[2] < 4.0);
     page.says("after four seconds", gaps[3] >= 4.0);
@@ -294,7 +296,8 @@ fn single_requests() {
     page.says("about five times", (0.17..0.23).contains(&ratio("one-client", "pbft ÷ unreplicated")));
     let cost = |cell, systems| page.figure(&[cell, systems], "CPU/op");
     let gains = |systems| cost("64-clients", systems) < cost("one-client", systems);
-    page.says("Many clients share", gains("raft ÷ unreplicated") && gains("pbft ÷ unreplicated"));
+    page.says("less than half", ratio("4-connections", "raft ÷ unreplicated") < 0.5);
+    page.says("share syncs and messages", gains("raft ÷ unreplicated") && gains("pbft ÷ unreplicated"));
     let [udp, quic, memory, journal, raft, pbft] = page.figures(&[], "CPU µs/op").try_into().unwrap();
     page.says("adds more than half", (1.5..2.0).contains(&(journal / memory)));
     page.says("Raft then doubles it", (1.8..2.2).contains(&(raft / journal)));
@@ -316,7 +319,7 @@ fn optimisations() {
     let [raft, pbft] = ["raft", "pbft"].map(|system| throughput(system, "no-batching"));
     page.says("batching matters most", raft.max(pbft) < throughput("pbft", "signatures"));
     for (words, system, setting, ratio) in [
-        ("come next", "pbft", "signatures", 0.0..0.5),
+        ("then PBFT's MACs", "pbft", "signatures", 0.0..0.5),
         ("loses about a seventh", "raft", "no-pipelining", 0.84..0.88),
         ("gains about a sixth", "multi-paxos", "thrifty", 1.15..1.19),
         ("a lease raises the throughput", "raft", "reads-lease", 1.0..2.0),
@@ -341,8 +344,9 @@ fn optimisations() {
         unclear.iter().all(|(system, it)| !is_clear(system, it, "throughput")),
     );
     page.says(
-        "answers sooner",
-        page.figure(&["leader-writes-first"], "p50") > 1.0 && is_clear("raft", "leader-writes-first", "p50"),
+        "rises by a third",
+        (1.3..1.4).contains(&page.figure(&["leader-writes-first"], "p50"))
+            && is_clear("raft", "leader-writes-first", "p50"),
     );
     page.says(
         "Both save processor time",
@@ -428,7 +432,7 @@ fn prediction() {
     page.says("below 15 %", worst("throughput: median error") < 15.0);
     page.says("within a third", worst("throughput: error of nine in ten") < 33.3);
     page.says("keep their order", worst("pairs 30 % apart: in the wrong order") == 0.0);
-    page.says("The drawn cases miss two targets", page.entries(&["NO"], "set") == ["drawn"; 2]);
+    page.says("drawn cases miss two targets", page.entries(&["NO"], "set") == ["drawn"; 2]);
     let errors = page.entries(&[], "error percent");
     page.says(
         "Most errors are optimistic",

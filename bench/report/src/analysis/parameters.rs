@@ -59,6 +59,9 @@ const PARAMETERS: &[Parameter] = &[
     Parameter { metric: metrics::SWITCHES, read: |cell, _| switches(cell), caption: ("", "") },
 ];
 
+/// Those from the size of values to the connections.
+pub(crate) const OF_LOAD: &[Parameter] = PARAMETERS.split_at(5).0;
+
 /// The parameters in which these cells differ.
 pub(crate) fn varying(cells: &[&Cell]) -> Vec<&'static Parameter> {
     PARAMETERS.iter().filter(|parameter| !parameter.is_shared(cells)).collect()
@@ -67,14 +70,10 @@ pub(crate) fn varying(cells: &[&Cell]) -> Vec<&'static Parameter> {
 /// The parameters that all these cells share, in words: `values of 256 B, 0 % reads, 10k keys`.
 pub(crate) fn shared_parameters<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> String {
     let cells: Vec<&Cell> = cells.into_iter().collect();
-    let in_words = |parameter: &Parameter| {
-        let value = Some(parameter.value(cells.first()?)).filter(|value| !value.is_empty())?;
-        Some(format!("{}{value}{}", parameter.caption.0, parameter.caption.1))
-    };
     PARAMETERS
         .iter()
         .filter(|parameter| parameter.is_shared(&cells))
-        .filter_map(in_words)
+        .filter_map(|parameter| parameter.in_words(cells.first()?))
         .chain(cells.iter().any(|cell| cell.rotates_leader()).then(|| ON_ROTATION.to_owned()))
         .collect::<Vec<_>>()
         .join(", ")
@@ -106,6 +105,13 @@ pub(crate) fn usual_and_exceptions(cells: &[&Cell], describe: fn(&Cell) -> Strin
 impl Parameter {
     pub(crate) fn value(&self, cell: &Cell) -> String {
         (self.read)(cell, &self.metric)
+    }
+
+    /// As in a caption; `None` if the cell does not have it.
+    pub(crate) fn in_words(&self, cell: &Cell) -> Option<String> {
+        let value = Some(self.value(cell)).filter(|value| !value.is_empty())?;
+        let after = if value == "1" { self.caption.1.trim_end_matches('s') } else { self.caption.1 };
+        Some(format!("{}{value}{after}", self.caption.0))
     }
 
     fn is_shared(&self, cells: &[&Cell]) -> bool {

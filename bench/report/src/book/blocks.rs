@@ -120,15 +120,13 @@ impl Document<'_> {
             }
             [kind, plan, ref rest @ ..] => {
                 let run = newest(plan, &found.runs)?;
-                let (arguments, mut cells) = match (kind, rest) {
+                let (arguments, cells) = match (kind, rest) {
                     (_, [arguments @ .., "in", names]) => (arguments, select(&run.cells, names)?),
                     ("rows", [name]) => (&[][..], select(&run.cells, name)?),
                     _ => (rest, run.cells.clone()),
                 };
-                if kind == "freshness" {
-                    cells.retain(|cell| cell.freshness.promise.is_some());
-                }
-                self.of_run(&[&[kind][..], arguments].concat(), run, &cells)
+                let words = [&[kind][..], arguments].concat();
+                self.of_run(&words, run, &conditions::shown(&words, &cells))
             }
             _ => Err(UNKNOWN.to_owned()),
         }

@@ -3,7 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Cell;
-use crate::analysis::{objective::Objective, parameters::shared_parameters, rows::order};
+use crate::analysis::parameters::{OF_LOAD, shared_parameters};
+use crate::analysis::{bases::setting, objective::Objective, rows::order};
+
+/// The rows behind the table of the block with these words. Its conditions must not describe others.
+pub(super) fn shown(words: &[&str], cells: &[Cell]) -> Vec<Cell> {
+    let is_shown = |cell: &&Cell| match words {
+        ["freshness"] => cell.freshness.promise.is_some(),
+        ["settings", base] => cells.iter().any(|it| {
+            (&it.system, it.read_fraction) == (&cell.system, cell.read_fraction) && setting(it) == *base
+        }),
+        _ => true,
+    };
+    cells.iter().filter(is_shown).cloned().collect()
+}
 
 /// The loads, the parameters that `caption` lacks, and the rounds. Empty if all rows are steps of searches and `caption` has the rest.
 pub(super) fn sentence(cells: &[Cell], caption: &str) -> String {
@@ -13,7 +26,8 @@ pub(super) fn sentence(cells: &[Cell], caption: &str) -> String {
         if cell.is_service() { format!("{rounds} of {} s", cell.measure_ms as f64 / 1e3) } else { rounds }
     });
     let shared = Some(shared_parameters(cells)).filter(|shared| !caption.contains(shared));
-    let parts = Vec::from_iter(loads(fixed()).into_iter().chain(shared).chain(rounds));
+    let parts =
+        Vec::from_iter(loads(fixed()).into_iter().chain(shared).chain(differences(cells)).chain(rounds));
     if parts.is_empty() { String::new() } else { format!("Conditions: {}. ", parts.join("; ")) }
 }
 
@@ -34,6 +48,22 @@ fn loads<'a>(cells: impl Iterator<Item = &'a Cell>) -> Vec<String> {
     by_loads.iter().map(in_words).collect()
 }
 
+/// The parameters of the load that differ between cells, each value with its cells. One that varies within a cell is in the names of its rows.
+fn differences(cells: &[Cell]) -> impl Iterator<Item = String> {
+    OF_LOAD.iter().filter_map(move |parameter| {
+        let pairs = BTreeSet::from_iter(
+            cells.iter().filter_map(|it| Some((it.place().cell.clone(), parameter.in_words(it)?))),
+        );
+        let varies_within = BTreeSet::from_iter(pairs.iter().map(|it| &it.0)).len() < pairs.len();
+        let mut by_value: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        pairs.into_iter().for_each(|(cell, value)| by_value.entry(value).or_default().push(cell));
+        let parts = Vec::from_iter(
+            by_value.iter().map(|(value, cells)| format!("{value} in `{}`", cells.join("`, `"))),
+        );
+        (parts.len() > 1 && !varies_within).then(|| parts.join("; "))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -47,5 +77,18 @@ mod tests {
             sentence(&cells, &shared_parameters(&cells)),
             "Conditions: load `closed:64` in `saturated`; load `open:10` in `idle`; one round of 5 s. "
         );
+    }
+
+    #[test]
+    fn a_parameter_that_differs_between_cells_is_stated_for_each() {
+        let cells = [cell(), Cell { cell: "contended".into(), keys: 8, ..cell() }];
+        assert!(sentence(&cells, "").contains("; 10k keys in `saturated`; 8 keys in `contended`; "));
+    }
+
+    #[test]
+    fn settings_with_another_share_of_reads_are_not_behind_the_table() {
+        let of = |name: &str, read_fraction| Cell { cell: name.into(), read_fraction, ..cell() };
+        let cells = [of("default", 0.0), of("thrifty", 0.0), of("reads", 0.95)];
+        assert_eq!(shown(&["settings", "default"], &cells), cells[..2]);
     }
 }
