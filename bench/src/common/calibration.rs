@@ -30,7 +30,7 @@ pub struct Calibration {
     pub(crate) cores: usize,
     pub(crate) costs: Costs,
     pub(crate) disk: Disk,
-    /// Whether other programs used the processors meanwhile.
+    /// Whether other programs or a hypervisor took processor time meanwhile.
     pub(crate) is_disturbed: bool,
 }
 

@@ -145,7 +145,7 @@ fn processors(effective: u32) -> Check {
     Check::new("processors", format!("{effective} usable"), effective >= CPUS_MIN, advice)
 }
 
-/// The processor time that other programs used during the other checks.
+/// The processor time that other programs or a hypervisor took during the other checks.
 fn other_programs(start: Option<ProcessorTime>) -> Check {
     let share = ProcessorTime::read(&[]).zip(start).and_then(|(now, start)| now.foreign_share_since(&start));
     let value = share.map_or_else(
@@ -156,7 +156,7 @@ fn other_programs(start: Option<ProcessorTime>) -> Check {
         "other programs",
         value,
         share.is_some_and(|share| share <= FOREIGN_SHARE_MAX),
-        "stop them, or rows will be marked MACHINE_BUSY",
+        "stop them, or rows will be marked MACHINE_BUSY; time that a hypervisor withholds counts too",
     )
 }
 

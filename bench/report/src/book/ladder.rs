@@ -4,7 +4,7 @@ use super::grid::{entry, legend};
 use crate::analysis::{ratios::FLOOR, rows::rows};
 use crate::format::{metrics::CPU, numbers::count};
 use crate::tables::layout::{Layout, number, word};
-use crate::{Cell, Manifest};
+use crate::{Cell, Manifest, Validity};
 
 /// The layers above the transport: a name, the system with which the layer begins, and what its cell's name ends with.
 const LAYERS: [(&str, &str, &str); 4] = [
@@ -22,13 +22,17 @@ pub(super) fn layout(manifest: &Manifest, cells: &[Cell], cell: &str) -> Result<
         transport("UDP, with a system call for each message", echo.udp_us_per_op),
         transport("QUIC, with several messages in a system call", echo.quic_us_per_op),
     ];
-    let all = rows(cells);
+    let is_result = |cell: &&Cell| cell.validity != Validity::Invalid && cell.verdict.holds();
+    let results = Vec::from_iter(cells.iter().filter(is_result).cloned());
+    let all = rows(&results);
     for (layer, system, ending) in LAYERS {
         let name = format!("{cell}{ending}");
-        let row = all.iter().find(|row| row.first.system == system && row.first.cell == name);
+        let is_own = |cell: &&Cell| cell.system == system && cell.cell == name;
+        let failed = cells.iter().filter(is_own).map(Cell::failed).sum();
+        let row = all.iter().find(|row| is_own(&row.first));
         let (row, cost) = (row.and_then(|row| Some((row, row.cpu_us_per_op?.median))))
             .ok_or_else(|| format!("the run has no costs of {system} in the cell {name:?}"))?;
-        rungs.push(([word(layer), word(format!("`{system}`")), entry(row, &CPU)], cost, row.failed()));
+        rungs.push(([word(layer), word(format!("`{system}`")), entry(row, &CPU)], cost, failed));
     }
     let failed = Vec::from_iter(rungs.iter().map(|(.., failed)| *failed));
     let mut below = 0.0;
@@ -51,8 +55,8 @@ pub(super) fn layout(manifest: &Manifest, cells: &[Cell], cell: &str) -> Result<
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::EchoCosts;
     use crate::testing::{cell_of, manifest};
-    use crate::{EchoCosts, Validity};
 
     fn measured(system: &str, cell: &str, cpu_us: f64) -> Cell {
         Cell { cell: cell.to_owned(), cpu_us_per_op: Some(cpu_us), ..cell_of(system, 1, 1_000.0) }
@@ -77,8 +81,16 @@ mod tests {
         let failed: Vec<&str> = table.rows.iter().map(|row| &row[4].value[..]).collect();
         assert_eq!(failed, ["0", "0", "0", "0", "3", "0"]);
         let suspect = |cpu_us| Cell { validity: Validity::Suspect, ..measured("pbft", "one", cpu_us) };
-        cells.extend([suspect(170.0), suspect(190.0)]);
+        cells.extend([
+            suspect(170.0),
+            suspect(190.0),
+            Cell { validity: Validity::Invalid, ..suspect(900.0) },
+        ]);
         let cost = &layout(&manifest, &cells, "one").unwrap().rows[5][2];
-        assert_eq!([&cost.value, &cost.detail], ["170?", "150–190"], "suspect rounds count, and are marked");
+        assert_eq!(
+            [&cost.value, &cost.detail],
+            ["170?", "150–190"],
+            "suspect rounds count, and invalid ones do not"
+        );
     }
 }

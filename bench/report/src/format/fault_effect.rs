@@ -60,7 +60,7 @@ impl FaultEffect {
         ["replace-follower", "replace-leader", "grow", "shrink"].contains(&&self.kind[..])
     }
 
-    /// The throughput during a fault. The load ends with the window of `measure_ms`, even if the fault lasts longer.
+    /// The throughput during a fault. Answers count only within the window of `measure_ms`, even if the fault lasts longer.
     pub(crate) fn answered_per_s(&self, measure_ms: u64) -> Option<f64> {
         let until_ns = self.until_ns?.min(measure_ms.saturating_mul(1_000_000));
         let duration_ns = until_ns.checked_sub(self.at_ns?).filter(|ns| *ns > 0)?;

@@ -22,7 +22,7 @@ pub struct Limits {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Interference {
-    /// The share of processor time that other programs used, 0 to 1; the largest of all host machines.
+    /// The share of processor time that other programs or a hypervisor took, 0 to 1; the largest of all host machines.
     pub foreign_share: Option<f64>,
     /// The share of processor time that a hypervisor withheld, 0 to 1; the largest of all host machines. `foreign_share` includes it.
     pub stolen_share: Option<f64>,
