@@ -461,6 +461,15 @@ fn simulations() {
         "no simulation broke an invariant",
         page.entries(&[], "invariants broken").iter().all(|laws| *laws == "0"),
     );
+    let seeds = fs::read_to_string(in_repository("bench/compat/simulator/tests/mutant-seeds.txt"))
+        .unwrap()
+        .replace('`', "");
+    let list = Page::read("mutants");
+    let found = list.entries(&[], "mutant");
+    page.says(
+        "must find each",
+        seeds.lines().all(|line| found.contains(&line.rsplit_once(" = ").unwrap().0)),
+    );
 }
 
 #[test]
