@@ -57,6 +57,11 @@ impl Adversary {
     /// A new-view message from a vote of the adversary and any 2f others, followed by these votes. Empty if fewer are known.
     pub(super) fn new_view(&self, view: Term, chance: &mut Pcg32) -> Vec<Message> {
         let mut votes = self.knowledge.votes_of_others(&self.forger, view);
+        // Another Byzantine replica may report any sequence number, and a plan has a proposal for each one before it. A vote that is
+        // just beyond its window stays: backups must refuse it.
+        votes.retain(|vote| {
+            vote.prepared.iter().all(|it| it.seq.0.saturating_sub(vote.stable.seq.0) <= 4 * self.window())
+        });
         votes.shuffle(chance);
         votes.truncate(self.forger.quorum().certificate() - 1);
         votes.push(self.any_vote(view, chance));
