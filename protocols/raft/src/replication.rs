@@ -249,7 +249,8 @@ impl Raft {
             let deadline = now + self.config.election_timeout_min;
             let voters = self.memberships.latest().voters;
             let successors = leader.peers.iter().filter(|peer| voters.contains(peer.node));
-            leader.handover.begin(to, successors.map(Peer::progress), deadline);
+            let successors = successors.map(|peer| (peer.progress(), peer.window.round()));
+            leader.handover.begin_with_rounds(to, successors, deadline);
         }
     }
 

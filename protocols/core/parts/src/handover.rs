@@ -40,14 +40,31 @@ impl Handover {
     /// most. Among equals it is the one whose last message is most recent, because the others may be down. The successor has until
     /// `deadline` to acknowledge everything that the leader has proposed.
     pub fn begin(&mut self, to: Option<NodeId>, followers: impl Iterator<Item = Follower>, deadline: Time) {
+        self.begin_with_rounds(to, followers.map(|follower| (follower, 0)), deadline);
+    }
+
+    /// The same with the last heartbeat round that each follower has answered. It counts before the time of the last message, because
+    /// a delayed message can arrive long after its sender has stopped.
+    ///
+    /// The choice affects only progress: any successor must win an election, and the leader gives up its lease before it asks one.
+    #[doc(hidden)]
+    pub fn begin_with_rounds(
+        &mut self,
+        to: Option<NodeId>,
+        followers: impl Iterator<Item = (Follower, u64)>,
+        deadline: Time,
+    ) {
         if self.is_active() {
             return;
         }
-        let successor = followers.max_by_key(|follower| {
-            (to == Some(follower.node), follower.acknowledged, follower.last_message_at)
+        let successor = followers.max_by_key(|(follower, round)| {
+            (to == Some(follower.node), follower.acknowledged, *round, follower.last_message_at)
         });
-        self.0 =
-            successor.map(|Follower { node, .. }| Attempt { successor: node, deadline, is_asked: false });
+        self.0 = successor.map(|(Follower { node, .. }, _)| Attempt {
+            successor: node,
+            deadline,
+            is_asked: false,
+        });
     }
 
     /// Ends a transfer whose successor does not lead in time.
@@ -74,5 +91,25 @@ impl Handover {
             attempt.deadline = deadline;
         }
         Some(attempt.successor)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_reply_to_an_old_heartbeat_does_not_make_its_sender_the_successor() {
+        let follower =
+            |node, at| Follower { node: NodeId(node), acknowledged: Index(5), last_message_at: Time(at) };
+        let followers = [follower(1, 10), follower(2, 20)];
+        for (rounds, successor) in [([29, 10], 1), ([29, 29], 2)] {
+            let mut handover = Handover::default();
+            handover.begin_with_rounds(None, followers.into_iter().zip(rounds), Time(99));
+            assert_eq!(
+                handover.request(Index(5), followers.into_iter(), Time(99), false),
+                Some(NodeId(successor))
+            );
+        }
     }
 }

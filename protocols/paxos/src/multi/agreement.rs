@@ -272,7 +272,8 @@ impl MultiPaxos {
     pub(super) fn on_yield(&mut self, now: Time, to: Option<NodeId>) {
         if let Role::Leader(leader) = &mut self.role {
             let deadline = now + self.config.election_timeout_min;
-            leader.handover.begin(to, leader.streams.iter().map(Stream::progress), deadline);
+            let successors = leader.streams.iter().map(|stream| (stream.progress(), stream.window.round()));
+            leader.handover.begin_with_rounds(to, successors, deadline);
         }
     }
 

@@ -43,6 +43,18 @@ fn multi_paxos_transfers_leadership_in_time_to_a_lagging_successor() {
     assert_eq!(attempt::<MultiPaxos>(&world, &Setup::default()).violation, None);
 }
 
+/// In this world a reply of a dead acceptor arrives a second late, just before the leader chooses its successor.
+#[test]
+fn multi_paxos_transfers_leadership_to_an_acceptor_that_still_answers() {
+    swarm::<MultiPaxos>(50_005_013..50_005_014);
+}
+
+/// In this world the adversary gets a vote with a certificate for a sequence number near 2⁴⁷.
+#[test]
+fn the_adversary_of_pbft_builds_no_view_from_a_vote_far_beyond_its_window() {
+    swarm::<Pbft>(50_002_071..50_002_072);
+}
+
 /// In this world a slow replica has 17,000 unread messages when the others have converged.
 #[test]
 fn a_leader_is_watched_only_after_slow_replicas_have_read_their_backlog() {
