@@ -59,8 +59,12 @@ const PARAMETERS: &[Parameter] = &[
     Parameter { metric: metrics::SWITCHES, read: |cell, _| switches(cell), caption: ("", "") },
 ];
 
-/// Those from the size of values to the connections.
-pub(crate) const OF_LOAD: &[Parameter] = PARAMETERS.split_at(5).0;
+/// The parameters that describe the requests of a load.
+pub(crate) fn of_load() -> impl Iterator<Item = &'static Parameter> {
+    use metrics::{CONNECTIONS, KEY_DISTRIBUTION, KEYS, READ_FRACTION, VALUE_BYTES};
+    let ids = [VALUE_BYTES, READ_FRACTION, KEYS, KEY_DISTRIBUTION, CONNECTIONS].map(|metric| metric.id);
+    PARAMETERS.iter().filter(move |parameter| ids.contains(&parameter.metric.id))
+}
 
 /// The parameters in which these cells differ.
 pub(crate) fn varying(cells: &[&Cell]) -> Vec<&'static Parameter> {

@@ -3,16 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Cell;
-use crate::analysis::parameters::{OF_LOAD, shared_parameters};
-use crate::analysis::{bases::setting, objective::Objective, rows::order};
+use crate::analysis::parameters::{of_load, shared_parameters};
+use crate::analysis::{bases::with_setting, objective::Objective, rows::order};
 
 /// The rows behind the table of the block with these words. Its conditions must not describe others.
 pub(super) fn shown(words: &[&str], cells: &[Cell]) -> Vec<Cell> {
     let is_shown = |cell: &&Cell| match words {
         ["freshness"] => cell.freshness.promise.is_some(),
-        ["settings", base] => cells.iter().any(|it| {
-            (&it.system, it.read_fraction) == (&cell.system, cell.read_fraction) && setting(it) == *base
-        }),
+        ["settings", base] => with_setting(cells, cell, base).is_some(),
         _ => true,
     };
     cells.iter().filter(is_shown).cloned().collect()
@@ -50,7 +48,7 @@ fn loads<'a>(cells: impl Iterator<Item = &'a Cell>) -> Vec<String> {
 
 /// The parameters of the load that differ between cells, each value with its cells. One that varies within a cell is in the names of its rows.
 fn differences(cells: &[Cell]) -> impl Iterator<Item = String> {
-    OF_LOAD.iter().filter_map(move |parameter| {
+    of_load().filter_map(move |parameter| {
         let pairs = BTreeSet::from_iter(
             cells.iter().filter_map(|it| Some((it.place().cell.clone(), parameter.in_words(it)?))),
         );
