@@ -117,7 +117,10 @@ fn the_history_of_a_generator_with_another_clock_lies_in_the_window() {
         let (cell, run_dir) = (&printed["cells"][0], Path::new(printed["run_dir"].as_str().unwrap()));
         assert_eq!(cell["verdict"], verdict, "{cell}");
         if verdict == "converged" {
-            assert!(cell["freshness"]["stale"].is_f64() && cell["visible_ns"]["count"] != 0, "{cell}");
+            assert!(
+                cell["freshness"]["stale"].is_f64() && cell["visible_ns"]["count"].as_u64() > Some(0),
+                "{cell}"
+            );
             assert!(fs::read(run_dir.join("operations.jsonl")).unwrap().len() > 1_000);
         }
     }
