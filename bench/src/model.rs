@@ -27,9 +27,9 @@ use crate::common::calibration::{Calibration, distribution};
 use crate::plan::{Placement, Point};
 
 /// What every prediction says about itself. A test compares it with the published study.
-pub(crate) const ACCURACY: &str = "these figures are predicted. In the published test, nine of ten new cases had a throughput within 31 %, \
-    above the target of 30 %. Their p50 had a median error of 29 %, above the target of 20 %, and was mostly too low; a p99 is that of \
-    quiet machines. Test the model here with qlab predict --validate";
+pub(crate) const ACCURACY: &str = "these figures are predicted. In the published test, the error of the throughput in nine of ten new cases \
+    was up to 31 %, above the target of 30 %. Their p50 had a median error of 29 %, above the target of 20 %, and was mostly \
+    too low; a p99 is that of quiet machines. Test the model here with qlab predict --validate";
 
 /// Clients without a machine in the file have as many as they need: their work takes next to no time, and their link has no limit.
 const CLIENTS_SPEED: f64 = 1000.0;
