@@ -70,9 +70,10 @@ const TOGETHER: Stage<'_> = Stage {
 const EXAMPLES: &str = "\
 The answer is FASTER, SLOWER, SAME or CANNOT TELL. The processor time of an
 operation decides. It is measured while the versions run together on one
-processor, so noise affects them alike. SAME means that any change of it is
-below 5 %. The new version is also SLOWER if it loses half of its throughput,
-if it needs more disk syncs, messages or processor time at a low rate, or if
+processor, so noise affects them alike. FASTER and SLOWER need a change above
+2 % and above the noise. Otherwise the answer is SAME if 5 % is ruled out.
+The new version is also SLOWER if it loses half of its throughput, if it
+needs more disk syncs, messages or processor time at a low rate, or if
 only the old version keeps up with a load. Latency decides nothing.
 
 Examples:
