@@ -12,7 +12,16 @@ use qlab_engine::Subject;
 use qlab_engine::mutants::{Matrix, Mutant, locks};
 use qlab_node::{systems, with_system};
 
-const HEADINGS: &str = "| mutant | killed by | faults | median seeds | most |\n|---|---|---|--:|--:|\n";
+const HEADINGS: &str = "\
+# Which invariant finds which seeded bug?
+
+Each row is a [seeded bug](simulations.md#are-the-invariants-able-to-detect-errors), with the [invariant](../protocols/INVARIANTS.md) or
+the assertion (`panic`) that found it. `swarm` means a random subset of the faults in each simulation. The last two columns are the median and
+the largest number of simulations until the bug was found, over five ranges of seeds.
+
+| mutant | killed by | faults | median seeds | most |
+|---|---|---|--:|--:|
+";
 const SEEDS_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mutant-seeds.txt");
 
 /// The seeds that found each bug, by its name.
