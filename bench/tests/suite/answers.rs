@@ -105,6 +105,23 @@ fn speed() {
     page.says("a lower median latency than Raft", of("gossip", "p50").max(of_dynamo[0]) < of("raft", "p50"));
     page.says("loses that lead", of_dynamo[1] > of("raft", "p50"));
     let rates = rows_of("headline");
+    let rounds =
+        |system| rates.iter().filter(move |it| it.system == system && it.cell == "rates/load=open:4000");
+    let leads = |system| {
+        rounds(system)
+            .zip(rounds("raft"))
+            .filter(|(own, raft)| own.response_ns.p50 < raft.response_ns.p50)
+            .count()
+    };
+    page.says("gossip in all five rounds, and dynamo in four", [leads("gossip"), leads("dynamo")] == [5, 4]);
+    for (system, most_ms) in [("gossip", 50), ("dynamo", 3)] {
+        for it in rounds(system).map(|it| &it.convergence) {
+            page.says("1.0 synced copies", (0.95..1.05).contains(&it.copies_at_acknowledgement.unwrap()));
+            page.says(&format!("within {most_ms} ms"), it.after_load_ns.unwrap() < most_ms * 1_000_000);
+        }
+    }
+    let mut overwritten = rounds("gossip").map(|it| it.convergence.overwritten.unwrap());
+    page.says("0.3 to 0.4 %", overwritten.all(|it| (0.0025..0.0045).contains(&it)));
     let is_overloaded = |system: &str| {
         let offered = rates.iter().filter(|it| it.system == system).filter_map(|it| it.offered_per_s);
         offered.fold(0.0, f64::max) > 1.5 * page.figure(&[system], MEASURED)
@@ -228,7 +245,10 @@ fn faults() {
     let gap = |system, fault| page.figure(&[system, fault], "unavailable");
     page.says(
         "Raft needs less than half a second",
-        ["kill-leader", "pause-leader"].iter().all(|it| gap("raft", it) < 0.5),
+        ["kill-leader", "pause-leader", "partition"]
+            .iter()
+            .flat_map(|it| page.figures(&["raft", it], "unavailable"))
+            .all(|gap| gap < 0.5),
     );
     page.says("more than a second", ["kill-leader", "pause-leader"].iter().all(|it| gap("etcd", it) > 1.0));
     let gaps = page.section("Without a leader").figures(&[], "unavailable");
@@ -297,6 +317,7 @@ fn single_requests() {
     let cost = |cell, systems| page.figure(&[cell, systems], "CPU/op");
     let gains = |systems| cost("64-clients", systems) < cost("one-client", systems);
     page.says("less than half", ratio("4-connections", "raft ÷ unreplicated") < 0.5);
+    page.says("needs little more", (1.0..1.2).contains(&cost("512-clients", "raft ÷ unreplicated")));
     page.says("share syncs and messages", gains("raft ÷ unreplicated") && gains("pbft ÷ unreplicated"));
     let [udp, quic, memory, journal, raft, pbft] = page.figures(&[], "CPU µs/op").try_into().unwrap();
     page.says("adds more than half", (1.5..2.0).contains(&(journal / memory)));
@@ -363,9 +384,14 @@ fn optimisations() {
 #[test]
 fn registers() {
     let page = Page::read("registers");
-    page.says("fewer than one in 10,000", page.figures(&[], "stale reads").iter().all(|it| *it < 1e-4));
-    let of_gossip = Page::read("speed").figure(&["gossip"], "stale reads");
-    page.says("about a fifth", (0.17..0.23).contains(&of_gossip));
+    page.says(
+        "never stale",
+        ["abd", "caspaxos"].iter().all(|it| page.entries(&[it], "verdict") == ["linearizable"]),
+    );
+    let mut of_dynamo = page.section("Dynamo's quorums").figures(&[], "stale reads");
+    of_dynamo.push(page.figure(&["dynamo"], "stale reads"));
+    page.says("fewer than one in 10,000", of_dynamo.iter().all(|it| *it < 1e-4));
+    page.says("about a fifth", (0.17..0.23).contains(&page.figure(&["gossip"], "stale reads")));
     let missed = |rate| page.entries(&[&format!("two-copies/load=open:{rate}")], "writes missed");
     page.says("two of the three copies", [20_000, 150_000].map(missed) == [["–"]; 2]);
     let of = |cell, system| page.figure(&[cell, &format!("{system} ÷ raft")], "throughput");
