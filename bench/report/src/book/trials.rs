@@ -24,8 +24,9 @@ pub(super) struct Trial {
     new: String,
     extra_steps: u32,
     answer: String,
-    change_percent: f64,
-    noise_percent: f64,
+    /// Both figures are missing if the comparison ended early.
+    change_percent: Option<f64>,
+    noise_percent: Option<f64>,
 }
 
 /// Trials by their new version, in words; those with the fewest additional steps first.
@@ -51,10 +52,10 @@ fn answers(trials: &[Trial]) -> [usize; ANSWERS.len()] {
 pub(super) fn layout(kinds: &Kinds) -> Layout {
     let percent: fn(f64) -> String = |value| format!("{value:.1} %");
     let row = |(name, trials): &(String, Vec<Trial>)| {
-        let figure = |of: fn(&Trial) -> f64| {
+        let figure = |of: fn(&Trial) -> Option<f64>| {
             let entry =
                 |it: Spread| Entry { detail: range(it.min, it.max, percent), ..number(percent(it.median)) };
-            Spread::of(trials.iter().map(of)).map(entry).unwrap_or_default()
+            Spread::of(trials.iter().filter_map(of)).map(entry).unwrap_or_default()
         };
         let counts = answers(trials).map(|count| number(count.to_string()));
         let figures = [figure(|trial| trial.change_percent), figure(|trial| trial.noise_percent)];
@@ -84,11 +85,12 @@ mod tests {
     fn trials_are_counted_by_their_version_and_their_answer() {
         let dir = tempfile::tempdir().unwrap();
         let lines = "new,extra_steps,answer,change_percent,noise_percent\n\
-                     patched,370,SLOWER,10,2\nsame,0,SAME,0.5,1\npatched,370,SLOWER,12,2\npatched,370,SAME,2,3\n";
+                     patched,370,SLOWER,10,2\nsame,0,SAME,0.5,1\npatched,370,SLOWER,12,2\npatched,370,SAME,2,3\n\
+                     patched,370,CANNOT TELL,,\n";
         std::fs::write(dir.path().join(FILE), lines).unwrap();
         let rows = layout(&read(dir.path()).unwrap()).rows;
         let values = |row: usize| rows[row].iter().map(|entry| &entry.value[..]).collect::<Vec<_>>();
         assert_eq!(values(0), ["the same program", "1", "0", "0", "0", "0.5 %", "1.0 %"]);
-        assert_eq!(values(1), ["370 more steps", "1", "2", "0", "0", "10.0 %", "2.0 %"]);
+        assert_eq!(values(1), ["370 more steps", "1", "2", "0", "1", "10.0 %", "2.0 %"]);
     }
 }
