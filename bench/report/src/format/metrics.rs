@@ -218,7 +218,7 @@ metrics! {
     BROKEN = derived("broken", Count, "simulations that failed", "invariants\nbroken");
     // `qlab ab`.
     CHANGE = derived("change", Share, "of `qlab ab`: the new version relative to the old one", "change");
-    NOISE = derived("noise", Share, "of `qlab ab`: the largest difference of the old version from itself", "noise");
+    NOISE = derived("noise", Share, "of `qlab ab`: the far end of the interval of the old version against itself", "noise");
 }
 
 #[cfg(test)]
