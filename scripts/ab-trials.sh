@@ -35,6 +35,7 @@ for trial in "$@"; do
     if [[ $trial == same ]]; then new=same steps=0; else new=patched steps=$trial; fi
     # The exit codes 1 and 3 are answers, too.
     EXTRA_STEPS=$steps ./same ab ./same "./$new" --json >answer.json || (($? == 1 || $? == 3))
+    jq --raw-output '"\(.answer): \(.reason)"' answer.json >&2
     jq --raw-output --arg trial "$commit,$new,$steps" '
         def tenths: . * 10 | round / 10;
         [.rounds.together[] | .old, .old_again | .cpu_us_per_op | values | log] as $old
