@@ -501,20 +501,16 @@ fn simulations() {
 #[test]
 fn regressions() {
     let page = Page::read("regressions");
-    let only = |version, answer| {
-        let others = ["SAME", "SLOWER", "FASTER", "CANNOT TELL"].into_iter().filter(|other| *other != answer);
-        others.map(|other| page.figure(&[version], other)).sum::<f64>() == 0.0
-    };
-    let change = page.figure(&["370 more steps"], "change");
-    page.says("about a tenth more work", only("370 more steps", "SLOWER") && (0.08..0.13).contains(&change));
-    let small = page.figure(&["110 more steps"], "change");
-    let is_found = only("110 more steps", "SLOWER") && page.figure(&["110 more steps"], "SLOWER") == 3.0;
-    page.says(
-        "3 % more work was SLOWER in three trials of three",
-        is_found && (0.025..0.035).contains(&small),
-    );
+    let answers =
+        |version| ["SAME", "SLOWER", "FASTER", "CANNOT TELL"].map(|it| page.figure(&[version], it) as u32);
+    let change = |version| page.figure(&[version], "change");
+    page.says("12 % more processor time", (0.115..0.125).contains(&change("370 more steps")));
+    page.says("nine trials of ten; the other was CANNOT TELL", answers("370 more steps") == [0, 9, 0, 1]);
+    page.says("needs 3 % more", (0.025..0.035).contains(&change("110 more steps")));
+    page.says("two trials of three, and SAME in the third", answers("110 more steps") == [1, 2, 0, 0]);
     page.says(
         "never reported a change when both versions were the same program",
-        only("the same program", "SAME"),
+        matches!(answers("the same program"), [_, 0, 0, _]),
     );
+    page.says("three trials with CANNOT TELL", page.figures(&[], "CANNOT TELL").iter().sum::<f64>() == 3.0);
 }
