@@ -247,8 +247,8 @@ fn faults() {
         "Raft needs less than half a second",
         ["kill-leader", "pause-leader", "partition"]
             .iter()
-            .flat_map(|it| page.figures(&["raft", it], "unavailable"))
-            .all(|gap| gap < 0.5),
+            .map(|it| page.figures(&["raft", it], "unavailable"))
+            .all(|gaps| !gaps.is_empty() && gaps.iter().all(|gap| *gap < 0.5)),
     );
     page.says("more than a second", ["kill-leader", "pause-leader"].iter().all(|it| gap("etcd", it) > 1.0));
     let gaps = page.section("Without a leader").figures(&[], "unavailable");
@@ -510,7 +510,7 @@ fn regressions() {
     page.says("two trials of three, and SAME in the third", answers("110 more steps") == [1, 2, 0, 0]);
     page.says(
         "never reported a change when both versions were the same program",
-        matches!(answers("the same program"), [_, 0, 0, _]),
+        answers("the same program") == [19, 0, 0, 1],
     );
     page.says("three trials with CANNOT TELL", page.figures(&[], "CANNOT TELL").iter().sum::<f64>() == 3.0);
 }
