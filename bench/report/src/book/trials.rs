@@ -24,8 +24,10 @@ pub(super) struct Trial {
     new: String,
     extra_steps: u32,
     answer: String,
-    /// Both figures are missing if the comparison ended early.
+    /// Both figures are empty if the comparison ended early. The attribute makes a missing column an error.
+    #[serde(deserialize_with = "Option::deserialize")]
     change_percent: Option<f64>,
+    #[serde(deserialize_with = "Option::deserialize")]
     noise_percent: Option<f64>,
 }
 
@@ -92,5 +94,16 @@ mod tests {
         let values = |row: usize| rows[row].iter().map(|entry| &entry.value[..]).collect::<Vec<_>>();
         assert_eq!(values(0), ["the same program", "1", "0", "0", "0", "0.5 %", "1.0 %"]);
         assert_eq!(values(1), ["370 more steps", "1", "2", "0", "1", "10.0 %", "2.0 %"]);
+    }
+
+    #[test]
+    fn a_missing_column_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        for (present, missing) in [("change_percent", "noise_percent"), ("noise_percent", "change_percent")] {
+            let lines = format!("new,extra_steps,answer,{present}\nsame,0,SAME,1\n");
+            std::fs::write(dir.path().join(FILE), lines).unwrap();
+            let error = read(dir.path()).err().unwrap();
+            assert!(error.starts_with(FILE) && error.contains(missing), "{error}");
+        }
     }
 }
