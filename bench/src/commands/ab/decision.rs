@@ -1,5 +1,7 @@
 //! Whether the new version is slower, from the rows of both versions alone.
 
+use std::collections::BTreeSet;
+
 use qlab_report::Verdict;
 
 use super::figure::{Answer, Figure};
@@ -61,12 +63,15 @@ fn by_overload(rounds: &[Round]) -> Option<(Answer, String)> {
     }
     let (old, new) = (count(|round| !round.old_keeps_up()), count(|round| !round.new_keeps_up()));
     let (load, all) = (&rounds.first()?.new.load, rounds.len());
-    let reason = format!(
+    let mut reason = format!(
         "the new version did not keep up with {load} in {new} of {all} rounds, the old one in {old}."
     );
+    for failure in rounds.iter().flat_map(Round::failures).collect::<BTreeSet<_>>() {
+        reason = format!("{reason} {}: {}.", failure.name(), failure.meaning());
+    }
     Some(match old {
         0 => (Answer::Slower, reason),
-        _ => (Answer::CannotTell, reason + " This host machine is too slow or too busy for that load."),
+        _ => (Answer::CannotTell, reason + " This host machine may be too slow or too busy for that load."),
     })
 }
 
@@ -228,6 +233,19 @@ mod tests {
             assert_eq!(decision.answer, Answer::CannotTell);
             assert!(decision.reason.ends_with("too busy for that load."), "{}", decision.reason);
         }
+    }
+
+    #[test]
+    fn the_answer_names_each_reason_that_excluded_a_round_once() {
+        let mut rounds = rounds(0.0, 0.02);
+        rounds[0].old.reasons = vec![Reason::LateSend, Reason::Silence];
+        rounds[1].old_again.reasons = vec![Reason::Silence];
+        rounds[2].new.reasons = vec![Reason::Errors];
+        rounds[3].floor.as_mut().unwrap().reasons = vec![Reason::GeneratorBound];
+        let Decision { answer, reason, .. } = decide(&idle(0.0), &rounds);
+        assert_eq!(answer, Answer::CannotTell);
+        let named = "in 2. ERRORS: too many operations failed. SILENCE: the system stood still. This host";
+        assert!(reason.contains(named), "{reason}");
     }
 
     #[test]

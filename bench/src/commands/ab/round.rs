@@ -9,6 +9,9 @@ use serde::Serialize;
 /// Share of the offered rate that a version must answer.
 const ANSWERED_SHARE_MIN: f64 = 0.95;
 
+/// The reasons for doubt with which a version has not kept up.
+const FAILURES: [Reason; 4] = [Reason::GeneratorBound, Reason::Errors, Reason::Silence, Reason::Stopped];
+
 /// The rounds of each stage. A stage has none if an earlier one has decided the comparison.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Rounds {
@@ -48,6 +51,12 @@ impl Round {
         keeps_up(&self.old) && keeps_up(&self.old_again)
     }
 
+    /// The reasons for doubt that exclude this round from the comparison.
+    pub(super) fn failures(&self) -> impl Iterator<Item = Reason> {
+        let reasons = [&self.old, &self.old_again, &self.new].into_iter().flat_map(|row| &row.reasons);
+        reasons.copied().filter(|reason| FAILURES.contains(reason))
+    }
+
     /// All rows, each with the name of its version.
     pub(super) fn rows(&self) -> impl Iterator<Item = (&'static str, &Cell)> {
         let old = [&self.old, &self.old_again].into_iter().chain(&self.floor);
@@ -65,7 +74,6 @@ impl Round {
 /// All other reasons for doubt concern latencies, or disturb both versions by chance, which the noise shows. Throughput is compared here,
 /// because versions differ in what they call `NOT_STEADY`.
 fn keeps_up(row: &Cell) -> bool {
-    use Reason::{Errors, GeneratorBound, Silence, Stopped};
     let is_answered =
         row.throughput_per_s.zip(row.offered_per_s).is_none_or(|(answered_per_s, due_per_s)| {
             // The number of Poisson arrivals in a short window varies: three standard deviations are allowed.
@@ -73,8 +81,7 @@ fn keeps_up(row: &Cell) -> bool {
             let by_chance = if row.load.ends_with("/constant") { 0.0 } else { 3.0 / due.sqrt() };
             answered_per_s >= ANSWERED_SHARE_MIN.min(1.0 - by_chance) * due_per_s
         });
-    let is_failure = |reason: &Reason| matches!(reason, GeneratorBound | Errors | Silence | Stopped);
-    is_answered && !row.reasons.iter().any(is_failure)
+    is_answered && !row.reasons.iter().any(|reason| FAILURES.contains(reason))
 }
 
 #[cfg(test)]
