@@ -434,6 +434,8 @@ mod tests {
         let error =
             |name| refresh(book(&marked(name)).path(), Mode::Check, tolerates).unwrap_err().to_string();
         assert!(error("table quick").contains("no complete run of the plan \"quick\""));
+        assert!(error("ratios floor rafft").contains("no system \"rafft\""));
+        assert!(error("settings floor saturate").contains("no setting \"saturate\""));
         assert!(error("drawing floor").contains("unknown block; choose"));
     }
 

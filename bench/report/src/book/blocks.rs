@@ -185,7 +185,13 @@ impl Document<'_> {
                 (Some("staleness"), brief(figures::freshness(cells)))
             }
             ["ratios"] => (None, ratio_table::systems(cells, FLOOR).layout()),
+            ["ratios", base] if cells.iter().all(|cell| cell.system != base) => {
+                return Err(format!("the chosen cells have no system {base:?} to compare with"));
+            }
             ["ratios", base] => (None, ratio_table::systems(cells, base).layout()),
+            ["settings", base] if cells.iter().all(|cell| bases::setting(cell) != base) => {
+                return Err(format!("the chosen cells have no setting {base:?} to compare with"));
+            }
             ["settings", base] => {
                 ((base == bases::DEFAULT).then_some("effects"), ratio_table::settings(cells, base).layout())
             }
