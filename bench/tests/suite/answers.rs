@@ -9,9 +9,10 @@ use crate::in_repository;
 struct Page(String);
 
 impl Page {
-    /// Without the marks of code.
+    /// Without the marks of code, and with ordinary spaces.
     fn read(name: &str) -> Self {
-        Self(fs::read_to_string(in_repository(&format!("results/{name}.md"))).unwrap().replace('`', ""))
+        let text = fs::read_to_string(in_repository(&format!("results/{name}.md"))).unwrap();
+        Self(text.replace('`', "").replace('\u{a0}', " "))
     }
 
     /// The part from this heading to the next.

@@ -116,7 +116,7 @@ impl Document<'_> {
                     predicted: &run(predicted)?.cells,
                     tolerates: found.tolerates,
                 };
-                Ok(markdown::table(&headline.layout()?))
+                Ok(markdown::wide_table(headline.layout()?))
             }
             [kind, plan, ref rest @ ..] => {
                 let run = newest(plan, &found.runs)?;

@@ -220,6 +220,8 @@ mod tests {
         assert_eq!((layout.headings.len(), column(7)[0]), (8, "90.0 ms"));
         assert_eq!(layout.rows[0][7].detail, "1.23–90 ms");
         assert!(layout.caption.contains("from windows of 1 s"), "{}", layout.caption);
+        let text = crate::tables::markdown::wide_table(layout);
+        assert!(text.contains("| 90.0\u{a0}ms<br><sub>1.23–90 ms</sub> |"), "{text}");
         assert!(Headline { measured: &predicted, ..headline }.layout().is_err());
     }
 }

@@ -31,6 +31,19 @@ pub(crate) fn table_of_text(layout: &Layout) -> String {
     table(&layout)
 }
 
+/// The same for a layout that is wider than a page, so that browsers wrap its entries: a figure keeps its unit, and details are small.
+pub(crate) fn wide_table(mut layout: Layout) -> String {
+    for entry in layout.rows.iter_mut().flatten() {
+        if entry.is_number {
+            entry.value = entry.value.replace(' ', "\u{a0}");
+        }
+        if !entry.detail.is_empty() {
+            entry.detail = format!("<sub>{}</sub>", entry.detail);
+        }
+    }
+    table(&layout)
+}
+
 /// A text that Markdown shows as it is.
 pub(crate) fn plain(text: &str) -> String {
     let escaped =
