@@ -27,23 +27,27 @@ const SIZES: [(Kind, &[usize]); 6] = [
 const ELEMENT_BYTES: usize = 16;
 /// The writers of a set on each side.
 const WRITERS: usize = 8;
-/// Measurements of time.
-const BATCHES: usize = 15;
+/// Most measurements of a time. With fewer worlds, there is one for each.
+const BATCHES_MAX: u64 = 15;
 /// Most merges of one measurement.
 const MERGES: usize = 1_000;
 /// Most items in all states into which one measurement merges.
 const BATCH_ELEMENTS: usize = 200_000;
 
-pub(super) fn rows(_worlds: u64) -> Vec<serde_json::Value> {
-    SIZES.into_iter().flat_map(|(kind, sizes)| sizes.iter().map(move |size| row(kind, *size))).collect()
+pub(super) fn rows(worlds: u64) -> Vec<serde_json::Value> {
+    let batches = worlds.min(BATCHES_MAX);
+    SIZES
+        .into_iter()
+        .flat_map(|(kind, sizes)| sizes.iter().map(move |size| row(kind, *size, batches)))
+        .collect()
 }
 
-fn row(kind: Kind, size: usize) -> serde_json::Value {
+fn row(kind: Kind, size: usize, batches: u64) -> serde_json::Value {
     let specimens = Specimens::new(kind, size);
     let Specimens { ours, theirs, next } = &specimens;
     let states = vec![std::slice::from_ref(theirs); MERGES.min(BATCH_ELEMENTS / size)];
     let deltas: Vec<&[Object]> = next.iter().map(Vec::as_slice).collect();
-    let times = |rows: &[&[Object]]| Quartet::of((0..BATCHES).map(|_| merge_ns(ours, rows)).collect());
+    let times = |rows: &[&[Object]]| Quartet::of((0..batches).map(|_| merge_ns(ours, rows)).collect());
     json!({
         "kind": payloads::name(kind),
         "elements": size,
