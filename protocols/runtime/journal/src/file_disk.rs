@@ -34,6 +34,13 @@ pub struct FileDisk {
     removed: Option<Sender<PathBuf>>,
 }
 
+impl Drop for FileDisk {
+    fn drop(&mut self) {
+        // Closing is not enough: a child process that another thread starts shares the lock until it executes its program.
+        let _ = rustix::fs::flock(&self.directory, FlockOperation::Unlock);
+    }
+}
+
 /// An open segment.
 #[derive(Debug)]
 struct Open {
@@ -60,11 +67,11 @@ impl FileDisk {
         // A new directory is durable only after its parent is synced.
         let parent = path.canonicalize()?.parent().map(Path::to_owned);
         parent.map_or(Ok(()), |parent| File::open(parent)?.sync_all())?;
-        let directory = File::open(path)?;
-        rustix::fs::flock(&directory, FlockOperation::NonBlockingLockExclusive)
+        let mut disk = Self::open_to_read(path)?;
+        rustix::fs::flock(&disk.directory, FlockOperation::NonBlockingLockExclusive)
             .map_err(|error| in_use(path, error))?;
-        let removed = delete_removed(path)?;
-        Ok(Self { path: path.to_owned(), directory, open: Vec::new(), direct: None, removed: Some(removed) })
+        disk.removed = Some(delete_removed(path)?);
+        Ok(disk)
     }
 
     /// Opens an existing directory for reading, even while its owner writes. Every change fails.
@@ -81,8 +88,9 @@ impl FileDisk {
     /// Writes frames past the system's cache (`O_DIRECT`) where the file system allows it. That is for journals that sync each frame
     /// at once: the cache would only need a new page for each block. Marks still go to the cache.
     #[must_use]
-    pub fn bypassing_cache(self) -> Self {
-        Self { direct: Some(Vec::new()), ..self }
+    pub fn bypassing_cache(mut self) -> Self {
+        self.direct = Some(Vec::new());
+        self
     }
 
     fn name(&self, segment: u64) -> PathBuf {
@@ -238,6 +246,17 @@ mod tests {
     use crate::{Identity, Journal, JournalOptions};
 
     const ME: Identity = Identity { cluster: 7, node: NodeId(1) };
+
+    #[test]
+    fn the_lock_ends_with_its_owner_although_a_child_process_has_the_descriptor() {
+        let folder = tempfile::tempdir().unwrap();
+        let owner = FileDisk::open(folder.path()).unwrap().bypassing_cache();
+        let _inherited = owner.directory.try_clone().unwrap();
+        drop(FileDisk::open_to_read(folder.path()).unwrap());
+        assert_eq!(FileDisk::open(folder.path()).unwrap_err().kind(), io::ErrorKind::ResourceBusy);
+        drop(owner);
+        FileDisk::open(folder.path()).unwrap();
+    }
 
     #[test]
     fn segments_are_stored_in_files_and_changes_are_visible() {
