@@ -63,7 +63,7 @@ pub struct StudyArgs {
     /// What to study.
     #[arg(value_parser = flags::names(STUDIES.map(|(name, _)| name)))]
     pub name: String,
-    /// Number of simulations of each size, with seeds from 0. For payloads, a simulation has ten histories of each type, and merges are timed N times, at most 15; for published, 2,500 reads.
+    /// Number of simulations of each size, with seeds from 0. For payloads, a simulation has ten histories of each type; for published, 2,500 reads. The study payloads also times its merges N times, but at most 15 times.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = flags::count_in(1..=10_000))]
     pub worlds: u64,
     /// Keep the findings in this folder of results.
