@@ -31,7 +31,7 @@ pub(crate) fn table_of_text(layout: &Layout) -> String {
     table(&layout)
 }
 
-/// The same for a layout that is wider than a page, so that browsers wrap its entries: a figure keeps its unit, and details are small.
+/// A table that stays readable when a browser wraps its entries: a figure keeps its unit, and details are in small print.
 pub(crate) fn wide_table(mut layout: Layout) -> String {
     for entry in layout.rows.iter_mut().flatten() {
         if entry.is_number {
