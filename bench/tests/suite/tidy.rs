@@ -8,7 +8,7 @@ use std::fs;
 
 use laboratory::plan::System;
 
-use self::source::{PACKAGES, Package};
+use self::source::{PACKAGES, Package, manifest};
 use crate::in_repository;
 
 /// The folders of crates, from the lowest. A crate is in the innermost one that contains it: `protocols` stands for the protocols.
@@ -263,6 +263,18 @@ fn the_number_of_public_names_changes_only_with_a_reason() {
         "The numbers of public names have changed by this much. Make new items private, or #[doc(hidden)] if only the crates of this \
          workspace need them. If users need them, add these lines to CHANGED_NAMES with the reason. If a number fell, run scripts/check-api.sh first.",
     );
+}
+
+#[test]
+fn tests_run_every_debug_assertion() {
+    let profiles = &manifest("")["profile"]["dev"]["package"];
+    let is_off = |package: &&Package| {
+        profiles.get(&package.name).and_then(|it| it.get("debug-assertions")?.as_bool()) != Some(true)
+    };
+    let modules = PACKAGES.iter().filter(is_off).flat_map(|package| package.modules.values());
+    let has_one = |file: &&String| fs::read_to_string(in_repository(file)).unwrap().contains("debug_assert");
+    let files = BTreeSet::from_iter(modules.map(|module| &module.file).filter(has_one));
+    assert!(files.is_empty(), "{files:?}: set debug-assertions for their packages in [profile.dev.package]");
 }
 
 #[test]

@@ -38,7 +38,7 @@ pub(super) struct Module {
     pub names: Names,
 }
 
-fn manifest(folder: &str) -> toml::Table {
+pub(super) fn manifest(folder: &str) -> toml::Table {
     fs::read_to_string(in_repository(folder).join("Cargo.toml")).unwrap().parse().unwrap()
 }
 
