@@ -48,10 +48,10 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 /// Number of tests that may still start replicas.
-static FREE: Mutex<u32> = Mutex::new(3);
+static FREE: Mutex<u32> = Mutex::new(5);
 static FREED: Condvar = Condvar::new();
 
-/// A folder for the replicas of a test. Only three tests have one at a time, because replicas compete for processors and the disk.
+/// A folder for the replicas of a test. Only five tests have one at a time, because replicas compete for processors and the disk.
 struct ClusterDir(TempDir);
 
 impl ClusterDir {
