@@ -1,5 +1,6 @@
 //! The main loop: waits for a burst of inputs, passes it to the replica, and carries out the replica's effects.
 
+use std::collections::BTreeMap;
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, TryRecvError};
@@ -302,11 +303,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             journal: journal_status(&self.journal_counters),
             transport: self.endpoint.counts(),
             readings: core.readings(self.oscillator.read(now)),
-            counters: core
-                .counters(self.oscillator.read(now))
-                .into_iter()
-                .map(|(name, count)| (name.to_owned(), count))
-                .collect(),
+            counters: by_name(core.counters(self.oscillator.read(now))),
             ..self.counts.clone()
         }
     }
@@ -316,6 +313,11 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
         self.endpoint.close();
         Ok(())
     }
+}
+
+/// Outside of [`Host`], so that it is not compiled again for each protocol.
+fn by_name(counters: Vec<(&str, u64)>) -> BTreeMap<String, u64> {
+    counters.into_iter().map(|(name, count)| (name.to_owned(), count)).collect()
 }
 
 fn count(counts: &mut Status, news: &News<'_>) {

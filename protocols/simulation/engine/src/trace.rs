@@ -15,12 +15,17 @@ impl Trace {
 
     pub(crate) fn log(&mut self, now: Time, line: impl FnOnce() -> String) {
         if let Some(lines) = &mut self.lines {
-            let (ms, ns) = (now.0 / 1_000_000, now.0 % 1_000_000);
-            lines.push(format!("{ms:>6}.{ns:06} ms  {}", line()));
+            push(lines, now, line());
         }
     }
 
     pub(crate) fn take(&mut self) -> Vec<String> {
         self.lines.take().unwrap_or_default()
     }
+}
+
+/// Outside of [`Trace::log`], so that it is not compiled again for each caller.
+fn push(lines: &mut Vec<String>, now: Time, line: String) {
+    let (ms, ns) = (now.0 / 1_000_000, now.0 % 1_000_000);
+    lines.push(format!("{ms:>6}.{ns:06} ms  {line}"));
 }

@@ -96,7 +96,9 @@ impl<S: Subject> World<'_, S> {
         let mut correct = some_of(&mut self.phase_chance, nodes, nodes);
         correct.retain(|node| !self.processes[*node].lost && !self.processes[*node].is_byzantine);
         let last = self.leader().filter(|_| percent(&mut self.phase_chance, LEADER_OUTSIDE_PERCENT));
-        correct.sort_by_key(|node| Some(*node) == last);
+        if let Some(place) = correct.iter().position(|node| Some(*node) == last) {
+            correct[place..].rotate_left(1);
+        }
         let is_enough = |count: &usize| {
             let quorum: NodeSet = correct[..*count].iter().map(|node| NodeId(*node as u16)).collect();
             self.voter_sets.iter().all(|voters| voters.has_majority_in(quorum))
