@@ -440,6 +440,14 @@ mod tests {
     }
 
     #[test]
+    fn ratios_without_a_named_base_need_the_unreplicated_server() {
+        let root = book(&marked("ratios alone"));
+        write_run(&root.path().join(RESULTS), "alone", &[cell_of("raft", 1, 1_000.0)]);
+        let error = refresh(root.path(), Mode::Check, tolerates).unwrap_err().to_string();
+        assert!(error.contains("no system \"unreplicated\""), "{error}");
+    }
+
+    #[test]
     fn superseded_and_withdrawn_runs_are_not_shown() {
         let root = book(&marked("table floor"));
         let results = root.path().join(RESULTS);

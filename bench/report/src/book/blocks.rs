@@ -184,11 +184,8 @@ impl Document<'_> {
                 self.add(&name("staleness"), drawn(charts::staleness::draw(&run.cells)))?;
                 (Some("staleness"), brief(figures::freshness(cells)))
             }
-            ["ratios"] => (None, ratio_table::systems(cells, FLOOR).layout()),
-            ["ratios", base] if cells.iter().all(|cell| cell.system != base) => {
-                return Err(format!("the chosen cells have no system {base:?} to compare with"));
-            }
-            ["ratios", base] => (None, ratio_table::systems(cells, base).layout()),
+            ["ratios"] => (None, ratios(cells, FLOOR)?),
+            ["ratios", base] => (None, ratios(cells, base)?),
             ["settings", base] if cells.iter().all(|cell| bases::setting(cell) != base) => {
                 return Err(format!("the chosen cells have no setting {base:?} to compare with"));
             }
@@ -316,4 +313,11 @@ fn list(runs: &[Run]) -> Layout {
     });
     let headings = ["plan", "run", "machine", "status", "verdicts and validity"].map(String::from).into();
     Layout { headings, rows: rows.collect(), caption: String::new() }
+}
+
+fn ratios(cells: &[Cell], base: &str) -> Result<Layout, String> {
+    if cells.iter().all(|cell| cell.system != base) {
+        return Err(format!("the chosen cells have no system {base:?} to compare with"));
+    }
+    Ok(ratio_table::systems(cells, base).layout())
 }
