@@ -19,7 +19,7 @@ use qlab_loadgen::values::ValueSizes;
 use qlab_report::Verdict;
 use qlab_system::Behaviour;
 
-use crate::{ClusterDir, cluster};
+use crate::{ClusterDir, cluster, wait_until};
 
 const CONNECTIONS: u32 = 4;
 
@@ -76,6 +76,16 @@ fn under_load(cluster: &mut Fleet, spec: &Spec, mut disturb: impl FnMut(&mut Fle
     .outcome
 }
 
+/// Waits for a leader: a stall of the machine can start an election at any time.
+fn leader(fleet: &mut Fleet) -> usize {
+    let mut leader = None;
+    wait_until("a leader", || {
+        leader = fleet.leader().unwrap();
+        leader.is_some()
+    });
+    leader.unwrap()
+}
+
 /// Expects a correct history, and that all replicas except the Byzantine one reach the same state.
 fn expect_correct(fleet: &mut Fleet, byzantine: Option<usize>, outcome: &Outcome) {
     assert!(outcome.verified, "not every key could be read after the load: {:?}", outcome.counters);
@@ -122,7 +132,7 @@ fn kill_leader_and_pause_follower(system: System) {
     let (mut killed, mut paused) = (None, None);
     let outcome = disturbed(system, "fdatasync", 6, |fleet, call| match call {
         20 => {
-            let leader = fleet.leader().unwrap().expect("a leader serves the load");
+            let leader = leader(fleet);
             fleet.signal(leader, Signal::Kill).unwrap();
             killed = Some(leader);
         }
@@ -154,7 +164,7 @@ fn pause_leader(system: System) {
     let mut paused = None;
     disturbed(system, "memory", 4, |fleet, call| match call {
         15 => {
-            let leader = fleet.leader().unwrap().expect("a leader serves the load");
+            let leader = leader(fleet);
             fleet.signal(leader, Signal::Pause).unwrap();
             paused = Some(leader);
         }
@@ -189,7 +199,7 @@ fn raft_loses_no_write_with_a_partition_a_slow_disk_and_a_lossy_link() {
     let mut cut_off = None;
     disturbed(RAFT, "fdatasync", 5, |fleet, call| match call {
         15 => {
-            let leader = fleet.leader().unwrap().expect("a leader serves the load");
+            let leader = leader(fleet);
             let others = (0..fleet.replicas())
                 .filter(|node| *node != leader)
                 .map(|node| fleet.address(node))
