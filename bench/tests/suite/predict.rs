@@ -5,21 +5,33 @@ use std::path::Path;
 
 use laboratory::plan::System;
 use qlab_report::validate::validate;
+use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 use serde_json::Value;
 
 use crate::{ClusterDir, in_repository, printed_in, qlab_in, stored, text};
 
 /// Machines that are so fast that an unoptimised build does not limit them.
-const FAST: &str = "speed = 20\nsync = '200us'\ndisk_bandwidth = '10 GB/s'\n";
+pub(crate) const FAST: &str = "speed = 20\nsync = '200us'\ndisk_bandwidth = '10 GB/s'\n";
+
+/// A prediction that has one processor does not measure how long another takes to wake. Beside other tests, that can be milliseconds,
+/// which the model would add to every message.
+pub(crate) fn on_one_processor<T: Send>(predict: impl FnOnce() -> T + Send) -> T {
+    let pinned = || {
+        let mut processors = CpuSet::new();
+        processors.set(sched_getcpu());
+        sched_setaffinity(None, &processors).unwrap();
+        predict()
+    };
+    std::thread::scope(|scope| scope.spawn(pinned).join().unwrap())
+}
 
 /// The rows of a prediction, after a check of its folder.
 fn predict(cluster: &str, flags: &str) -> Vec<Value> {
     let dir = ClusterDir::new();
     fs::write(dir.path().join("mine.toml"), cluster).unwrap();
-    let output = qlab_in(
-        dir.path(),
-        &format!("predict --cluster mine.toml --keys 20 --json --out {} {flags}", dir.path().display()),
-    );
+    let command =
+        format!("predict --cluster mine.toml --keys 20 --json --out {} {flags}", dir.path().display());
+    let output = on_one_processor(|| qlab_in(dir.path(), &command));
     let printed: Value =
         serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
     assert_eq!(validate(Path::new(printed["run_dir"].as_str().unwrap())), []);

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::predict::{FAST, on_one_processor};
 use crate::{ClusterDir, printed_in, run};
 
 const LOAD: &str = "--load open:300/constant --read-fraction 0.5 --keys 200 --warmup 500ms --repeats 1";
@@ -12,7 +13,10 @@ fn ms(ns: &Value) -> u64 {
 }
 
 fn predicted(flags: &str) -> Vec<Value> {
-    let printed = printed_in(ClusterDir::new().path(), &format!("predict {LOAD} {flags} --json"));
+    let dir = ClusterDir::new();
+    std::fs::write(dir.path().join("fast.toml"), FAST).unwrap();
+    let command = format!("predict {LOAD} {flags} --cluster fast.toml --json");
+    let printed = on_one_processor(|| printed_in(dir.path(), &command));
     serde_json::from_str::<Value>(&printed).unwrap()["cells"].as_array().unwrap().clone()
 }
 
@@ -36,7 +40,7 @@ fn each_site_has_its_share_and_its_distance() {
 
 #[test]
 fn predicted_writes_take_the_expected_time_at_every_site() {
-    for cell in predicted(&format!("{FAR} --system raft,abd --client-site all --cluster cloud")) {
+    for cell in predicted(&format!("{FAR} --system raft,abd --client-site all")) {
         for site in (0..3).map(|site| &cell["by_site"][site]) {
             assert!(ms(&site["write_ns"]["p50"]).abs_diff(ms(&site["expected_write_ns"])) < 25, "{site}");
         }
@@ -47,7 +51,7 @@ fn predicted_writes_take_the_expected_time_at_every_site() {
 fn the_answer_names_the_best_site_for_the_leader() {
     let command =
         format!("predict {LOAD} {FAR} --system raft --client-site all --leader-site all --cluster cloud");
-    let printed = printed_in(ClusterDir::new().path(), &command);
+    let printed = on_one_processor(|| printed_in(ClusterDir::new().path(), &command));
     assert!(printed.contains("The leader of raft is best at virginia for the mean"), "{printed}");
 }
 
