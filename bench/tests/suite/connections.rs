@@ -4,7 +4,7 @@ use crate::{ClusterDir, run};
 
 #[test]
 fn more_connections_than_a_table_of_the_default_size_has_sessions_lose_no_operation() {
-    let dir = ClusterDir::new();
+    let dir = ClusterDir::uncrowded();
     let flags = "--system unreplicated --durability memory --keys 100 --connections 4200 --load open:2000";
     let printed = run(&format!("{flags} --warmup 0s --measure 1s"), dir.path());
     let cell = &printed["cells"][0];

@@ -268,7 +268,7 @@ struct ByzantineRun {
 
 /// Runs a load, and makes the primary Byzantine from the first second to the end.
 fn run_with_byzantine_primary(behaviour: Behaviour, load: &str) -> ByzantineRun {
-    let dir = ClusterDir::new();
+    let dir = ClusterDir::uncrowded();
     let fleet = FleetSpec { byzantine: true, ..replicas(PBFT, &dir, "fdatasync") };
     let mut cluster = Fleet::start(fleet, &Interrupt::default()).unwrap();
     let mut struck = None;

@@ -47,27 +47,43 @@ use qlab_report::validate::validate;
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// Number of tests that may still start replicas.
+/// The shares of this machine that no test has taken.
 static FREE: Mutex<u32> = Mutex::new(5);
 static FREED: Condvar = Condvar::new();
+/// Held by the test that is served next, so that those with one share cannot starve one with several.
+static NEXT: Mutex<()> = Mutex::new(());
 
-/// A folder for the replicas of a test. Only five tests have one at a time, because replicas compete for processors and the disk.
-struct ClusterDir(TempDir);
+/// A folder for the replicas of a test. At most five tests have one at a time, because replicas compete for processors and the disk.
+struct ClusterDir {
+    dir: TempDir,
+    shares: u32,
+}
 
 impl ClusterDir {
     fn new() -> Self {
-        *FREED.wait_while(FREE.lock().unwrap(), |free| *free == 0).unwrap() -= 1;
-        Self(tempfile::tempdir().unwrap())
+        Self::with_shares(1)
+    }
+
+    /// For a test that must do much work within a limit of time. Only two others have a folder meanwhile.
+    fn uncrowded() -> Self {
+        Self::with_shares(3)
+    }
+
+    fn with_shares(shares: u32) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let _next = NEXT.lock().unwrap();
+        *FREED.wait_while(FREE.lock().unwrap(), |free| *free < shares).unwrap() -= shares;
+        Self { dir, shares }
     }
 
     fn path(&self) -> &Path {
-        self.0.path()
+        self.dir.path()
     }
 }
 
 impl Drop for ClusterDir {
     fn drop(&mut self) {
-        *FREE.lock().unwrap() += 1;
+        *FREE.lock().unwrap() += self.shares;
         FREED.notify_one();
     }
 }

@@ -28,7 +28,7 @@ fn live_gossip_nodes_learn_every_update_and_detect_killed_nodes() {
 /// The client's connection to the killed node ends after ten seconds.
 #[test]
 fn updates_continue_after_the_connection_to_a_killed_node_has_ended() {
-    let dir = ClusterDir::new();
+    let dir = tempfile::tempdir().unwrap();
     let plan = dir.path().join("long.toml");
     let quick = include_str!("../../plans/gossip-quick.toml");
     std::fs::write(&plan, quick.replace("measure = \"2s\"", "measure = \"14s\"")).unwrap();
