@@ -229,13 +229,14 @@ fn ctrl_c_while_replicas_start_or_are_preloaded_leaves_no_files() {
 fn files_of_a_killed_run_are_removed_by_the_next_run() {
     let out = ClusterDir::new();
     let mut killed = starting_run(out.path());
+    // The folder exists before it has its marker, and without one it is never removed.
+    wait_until("the replicas", || processes_of(out.path()) > 3);
     killed.kill().unwrap();
     killed.wait().unwrap();
     assert_eq!(remaining_files(out.path()).len(), 1);
     // A process that was just being started keeps the folder locked for a moment.
     wait_until("the end of its processes", || processes_of(out.path()) == 0);
-    let next = "run --system unreplicated --durability memory --keys 100 --warmup 100ms --measure 200ms";
-    qlab(next, out.path()).output().unwrap();
+    run("--system unreplicated --durability memory --keys 100 --warmup 100ms --measure 200ms", out.path());
     assert_eq!(remaining_files(out.path()), Vec::<PathBuf>::new());
 }
 
