@@ -11,7 +11,7 @@
 //! - P6: replicas report only the chosen value as decided.
 
 use std::collections::hash_map::DefaultHasher;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,6 +79,8 @@ struct Search {
     envelopes: Vec<(Envelope, Message)>,
     numbers: BTreeMap<Envelope, u32>,
     seen: HashSet<u64>,
+    /// By the hash of a replica and a message: the state after its delivery, with only the messages and replies that it caused.
+    effects: HashMap<(u64, u32), State>,
     /// States whose successors are not visited yet. The newest is visited first, which keeps the list short.
     frontier: Vec<State>,
     decisions: HashSet<u64>,
@@ -91,6 +93,7 @@ impl Search {
             envelopes: Vec::new(),
             numbers: BTreeMap::new(),
             seen: HashSet::new(),
+            effects: HashMap::new(),
             frontier: Vec::new(),
             decisions: HashSet::new(),
         }
@@ -131,12 +134,11 @@ impl Search {
     }
 
     fn expand(&mut self, state: &State) {
-        for number in state.sent.clone() {
-            let (envelope, message) = self.envelopes[number as usize].clone();
-            let mut next = state.clone();
-            let input = Input::Message { from: NodeId(envelope.from), message };
-            self.give(&mut next, usize::from(envelope.to), input);
-            self.add(next);
+        for &number in &state.sent {
+            if self.has_effect(state, number) {
+                let next = self.deliver(state.clone(), number);
+                self.add(next);
+            }
         }
         for node in 0..REPLICAS {
             if state.retries < self.bounds.retries && state.nodes[node].driver.core().is_backing_off() {
@@ -155,6 +157,28 @@ impl Search {
                 self.add(next);
             }
         }
+    }
+
+    /// Whether the delivery of a message leads to another state. Most are repetitions, and do not.
+    fn has_effect(&mut self, state: &State, number: u32) -> bool {
+        let to = usize::from(self.envelopes[number as usize].0.to);
+        let key = (state.nodes[to].hash, number);
+        if !self.effects.contains_key(&key) {
+            let effect =
+                self.deliver(State { sent: Vec::new(), replies: Vec::new(), ..state.clone() }, number);
+            self.effects.insert(key, effect);
+        }
+        let effect = &self.effects[&key];
+        effect.nodes[to].hash != state.nodes[to].hash
+            || effect.sent.iter().any(|sent| !state.sent.contains(sent))
+            || effect.replies.iter().any(|reply| !state.replies.contains(reply))
+    }
+
+    fn deliver(&mut self, mut state: State, number: u32) -> State {
+        let (envelope, message) = self.envelopes[number as usize].clone();
+        let input = Input::Message { from: NodeId(envelope.from), message };
+        self.give(&mut state, usize::from(envelope.to), input);
+        state
     }
 
     /// Checks the state and queues it for a visit, unless it is known.
