@@ -38,13 +38,14 @@ impl Wire for Blob {
 /// The content of record `lsn`: no two alike, no block of zeros.
 fn content(lsn: u64, bytes: usize) -> Vec<u8> {
     let mut state = lsn.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
-    let mut byte = || {
+    let mut words = vec![[0; 8]; bytes.div_ceil(8)];
+    for word in &mut words {
         state ^= state << 13;
         state ^= state >> 7;
         state ^= state << 17;
-        (state >> 32) as u8
-    };
-    (0..bytes).map(|_| byte()).collect()
+        *word = state.to_be_bytes();
+    }
+    words.as_flattened()[..bytes].to_vec()
 }
 
 fn options(blocks: u64) -> JournalOptions {
