@@ -11,6 +11,7 @@ use quinn_proto::{ConnectionError, Dir, StreamId};
 use crate::connection::CloseReason;
 use crate::network::{Change, LinkId, Network, clock};
 use crate::tls::Plane;
+use crate::tuning::HANDSHAKE_DEADLINE;
 use crate::{Endpoint, Identity, Options, ReplicaEntry, Roster, Socket, quic};
 
 /// Replica 1, and a member of its cluster that uses QUIC directly.
@@ -23,6 +24,12 @@ struct Attack {
 impl Attack {
     /// Connects as a member that may use `plane`.
     fn on(plane: Plane) -> Self {
+        let mut attack = Self::dial(plane);
+        attack.until(|change| matches!(change, Change::Up(_)).then_some(()));
+        attack
+    }
+
+    fn dial(plane: Plane) -> Self {
         let [identity, other] = [(); 2].map(|()| Identity::generate().unwrap());
         let [socket, other_socket] =
             [(); 2].map(|()| Socket::bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap());
@@ -42,9 +49,7 @@ impl Attack {
         let config = quic::client_config(&other, &roster, plane, &replica).unwrap();
         let link = attacker.dial(config, replica.address).unwrap();
         let victim = Endpoint::start(socket, identity, roster, Options::default()).unwrap();
-        let mut attack = Self { victim, attacker, link };
-        attack.until(|change| matches!(change, Change::Up(_)).then_some(()));
-        attack
+        Self { victim, attacker, link }
     }
 
     /// Drives both sides for a moment. The victim's host takes nothing.
@@ -146,4 +151,22 @@ fn a_peer_cannot_open_more_streams_or_send_more_than_its_windows_allow() {
     attack.victim.receive(&mut arrivals, 1024);
     attack.victim.receive(&mut arrivals, 1024);
     assert!(arrivals.len() > 1, "the host gets what has arrived");
+}
+
+#[test]
+fn a_handshake_whose_last_packet_is_read_after_its_deadline_only_times_out() {
+    let mut attack = Attack::dial(Plane::Client);
+    while attack.attacker.change().is_none() {
+        attack.turn();
+    }
+    // The victim pauses, with the client's last packet in its socket.
+    let limit = clock() + HANDSHAKE_DEADLINE;
+    while let Some(left) = limit.checked_duration_since(clock()) {
+        std::thread::park_timeout(left);
+    }
+    let mut arrivals = Vec::new();
+    attack.victim.receive(&mut arrivals, 1024);
+    let counts = attack.victim.counts();
+    assert_eq!((counts.refused_handshake_timeout, counts.connections, arrivals.len()), (1, 0, 0));
+    assert_eq!(attack.closed_with(), CloseReason::Timeout as u64);
 }

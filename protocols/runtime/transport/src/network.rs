@@ -386,7 +386,8 @@ impl Network {
         let Some(connection) = find(&mut self.connections, link) else { return };
         while let Some(event) = connection.quic.poll() {
             match event {
-                Event::Connected => {
+                // After a pause, the last packet of a handshake and its deadline come in one turn.
+                Event::Connected if !connection.is_closed => {
                     connection.handshake_until = None;
                     self.handshakes -= 1;
                     self.counts.connections += 1;
