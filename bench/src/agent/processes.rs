@@ -28,6 +28,7 @@ use super::{Order, Report, Signal, Start};
 use crate::common::child;
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::interference::KernelCounters;
+use crate::common::log::without_backtraces;
 use crate::common::usage::Usage;
 use crate::common::{folder, machine};
 
@@ -286,6 +287,6 @@ fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
 
 /// The end of a log, for the end of an error message.
 pub(crate) fn last_lines(log: &str) -> String {
-    let lines: Vec<&str> = log.lines().rev().take(LOG_LINES_SHOWN).collect();
-    lines.into_iter().rev().map(|line| format!("\n  | {line}")).collect()
+    let lines: Vec<&str> = without_backtraces(log.lines()).collect();
+    lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..].iter().map(|line| format!("\n  | {line}")).collect()
 }

@@ -79,9 +79,33 @@ impl<S: Subscriber> Filter<S> for Limit {
     }
 }
 
+/// The lines of a log without Rust's backtraces, which would push the message of a panic out of the last lines.
+pub(crate) fn without_backtraces<L: AsRef<str>>(lines: impl Iterator<Item = L>) -> impl Iterator<Item = L> {
+    let mut in_backtrace = false;
+    lines.filter(move |line| {
+        let line = line.as_ref();
+        let continues = line.starts_with(' ') || line.starts_with("note: Some details are omitted");
+        in_backtrace = line.eq_ignore_ascii_case("stack backtrace:") || in_backtrace && continues;
+        !in_backtrace
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_lines_before_and_after_a_backtrace_stay() {
+        let panic = ["thread 'main' panicked at a.rs:1:1:", "assertion failed", "  left: 1", " right: 2"];
+        let backtrace = [
+            "stack backtrace:",
+            "   0: core::panicking::panic_fmt",
+            "             at core/src/panicking.rs:80:14",
+            "note: Some details are omitted, run with `RUST_BACKTRACE=full` for a verbose backtrace.",
+        ];
+        let log = [panic, backtrace, panic, backtrace].concat();
+        assert_eq!(Vec::from_iter(without_backtraces(log.into_iter())), [panic, panic].concat());
+    }
 
     #[test]
     fn log_lines_above_the_limit_per_second_are_counted_and_not_written() {

@@ -16,6 +16,7 @@ use super::{Host, PLACEHOLDER};
 use crate::agent::{CONTINUE_INTERVAL, Order, Readiness, Report, copies};
 use crate::common::child;
 use crate::common::clock::{Stopwatch, wait};
+use crate::common::log::without_backtraces;
 use crate::common::resources::Resources;
 
 /// Longest time until a host machine answers.
@@ -340,7 +341,7 @@ struct Errors(Arc<Mutex<VecDeque<String>>>);
 
 impl Errors {
     fn collect(&self, lines: impl Iterator<Item = String>) {
-        for line in lines {
+        for line in without_backtraces(lines) {
             let mut last = lock(&self.0);
             last.truncate(LINES_SHOWN - 1);
             last.push_front(line);
