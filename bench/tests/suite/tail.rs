@@ -10,8 +10,10 @@ use crate::{ClusterDir, run};
 
 /// Measures Raft with a fault. Checks that the stages add up to the median and to the mean of the slowest requests.
 fn explained(arguments: &str, dir: &ClusterDir) -> Run {
-    let printed =
-        run(&format!("--load open:2000 --keys 100 --warmup 200ms --measure 1500ms {arguments}"), dir.path());
+    // With the default timeouts, a stall of the machine starts an election, which then is the cause.
+    let timeouts = "--option raft.election_timeout_min_ms=2000 --option raft.election_timeout_max_ms=2500";
+    let load = "--load open:2000 --keys 100 --warmup 200ms --measure 1500ms";
+    let printed = run(&format!("{load} {timeouts} {arguments}"), dir.path());
     let run = Run::read(Path::new(printed["run_dir"].as_str().unwrap())).unwrap();
     let (cell, tail) = (&run.cells[0], run.cells[0].tail.unwrap());
     for (stages, whole_ns) in
