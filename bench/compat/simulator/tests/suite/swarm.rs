@@ -189,8 +189,7 @@ fn the_unreplicated_server_breaks_no_law_in_a_swarm() {
 
 #[test]
 fn systems_without_a_leader_break_no_law_in_a_swarm_and_every_fault_and_event_occurs() {
-    // Gossip has a test of its own.
-    for system in systems::NAMES.iter().filter(|name| **name != GossipStore::NAME) {
+    for system in systems::NAMES {
         with_system!(*system, S => {
             if S::ABOUT.leader == Leader::None && S::ABOUT.replicas > 1 && S::ABOUT.keys != Keys::Nothing {
                 swarm_without_leader::<S>();
@@ -199,7 +198,7 @@ fn systems_without_a_leader_break_no_law_in_a_swarm_and_every_fault_and_event_oc
     }
 }
 
-fn swarm_without_leader<S: Subject>() -> Summary {
+fn swarm_without_leader<S: Subject>() {
     let summary = swarm::<S>(0..500);
     expect_faults_except::<S>(&[], &summary);
     expect_events::<S>(
@@ -213,13 +212,21 @@ fn swarm_without_leader<S: Subject>() -> Summary {
         expect_events::<S>(&summary, &["sessions expired"]);
     }
     expect_operations::<S>(&summary, 20_000);
-    summary
 }
 
 #[test]
 fn gossip_breaks_no_law_in_a_swarm_and_every_fault_and_event_occurs() {
-    let summary = swarm_without_leader::<GossipStore>();
-    expect_events::<GossipStore>(&summary, &["acted by itself", "sessions expired"]);
+    let summary = swarm::<GossipStore>(0..300);
+    expect_faults_except::<GossipStore>(&[], &summary);
+    let events = [
+        "acted by itself",
+        "compacted its log",
+        "sessions expired",
+        "ended by its disk",
+        "refused a damaged journal",
+        "started from a journal",
+    ];
+    expect_events::<GossipStore>(&summary, &events);
 }
 
 #[test]
