@@ -1,6 +1,7 @@
 //! What a replica records to explain the latency of its clients: the way of sampled commands through it, and its stalls.
 
 mod journal;
+mod recent;
 
 use std::collections::{HashMap, VecDeque};
 
@@ -11,6 +12,7 @@ use qlab_trace::{CommandId, ProcessorWaits, SAMPLES_MAX, Sample, Stall, StallKin
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::journal::JournalTrace;
+use self::recent::Recent;
 
 /// Shortest burst that counts as a stall.
 const WORK_NS_MIN: u64 = 500_000;
@@ -59,16 +61,17 @@ struct Pending {
     record: Option<Lsn>,
 }
 
-/// Makes the record of a replica's main thread. It does nothing until it is started.
+/// Makes the record of a replica's main thread. Until it is started, it only keeps its [`Recent`] stalls.
 #[derive(Debug)]
 pub(crate) struct Tracer {
     is_on: bool,
     trace: Trace,
+    recent: Recent,
     journal: JournalTrace,
     waits: ProcessorWaits,
     /// When the present burst began.
     burst: Time,
-    /// What it counts as if it is a stall; `None` between bursts, and while nothing is recorded.
+    /// What it counts as if it is a stall; `None` between bursts.
     burst_kind: Option<StallKind>,
     pending: HashMap<CommandId, Pending>,
     /// Commands that wait for the next record.
@@ -86,6 +89,7 @@ impl Tracer {
         Self {
             is_on: false,
             trace: Trace::default(),
+            recent: Recent::default(),
             journal,
             waits: ProcessorWaits::of_this_thread(),
             burst: Time::default(),
@@ -100,7 +104,10 @@ impl Tracer {
 
     /// Begins a new record.
     pub(crate) fn start(&mut self, now: Time) {
-        *self = Self { is_on: true, awaited: self.awaited, ..Self::new(self.journal.clone()) };
+        self.note_processor_waits(now);
+        let Self { awaited, held_since, .. } = *self;
+        let started = Self { is_on: true, awaited, held_since, ..Self::new(self.journal.clone()) };
+        std::mem::replace(self, started).recent.move_to(&mut self.trace.stalls);
         self.trace.since_ns = now.0;
         self.trace.processor_wait_ns = self.waits.are_counted().then_some(0);
         self.journal.set_on(true);
@@ -122,13 +129,12 @@ impl Tracer {
 
     /// A burst begins, and the journal is durable up to `durable`.
     pub(crate) fn begin_burst(&mut self, now: Time, durable: Lsn) {
+        (self.burst, self.burst_kind) = (now, Some(StallKind::Work));
+        let waited_ns = self.note_processor_waits(now);
         if !self.is_on {
             return;
         }
-        (self.burst, self.burst_kind) = (now, Some(StallKind::Work));
-        let waited_ns = self.waits.take_ns(now.0);
         self.trace.processor_wait_ns = self.trace.processor_wait_ns.map(|ns| ns + waited_ns);
-        self.stall(StallKind::Processor, now, waited_ns);
         while let Some((lsn, since, command)) = self.unsynced.pop_front_if(|(lsn, ..)| *lsn <= durable) {
             if let Some(pending) = self.pending.get_mut(&command).filter(|it| it.record == Some(lsn)) {
                 pending.passage.journal_ns = now.0 - since.0;
@@ -229,7 +235,7 @@ impl Tracer {
             _ if self.burst_kind.is_none() => {}
             News::Captured(_) | News::Restored => self.burst_kind = Some(StallKind::Snapshot),
             News::Event(Event::Campaigned(_) | Event::Elected(_))
-                if self.trace.elections_ns.len() < ELECTIONS_MAX =>
+                if self.is_on && self.trace.elections_ns.len() < ELECTIONS_MAX =>
             {
                 self.trace.elections_ns.push(self.burst.0);
             }
@@ -237,10 +243,16 @@ impl Tracer {
         }
     }
 
+    /// Notes the waits for a processor since the last call, and returns their length.
+    fn note_processor_waits(&mut self, now: Time) -> u64 {
+        let waited_ns = self.waits.take_ns(now.0);
+        self.stall(StallKind::Processor, now, waited_ns);
+        waited_ns
+    }
+
     fn stall(&mut self, kind: StallKind, end: Time, length_ns: u64) {
-        if self.is_on {
-            self.trace.stalls.add(Stall { kind, end_ns: end.0, length_ns });
-        }
+        let stall = Stall { kind, end_ns: end.0, length_ns };
+        if self.is_on { self.trace.stalls.add(stall) } else { self.recent.add(stall) }
     }
 }
 
@@ -254,6 +266,8 @@ fn numbered(session: SessionId, first: Sequence, count: u32) -> impl Iterator<It
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use qlab_kernel::client::AnswerBuilder;
     use qlab_kernel::{Index, Outcome};
 
@@ -287,5 +301,35 @@ mod tests {
             Passage { arrived_ns: 100, batch_ns: 200, journal_ns: 400, quorum_ns: 200, execution_ns: 50 };
         assert_eq!(passage(Some(700)), expected);
         assert_eq!(passage(None), Passage { journal_ns: 0, quorum_ns: 600, ..expected });
+    }
+
+    #[test]
+    fn stalls_that_delay_the_order_to_start_are_recorded() {
+        let ms = |ms: u64| Time(ms * 1_000_000);
+        let journal = JournalTrace::default();
+        let mut tracer = Tracer::new(journal.clone());
+        tracer.begin_burst(ms(0), Lsn(0));
+        tracer.end_burst(|| ms(10));
+        tracer.begin_burst(ms(10), Lsn(0));
+        tracer.note(&News::Restored);
+        tracer.hold_clients(true, ms(30));
+        tracer.end_burst(|| ms(30));
+        journal.synced(Duration::from_millis(700));
+        tracer.start(ms(730));
+        tracer.hold_clients(false, ms(830));
+
+        let trace = tracer.take();
+        let stalls = trace.stalls.all().iter().chain(trace.journal_stalls.all());
+        // The thread of this test may wait for a processor.
+        let stalls = stalls.filter(|it| it.kind != StallKind::Processor);
+        assert_eq!(
+            Vec::from_iter(stalls.map(|it| (it.kind, it.length_ns / 1_000_000))),
+            [
+                (StallKind::Work, 10),
+                (StallKind::Snapshot, 20),
+                (StallKind::Backlog, 800),
+                (StallKind::BlockingSync, 700)
+            ]
+        );
     }
 }

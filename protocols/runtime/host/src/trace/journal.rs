@@ -7,6 +7,7 @@ use hdrhistogram::Histogram;
 use qlab_os::thread::{self, ThreadId};
 use qlab_trace::{ProcessorWaits, Stall, StallKind, Stalls};
 
+use super::recent::Recent;
 use crate::clock;
 
 /// The syncs of a journal. Clones share them.
@@ -20,6 +21,7 @@ pub(crate) struct JournalTrace {
 struct Shared {
     is_on: bool,
     stalls: Stalls,
+    recent: Recent,
     sync_ns: Histogram<u64>,
     /// Those of the journal's thread, once it has synced.
     waits: Option<ProcessorWaits>,
@@ -29,7 +31,13 @@ struct Shared {
 impl Default for JournalTrace {
     fn default() -> Self {
         let sync_ns = Histogram::new(2).expect("two digits are allowed");
-        let shared = Shared { is_on: false, stalls: Stalls::default(), sync_ns, waits: None };
+        let shared = Shared {
+            is_on: false,
+            stalls: Stalls::default(),
+            recent: Recent::default(),
+            sync_ns,
+            waits: None,
+        };
         Self { main_thread: thread::current(), shared: Arc::new(Mutex::new(shared)) }
     }
 }
@@ -37,7 +45,11 @@ impl Default for JournalTrace {
 impl JournalTrace {
     /// Begins or ends the recording.
     pub(crate) fn set_on(&self, is_on: bool) {
-        self.lock().is_on = is_on;
+        let shared = &mut *self.lock();
+        shared.is_on = is_on;
+        if is_on {
+            shared.recent.move_to(&mut shared.stalls);
+        }
     }
 
     /// The calling thread has just waited for the disk.
@@ -49,10 +61,12 @@ impl JournalTrace {
             true => 0,
             false => shared.waits.get_or_insert_with(ProcessorWaits::of_this_thread).take_ns(end_ns),
         };
+        let kind = if is_blocking { StallKind::BlockingSync } else { StallKind::Sync };
+        for (kind, length_ns) in [(kind, length_ns), (StallKind::JournalProcessor, waited_ns)] {
+            let stall = Stall { kind, end_ns, length_ns };
+            if shared.is_on { shared.stalls.add(stall) } else { shared.recent.add(stall) }
+        }
         if shared.is_on {
-            let kind = if is_blocking { StallKind::BlockingSync } else { StallKind::Sync };
-            shared.stalls.add(Stall { kind, end_ns, length_ns });
-            shared.stalls.add(Stall { kind: StallKind::JournalProcessor, end_ns, length_ns: waited_ns });
             // The histogram grows, so it takes every value.
             let _ = shared.sync_ns.record(length_ns);
         }
