@@ -380,11 +380,10 @@ fn request(session: u64, command: Command<'_>) -> Input<Message> {
     Input::Request { ticket: Ticket(session), request, proof: Bytes::new() }
 }
 
-#[expect(clippy::print_stdout, reason = "the number of states is a result of the search")]
-fn explore(what: &str, bounds: Bounds) -> Search {
+/// A search that skips states would pass all checks, so their number is checked too. A change of the protocol can change it.
+fn explore(states: usize, bounds: Bounds) -> Search {
     let mut search = Search::new(bounds);
-    let states = search.run();
-    println!("{what}: {states} states, {} messages", search.envelopes.len());
+    assert_eq!(search.run(), states, "the number of states of {bounds:?}");
     for proposer in bounds.clients.iter().filter(|node| **node < 2) {
         assert!(
             search.decisions.contains(&(*proposer as u64)),
@@ -404,7 +403,7 @@ const PLAIN: Bounds = Bounds {
 
 #[test]
 fn two_proposers_and_three_acceptors_agree_in_every_order_of_messages() {
-    let search = explore("two proposers", PLAIN);
+    let search = explore(9_242, PLAIN);
     let steps = search.envelopes.iter().flat_map(|(_, message)| &message.steps);
     assert!(steps.clone().any(|it| matches!(it.step, Step::Rejected { .. })), "no ballot was rejected");
     assert!(steps.clone().any(|it| matches!(it.step, Step::Decided { .. })), "no replica sent a decision");
@@ -412,28 +411,25 @@ fn two_proposers_and_three_acceptors_agree_in_every_order_of_messages() {
 
 #[test]
 fn two_proposers_agree_when_one_of_them_skips_phase_1() {
-    explore("first ballot promised", Bounds { first_ballot: FirstBallot::Promised, ..PLAIN });
+    explore(2_795, Bounds { first_ballot: FirstBallot::Promised, ..PLAIN });
 }
 
 #[test]
 fn a_reader_and_a_proposer_agree() {
-    explore("a reader", Bounds { clients: &[0, 2], ..PLAIN });
+    explore(3_694, Bounds { clients: &[0, 2], ..PLAIN });
 }
 
 #[test]
 fn two_proposers_agree_when_an_acceptor_crashes() {
-    explore("an acceptor crashes", Bounds { may_crash: Some(2), ..PLAIN });
+    explore(18_484, Bounds { may_crash: Some(2), ..PLAIN });
 }
 
 #[test]
 fn two_proposers_agree_when_an_acceptor_has_a_slow_disk() {
-    explore("an acceptor has a slow disk", Bounds { slow_disk: Some(2), ..PLAIN });
+    explore(25_832, Bounds { slow_disk: Some(2), ..PLAIN });
 }
 
 #[test]
 fn a_reader_and_a_proposer_agree_when_the_proposer_crashes_with_a_slow_disk() {
-    explore(
-        "a proposer crashes",
-        Bounds { clients: &[0, 2], slow_disk: Some(0), may_crash: Some(0), ..PLAIN },
-    );
+    explore(30_230, Bounds { clients: &[0, 2], slow_disk: Some(0), may_crash: Some(0), ..PLAIN });
 }
