@@ -108,6 +108,22 @@ mod tests {
     }
 
     #[test]
+    fn the_backtraces_of_this_toolchain_are_recognised() {
+        // The test starts itself with this variable.
+        const PANICS: &str = "QLAB_TEST_PANICS";
+        assert!(std::env::var_os(PANICS).is_none(), "the message");
+        for style in ["1", "full"] {
+            let output = std::process::Command::new(std::env::current_exe().unwrap())
+                .args(["the_backtraces_of_this_toolchain", "--nocapture"])
+                .envs([(PANICS, "1"), ("RUST_BACKTRACE", style)])
+                .output();
+            let log = String::from_utf8(output.unwrap().stderr).unwrap();
+            assert_ne!(log.lines().last(), Some("the message"), "there is no backtrace");
+            assert_eq!(without_backtraces(log.lines()).last(), Some("the message"), "{log}");
+        }
+    }
+
+    #[test]
     fn log_lines_above_the_limit_per_second_are_counted_and_not_written() {
         let mut kind = Kind::default();
         let written = (0..1_000).filter(|_| kind.admit(3).0).count();
