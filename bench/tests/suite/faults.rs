@@ -189,7 +189,7 @@ fn kill_all_replicas(system: System) {
         if call == 20 {
             (0..fleet.replicas()).for_each(|node| fleet.signal(node, Signal::Kill).unwrap());
             (0..fleet.replicas()).for_each(|node| fleet.begin_restart(node).unwrap());
-            (0..fleet.replicas()).for_each(|node| while !fleet.restarted(node).unwrap() {});
+            (0..fleet.replicas()).for_each(|node| wait_until("a restart", || fleet.restarted(node).unwrap()));
         }
     });
 }
