@@ -16,7 +16,7 @@
 //! `network`.
 //!
 //! The record does not say which peers formed a quorum. The analysis takes the peers that stalled least. That is wrong for a peer that is
-//! cut off, or that a thrifty leader leaves out. For `dynamo`, the quorum is the larger of R and W.
+//! cut off, that a thrifty leader leaves out, or whose sync outlasts the record. For `dynamo`, the quorum is the larger of R and W.
 //!
 //! The round trips between real host machines are not known, so a stall during one of them counts as its cause.
 
