@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use qlab_report::Run;
+use qlab_report::columns::read_cells;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -126,13 +127,17 @@ fn what_git_does_not_have_gets_one_sentence_that_names_what_it_has() {
 #[test]
 fn a_run_that_was_killed_has_tables_a_page_and_an_export() {
     let out = ClusterDir::new();
-    let flags = "run --system unreplicated --keys 10 --load closed:1,closed:4 --read-fraction 0.5 --warmup 0s --measure 200ms --repeats 100";
+    let flags = "run --system unreplicated --durability memory --keys 10 --load closed:1,closed:4 --read-fraction 0.5 --warmup 0s --measure 200ms --repeats 100";
     let mut child = qlab(flags, out.path()).spawn().unwrap();
     let mut dir = PathBuf::new();
-    wait_until("three rows", || {
+    // A window in which the machine stalls has too few answers for a median, which the chart of latency needs.
+    wait_until("two medians of each load", || {
         let below = |dir: PathBuf| Some(fs::read_dir(dir).ok()?.next()?.ok()?.path());
         dir = below(out.path().join("runs/command-line")).and_then(below).unwrap_or_default();
-        fs::read_to_string(dir.join("cells.csv")).is_ok_and(|cells| cells.lines().count() > 3)
+        let cells = read_cells(&fs::read(dir.join("cells.csv")).unwrap_or_default()[..]).unwrap_or_default();
+        let medians =
+            |load| cells.iter().filter(|it| it.load == load && it.response_ns.p50.is_some()).count();
+        medians("closed:1") >= 2 && medians("closed:4") >= 2
     });
     child.kill().unwrap();
     child.wait().unwrap();
