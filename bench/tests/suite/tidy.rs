@@ -278,6 +278,21 @@ fn tests_run_every_debug_assertion() {
 }
 
 #[test]
+fn the_wrapper_of_rustc_changes_only_test_programs_of_the_dev_profile() {
+    for (package, flags, added) in [
+        ("qlab-raft", "--test --out-dir target/debug/deps -L x", " -C opt-level=0"),
+        ("qlab-raft", "--test --out-dir target/release/deps -L x", ""),
+        ("qlab-raft", "--crate-type lib --out-dir target/debug/deps -L x", ""),
+        ("qlab-raft", "--crate-type lib --out-dir target/release/deps -L x", ""),
+        ("qlab-simulator", "--test --out-dir target/debug/deps -L x", ""),
+    ] {
+        let mut wrapper = std::process::Command::new(in_repository(".cargo/rustc.sh"));
+        let output = wrapper.env("CARGO_PKG_NAME", package).arg("echo").args(flags.split(' ')).output();
+        assert_eq!(crate::text(&output.unwrap().stdout), format!("{flags}{added}\n"));
+    }
+}
+
+#[test]
 fn every_package_carries_the_licences() {
     let mut faults = Vec::new();
     for (package, licence) in PACKAGES.iter().flat_map(|package| LICENCES.map(|licence| (package, licence))) {

@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 fn an_interrupted_campaign_ends_at_once_and_prints_its_results() {
     // A background job of a shell inherits that SIGINT is ignored.
     let mut command = Command::new("env");
-    command.args(["--default-signal=INT", env!("CARGO_BIN_EXE_qlab-sim")]);
+    command.args(["--default-signal=INT", &std::env::var("CARGO_BIN_EXE_qlab-sim").unwrap()]);
     let mut child = command.args(["pbft", "--seeds", "0..10000000"]).stdout(Stdio::piped()).spawn().unwrap();
     let status = format!("/proc/{}/status", child.id());
     let handles_sigint = || {

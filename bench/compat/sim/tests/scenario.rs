@@ -12,7 +12,11 @@ fn a_scenario_keeps_its_text_if_it_cannot_be_rewritten() {
     fs::write(&path, SCENARIO).unwrap();
     let rewrite = |limit: &str| {
         let script = format!("{limit} exec \"$0\" --scenario \"$1\" --rewrite");
-        Command::new("sh").args(["-c", &script, env!("CARGO_BIN_EXE_qlab-sim")]).arg(&path).output().unwrap()
+        Command::new("sh")
+            .args(["-c", &script, &std::env::var("CARGO_BIN_EXE_qlab-sim").unwrap()])
+            .arg(&path)
+            .output()
+            .unwrap()
     };
     // Every write fails, as on a full disk.
     assert!(!rewrite("trap '' XFSZ; ulimit -f 0;").status.success());
@@ -24,7 +28,7 @@ fn a_scenario_keeps_its_text_if_it_cannot_be_rewritten() {
 #[test]
 fn a_scenario_is_found_by_its_path_in_earlier_releases() {
     let run = |folder: &Path, name: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_qlab-sim"));
+        let mut command = Command::new(std::env::var("CARGO_BIN_EXE_qlab-sim").unwrap());
         command.args(["--scenario", &format!("bench/simulator/scenarios/{name}")]);
         let output = command.current_dir(folder).output().unwrap();
         (output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap())
