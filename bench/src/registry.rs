@@ -5,10 +5,8 @@ use std::sync::OnceLock;
 use qlab_engine::Subject;
 use qlab_engine::subject::contradiction;
 use qlab_node::entry::{self, Entry};
-use qlab_node::internal::awaited_peers;
-use qlab_node::systems::NAMES;
-use qlab_node::with_system;
-use qlab_system::{About, Counter, Formulas, Options, OptionsError, System};
+use qlab_node::internal::{Hooks, Variant};
+use qlab_system::{About, Counter, Options, System};
 
 /// The flags of the command line list the systems, and clap makes their parsers without any argument. So a process has one registry.
 static INSTALLED: OnceLock<Registry> = OnceLock::new();
@@ -17,42 +15,13 @@ static INSTALLED: OnceLock<Registry> = OnceLock::new();
 #[derive(Clone, Debug)]
 pub struct Registry {
     entries: Vec<Entry>,
-    /// By the place of the entry. Programs build entries, so these get no further field.
+    /// By the place of the entry.
     hooks: Vec<Hooks>,
-}
-
-/// The functions of a system that its [`Entry`] lacks.
-#[derive(Clone, Copy, Debug)]
-struct Hooks {
-    awaited_peers: fn(&Options, usize) -> Result<usize, OptionsError>,
-    variant: fn(Options) -> Option<Variant>,
-}
-
-/// The variant of a protocol that its options choose.
-pub(crate) struct Variant {
-    pub(crate) formulas: Formulas,
-    pub(crate) options_in_formulas: &'static [&'static str],
-    pub(crate) rotates_leader: bool,
-}
-
-impl Hooks {
-    fn of<S: System>() -> Self {
-        let variant = |options: Options| {
-            let config: S::Config = options.try_into().ok()?;
-            Some(Variant {
-                formulas: S::formulas(&config),
-                options_in_formulas: S::OPTIONS_IN_FORMULAS,
-                rotates_leader: S::rotates_leader(&config),
-            })
-        };
-        Self { awaited_peers: awaited_peers::<S>, variant }
-    }
 }
 
 /// The built-in systems.
 pub fn builtin() -> Registry {
-    let of = |name: &&str| with_system!(*name, S => Hooks::of::<S>());
-    Registry { entries: entry::builtin(), hooks: NAMES.iter().filter_map(of).collect() }
+    Registry { entries: entry::builtin(), hooks: Hooks::builtin() }
 }
 
 impl Registry {
@@ -110,8 +79,8 @@ impl Registry {
     }
 
     /// `None` for an unknown system or options that cannot be read.
-    pub(crate) fn variant(&self, name: &str, options: Options) -> Option<Variant> {
-        (self.hooks(name)?.variant)(options)
+    pub(crate) fn variant(&self, name: &str, options: &Options) -> Option<Variant> {
+        (self.hooks(name)?.variant)(options).ok()
     }
 
     fn hooks(&self, name: &str) -> Option<Hooks> {
@@ -121,7 +90,8 @@ impl Registry {
 
 #[cfg(test)]
 mod tests {
-    use qlab_node::systems::Raft;
+    use qlab_node::systems::{NAMES, Raft};
+    use qlab_node::with_system;
 
     use super::*;
 

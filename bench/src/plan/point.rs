@@ -7,6 +7,7 @@ use qlab_loadgen::keys::KeyDistribution;
 use qlab_loadgen::mix::Mix;
 use qlab_loadgen::values::ValueSizes;
 use qlab_node::entry::{Configured, Entry};
+use qlab_node::internal::Variant;
 use qlab_report::cell::{OBJECTIVE, ROTATING_ROLES, UNKNOWN_DURABILITY};
 use qlab_report::objective::Objective;
 use qlab_report::place::{Place, Step};
@@ -19,7 +20,7 @@ use super::{
     Fault, Kind, Load, Machine, Placement, Preset, Running, Scalar, Schedule, Sites, Slo, Subject, System,
     earlier,
 };
-use crate::registry::{Registry, Variant};
+use crate::registry::Registry;
 
 /// Characters that would break the tables and the tags of histograms.
 pub(super) const NOT_IN_NAMES: [char; 4] = [' ', ',', '|', '\n'];
@@ -153,7 +154,7 @@ impl Point {
 
     /// The variant of its protocol; `None` for a system from outside.
     pub(crate) fn variant(&self) -> Option<Variant> {
-        Registry::installed().variant(self.system.name(), self.options())
+        Registry::installed().variant(self.system.name(), &self.options())
     }
 
     /// Whether its replicas lead in turn, so that no role lasts.

@@ -14,20 +14,11 @@
 pub mod byzantine;
 mod compat;
 pub mod entry;
+#[doc(hidden)]
+pub mod internal;
 pub mod keys;
 mod options;
 pub mod process;
 pub mod systems;
 
 pub use compat::{Tamper, clock, config, control};
-
-/// For the laboratory only: any release may change these items.
-#[doc(hidden)]
-pub mod internal {
-    use qlab_system::{Options, OptionsError, System};
-
-    /// [`System::awaited_peers`] with these options.
-    pub fn awaited_peers<S: System>(options: &Options, replicas: usize) -> Result<usize, OptionsError> {
-        Ok(S::awaited_peers(&crate::options::configure::<S>(options, replicas)?, replicas))
-    }
-}
