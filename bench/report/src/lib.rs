@@ -16,7 +16,8 @@
 //! | `book` | the generated blocks and charts of the documents, and whether they are stale | [`book`] |
 //!
 //! Trade-offs: folders are append-only and small, so readers load a whole run into memory. The CSV is the source of all tables
-//! and has every parameter as a column. This makes it wide, and no other source is needed.
+//! and has every parameter as a column. This makes it wide, and no other source is needed. The workspace compiles this crate without
+//! optimisation, which shortens the first build; work on whole histograms therefore goes through `qlab_statistics::histograms`.
 
 mod analysis;
 pub mod book;

@@ -2,6 +2,8 @@
 
 #![forbid(unsafe_code)]
 
+#[doc(hidden)]
+pub mod histograms;
 pub mod spread;
 
 use std::ops::RangeInclusive;

@@ -4,6 +4,7 @@ use std::{fmt, str::FromStr, time::Duration};
 
 use hdrhistogram::Histogram;
 use qlab_input::{duration, share, written_duration};
+use qlab_statistics::histograms;
 
 use crate::Cell;
 use crate::format::{cell::OBJECTIVE, numbers::nanoseconds, quantiles::SAMPLES_BEYOND_MIN};
@@ -60,7 +61,7 @@ impl Objective {
     /// The quantile that the objective limits, of response times that count as `samples`; `None` if they are too few.
     pub fn quantile_of(self, responses: &Histogram<u64>, samples: u64) -> Option<u64> {
         let is_known = samples.saturating_mul(MILLION - self.per_million) >= SAMPLES_BEYOND_MIN * MILLION;
-        is_known.then(|| responses.value_at_quantile(self.per_million as f64 / MILLION as f64))
+        is_known.then(|| histograms::value_at_quantile(responses, self.per_million as f64 / MILLION as f64))
     }
 
     /// The response time that the objective limits. If there were too few operations for the quantile, it is the longest one: no quantile

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
+use qlab_statistics::histograms;
 
 use super::{
     ChartError,
@@ -28,8 +29,10 @@ pub(super) fn chart(cell: &str, records: &[LatencyRecord]) -> Result<Chart, Char
         records.iter().filter(|record| record.kind == LatencyKind::Response && record.key.cell == cell);
     for record in responses {
         match systems.get_mut(&record.key.system[..]) {
-            None => _ = systems.insert(&record.key.system, record.histogram.clone()),
-            Some(all) => all.add(&record.histogram).map_err(|error| ChartError(error.to_string()))?,
+            None => _ = systems.insert(&record.key.system, histograms::copy(&record.histogram)),
+            Some(all) => {
+                histograms::add(all, &record.histogram).map_err(|error| ChartError(error.to_string()))?
+            }
         }
     }
     let lines: BTreeMap<&str, Vec<(f64, f64)>> =
@@ -63,7 +66,8 @@ pub(super) fn chart(cell: &str, records: &[LatencyRecord]) -> Result<Chart, Char
 fn line(histogram: &Histogram<u64>) -> Vec<(f64, f64)> {
     let rarest = histogram.len() as f64 / SAMPLES_BEYOND_MIN as f64;
     let rarities = (0..).map(|step| 10_f64.powf(f64::from(step) / f64::from(POINTS_PER_NINE)));
-    let point = |rarity: f64| (rarity, histogram.value_at_quantile(1.0 - 1.0 / rarity).max(1) as f64);
+    let point =
+        |rarity: f64| (rarity, histograms::value_at_quantile(histogram, 1.0 - 1.0 / rarity).max(1) as f64);
     rarities.take_while(|rarity| *rarity <= rarest).map(point).collect()
 }
 

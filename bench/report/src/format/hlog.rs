@@ -7,11 +7,9 @@ use std::{io, time::Duration};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use hdrhistogram::{
     Histogram,
-    serialization::{
-        Deserializer, Serializer, V2DeflateSerializer,
-        interval_log::{IntervalLogIterator, LogEntry, LogIteratorError},
-    },
+    serialization::interval_log::{IntervalLogIterator, LogEntry, LogIteratorError},
 };
+use qlab_statistics::histograms;
 
 use crate::{Cell, CellKey, Quantiles};
 
@@ -62,15 +60,10 @@ impl LatencyKind {
     /// A histogram of this kind, with the precision that it has in the log and in its row. The two parts of the response time are
     /// rounded up by less than 1 %. The other kinds are unchanged.
     pub fn stored(self, recorded: &Histogram<u64>) -> Histogram<u64> {
-        if !matches!(self, Self::Service | Self::Lag) {
-            return recorded.clone();
+        match self {
+            Self::Service | Self::Lag => histograms::round(recorded, PART_DIGITS),
+            _ => histograms::copy(recorded),
         }
-        // A histogram that is read from a log does not grow. It needs the original bounds to be merged with others.
-        let mut rounded = Histogram::new_with_bounds(recorded.low(), recorded.high(), PART_DIGITS)
-            .expect("the bounds are valid");
-        rounded.auto(true);
-        rounded.add(recorded).expect("the histogram grows");
-        rounded
     }
 }
 
@@ -115,14 +108,13 @@ pub enum HlogError {
 /// Writes an interval log line by line.
 pub struct HlogWriter<W> {
     output: W,
-    serializer: V2DeflateSerializer,
 }
 
 impl<W: io::Write> HlogWriter<W> {
     /// Writes the header.
     pub fn new(mut output: W) -> Result<Self, HlogError> {
         output.write_all(HEADER.as_bytes())?;
-        Ok(Self { output, serializer: V2DeflateSerializer::new() })
+        Ok(Self { output })
     }
 
     /// Writes a line that readers skip.
@@ -133,9 +125,8 @@ impl<W: io::Write> HlogWriter<W> {
     /// Writes one histogram and flushes it to the kernel.
     pub fn write(&mut self, record: &LatencyRecord) -> Result<(), HlogError> {
         let tag = tag(record)?;
-        let mut bytes = Vec::new();
-        let serialized = self.serializer.serialize(&record.histogram, &mut bytes);
-        serialized.map_err(|error| HlogError::Histogram { position: 0, reason: error.to_string() })?;
+        let bytes = histograms::encode(&record.histogram)
+            .map_err(|error| HlogError::Histogram { position: 0, reason: error.to_string() })?;
         writeln!(
             self.output,
             "Tag={tag},{:.3},{:.3},{:.3},{}",
@@ -160,16 +151,14 @@ fn tag(record: &LatencyRecord) -> Result<String, HlogError> {
 
 /// Reads a whole log. Times are restored to the millisecond.
 pub fn read_hlog(log: &[u8]) -> Result<Vec<LatencyRecord>, HlogError> {
-    let mut deserializer = Deserializer::new();
     let entries = IntervalLogIterator::new(log)
         .filter(|entry| !matches!(entry, Ok(LogEntry::StartTime(_) | LogEntry::BaseTime(_))));
-    entries.enumerate().map(|(position, entry)| read_entry(position + 1, entry, &mut deserializer)).collect()
+    entries.enumerate().map(|(position, entry)| read_entry(position + 1, entry)).collect()
 }
 
 fn read_entry(
     position: usize,
     entry: Result<LogEntry<'_>, LogIteratorError>,
-    decoder: &mut Deserializer,
 ) -> Result<LatencyRecord, HlogError> {
     let bad = |reason: &str| HlogError::Histogram { position, reason: reason.to_owned() };
     let Ok(LogEntry::Interval(interval)) = entry else { return Err(bad("the line is not an interval")) };
@@ -177,7 +166,7 @@ fn read_entry(
     let (key, class, kind) =
         read_tag(tag.as_str()).ok_or_else(|| bad("its tag is not cell|system|round|class|kind"))?;
     let bytes = STANDARD.decode(interval.encoded_histogram()).map_err(|error| bad(&error.to_string()))?;
-    let histogram = decoder.deserialize(&mut &bytes[..]).map_err(|error| bad(&error.to_string()))?;
+    let histogram = histograms::decode(&bytes).map_err(|error| bad(&error.to_string()))?;
     Ok(LatencyRecord {
         key,
         class,
@@ -216,9 +205,9 @@ pub(crate) fn merged(
 ) -> Option<Histogram<u64>> {
     let keys: Vec<CellKey> = cells.iter().map(|cell| cell.key()).collect();
     let mut own = records.iter().filter(|it| is_wanted(it) && keys.contains(&it.key));
-    let mut merged = own.next()?.histogram.clone();
+    let mut merged = histograms::copy(&own.next()?.histogram);
     merged.auto(true);
-    own.for_each(|record| merged.add(&record.histogram).expect("the histogram grows"));
+    own.for_each(|record| histograms::add(&mut merged, &record.histogram).expect("the histogram grows"));
     Some(merged)
 }
 

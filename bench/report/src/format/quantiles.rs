@@ -1,6 +1,7 @@
 //! Quantiles of a histogram, absent if there are too few samples.
 
 use hdrhistogram::Histogram;
+use qlab_statistics::histograms;
 use serde::{Deserialize, Serialize};
 
 /// Minimum number of samples beyond a quantile: q is known only when n·(1−q) is at least this.
@@ -35,7 +36,8 @@ impl Quantiles {
     /// Reads the quantiles from a histogram whose values count as only `count` samples.
     pub fn of_samples(histogram: &Histogram<u64>, count: u64) -> Self {
         let at = |per_mille| {
-            is_known(count, per_mille).then(|| histogram.value_at_quantile(per_mille as f64 / 1000.0))
+            is_known(count, per_mille)
+                .then(|| histograms::value_at_quantile(histogram, per_mille as f64 / 1000.0))
         };
         let max = (count > 0).then(|| histogram.max());
         Self { p50: at(500), p90: at(900), p99: at(990), p999: at(999), max, count }

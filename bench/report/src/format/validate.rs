@@ -9,6 +9,7 @@ use std::{
 };
 
 use hdrhistogram::Histogram;
+use qlab_statistics::histograms;
 
 use crate::format::{
     added::Added,
@@ -266,11 +267,11 @@ fn histogram_problems(run: &Run) -> Result<Vec<String>, RunError> {
     let mut responses_to_writes = BTreeMap::new();
     for record in run.latencies()? {
         if (record.kind, &record.class[..]) == (LatencyKind::Response, WRITES) {
-            responses_to_writes.insert(record.key.clone(), record.histogram.clone());
+            responses_to_writes.insert(record.key.clone(), histograms::copy(&record.histogram));
         }
         let at = (record.key.clone(), record.kind);
         if let Some(sum) = merged.get_mut(&at) {
-            if sum.add(&record.histogram).is_err() {
+            if histograms::add(sum, &record.histogram).is_err() {
                 problems.push(format!("{HLOG_FILE}: {}: histograms that cannot be merged", record.key));
             }
         } else {
@@ -294,7 +295,8 @@ fn histogram_problems(run: &Run) -> Result<Vec<String>, RunError> {
                 Quantiles::of_samples(&histogram, samples(histogram.len(), per_request))
             };
             let is_visibility = kind == LatencyKind::Visible && row.count > 0;
-            let responses = || responses_to_writes.get(&cell.key()).filter(|_| is_visibility).cloned();
+            let responses =
+                || responses_to_writes.get(&cell.key()).filter(|_| is_visibility).map(histograms::copy);
             let log =
                 merged.remove(&(cell.key(), kind)).or_else(responses).map(quantiles).unwrap_or_default();
             if log != row {
