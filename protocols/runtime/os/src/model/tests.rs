@@ -123,9 +123,15 @@ fn datagrams_leave_after_the_work_before_them_and_wait_for_both_links() {
 #[test]
 fn writers_share_the_bandwidth_and_the_syncs_of_a_disk() {
     let ends = |hardware, bytes| {
-        run(hardware, 0, || {
-            [0, 0, 1].map(|seat| start(seat, move || disk::write_synced(bytes, false))).map(Timed::seconds)
-        })
+        let writer = |(seat, delay)| {
+            start(seat, move || {
+                sleep(delay);
+                disk::write_synced(bytes, false);
+            })
+        };
+        // Of two writers that begin together, the real times of their steps decide which reaches the disk first.
+        let writers = [(0, Duration::ZERO), (0, SECOND / 4), (1, Duration::ZERO)];
+        run(hardware, 0, || writers.map(writer).map(Timed::seconds))
     };
     assert_eq!(ends(three(), 4000), [6.0, 10.0, 6.0]);
     let mut limited = three();
