@@ -69,7 +69,7 @@ pub struct Spec {
     pub cooldown: Duration,
     /// Length of the recorder's slices: one second, less in fault runs.
     pub slice: Duration,
-    /// Longest time until all connections and sessions are open.
+    /// Longest time at the start in which no further session opens.
     pub connect_timeout: Duration,
     /// Time without an answer after which a command is sent again, to another replica.
     pub timeout: Duration,

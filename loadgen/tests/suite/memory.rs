@@ -5,14 +5,17 @@ use std::collections::BTreeSet;
 use std::future::pending;
 use std::time::Duration;
 
-use qlab_kernel::Request;
+use qlab_kernel::{NodeId, Request};
+use qlab_loadgen::driver::Retry;
 use qlab_loadgen::history::{End, Kind};
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec, run};
 use qlab_loadgen::share::Share;
+use qlab_loadgen::target::{Event, Target};
 use qlab_loadgen::targets::memory::{Engine, Memory, Store};
 use qlab_machines::Answers;
 use tokio::sync::{Notify, mpsc, watch};
+use tokio::time::{Interval, interval};
 
 use crate::block_on;
 
@@ -192,6 +195,65 @@ fn execute_and_stop(
     };
     let in_time = async { tokio::time::timeout(STOP_TIMEOUT, run(target, spec, observe, stop)).await };
     block_on(in_time).expect("the run ends soon after the stop")
+}
+
+/// A store whose connections come up one after the other, each after a pause. Only the first `up_max` do.
+struct SlowStart {
+    memory: Memory<Store>,
+    pauses: Interval,
+    up: usize,
+    up_max: usize,
+}
+
+impl Target for SlowStart {
+    fn retry(&self) -> Retry {
+        self.memory.retry()
+    }
+
+    fn links(&self) -> usize {
+        self.memory.links()
+    }
+
+    fn send(&mut self, link: usize, request: Request) {
+        self.memory.send(link, request);
+    }
+
+    fn redirect(&mut self, link: usize, leader: Option<NodeId>) {
+        self.memory.redirect(link, leader);
+    }
+
+    async fn receive(&mut self, events: &mut Vec<Event>) {
+        tokio::select! {
+            biased;
+            () = self.memory.receive(events) => events.retain(|it| !matches!(it, Event::Up { link } if *link >= self.up)),
+            _ = self.pauses.tick(), if self.up < self.up_max => {
+                events.push(Event::Up { link: self.up });
+                self.up += 1;
+            }
+        }
+    }
+}
+
+/// Runs with 25 connections, of which `up_max` come up, ten in a second.
+fn start_slowly(up_max: usize, connect_timeout: Duration) -> Result<Outcome, RunError> {
+    let spec = Spec { sessions: 25, connect_timeout, ..spec("closed:25", "a") };
+    block_on(async {
+        let (memory, pauses) = (Memory::new(Store::default(), 25), interval(Duration::from_millis(100)));
+        run(SlowStart { memory, pauses, up: 0, up_max }, &spec, |_, _| {}, pending()).await
+    })
+}
+
+#[test]
+fn a_run_waits_beyond_its_timeout_while_further_sessions_open() {
+    assert!(start_slowly(25, Duration::from_secs(2)).unwrap().verified);
+}
+
+#[test]
+fn a_run_fails_once_no_further_session_opens() {
+    for up_max in [0, 3] {
+        let error = start_slowly(up_max, Duration::from_millis(300)).unwrap_err();
+        assert!(matches!(error, RunError::NotReady { sessions: 25, .. }), "{error}");
+    }
 }
 
 #[test]
