@@ -3,6 +3,7 @@
 //! A code block whose first line ends with `file=NAME` becomes that file for the commands after it. A command must succeed unless its
 //! comment has `exit code N`.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -76,7 +77,7 @@ fn shell(script: &str, zeroth: &Path, dir: &Path) -> std::process::Output {
 
 #[test]
 fn the_commands_in_the_documents_work() {
-    let mut tried = 0;
+    let (mut tried, mut doctors) = (0, BTreeSet::new());
     for (path, document) in documents().into_iter().filter(|(_, document)| document.contains("```sh")) {
         let dir = tempfile::tempdir().unwrap();
         let made = shell(SET_UP, &in_repository(""), dir.path());
@@ -90,6 +91,12 @@ fn the_commands_in_the_documents_work() {
             // A block that changes the folder is about the example, which `.ci/run` builds.
             for line in content.lines().filter(|_| kind == "sh" && !content.starts_with("cd ")) {
                 let Some(command) = trial(line, dir.path()) else { continue };
+                // These take seconds, and their trials can differ only in the folder.
+                if line.starts_with("qlab doctor")
+                    && !doctors.insert(command.replace(dir.path().to_str().unwrap(), ""))
+                {
+                    continue;
+                }
                 let output = shell(&command, Path::new(env!("CARGO_BIN_EXE_qlab")), dir.path());
                 let expected =
                     line.split_once("exit code ").map_or(0, |(_, code)| code[..1].parse().unwrap());

@@ -191,27 +191,28 @@ fn the_unreplicated_server_breaks_no_law_in_a_swarm() {
 fn systems_without_a_leader_break_no_law_in_a_swarm_and_every_fault_and_event_occurs() {
     for system in systems::NAMES {
         with_system!(*system, S => {
-            if S::ABOUT.leader == Leader::None && S::ABOUT.replicas > 1 && S::ABOUT.keys != Keys::Nothing {
-                swarm_without_leader::<S>();
+            // Gossip has a test of its own.
+            let is_store = S::ABOUT.replicas > 1 && S::ABOUT.keys != Keys::Nothing;
+            if S::ABOUT.leader == Leader::None && is_store && S::NAME != GossipStore::NAME {
+                expect_without_leader::<S>(&swarm::<S>(0..500));
             }
         });
     }
 }
 
-fn swarm_without_leader<S: Subject>() {
-    let summary = swarm::<S>(0..500);
-    expect_faults_except::<S>(&[], &summary);
+fn expect_without_leader<S: Subject>(summary: &Summary) {
+    expect_faults_except::<S>(&[], summary);
     expect_events::<S>(
-        &summary,
+        summary,
         &[JOURNAL_EVENTS, LASTING_EVENTS, &["writes that a full store refused"]].concat(),
     );
     let [some, none] =
         ["refused writes and executed others", "executed no write"].map(|it| summary.marks.count(it));
     assert!(some > 2 * none, "{}: small stores execute writes in {some} worlds, and none in {none}", S::NAME);
     if S::LOCAL_SESSIONS {
-        expect_events::<S>(&summary, &["sessions expired"]);
+        expect_events::<S>(summary, &["sessions expired"]);
     }
-    expect_operations::<S>(&summary, 20_000);
+    expect_operations::<S>(summary, 20_000);
 }
 
 #[test]
@@ -227,6 +228,7 @@ fn gossip_breaks_no_law_in_a_swarm_and_every_fault_and_event_occurs() {
         "started from a journal",
     ];
     expect_events::<GossipStore>(&summary, &events);
+    expect_without_leader::<GossipStore>(&summary.merge(swarm::<GossipStore>(300..500)));
 }
 
 #[test]
