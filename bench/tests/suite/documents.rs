@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::{hosts, in_repository, text};
+use crate::{ClusterDir, hosts, in_repository, text};
 
 /// Makes the folder in which the commands of a document run: a repository with two revisions, each of which adds one of the pair of
 /// sample runs, and the scenarios. `$0` is the root of this repository.
@@ -91,12 +91,12 @@ fn the_commands_in_the_documents_work() {
             // A block that changes the folder is about the example, which `.ci/run` builds.
             for line in content.lines().filter(|_| kind == "sh" && !content.starts_with("cd ")) {
                 let Some(command) = trial(line, dir.path()) else { continue };
-                // These take seconds, and their trials can differ only in the folder.
-                if line.starts_with("qlab doctor")
-                    && !doctors.insert(command.replace(dir.path().to_str().unwrap(), ""))
-                {
+                // These load the processors and the disk for seconds, and their trials can differ only in the folder.
+                let is_doctor = line.starts_with("qlab doctor");
+                if is_doctor && !doctors.insert(command.replace(dir.path().to_str().unwrap(), "")) {
                     continue;
                 }
+                let _processors = is_doctor.then(ClusterDir::uncrowded);
                 let output = shell(&command, Path::new(env!("CARGO_BIN_EXE_qlab")), dir.path());
                 let expected =
                     line.split_once("exit code ").map_or(0, |(_, code)| code[..1].parse().unwrap());

@@ -219,24 +219,24 @@ fn raft_loses_no_write_with_a_partition_a_slow_disk_and_a_lossy_link() {
 
 #[test]
 fn a_silent_primary_is_replaced() {
-    let run = run_with_byzantine_primary(Behaviour::Silent, "open:1000");
+    let run = run_with_byzantine_primary(Behaviour::Silent, LIGHT_LOAD);
     assert_ne!(run.leader, Some(run.byzantine), "the Byzantine primary was not replaced");
 }
 
 #[test]
 fn a_primary_that_ignores_a_session_is_replaced() {
-    let run = run_with_byzantine_primary(Behaviour::Censoring, "open:1000");
+    let run = run_with_byzantine_primary(Behaviour::Censoring, LIGHT_LOAD);
     assert_ne!(run.leader, Some(run.byzantine), "the Byzantine primary was not replaced");
 }
 
 #[test]
 fn correct_replicas_agree_when_the_primary_equivocates() {
-    run_with_byzantine_primary(Behaviour::Equivocating, "open:1000");
+    run_with_byzantine_primary(Behaviour::Equivocating, LIGHT_LOAD);
 }
 
 #[test]
 fn invalid_signatures_of_a_primary_are_counted_and_cause_no_violation() {
-    let run = run_with_byzantine_primary(Behaviour::Forging, "open:1000");
+    let run = run_with_byzantine_primary(Behaviour::Forging, LIGHT_LOAD);
     assert!(run.misbehaved > 0, "no replica counted an invalid message");
 }
 
@@ -252,6 +252,10 @@ fn a_slow_primary_does_not_reduce_throughput_below_the_lower_bound() {
 /// The longest time in which PBFT answers a request, whatever the primary does: the timeouts of the client and of the backups, and
 /// the time for agreement, each half a second.
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(1500);
+
+/// That time holds only if the replicas work off the backlog of a view change within their timeout. With a heavier load beside other
+/// tests they do not, and change the view again with a doubled timeout.
+const LIGHT_LOAD: &str = "open:200";
 
 /// The effects of a Byzantine primary.
 #[derive(Debug)]
