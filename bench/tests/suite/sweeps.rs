@@ -59,14 +59,16 @@ fn wrong_lists_and_objectives_are_refused_with_the_cause() {
 #[test]
 fn a_missed_objective_and_an_invalid_row_decide_the_exit_code_and_the_last_line() {
     let dir = ClusterDir::new();
-    let plan = "name = 'x'\nwarmup = '0s'\nmeasure = '300ms'\n[[cell]]\nname = 'a'\nsystem = 'unreplicated'\nkeys = 10\nload = 'open:200'\n";
+    // Beside other tests, one sync can outlast the window.
+    let plan = "name = 'x'\nwarmup = '0s'\nmeasure = '300ms'\n[[cell]]\nname = 'a'\nsystem = 'unreplicated'\n\
+                durability = 'memory'\nkeys = 10\nload = 'open:200'\n";
     fs::write(dir.path().join("plain.toml"), plan).unwrap();
     fs::write(dir.path().join("slo.toml"), format!("{plan}slo = ['p50=1us', 'failed=0']\n")).unwrap();
     // The load generator has no room for these operations.
     let invalid = "plain.toml --load open:5M --connections 1";
     for (arguments, code, words) in [
         ("slo.toml", 1, "an objective is missed: 1 unreplicated a: p50=1us is missed: it is"),
-        ("slo.toml --slo p50=10s --slo throughput=1", 0, "every row keeps its objectives"),
+        ("slo.toml --slo p50=10s --slo throughput=1 --measure 2s", 0, "every row keeps its objectives"),
         (invalid, 0, "a row is INVALID"),
         (&format!("{invalid} --slo throughput=1"), 1, "a row is INVALID"),
     ] {
