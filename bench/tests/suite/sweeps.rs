@@ -59,7 +59,7 @@ fn wrong_lists_and_objectives_are_refused_with_the_cause() {
 #[test]
 fn a_missed_objective_and_an_invalid_row_decide_the_exit_code_and_the_last_line() {
     let dir = ClusterDir::new();
-    // Beside other tests, one sync can outlast the window.
+    // In memory, so that no answer waits for a disk that other tests use.
     let plan = "name = 'x'\nwarmup = '0s'\nmeasure = '300ms'\n[[cell]]\nname = 'a'\nsystem = 'unreplicated'\n\
                 durability = 'memory'\nkeys = 10\nload = 'open:200'\n";
     fs::write(dir.path().join("plain.toml"), plan).unwrap();
