@@ -497,6 +497,8 @@ fn simulations() {
         "must find each",
         seeds.lines().all(|line| found.contains(&line.rsplit_once(" = ").unwrap().0)),
     );
+    let soon = list.figures(&[], "most").into_iter().filter(|seeds| *seeds <= 10.0);
+    list.says("most of them within ten seeds", 2 * soon.count() > found.len());
 }
 
 #[test]

@@ -15,6 +15,8 @@ use qlab_node::{systems, with_system};
 const HEADINGS: &str = "\
 # Which invariant finds which seeded bug?
 
+Simulations find every seeded bug, most of them within ten seeds.
+
 Each row is a [seeded bug](simulations.md#are-the-invariants-able-to-detect-errors), with the [invariant](../protocols/INVARIANTS.md) or
 the assertion (`panic`) that found it. `swarm` means a random subset of the faults in each simulation. The last two columns are the median and
 the largest number of simulations until the bug was found, over five ranges of seeds.
