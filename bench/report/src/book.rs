@@ -4,6 +4,7 @@
 
 mod blocks;
 mod conditions;
+mod confirmation;
 mod drawings;
 mod drift;
 mod grid;

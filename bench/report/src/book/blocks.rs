@@ -13,6 +13,7 @@
 //! | `sites PLAN`, `site-means PLAN` | latencies of clients that are at several sites at once; their means |
 //! | `chart PLAN` | latency over load, if the run has five rounds |
 //! | `capacity PLAN` | the capacities that the run found, with that chart |
+//! | `confirmation PLAN` | each capacity before and after its confirmation in a longer window |
 //! | `overload PLAN` | what the systems did under more than their capacity |
 //! | `answer PLAN CELL` | a sentence: the throughput of each system in that cell, relative to the floor |
 //! | `table PLAN`, `rows PLAN [CELL]` | the most important columns; all columns |
@@ -33,8 +34,8 @@ use std::collections::BTreeSet;
 
 use super::drawings::{self, Drawings, has_faults};
 use super::{
-    CHARTS, Found, conditions, drift, grid, headline::Headline, ladder, newest, newest_runs, partitions,
-    samples, trials,
+    CHARTS, Found, conditions, confirmation, drift, grid, headline::Headline, ladder, newest, newest_runs,
+    partitions, samples, trials,
 };
 use crate::analysis::{bases, capacity::verdicts_in_words, ratios::FLOOR};
 use crate::format::{
@@ -58,8 +59,8 @@ use crate::{
     charts::{self, ChartError, sheet::Sheet, totals},
 };
 
-const UNKNOWN: &str = "unknown block; choose summary, headline, chart, capacity, overload, table, rows, throughput, errors, freshness, \
-                       ratios, regions, sites, site-means, sweep, drift, course, faults or partitions with a PLAN; \
+const UNKNOWN: &str = "unknown block; choose summary, headline, chart, capacity, confirmation, overload, table, rows, throughput, errors, \
+                       freshness, ratios, regions, sites, site-means, sweep, drift, course, faults or partitions with a PLAN; \
                        grid with a PLAN, a PARAMETER and a FIGURE; answer, ladder, cost or settings with a PLAN and a CELL; \
                        campaign with a SYSTEM; study with a NAME; or runs, campaigns or trials";
 
@@ -176,6 +177,7 @@ impl Document<'_> {
             }
             ["summary"] => (Some("load"), overview()?.table()),
             ["capacity"] => (Some("load"), capacity::layout(cells).ok_or("the run has no capacities")?),
+            ["confirmation"] => (None, confirmation::layout(cells)?),
             ["overload"] => (None, overload::layout(cells)),
             ["ladder", cell] => (None, ladder::layout(&run.manifest, cells, cell)?),
             ["table"] => (Some("spread"), brief(figures::all(cells))),
