@@ -85,7 +85,7 @@ use crate::common::files::{is_path, read_file};
 pub const MAIN_JOB: &str = "comparison";
 
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 39] = [
+const EMBEDDED: [(&str, &str); 40] = [
     (MAIN_JOB, include_str!("../plans/comparison.toml")),
     ("quick", include_str!("../plans/quick.toml")),
     ("floor", include_str!("../plans/floor.toml")),
@@ -96,6 +96,7 @@ const EMBEDDED: [(&str, &str); 39] = [
     ("headline-capacity", include_str!("../plans/headline-capacity.toml")),
     ("headline-faults", include_str!("../plans/headline-faults.toml")),
     ("headline-machines", include_str!("../plans/headline-machines.toml")),
+    ("long-windows", include_str!("../plans/long-windows.toml")),
     ("endurance", include_str!("../plans/endurance.toml")),
     ("scaling", include_str!("../plans/scaling.toml")),
     ("connections", include_str!("../plans/connections.toml")),
@@ -343,8 +344,8 @@ mod tests {
         assert_eq!(
             error,
             "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, \
-             headline, headline-capacity, headline-faults, headline-machines, endurance, scaling, connections, regions, pipelining, \
-             ablation, ablation-capacity, \
+             headline, headline-capacity, headline-faults, headline-machines, long-windows, endurance, scaling, connections, regions, \
+             pipelining, ablation, ablation-capacity, \
              quorum, wan, locks, faults, quorum-faults, outages, partitions, membership, random-faults, byzantine, \
              bft, bft-regions, bft-small, \
              products, products-faults, products-control, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \

@@ -152,6 +152,22 @@ fn speed() {
 }
 
 #[test]
+fn short_windows() {
+    let page = Page::read("speed");
+    let mut measured = page.figures(&[], "kept");
+    let predicted = measured.split_off(page.entries(&[], MEASURED).len());
+    measured.sort_by(f64::total_cmp);
+    let lost_percent = |kept: f64| (100.0 * (1.0 - kept)).round() as u32;
+    page.says("typically loses a tenth", (9..=11).contains(&lost_percent(measured[measured.len() / 2])));
+    page.says("unreplicated 30 %", lost_percent(page.figure(&["unreplicated"], "kept")) == 30);
+    page.says("replicated systems lose up to 21 %", lost_percent(measured[1]) == 21);
+    page.says("lose up to 11 %", predicted.into_iter().map(lost_percent).max() == Some(11));
+    let gain = |system| page.figure(&[system], "capacity/s for 1 s") / page.figure(&[system], PREDICTED);
+    page.says("above the headline's", gain("raft").min(gain("gossip")) > 1.0);
+    page.says("that of PBFT is twice as high", (1.9..2.1).contains(&gain("pbft")));
+}
+
+#[test]
 fn the_front_page() {
     let page = Page::read("../README");
     page.says("about half their rate", have_share(&page, &["gossip"], 0.45..0.6));
