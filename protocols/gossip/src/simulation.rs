@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_engine::draw::{limits, may_fill};
+use qlab_engine::internal::{Load, Reach, extreme_limits};
+use qlab_engine::laws::Verdict;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::{Connectivity, Description, Schedule, Subject, pick};
@@ -27,6 +29,8 @@ impl Subject for GossipStore {
     type Laws = GossipStoreLaws;
 
     const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
+    const REACH: Reach = Reach { appends: false, ..Reach::ALL };
 
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::MUTANTS;
@@ -64,6 +68,14 @@ impl Subject for GossipStore {
 
     fn act(core: &mut Self, now: Time, chance: &mut Pcg32) {
         operate(core.node_mut(), now, chance);
+    }
+
+    fn make_extreme(config: &mut Self::Config, value_bytes: usize, chance: &mut Pcg32) {
+        extreme_limits(&mut config.limits, value_bytes, chance);
+    }
+
+    fn check_memory(core: &Self, load: &Load) -> Verdict {
+        load.check_coordinator(core, 1)
     }
 }
 

@@ -101,7 +101,7 @@ impl Log {
         }
     }
 
-    fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.waiting.bytes() + self.persisted_bytes
     }
 

@@ -6,7 +6,8 @@ mod mutants;
 use std::time::Duration;
 
 use qlab_engine::draw::CHUNK_BYTES;
-use qlab_engine::laws::NoLaws;
+use qlab_engine::internal::{Load, Reach, at_most, extreme_chunk_bytes};
+use qlab_engine::laws::{NoLaws, Verdict};
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::{Connectivity, Description, Subject, pick};
@@ -19,6 +20,8 @@ impl Subject for Unreplicated {
     type Laws = NoLaws;
 
     const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
+    const REACH: Reach = Reach { nodes: &[], ..Reach::ALL };
 
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::MUTANTS;
@@ -42,5 +45,14 @@ impl Subject for Unreplicated {
 
     fn nodes(_: usize) -> usize {
         1
+    }
+
+    fn make_extreme(config: &mut Self::Config, value_bytes: usize, chance: &mut Pcg32) {
+        config.snapshot_log_bytes = pick(chance, &[1, config.snapshot_log_bytes]);
+        config.snapshot_chunk_bytes = extreme_chunk_bytes(config.snapshot_chunk_bytes, value_bytes);
+    }
+
+    fn check_memory(core: &Self, _: &Load) -> Verdict {
+        at_most("bytes of entries", core.log.bytes(), core.config.window_bytes_max)
     }
 }

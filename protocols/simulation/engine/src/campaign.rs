@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rayon::prelude::*;
 
+use crate::extremes::Extremes;
 use crate::faults::{Choice, Tally};
 use crate::laws::Violation;
 use crate::marks::Marks;
@@ -111,7 +112,10 @@ pub fn schedule<S: Subject>(seed: u64, choice: Choice) -> Schedule {
 
 /// The schedule of a seed for one of the system's [variants](Subject::VARIANTS), or for its usual worlds.
 pub fn schedule_of_variant<S: Subject>(seed: u64, choice: Choice, variant: Option<&'static str>) -> Schedule {
-    let mut schedule = Schedule { variant, ..Schedule::of(seed, choice, S::nodes) };
+    let extremes = Extremes::of(seed, S::REACH);
+    let nodes = |drawn| extremes.nodes.unwrap_or_else(|| S::nodes(drawn));
+    let mut schedule = Schedule { variant, ..Schedule::drawn(seed, choice, nodes) };
+    extremes.adapt(&mut schedule);
     S::adapt(&mut schedule);
     if let Some(variant) = Variant::<S>::named(variant) {
         (variant.adapt)(&mut schedule);

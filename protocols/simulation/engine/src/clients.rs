@@ -4,6 +4,7 @@
 //! Where a client needs matching answers of several replicas, it asks the leader that enough replicas name. After a timeout it
 //! asks all replicas, until enough of them name a leader again.
 
+mod appends;
 mod pending_request;
 mod results;
 mod shared_state;
@@ -169,6 +170,9 @@ impl Client {
         chance: &mut Pcg32,
     ) -> Operation {
         let (process, key) = (shared.process(), shared.key(now, chance));
+        if let Some(operation) = shared.appends.as_mut().and_then(|it| it.draw(process, reads, now, chance)) {
+            return operation;
+        }
         if reads {
             return Operation::get(process, key, ABSENT);
         }

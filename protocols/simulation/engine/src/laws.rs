@@ -8,6 +8,7 @@
 //! | G1 | the clients' history | [`g1_linearizability`] |
 //! | G3 | sessions | [`g3_exactly_once`] |
 //! | G5, R15 | applied entries, snapshots | [`g5_chain_hash`] |
+//! | G9 | memory | `g9_memory` |
 //! | L1 … L7 | the lock service, on any protocol | [`locks`] |
 //! | L, W | progress after faults, journals | `world`, `nemesis` |
 //!
@@ -24,6 +25,7 @@ pub mod fresh_reads;
 pub mod g1_linearizability;
 pub mod g3_exactly_once;
 pub mod g5_chain_hash;
+pub(crate) mod g9_memory;
 pub mod locks;
 
 use qlab_kernel::{Lsn, NodeId, Protocol, Request, SessionId, Time};

@@ -62,6 +62,12 @@ impl Marks {
         }
     }
 
+    pub(crate) fn appends(&mut self, history: &History) {
+        let appends =
+            history.operations().iter().filter(|it| it.function == Function::Append && !it.is_unknown());
+        self.add("appends answered", appends.count() as u64);
+    }
+
     pub(crate) fn lock_event(&mut self, lock_event: LockEvent) {
         match lock_event {
             LockEvent::Granted(..) => self.add("locks granted", 1),

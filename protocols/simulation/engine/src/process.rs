@@ -33,6 +33,10 @@ pub(crate) struct Running<P: Protocol> {
     is_committing: bool,
     /// Records for the commit after it.
     later: Vec<(Lsn, P::Record)>,
+    /// Bytes of the records from which it started.
+    pub(crate) recovered_bytes: usize,
+    /// Bytes of the last snapshot that it made.
+    pub(crate) snapshot_bytes: usize,
 }
 
 /// Output of a burst.
@@ -116,11 +120,12 @@ impl<P: Protocol> Running<P> {
         seat: Seat,
         config: &P::Config,
         application: Application,
-        disk: FaultDisk,
+        (disk, segment_bytes): (FaultDisk, u64),
         now: Time,
         output: &mut Output<P>,
     ) -> Result<Self, JournalError> {
-        let (journal, records) = Journal::open(disk, options(seat.me))?;
+        let (journal, records) = Journal::open(disk, JournalOptions { segment_bytes, ..options(seat.me) })?;
+        let recovered_bytes = records.iter().map(|(_, bytes)| bytes.len()).sum();
         let last = journal.durable();
         let records = records.into_iter().map(|(lsn, bytes)| {
             (lsn, P::Record::decode_all(bytes).expect("recovered records can be decoded"))
@@ -134,6 +139,8 @@ impl<P: Protocol> Running<P> {
             uncommitted: false,
             is_committing: false,
             later: Vec::new(),
+            recovered_bytes,
+            snapshot_bytes: 0,
         };
         running.execute_effects(now, output)?;
         Ok(running)
@@ -245,7 +252,12 @@ impl<P: Protocol> Running<P> {
         let observe = |news: News<'_>, chain: &Chain| match news {
             News::Event(event) => events.push(event),
             News::Refused => *refused += 1,
-            news => done.extend(Done::of(news, chain)),
+            news => {
+                if let News::Captured(image) = &news {
+                    self.snapshot_bytes = image.len() as usize;
+                }
+                done.extend(Done::of(news, chain));
+            }
         };
         let served = self.replica.serve(|| now, &mut self.client_answers, observe);
         served.expect("the snapshot that a replica keeps is complete");
@@ -299,6 +311,11 @@ impl Done {
             News::Replied | News::Refused | News::Event(_) => return None,
         })
     }
+}
+
+/// A size of segments that holds the records of a world with such values.
+pub(crate) const fn segment_bytes(value_bytes: usize) -> u64 {
+    if value_bytes > 1 << 10 { 10 * SEGMENT_BYTES } else { SEGMENT_BYTES }
 }
 
 fn options(node: NodeId) -> JournalOptions {

@@ -112,6 +112,10 @@ impl Schedule {
     /// The schedule of a seed. `nodes` turns the drawn number of replicas into one that the system supports.
     #[must_use]
     pub fn of(seed: u64, choice: Choice, nodes: fn(usize) -> usize) -> Self {
+        Self::drawn(seed, choice, nodes)
+    }
+
+    pub(crate) fn drawn(seed: u64, choice: Choice, nodes: impl FnOnce(usize) -> usize) -> Self {
         // A random stream that differs from the world's own.
         let mut chance = Pcg32::seed_from_u64(seed ^ 0x5CED_u64 << 40);
         let faults = choice.draw(&mut chance);

@@ -12,7 +12,9 @@ use rand_pcg::Pcg32;
 
 use crate::connectivity::Connectivity;
 use crate::description::Description;
-use crate::laws::Laws;
+use crate::extremes::Reach;
+use crate::laws::g9_memory::Load;
+use crate::laws::{Laws, Verdict};
 #[cfg(feature = "mutants")]
 use crate::mutants::mutant::Mutant;
 use crate::scenario::outcome::Scenarios;
@@ -64,6 +66,10 @@ pub trait Subject: Protocol + 'static {
     /// Further kinds of worlds, for features that its usual worlds leave off.
     const VARIANTS: &'static [Variant<Self>] = &[];
 
+    /// The extremes of its rare worlds.
+    #[doc(hidden)]
+    const REACH: Reach = Reach::NONE;
+
     /// Seeded bugs that its laws must find.
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = &[];
@@ -71,6 +77,22 @@ pub trait Subject: Protocol + 'static {
     /// Draws a configuration for this many replicas. Windows and snapshots are small, so that every path is taken often. Every
     /// field is drawn.
     fn config(chance: &mut Pcg32, nodes: usize) -> Self::Config;
+
+    /// Moves limits and windows of a drawn configuration to the ends of their ranges. All worlds with large values do this.
+    #[doc(hidden)]
+    fn make_extreme(_config: &mut Self::Config, _value_bytes: usize, _chance: &mut Pcg32) {}
+
+    /// Compares what a correct replica holds with its limits, after each burst.
+    #[doc(hidden)]
+    fn check_memory(_core: &Self, _load: &Load) -> Verdict {
+        Ok(())
+    }
+
+    /// What stands for the applied entries in a protocol without a log. A replica may take longer to catch up while it grows.
+    #[doc(hidden)]
+    fn committed(_core: &Self) -> u64 {
+        0
+    }
 
     /// Time within which a healed world must converge.
     fn convergence_timeout(_config: &Self::Config) -> Duration {

@@ -113,6 +113,9 @@ impl Writing<'_> {
                 let update = Update { context: contexts[operation.key as usize].covered().clone(), value };
                 Command::Put { key, value: &update.encoded() }.to_bytes()
             }
+            (Function::Append, None) => {
+                Command::Append { key, value: operation.value.to_string().as_bytes() }.to_bytes()
+            }
             (Function::Delete, None) => Command::Delete { key }.to_bytes(),
             (Function::Cas, None) => Command::CompareAndSet { key, expected, value: &value }.to_bytes(),
             _ => Command::Put { key, value: &value }.to_bytes(),

@@ -9,7 +9,7 @@ use qlab_kernel::{Outcome, Time};
 use qlab_machines::kv;
 
 use super::pending_request::{PendingRequest, number_of};
-use super::{Client, SharedClientState};
+use super::{Client, SharedClientState, appends};
 
 /// A value that no client wrote.
 const UNWRITTEN_VALUE: u64 = qlab_checker::PLAIN_NUMBER_MAX;
@@ -77,7 +77,7 @@ impl Client {
     ) {
         let invoked = pending.invoked;
         match outcome.status {
-            kv::STORED | kv::DELETED | kv::SWAPPED => {
+            kv::STORED | kv::DELETED | kv::SWAPPED | kv::APPENDED => {
                 self.note_seen(operation.key, operation.value);
                 if shared.service.contexts {
                     self.contexts[operation.key as usize].add_write(outcome.number, (), |()| {});
@@ -103,11 +103,14 @@ impl Client {
     }
 
     /// The number of the value that a read returned.
-    fn found(&mut self, key: u64, status: u8, value: &[u8], shared: &SharedClientState) -> u64 {
+    fn found(&mut self, key: u64, status: u8, value: &[u8], shared: &mut SharedClientState) -> u64 {
         let value_bytes = shared.traffic.value_bytes;
         let read = match status {
             _ if shared.service.contexts => self.read_siblings(key, value, value_bytes),
             kv::ABSENT => ABSENT,
+            kv::FOUND if shared.appends.as_ref().is_some_and(|it| it.key == key) => {
+                appends::id_of(value, &mut shared.history)
+            }
             kv::FOUND => number_of(value, value_bytes).unwrap_or(UNWRITTEN_VALUE),
             _ => UNWRITTEN_VALUE,
         };

@@ -7,6 +7,7 @@ use qlab_kernel::{NodeId, SessionId, Time};
 use rand::RngExt;
 use rand_pcg::Pcg32;
 
+use super::appends::Appends;
 use crate::client_answers::ClientNumber;
 use crate::schedule::Traffic;
 use crate::subject::Subject;
@@ -27,6 +28,7 @@ pub(crate) struct SharedClientState {
     pub(super) keys: u64,
     pub(super) traffic: Traffic,
     pub(super) service: Service,
+    pub(super) appends: Option<Appends>,
     /// Keys below this number were asked for.
     keys_used: u64,
     pub(super) values: u64,
@@ -78,6 +80,7 @@ impl SharedClientState {
             keys,
             traffic,
             service,
+            appends: None,
             keys_used: keys,
             values: 0,
             sessions: 0,
@@ -88,6 +91,17 @@ impl SharedClientState {
             refused: 0,
             coordinator: None,
         }
+    }
+
+    /// Adds a key to which clients append.
+    pub(crate) const fn add_appends(&mut self) {
+        self.appends = Some(Appends::to(self.keys));
+        self.keys_used += 1;
+    }
+
+    /// Upper bound of every value so far.
+    pub(crate) fn value_bytes(&self) -> usize {
+        self.traffic.value_bytes.max(self.appends.as_ref().map_or(0, Appends::bytes))
     }
 
     /// Number of keys that may have been asked for. Keys are numbered from 0.

@@ -22,7 +22,7 @@ use super::in_flight::InFlight;
 use super::protocol::ScenarioProtocol;
 use crate::laws::common::Common;
 use crate::laws::{Laws, ObservedBurst, Verdict, Violation, broken, g1_linearizability};
-use crate::process::{HASH_KEY, Output, Running, write_records};
+use crate::process::{HASH_KEY, Output, Running, SEGMENT_BYTES, write_records};
 
 const JOURNAL: &str = "W journals report no error without a disk fault";
 
@@ -128,7 +128,14 @@ impl<S: ScenarioProtocol> Cluster<S> {
         let mut output = Output::default();
         let disk = replica.disk.clone();
         let application = Application::new(MachineKind::Kv, HASH_KEY, SESSIONS_MAX);
-        match Running::start(seat, &self.config, application, disk, replica.clock, &mut output) {
+        match Running::start(
+            seat,
+            &self.config,
+            application,
+            (disk, SEGMENT_BYTES),
+            replica.clock,
+            &mut output,
+        ) {
             Ok(running) => {
                 let last = running.durable();
                 replica.running = Some(running);

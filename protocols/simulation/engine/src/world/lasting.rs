@@ -15,6 +15,7 @@ use crate::draw::{percent, some_of};
 use crate::faults::Fault;
 use crate::laws::Verdict;
 use crate::network::Cut;
+use crate::slowness::Slowness;
 use crate::subject::Subject;
 
 const LAW: &str = "L requests are answered while faults last, if the promised links work";
@@ -132,6 +133,9 @@ impl<S: Subject> World<'_, S> {
     fn begin_lasting_faults(&mut self, faults: LastingFaults, is_coordinated: bool) -> Verdict {
         let LastingFaults { quorum, down, cut } = faults;
         self.end_faults();
+        if let Some(chance) = &mut self.extremes.slowness {
+            self.network.slowness = Slowness::timely(self.schedule, chance);
+        }
         self.trace.log(self.now, || {
             let links = cut.as_ref().map_or_else(String::new, |cut| cut.in_words(self.schedule.nodes));
             format!("LASTING FAULTS: connected {quorum:?}; down {down:?}; cut [{links}]")
