@@ -14,6 +14,11 @@ use qlab_kernel::{
     Batch, Commit, Effects, Event, Input, Lsn, Outgoing, Protocol, Refused, Reply, Seat, Time, WallTime,
 };
 
+/// Messages that wait for the journal. Further ones are lost, as on a full link. Otherwise they would pile up behind a stalled disk.
+const WAITING_MESSAGES_MAX: usize = 1 << 16;
+/// The same for replies.
+const WAITING_REPLIES_MAX: usize = 1 << 18;
+
 /// The core, which is the protocol's part of a replica, and its outputs.
 #[derive(Clone, Debug)]
 pub struct Driver<P: Protocol> {
@@ -98,11 +103,13 @@ impl<P: Protocol> Driver<P> {
         for outgoing in self.effects.take_sends() {
             if outgoing.after <= self.durable {
                 self.ready.push(outgoing);
-            } else {
+            } else if self.gated.len() < WAITING_MESSAGES_MAX {
                 self.gated.push_back(outgoing);
             }
         }
-        self.replies.extend(self.effects.take_replies());
+        let has_room = self.replies.len() < WAITING_REPLIES_MAX;
+        self.replies
+            .extend(self.effects.take_replies().filter(|reply| has_room || reply.after <= self.durable));
     }
 
     /// The core.
@@ -243,6 +250,21 @@ mod tests {
         }
 
         fn check(&self) {}
+    }
+
+    #[test]
+    fn messages_behind_a_stalled_disk_are_limited() {
+        let seat = Seat { me: NodeId(0), members: NodeSet::first(2), seed: 1 };
+        let mut driver = Driver::<Relay>::recover(seat, &(), Time(0), std::iter::empty(), Lsn::ZERO);
+        for _ in 0..=WAITING_MESSAGES_MAX {
+            driver.burst(
+                Time(0),
+                WallTime(0),
+                Lsn::ZERO,
+                [Input::Message { from: NodeId(1), message: Number(2) }],
+            );
+        }
+        assert_eq!(driver.waiting().count(), WAITING_MESSAGES_MAX);
     }
 
     #[test]
