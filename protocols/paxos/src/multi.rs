@@ -102,7 +102,7 @@ use slots::Slots;
 #[derive(Debug)]
 pub struct MultiPaxos {
     seat: Seat,
-    config: Config,
+    pub(crate) config: Config,
     quorums: Quorums,
 
     /// This replica promises and accepts nothing below this ballot. It is durable before any promise or accept in it is sent.
@@ -111,7 +111,7 @@ pub struct MultiPaxos {
     promise_lsn: Lsn,
     /// The highest ballot that other replicas have reported. It only determines how high this replica's next ballot must be.
     seen: Ballot,
-    slots: Slots,
+    pub(crate) slots: Slots,
     /// Every journal record up to this one is durable.
     durable: Lsn,
 
@@ -119,7 +119,7 @@ pub struct MultiPaxos {
     chosen: Index,
     applied: Index,
 
-    role: Role,
+    pub(crate) role: Role,
     /// Values fetched in phase 1, with the ballots in which they were accepted. A ballot has one value per slot, so they remain
     /// valid for the next candidacy if this one fails. Each candidacy therefore gets further than the one before.
     fetched: BTreeMap<Index, (Ballot, Batch)>,
@@ -133,7 +133,7 @@ pub struct MultiPaxos {
 }
 
 #[derive(Debug)]
-enum Role {
+pub(crate) enum Role {
     Follower,
     /// Asks whether the other replicas would promise a ballot.
     Canvassing {

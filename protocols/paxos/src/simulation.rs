@@ -8,6 +8,8 @@ mod scenario;
 use std::time::Duration;
 
 use qlab_engine::draw::{CHUNK_BYTES, limits, may_fill};
+use qlab_engine::internal::{Load, Reach, at_most, check_requests, extreme_chunk_bytes, extreme_limits};
+use qlab_engine::laws::Verdict;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::scenario::Scenarios;
@@ -31,6 +33,8 @@ impl Subject for MultiPaxos {
     type Laws = MultiPaxosLaws;
 
     const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
+    const REACH: Reach = Reach::ALL;
 
     const SCENARIOS: Option<Scenarios> = Some(Scenarios::of::<Self>());
 
@@ -107,12 +111,33 @@ impl Subject for MultiPaxos {
         let quorums = config.quorums(nodes);
         nodes - quorums.phase_1.max(quorums.phase_2)
     }
+
+    fn make_extreme(config: &mut Self::Config, value_bytes: usize, chance: &mut Pcg32) {
+        config.window_entries = pick(chance, &[1, 4096, config.window_entries]);
+        config.window_bytes = pick(chance, &[1, 1 << 30, config.window_bytes]);
+        config.snapshot_log_bytes = pick(chance, &[1, config.snapshot_log_bytes]);
+        config.snapshot_chunk_bytes = extreme_chunk_bytes(config.snapshot_chunk_bytes, value_bytes);
+    }
+
+    fn check_memory(core: &Self, load: &Load) -> Verdict {
+        let config = &core.config;
+        if let multi::Role::Leader(leader) = &core.role {
+            check_requests(&leader.requests, config.intake_bytes_max, config.waiting_reads_max)?;
+        }
+        let entry_bytes = config.entry_bytes.max(load.request_bytes);
+        let in_flight = (config.window_entries + load.applied_entries + 1) * entry_bytes;
+        let answer = config.window_bytes + multi::learning::ANSWER_SLOTS_MIN * entry_bytes;
+        let limit = config.slot_bytes_max() + load.snapshot_bytes + load.recovered_bytes + in_flight + answer;
+        at_most("bytes of slots", core.slots.bytes(), limit)
+    }
 }
 
 impl Subject for Paxos {
     type Laws = PaxosLaws;
 
     const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
+    const REACH: Reach = Reach { appends: false, ..Reach::ALL };
 
     const SCENARIOS: Option<Scenarios> = Some(Scenarios::of::<Self>());
 
@@ -145,12 +170,22 @@ impl Subject for Paxos {
     fn convergence_timeout(_: &single::Config) -> Duration {
         REGISTERS_TIMEOUT
     }
+
+    fn make_extreme(config: &mut Self::Config, value_bytes: usize, chance: &mut Pcg32) {
+        extreme_limits(&mut config.limits, value_bytes, chance);
+    }
+
+    fn check_memory(core: &Self, load: &Load) -> Verdict {
+        load.check_coordinator(core, 2)
+    }
 }
 
 impl Subject for CasPaxos {
     type Laws = CasPaxosLaws;
 
     const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
+    const REACH: Reach = Reach::ALL;
 
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::caspaxos::MUTANTS;
@@ -175,5 +210,13 @@ impl Subject for CasPaxos {
 
     fn convergence_timeout(_: &cas::Config) -> Duration {
         REGISTERS_TIMEOUT
+    }
+
+    fn make_extreme(config: &mut Self::Config, value_bytes: usize, chance: &mut Pcg32) {
+        extreme_limits(&mut config.limits, value_bytes, chance);
+    }
+
+    fn check_memory(core: &Self, load: &Load) -> Verdict {
+        load.check_coordinator(core, 2)
     }
 }

@@ -247,10 +247,9 @@ impl Raft {
     pub(crate) fn on_yield(&mut self, now: Time, to: Option<NodeId>) {
         if let Role::Leader(leader) = &mut self.role {
             let deadline = now + self.config.election_timeout_min;
-            let voters = self.memberships.latest().voters;
-            let successors = leader.peers.iter().filter(|peer| voters.contains(peer.node));
-            let successors = successors.map(|peer| (peer.progress(), peer.window.round()));
-            leader.handover.begin_with_rounds(to, successors, deadline);
+            let (round, voters) = (leader.requests.reads.round(), self.memberships.latest().voters);
+            leader.heartbeat_due |=
+                leader.handover.begin_after(round, to, voters.without(self.seat.me), deadline);
         }
     }
 
@@ -258,6 +257,8 @@ impl Raft {
     fn ask_successor(&mut self, now: Time, is_heartbeat_due: bool, effects: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let (last, progress) = (self.log.last_index(), leader.peers.iter().map(Peer::progress));
+        let voters = leader.peers.iter().filter(|peer| self.memberships.latest().voters.contains(peer.node));
+        leader.handover.choose(last, voters.map(|peer| (peer.progress(), peer.window.round())));
         // A leader that is removed does not resume but asks another successor, well before its followers would start an election.
         let is_removed = !self.memberships.latest().has_voter(self.seat.me);
         let deadline = now

@@ -8,6 +8,8 @@ mod scenario;
 use std::time::Duration;
 
 use qlab_engine::draw::CHUNK_BYTES;
+use qlab_engine::internal::{Load, Reach, at_most, check_requests, extreme_chunk_bytes};
+use qlab_engine::laws::Verdict;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::scenario::Scenarios;
@@ -16,7 +18,7 @@ use qlab_kernel::limits::BATCH_BYTES_MAX;
 use rand_pcg::Pcg32;
 
 use self::laws::RaftLaws;
-use crate::{Config, LeaderWrite, Raft, Reads};
+use crate::{Config, LeaderWrite, Raft, Reads, Role};
 
 /// The worlds in which the voters change.
 const MEMBERSHIP: &str = "membership";
@@ -25,6 +27,8 @@ impl Subject for Raft {
     type Laws = RaftLaws;
 
     const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
+    const REACH: Reach = Reach::ALL;
 
     const SCENARIOS: Option<Scenarios> = Some(Scenarios::of::<Self>());
 
@@ -92,5 +96,24 @@ impl Subject for Raft {
     fn convergence_timeout(config: &Config) -> Duration {
         // Thirty elections at least: each succeeds with a good chance once the network is calm.
         config.election_timeout_max.max(Duration::from_millis(300)) * 30
+    }
+
+    fn make_extreme(config: &mut Self::Config, value_bytes: usize, chance: &mut Pcg32) {
+        config.learner_bytes_per_second = config.learner_bytes_per_second.max(100 * value_bytes as u64);
+        config.window_entries = pick(chance, &[1, 4096, config.window_entries]);
+        config.window_bytes = pick(chance, &[1, 1 << 30, config.window_bytes]);
+        config.snapshot_log_bytes = pick(chance, &[1, config.snapshot_log_bytes]);
+        config.snapshot_chunk_bytes = extreme_chunk_bytes(config.snapshot_chunk_bytes, value_bytes);
+    }
+
+    fn check_memory(core: &Self, load: &Load) -> Verdict {
+        let config = &core.config;
+        if let Role::Leader(leader) = &core.role {
+            check_requests(&leader.requests, config.intake_bytes_max, config.waiting_reads_max)?;
+        }
+        let in_flight =
+            (config.window_entries + load.applied_entries) * config.entry_bytes.max(load.request_bytes);
+        let limit = config.retained_log_bytes + load.snapshot_bytes + load.recovered_bytes + in_flight;
+        at_most("bytes of entries", core.log.bytes(), limit)
     }
 }

@@ -3,8 +3,12 @@
 //! From the order to transfer leadership until the successor leads, the leader proposes nothing new: writes wait in its
 //! [`Intake`](crate::Intake). Otherwise the successor would lack entries when it asks for votes, and the voters would refuse it.
 //! If the successor does not lead in time, the leader resumes.
+//!
+//! If the order names no successor, the leader begins a round of heartbeats. The successor is the first follower that has answered that round
+//! and acknowledged all entries, so it was alive after the order. The choice affects only progress: any successor must win an election, and
+//! the leader gives up its lease before it asks one.
 
-use qlab_kernel::{Index, NodeId, Time};
+use qlab_kernel::{Index, NodeId, NodeSet, Time};
 
 /// A leader's transfer of its leadership, if one is in progress.
 #[derive(Debug, Default)]
@@ -12,10 +16,17 @@ pub struct Handover(Option<Attempt>);
 
 #[derive(Debug)]
 struct Attempt {
-    successor: NodeId,
+    successor: Successor,
     /// Time at which the leader resumes.
     deadline: Time,
     is_asked: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Successor {
+    /// It must answer a later round of heartbeats than this one.
+    AnyAfter(u64),
+    Chosen(NodeId),
 }
 
 /// A follower as its leader sees it.
@@ -40,31 +51,45 @@ impl Handover {
     /// most. Among equals it is the one whose last message is most recent, because the others may be down. The successor has until
     /// `deadline` to acknowledge everything that the leader has proposed.
     pub fn begin(&mut self, to: Option<NodeId>, followers: impl Iterator<Item = Follower>, deadline: Time) {
-        self.begin_with_rounds(to, followers.map(|follower| (follower, 0)), deadline);
+        if let Some(best) =
+            followers.max_by_key(|it| (to == Some(it.node), it.acknowledged, it.last_message_at))
+        {
+            self.0.get_or_insert(Attempt {
+                successor: Successor::Chosen(best.node),
+                deadline,
+                is_asked: false,
+            });
+        }
     }
 
-    /// The same with the last heartbeat round that each follower has answered. It counts before the time of the last message, because
-    /// a delayed message can arrive long after its sender has stopped.
-    ///
-    /// The choice affects only progress: any successor must win an election, and the leader gives up its lease before it asks one.
+    /// The same, but if `to` is not a follower, [`choose`](Self::choose) finds the successor later. `round` is the last round of heartbeats.
+    /// Returns whether the leader must begin another one.
     #[doc(hidden)]
-    pub fn begin_with_rounds(
+    pub fn begin_after(
         &mut self,
+        round: u64,
         to: Option<NodeId>,
-        followers: impl Iterator<Item = (Follower, u64)>,
+        followers: NodeSet,
         deadline: Time,
-    ) {
-        if self.is_active() {
-            return;
+    ) -> bool {
+        if self.is_active() || followers.is_empty() {
+            return false;
         }
-        let successor = followers.max_by_key(|(follower, round)| {
-            (to == Some(follower.node), follower.acknowledged, *round, follower.last_message_at)
-        });
-        self.0 = successor.map(|(Follower { node, .. }, _)| Attempt {
-            successor: node,
-            deadline,
-            is_asked: false,
-        });
+        let named = to.filter(|to| followers.contains(*to));
+        let successor = named.map_or(Successor::AnyAfter(round), Successor::Chosen);
+        self.0 = Some(Attempt { successor, deadline, is_asked: false });
+        named.is_none()
+    }
+
+    /// Chooses the successor, if that is still open. Each follower comes with the last round that it has answered.
+    #[doc(hidden)]
+    pub fn choose(&mut self, last: Index, mut followers: impl Iterator<Item = (Follower, u64)>) {
+        if let Some(Attempt { successor, .. }) = &mut self.0
+            && let Successor::AnyAfter(old) = *successor
+            && let Some((follower, _)) = followers.find(|(it, round)| *round > old && it.acknowledged == last)
+        {
+            *successor = Successor::Chosen(follower.node);
+        }
     }
 
     /// Ends a transfer whose successor does not lead in time.
@@ -82,15 +107,15 @@ impl Handover {
         with_heartbeat: bool,
     ) -> Option<NodeId> {
         let attempt = self.0.as_mut()?;
-        let has_all =
-            followers.any(|follower| (follower.node, follower.acknowledged) == (attempt.successor, last));
+        let Successor::Chosen(successor) = attempt.successor else { return None };
+        let has_all = followers.any(|follower| (follower.node, follower.acknowledged) == (successor, last));
         if !has_all || attempt.is_asked && !with_heartbeat {
             return None;
         }
         if !std::mem::replace(&mut attempt.is_asked, true) {
             attempt.deadline = deadline;
         }
-        Some(attempt.successor)
+        Some(successor)
     }
 }
 
@@ -103,12 +128,13 @@ mod tests {
         let follower =
             |node, at| Follower { node: NodeId(node), acknowledged: Index(5), last_message_at: Time(at) };
         let followers = [follower(1, 10), follower(2, 20)];
-        for (rounds, successor) in [([29, 10], 1), ([29, 29], 2)] {
-            let mut handover = Handover::default();
-            handover.begin_with_rounds(None, followers.into_iter().zip(rounds), Time(99));
+        let mut handover = Handover::default();
+        assert!(handover.begin_after(29, None, NodeSet::first(3), Time(99)));
+        for (rounds, successor) in [([10, 29], None), ([30, 29], Some(1)), ([30, 31], Some(1))] {
+            handover.choose(Index(5), followers.into_iter().zip(rounds));
             assert_eq!(
-                handover.request(Index(5), followers.into_iter(), Time(99), false),
-                Some(NodeId(successor))
+                handover.request(Index(5), followers.into_iter(), Time(99), true),
+                successor.map(NodeId)
             );
         }
     }

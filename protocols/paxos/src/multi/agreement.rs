@@ -1,4 +1,8 @@
 //! Phase 2: proposing, accepting, acknowledgements, and when a value is chosen (Paxos Made Simple §2.2, §2.3, §3).
+//!
+//! An acceptor with a gap can neither apply nor remove later slots. Above a limit of memory, it ignores values more than a window beyond the
+//! gap. That equals a lost message, so it is safe. The gap is then among the slots that the leader knows to be chosen, so the acceptor
+//! learns it without a quorum, and takes values again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -188,11 +192,22 @@ impl MultiPaxos {
         self.following.commit = self.following.commit.max(commit);
         let held = self.slots.ballot(index);
         if index > self.chosen && held != ballot && held != Ballot::CHOSEN {
+            if !self.has_room_for(index) {
+                return;
+            }
             let lsn = effects.persist(Record::Accept { ballot, index, batch: batch.clone() });
             self.slots.accept(index, ballot, batch, lsn);
         }
         // This includes slots known to be chosen: there, the leader can only have proposed the chosen value.
         self.following.queue_acknowledgement(Span { first: index, last: index });
+    }
+
+    fn has_room_for(&mut self, index: Index) -> bool {
+        if self.slots.bytes() <= self.config.slot_bytes_max() {
+            return true;
+        }
+        self.advance_chosen();
+        index.0 <= self.chosen.0 + self.config.window_entries as u64
     }
 
     pub(super) fn on_heartbeat(
@@ -272,8 +287,8 @@ impl MultiPaxos {
     pub(super) fn on_yield(&mut self, now: Time, to: Option<NodeId>) {
         if let Role::Leader(leader) = &mut self.role {
             let deadline = now + self.config.election_timeout_min;
-            let successors = leader.streams.iter().map(|stream| (stream.progress(), stream.window.round()));
-            leader.handover.begin_with_rounds(to, successors, deadline);
+            let round = leader.requests.reads.round();
+            leader.heartbeat_due |= leader.handover.begin_after(round, to, self.seat.peers(), deadline);
         }
     }
 
@@ -282,6 +297,7 @@ impl MultiPaxos {
         let Role::Leader(leader) = &mut self.role else { return };
         let (last, progress) = (leader.next.previous(), leader.streams.iter().map(Stream::progress));
         let deadline = now + self.config.election_timeout_max;
+        leader.handover.choose(last, leader.streams.iter().map(|it| (it.progress(), it.window.round())));
         if let Some(successor) = leader.handover.request(last, progress, deadline, is_heartbeat_due) {
             // From now on, the successor can be elected before the lease ends, even long after this leader has resumed.
             leader.requests.reads.give_up_lease();

@@ -118,6 +118,11 @@ impl Default for Config {
 }
 
 impl Config {
+    /// Bytes of slots above which an acceptor with a gap takes no values far beyond it.
+    pub(crate) const fn slot_bytes_max(&self) -> usize {
+        self.retained_log_bytes.saturating_add(self.snapshot_log_bytes + 64 * self.window_bytes)
+    }
+
     /// The quorum sizes for `replicas` replicas.
     #[must_use]
     pub fn quorums(&self, replicas: usize) -> Quorums {

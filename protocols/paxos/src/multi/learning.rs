@@ -22,7 +22,7 @@ const SNAPSHOT_TIMEOUTS: u32 = 10;
 const ANSWER_SLOTS: usize = 256;
 /// From this number of slots on, an answer ends once its values reach `window_bytes`. Otherwise a small window would cost a round trip for
 /// each slot, during which an elected replica that is behind cannot lead.
-const ANSWER_SLOTS_MIN: usize = 8;
+pub(crate) const ANSWER_SLOTS_MIN: usize = 8;
 /// Maximum number of snapshot chunks in one answer.
 const ANSWER_CHUNKS: usize = 8;
 

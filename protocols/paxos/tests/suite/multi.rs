@@ -360,3 +360,17 @@ fn messages_that_no_correct_replica_can_send_are_ignored() {
     replica.receive(FIRST, accept(ballot(1, FIRST), u64::MAX, 0, "beyond"));
     assert_eq!((replica.0.core().promised(), replica.0.journal.len()), (Ballot::ZERO, 0));
 }
+
+#[test]
+fn an_acceptor_with_a_gap_limits_its_slots_and_accepts_again_once_the_gap_is_filled() {
+    let config =
+        Config { retained_log_bytes: 0, snapshot_log_bytes: 1, window_bytes: 1, ..Config::default() };
+    let mut replica = SingleReplica(Member::new(ME.0, 3, config));
+    let mut accepts = |index| {
+        let (ballot, commit) = (ballot(1, FIRST), Index(index - 1));
+        replica.receive(FIRST, Message::Accept { ballot, index: Index(index), commit, batch: value("a") });
+        replica.sent_to(FIRST).iter().any(|message| matches!(message, Message::Accepted { .. }))
+    };
+    assert!((2..100).filter(|index| accepts(*index)).eq(2..=8));
+    assert!(accepts(1) && accepts(9));
+}

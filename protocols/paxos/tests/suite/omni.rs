@@ -128,3 +128,15 @@ fn a_candidate_whose_disk_stalls_is_outbid() {
     assert!(cluster.members[2].events.iter().any(|event| matches!(event, Event::Campaigned(_))));
     assert!(cluster.members[..2].iter().any(|member| member.core().is_leader()));
 }
+
+#[test]
+fn a_transfer_to_any_acceptor_passes_over_one_that_has_just_failed() {
+    for (failed, living) in [(1, 2), (2, 1)] {
+        let (mut cluster, leader) = cluster(3);
+        let (failed, living) = ((leader + failed) % 3, (leader + living) % 3);
+        cut(&mut cluster, move |from, to| from == failed || to == failed);
+        cluster.members[leader].give(Input::Yield { to: None });
+        cluster.settle();
+        assert!(cluster.members[living].core().is_leader());
+    }
+}
