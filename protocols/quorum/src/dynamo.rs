@@ -99,7 +99,7 @@ mod replica;
 mod requests;
 mod ring;
 pub(crate) mod store;
-mod tombstones;
+pub(crate) mod tombstones;
 mod writing;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
@@ -126,7 +126,7 @@ pub const SIBLINGS_BYTES_MAX: usize = 768 << 10;
 /// A Dynamo replica: home of some key ranges, stand-in for the others, and coordinator of the requests that it receives.
 #[derive(Clone, Debug)]
 pub struct Dynamo {
-    seat: Seat,
+    pub(crate) seat: Seat,
     config: Config,
     ring: Ring,
     quorums: Quorums,
@@ -148,6 +148,8 @@ pub struct Dynamo {
     /// Operations in progress, by round.
     operations: BTreeMap<u64, Operation>,
     alarms: Alarms,
+    /// Bytes of the values in the answers of this burst.
+    answer_bytes: usize,
     /// Keys that were read from this replica alone, and the time at which they are compared with the other homes.
     uncompared: BTreeSet<Bytes>,
     uncompared_at: Time,
@@ -160,7 +162,7 @@ pub struct Dynamo {
     handoffs_at: Time,
     /// The tombstones held, each with the end of its grace period, its key and its digest. A key that was deleted again has a new
     /// tombstone, which has a grace period of its own.
-    tombstones: VecDeque<(Time, Bytes, Digest)>,
+    pub(crate) tombstones: VecDeque<(Time, Bytes, Digest)>,
 
     /// Anti-entropy: the other homes of each range of this replica, which are compared in turn; the number of comparisons so far;
     /// and the time of the next one.
@@ -207,6 +209,7 @@ impl Protocol for Dynamo {
     }
 
     fn step(&mut self, now: Time, input: Input<Message>, effects: &mut Effects<Self>) {
+        self.answer_bytes = 0;
         self.write_incarnation(effects);
         match input {
             Input::Message { from, message } => self.on_message(now, from, message, effects),

@@ -6,7 +6,10 @@ pub(crate) mod mutants;
 
 use std::time::Duration;
 
+use qlab_causality::dotted::SIBLINGS_MAX;
 use qlab_engine::draw::{limits, may_fill};
+use qlab_engine::internal::{Load, Reach, at_most, extreme_limits};
+use qlab_engine::laws::Verdict;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::{Connectivity, Description, Subject, pick};
@@ -21,6 +24,8 @@ impl Subject for Abd {
     type Laws = AbdLaws;
 
     const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
+    const REACH: Reach = Reach { appends: false, ..Reach::ALL };
 
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::abd::MUTANTS;
@@ -56,12 +61,22 @@ impl Subject for Abd {
         // Time for a hundred requests.
         Duration::from_secs(10)
     }
+
+    fn make_extreme(config: &mut Self::Config, value_bytes: usize, chance: &mut Pcg32) {
+        extreme_limits(&mut config.limits, value_bytes, chance);
+    }
+
+    fn check_memory(core: &Self, load: &Load) -> Verdict {
+        load.check_coordinator(core, 1)
+    }
 }
 
 impl Subject for Dynamo {
     type Laws = DynamoLaws;
 
     const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
+    const REACH: Reach = Reach { appends: false, value_bytes: &[2 << 10, 8 << 10], ..Reach::ALL };
 
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::dynamo::MUTANTS;
@@ -109,5 +124,18 @@ impl Subject for Dynamo {
     /// With one replica lost, R and W of three homes remain.
     fn faulty_max(nodes: usize, _: &dynamo::Config) -> usize {
         usize::from(nodes > 2)
+    }
+
+    fn make_extreme(config: &mut Self::Config, value_bytes: usize, chance: &mut Pcg32) {
+        extreme_limits(&mut config.limits, value_bytes, chance);
+    }
+
+    fn check_memory(core: &Self, load: &Load) -> Verdict {
+        at_most(
+            "timers of tombstones",
+            core.tombstones.len(),
+            2 * load.keys + dynamo::tombstones::SPARE_TIMERS,
+        )?;
+        load.check_coordinator(core, core.seat.members.len() * SIBLINGS_MAX)
     }
 }

@@ -14,6 +14,8 @@ use super::{Dynamo, envelope};
 
 /// Maximum number of keys that wait to be compared. Anti-entropy repairs the others.
 const UNCOMPARED_MAX: usize = 1 << 16;
+/// Bytes of values that the answers of one burst copy. Further answers count as lost, and their clients ask again.
+const BURST_ANSWER_BYTES_MAX: usize = 256 << 20;
 
 impl Dynamo {
     pub(super) fn begin_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
@@ -118,6 +120,10 @@ impl Dynamo {
     fn answer(&mut self, client: Client, state: &State, effects: &mut Effects<Self>) {
         self.counts.siblings += state.values().filter(|content| !content.is_deletion()).count() as u64;
         self.sessions.complete(client);
+        if self.answer_bytes >= BURST_ANSWER_BYTES_MAX {
+            return;
+        }
+        self.answer_bytes += state.values().map(Content::value_bytes).sum::<usize>();
         // Early: the state is durable on the replicas that reported it.
         effects.reply_early(client.0, client.1, found(state));
     }

@@ -37,6 +37,7 @@ pub(crate) fn recover(
         sessions: OwnSessions::new(config.limits.sessions_max),
         operations: BTreeMap::new(),
         alarms: Alarms::new(config.retry_interval),
+        answer_bytes: 0,
         uncompared: BTreeSet::new(),
         uncompared_at: now,
         learning: HashMap::new(),

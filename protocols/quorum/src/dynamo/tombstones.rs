@@ -1,6 +1,8 @@
 //! Removal of tombstones. A home removes a tombstone when its grace period is over and every other home has reported that it
 //! holds the same tombstone or nothing.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use qlab_kernel::{Effects, NodeId, NodeSet, Time, mutant};
 
@@ -11,6 +13,8 @@ use super::operation::{Operation, Task};
 
 /// Maximum number of tombstones that are examined at a time.
 const TOMBSTONES_MAX: usize = 256;
+/// Timers of tombstones beyond two for each key, from which those of replaced tombstones are dropped.
+pub(crate) const SPARE_TIMERS: usize = 16;
 
 impl Dynamo {
     /// Examines the tombstones whose grace period is over.
@@ -98,6 +102,13 @@ impl Dynamo {
 
     /// Keeps a tombstone for a grace period.
     pub(super) fn keep_tombstone(&mut self, now: Time, key: Bytes, deletion: Digest) {
+        if self.tombstones.len() >= 2 * self.store.len() + SPARE_TIMERS {
+            // The examination would skip these. Keeping them would cost memory for every deletion of a grace period.
+            let mut kept = BTreeSet::new();
+            self.tombstones.retain(|(_, key, deletion)| {
+                self.store.get(key).is_some_and(|entry| entry.digest == *deletion) && kept.insert(key.clone())
+            });
+        }
         self.tombstones.push_back((now + self.config.tombstone_grace, key, deletion));
     }
 }
