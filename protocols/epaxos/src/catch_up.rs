@@ -5,19 +5,20 @@
 //! peer had discarded before the first, and it discards them too. It keeps its votes and promises for all other instances.
 //!
 //! An answer may take many timeouts, if each of its messages takes less than one. A fetch is repeated only when its answer stops arriving.
+//!
+//! A replica whose syncs take longer than a timeout is silent for that long, and its peers report it as disconnected. So it also fetches from
+//! such peers, and a copy continues while answers arrive. The argument above holds for any peer and any duration of a copy.
 
-use qlab_kernel::{Event, Index, NodeId};
+use qlab_kernel::{Event, Index, NodeId, mutant};
 
 use crate::ids::{Id, Prefix};
-use crate::record::{Floor, ITEMS_MAX, Record, RegisterCopy};
+use crate::record::{Floor, Record, RegisterCopy};
 use crate::step::{Piece, Step};
 use crate::ticks::TIMEOUT_TICKS;
 use crate::{EPaxos, Effects};
 
-/// The size of the answer to one fetch, in records of the journal: 4 MiB by default.
-const ANSWER_RECORDS: usize = 16;
-/// Instances of each owner in one fetch.
-const FETCHED_MAX: usize = ITEMS_MAX / 64;
+/// Unanswered fetches after which a copy is given up, if its peer sends reports and gets none.
+const UNANSWERED_MAX: u32 = 3;
 
 /// The fetch in progress.
 #[derive(Debug)]
@@ -38,9 +39,16 @@ struct Copying {
     incarnation: u32,
     floor: Floor,
     next_place: u64,
+    /// Fetches since the last piece.
+    unanswered: u32,
 }
 
 impl CatchUp {
+    /// Whether a step about this instance may be part of the answer.
+    pub(crate) fn awaits(&self, from: NodeId, id: Id) -> bool {
+        from == self.peer && self.copy.is_none() && self.offered.contains(id)
+    }
+
     /// Duplicates also restart the timeout, because the answer may wait behind them.
     pub(crate) fn on_step(&mut self, from: NodeId, step: &Step) {
         let is_offered = step.id().is_some_and(|id| self.offered.contains(id));
@@ -64,22 +72,29 @@ impl EPaxos {
         }
     }
 
-    /// Continues a copy, or asks the connected peer that is furthest ahead.
+    /// Continues a copy, or asks the peer that is furthest ahead. Connected peers come first.
     fn fetch(&mut self) {
         let (round, connected) = (self.incarnation.next_round(), self.peers.connected());
-        if let Some(catch_up) = self.catch_up.take().filter(|it| connected.contains(it.peer))
-            && let Some(copy) = &catch_up.copy
+        if let Some(mut catch_up) = self.catch_up.take()
+            && let Some(copy) = &mut catch_up.copy
+            && self.peers.iter().any(|peer| peer.node == catch_up.peer && peer.reports())
+            && (connected.contains(catch_up.peer)
+                || mutant!(copy.unanswered < UNANSWERED_MAX, ENDLESS_COPY, false))
         {
+            copy.unanswered += 1;
             self.send(catch_up.peer, Step::FetchRegisters { round, place: copy.next_place });
             self.catch_up = Some(CatchUp { round, ticks: 0, ..catch_up });
             return;
         }
-        let offers = self.peers.iter().filter(|peer| connected.contains(peer.node)).map(|peer| {
-            let missing = |owner| self.instances.uncommitted(owner, &peer.overdue).take(FETCHED_MAX);
+        let offers = self.peers.iter().filter(|peer| peer.reports()).map(|peer| {
+            let missing = |owner| {
+                self.instances.uncommitted(owner, &peer.overdue).take(self.config.bounds.fetched_instances)
+            };
             (peer, self.seat.members.iter().flat_map(missing).collect::<Vec<_>>())
         });
-        if let Some((peer, mut ids)) =
-            offers.filter(|(_, ids)| !ids.is_empty()).max_by_key(|(_, ids)| ids.len())
+        if let Some((peer, mut ids)) = offers
+            .filter(|(_, ids)| !ids.is_empty())
+            .max_by_key(|(peer, ids)| (connected.contains(peer.node), ids.len()))
         {
             // An answer may end early, and execution needs the oldest instances of all owners.
             ids.sort_by_key(|id| id.number() - self.instances.committed.end(id.owner()));
@@ -97,7 +112,7 @@ impl EPaxos {
         for id in ids {
             self.send_commit(from, *id);
             bytes += self.instances.get(*id).map_or(0, |instance| instance.proposal_bytes());
-            if bytes >= ANSWER_RECORDS * self.config.limits.record_bytes() {
+            if bytes >= self.config.bounds.answer_records * self.config.limits.record_bytes() {
                 break;
             }
         }
@@ -105,7 +120,7 @@ impl EPaxos {
     }
 
     pub(crate) fn send_registers(&mut self, to: NodeId, round: u64, mut place: usize) {
-        for _ in 0..ANSWER_RECORDS {
+        for _ in 0..self.config.bounds.answer_records {
             let copies = self.store.copies(place, self.config.limits.record_bytes());
             let (incarnation, floor) = (self.incarnation.number(), self.instances.floor.clone());
             let next = place + copies.len();
@@ -125,7 +140,7 @@ impl EPaxos {
         let Piece { incarnation, place, copies, is_last, floor } = piece;
         catch_up.copy.take_if(|copy| copy.incarnation < incarnation);
         if catch_up.copy.is_none() && place == 0 && !self.instances.committed.covers(&floor.discarded) {
-            catch_up.copy = Some(Copying { incarnation, floor: floor.clone(), next_place: 0 });
+            catch_up.copy = Some(Copying { incarnation, floor: floor.clone(), next_place: 0, unanswered: 0 });
         }
         // A late piece of an earlier copy may lack instances that the first piece declares as discarded.
         let is_next = |copy: &&mut Copying| {
@@ -133,6 +148,7 @@ impl EPaxos {
                 && floor.discarded.covers(&copy.floor.discarded)
         };
         let Some(copy) = catch_up.copy.as_mut().filter(is_next) else { return };
+        copy.unanswered = 0;
         copy.next_place += copies.len() as u64;
         let complete = catch_up.copy.take_if(|_| is_last);
         copies.iter().for_each(|copy| self.merge(copy));

@@ -6,6 +6,8 @@ use qlab_parts::config::{TIMEOUTS, in_range, millis};
 use qlab_parts::{ConfigError, Configuration, Limits};
 use serde::Deserialize;
 
+use crate::record::ITEMS_MAX;
+
 /// The options of EPaxos*.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -25,7 +27,32 @@ pub struct Config {
     pub retained_bytes: usize,
     /// Limits of a replica.
     pub limits: Limits,
+    /// Limits that only simulations change.
+    #[serde(skip)]
+    pub(crate) bounds: Bounds,
 }
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Bounds {
+    /// Memory of instances, beyond all that may be retained, above which a replica is full.
+    pub(crate) excess_bytes: usize,
+    /// Instances of a row beyond its committed prefix. A replica ignores later ones until it has caught up.
+    pub(crate) ahead_instances: u64,
+    /// Instances of each owner in one fetch.
+    pub(crate) fetched_instances: usize,
+    /// The size of the answer to one fetch, in records of the journal: 4 MiB by default.
+    pub(crate) answer_records: usize,
+    /// Writes of one owner that are discarded in a burst, so that a report of progress causes no long pause.
+    pub(crate) discarded_writes: usize,
+}
+
+pub(crate) const BOUNDS: Bounds = Bounds {
+    excess_bytes: 16 << 20,
+    ahead_instances: 1 << 17,
+    fetched_instances: ITEMS_MAX / 64,
+    answer_records: 16,
+    discarded_writes: 4096,
+};
 
 pub(crate) const WINDOW_INSTANCES_MAX: usize = 4096;
 
@@ -37,6 +64,7 @@ impl Default for Config {
             batch_bytes: 128 << 10,
             retained_bytes: 32 << 20,
             limits: Limits::default(),
+            bounds: BOUNDS,
         }
     }
 }

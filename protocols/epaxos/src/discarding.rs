@@ -11,25 +11,26 @@
 //! The argument holds for any majority, and durable commits are never undone. So a peer's report that it has discarded an instance proves
 //! the condition too. A replica that gets reports from less than a majority depends on this.
 //!
-//! A replica that cannot fetch a missed instance cannot execute or discard those that depend on it. Above a limit, it ignores the instances
-//! that disconnected peers send. That equals a loss of messages, on links that progress does not need.
+//! A replica that has missed an instance cannot execute or discard those that depend on it. Above a limit of memory it is *full*:
+//!
+//! 1. It proposes nothing. So no owner adds much more than that limit to the instances that it has not discarded.
+//! 2. It ignores the instances that disconnected peers send. Progress does not need these links.
+//! 3. While it lacks a commit that a peer has discarded, it takes only the instances that it has fetched. A majority has that commit, so
+//!    the replica gets it or a copy from any majority, without a vote.
+//!
+//! Each rule equals a delay of clients or a loss of messages, so it is safe.
 
-use qlab_kernel::NodeId;
+use qlab_kernel::{NodeId, mutant};
 
 use crate::EPaxos;
 use crate::ids::Id;
 use crate::registers::prefetch;
 
-/// Writes of one owner that are discarded in a burst, so that a report of progress causes no long pause.
-const BURST_WRITES: usize = 4096;
-/// Memory of instances, beyond all that may be retained, above which only connected peers add more.
-pub(crate) const EXCESS_BYTES_MAX: usize = 16 << 20;
-
 impl EPaxos {
     pub(crate) fn discard(&mut self) {
         for owner in self.seat.members.iter() {
             let mut writes = 0;
-            while writes < BURST_WRITES {
+            while writes < self.config.bounds.discarded_writes {
                 let id = Id::new(owner, self.instances.floor.discarded.end(owner) + 1);
                 if self.is_retained(id) || !self.may_discard(id) {
                     break;
@@ -59,10 +60,16 @@ impl EPaxos {
         2 * self.config.retained_bytes + self.store.bytes()
     }
 
-    pub(crate) fn has_room_for(&self, sender: NodeId) -> bool {
-        self.instances.bytes() <= self.retained_bytes_max() + EXCESS_BYTES_MAX
+    pub(crate) fn is_full(&self) -> bool {
+        self.instances.bytes() > self.retained_bytes_max() + self.config.bounds.excess_bytes
+    }
+
+    pub(crate) fn has_room_for(&self, sender: NodeId, id: Id) -> bool {
+        let keeps_up = || self.peers.iter().all(|peer| self.instances.committed.covers(&peer.discarded));
+        mutant!(!self.is_full(), UNLIMITED_INSTANCES, true)
             || sender == self.seat.me
-            || self.peers.connected().contains(sender)
+            || self.catch_up.as_ref().is_some_and(|catch_up| catch_up.awaits(sender, id))
+            || self.peers.connected().contains(sender) && keeps_up()
     }
 
     fn may_discard(&self, id: Id) -> bool {

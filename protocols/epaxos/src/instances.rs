@@ -9,9 +9,6 @@ use qlab_parts::own_sessions::Client;
 use crate::ids::{Ballot, Id, Prefix};
 use crate::record::{Decision, Floor, Proposal, Vote};
 
-/// Instances of a row beyond its committed prefix. A replica ignores later ones until it has caught up.
-const AHEAD_MAX: u64 = 1 << 17;
-
 /// All instances that are not discarded. Each of `floor.discarded`, `committed`, `known` and `named` covers the one before.
 #[derive(Debug, Default)]
 pub(crate) struct Instances {
@@ -24,6 +21,8 @@ pub(crate) struct Instances {
     pub(crate) named: Prefix,
     /// Memory of the instances.
     bytes: usize,
+    /// `Bounds::ahead_instances`.
+    ahead_max: u64,
 }
 
 #[derive(Debug, Default)]
@@ -62,8 +61,8 @@ pub(crate) struct Write {
 }
 
 impl Instances {
-    pub(crate) fn new(owners: usize) -> Self {
-        Self { rows: (0..owners).map(|_| VecDeque::new()).collect(), ..Self::default() }
+    pub(crate) fn new(owners: usize, ahead_max: u64) -> Self {
+        Self { rows: (0..owners).map(|_| VecDeque::new()).collect(), ahead_max, ..Self::default() }
     }
 
     pub(crate) const fn bytes(&self) -> usize {
@@ -72,7 +71,7 @@ impl Instances {
 
     /// Whether the instance can be held: its owner exists, and it is neither discarded nor too far ahead.
     pub(crate) fn admits(&self, id: Id) -> bool {
-        self.position(id).is_some() && id.number() <= self.committed.end(id.owner()) + AHEAD_MAX
+        self.position(id).is_some() && id.number() <= self.committed.end(id.owner()) + self.ahead_max
     }
 
     pub(crate) fn get(&self, id: Id) -> Option<&Instance> {
@@ -120,7 +119,7 @@ impl Instances {
     pub(crate) fn uncommitted(&self, owner: NodeId, prefix: &Prefix) -> impl Iterator<Item = Id> {
         let ids =
             (self.committed.end(owner) + 1..=prefix.end(owner)).map(move |number| Id::new(owner, number));
-        ids.take(AHEAD_MAX as usize).filter(|id| self.decision(*id).is_none())
+        ids.take(self.ahead_max as usize).filter(|id| self.decision(*id).is_none())
     }
 
     /// Extends `known` and `committed` as far as the owner's row allows.

@@ -11,6 +11,8 @@ pub(crate) const EARLY_EXECUTION: &str = "epaxos: an instance is executed before
 pub(crate) const EARLY_FAST_COMMIT: &str = "epaxos: a fast commit is executed before it is durable";
 pub(crate) const REUSED_NUMBER: &str = "epaxos: a restart uses reserved numbers again";
 pub(crate) const LOCAL_READ: &str = "epaxos: a read waits for no peer";
+pub(crate) const ENDLESS_COPY: &str = "epaxos: a replica with a slow disk begins its copy again and again";
+pub(crate) const UNLIMITED_INSTANCES: &str = "epaxos: a replica that lags keeps every new instance";
 
 /// As in the specification of 2013, a vote is reported with the ballot that the replica had joined last.
 pub(crate) fn merge_ballots(instance: &mut Instance) {

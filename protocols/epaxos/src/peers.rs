@@ -6,7 +6,7 @@ use crate::ids::{Id, Prefix};
 use crate::step::Step;
 use crate::ticks::TIMEOUT_TICKS;
 
-/// The largest back-off of an owner, in timeouts. An owner with a longer round trip may never commit a write that conflicts.
+/// The largest back-off of an owner, in timeouts. It limits how long a slow owner blocks the keys of its instance.
 const OWNER_BACK_OFF_MAX: u64 = 32;
 /// Ticks after which a back-off is halved. The slowest owner proposes again sooner.
 const DECAY_TICKS: u64 = 4 * OWNER_BACK_OFF_MAX * TIMEOUT_TICKS;

@@ -9,6 +9,12 @@
 //!    peers come to report the same conflicts.
 //! 3. The owner's vote takes effect only through an accept or a fast commit. Both wait for the disk.
 //!
+//! A reservation is renewed when only the spare numbers are left, and then has twice as many. They follow the demand, up to the window,
+//! because each costs a recovery after a restart. The rules hold for a reservation of any size.
+//!
+//! An owner proposes only while it is connected to a majority. Otherwise its instance would block its keys at the peers that it reaches,
+//! become a no-op, and return in the next instance. Waiting is always safe.
+//!
 //! Without syncs, a power failure can lose a reservation, and safety with it. The owner still skips the numbers that it knows to be used, so
 //! that it keeps running and the clients' history shows the loss.
 
@@ -24,8 +30,8 @@ use crate::requests::{Queue, items};
 use crate::step::{Question, Step};
 use crate::{EPaxos, Effects};
 
-/// A reservation is renewed when at most this many numbers are left, and then has twice as many. Each costs a recovery after a restart.
-const SPARE_NUMBERS_MAX: usize = 16;
+/// Spare numbers of an idle owner, if its window is that large.
+const SPARE_NUMBERS_MIN: usize = 16;
 
 #[derive(Debug, Default)]
 pub(crate) struct Proposing {
@@ -53,6 +59,8 @@ impl EPaxos {
     pub(crate) fn propose(&mut self, effects: &mut Effects) {
         while !self.proposing.queue.is_empty()
             && self.proposing.uncommitted.len() < self.config.window_instances
+            && self.has_majority()
+            && !self.is_full()
             && let Some(id) = self.next_id(effects)
         {
             let (writes, clients) = self.proposing.queue.pop();
@@ -64,7 +72,8 @@ impl EPaxos {
     fn next_id(&mut self, effects: &mut Effects) -> Option<Id> {
         let own = &mut self.proposing;
         own.last = own.last.max(self.instances.named.end(self.seat.me));
-        let (next, spare) = (own.last + 1, self.config.window_instances.min(SPARE_NUMBERS_MAX) as u64);
+        let demand = SPARE_NUMBERS_MIN.max(own.uncommitted.len() + own.queue.batches());
+        let (next, spare) = (own.last + 1, self.config.window_instances.min(demand) as u64);
         if own.record <= self.journal.durable {
             own.usable = own.reserved;
             if own.reserved <= next + spare {

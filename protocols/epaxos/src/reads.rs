@@ -17,6 +17,9 @@ use crate::requests::{Queue, items};
 use crate::step::Step;
 use crate::ticks::is_retry_due;
 
+/// Size from which the reads of a burst share one copy of a value. Otherwise one request could copy it a hundred thousand times.
+const SHARED_BYTES_MIN: usize = 512;
+
 /// Reads in progress, in the order of their stages. `Limits::commands_max` limits them.
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
@@ -28,6 +31,8 @@ pub(crate) struct Reads {
     /// Reads that wait for a pending instance of a register.
     parked: BTreeMap<(Id, usize), Vec<(Client, Prefix)>>,
     woken: Vec<(usize, (Client, Prefix))>,
+    /// Copies of large values, by place. Empty outside `advance_reads`, during which no value changes.
+    shared: BTreeMap<usize, Bytes>,
 }
 
 #[derive(Debug)]
@@ -40,6 +45,15 @@ struct Round {
 }
 
 impl Reads {
+    fn copy(&mut self, place: usize, value: &[u8]) -> Bytes {
+        let copy = || Bytes::copy_from_slice(value);
+        if value.len() < SHARED_BYTES_MIN {
+            copy()
+        } else {
+            self.shared.entry(place).or_insert_with(copy).clone()
+        }
+    }
+
     /// An instance is no longer pending in a register.
     pub(crate) fn wake(&mut self, id: Id, place: usize) {
         if let Some(reads) = self.parked.remove(&(id, place)) {
@@ -67,6 +81,7 @@ impl EPaxos {
         while let Some((place, (client, dependencies))) = self.reads.woken.pop() {
             self.read(client, place, &dependencies);
         }
+        self.reads.shared.clear();
     }
 
     fn begin_round(&mut self) {
@@ -113,7 +128,10 @@ impl EPaxos {
             Some(id) => {
                 self.reads.parked.entry((id, place)).or_default().push((client, dependencies.clone()))
             }
-            None => self.replies.push((client, found(register.value.as_deref()))),
+            None => {
+                let value = register.value.as_deref().map(|value| self.reads.copy(place, value));
+                self.replies.push((client, found(value)));
+            }
         }
     }
 
@@ -128,7 +146,7 @@ impl EPaxos {
     }
 }
 
-fn found(value: Option<&[u8]>) -> ReplyBody {
+fn found(value: Option<Bytes>) -> ReplyBody {
     let status = if value.is_some() { FOUND } else { ABSENT };
-    ReplyBody::Found { status, value: Bytes::copy_from_slice(value.unwrap_or_default()) }
+    ReplyBody::Found { status, value: value.unwrap_or_default() }
 }

@@ -150,7 +150,7 @@ impl EPaxos {
             now,
             incarnation: Incarnation::default(),
             journal: Journal::default(),
-            instances: Instances::new(seat.members.len()),
+            instances: Instances::new(seat.members.len(), config.bounds.ahead_instances),
             store: Store::default(),
             sessions: OwnSessions::new(config.limits.sessions_max),
             proposing: Proposing::default(),
@@ -171,7 +171,7 @@ impl EPaxos {
     }
 
     fn on_step(&mut self, from: NodeId, step: Step, effects: &mut Effects) {
-        if step.id().is_some_and(|id| !self.instances.admits(id) || !self.has_room_for(from)) {
+        if step.id().is_some_and(|id| !self.instances.admits(id) || !self.has_room_for(from, id)) {
             return;
         }
         match step {

@@ -29,6 +29,10 @@ impl Queue {
         self.0.is_empty()
     }
 
+    pub(crate) fn batches(&self) -> usize {
+        self.0.len()
+    }
+
     pub(crate) fn push(&mut self, client: Client, item: &[u8], batch_bytes: usize) {
         if self.0.back().is_none_or(|(batch, _)| batch.len() >= batch_bytes) {
             let mut batch = BatchBuilder::new();

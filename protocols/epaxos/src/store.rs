@@ -45,12 +45,18 @@ impl Store {
     }
 
     fn append(&mut self, place: usize, tail: &[u8]) -> Outcome {
-        let value = [self.registers.get(place).value.as_deref().unwrap_or_default(), tail].concat();
-        if value.len() > VALUE_BYTES_MAX {
+        let value = &mut self.registers.get_mut(place).value;
+        let bytes = value.as_deref().map_or(0, <[u8]>::len) + tail.len();
+        if bytes > VALUE_BYTES_MAX {
             return Outcome::of(TOO_LARGE);
         }
-        self.set(place, Some(&value));
-        Outcome { status: APPENDED, number: value.len() as u64 }
+        // The allocator can mostly grow the value in place.
+        let mut grown = Vec::from(value.take().unwrap_or_default());
+        grown.reserve_exact(tail.len());
+        grown.extend_from_slice(tail);
+        *value = Some(grown.into());
+        self.bytes += tail.len();
+        Outcome { status: APPENDED, number: bytes as u64 }
     }
 
     fn set(&mut self, place: usize, value: Option<&[u8]>) {

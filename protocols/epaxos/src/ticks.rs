@@ -45,7 +45,7 @@ impl EPaxos {
         self.tick_record = effects.awaited();
     }
 
-    fn has_majority(&self) -> bool {
+    pub(crate) fn has_majority(&self) -> bool {
         self.peers.connected().len() + 1 >= self.quorums.slow
     }
 

@@ -7,7 +7,7 @@ use qlab_parts::Steps;
 
 use super::Net;
 use crate::Config;
-use crate::discarding::EXCESS_BYTES_MAX;
+use crate::config::BOUNDS;
 use crate::step::Step;
 
 /// One tick of all replicas. Delivers the messages on timely links, and returns the other messages.
@@ -73,12 +73,12 @@ fn a_replica_that_cannot_send_limits_its_memory_and_catches_up_later() {
     net.append(0, "k");
     net.settle(&[0, 1]);
     net.append(1, "k");
-    let put = Command::Put { key: b"k", value: &vec![b'v'; EXCESS_BYTES_MAX / 256] }.to_bytes();
+    let put = Command::Put { key: b"k", value: &vec![b'v'; BOUNDS.excess_bytes / 256] }.to_bytes();
     for sequence in 2..300 {
         net.request(1, Request::Write(Batch::of(SessionId(2), Sequence(sequence), &[&put[..]])));
         tick(&mut net, |from, _| from != 2);
     }
-    assert!(net.core(2).instances.bytes().abs_diff(EXCESS_BYTES_MAX) < 2 * put.len());
+    assert!(net.core(2).instances.bytes().abs_diff(BOUNDS.excess_bytes) < 2 * put.len());
     net.ticks(10, &[0, 1, 2]);
     assert_eq!((net.value(2, "k"), net.core(2).instances.bytes()), (net.value(1, "k"), 0));
 }

@@ -1,7 +1,9 @@
 //! Latency in hops, retries, memory and catching up.
 
-use qlab_kernel::{Input, Outcome, ReplyBody};
+use bytes::Bytes;
+use qlab_kernel::{Batch, Command, Input, Outcome, ReplyBody, Request, Sequence, SessionId, Ticket};
 
+use super::unsynced::Lagging;
 use super::{ALL, Net};
 use crate::Config;
 
@@ -75,4 +77,35 @@ fn a_replica_copies_the_registers_of_discarded_instances_and_keeps_them_in_a_res
     net.ticks(5, &[0, 1, 2]);
     net.restart(2);
     assert_eq!(["a", "b", "c"].map(|key| net.value(2, key)), ["0", "01", "1"]);
+}
+
+#[test]
+fn one_sync_lets_an_owner_fill_a_window_of_any_size() {
+    for window_instances in [1, 64, 4096] {
+        let mut net = Net::with(3, &Config { window_instances, batch_bytes: 1, ..Config::default() });
+        net.request(0, Request::Write(Batch::of(SessionId(1), Sequence::ZERO, &[])));
+        let (mut it, put) = (Lagging::new(net), Command::Put { key: b"k", value: b"v" }.to_bytes());
+        let request = Request::Write(Batch::of(SessionId(1), Sequence(1), &vec![&put[..]; 5000]));
+        it.step(0, Input::Request { ticket: Ticket(0), request, proof: Bytes::new() });
+        it.flush(0);
+        it.sync(0);
+        assert_eq!(it.net.core(0).counts.instances, window_instances as u64);
+    }
+}
+
+#[test]
+fn the_reads_of_a_request_share_a_large_value_and_later_reads_get_the_new_one() {
+    let mut net = Net::new(1);
+    for bytes in [600, 1200] {
+        net.append(0, &"k".repeat(600));
+        net.answers.clear();
+        let get = Command::Get { key: b"k" }.to_bytes();
+        net.request(0, Request::Read(Batch::of(SessionId(9), Sequence(1), &[&get[..]; 2])));
+        let [(_, ReplyBody::Found { value: first, .. }), (_, ReplyBody::Found { value: second, .. })] =
+            &net.answers[..]
+        else {
+            panic!("{:?}", net.answers)
+        };
+        assert_eq!((first.as_ptr(), first.len()), (second.as_ptr(), bytes));
+    }
 }

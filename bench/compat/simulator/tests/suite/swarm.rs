@@ -79,7 +79,12 @@ const LEADER_EVENTS: &[&str] =
 /// Further events in the worlds of systems that promise progress while faults last.
 const LASTING_EVENTS: &[&str] = &["made progress while faults lasted", "lasting cuts", "replicas kept down"];
 /// Further events in the worlds of Raft and Multi-Paxos.
-const CALM_EVENTS: &[&str] = &["handed over in a calm world", "kept its leader on a timely network"];
+const CALM_EVENTS: &[&str] = &[
+    "handed over in a calm world",
+    "kept its leader on a timely network",
+    "caught up with a slow disk",
+    "appends answered",
+];
 
 fn expect_events<S: Subject>(summary: &Summary, events: &[&str]) {
     for event in events {
@@ -204,7 +209,12 @@ fn expect_without_leader<S: Subject>(summary: &Summary) {
     expect_faults_except::<S>(&[], summary);
     expect_events::<S>(
         summary,
-        &[JOURNAL_EVENTS, LASTING_EVENTS, &["writes that a full store refused"]].concat(),
+        &[
+            JOURNAL_EVENTS,
+            LASTING_EVENTS,
+            &["writes that a full store refused", "caught up with a slow disk"],
+        ]
+        .concat(),
     );
     let [some, none] =
         ["refused writes and executed others", "executed no write"].map(|it| summary.marks.count(it));
@@ -245,7 +255,12 @@ fn check_drawn_fields<S: Subject>(constant: &[&str])
 where
     S::Config: std::fmt::Debug,
 {
-    let fields = |seed| fields(&format!("{:#?}", S::config(&mut Pcg32::new(seed, 0), 5)));
+    let fields = |seed| {
+        let chance = &mut Pcg32::new(seed, 0);
+        let mut config = S::config(chance, 5);
+        S::make_extreme(&mut config, 8, chance);
+        fields(&format!("{config:#?}"))
+    };
     let first = fields(0);
     let mut same: Vec<&String> = first.keys().collect();
     for seed in 1..200 {
@@ -305,8 +320,15 @@ fn check_without_faults<S: Subject>() {
 
 #[test]
 fn worlds_have_even_and_large_numbers_of_replicas() {
-    let sizes: BTreeSet<usize> = (0..100).map(|seed| schedule::<Raft>(seed, Choice::Swarm).nodes).collect();
-    assert_eq!(Vec::from_iter(sizes), [1, 2, 3, 4, 5, 7]);
+    let sizes: BTreeSet<usize> = (0..1000).map(|seed| schedule::<Raft>(seed, Choice::Swarm).nodes).collect();
+    assert_eq!(Vec::from_iter(sizes), [1, 2, 3, 4, 5, 6, 7, 8, 9, 13]);
+}
+
+#[test]
+fn few_worlds_have_large_values_and_some_have_the_largest() {
+    let sizes = (0..1000).map(|seed| schedule::<Raft>(seed, Choice::Swarm).traffic.value_bytes);
+    let large: Vec<usize> = sizes.filter(|bytes| *bytes > 100).collect();
+    assert!(large.len() < 50 && large.contains(&qlab_kernel::command::VALUE_BYTES_MAX), "{large:?}");
 }
 
 #[test]
