@@ -34,32 +34,47 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
         let bound = if y.median >= LATENCY_NS_MAX { "≥ " } else { "" };
         format!("{bound}{}{}", nanoseconds(y.median), if *is_usable { "" } else { "?" })
     };
+    let capacities = capacities(cells);
+    let pass = |line: &Line<'_>, rate| pass_despite_median(&capacities, line, rate);
     let row = |rate: u64| {
         let at_rate = |line: &Line<'_>| line.points.iter().find(|point| point.x as u64 == rate).map(latency);
         let entries = lines.iter().map(|line| Entry {
-            detail: failures(cells, line, rate),
+            detail: Vec::from_iter(pass(line, rate).into_iter().chain(failures(cells, line, rate)))
+                .join(", "),
             ..number(at_rate(line).unwrap_or_else(|| ABSENT.to_owned()))
         });
         iter::once(number(count(rate as f64))).chain(entries).collect()
     };
     let doubts =
         if points.clone().all(|point| point.is_usable) { "" } else { "; ?: a measurement is suspect" };
+    let has_pass = lines.iter().any(|line| rates.iter().any(|rate| pass(line, *rate).is_some()));
+    let rule =
+        if has_pass { "; in a search, one measurement within the objective passes a rate" } else { "" };
     (!lines.is_empty()).then(|| Layout {
         headings: iter::once(OFFERED.heading.to_owned()).chain(names(&lines)).collect(),
         rows: rates.into_iter().map(row).collect(),
         caption: format!(
             "99th percentile of the response time, by the number of operations offered per second: the median of all \
-             measurements at that rate{doubts}"
+             measurements at that rate{rule}{doubts}"
         ),
     })
 }
 
-/// The operations without a result in the measurements behind a point, in words; empty if there are none.
-fn failures(cells: &[Cell], line: &Line<'_>, rate: u64) -> String {
-    match behind(cells, line, rate).into_iter().map(Cell::failed).sum::<u64>() {
-        0 => String::new(),
-        failed => format!("{} failed", count(failed as f64)),
-    }
+/// The p99 with which a rate became the capacity, in words, if the median of its measurements exceeds the objective.
+fn pass_despite_median(capacities: &[Capacity<'_>], line: &Line<'_>, rate: u64) -> Option<String> {
+    let capacity = capacities.iter().find(|it| it.system == line.system && it.cell == line.cell)?;
+    let point = line.points.iter().find(|point| point.x as u64 == rate)?;
+    let passed_ns =
+        Metric::P99.of(capacity.passed().filter(|cell| cell.offered_per_s == Some(point.x))?)?;
+    let limit_ns = capacity.objective.limit_ns() as f64;
+    (passed_ns <= limit_ns && point.y.median > limit_ns)
+        .then(|| format!("passed with {}", nanoseconds(passed_ns)))
+}
+
+/// The operations without a result in the measurements behind a point, in words, if there are any.
+fn failures(cells: &[Cell], line: &Line<'_>, rate: u64) -> Option<String> {
+    let failed: u64 = behind(cells, line, rate).into_iter().map(Cell::failed).sum();
+    (failed > 0).then(|| format!("{} failed", count(failed as f64)))
 }
 
 /// The measurements behind a point.
@@ -148,7 +163,7 @@ fn shown_ns(cell: &Cell, quantile: Metric) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{cell_of, latencies};
+    use crate::testing::{cell_of, latencies, searched};
 
     fn at(system: &str, rate_per_s: f64) -> Cell {
         let mut cell = cell_of(system, 1, rate_per_s);
@@ -197,5 +212,17 @@ mod tests {
     fn a_rate_shows_its_failed_operations() {
         let table = layout(&[at("raft", 1_000.0), Cell { unknown: 12, ..at("raft", 2_000.0) }]).unwrap();
         assert_eq!([&table.rows[0][1].detail, &table.rows[1][1].detail], ["", "12 failed"]);
+    }
+
+    #[test]
+    fn a_capacity_whose_median_misses_the_objective_shows_the_measurement_that_passed() {
+        let cells = [(1e3, 1), (2e3, 200), (2e3, 2), (4e3, 900)]
+            .map(|(rate, ms)| Cell { load: format!("open:{rate}"), ..searched(rate, ms) });
+        let table = layout(&cells).unwrap();
+        assert_eq!(Vec::from_iter(table.rows.iter().map(|row| &row[1].detail)), ["", "passed with 2 ms", ""]);
+        assert!(
+            table.caption.contains("passes a rate")
+                && !layout(&cells[2..]).unwrap().caption.contains("passes")
+        );
     }
 }

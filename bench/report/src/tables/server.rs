@@ -80,23 +80,40 @@ pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
 
 /// What the figures of a row say about the limit of its cluster.
 fn reading(row: &Row<'_>) -> String {
-    // A p99 lies above half of the end of its bucket.
-    let exceeds =
-        |of: fn(Server) -> Option<u64>, max_ns: f64| median(row, of).is_some_and(|ns| ns / 2.0 >= max_ns);
-    let syncing = share(row, |it| it.syncing_ns).unwrap_or(0.0);
-    let disk = if exceeds(|it| it.sync_p99_ns, SYNC_P99_NS_MAX)
-        || exceeds(|it| it.commit_p99_ns, COMMIT_P99_NS_MAX)
-    {
-        "the disk is slower than etcd asks for, which is a p99 of 10 ms for syncs and 25 ms for commits"
-            .to_owned()
-    } else if syncing >= SYNCING_SHARE_HIGH {
-        format!("a member syncs {} of the time, so writes queue for the disk", percent(syncing))
-    } else {
-        format!("no member syncs more than {} of the time, so the disk has room", percent(syncing))
-    };
+    let disk = of_disk(row);
     let cores = share(row, |it| it.cpu_ns).map(|cores| format!("; the busiest member uses {cores:.2} cores"));
     let suspect = if row.validity == Validity::Valid { "" } else { " A row with ? is not VALID." };
     format!("With {}{}, {disk}{}.{suspect}", row.first.load, doubt(row), cores.unwrap_or_default())
+}
+
+/// The disk has room only if both percentiles are known to keep their limits.
+fn of_disk(row: &Row<'_>) -> String {
+    const ASKED: &str = "slower than etcd asks for, which is a p99 of 10 ms for syncs and 25 ms for commits";
+    let bounds = [
+        ("syncs", median(row, |it| it.sync_p99_ns), SYNC_P99_NS_MAX),
+        ("commits", median(row, |it| it.commit_p99_ns), COMMIT_P99_NS_MAX),
+    ];
+    // A p99 lies above half of the end of its bucket.
+    if bounds.iter().any(|(_, end, max)| end.is_some_and(|end| end / 2.0 >= *max)) {
+        return format!("the disk is {ASKED}");
+    }
+    let open = Vec::from_iter(bounds.iter().filter_map(|&(name, end, max)| match end {
+        None => Some(format!("{name}: unknown")),
+        Some(end) => {
+            (end > max).then(|| format!("{name}: {} to {}", nanoseconds(end / 2.0), nanoseconds(end)))
+        }
+    }));
+    let open = (!open.is_empty()).then(|| format!("may be {ASKED} ({})", open.join(", ")));
+    let syncing = share(row, |it| it.syncing_ns).unwrap_or(0.0);
+    let queue = format!("a member syncs {} of the time, so writes queue for the disk", percent(syncing));
+    match (syncing >= SYNCING_SHARE_HIGH, open) {
+        (true, None) => queue,
+        (true, Some(open)) => format!("{queue}, and it {open}"),
+        (false, Some(open)) => format!("the disk {open}"),
+        (false, None) => {
+            format!("no member syncs more than {} of the time, so the disk has room", percent(syncing))
+        }
+    }
 }
 
 fn doubt(row: &Row<'_>) -> &'static str {
@@ -124,22 +141,28 @@ mod tests {
 
     #[test]
     fn the_caption_says_whether_the_disk_is_the_limit() {
-        let caption = |sync_p99_ms: u64, syncing_ms: u64| {
+        let caption = |sync_p99_ms: u64, commit_p99_ms: u64, syncing_ms: u64| {
             let mut cell = Cell { measure_ms: 1000, ..cell_of("etcd", 1, 500.0) };
-            let [sync_p99_ns, syncing_ns, cpu_ns] =
-                [sync_p99_ms, syncing_ms, 1500].map(|ms| Some(ms * 1_000_000));
-            let server = Some(Server { sync_p99_ns, syncing_ns, cpu_ns, ..Server::default() });
+            let [sync_p99_ns, commit_p99_ns, syncing_ns, cpu_ns] =
+                [sync_p99_ms, commit_p99_ms, syncing_ms, 1500].map(|ms| Some(ms * 1_000_000));
+            let server = Some(Server { sync_p99_ns, commit_p99_ns, syncing_ns, cpu_ns, ..Server::default() });
             Added { server, ..Added::default() }.store(&mut cell);
             layout(&[cell, cell_of("raft", 1, 900.0)]).unwrap().caption
         };
         assert!(
-            caption(16, 200)
+            caption(8, 16, 200)
                 .ends_with("20 % of the time, so the disk has room; the busiest member uses 1.50 cores.")
         );
-        assert!(
-            caption(16, 900).contains("writes queue for the disk")
-                && caption(32, 200).contains("slower than etcd asks")
-        );
+        for (said, part) in [
+            (caption(8, 16, 900), "writes queue for the disk;"),
+            (caption(16, 16, 900), "writes queue for the disk, and it may be slower"),
+            (caption(32, 16, 200), "the disk is slower"),
+            (caption(8, 64, 200), "the disk is slower"),
+            (caption(16, 16, 200), "the disk may be slower"),
+            (caption(8, 32, 200), "(commits: 16 ms to 32 ms)"),
+        ] {
+            assert!(said.contains(part) && !said.contains("has room"), "{said}");
+        }
         assert_eq!(layout(&[cell_of("raft", 1, 900.0)]), None);
     }
 

@@ -1,4 +1,4 @@
-//! The steps of a search that overload a system on purpose.
+//! The steps of a search that lie above the capacity.
 
 use std::ptr;
 
@@ -30,7 +30,7 @@ fn of_measurements(cells: &[Cell]) -> String {
         return all.in_words();
     }
     format!(
-        "{}; {} overload a system on purpose; the others: {}",
+        "{}; {} above the capacity; the others: {}",
         all.verdicts_in_words(),
         beyond.len(),
         Summary::of(&others).validity_in_words()
@@ -53,7 +53,7 @@ mod tests {
         ];
         assert_eq!(
             verdicts_in_words(&cells),
-            "4 measurements: 4 linearizable; 2 overload a system on purpose; the others: 1 SUSPECT, 1 VALID (1 MACHINE_BUSY)"
+            "4 measurements: 4 linearizable; 2 above the capacity; the others: 1 SUSPECT, 1 VALID (1 MACHINE_BUSY)"
         );
     }
 }
