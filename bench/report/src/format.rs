@@ -14,6 +14,7 @@ pub mod files;
 pub mod gossip;
 pub mod hlog;
 pub mod limits;
+pub(crate) mod lines;
 pub mod manifest;
 pub(crate) mod memory;
 pub mod metrics;

@@ -4,6 +4,7 @@ pub use crate::analysis::{comparison::within, selection::select};
 pub use crate::format::{
     added::{Added, Server},
     by_site::{AtSite, SiteLoss},
+    lines::TableLine,
     memory::MemoryReading,
     operations::{Kind, Outcome, Sample, Sampled},
     prediction::{Bottleneck, Prediction, ReplicaUse, Resource},

@@ -3,6 +3,8 @@
 //! A column refers to a field of the cell's JSON form, so the two forms cannot diverge. The plan's switches follow the columns of format 1
 //! as `switch.NAME`. The parameters that vary and the counters of protocols follow those of format 6, as `varied.NAME` and `counter.NAME`.
 
+pub(crate) mod resaved;
+
 use std::collections::BTreeSet;
 use std::io;
 

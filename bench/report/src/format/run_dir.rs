@@ -128,6 +128,18 @@ fn manifest_of(path: &Path, bytes: &[u8]) -> Result<Manifest, RunError> {
     serde_json::from_slice(bytes).map_err(json_error(path))
 }
 
+/// Reads the rows of a run. If their file cannot be read and was changed, the error names that as the cause.
+fn cells_of(dir: &Path, manifest: &Manifest) -> Result<Vec<Cell>, RunError> {
+    let path = dir.join(CELLS_FILE);
+    let bytes = read(&path)?;
+    read_cells(&bytes[..]).map_err(|error| match manifest.files.get(CELLS_FILE) {
+        Some(hash) if *hash != blake3::hash(&bytes).to_hex().as_str() => at(&path)(io::Error::other(
+            "changed since the run, perhaps by a spreadsheet: restore it, or compare a copy of it that has another name",
+        )),
+        _ => columns(dir)(error),
+    })
+}
+
 /// One finished run, in memory.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Run {
@@ -150,7 +162,7 @@ impl Run {
     }
 
     fn with_rows(dir: &Path, manifest: Manifest) -> Result<Self, RunError> {
-        let cells = read_cells(&read(&dir.join(CELLS_FILE))?[..]).map_err(columns(dir))?;
+        let cells = cells_of(dir, &manifest)?;
         let mut run = Self { dir: dir.to_owned(), manifest, cells };
         let faults = run.faults()?;
         attach(&mut run.cells, faults);

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::Manifest;
 use crate::format::{
-    columns::read_cells,
+    columns::{read_cells, resaved},
     manifest::{FORMAT, Summary},
 };
 
@@ -17,12 +17,14 @@ pub fn read_any(path: &Path) -> Result<Run, RunError> {
     let dir = Some(path.with_file_name(".")).filter(|_| path.is_file()).unwrap_or_else(|| path.to_owned());
     let dir: std::path::PathBuf = dir.components().collect();
     // A table under another name is not that of the run beside it.
-    let is_other_table = path.extension().is_some_and(|end| end == "csv") && file_name(path) != CELLS_FILE;
+    let is_other_table =
+        path.extension().is_some_and(|end| ["csv", "tsv"].iter().any(|it| end.eq_ignore_ascii_case(it)))
+            && file_name(path) != CELLS_FILE;
     if is_partial(&dir.canonicalize().map_err(at(&dir))?) && !is_other_table {
         unfinished(&dir.canonicalize().map_err(at(&dir))?)
     } else if path.is_file() && (is_other_table || !dir.join(MANIFEST_FILE).exists()) {
         let text = qlab_input::text::read(path).map_err(at(path))?;
-        let cells = read_cells(text.as_bytes()).map_err(columns(path))?;
+        let cells = resaved::read(&text).map_err(std::io::Error::other).map_err(at(path))?;
         Ok(Run { dir: path.to_owned(), manifest: Manifest::default(), cells })
     } else {
         Run::read(&dir)
@@ -103,5 +105,17 @@ mod tests {
                 .to_string()
                 .contains("changed since the run")
         );
+    }
+
+    #[test]
+    fn a_table_that_was_saved_again_is_read_under_another_name_and_the_error_says_so() {
+        let results = tempfile::tempdir().unwrap();
+        let dir = write_run(results.path(), "floor", &[measured_cell()]);
+        let (run, own, copy) = (Run::read(&dir).unwrap(), dir.join(CELLS_FILE), dir.join("copy.CSV"));
+        fs::write(&own, fs::read_to_string(&own).unwrap().replace(',', ";")).unwrap();
+        let error = read_any(&own).unwrap_err().to_string();
+        assert!(error.contains("spreadsheet") && error.contains("another name"), "{error}");
+        fs::copy(own, &copy).unwrap();
+        assert_eq!(read_any(&copy).unwrap().cells, run.cells);
     }
 }
