@@ -169,6 +169,9 @@ impl Reader<'_> {
         let machines = top.remove("machine");
         self.each(&top, |key, text| {
             match (key, Sites::KEYS.iter().position(|known| *known == key)) {
+                ("distances", Some(place)) => {
+                    blueprint.sites[place] = Some(Distances::locate(&Sites::normal(key, text), self.file))
+                }
                 (_, Some(place)) => blueprint.sites[place] = Some(Sites::normal(key, text)),
                 ("zone_round_trip", _) if top.contains_key("zones") => {
                     blueprint.zone_round_trip = Some(round_trip(text)?)

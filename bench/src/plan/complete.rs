@@ -99,8 +99,8 @@ impl Point {
             self.sites = Sites::default();
         }
         self.placement = self.sites.place(self.processes())?;
-        self.placement
-            .as_mut()
-            .map_or(Ok(()), |placement| self.sites.place_leader(placement, self.replicas as usize))
+        let Some(placement) = &mut self.placement else { return Ok(()) };
+        self.sites.place_leader(placement, self.replicas as usize)?;
+        self.sites.check_pairs(placement)
     }
 }

@@ -7,19 +7,23 @@
 //! berlin = { madrid = 40 }
 //! ```
 //!
-//! A square matrix is accepted if it is symmetric and has zeros from each site to itself. [`square`] reads CSV.
+//! A square matrix is accepted if it is symmetric and has zeros from each site to itself. [`table`] reads CSV and other tables.
+//! Only the pairs that a run uses need a time.
 
+mod measured;
+mod names;
 mod regions;
-mod square;
+mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::time::Duration;
 
 use qlab_input::text;
 use serde::{Deserialize, Serialize};
 use toml::de::{DeTable, DeValue};
 
-use super::scalar::plain_name;
+pub(super) use self::names::site_name;
 use crate::common::files::{is_path, read_file, toml_fault};
 
 /// The matrices inside the program, by name.
@@ -33,9 +37,9 @@ const ROUND_TRIP_MS_MAX: f64 = 1000.0;
 /// Most edits between an unknown site and a name that is suggested for it.
 const EDITS_MAX: usize = 2;
 const FORM: &str = "a matrix is a TOML file with a line for each site, such as paris = { berlin = 20, madrid = 25 }, \
-                    or a .csv file with the sites in its first line and its first column";
+                    a .csv file with the sites in its heading and its first column, or a list of pairs such as paris berlin 20";
 
-/// The round-trip times between all sites of a matrix.
+/// The round-trip times between the sites of a matrix.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Distances {
     sites: BTreeSet<String>,
@@ -44,6 +48,9 @@ pub struct Distances {
     /// The site that each further name means.
     #[serde(default)]
     aliases: BTreeMap<String, String>,
+    /// Why a pair has no time although its table has an entry, by [`pair`].
+    #[serde(skip)]
+    errors: BTreeMap<String, String>,
 }
 
 impl Distances {
@@ -53,6 +60,15 @@ impl Distances {
     /// The name of a matrix inside the program, however it was typed.
     pub(super) fn name(text: &str) -> Option<&'static str> {
         qlab_input::name(text, EMBEDDED.map(|(name, ..)| name), |name| *name)
+    }
+
+    /// The name or path of the matrix that a plan or a cluster file names. A file that the working folder lacks may lie beside that `file`.
+    pub(crate) fn locate(name_or_path: &str, file: &str) -> String {
+        let is_file = |path: &Path| qlab_input::path(path).is_ok_and(|path| path.is_file());
+        let beside = Path::new(file).with_file_name(name_or_path);
+        let is_beside =
+            Self::name(name_or_path).is_none() && !is_file(Path::new(name_or_path)) && is_file(&beside);
+        if is_beside { beside.display().to_string() } else { name_or_path.to_owned() }
     }
 
     /// Reads a matrix by name, or from a file.
@@ -73,38 +89,32 @@ impl Distances {
     }
 
     fn parse(file: &str, text: &str) -> Result<Self, String> {
-        if square::is_csv(file, text) {
-            return square::parse(file, text);
+        if table::is_table(file, text) {
+            return table::parse(file, text);
         }
         let at = |start: usize, reason: &str| format!("{file}:{}: {reason}", text::line_at(text, start));
         let tree = DeTable::parse(text).map_err(|error| {
             let (place, reason) = toml_fault(file, text, &error);
             format!("{place}: {reason}; {FORM}")
         })?;
-        let mut distances = Self::default();
+        let (mut distances, mut shown) = (Self::default(), Vec::<&str>::new());
         for (site, others) in tree.get_ref() {
             for (other, time) in others.get_ref().as_table().ok_or_else(|| at(site.span().start, FORM))? {
-                let (site, other) = (plain_name(site.get_ref()), plain_name(other.get_ref()));
+                shown.extend([&site.get_ref()[..], other.get_ref()]);
+                let (site, other) = (site_name(site.get_ref()), site_name(other.get_ref()));
                 let added = milliseconds(time.get_ref()).and_then(|ms| distances.add(&site, &other, ms));
                 added.map_err(|reason| at(time.span().start, &format!("{site} to {other}: {reason}")))?;
             }
         }
+        distances.name_sites(shown);
         if distances.sites.is_empty() {
             return Err(format!("{file}: it names no site; {FORM}"));
         }
-        distances.check_complete().map_err(|reason| format!("{file}: {reason}"))?;
         Ok(distances)
     }
 
     fn add(&mut self, site: &str, other: &str, ms: f64) -> Result<(), String> {
         check_time(ms)?;
-        for site in [site, other] {
-            // Names of sites are part of the names of cells.
-            if site.is_empty() || !site.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
-                return Err("names of sites may contain the letters a to z, digits and dashes only".into());
-            }
-            self.sites.insert(site.to_owned());
-        }
         let round_trip = Duration::from_secs_f64(ms / 1000.0);
         if site == other {
             return if round_trip.is_zero() {
@@ -121,15 +131,29 @@ impl Distances {
         }
     }
 
-    fn check_complete(&self) -> Result<(), String> {
-        let pairs = self
-            .sites
-            .iter()
-            .flat_map(|site| self.sites.range(..site.clone()).map(move |other| (other, site)));
-        let mut missing = pairs.filter(|(other, site)| !self.round_trips.contains_key(&pair(other, site)));
-        missing
-            .next()
-            .map_or(Ok(()), |(other, site)| Err(format!("the time from {other} to {site} is missing")))
+    /// Sets the sites, from their names in a file. A part of a name that only one site has becomes an alias.
+    fn name_sites<'a>(&mut self, shown: impl IntoIterator<Item = &'a str>) {
+        let mut meant: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for shown in shown {
+            names::short_names(shown)
+                .for_each(|part| _ = meant.entry(part).or_default().insert(site_name(shown)));
+            self.sites.insert(site_name(shown));
+        }
+        self.sites.remove("");
+        meant.retain(|_, sites| sites.len() == 1);
+        self.aliases =
+            meant.into_iter().filter_map(|(part, mut sites)| Some((part, sites.pop_first()?))).collect();
+    }
+
+    /// Refuses two sites without a valid time between them. `file` names the matrix.
+    pub(super) fn check_pair(&self, file: &str, site: &str, other: &str) -> Result<(), String> {
+        if self.known_round_trip(site, other).is_some() {
+            return Ok(());
+        }
+        let error = self.errors.get(&pair(self.resolve(site), self.resolve(other))).cloned();
+        Err(error.unwrap_or_else(|| {
+            format!("{file}: the time from {site} to {other} is missing: add it, or choose other sites")
+        }))
     }
 
     /// Refuses a site that the matrix does not have.
@@ -160,9 +184,15 @@ impl Distances {
         names.filter(|name| edits(name) == fewest).collect()
     }
 
-    /// The round-trip time between two sites of the matrix; zero within a site.
+    /// The round-trip time between two sites whose pair was checked; zero within a site.
     pub fn round_trip(&self, site: &str, other: &str) -> Duration {
-        self.round_trips.get(&pair(self.resolve(site), self.resolve(other))).copied().unwrap_or_default()
+        self.known_round_trip(site, other).unwrap_or_default()
+    }
+
+    /// The same for any two sites; `None` if the matrix has no time for them.
+    pub(super) fn known_round_trip(&self, site: &str, other: &str) -> Option<Duration> {
+        let (site, other) = (self.resolve(site), self.resolve(other));
+        if site == other { Some(Duration::ZERO) } else { self.round_trips.get(&pair(site, other)).copied() }
     }
 }
 
@@ -204,7 +234,8 @@ mod tests {
     fn every_embedded_matrix_is_complete() {
         for (name, ..) in EMBEDDED {
             let distances = Distances::read(name).unwrap_or_else(|error| panic!("{name}: {error}"));
-            assert!(distances.sites.len() >= 5, "{name}");
+            let sites = distances.sites.len();
+            assert!(sites >= 5 && distances.round_trips.len() == sites * (sites - 1) / 2, "{name}");
         }
     }
 
@@ -225,12 +256,10 @@ mod tests {
     #[test]
     fn errors_in_a_matrix_name_the_sites() {
         for (text, reason) in [
-            ("a = { b = 1, c = 2 }", "the time from b to c is missing"),
             ("a = { b = 1 }\nb = { a = 2 }", "m.toml:2: b to a: it is 2ms, but 1ms the other way"),
             ("a = { a = 1 }", "a to a: the time within a site must be 0"),
             ("a = { b = -1 }", "a to b: the time must be 0 to 1000 ms, not -1"),
             ("a = { b = nan }", "a to b: the time must be 0 to 1000 ms"),
-            ("a = { \"b+c\" = 1 }", "names of sites may contain"),
             ("a = 1", "m.toml:1: a matrix is a TOML file"),
             (",a,b\na,0,1\nb,1,0", "a matrix is a TOML file"),
         ] {

@@ -97,7 +97,14 @@ impl Setting {
 impl Draft {
     /// Reads a plan. `file` names it in errors.
     pub fn parse(file: &str, text: &str) -> Result<Self, PlanError> {
-        Reader { file, text }.read()
+        let mut draft = Reader { file, text }.read()?;
+        let matrices = draft.cells.iter_mut().filter_map(|cell| cell.parameters.get_mut("distances"));
+        for matrix in matrices.flat_map(|setting| &mut setting.values) {
+            if let Scalar::Text(named) = matrix {
+                *named = super::Distances::locate(named, file);
+            }
+        }
+        Ok(draft)
     }
 
     /// A plan of one cell without any parameter, for the command line to fill.

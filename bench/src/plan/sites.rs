@@ -12,7 +12,7 @@ use qlab_system::formulas::Places;
 use serde::{Deserialize, Serialize};
 
 pub use self::clients::ClientSite;
-use super::scalar::plain_name;
+use super::distances::site_name;
 use super::{Distances, Scalar, System};
 
 /// Separates the sites of replicas.
@@ -43,8 +43,8 @@ impl Sites {
             "distances" => Distances::name(text).unwrap_or(text).to_owned(),
             _ => {
                 let plain = |part: &str| match part.split_once(':') {
-                    Some((site, share)) => format!("{}:{}", plain_name(site), share.replace(' ', "")),
-                    None => plain_name(part),
+                    Some((site, share)) => format!("{}:{}", site_name(site), share.replace(' ', "")),
+                    None => site_name(part),
                 };
                 text.split([SEPARATOR, ',']).map(plain).collect::<Vec<_>>().join(&SEPARATOR.to_string())
             }
@@ -89,6 +89,18 @@ impl Sites {
             }
         }
         Ok(())
+    }
+
+    /// Checks that the matrix has the time from each replica to all other replicas and clients.
+    pub(super) fn check_pairs(
+        &self,
+        Placement { replicas, clients, distances, .. }: &Placement,
+    ) -> Result<(), String> {
+        let replicas = distinct(replicas);
+        let others = || replicas.iter().copied().chain(clients.iter().map(|site| &site.name[..]));
+        replicas.iter().try_for_each(|site| {
+            others().try_for_each(|other| distances.check_pair(self.distances(), site, other))
+        })
     }
 
     /// The sites that a value of `leader_site` stands for, with this many replicas.
@@ -171,8 +183,9 @@ impl Placement {
     /// A site may have several names. One that the list lacks means the site at no distance from it.
     fn places_of<'a>(&self, site: &str, list: impl Iterator<Item = &'a String> + Clone) -> Vec<usize> {
         let is_alias = self.distances.check_site(site).is_ok() && list.clone().all(|name| name != site);
-        let is_meant =
-            |name: &str| name == site || is_alias && self.distances.round_trip(name, site).is_zero();
+        let is_meant = |name: &str| {
+            name == site || is_alias && self.distances.known_round_trip(name, site) == Some(Duration::ZERO)
+        };
         list.enumerate().filter(|(_, name)| is_meant(name)).map(|(place, _)| place).collect()
     }
 
@@ -221,7 +234,10 @@ impl Placement {
     pub fn longest_round_trip(&self) -> Duration {
         let places = || self.replicas.iter().chain(self.clients.iter().map(|site| &site.name));
         let pairs = places().flat_map(|site| places().map(move |other| (site, other)));
-        pairs.map(|(site, other)| self.distances.round_trip(site, other)).max().unwrap_or_default()
+        pairs
+            .filter_map(|(site, other)| self.distances.known_round_trip(site, other))
+            .max()
+            .unwrap_or_default()
     }
 
     /// The delays of the datagrams that a replica sends: half a round trip.

@@ -155,3 +155,46 @@ fn a_tilde_in_a_hosts_file_is_the_home_folder_of_that_host_machine() {
     );
     assert!(home.join("data").is_dir() && !dir.path().join("~").exists());
 }
+
+#[test]
+fn a_published_matrix_needs_only_the_pairs_of_the_run() {
+    let dir = tempfile::tempdir().unwrap();
+    let matrix = "From,Europe (Zürich),Lima,Perth,Accra\nEurope (Zürich),0,210,290,\nLima,0,0,304,\nHanoi,230,,120,80\n";
+    fs::write(dir.path().join("m.csv"), matrix).unwrap();
+    let run = "run --system raft --distances m.csv --dry-run --sites";
+    for (sites, longest) in
+        [("'Europe (Zürich)+lima+perth+accra'", "304 ms"), ("zurich --client-site lima+hanoi", "230 ms")]
+    {
+        let output = qlab_in(dir.path(), &format!("{run} {sites}"));
+        let said = [text(&output.stdout), text(&output.stderr)].concat();
+        assert!(output.status.success() && said.contains(&format!("round trips up to {longest}")), "{said}");
+    }
+    for (sites, reason) in [
+        ("lima+hanoi", "m.csv: the time from lima to hanoi is missing"),
+        ("lima+perth --client-site hanoi", "from lima to hanoi is missing"),
+        ("lima --replicas 1 --leader-site hanoi", "from hanoi to lima is missing"),
+        ("perth+lima --faults lose-site:hanoi@1s", "no replica and no client is at hanoi"),
+    ] {
+        let error = refusal(dir.path(), &format!("{run} {sites}"));
+        assert!(error.contains(reason), "{sites}: {error}");
+    }
+}
+
+#[test]
+fn a_matrix_may_lie_beside_the_file_that_names_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
+    let keys = "sites = 'a+b'\ndistances = 'm.csv'\n";
+    fs::create_dir(dir.path().join("sub")).unwrap();
+    write("sub/c.toml", keys);
+    write("sub/p.toml", &format!("name = 'p'\n[[cell]]\nname = 'c'\n{keys}"));
+    // The working folder comes first.
+    for (matrix, ms) in [("sub/m.csv", 120), ("m.csv", 150)] {
+        write(matrix, &format!("a b {ms}"));
+        for command in ["run sub/p.toml", "predict --system raft --cluster sub/c.toml"] {
+            let output = qlab_in(dir.path(), &format!("{command} --dry-run"));
+            let said = [text(&output.stdout), text(&output.stderr)].concat();
+            assert!(said.contains(&format!("round trips up to {ms} ms")), "{command}: {said}");
+        }
+    }
+}

@@ -6,7 +6,7 @@ use qlab_input::written_duration as written;
 use qlab_report::{OVERLOAD_KIND, TRANSFER_LEADER};
 use qlab_system::Behaviour;
 
-use crate::plan::scalar::plain_name;
+use crate::plan::distances::site_name;
 
 const SLOW_DISK_DEFAULT: Duration = Duration::from_millis(50);
 const LOSS_DEFAULT: Share = Share::percent(5);
@@ -263,7 +263,7 @@ impl FromStr for Kind {
                 argument.parse().map(|victim| Self::Byzantine(victim, behaviour))
             }
             // A kind is copied freely, and a plan names few sites.
-            Self::LoseSite(_) => Ok(Self::LoseSite(plain_name(argument).leak())),
+            Self::LoseSite(_) => Ok(Self::LoseSite(site_name(argument).leak())),
             Self::Cut(..) => ends(argument).map(|(from, to)| Self::Cut(from, to)),
             Self::CutOneWay(..) => ends(argument).map(|(from, to)| Self::CutOneWay(from, to)),
             Self::SlowDisk(_, _)
