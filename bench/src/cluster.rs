@@ -182,6 +182,8 @@ pub struct Seen {
     pub members: Option<u32>,
     /// Whether it lost its leader during the measurement.
     pub has_lost_leader: bool,
+    /// Whether a replica lost the link to its primary.
+    pub(crate) has_lost_replica: bool,
     /// Whether members may run on this host machine whose processes were not found, and so count as other programs.
     pub has_hidden_processes: bool,
     /// What the user should know of the cluster.

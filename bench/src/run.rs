@@ -310,7 +310,7 @@ impl<'a> Runner<'a> {
                 self.wait_for_rest();
             }
             let (cell, seen) = self.measure_variant(trial, &trial.point.at_rate(rate_per_s, again))?;
-            if seen.has_lost_leader {
+            if seen.has_lost_leader || seen.has_lost_replica {
                 search.note_lost_leader(&cell, objective);
             } else {
                 search.note(&cell, objective);

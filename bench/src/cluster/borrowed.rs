@@ -6,12 +6,14 @@
 //! | [`examination`] | what is read before the first write, and the reasons not to measure |
 //! | [`budget`] | the space that a run may take |
 //! | [`watch`] | what happens to the cluster during a measurement |
+//! | [`links`] | what happens to the links of its replicas |
 //! | [`marker`] | the names of the keys, and the proof whose they are |
 //! | [`advice`] | what a user can do about an error |
 
 mod advice;
 mod budget;
 mod examination;
+mod links;
 pub(crate) mod marker;
 pub(crate) mod members;
 mod watch;
@@ -65,7 +67,7 @@ impl Borrowed {
         let mut examination = Examination::of(&Members::new(product, contact)?)?;
         examination.check(trial.point, running)?;
         let budget = Budget::of(trial, running, &examination)?;
-        examination.notes.extend(budget.notes());
+        examination.notes.extend(budget.notes(trial));
         examination.admit(trial.point.connections, trial.generator_hosts().len())?;
 
         let (members, leader) = (&examination.members, examination.leader());
@@ -203,6 +205,7 @@ impl Cluster for Borrowed {
             Seen {
                 members: examination.size(),
                 has_lost_leader: findings.has_lost_leader,
+                has_lost_replica: findings.links.has_lost_replica(),
                 has_hidden_processes: *endpoints > 0
                     && processes.len() < examination.size().map_or(*endpoints, |size| size as usize),
                 notes: examination.notes.clone(),

@@ -59,6 +59,7 @@ pub(crate) static CARE: Care = Care {
     // A revision has a key and a header of its own, and may leave as much of its last page unused as it fills. Large ones also
     // leave gaps between pages.
     stored_bytes: |bytes| bytes + bytes / 8 + 128 + (bytes + 128).min(4096),
+    connection_bytes: None,
     no_space: "database space exceeded",
     recovery: "To make room, discard the history of all keys: `etcdctl compact REVISION` with the revision that `etcdctl endpoint status \
                -w json` shows, then `etcdctl defrag --cluster`, and after an alarm `etcdctl alarm disarm`",

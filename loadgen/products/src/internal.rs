@@ -1,7 +1,9 @@
 //! What the laboratory needs to measure a cluster that already runs without harming it. This may change in any release.
 
+mod gauge;
 mod guard;
 mod reading;
+mod stepped;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::runtime::Runtime;
 
+pub use self::gauge::{Ceiling, STEPS_PER_ROOM};
 pub use self::guard::{Allowance, Guard};
 pub use self::reading::{Reading, Times};
 use crate::client::Pending;
@@ -34,6 +37,8 @@ pub struct Care {
     pub keeps_history: bool,
     /// An upper estimate of the space that a key and a value of so many bytes take.
     pub stored_bytes: fn(u64) -> u64,
+    /// An estimate of what a connection of the load takes of the limit; `None` if the reported size has no connections and buffers.
+    pub connection_bytes: Option<u64>,
     /// Part of the error with which a full cluster refuses a write.
     pub no_space: &'static str,
     /// What an operator does then, in a sentence.
@@ -116,6 +121,8 @@ pub struct Survey {
     pub is_synced: Option<bool>,
     /// The value of [`Care::limit`].
     pub limit_bytes: Option<u64>,
+    /// By how much its backlog for replicas can still grow. Every write adds to it, and it does not shrink.
+    pub unfilled_backlog_bytes: u64,
     /// Why it may remove keys to make room; `None` if it never does.
     pub eviction: Option<String>,
     /// Why it cannot take any load, and what to do; `None` if it can.
@@ -143,6 +150,21 @@ pub struct Condition {
     pub is_full: bool,
     /// Keys that it has removed to make room since it started.
     pub evicted_keys: u64,
+    /// Its links to a primary and to replicas; `None` if it reports none.
+    pub replication: Option<Replication>,
+}
+
+/// What a member says about the links between a primary and its replicas.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Replication {
+    /// Whether it is a replica without a link to its primary.
+    pub is_cut_off: bool,
+    /// The replicas that are connected to it.
+    pub replicas: u64,
+    /// How often a replica has connected to it since it started.
+    pub connects: u64,
+    /// How many of these needed a copy of all data.
+    pub full_copies: u64,
 }
 
 /// A steward can do all that an administrator does.

@@ -48,6 +48,11 @@ impl Outbox {
         self.filled.notify_one();
     }
 
+    /// Drops the requests that wait.
+    pub(crate) fn clear(&self) {
+        lock(&self.bytes).clear();
+    }
+
     /// Writes all requests until the stream fails.
     pub(crate) async fn drain(&self, mut stream: impl AsyncWrite + Unpin) -> Failure {
         let mut taken = Vec::new();

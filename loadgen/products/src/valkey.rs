@@ -49,6 +49,8 @@ pub(crate) static CARE: Care = Care {
     keeps_history: false,
     // The allocator rounds up by at most a quarter.
     stored_bytes: |bytes| bytes + bytes / 4 + 128,
+    // Each of its two links has a buffer of 16 KiB for replies, and its state.
+    connection_bytes: Some(48 << 10),
     no_space: "OOM ",
     recovery: "To make room, raise its maxmemory or remove keys",
     meters: None,

@@ -55,6 +55,7 @@ pub(crate) static CARE: Care = Care {
     usual_limit_bytes: Some(1000 << 20),
     keeps_history: false,
     stored_bytes: |bytes| bytes + 512,
+    connection_bytes: None,
     no_space: "quota exceeded",
     recovery: "To make room, remove nodes, or raise its heap or the quota of the path",
     meters: None,

@@ -229,8 +229,11 @@ impl Shared {
             Some(connector) => connector.connect(self.contact.clone()),
             None => (self.outsider.connect)(self.contact.clone(), member),
         };
+        let connecting = match self.guard.clone() {
+            Some(guard) => guard.around(&self.contact, member, connecting),
+            None => connecting,
+        };
         let client = in_time(CONNECT_TIME_MAX, connecting).await?;
-        let client = self.guard.iter().fold(client, |client, guard| guard.around(client));
         let (sender, mut requests) = mpsc::unbounded_channel();
         report(What::Up(sender));
         let mut calls = Calls::new(client.clone(), self.errors.clone());

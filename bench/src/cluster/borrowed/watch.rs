@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use super::budget::Space;
 use super::examination::Examination;
+use super::links::Links;
 use super::marker::{self, BEAT_INTERVAL};
 use super::members::ANSWER_TIME_MAX;
 use crate::common::interrupt::Interrupt;
@@ -48,6 +49,7 @@ pub(super) struct Findings {
     /// Why the load must end.
     pub(super) alarm: Option<String>,
     pub(super) has_lost_leader: bool,
+    pub(super) links: Links,
     /// The highest term that was reported.
     term: Option<u64>,
     /// The most keys that a member has evicted.
@@ -104,6 +106,8 @@ impl Watch {
         );
         let events = [
             (found.has_lost_leader, leader),
+            // A failover changes all links.
+            (found.links.has_lost_replica() && !found.has_lost_leader, found.links.loss(system)),
             (found.evicted_keys > 0, evicted),
             (found.has_lost_marker, marker),
         ];
@@ -161,6 +165,9 @@ impl Shared {
             Some(first) => now.term > Some(first) || now.lacks_leader && !before.lacks_leader,
             None => before.leads && !now.leads,
         };
+        if let Some((before, now)) = before.replication.zip(now.replication) {
+            found.links.note(&self.contact.endpoints[member], before, now);
+        }
         found.evicted_keys = found.evicted_keys.max(now.evicted_keys.saturating_sub(before.evicted_keys));
         if now.is_full {
             found.alarm = Some(format!(

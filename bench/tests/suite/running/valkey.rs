@@ -1,6 +1,7 @@
 //! A Valkey that already runs: its memory, its modes, its syncs and its password.
 
-use std::net::SocketAddr;
+use std::io::Write;
+use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 
@@ -26,6 +27,93 @@ fn half_full(servers: &mut Servers, policy: &str) -> (SocketAddr, String) {
 
 fn keys(servers: &Servers, cli: &str) -> u64 {
     servers.sh(&format!("{cli} dbsize")).unwrap().trim().parse().unwrap()
+}
+
+/// A number in the answer to `INFO`.
+fn figure(servers: &Servers, cli: &str, name: &str) -> u64 {
+    servers.sh(&format!("{cli} info | sed -n 's/^{name}://p'")).unwrap().trim().parse().unwrap()
+}
+
+/// Starts a replica, and waits until it follows its primary.
+fn replica_of(servers: &mut Servers, primary: SocketAddr, cli: &str) -> (SocketAddr, String) {
+    servers.sh(&format!("{cli} config set repl-diskless-sync-delay 0")).unwrap();
+    let (address, own) = servers.valkey(&format!("--replicaof 127.0.0.1 {}", primary.port()));
+    wait_until("the replica", || {
+        servers.sh(&format!("{own} info")).unwrap().contains("master_link_status:up")
+    });
+    (address, own)
+}
+
+/// Expects that a server from [`half_full`] was never beyond 80 %, and has refused no write.
+fn expect_within_budget(servers: &Servers, cli: &str) {
+    let peak = figure(servers, cli, "used_memory_peak");
+    assert!(peak <= (12 << 20) * 80 / 100, "{peak}");
+    assert!(!servers.sh(&format!("{cli} info errorstats")).unwrap().contains("OOM"));
+    assert_eq!(keys(servers, cli), 5000);
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn connections_and_the_backlog_count_towards_the_budget() {
+    let mut servers = Servers::new();
+    let (address, cli) = half_full(&mut servers, "noeviction");
+    let output = run(&servers, address, &format!("{UNSYNCED} {SHORT} --connections 400")).output();
+    expect_failure(output.unwrap(), &["before this measurement wrote anything", "for connections"]);
+    replica_of(&mut servers, address, &cli);
+    let output = run(&servers, address, &format!("{UNSYNCED} --keys 50 --value-bytes 4096")).output();
+    expect_failure(output.unwrap(), &["before this measurement wrote anything", "for the backlog"]);
+    // These writes fill only a small part of the backlog.
+    let (_, notes) = succeeded(run(&servers, address, &format!("{UNSYNCED} {SHORT}")).output().unwrap());
+    assert!(notes.contains("has little room") && !notes.contains("lost its link"), "{notes}");
+    expect_within_budget(&servers, &cli);
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn memory_that_no_estimate_has_stops_the_load_within_the_budget() {
+    let mut servers = Servers::new();
+    let (address, cli) = half_full(&mut servers, "noeviction");
+    // The server keeps a copy of every command for this client, which reads nothing.
+    let mut monitor = TcpStream::connect(address).unwrap();
+    monitor.write_all(b"MONITOR\r\n").unwrap();
+    let flags = format!("{UNSYNCED} --keys 20 --value-bytes 4096 --measure 60s");
+    expect_failure(run(&servers, address, &flags).output().unwrap(), &["stopped at its budget, because"]);
+    expect_within_budget(&servers, &cli);
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn a_replica_that_the_load_throws_out_is_reported() {
+    let mut servers = Servers::new();
+    let (primary, cli) =
+        servers.valkey("--repl-backlog-size 16kb --client-output-buffer-limit 'replica 32kb 0 0'");
+    let (replica, _) = replica_of(&mut servers, primary, &cli);
+    let flags = format!("{UNSYNCED} {SHORT} --value-bytes 64KiB");
+    let (_, notes) = succeeded(run(&servers, format!("{primary},{replica}"), &flags).output().unwrap());
+    assert!(notes.contains("a replica of valkey lost its link"), "{notes}");
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn no_operation_fails_when_the_server_closes_the_idle_links() {
+    let mut servers = Servers::new();
+    let (address, cli) = servers.valkey("");
+    let flags = format!("{UNSYNCED} --keys 20 --load closed:8 --connections 2 --measure 3s");
+    let mut child = run(&servers, format!("{address}/3"), &flags).spawn().unwrap();
+    servers.await_load(&format!("{cli} -n 3 keys '*'"));
+    // As the server's `timeout` does, but without closing a busy link if the host machine stalls.
+    let close = format!(
+        "{cli} client list | sed -n 's/^id=\\([0-9]*\\) .* age=[2-9] .*cmd=select .*/client kill id \\1/p' | {cli}"
+    );
+    let mut closed = 0;
+    wait_until("the end of the run", || {
+        closed += servers.sh(&close).unwrap().matches('1').count();
+        child.try_wait().unwrap().is_some()
+    });
+    assert!(closed > 0);
+    let cell = &succeeded(child.wait_with_output().unwrap()).0["cells"][0];
+    // The last reads find their keys only if the new links have selected the database.
+    assert!(cell["errors"] == 0 && cell["unknown"] == 0 && cell["verdict"] == "ordered", "{cell}");
 }
 
 #[test]

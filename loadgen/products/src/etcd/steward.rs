@@ -38,7 +38,7 @@ impl Connection {
                 term: Some(state.term),
                 used_bytes: Some(database.bytes),
                 is_full: database.is_full,
-                evicted_keys: 0,
+                ..Condition::default()
             },
             version: Some(state.version),
             cluster: Some(cluster.to_string()),

@@ -1,10 +1,11 @@
 //! Keeps the clients of one load generator within what a cluster that already runs can take.
 //!
-//! A write is counted before it is sent, so no rate and no number of outstanding writes can exceed the budget.
+//! A write is counted before it is sent, so no rate and no number of outstanding writes can exceed the budget. Where connections and
+//! buffers take space too, a [gauge](super::gauge) also holds the load to what the member reports.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,7 +13,10 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
 
 use super::Care;
+use super::gauge::{Ceiling, Gauge, Ticket};
+use super::stepped::Stepped;
 use crate::client::{Client, Failure, Lifetime, Outcomes, Pending, Read};
+use crate::contact::Contact;
 use crate::stream::lock;
 
 /// What one load generator may do.
@@ -28,6 +32,10 @@ pub struct Allowance {
     pub sweep_outstanding_max: u32,
     /// Shortest time between two operations of a sweep.
     pub sweep_gap: Duration,
+    /// By member; `None` if it has no limit, or does not report its size.
+    pub ceilings: Vec<Option<Ceiling>>,
+    /// An upper estimate of the space of one write.
+    pub write_bytes: u64,
 }
 
 /// Watches the clients of one load generator.
@@ -37,6 +45,8 @@ pub struct Guard {
     care: &'static Care,
     allowance: Allowance,
     spent: Mutex<Spent>,
+    /// By member. Each lasts as long as the connections to its member.
+    gauges: Mutex<BTreeMap<usize, Weak<Gauge>>>,
     /// When the next operation of a sweep may be sent; `None` during the load.
     next_turn: Mutex<Option<Instant>>,
     /// Whether the cluster has refused a put of several keys in a sweep, which packs all that wait.
@@ -62,15 +72,50 @@ impl Guard {
             care: Care::of(system)?,
             allowance,
             spent: Mutex::default(),
+            gauges: Mutex::default(),
             next_turn: Mutex::new(Some(Instant::now())),
             refuses_packs: AtomicBool::new(false),
             writing: Lifetime::default(),
         }))
     }
 
-    /// The client whose operations this guard watches.
-    pub fn around(self: &Arc<Self>, client: Arc<dyn Client>) -> Arc<dyn Client> {
-        Arc::new(Guarded { guard: self.clone(), client })
+    /// Lets a connection to a member open when there is room for it, and watches its operations.
+    pub fn around(
+        self: Arc<Self>,
+        contact: &Arc<Contact>,
+        member: usize,
+        connecting: Pending<Arc<dyn Client>>,
+    ) -> Pending<Arc<dyn Client>> {
+        let gauged = self.care.connection_bytes.and_then(|bytes| Some((self.gauge(contact, member)?, bytes)));
+        Box::pin(async move {
+            let client = match gauged {
+                None => connecting.await?,
+                Some((gauge, bytes)) => {
+                    let (ticket, value_bytes) = (gauge.ticket(bytes), self.allowance.write_bytes);
+                    self.await_step(&ticket).await?;
+                    Arc::new(Stepped { client: connecting.await?, guard: self.clone(), gauge, value_bytes })
+                }
+            };
+            Ok(Arc::new(Guarded { guard: self, client }) as _)
+        })
+    }
+
+    fn gauge(&self, contact: &Arc<Contact>, member: usize) -> Option<Arc<Gauge>> {
+        let (ceiling, mut gauges) = (self.allowance.ceilings.get(member)?.as_ref()?, lock(&self.gauges));
+        let gauge = gauges.get(&member).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let (open, contact) = (self.care.open, contact.clone());
+            Arc::new(Gauge::start(ceiling.clone(), move || open(contact.clone(), member)))
+        });
+        gauges.insert(member, Arc::downgrade(&gauge));
+        Some(gauge)
+    }
+
+    /// Waits for the step of a ticket. Ends the load if there is no room for it.
+    pub(super) async fn await_step(&self, ticket: &Ticket) -> Result<(), Failure> {
+        match ticket.turn().await {
+            Err(Failure::Refused(reason)) => Err(self.end(reason)),
+            turn => self.reason().map_or(turn, Err),
+        }
     }
 
     /// See [`Allowance::sweep_outstanding_max`].

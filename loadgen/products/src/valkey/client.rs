@@ -65,33 +65,33 @@ impl Connection {
                 Some((member + 1 + TURN.fetch_add(1, Ordering::Relaxed) % others) % (others + 1))
             }
         };
-        Self::with(contact, member, replica, WAIT_MS).await
+        // The reply on the last link shows that the server has accepted the links, and counts their memory.
+        Self::with(contact, member, replica, Some("PING"), WAIT_MS).await
     }
 
     pub(super) async fn to_administer(contact: Arc<Contact>, member: usize) -> Result<Arc<Self>, Failure> {
-        Self::with(contact, member, None, SHORT_WAIT_MS).await
+        Self::with(contact, member, None, None, SHORT_WAIT_MS).await
     }
 
     async fn with(
         contact: Arc<Contact>,
         member: usize,
         reader: Option<usize>,
+        greeting: Option<&'static str>,
         wait_ms: u64,
     ) -> Result<Arc<Self>, Failure> {
         let config = Config::of(&contact)?;
         let mut lifetime = Lifetime::default();
-        let primary = Link::dial(&contact, member, &mut lifetime).await?;
+        let primary = Link::dial(&contact, member, None, &mut lifetime).await?;
         let mut replica = None;
         if let Some(reader) = reader {
-            let connection = Link::dial(&contact, reader, &mut lifetime).await?;
             // In cluster mode, a replica answers reads only after this. Other servers may refuse it.
-            let _ = connection.call(&Commands::of(&["READONLY"])).await;
-            replica = Some(connection);
+            replica = Some(Link::dial(&contact, reader, Some("READONLY"), &mut lifetime).await?);
         }
         let wait = (config.settings == Settings::Comparable)
             .then(|| Wait { replicas: contact.endpoints.len() / 2, ms: wait_ms });
         let (connection, (writes, waiting)) =
-            (Link::dial(&contact, member, &mut lifetime).await?, mpsc::unbounded_channel());
+            (Link::dial(&contact, member, greeting, &mut lifetime).await?, mpsc::unbounded_channel());
         lifetime.spawn(async move {
             let Err(failure) = write_groups(&connection, waiting, wait).await;
             failure

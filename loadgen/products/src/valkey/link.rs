@@ -1,20 +1,28 @@
 //! One connection to Valkey, and what its errors mean.
+//!
+//! Servers and proxies close idle streams. A link then opens another one, so that the other links of its client keep their commands.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::resp::{Commands, Reply};
-use crate::client::{Failure, Lifetime};
+use crate::client::{Failure, Lifetime, in_time};
 use crate::contact::Contact;
 use crate::internal::DATABASE;
-use crate::stream::{self, Outbox, lock};
+use crate::stream::{self, Outbox, Stream, lock};
 
 /// Room for the replies of one read from the stream.
 const READ_BYTES: usize = 8 << 10;
+/// A stream that ends sooner was not closed for being idle, and ends its link. Valkey's shortest `timeout` is a second.
+const IDLE_TIME_MIN: Duration = Duration::from_millis(500);
+/// Longest time for opening another stream.
+const REOPEN_TIME_MAX: Duration = Duration::from_secs(4);
 /// The codes of errors of a server that cannot execute a command now.
 const BUSY: [&str; 5] = ["LOADING", "BUSY", "MASTERDOWN", "TRYAGAIN", "READONLY"];
 /// The beginnings of the other errors with which a server refuses a command before it executes it.
@@ -56,37 +64,84 @@ struct Caller {
     /// Number of its commands.
     count: usize,
     replies: Vec<Reply>,
-    answer: oneshot::Sender<Vec<Reply>>,
+    answer: oneshot::Sender<Result<Vec<Reply>, Failure>>,
 }
 
 impl Link {
-    /// Connects, logs in, and selects the database. The connection lasts as long as `lifetime`.
+    /// Connects, logs in, selects the database, and waits for any reply to the command `greeting`. The link lasts as long as `lifetime`.
     pub(super) async fn dial(
-        contact: &Contact,
+        contact: &Arc<Contact>,
         member: usize,
+        greeting: Option<&'static str>,
         lifetime: &mut Lifetime,
     ) -> Result<Arc<Self>, Failure> {
-        let (reader, writer) = tokio::io::split(stream::open(contact, member, &[]).await?);
-        let link = Arc::new(Self { outbox: Outbox::default(), callers: Mutex::new(Ok(VecDeque::new())) });
-        let serving = Serving(link.clone());
+        let (mut stream, link) = (Self::open(contact, member, greeting).await?, Self::new());
+        let (serving, contact) = (Serving(link.clone()), contact.clone());
         lifetime.spawn(async move {
             let link = &serving.0;
-            let failure = tokio::select! {
-                biased;
-                Err(failure) = link.read(reader) => failure,
-                failure = link.outbox.drain(writer) => failure,
+            let failure = loop {
+                let (opened, failure) = (Instant::now(), link.serve(&mut stream).await);
+                if opened.elapsed() < IDLE_TIME_MIN {
+                    break failure;
+                }
+                link.fail_outstanding(&failure);
+                match in_time(REOPEN_TIME_MAX, Self::open(&contact, member, greeting)).await {
+                    Ok(another) => stream = another,
+                    Err(failure) => break failure,
+                }
             };
             link.end(failure.clone());
             failure
         });
+        Ok(link)
+    }
+
+    fn new() -> Arc<Self> {
+        Arc::new(Self { outbox: Outbox::default(), callers: Mutex::new(Ok(VecDeque::new())) })
+    }
+
+    /// A stream that is ready for commands. Its handshake has a link of its own, so that no waiting command is sent before it.
+    async fn open(
+        contact: &Contact,
+        member: usize,
+        greeting: Option<&str>,
+    ) -> Result<Box<dyn Stream>, Failure> {
+        let (mut stream, link) = (stream::open(contact, member, &[]).await?, Self::new());
+        let mut handshake = std::pin::pin!(link.shake_hands(contact, greeting));
+        tokio::select! {
+            biased;
+            result = &mut handshake => result?,
+            failure = link.serve(&mut stream) => {
+                // The last reply may say why.
+                link.end(failure.clone());
+                return handshake.await.and(Err(failure));
+            }
+        }
+        Ok(stream)
+    }
+
+    async fn shake_hands(self: &Arc<Self>, contact: &Contact, greeting: Option<&str>) -> Result<(), Failure> {
         if let Some(password) = &contact.access.password {
-            link.log_in(contact.access.user.as_deref(), password).await?;
+            self.log_in(contact.access.user.as_deref(), password).await?;
         }
         if let Some(database) = contact.options.get(DATABASE).and_then(|number| number.as_integer()) {
-            let selected = link.call(&Commands::of(&["SELECT", &database.to_string()])).await;
+            let selected = self.call(&Commands::of(&["SELECT", &database.to_string()])).await;
             selected.map_err(|failure| Failure::Refused(format!("database {database}: {failure}")))?;
         }
-        Ok(link)
+        if let Some(greeting) = greeting {
+            self.send(&Commands::of(&[greeting])).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes commands and reads replies until the stream fails.
+    async fn serve(&self, stream: &mut Box<dyn Stream>) -> Failure {
+        let (reader, writer) = tokio::io::split(stream);
+        tokio::select! {
+            biased;
+            Err(failure) = self.read(reader) => failure,
+            failure = self.outbox.drain(writer) => failure,
+        }
     }
 
     /// Sends one or more commands at once. The result has a reply for each.
@@ -106,7 +161,7 @@ impl Link {
         async move {
             replies
                 .await
-                .map_err(|_| lock(&link.callers).as_ref().err().cloned().unwrap_or_else(Failure::closed))
+                .map_err(|_| lock(&link.callers).as_ref().err().cloned().unwrap_or_else(Failure::closed))?
         }
     }
 
@@ -157,10 +212,18 @@ impl Link {
                 None => return Err(checked(reply).err().unwrap_or_else(Failure::malformed)),
             }
             if let Some(caller) = callers.pop_front_if(|caller| caller.replies.len() == caller.count) {
-                let _ = caller.answer.send(caller.replies);
+                let _ = caller.answer.send(Ok(caller.replies));
             }
         }
         Ok(bytes.len())
+    }
+
+    /// Lets the present callers fail. Their commands may have been executed, so none is sent on the next stream.
+    fn fail_outstanding(&self, reason: &Failure) {
+        if let Ok(callers) = &mut *lock(&self.callers) {
+            self.outbox.clear();
+            callers.drain(..).for_each(|caller| _ = caller.answer.send(Err(Failure::unknown(reason))));
+        }
     }
 
     /// Lets all callers fail, also later ones. The first reason stays.

@@ -10,7 +10,7 @@ use super::link::checked;
 use super::resp::{Commands, Reply};
 use crate::Settings;
 use crate::client::{Client, Failure, Pending, Read, in_time};
-use crate::internal::{Choice, Condition, MARKER, Naming, Steward, Survey};
+use crate::internal::{Choice, Condition, MARKER, Naming, Replication, Steward, Survey};
 use crate::product::{REMOVAL_STEP_MAX, State, field};
 
 /// Keys that one step of a scan visits.
@@ -66,8 +66,27 @@ impl Info {
             lacks_leader: !self.has_leader(),
             used_bytes: self.number("used_memory"),
             evicted_keys: self.number("evicted_keys").unwrap_or_default(),
+            replication: self.replication(),
             ..Condition::default()
         }
+    }
+
+    fn replication(&self) -> Option<Replication> {
+        let [full_copies, resumed] =
+            ["sync_full", "sync_partial_ok"].map(|name| self.number(name).unwrap_or_default());
+        Some(Replication {
+            is_cut_off: self.is("master_link_status", "down"),
+            replicas: self.number("connected_slaves")?,
+            connects: full_copies.saturating_add(resumed),
+            full_copies,
+        })
+    }
+
+    /// A server has a backlog only once it has had a replica or a primary.
+    fn unfilled_backlog_bytes(&self) -> u64 {
+        let [size, filled] =
+            ["repl_backlog_size", "repl_backlog_histlen"].map(|name| self.number(name).unwrap_or_default());
+        if self.is("repl_backlog_active", "1") { size.saturating_sub(filled) } else { 0 }
     }
 
     fn eviction(&self) -> Option<String> {
@@ -177,6 +196,9 @@ impl Steward for Connection {
             // The marker does not exist yet, so this writes nothing.
             let swap = self.primary.call(&self.command("SET", MARKER, &[b"", b"IFEQ", b""])).await;
             let replicas = info.number("connected_slaves").filter(|_| info.leads());
+            let cut_off = info
+                .is("master_link_status", "down")
+                .then(|| "this replica has no link to its primary".to_owned());
             Ok(Survey {
                 condition: info.condition(),
                 version: info.version(),
@@ -190,13 +212,14 @@ impl Steward for Connection {
                 limit_bytes: ["maxmemory", "total_system_memory"]
                     .iter()
                     .find_map(|name| info.number(name).filter(|bytes| *bytes > 0)),
+                unfilled_backlog_bytes: info.unfilled_backlog_bytes(),
                 eviction: info.eviction(),
                 obstacle: self.obstacle(&info).await,
                 no_cas: swap
                     .is_err_and(|failure| failure.to_string().contains("syntax error"))
                     .then(|| NO_CAS.to_owned()),
                 hides_leader: false,
-                notes: Vec::from_iter(note),
+                notes: note.into_iter().chain(cut_off).collect(),
             })
         })
     }
