@@ -4,8 +4,16 @@
 //! Liskov, OSDI '99, §4.1): at least one of them is correct. A tentative result needs 2f + 1 replicas that executed the entry in the
 //! same view (§5.1): then the entry is committed.
 //!
-//! Results are compared command by command, because each replica may divide them into answers and frames differently. Only the
-//! newest result of each replica for a command counts.
+//! Results are compared command by command, because each replica may divide them into answers and frames differently.
+//!
+//! A command that is ordered again is answered again, from a later entry and for a read perhaps with another value. Results match only if
+//! they come from the same entry, so a correct replica vouches for the index, too. Each replica has one vote for an entry. Any of these
+//! entries will do: a write has the same outcome in all, and each was ordered between the request and its answer.
+//!
+//! A leader can repeat a command in every entry, so that the newest results of near and far replicas never match. So the client also keeps
+//! the votes for *pinned* entries, at most one entry for each replica. At first that is the entry of the replica's first result. Answers
+//! may be lost, so at attempts 2, 4, 8 and so on the client pins the entries of the newest results instead. No correct replica's answers are
+//! then beyond the highest entry that a correct one has pinned. All their votes for it count, once the pins outlast the delays.
 //!
 //! Replicas can only vote on commands that the client has requested, and the client limits those: no replica can make this table
 //! grow.

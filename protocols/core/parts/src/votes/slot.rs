@@ -30,12 +30,12 @@ pub(super) enum ResultBody<'a> {
 pub(super) struct Slot {
     /// The first result. Correct replicas return no other, so the usual case allocates no list.
     first: Option<CountedResult>,
-    /// Results that differ from the first. Each has at least one voter and each replica votes for one, so there are fewer than
-    /// replicas.
+    /// Results that differ from the first. Each has a voter, and a replica votes only for pinned entries and for its newest one.
     others: Vec<CountedResult>,
     busy: NodeSet,
     is_answered: bool,
     attempt: Attempt,
+    attempts: u32,
 }
 
 /// How often the client has sent the command.
@@ -56,6 +56,10 @@ struct CountedResult {
     status: u8,
     body: Body,
     voters: NodeSet,
+    /// The voters that have returned nothing since.
+    newest_of: NodeSet,
+    /// Whether its votes outlast results from other entries.
+    is_pinned: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -77,13 +81,24 @@ impl Slot {
             *self = Self::default();
         }
         self.attempt = if is_first { Attempt::First } else { Attempt::Later };
+        self.attempts = self.attempts.saturating_add(1);
+        if self.attempts.is_power_of_two() {
+            self.pin_newest();
+        }
         is_first
+    }
+
+    fn pin_newest(&mut self) {
+        for counted in self.first.iter_mut().chain(&mut self.others) {
+            (counted.voters, counted.is_pinned) = (counted.newest_of, true);
+        }
+        self.drop_unsupported();
     }
 
     /// Whether the first attempt has failed now, because 2f + 1 replicas have answered and do not agree. `matching` is f + 1.
     pub(super) fn is_undecided(&mut self, matching: usize) -> bool {
         let results = self.first.iter().chain(&self.others);
-        let answered = results.map(|counted| counted.voters.len()).sum::<usize>() + self.busy.len();
+        let answered = results.map(|counted| counted.newest_of.len()).sum::<usize>() + self.busy.len();
         let has_failed = self.attempt == Attempt::First && answered >= 2 * matching - 1;
         if has_failed {
             self.attempt = Attempt::Later;
@@ -122,7 +137,8 @@ impl Slot {
     /// Whether enough replicas agree with the newest result of `from`.
     fn is_accepted(&self, from: NodeId, matching: usize) -> bool {
         let results = || self.first.iter().chain(&self.others);
-        let newest = results().find(|counted| counted.voters.contains(from)).expect("its vote was counted");
+        let newest =
+            results().find(|counted| counted.newest_of.contains(from)).expect("its vote was counted");
         let agreeing = || results().filter(|counted| counted.agrees_with(newest));
         let committed = agreeing().find(|counted| counted.view.is_none());
         let committed = committed.map_or(0, |counted| counted.voters.len());
@@ -133,23 +149,36 @@ impl Slot {
         committed >= matching || tentative.max().is_some_and(|voters| voters + committed >= needed)
     }
 
-    /// Moves a replica's vote to its newest result.
+    /// Adds a replica's vote. Of its earlier ones, only those for other entries that are pinned remain.
     fn count(&mut self, from: NodeId, result: &ReplicaResult<'_>) {
+        let results = || self.first.iter().chain(&self.others);
+        let is_pinned = results().all(|counted| !counted.voters.contains(from))
+            || results().any(|counted| counted.is_pinned && counted.index == result.index);
         let mut is_known = false;
         for counted in self.first.iter_mut().chain(&mut self.others) {
+            let is_same_entry = counted.index == result.index;
+            counted.is_pinned |= is_pinned && is_same_entry;
             if !is_known && counted.matches(result) {
                 counted.voters.insert(from);
+                counted.newest_of.insert(from);
                 is_known = true;
             } else {
-                counted.voters.remove(from);
+                counted.newest_of.remove(from);
+                if is_same_entry || !counted.is_pinned {
+                    counted.voters.remove(from);
+                }
             }
         }
+        self.drop_unsupported();
+        if !is_known {
+            self.add(CountedResult::new(from, result, is_pinned));
+        }
+    }
+
+    fn drop_unsupported(&mut self) {
         self.first.take_if(|counted| counted.voters.is_empty());
         if !self.others.is_empty() {
             self.others.retain(|counted| !counted.voters.is_empty());
-        }
-        if !is_known {
-            self.add(CountedResult::new(from, result));
         }
     }
 
@@ -163,7 +192,7 @@ impl Slot {
 }
 
 impl CountedResult {
-    fn new(from: NodeId, result: &ReplicaResult<'_>) -> Self {
+    fn new(from: NodeId, result: &ReplicaResult<'_>, is_pinned: bool) -> Self {
         let body = match result.body {
             ResultBody::Number(number) => Body::Number(number),
             ResultBody::Value(value) => {
@@ -171,7 +200,8 @@ impl CountedResult {
             }
         };
         let ReplicaResult { index, view, status, .. } = *result;
-        Self { index, view, status, body, voters: [from].into_iter().collect() }
+        let voters = [from].into_iter().collect();
+        Self { index, view, status, body, voters, newest_of: voters, is_pinned }
     }
 
     /// Whether both have the same content. Their views may differ.
@@ -196,5 +226,43 @@ fn value_or_hash(value: &[u8]) -> Cow<'_, [u8]> {
         Cow::Borrowed(value)
     } else {
         Cow::Owned(blake3::hash(value).as_bytes().to_vec())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The result of a read whose value changes with each entry.
+    fn result(index: u64, view: Option<Term>) -> ReplicaResult<'static> {
+        ReplicaResult { index: Index(index), view, status: 0, body: ResultBody::Number(index) }
+    }
+
+    #[test]
+    fn a_command_in_every_entry_is_accepted_despite_lost_answers_and_delays_of_many_attempts() {
+        for view in [None, Some(Term(0))] {
+            let mut slot = Slot::default();
+            let is_accepted = (0..1_000).any(|time| {
+                if time % 10 == 0 {
+                    slot.ask();
+                }
+                // Replica n is 35 n entries late, and its first 3 n answers are lost.
+                let mut arrivals = (0..3).filter(|node| time >= 38 * node);
+                arrivals.any(|node| slot.vote(NodeId(node as u16), &result(time - 35 * node, view), 2))
+            });
+            assert!(is_accepted, "{view:?}");
+        }
+    }
+
+    #[test]
+    fn one_replica_neither_fills_the_slot_nor_counts_twice() {
+        let mut slot = Slot::default();
+        for time in 0..1_000 {
+            if time % 10 == 0 {
+                slot.ask();
+            }
+            assert!(!slot.vote(NodeId(0), &result(time % 7, (time % 3 > 0).then_some(Term(time))), 2));
+            assert!(slot.first.iter().chain(&slot.others).count() <= 2);
+        }
     }
 }
