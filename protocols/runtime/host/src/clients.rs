@@ -1,4 +1,7 @@
 //! The connections of clients, their sessions, and answers to be sent.
+//!
+//! A small request can read a large value many times. So the answers of a burst have a limit for each connection and for each client. Further
+//! answers are not encoded, and the client retries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +14,10 @@ use qlab_parts::SharedTable;
 use qlab_transport::LinkId;
 use rustc_hash::FxHashMap;
 
+use crate::process::CLIENT_QUEUE_BYTES;
+
+/// Number of a client's connections whose queues the answers of one burst can fill.
+const FULL_CONNECTIONS: usize = 4;
 /// Maximum number of sessions whose connection is remembered: twice the most sessions that a service keeps. Beyond
 /// it, the client with the most sessions loses the route of one. That session is answered again after its next request.
 const ROUTES_MAX: usize = 2 * SESSIONS_CEILING;
@@ -28,12 +35,19 @@ pub(crate) struct Clients {
     unsent: Vec<LinkId>,
     /// Complete frames, in order.
     frames: Vec<(LinkId, Bytes)>,
+    connection_bytes_max: usize,
+    /// Bytes of each client's answers in this burst.
+    client_bytes: FxHashMap<usize, usize>,
+    /// The frame that was handed out last, and its length then. What it has gained since is not counted yet.
+    growing: Option<(LinkId, usize)>,
 }
 
 struct Connection {
     /// The client, by its position in the roster.
     owner: usize,
     answers: AnswerBuilder,
+    /// Bytes of its complete frames in this burst.
+    framed_bytes: usize,
 }
 
 impl Clients {
@@ -45,12 +59,15 @@ impl Clients {
             routes: SharedTable::new(ROUTES_MAX),
             unsent: Vec::new(),
             frames: Vec::new(),
+            connection_bytes_max: CLIENT_QUEUE_BYTES,
+            client_bytes: FxHashMap::default(),
+            growing: None,
         }
     }
 
     /// The client at position `owner` of the roster has connected.
     pub(crate) fn connect(&mut self, client: LinkId, owner: usize) {
-        self.connections.insert(client, Connection { owner, answers: AnswerBuilder::new() });
+        self.connections.insert(client, Connection { owner, answers: AnswerBuilder::new(), framed_bytes: 0 });
         self.by_owner.entry(owner).or_default().insert(client);
     }
 
@@ -81,9 +98,16 @@ impl Clients {
     /// Takes the answers gathered so far: one frame for each client, or more if they are long.
     pub(crate) fn take_frames(&mut self) -> impl Iterator<Item = (LinkId, Bytes)> {
         for client in self.unsent.drain(..) {
-            let unsent = self.connections.get_mut(&client).filter(|it| !it.answers.is_empty());
-            self.frames.extend(unsent.map(|connection| (client, connection.answers.finish())));
+            let Some(Connection { answers, framed_bytes, .. }) = self.connections.get_mut(&client) else {
+                continue;
+            };
+            *framed_bytes = 0;
+            if !answers.is_empty() {
+                self.frames.push((client, answers.finish()));
+            }
         }
+        self.client_bytes.clear();
+        self.growing = None;
         self.frames.drain(..)
     }
 
@@ -93,14 +117,32 @@ impl Clients {
         last_used.or_else(|| if self.answers_every_session { owner() } else { None })
     }
 
+    /// The frame may grow to its full size, so the answers exceed a limit by less than one frame.
     fn builder(&mut self, client: LinkId, bytes: usize) -> Option<&mut AnswerBuilder> {
-        let answers = &mut self.connections.get_mut(&client)?.answers;
+        self.count_growth();
+        let Connection { owner, answers, framed_bytes } = self.connections.get_mut(&client)?;
+        let client_bytes = self.client_bytes.get(owner).copied().unwrap_or_default();
+        if *framed_bytes + answers.len() + bytes > self.connection_bytes_max
+            || client_bytes + bytes > FULL_CONNECTIONS * self.connection_bytes_max
+        {
+            return None;
+        }
         if answers.is_empty() {
             self.unsent.push(client);
         } else if answers.len() + bytes > FRAME_BYTES_MAX {
+            *framed_bytes += answers.len();
             self.frames.push((client, answers.finish()));
         }
+        self.growing = Some((client, answers.len()));
         Some(answers)
+    }
+
+    fn count_growth(&mut self) {
+        if let Some((client, before)) = self.growing.take()
+            && let Some(Connection { owner, answers, .. }) = self.connections.get(&client)
+        {
+            *self.client_bytes.entry(*owner).or_default() += answers.len() - before;
+        }
     }
 }
 
@@ -131,7 +173,9 @@ impl Answers for Clients {
 
 #[cfg(test)]
 mod tests {
-    use qlab_kernel::{BatchBuilder, Sequence};
+    use qlab_kernel::{BatchBuilder, Command, Index, Sequence};
+    use qlab_machines::answers::NoClients;
+    use qlab_machines::{Kv, Service};
 
     use super::*;
 
@@ -155,6 +199,30 @@ mod tests {
         let newcomer = SessionId::owned(3, 1);
         clients.set_routes(LinkId(3), &opening(std::iter::once(newcomer)));
         assert_eq!(clients.route(newcomer), Some(LinkId(3)), "other clients can still add routes");
+    }
+
+    #[test]
+    fn reads_of_a_large_value_fill_only_the_share_of_their_connection_and_client_in_each_burst() {
+        const LIMIT: usize = 2 << 20;
+        let (mut store, writer) = (Service::<Kv>::default(), SessionId(1));
+        let put = Command::Put { key: b"k", value: &[7; 64 << 10] }.to_bytes();
+        store.apply(Index(1), &opening(std::iter::once(writer)), &mut NoClients);
+        store.apply(Index(2), &Batch::of(writer, Sequence(1), &[&put]), &mut NoClients);
+        let get = Command::Get { key: b"k" }.to_bytes();
+        let mut clients = Clients { connection_bytes_max: LIMIT, ..Clients::new(false) };
+        (0..=100).for_each(|link| clients.connect(LinkId(link), usize::from(link == 100)));
+        for (links, reads, limit) in [(1, 500, LIMIT), (100, 5, FULL_CONNECTIONS * LIMIT), (1, 500, LIMIT)] {
+            for link in (0..links).chain([100]) {
+                let session = SessionId::owned(u16::from(link == 100), link);
+                let batch = Batch::of(session, Sequence(1), &vec![&get[..]; reads]);
+                clients.set_routes(LinkId(link), &batch);
+                store.query(&batch, None, &mut clients);
+            }
+            let (other, own): (Vec<_>, Vec<_>) = clients.take_frames().partition(|(link, _)| link.0 == 100);
+            let bytes: usize = own.iter().map(|(_, frame)| frame.len()).sum();
+            assert!(bytes.abs_diff(limit) <= FRAME_BYTES_MAX, "{bytes} bytes over {links} connections");
+            assert!(!other.is_empty());
+        }
     }
 
     #[test]
