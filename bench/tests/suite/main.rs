@@ -26,6 +26,7 @@ mod schedules;
 mod sessions;
 mod sites;
 mod stored;
+mod stored_sessions;
 mod sweeps;
 mod tail;
 mod tidy;

@@ -2,6 +2,7 @@
 
 use qlab_kernel::client::{Answer, AnswerBody};
 use qlab_kernel::command::TAKEN;
+use qlab_kernel::ids::Generation;
 use qlab_kernel::{Outcome, Refusal, Sequence};
 use qlab_machines::kv;
 use qlab_trace::CommandId;
@@ -63,11 +64,20 @@ impl Driver {
     }
 
     fn opened(&mut self, number: usize, outcome: Option<Outcome>) {
-        if outcome.is_some_and(|outcome| outcome.status == Outcome::OPENED) {
-            self.sessions[number].opening = Opening::Open;
-            self.progress(number);
-            self.mark(number);
+        let session = &mut self.sessions[number];
+        match outcome {
+            Some(Outcome { status: Outcome::OPENED, .. }) => session.opening = Opening::Open,
+            // A session of this generation was evicted, perhaps one of another load with the same identity.
+            Some(Outcome { status: Outcome::EXPIRED, number: floor })
+                if session.opening != Opening::Open && Generation(floor) > session.generation =>
+            {
+                session.generation = Generation(floor);
+                session.renew(number, &mut self.rng);
+            }
+            _ => return,
         }
+        self.progress(number);
+        self.mark(number);
     }
 
     fn written(

@@ -2,6 +2,7 @@
 
 use bytes::BytesMut;
 use qlab_kernel::batch::BURST_HEADER_BYTES;
+use qlab_kernel::ids::Generation;
 use qlab_kernel::limits::BATCH_BYTES_MAX;
 use qlab_kernel::{Batch, BatchBuilder, Sequence, SessionId};
 use qlab_machines::Command;
@@ -55,9 +56,9 @@ impl Packer {
     }
 
     /// Adds the opening of a session; returns the previous batch if that was full.
-    pub(crate) fn open(&mut self, session: SessionId) -> Option<Batch> {
+    pub(crate) fn open(&mut self, session: SessionId, generation: Generation) -> Option<Batch> {
         let full = self.make_room(0);
-        self.builder.begin(session, Sequence::ZERO, Sequence::ZERO);
+        self.builder.open(session, generation);
         self.burst = None;
         full
     }

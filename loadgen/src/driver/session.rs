@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use qlab_kernel::SessionId;
+use qlab_kernel::ids::Generation;
 use rand::Rng;
 use rand_pcg::Pcg64Mcg;
 
@@ -30,6 +31,8 @@ pub(crate) struct Session {
     /// The connection that it uses.
     pub(crate) link: usize,
     pub(crate) opening: Opening,
+    /// Changes only together with the id of `writes`.
+    pub(crate) generation: Generation,
     pub(crate) writes: Lane,
     pub(crate) reads: Lane,
     /// When parked commands may be sent again, if there are any.
@@ -47,6 +50,7 @@ impl Session {
         Self {
             link,
             opening: Opening::Wanted,
+            generation: Generation::ZERO,
             writes: Lane::new(draw_id(client, number, LaneKind::Writes, rng)),
             reads: Lane::new(draw_id(client, number, LaneKind::Reads, rng)),
             again_at_ns: None,

@@ -1,7 +1,7 @@
 //! Client requests, and the bodies of log entries that contain them.
 //!
-//! A proof never expires, and only the table of sessions keeps a request from being executed twice. That table remembers the last 4,096
-//! evicted sessions or more. A Byzantine leader can replay the requests of an older one.
+//! A proof never expires, so a Byzantine replica can have an old request ordered again. The [table of sessions](qlab_parts::session) keeps
+//! its writes from being executed twice.
 
 use std::sync::Arc;
 

@@ -11,15 +11,21 @@
 //!
 //! `first` is the number of the burst's first command; the others follow without a gap. Every command below `settled` has been
 //! answered, and servers may forget those answers. A burst with `first` 0 and no commands opens its session.
+//!
+//! An opening has nothing to settle. In place of `settled` it has a flag in the highest bit, and if that is set, the session's *generation*
+//! in the others. The table of sessions needs the generation to refuse old copies of the opening for ever.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use crate::ids::Generation;
 use crate::limits::{BATCH_BYTES_MAX, COMMAND_BYTES_MAX};
 use crate::wire::{Reader, Sink, Wire, WireError, le_u32, le_u64, put_bytes};
 use crate::{Sequence, SessionId};
 
 /// Bytes of a burst before its body.
 pub const BURST_HEADER_BYTES: usize = 32;
+/// The flag of an opening that has a generation.
+const HAS_GENERATION: u64 = 1 << 63;
 
 /// Why bytes are not a well-formed batch.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -80,11 +86,24 @@ impl Batch {
     }
 
     /// Commands of one session, numbered from `first`; all earlier ones have been answered. None from 0 on open the session.
+    /// A session number below 2²⁴ is also its generation, so a client that counts its sessions must count upwards.
     #[must_use]
     pub fn of(session: SessionId, first: Sequence, commands: &[&[u8]]) -> Self {
         let mut builder = BatchBuilder::new();
-        builder.begin(session, first, first);
+        match session.counted_generation().filter(|_| first == Sequence::ZERO) {
+            Some(generation) => builder.open(session, generation),
+            None => builder.begin(session, first, first),
+        }
         commands.iter().for_each(|command| builder.push_bytes(command));
+        builder.finish()
+    }
+
+    /// Opens a session in a generation.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn opening(session: SessionId, generation: Generation) -> Self {
+        let mut builder = BatchBuilder::new();
+        builder.open(session, generation);
         builder.finish()
     }
 
@@ -203,6 +222,13 @@ impl<'a> Burst<'a> {
         self.first == Sequence::ZERO
     }
 
+    /// The generation of an opening, if it has one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn generation(&self) -> Option<Generation> {
+        self.settled.0.checked_sub(HAS_GENERATION).filter(|_| self.opens_session()).map(Generation)
+    }
+
     /// The commands with their numbers.
     pub fn commands(&self) -> impl Iterator<Item = (Sequence, &'a [u8])> + use<'a> {
         let mut rest = self.body;
@@ -243,6 +269,12 @@ impl BatchBuilder {
     #[must_use]
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Adds a burst that opens a session in a generation.
+    #[doc(hidden)]
+    pub fn open(&mut self, session: SessionId, generation: Generation) {
+        self.begin(session, Sequence::ZERO, Sequence(HAS_GENERATION | generation.0));
     }
 
     /// An empty builder whose batches share buffers of this size. A buffer is used again once all of its batches are dropped.

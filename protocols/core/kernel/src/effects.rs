@@ -282,6 +282,13 @@ impl<P: Protocol> Effects<P> {
         &self.batched
     }
 
+    /// The messages that the host has not taken yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sends(&self) -> &[Outgoing<P::Message>] {
+        &self.sends
+    }
+
     /// The records of this burst with their numbers, oldest first.
     pub fn records(&self) -> impl ExactSizeIterator<Item = (Lsn, &P::Record)> {
         let first = self.last.0 + 1 - self.records.len() as u64;

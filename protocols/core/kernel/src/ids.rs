@@ -52,8 +52,15 @@ counter!(
     Sequence
 );
 counter!(
-    /// Identifier of a client's session. The client draws it at random and never reuses it. The upper bits name the client.
+    /// Identifier of a client's session. The client counts it upwards or draws it at random, and never reuses it.
+    /// The upper bits name the client.
     SessionId
+);
+counter!(
+    /// Orders the sessions of one client, from 0 and below 2⁶³. Many sessions may share a generation. Once a service has evicted one of
+    /// them, it opens only sessions of later generations.
+    #[doc(hidden)]
+    Generation
 );
 counter!(
     /// Identifies the sender of a request to the host. The core returns it unchanged and does not interpret it.
@@ -75,6 +82,15 @@ impl SessionId {
     #[must_use]
     pub const fn owner(self) -> u16 {
         (self.0 >> Self::NUMBER_BITS) as u16
+    }
+
+    /// The generation of a session whose client names none. A number below 2²⁴ comes from a counter, and is its own generation. A larger
+    /// one was drawn at random, and has no order.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn counted_generation(self) -> Option<Generation> {
+        let number = self.0 & ((1 << Self::NUMBER_BITS) - 1);
+        (number < 1 << 24).then_some(Generation(number))
     }
 }
 

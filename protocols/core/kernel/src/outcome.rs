@@ -13,6 +13,7 @@ pub struct Outcome {
 
 impl Outcome {
     /// Status: the session is unknown or was forgotten. The request was not executed now; an earlier attempt may have been.
+    /// For an opening, the number is the lowest generation in which the client can open another session.
     pub const EXPIRED: u8 = 255;
     /// Status: the number is too far above the settled ones.
     pub const OUT_OF_WINDOW: u8 = 254;

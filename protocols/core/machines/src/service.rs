@@ -109,7 +109,7 @@ impl<M: Machine> Service<M> {
         self.chain.extend(index, batch);
         for burst in batch.bursts() {
             if burst.opens_session() {
-                self.open(burst.session, answers);
+                self.open(&burst, answers);
             } else {
                 self.execute(&burst, answers);
             }
@@ -166,9 +166,9 @@ impl<M: Machine> Service<M> {
         &self.machine
     }
 
-    fn open(&mut self, session: SessionId, answers: &mut impl Answers) {
-        let outcome = self.sessions.open(session);
-        if let Some(answer) = self.begin_outcomes(session, Sequence::ZERO, 1, answers) {
+    fn open(&mut self, burst: &Burst<'_>, answers: &mut impl Answers) {
+        let outcome = self.sessions.open_in(burst.session, burst.generation());
+        if let Some(answer) = self.begin_outcomes(burst.session, Sequence::ZERO, 1, answers) {
             answer.push_outcome(outcome);
         }
     }

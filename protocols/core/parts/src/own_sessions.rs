@@ -1,5 +1,9 @@
 //! Client sessions that belong to the replica that opened them and expire when that replica restarts, and the commands in
 //! progress at that replica.
+//!
+//! These sessions have no generations. No replica passes an opening on, and a connection delivers it at most once. So only its client can
+//! send it again, and a client must instead open another session if the answer is late: two replicas could otherwise own the same session.
+//! The latest evicted sessions are listed all the same.
 
 use std::collections::HashSet;
 
@@ -95,7 +99,7 @@ impl OwnSessions {
             Some(true) => Opening::AlreadyOpen,
             Some(false) => Opening::Expired,
             // A late copy of the request that opened a session: the session was evicted to make room and stays closed.
-            None if self.open.open(session).status == Outcome::EXPIRED => Opening::Expired,
+            None if self.open.open_in(session, None).status == Outcome::EXPIRED => Opening::Expired,
             None => {
                 self.remember(session, true);
                 Opening::New

@@ -8,16 +8,37 @@
 //! When the table is full, the client with the most sessions loses its least recently used one ([`SharedTable`]). The upper bits
 //! of a [`SessionId`] name its client, and hosts check them before they accept a request. So the quota is replicated with the
 //! requests themselves. A client that has at most [`SESSIONS_MAX`] ÷ clients sessions never loses one to another client.
+//!
+//! # Why no request is executed twice
+//!
+//! A Byzantine replica can have any old request ordered again, at any time. An open session executes each number once. So it is enough that
+//! an evicted session is never opened again.
+//!
+//! A client opens each session in one *generation*, which its proof covers. The table keeps a *floor* for each client, and opens no session
+//! below it. An eviction raises the floor above the session's generation. Floors never fall and are never dropped, so every copy of that
+//! opening is refused.
+//!
+//! The refusal names the floor, and the client opens another session in that generation. Processes that share a client's identity thus
+//! need no common counter or clock. An opening at the floor fails only if another one has succeeded, and its session was evicted meanwhile.
+//!
+//! # Openings without a generation
+//!
+//! Logs of release a9cce771 contain such openings, and must give the state that they gave then. Their sessions are listed when they are
+//! evicted, up to [`SESSIONS_MAX`] or the size of the table. Once that list has lost one, such openings are refused for every client that has
+//! ever named a generation. A client that never names one is protected only by the list.
 
-use std::collections::VecDeque;
+mod encoding;
+
+use std::collections::{BTreeMap, VecDeque};
 
 use crate::SharedTable;
+use qlab_kernel::ids::Generation;
 use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_CEILING, SESSIONS_MAX};
-use qlab_kernel::wire::{Reader, Sink, Wire, WireError};
 use qlab_kernel::{Outcome, Sequence, SessionId, mutant};
 
 #[derive(Clone, Debug)]
 struct Session {
+    generation: Option<Generation>,
     /// Every request below this one has been answered.
     settled: Sequence,
     /// Answers from `settled` on; `None` where the request has not arrived yet.
@@ -36,8 +57,9 @@ pub struct SavedSessions {
 #[derive(Clone, Debug)]
 pub struct Sessions {
     table: SharedTable<SessionId, Session>,
-    /// Evicted sessions. A late copy of the request that opened such a session must not open it again: late copies of its
-    /// commands would then be executed again.
+    /// The lowest generation in which each client can open a session. It has every client that has named a generation.
+    floors: BTreeMap<u16, Generation>,
+    /// The latest evicted sessions that had no generation.
     forgotten: SharedTable<SessionId, ()>,
 }
 
@@ -58,26 +80,58 @@ impl Sessions {
         );
         Self {
             table: SharedTable::new(sessions_max),
+            floors: BTreeMap::new(),
             forgotten: SharedTable::new(sessions_max.max(SESSIONS_MAX)),
         }
     }
 
     /// Opens a session. If the table is full, the client with the most sessions loses one. Opening a session twice has no effect,
-    /// and an evicted session stays closed.
+    /// and an evicted session stays closed. The session has the generation that [`Batch::of`](qlab_kernel::Batch::of) gives it.
     pub fn open(&mut self, id: SessionId) -> Outcome {
-        let is_forgotten = self.forgotten.get(&id).is_some();
-        mutant!("sessions: a delayed request reopens an evicted session", is_forgotten = false);
-        if is_forgotten {
-            return Outcome::of(Outcome::EXPIRED);
+        self.open_in(id, id.counted_generation())
+    }
+
+    /// The same in the generation that the client has named, if any.
+    #[doc(hidden)]
+    pub fn open_in(&mut self, id: SessionId, generation: Option<Generation>) -> Outcome {
+        let is_closed = self.is_closed(id, generation);
+        mutant!("sessions: a delayed request reopens an evicted session", is_closed = false);
+        if is_closed {
+            let floor = self.floors.get(&id.owner()).copied().unwrap_or_default();
+            return Outcome { status: Outcome::EXPIRED, number: floor.0 };
         }
         if self.table.use_entry(&id).is_none() {
             let client = mutant!(id.owner(), "sessions: all clients share one quota", 0);
-            while let Some((evicted, _)) = self.table.make_room(client, 1) {
-                self.forget(evicted);
+            while let Some((evicted, session)) = self.table.make_room(client, 1) {
+                self.close(evicted, session.generation);
             }
-            self.table.insert(client, id, 1, Session { settled: Sequence(1), answers: VecDeque::new() });
+            if generation.is_some() {
+                self.floors.entry(id.owner()).or_default();
+            }
+            self.table.insert(
+                client,
+                id,
+                1,
+                Session { generation, settled: Sequence(1), answers: VecDeque::new() },
+            );
         }
         Outcome::of(Outcome::OPENED)
+    }
+
+    /// Whether the session may have been evicted.
+    fn is_closed(&self, id: SessionId, generation: Option<Generation>) -> bool {
+        let list_has_lost_some = self.forgotten.uses() > self.forgotten.len() as u64;
+        let is_below =
+            |floor: &Generation| generation.map_or(list_has_lost_some, |generation| generation < *floor);
+        self.forgotten.get(&id).is_some()
+            || self.table.get(&id).is_none() && self.floors.get(&id.owner()).is_some_and(is_below)
+    }
+
+    fn close(&mut self, evicted: SessionId, generation: Option<Generation>) {
+        mutant!(REPLAY, { return crate::mutants::list_only_the_latest(&mut self.forgotten, evicted) });
+        let Some(generation) = generation else { return self.forget(evicted) };
+        let floor = self.floors.entry(evicted.owner()).or_default();
+        *floor = generation.next().max(*floor);
     }
 
     /// Marks a session as evicted, so that it is not opened again.
@@ -185,62 +239,11 @@ impl OpenSession<'_> {
     }
 }
 
-impl Wire for Sessions {
-    fn encode(&self, sink: &mut impl Sink) {
-        (self.table.weight_max() as u64).encode(sink);
-        self.table.uses().encode(sink);
-        mutant!(NO_SESSIONS_IN_SNAPSHOT, { return (0..3).for_each(|_| 0_u64.encode(sink)) });
-        (self.table.len() as u64).encode(sink);
-        for (id, used, session) in self.table.iter() {
-            id.encode(sink);
-            used.encode(sink);
-            session.settled.encode(sink);
-            (session.answers.len() as u64).encode(sink);
-            for answer in &session.answers {
-                answer.encode(sink);
-            }
-        }
-        self.forgotten.uses().encode(sink);
-        (self.forgotten.len() as u64).encode(sink);
-        for (id, used, _) in self.forgotten.iter() {
-            id.encode(sink);
-            used.encode(sink);
-        }
-    }
-
-    fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let sessions_max = bounded(reader, "room for sessions", SESSIONS_CEILING as u64)?;
-        if sessions_max == 0 {
-            return Err(WireError::Invalid { what: "room for sessions", value: 0 });
-        }
-        let Self { mut table, mut forgotten } =
-            Self::new(usize::try_from(sessions_max).expect("it is bounded"));
-        table.restore_uses(reader.u64()?);
-        for _ in 0..bounded(reader, "sessions", sessions_max)? {
-            let id = SessionId::decode(reader)?;
-            let (used, settled) = (reader.u64()?, Sequence::decode(reader)?);
-            let answers = bounded(reader, "answers", SESSION_WINDOW)?;
-            let answers = (0..answers).map(|_| Option::decode(reader)).collect::<Result<_, _>>()?;
-            table.restore(id.owner(), id, 1, used, Session { settled, answers });
-        }
-        forgotten.restore_uses(reader.u64()?);
-        for _ in 0..bounded(reader, "forgotten sessions", forgotten.weight_max() as u64)? {
-            let id = SessionId::decode(reader)?;
-            forgotten.restore(id.owner(), id, 1, reader.u64()?, ());
-        }
-        Ok(Self { table, forgotten })
-    }
-}
-
-fn bounded(reader: &mut Reader, what: &'static str, limit: u64) -> Result<u64, WireError> {
-    let value = reader.u64()?;
-    if value > limit { Err(WireError::Invalid { what, value }) } else { Ok(value) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use qlab_kernel::Wire;
 
     const SESSION: SessionId = SessionId(42);
 
@@ -319,7 +322,46 @@ mod tests {
         assert_eq!(table.len(), SESSIONS_MAX);
     }
 
+    #[test]
+    fn sessions_that_have_left_the_list_stay_closed_once_their_client_names_a_generation() {
+        let mut table = Sessions::new(1);
+        table.open_in(SessionId::owned(1, 0), Some(Generation::ZERO));
+        assert_eq!(
+            table.open_in(SessionId::owned(1, 1), None).status,
+            Outcome::OPENED,
+            "the list is complete"
+        );
+        let old = || (0..SESSIONS_MAX as u64 + 9).map(SessionId);
+        assert!(old().all(|id| table.open_in(id, None).status == Outcome::OPENED));
+        assert_eq!(table.open_in(SessionId(1 << 40), Some(Generation::ZERO)).status, Outcome::OPENED);
+        assert!(old().all(|id| table.open_in(id, None).status == Outcome::EXPIRED));
+        assert_eq!(table.open_in(SessionId::owned(2, 1), None).status, Outcome::OPENED, "another client");
+    }
+
     proptest! {
+        #[test]
+        fn no_session_is_opened_twice_and_a_refusal_names_a_generation_that_opens(
+            calls in prop::collection::vec((0_u16..3, 0_u64..24), 1..100),
+            room in 1_usize..5,
+        ) {
+            let (mut table, mut executed) = (Sessions::new(room), std::collections::BTreeSet::new());
+            for (client, number) in calls {
+                let id = SessionId::owned(client, number);
+                let outcome = table.open_in(id, Some(Generation(number % 8)));
+                if let Some(mut session) = table.enter(id, Sequence(1)) {
+                    prop_assert_eq!(outcome.status, Outcome::OPENED);
+                    session.once(Sequence(1), || {
+                        assert!(executed.insert(id), "executed twice");
+                        Outcome::of(0)
+                    });
+                } else {
+                    let (other, floor) = (SessionId::owned(client, 99), Some(Generation(outcome.number)));
+                    prop_assert_eq!(table.clone().open_in(other, floor).status, Outcome::OPENED);
+                }
+                table = Sessions::decode_all(table.to_bytes().into()).unwrap();
+            }
+        }
+
         #[test]
         fn each_request_number_is_executed_at_most_once(calls in prop::collection::vec((1_u64..40, 0_u64..40), 1..200)) {
             let mut table = Sessions::default();

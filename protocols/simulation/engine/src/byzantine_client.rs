@@ -1,8 +1,9 @@
 //! Clients that violate the protocol, for systems that do not trust clients. They send requests that only some replicas can
-//! authenticate, different requests with one sequence number, requests in sessions of others, or a lot at once. They write under
+//! authenticate, different requests with one sequence number, requests in sessions of others, or a lot at once. They read and write under
 //! a key of their own, so that the history of the other clients can be checked. Their answers are ignored.
 
 use bytes::Bytes;
+use qlab_kernel::ids::Generation;
 use qlab_kernel::{Batch, BatchBuilder, NodeId, NodeSet, Request, Sequence, SessionId};
 use qlab_keys::MAC_BYTES;
 use qlab_machines::Command;
@@ -17,6 +18,9 @@ const KEY: &[u8] = b"hostile";
 const REQUESTS_AT_ONCE: usize = 8;
 /// Sessions that one request opens.
 const SESSIONS_AT_ONCE: usize = 8;
+/// Reads in one request, and the bytes that each of them returns.
+const READS_AT_ONCE: usize = 32;
+const READ_VALUE_BYTES: usize = 512;
 /// Bytes of a huge request's value: several times what an entry of these worlds holds.
 const LARGE_VALUE_BYTES: usize = 8 << 10;
 
@@ -46,6 +50,8 @@ enum AttackKind {
     ManyRequests,
     /// Opens many sessions in one request, to leave none for others.
     ManySessions,
+    /// Writes a value, and reads it many times in one request, at all replicas.
+    ManyReads,
 }
 
 /// A request to a replica.
@@ -69,6 +75,7 @@ impl ByzantineClient {
             LargeRequests,
             ManyRequests,
             ManySessions,
+            ManyReads,
         ];
         let kind = kinds[chance.random_range(0..kinds.len())];
         let session = SessionId::owned(number as u16, 1);
@@ -99,6 +106,14 @@ impl ByzantineClient {
             }
             AttackKind::LargeRequests => vec![self.write_to_one(LARGE_VALUE_BYTES, chance)],
             AttackKind::ManyRequests => (0..REQUESTS_AT_ONCE).map(|_| self.write_to_one(1, chance)).collect(),
+            AttackKind::ManyReads if chance.random() => vec![self.write_to_one(READ_VALUE_BYTES, chance)],
+            AttackKind::ManyReads => {
+                let get = Command::Get { key: KEY }.to_bytes();
+                let request = Request::Read(Batch::of(self.session, self.next, &[&get[..]; READS_AT_ONCE]));
+                all.iter()
+                    .map(|to| AttackRequest { to, request: request.clone(), invalid_for: NodeSet::EMPTY })
+                    .collect()
+            }
             AttackKind::ManySessions => {
                 let request = self.open_sessions();
                 vec![self.to_one(request, chance)]
@@ -110,7 +125,7 @@ impl ByzantineClient {
         let mut builder = BatchBuilder::new();
         for _ in 0..SESSIONS_AT_ONCE {
             self.next = self.next.next();
-            builder.begin(SessionId::owned(self.number as u16, self.next.0), Sequence::ZERO, Sequence::ZERO);
+            builder.open(SessionId::owned(self.number as u16, self.next.0), Generation(self.next.0));
         }
         Request::Write(builder.finish())
     }

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use qlab_causality::context::ClientContext;
 use qlab_checker::{ABSENT, Function, Model, Operation};
 use qlab_kernel::client::{Answer, AnswerBody};
+use qlab_kernel::ids::Generation;
 use qlab_kernel::{NodeId, Refusal, Request, Sequence, SessionId, Time};
 use qlab_parts::Votes;
 use rand::RngExt;
@@ -43,6 +44,7 @@ pub(crate) struct Client {
     number: ClientNumber,
     nodes: usize,
     session: SessionId,
+    generation: Generation,
     /// Sessions opened, or tried to open, so far.
     sessions: usize,
     is_open: bool,
@@ -95,6 +97,7 @@ impl Client {
             number,
             nodes,
             session: shared.session(number),
+            generation: Generation::ZERO,
             sessions: 1,
             is_open: false,
             home: NodeId(0),
@@ -188,7 +191,7 @@ impl Client {
     }
 
     fn open(&mut self, place: usize, now: Time, shared: &mut SharedClientState) -> NextStep {
-        self.pending[place] = Some(PendingRequest::opening(now, self.session));
+        self.pending[place] = Some(PendingRequest::opening(now, self.session, self.generation));
         self.attempt(place, shared)
     }
 
@@ -313,7 +316,10 @@ impl Client {
         if shared.service.local_sessions && pending.is_opening() {
             self.session = shared.session(self.number);
             let PendingRequest { attempts, invoked, .. } = *pending;
-            *pending = PendingRequest { attempts, ..PendingRequest::opening(invoked, self.session) };
+            *pending = PendingRequest {
+                attempts,
+                ..PendingRequest::opening(invoked, self.session, self.generation)
+            };
         }
     }
 

@@ -5,6 +5,7 @@ use std::ops::Range;
 use qlab_causality::context::{ClientContext, Update};
 use qlab_checker::{ABSENT, Function, Operation};
 use qlab_kernel::client::Answer;
+use qlab_kernel::ids::Generation;
 use qlab_kernel::{Batch, BatchBuilder, NodeId, Request, Sequence, SessionId, Time};
 use qlab_machines::Command;
 
@@ -41,11 +42,11 @@ pub(super) struct Writing<'a> {
 
 impl PendingRequest {
     /// Opens a session.
-    pub(super) fn opening(now: Time, session: SessionId) -> Self {
+    pub(super) fn opening(now: Time, session: SessionId, generation: Generation) -> Self {
         Self {
             session,
             first: Sequence::ZERO,
-            request: Request::Write(Batch::of(session, Sequence::ZERO, &[])),
+            request: Request::Write(Batch::opening(session, generation)),
             operations: Vec::new(),
             invoked: now,
             was_open: false,
@@ -74,7 +75,7 @@ impl PendingRequest {
         let reads = operations.iter().all(|operation| operation.function == Function::Get);
         let request = if reads { Request::Read(batch) } else { Request::Write(batch) };
         let operations = operations.into_iter().map(Some).collect();
-        Self { first, request, operations, ..Self::opening(now, session) }
+        Self { first, request, operations, ..Self::opening(now, session, Generation::ZERO) }
     }
 
     pub(super) const fn is_opening(&self) -> bool {

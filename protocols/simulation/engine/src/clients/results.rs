@@ -5,6 +5,7 @@ use qlab_causality::context::Reading;
 use qlab_checker::{ABSENT, Operation};
 use qlab_kernel::client::{Answer, AnswerBody};
 use qlab_kernel::command::TAKEN;
+use qlab_kernel::ids::Generation;
 use qlab_kernel::{Outcome, Time};
 use qlab_machines::kv;
 
@@ -63,6 +64,7 @@ impl Client {
             self.is_open = true;
             self.home = pending.to.unwrap_or(self.next_replica);
         } else {
+            self.generation = Generation(outcome.number);
             self.renew_session(shared);
         }
     }
