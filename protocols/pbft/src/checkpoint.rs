@@ -3,8 +3,11 @@
 //! In the paper, replicas agree on a digest of the state. Here they agree on a hash of the history that led to the state, so the cost does
 //! not depend on the size of the state. A replica that has announced a checkpoint can reach it again after any crash, from its last
 //! snapshot in the journal and the entries since. The snapshot made at each checkpoint stays in memory, for replicas that are behind.
+//!
+//! A newer proof does not displace one that a replica is about to reach or to make durable. Otherwise a replica that stays behind, or has a
+//! slow disk, would never discard its log. Any proof is safe to adopt once it is reached and durable, however old it is.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use qlab_kernel::{Effects, Event, Index, Lsn, NodeId, Time, mutant};
@@ -32,8 +35,10 @@ pub(crate) struct Checkpoints {
     votes: BTreeMap<Index, BTreeMap<NodeId, (Digest, Signature)>>,
     /// The newest proof of a stable checkpoint that this replica has not reached.
     pub(crate) wanted: Option<StableCheckpoint>,
-    /// A proof that is not durable yet, and its record.
-    stabilizing: Option<(StableCheckpoint, Lsn)>,
+    /// The first such proof that it has learned since it last reached one.
+    milestone: Option<StableCheckpoint>,
+    /// The proofs that are not durable yet, and their records, oldest first.
+    stabilizing: VecDeque<(StableCheckpoint, Lsn)>,
 }
 
 impl Checkpoints {
@@ -73,8 +78,9 @@ impl Pbft {
         self.reach_checkpoint(seq, digest, lsn);
         self.send_checkpoint(seq, effects);
         self.count_checkpoints(seq, &digest, effects);
-        if let Some(wanted) = self.checkpoints.wanted.take_if(|wanted| wanted.seq <= seq) {
-            self.learn_stable(wanted, effects);
+        let milestone = self.checkpoints.milestone.take_if(|milestone| milestone.seq <= seq);
+        if let Some(reached) = self.checkpoints.wanted.take_if(|wanted| wanted.seq <= seq).or(milestone) {
+            self.learn_stable(reached, effects);
         }
     }
 
@@ -159,7 +165,7 @@ impl Pbft {
 
     /// The newest stable checkpoint, even if its proof is not durable yet.
     pub(crate) fn newest_stable(&self) -> &StableCheckpoint {
-        self.checkpoints.stabilizing.as_ref().map_or(&self.stable, |(stable, _)| stable)
+        self.checkpoints.stabilizing.back().map_or(&self.stable, |(stable, _)| stable)
     }
 
     /// Takes in the proof of a stable checkpoint. Once this replica has reached it, the log up to it can be discarded.
@@ -168,6 +174,7 @@ impl Pbft {
             return;
         }
         if stable.seq > self.executed {
+            self.checkpoints.milestone.get_or_insert_with(|| stable.clone());
             if self.checkpoints.wanted.as_ref().is_none_or(|wanted| wanted.seq < stable.seq) {
                 self.checkpoints.wanted = Some(stable);
             }
@@ -181,14 +188,14 @@ impl Pbft {
             );
         }
         let lsn = effects.persist(Record::Stable(stable.clone()));
-        self.checkpoints.stabilizing = Some((stable, lsn));
+        self.checkpoints.stabilizing.push_back((stable, lsn));
     }
 
     /// Moves the watermarks once the proof of a stable checkpoint is durable. A restarted replica thus knows a window that
     /// contains all entries it may have sent messages about.
     pub(crate) fn stabilize(&mut self, now: Time, effects: &mut Effects<Self>) {
-        let durable = self.durable;
-        let Some((stable, _)) = self.checkpoints.stabilizing.take_if(|(_, lsn)| *lsn <= durable) else {
+        let durable = self.checkpoints.stabilizing.partition_point(|(_, lsn)| *lsn <= self.durable);
+        let Some((stable, _)) = self.checkpoints.stabilizing.drain(..durable).next_back() else {
             return;
         };
         let seq = stable.seq;
