@@ -11,7 +11,7 @@
 //! - No separate layer spreads requests. Clients send them to all rotating leaders; a stable leader passes them on, as in PBFT.
 //! - A leader holds a *view* of one or more rounds, and a timeout is always for the last round of the view: see `rounds`.
 //! - A vote also names the block's parent and grandparent, so one QC proves a commit.
-//! - An idle cluster proposes nothing and runs no timer.
+//! - An idle cluster runs no timer. It proposes nothing, except for the empty blocks that reset a doubled timeout.
 //! - A replica votes only if it has all ancestors of the block, and knows that its requests come from their clients.
 //!
 //! # Why it is safe

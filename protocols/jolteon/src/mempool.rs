@@ -4,7 +4,8 @@
 //! *confirmed* once 2f + 1 replicas have vouched. A replica forgets one that stays unconfirmed; its client retries. While all is well,
 //! no request waits that long. Vouches serve three purposes, and agreement depends on none of them.
 //!
-//! - **Timers** run only for confirmed requests. So a request that few replicas have makes none of them time out alone.
+//! - **Timers** run only for confirmed requests. So a request that at most f correct replicas have makes none of them time out. Byzantine
+//!   vouches can confirm any other at a single replica: see `pacemaker`.
 //! - **A MAC may be valid at only some replicas.** A replica also believes a request that f + 1 replicas vouch for. If it cannot
 //!   authenticate a proposal, it makes all replicas *wary* for a while. They then vouch at once, and propose only confirmed requests. For
 //!   these, f + 1 correct replicas have vouched to all, so all correct replicas vote.

@@ -5,6 +5,11 @@
 //! empty blocks. A replica that lacks blocks blames no leader, but joins f + 1 replicas that do. Its timers run on, or a leader
 //! could restart them by sending blocks out of order.
 //!
+//! The timeout doubles while views pass without a commit. A faulty client and f Byzantine replicas can end views although no leader has a
+//! request: they confirm one at a single correct replica, and join its timeouts. So while the timeout is doubled, leaders propose even empty
+//! blocks. On a timely network the next rotation commits one, which resets the timeout before it doubles a third time. Safety does not depend
+//! on when a leader proposes. Empty blocks start no timer, so they end with that commit or at a faulty leader.
+//!
 //! As in PBFT, a replica that gives up a stable leader alone only follows until the view ends. It repeats its timeout meanwhile, and f
 //! Byzantine replicas can end the view with it.
 

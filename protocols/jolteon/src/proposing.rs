@@ -70,7 +70,8 @@ impl Jolteon {
         }
     }
 
-    /// Proposes waiting requests. Proposes an empty block if earlier requests need it for their commit, or for their answers.
+    /// Proposes waiting requests. Proposes an empty block if earlier requests need it for their commit, or for their answers. It also does
+    /// while the timeout is doubled: see `pacemaker`.
     pub(crate) fn propose(&mut self, now: Time, effects: &mut Effects<Self>) {
         if !self.leads() || !self.safety.is_open() || !self.checkpoints.has_room() {
             return;
@@ -78,7 +79,8 @@ impl Jolteon {
         let qc = Arc::clone(&self.safety.certificates.high);
         let Some(branch) = self.tree.branch(qc.block()) else { return };
         let taken = self.requests_after(&branch);
-        let is_settled = branch.iter().all(|block| block.requests.is_empty());
+        let is_settled = branch.iter().all(|block| block.requests.is_empty())
+            && self.current_timeout() == self.config.round_timeout;
         if taken.is_empty() && is_settled && self.proposing.unannounced != Some(qc.round()) {
             return;
         }
