@@ -1,6 +1,7 @@
 //! A restart: the last complete snapshot, the last state, and the blocks after the snapshot. Executed blocks are executed again.
 
 use qlab_bft::authentication::Authenticator;
+use qlab_bft::budget::Budget;
 use qlab_bft::quorum::Quorum;
 use qlab_kernel::{Effects, Lsn, Seat, Time, mutant};
 use qlab_parts::snapshot::Assembly;
@@ -81,6 +82,8 @@ pub(crate) fn recover(
         outlines: Vec::new(),
         voting: Default::default(),
         fetching: Default::default(),
+        sent_blocks: Budget::for_answers(config.snapshot_chunk_bytes),
+        sent_proposals: Budget::for_answers(config.snapshot_chunk_bytes),
         checkpoints: Checkpoints::new(seat, config.snapshot_chunk_bytes, images, snapshot),
         durable: effects.last(),
         own: Default::default(),

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use qlab_bft::authentication::Authenticator;
+use qlab_bft::budget::Budget;
 use qlab_bft::quorum::Quorum;
 use qlab_kernel::{
     Effects, Event, Index, Input, Lsn, NodeId, NodeSet, Protocol, Readings, Seat, Time, mutant,
@@ -48,6 +49,9 @@ pub struct Jolteon {
     pub(crate) pacemaker: Pacemaker,
     pub(crate) fetching: Fetching,
     pub(crate) checkpoints: Checkpoints,
+    /// Bytes that each peer has asked for in this status interval.
+    pub(crate) sent_blocks: Budget,
+    pub(crate) sent_proposals: Budget,
 
     pub(crate) durable: Lsn,
     /// Signed messages to this replica itself. Like those to peers, each waits for a record.
@@ -101,6 +105,8 @@ impl Protocol for Jolteon {
             Input::Captured { index, image } => self.on_captured(index, image),
             Input::Timeout if self.status_at <= now => {
                 self.status_at = now + self.config.status_interval;
+                self.sent_blocks.renew();
+                self.sent_proposals.renew();
                 self.review_requests(now);
                 self.repeat_and_ask(effects);
                 self.review_checkpoints(now, effects);
@@ -177,10 +183,15 @@ impl Jolteon {
         message: Message,
         effects: &mut Effects<Self>,
     ) -> Checked {
+        let sent = effects.sends().len();
         match message {
             Message::Proposal { block, tc } => self.on_proposal(from, block, tc)?,
             Message::Outline(outline) => self.on_outline(now, from, outline),
-            Message::WantProposal(round) => self.send_proposal(from, round, effects),
+            Message::WantProposal(_) if !self.sent_proposals.has_room(from) => {}
+            Message::WantProposal(round) => {
+                self.send_proposal(from, round, effects);
+                self.sent_proposals.charge_sent(&effects.sends()[sent..]);
+            }
             Message::Vote { vote, signature } => self.on_vote(from, vote, signature, effects),
             Message::Timeout { round, certificates, signature } => {
                 self.on_timeout(from, round, certificates, signature, effects)?
@@ -198,9 +209,11 @@ impl Jolteon {
             Message::Vouch { requests } => self.on_vouch(now, from, &requests),
             Message::Relay(request) => self.on_relay(now, from, request),
             Message::Doubt => self.become_wary(now),
+            Message::Fetch { .. } if !self.sent_blocks.has_room(from) => {}
             Message::Fetch { qc, fetched, executed } => {
                 self.checkpoints.transfer.keep_for(from, now);
-                self.on_fetch(from, &qc, [fetched, executed], effects)?
+                self.on_fetch(from, &qc, [fetched, executed], effects)?;
+                self.sent_blocks.charge_sent(&effects.sends()[sent..]);
             }
             Message::Blocks { blocks, qc, ends_answer } => {
                 self.on_blocks(now, from, (&blocks, &qc), ends_answer, effects)?

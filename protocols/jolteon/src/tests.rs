@@ -1,5 +1,6 @@
 //! Whole clusters in virtual time, with the figures that the paper publishes.
 
+mod attacks;
 mod relays;
 
 use std::time::Duration;

@@ -79,7 +79,7 @@ impl Pbft {
         self.transfer.turn += 1;
         let lacking =
             self.slots.after(self.executed).filter_map(|(seq, slot)| Some((seq, slot.missing_body()?)));
-        for (seq, digest) in lacking.take(self.config.window_entries).collect::<Vec<_>>() {
+        for (seq, digest) in lacking.take(REPORTED_ENTRIES).collect::<Vec<_>>() {
             self.fetch_body(seq, digest, effects);
         }
         if let Some(wanted) = self.checkpoints.wanted.as_ref().filter(|_| self.is_behind()) {
@@ -107,7 +107,8 @@ impl Pbft {
         }
         // A peer that is in another view or far behind learns of executed entries only by the messages below.
         let cannot_follow = self.active && (view != self.view || !active) || is_far(executed, self.executed);
-        if makes_no_progress || cannot_follow {
+        // The peer fetches the requests of a report at once, so they must fit its budget.
+        if (makes_no_progress || cannot_follow) && !self.budgets.bodies.is_half_spent(from) {
             self.send_executed(from, executed, effects);
         }
         if self.active && (view < self.view || view == self.view && !active) {

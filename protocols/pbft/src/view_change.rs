@@ -157,7 +157,11 @@ impl Pbft {
             self.consider_votes(now, effects);
             return;
         }
-        if let Err(fault) = self.examine(&vote) {
+        // A vote that is ignored is sent or fetched again in each status interval.
+        if !self.budgets.signatures.has_room(from) {
+            return;
+        }
+        if let Err(fault) = self.examine(from, &vote) {
             effects.event(Event::Misbehaved(from));
             if is_named && fault == VoteFault::Content {
                 self.reject_pending(&vote, effects);
@@ -176,12 +180,13 @@ impl Pbft {
     }
 
     /// Whether a vote is valid.
-    fn examine(&self, vote: &ViewChange) -> Result<(), VoteFault> {
+    fn examine(&mut self, from: NodeId, vote: &ViewChange) -> Result<(), VoteFault> {
         if !vote.is_formed(self.quorum, self.config.log_window) {
             return Err(VoteFault::Content);
         }
         let known = |seq| self.certificates(seq);
         let claims = mutant!(vote.claims(known), ONLY_OWN_SIGNATURE, vec![vote.claims(known)[0]]);
+        self.budgets.signatures.charge(from, claims.len());
         match self.authenticator.verify_all(&claims).iter().position(|good| !good) {
             None => Ok(()),
             Some(0) => Err(VoteFault::Signature),

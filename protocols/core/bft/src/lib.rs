@@ -10,11 +10,14 @@
 //! | `quorum` | the leader of a view, and quorum sizes |
 //! | `lately` | requests that were executed, vouched for or doubted a short time ago |
 //! | `state_transfer` | snapshots from peers of which none is trusted |
+//! | `budget` | limits on the work that one peer can ask for |
 //! | `byzantine` | misbehaviour that does not depend on the protocol |
 
 #![forbid(unsafe_code)]
 
 pub mod authentication;
+#[doc(hidden)]
+pub mod budget;
 #[doc(hidden)]
 pub mod byzantine;
 #[doc(hidden)]

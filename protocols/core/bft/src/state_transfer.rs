@@ -14,6 +14,7 @@ use qlab_parts::images::Received;
 use qlab_parts::snapshot::Chunk;
 use qlab_parts::{Images, Snapshot};
 
+use crate::budget::Budget;
 use crate::quorum::Quorum;
 
 /// Maximum number of pieces in one answer.
@@ -56,6 +57,8 @@ pub struct StateTransfer<S> {
     /// Snapshots that are being sent, and when their receivers last asked. Each is sent to the end even if a newer checkpoint
     /// becomes stable. Otherwise no transfer would finish where checkpoints follow each other faster than a snapshot is sent.
     outgoing: BTreeMap<NodeId, (Snapshot, Time)>,
+    /// Bytes that were copied or hashed for each peer.
+    budget: Budget,
 }
 
 /// A snapshot that this replica receives.
@@ -118,7 +121,15 @@ impl<S: Stable> Incoming<S> {
 /// The sender.
 impl<S: Stable> StateTransfer<S> {
     pub const fn new(seat: Seat, chunk_bytes: usize) -> Self {
-        Self { seat, chunk_bytes, incoming: None, had_bytes: 0, idle_intervals: 0, outgoing: BTreeMap::new() }
+        Self {
+            seat,
+            chunk_bytes,
+            incoming: None,
+            had_bytes: 0,
+            idle_intervals: 0,
+            outgoing: BTreeMap::new(),
+            budget: Budget::for_answers(chunk_bytes),
+        }
     }
 
     /// The snapshots that are being sent.
@@ -126,8 +137,10 @@ impl<S: Stable> StateTransfer<S> {
         self.outgoing.values().map(|(snapshot, _)| snapshot)
     }
 
+    /// Called in each status interval. Renews the budgets.
     /// Drops snapshots whose receivers have stopped asking. Otherwise the old state would stay in memory while they are down.
     pub fn forget_old(&mut self, now: Time, status_interval: Duration) {
+        self.budget.renew();
         self.outgoing.retain(|_, (_, asked_at)| *asked_at + status_interval * SNAPSHOT_KEPT_INTERVALS >= now);
     }
 
@@ -136,7 +149,8 @@ impl<S: Stable> StateTransfer<S> {
         self.outgoing.entry(peer).and_modify(|(_, asked_at)| *asked_at = now);
     }
 
-    /// Answers a request for pieces or their hashes. Returns false if the snapshot is neither among `held` nor being sent to that peer.
+    /// Answers a request for pieces or their hashes, within the budget of the peer.
+    /// Returns false if the snapshot is neither among `held` nor being sent to that peer.
     pub fn serve(
         &mut self,
         now: Time,
@@ -147,7 +161,11 @@ impl<S: Stable> StateTransfer<S> {
     ) -> bool {
         let outgoing = self.outgoing.get(&to).map(|(outgoing, _)| outgoing).filter(|it| it.index == index);
         let Some(snapshot) = outgoing.or_else(|| held.get(&index)).cloned() else { return false };
+        if !self.budget.has_room(to) {
+            return true;
+        }
         let chunks = snapshot.chunks_from(have_bytes, self.chunk_bytes).take(ANSWER_PIECES);
+        let chunks = chunks.inspect(|chunk| self.budget.charge_bytes(to, chunk.bytes.len()));
         // Early: the receiver accepts a piece only if f + 1 replicas report the same hash.
         if hashes {
             let digests = chunks.map(|chunk| piece_digest(&chunk)).collect();

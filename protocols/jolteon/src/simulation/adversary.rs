@@ -27,6 +27,8 @@ use crate::rounds::{Rotation, Round};
 
 /// Shortest time between two of its own proposals. Otherwise a stable leader would fill a world with empty rounds.
 const PROPOSAL_INTERVAL: Duration = Duration::from_millis(10);
+/// Copies of a request for data that exceed a small budget.
+const FLOOD_COPIES: usize = 12;
 
 pub(super) struct Adversary {
     seat: Seat,
@@ -40,6 +42,8 @@ pub(super) struct Adversary {
     /// The last round for which it has made proposals, and when it may make the next.
     proposed: (Round, Time),
     next_noise: Time,
+    /// The checkpoint that it has last seen signed.
+    checkpoint: Index,
 }
 
 /// What it does for a while.
@@ -53,6 +57,8 @@ struct Tactics {
     /// Whether it also proposes requests that no client sent.
     forges: bool,
     votes_for_all: bool,
+    /// Whether it takes its requests from any time, and not from the latest.
+    replays: bool,
     noise_interval: Duration,
 }
 
@@ -66,6 +72,7 @@ impl Tactics {
             forks: chance.random(),
             forges: chance.random_ratio(1, 4),
             votes_for_all: chance.random_ratio(2, 3),
+            replays: chance.random_ratio(1, 3),
             noise_interval: Duration::from_millis(pick(chance, &[5, 30, 200])),
         }
     }
@@ -111,9 +118,14 @@ impl Byzantine<Jolteon> for Adversary {
         if self.next_noise <= now {
             self.next_noise = now + self.tactics.noise_interval;
             if let Some(message) = self.noise(chance) {
-                some_of(self.seat.peers(), chance)
-                    .iter()
-                    .for_each(|to| effects.send_early(to, message.clone()));
+                let fetches = matches!(
+                    message,
+                    Message::Fetch { .. } | Message::FetchState { .. } | Message::WantProposal(_)
+                );
+                let copies = if fetches && chance.random_ratio(1, 16) { FLOOD_COPIES } else { 1 };
+                for to in some_of(self.seat.peers(), chance).iter() {
+                    (0..copies).for_each(|_| effects.send_early(to, message.clone()));
+                }
             }
         }
     }
@@ -130,6 +142,7 @@ impl Adversary {
             seen: Vec::new(),
             proposed: Default::default(),
             next_noise: Time(0),
+            checkpoint: Index::ZERO,
         }
     }
 
@@ -138,6 +151,9 @@ impl Adversary {
             && !self.knowledge.blocks.contains_key(&block.id)
         {
             self.seen.push(block.vote());
+        }
+        if let Message::Checkpoint { checkpoint, .. } = message {
+            self.checkpoint = checkpoint.index;
         }
         self.knowledge.hear(from, message);
     }
@@ -198,7 +214,10 @@ impl Adversary {
     }
 
     fn body(&self, chance: &mut Pcg32) -> Requests {
-        let known = self.knowledge.requests.iter().rev().take(6).filter(|_| chance.random_ratio(1, 3));
+        let age =
+            if self.tactics.replays { chance.random_range(0..=self.knowledge.requests.len()) } else { 0 };
+        let known =
+            self.knowledge.requests.iter().rev().skip(age).take(6).filter(|_| chance.random_ratio(1, 3));
         let requests = Requests::new(known.cloned().collect());
         match chance.random_range(0..3) {
             0 if self.tactics.forges => with_invalid_proofs(&requests, chance),
@@ -219,7 +238,7 @@ impl Adversary {
             tc: knowledge.tc(),
             ..Certificates::default()
         };
-        Some(match chance.random_range(0..13) {
+        Some(match chance.random_range(0..15) {
             0..3 => {
                 let latest = knowledge.tc().map_or(Round(0), |tc| tc.round).max(knowledge.qc(0).round());
                 let round = self.rotation.last_of_view(Round(latest.0 + chance.random_range(0..3)));
@@ -251,6 +270,12 @@ impl Adversary {
                 Message::Checkpoint { checkpoint, signature: knowledge.sign(&checkpoint) }
             }
             11 => Message::Relay(self.body(chance).iter().next()?.clone()),
+            12 => Message::WantProposal(block.id.round),
+            13 => Message::FetchState {
+                index: self.checkpoint,
+                have_bytes: chance.random_range(0..64),
+                hashes: chance.random(),
+            },
             _ => self.tactics.forges.then_some(Message::Doubt)?,
         })
     }

@@ -200,7 +200,10 @@ impl Adversary {
             let other = self.any_body(chance);
             let proposals = self.proposals.entry(view).or_default();
             if proposals.len() < self.budgets.entries {
-                proposals.entry(seq).or_insert_with(|| other.clone());
+                let repeated = self.knowledge.latest_request.as_ref().filter(|_| self.budgets.repeats);
+                proposals
+                    .entry(seq)
+                    .or_insert_with(|| repeated.map_or(other.clone(), |it| Requests::new(vec![it.clone()])));
             }
             let common = proposals.get(&seq)?.clone();
             let equivocates = chance.random_ratio(self.tactics.equivocation_percent, 100);

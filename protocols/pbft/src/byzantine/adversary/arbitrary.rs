@@ -14,8 +14,11 @@ use crate::byzantine::any_digest;
 use crate::message::{Message, ViewChange};
 use crate::request::Requests;
 
+/// Copies of a request for data that exceed a small budget.
+const FLOOD_COPIES: usize = 12;
+
 impl Adversary {
-    /// A message for a replica with this progress; several if it is a new view. Empty if the adversary lacks the drawn content.
+    /// A message for a replica with this progress; several if it is a new view or a flood. Empty if the adversary lacks the drawn content.
     pub(super) fn arbitrary(&mut self, progress: Progress, chance: &mut Pcg32) -> Vec<Message> {
         let (view, seq) = (any_view(progress.view, chance), self.any_seq(progress, chance));
         if chance.random_ratio(1, 16) {
@@ -23,7 +26,12 @@ impl Adversary {
         }
         let message = self.arbitrary_at(view, seq, chance);
         self.budgets.relays -= usize::from(matches!(message, Some(Message::Relay(_))));
-        message.into_iter().collect()
+        let fetches = matches!(
+            message,
+            Some(Message::FetchVotes { .. } | Message::FetchBody { .. } | Message::FetchState { .. })
+        );
+        let copies = if fetches && chance.random_ratio(1, 16) { FLOOD_COPIES } else { 1 };
+        std::iter::repeat_n(message, copies).flatten().collect()
     }
 
     fn arbitrary_at(&self, view: Term, seq: Index, chance: &mut Pcg32) -> Option<Message> {

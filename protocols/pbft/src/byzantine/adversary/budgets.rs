@@ -17,6 +17,8 @@ use crate::message::Message;
 pub(super) struct Budgets {
     /// Entries that it proposes in one view.
     pub(super) entries: usize,
+    /// Whether each of them repeats the latest request.
+    pub(super) repeats: bool,
     /// Requests that it may still relay as arbitrary messages.
     pub(super) relays: usize,
     /// Requests that it relays at once, in a *flood*.
@@ -33,6 +35,7 @@ impl Budgets {
     /// For an adversary with fixed tactics.
     pub(super) const FIXED: Self = Self {
         entries: 16,
+        repeats: false,
         relays: 16,
         flood_requests: 0,
         flood_pause: 0,
@@ -42,7 +45,8 @@ impl Budgets {
 
     pub(super) fn drawn(chance: &mut Pcg32) -> Self {
         Self {
-            entries: pick(chance, &[4, 16, 16, 64]),
+            entries: pick(chance, &[4, 4, 16, 16, 16, 64, 64, 512]),
+            repeats: chance.random_ratio(1, 4),
             relays: pick(chance, &[0, 16, 64, 256]),
             flood_requests: pick(chance, &[0, 0, 0, 2, 8, 32, 128]),
             flood_pause: pick(chance, &[2, 4, 8]),

@@ -26,6 +26,7 @@ pub(super) struct Knowledge {
     /// The bodies of entries, with the sequence numbers for which they were proposed.
     pub(super) bodies: BTreeMap<(Index, Digest), Requests>,
     pub(super) requests: BTreeMap<Digest, ClientRequest>,
+    pub(super) latest_request: Option<ClientRequest>,
 }
 
 impl Knowledge {
@@ -37,6 +38,7 @@ impl Knowledge {
             new_views: BTreeMap::new(),
             bodies: BTreeMap::new(),
             requests: BTreeMap::new(),
+            latest_request: None,
         }
     }
 
@@ -63,7 +65,9 @@ impl Knowledge {
     }
 
     pub(super) fn record_request(&mut self, request: &ClientRequest) {
-        self.requests.entry(*request.digest()).or_insert_with(|| request.clone());
+        self.requests
+            .entry(*request.digest())
+            .or_insert_with(|| self.latest_request.insert(request.clone()).clone());
     }
 
     fn record_acceptance(&mut self, seq: Index, view: Term, digest: Digest, signatures: &[Signed]) {

@@ -1,0 +1,47 @@
+//! The work that each peer can ask for in a status interval. State transfer has a budget of its own.
+
+use qlab_bft::budget::Budget;
+use qlab_kernel::{Effects, NodeId};
+
+use crate::{Config, Pbft};
+
+/// Signatures in the view-change votes of one sender. A vote is verified whole, and a long one delays that sender's next.
+const SIGNATURES: usize = 1024;
+
+#[derive(Debug)]
+pub(crate) struct Budgets {
+    /// What a status causes to be sent again.
+    pub(crate) statuses: Budget,
+    pub(crate) bodies: Budget,
+    pub(crate) votes: Budget,
+    pub(crate) signatures: Budget,
+}
+
+impl Budgets {
+    pub(crate) fn new(config: &Config) -> Self {
+        let answers = || Budget::for_answers(config.snapshot_chunk_bytes);
+        Self { statuses: answers(), bodies: answers(), votes: answers(), signatures: Budget::new(SIGNATURES) }
+    }
+
+    pub(crate) fn renew(&mut self) {
+        let Self { statuses, bodies, votes, signatures } = self;
+        [statuses, bodies, votes, signatures].into_iter().for_each(Budget::renew);
+    }
+}
+
+impl Pbft {
+    /// Answers a peer, unless it has spent this budget.
+    pub(crate) fn answer_within(
+        &mut self,
+        budget: fn(&mut Budgets) -> &mut Budget,
+        peer: NodeId,
+        effects: &mut Effects<Self>,
+        answer: impl FnOnce(&mut Self, &mut Effects<Self>),
+    ) {
+        if budget(&mut self.budgets).has_room(peer) {
+            let before = effects.sends().len();
+            answer(self, effects);
+            budget(&mut self.budgets).charge_sent(&effects.sends()[before..]);
+        }
+    }
+}
