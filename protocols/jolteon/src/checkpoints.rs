@@ -19,8 +19,6 @@ use crate::message::{Message, Record};
 use crate::tree::Tree;
 use crate::verification::Checked;
 
-/// Signed checkpoints that are kept for each replica.
-const SIGNED_MAX: usize = 128;
 /// Snapshots from the stable checkpoint on, beyond which a replica takes no part. Byzantine voters that sign no checkpoint could otherwise
 /// fill its memory and its journal while a correct replica is cut off.
 const SNAPSHOTS_MAX: usize = 8;
@@ -121,7 +119,7 @@ impl Jolteon {
         self.verify_signature(from, &checkpoint, signature)?;
         let of_sender = self.checkpoints.signed.entry(from).or_default();
         of_sender.insert(checkpoint.index, (checkpoint, signature));
-        if of_sender.len() > SIGNED_MAX {
+        if of_sender.len() > self.config.signed_checkpoints_max {
             of_sender.pop_first();
         }
         let matching = self.checkpoints.signed.iter().filter_map(|(signer, signed)| {

@@ -48,6 +48,18 @@ pub struct Config {
     /// Bytes of a client's waiting requests beyond which the next is refused as busy. All clients together may have eight times as much.
     #[serde(skip)]
     pub(crate) client_bytes_max: usize,
+    /// Signed checkpoints that are kept for each replica.
+    #[serde(skip)]
+    pub(crate) signed_checkpoints_max: usize,
+    /// Most relays of one peer that count in a status interval. Each causes a vouch, and a flood of these would displace all others.
+    #[serde(skip)]
+    pub(crate) relays_max: usize,
+    /// Outlines of one sender that may wait. Further blocks are fetched once they are certified.
+    #[serde(skip)]
+    pub(crate) outlines_max: usize,
+    /// Proposals that a replica keeps: it may lack their ancestors, and a peer may ask for an own one after its commit.
+    #[serde(skip)]
+    pub(crate) proposals_max: usize,
 }
 
 /// Who proposes blocks.
@@ -90,6 +102,10 @@ impl Default for Config {
             snapshot_chunk_bytes: SNAPSHOT_CHUNK_BYTES,
             fetched_bytes: BATCH_BYTES_MAX / 2,
             client_bytes_max: 8 << 20,
+            signed_checkpoints_max: 128,
+            relays_max: 256,
+            outlines_max: 16,
+            proposals_max: 64,
         }
     }
 }

@@ -23,8 +23,6 @@ const KEPT_TIMEOUTS: u32 = 4;
 pub(crate) const TIMER_INTERVALS: u32 = 2;
 /// Status intervals for which a vouch supports a relay. The vouch and the relay may each take one to arrive.
 const RELAY_INTERVALS: u32 = TIMER_INTERVALS + 2;
-/// Most relays of one peer that count in a status interval. Each causes a vouch, and a flood of these would displace all others.
-const RELAYS_MAX: usize = 256;
 
 #[derive(Debug, Default)]
 pub(crate) struct Intake {
@@ -109,7 +107,7 @@ impl Jolteon {
     pub(crate) fn on_relay(&mut self, now: Time, from: NodeId, request: ClientRequest) {
         let relays = self.intake.relays.entry(from).or_default();
         *relays += 1;
-        if *relays > RELAYS_MAX {
+        if *relays > self.config.relays_max {
             return;
         }
         let digest = *request.digest();

@@ -137,6 +137,12 @@ impl Mempool {
         self.places.len()
     }
 
+    /// The bytes that each client has sent itself.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn client_bytes(&self) -> impl Iterator<Item = usize> {
+        self.queues.values().map(|queue| queue.bytes)
+    }
+
     pub(crate) fn contains(&self, digest: &Digest) -> bool {
         self.places.contains_key(digest)
     }

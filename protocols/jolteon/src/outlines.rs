@@ -18,8 +18,6 @@ use crate::message::Message;
 
 /// A replica waits for missing requests for this part of a status interval.
 const PATIENCE_DIVISOR: u32 = 20;
-/// Outlines of one sender that may wait. Further blocks are fetched once they are certified.
-const WAITING_MAX: usize = 16;
 
 /// A proposal with digests instead of requests.
 #[derive(Clone, Debug)]
@@ -51,7 +49,7 @@ pub(crate) struct Unfilled {
 impl Jolteon {
     pub(crate) fn on_outline(&mut self, now: Time, from: NodeId, outline: Arc<Outline>) {
         let waiting = self.outlines.iter().filter(|unfilled| unfilled.from == from).count();
-        if waiting < WAITING_MAX && outline.block.round > self.tree.root().round {
+        if waiting < self.config.outlines_max && outline.block.round > self.tree.root().round {
             let (found, until) = (
                 Vec::with_capacity(outline.requests.len()),
                 now + self.config.status_interval / PATIENCE_DIVISOR,

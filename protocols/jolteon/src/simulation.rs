@@ -11,9 +11,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_engine::draw::CHUNK_BYTES;
+use qlab_engine::internal::{Load, Reach, at_most, extreme_chunk_bytes};
+use qlab_engine::laws::Verdict;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::{Connectivity, Description, Schedule, Subject, pick};
+use qlab_kernel::limits::PROOF_BYTES_MAX;
 use qlab_kernel::{NodeId, NodeSet, Request, Seat, Term};
 use qlab_keys::{Authentication, Keyring};
 use qlab_system::{Behaviour, Byzantine};
@@ -24,8 +27,12 @@ use crate::config::{CommitRule, Config, Leader};
 use crate::message::Message;
 use crate::{Jolteon, byzantine};
 
-/// The keys of all replicas and clients, in all worlds.
-static KEYS: LazyLock<Keyring> = LazyLock::new(|| Keyring::simulated(7, 64, 0));
+/// The keys of all replicas and clients. A proof has a MAC for each replica's key, so only large clusters get the larger ring.
+fn keys(nodes: usize) -> Keyring {
+    static KEYS: LazyLock<[Keyring; 2]> =
+        LazyLock::new(|| [7, 13].map(|nodes| Keyring::simulated(nodes, 64, 0)));
+    KEYS[usize::from(nodes > 7)].clone()
+}
 
 impl Subject for Jolteon {
     type Laws = laws::JolteonLaws;
@@ -37,7 +44,9 @@ impl Subject for Jolteon {
 
     const TWINS_PERCENT: u32 = 25;
 
-    fn config(chance: &mut Pcg32, _: usize) -> Config {
+    const REACH: Reach = Reach { nodes: &[4, 7, 10, 13], ..Reach::ALL };
+
+    fn config(chance: &mut Pcg32, nodes: usize) -> Config {
         let (round_timeout, status_interval) = pick(chance, &[(60, 20), (100, 20), (100, 50), (200, 50)]);
         Config {
             leader: pick(chance, &[Leader::Rotating, Leader::Rotating, Leader::Stable]),
@@ -49,12 +58,40 @@ impl Subject for Jolteon {
             block_bytes: pick(chance, &[400, 16 << 10, 1 << 20]),
             checkpoint_bytes: pick(chance, &[1_000, 5_000, 20_000, 1 << 20]),
             snapshot_log_bytes: pick(chance, &[300, 10_000, 1 << 20]),
-            keys: KEYS.clone(),
+            keys: keys(nodes),
             retained_log_bytes: pick(chance, &[0, 5_000, 64 << 20]),
             snapshot_chunk_bytes: pick(chance, CHUNK_BYTES),
             fetched_bytes: pick(chance, &[1, 2_000, 512 << 10]),
             client_bytes_max: pick(chance, &[1_000, 4_000, 8 << 20]),
+            signed_checkpoints_max: pick(chance, &[2, 128, 128, 128]),
+            relays_max: pick(chance, &[4, 256, 256, 256]),
+            outlines_max: pick(chance, &[1, 16, 16, 16]),
+            proposals_max: pick(chance, &[2, 64, 64, 64]),
         }
+    }
+
+    fn make_extreme(config: &mut Config, value_bytes: usize, chance: &mut Pcg32) {
+        config.block_bytes = pick(chance, &[1, config.block_bytes]);
+        config.checkpoint_bytes = pick(chance, &[1, config.checkpoint_bytes, 64 << 20]);
+        config.snapshot_log_bytes = pick(chance, &[1, config.snapshot_log_bytes]);
+        config.client_bytes_max = pick(chance, &[1, config.client_bytes_max]);
+        config.snapshot_chunk_bytes = extreme_chunk_bytes(config.snapshot_chunk_bytes, value_bytes);
+    }
+
+    fn check_memory(core: &Self, load: &Load) -> Verdict {
+        let (config, request_bytes) = (&core.config, load.request_bytes + PROOF_BYTES_MAX);
+        let share = core.mempool.client_bytes().max().unwrap_or(0);
+        at_most("bytes of a client's requests", share, config.client_bytes_max + request_bytes)?;
+        at_most("outlines", core.outlines.len(), core.seat.peers().len() * config.outlines_max)?;
+        // The adversary ignores `block_bytes`. A certificate takes less than a request.
+        let block_bytes = config.block_bytes + (adversary::BLOCK_REQUESTS_MAX + 1) * request_bytes;
+        let checkpoints = core.checkpoints.snapshots.len() + load.applied_entries + 1;
+        let kept_bytes = config.retained_log_bytes + load.snapshot_bytes + load.recovered_bytes;
+        at_most(
+            "bytes of executed blocks",
+            core.tree.history_bytes(),
+            kept_bytes + checkpoints * (config.checkpoint_bytes + block_bytes),
+        )
     }
 
     /// With two faulty leaders, a rotation takes four timeouts, and may commit only one request. The last reads come one at a time.

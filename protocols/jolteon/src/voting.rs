@@ -14,9 +14,6 @@ use crate::message::{Message, Record};
 use crate::rounds::Round;
 use crate::verification::{Checked, require};
 
-/// Proposals that a replica keeps: it may lack their ancestors, and a peer may ask for an own one after its commit.
-const PROPOSALS_MAX: usize = 64;
-
 #[derive(Debug, Default)]
 pub(crate) struct Voting {
     /// The first proposal of each recent round. Those of different leaders arrive in any order.
@@ -73,7 +70,7 @@ impl Jolteon {
     pub(crate) fn store_proposals(&mut self, effects: &mut Effects<Self>) {
         let proposals = &mut self.voting.proposals;
         // First, or the leader of a forgotten round could have one block after another stored.
-        while proposals.len() > PROPOSALS_MAX {
+        while proposals.len() > self.config.proposals_max {
             proposals.pop_first();
         }
         for (_, Proposal { block, .. }) in proposals.range(self.tree.root().round.next()..) {

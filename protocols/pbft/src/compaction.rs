@@ -17,7 +17,7 @@ use crate::record::Record;
 /// Bytes of entries that are held for the receiver of a snapshot, even if another snapshot would be smaller. A replica answers only what it
 /// executes itself. If a faulty primary leaves it out and gives no answers, a client that needs 2f + 1 of them waits for that replica
 /// (Berger, Reiser and Bessani 2021). Agreement does not depend on how long executed entries are kept.
-const HELD_BYTES_MIN: usize = 1 << 20;
+pub(crate) const HELD_BYTES_MIN: usize = 1 << 20;
 
 impl Pbft {
     /// Requests the state machine's snapshot at a checkpoint that was just reached. It is also written to the journal if the last

@@ -63,7 +63,7 @@ pub struct Config {
     /// Maximum bytes of requests that wait for execution. A full replica refuses further requests as busy.
     #[serde(skip)]
     pub intake_bytes_max: usize,
-    /// Maximum bytes of waiting requests from one client.
+    /// Maximum bytes of waiting requests from one client. Its first request always has room.
     #[serde(skip)]
     pub client_bytes_max: usize,
 }
@@ -130,7 +130,7 @@ impl Configuration for Config {
         in_range("snapshot_log_bytes", self.snapshot_log_bytes, 1..=1 << 40)?;
         in_range("retained_log_bytes", self.retained_log_bytes, 0..=1 << 40)?;
         in_range("snapshot_chunk_bytes", self.snapshot_chunk_bytes, 1..=SNAPSHOT_CHUNK_BYTES)?;
-        in_range("client_bytes_max", self.client_bytes_max, BATCH_BYTES_MAX + 4096..=1 << 30)?;
+        in_range("client_bytes_max", self.client_bytes_max, 1..=1 << 30)?;
         in_range("intake_bytes_max", self.intake_bytes_max, self.client_bytes_max..=1 << 30)
     }
 }

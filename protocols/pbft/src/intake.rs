@@ -50,8 +50,9 @@ impl Backlog {
         let bytes = request.len();
         let of_client = self.client_bytes.entry(request.client()).or_default();
         // The first request of a client always has room. Otherwise faulty clients could hide from a backup that the primary censors it.
-        let is_full = self.bytes + bytes > config.intake_bytes_max && *of_client > 0;
-        if is_full || *of_client + bytes > config.client_bytes_max {
+        let is_full =
+            self.bytes + bytes > config.intake_bytes_max || *of_client + bytes > config.client_bytes_max;
+        if is_full && *of_client > 0 {
             return Added::Full;
         }
         *of_client += bytes;
@@ -75,6 +76,12 @@ impl Backlog {
     /// Whether no request waits to be proposed.
     pub(crate) fn is_idle(&self) -> bool {
         self.queues.is_empty()
+    }
+
+    /// The bytes of each client's requests.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn client_bytes(&self) -> impl Iterator<Item = usize> {
+        self.client_bytes.values().copied()
     }
 
     /// Number of requests that wait to be proposed.

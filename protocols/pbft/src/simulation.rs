@@ -10,11 +10,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_engine::draw::CHUNK_BYTES;
+use qlab_engine::internal::{Load, Reach, at_most, extreme_chunk_bytes};
+use qlab_engine::laws::Verdict;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::scenario::Scenarios;
 use qlab_engine::{Connectivity, Description, Schedule, Subject, pick};
-use qlab_kernel::limits::BATCH_BYTES_MAX;
+use qlab_kernel::limits::{BATCH_BYTES_MAX, PROOF_BYTES_MAX};
 use qlab_kernel::{NodeId, Request, Term};
 use qlab_keys::{Authentication, Keyring};
 use qlab_system::Byzantine;
@@ -22,12 +24,14 @@ use rand::RngExt;
 use rand_pcg::Pcg32;
 
 use self::laws::PbftLaws;
+use crate::compaction::HELD_BYTES_MIN;
 use crate::{Config, Message, Pbft, byzantine};
 
-/// The keys of all replicas and clients, in all worlds of PBFT.
-fn keys() -> Keyring {
-    static KEYS: LazyLock<Keyring> = LazyLock::new(|| Keyring::simulated(7, 64, 0));
-    KEYS.clone()
+/// The keys of all replicas and clients. A proof has a MAC for each replica's key, so only large clusters get the larger ring.
+fn keys(nodes: usize) -> Keyring {
+    static KEYS: LazyLock<[Keyring; 2]> =
+        LazyLock::new(|| [7, 13].map(|nodes| Keyring::simulated(nodes, 64, 0)));
+    KEYS[usize::from(nodes > 7)].clone()
 }
 
 impl Subject for Pbft {
@@ -42,13 +46,15 @@ impl Subject for Pbft {
 
     const TWINS_PERCENT: u32 = 20;
 
-    fn config(chance: &mut Pcg32, _: usize) -> Config {
+    const REACH: Reach = Reach { nodes: &[4, 7, 10, 13], ..Reach::ALL };
+
+    fn config(chance: &mut Pcg32, nodes: usize) -> Config {
         let log_window = pick(chance, &[2, 3, 4, 8, 32]);
         let (view_timeout, status_interval) =
             pick(chance, &[(100, 20), (100, 50), (200, 20), (200, 50), (800, 200)]);
         let client_bytes_max = pick(chance, &[BATCH_BYTES_MAX + 4096, 8 << 20]);
         Config {
-            keys: keys(),
+            keys: keys(nodes),
             authentication: pick(chance, &[Authentication::Macs, Authentication::Signatures]),
             view_timeout: Duration::from_millis(view_timeout),
             status_interval: Duration::from_millis(status_interval),
@@ -67,6 +73,46 @@ impl Subject for Pbft {
             tentative_execution: pick(chance, &[false, true]),
             unordered_reads: pick(chance, &[false, true]),
         }
+    }
+
+    fn make_extreme(config: &mut Config, value_bytes: usize, chance: &mut Pcg32) {
+        if chance.random_ratio(1, 4) {
+            config.log_window = 1024;
+            config.checkpoint_entries = pick(chance, &[config.checkpoint_entries, 64, 512]);
+        }
+        config.window_entries = pick(chance, &[config.window_entries, config.log_window]);
+        config.entry_bytes = pick(chance, &[config.entry_bytes, BATCH_BYTES_MAX]);
+        config.checkpoint_bytes = pick(chance, &[1, config.checkpoint_bytes, 64 << 20]);
+        config.snapshot_log_bytes = pick(chance, &[1, config.snapshot_log_bytes]);
+        config.client_bytes_max = pick(chance, &[1, 1_000, config.client_bytes_max]);
+        config.intake_bytes_max = config.client_bytes_max * pick(chance, &[1, 8]);
+        config.snapshot_chunk_bytes = extreme_chunk_bytes(config.snapshot_chunk_bytes, value_bytes);
+    }
+
+    /// The number of entries beyond the executed ones is an assertion of the core.
+    fn check_memory(core: &Self, load: &Load) -> Verdict {
+        let (config, request_bytes) = (&core.config, load.request_bytes + PROOF_BYTES_MAX);
+        let shares = || core.backlog.client_bytes();
+        at_most(
+            "bytes of a client's requests",
+            shares().max().unwrap_or(0),
+            config.client_bytes_max.max(request_bytes),
+        )?;
+        at_most(
+            "bytes of requests",
+            shares().sum(),
+            config.intake_bytes_max + shares().count() * request_bytes,
+        )?;
+        // A replica that catches up keeps its entries until it reaches a checkpoint whose proof it has.
+        let entries = config.log_window.max((core.executed.0 - core.stable.seq.0) as usize);
+        at_most("snapshots", core.checkpoints.images.len(), entries + 1)?;
+        let kept_bytes =
+            config.retained_log_bytes + HELD_BYTES_MIN + load.snapshot_bytes + load.recovered_bytes;
+        at_most(
+            "bytes of executed entries",
+            core.recent.bytes(),
+            kept_bytes + entries * (config.entry_bytes + request_bytes),
+        )
     }
 
     /// The fault phase lasts for three seconds at most. Timeouts double, so that no replica waits for more than twice that time.

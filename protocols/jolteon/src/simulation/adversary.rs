@@ -27,6 +27,7 @@ use crate::rounds::{Rotation, Round};
 
 /// Shortest time between two of its own proposals. Otherwise a stable leader would fill a world with empty rounds.
 const PROPOSAL_INTERVAL: Duration = Duration::from_millis(10);
+pub(super) const BLOCK_REQUESTS_MAX: usize = 6;
 /// Copies of a request for data that exceed a small budget.
 const FLOOD_COPIES: usize = 12;
 
@@ -216,9 +217,15 @@ impl Adversary {
     fn body(&self, chance: &mut Pcg32) -> Requests {
         let age =
             if self.tactics.replays { chance.random_range(0..=self.knowledge.requests.len()) } else { 0 };
-        let known =
-            self.knowledge.requests.iter().rev().skip(age).take(6).filter(|_| chance.random_ratio(1, 3));
-        let requests = Requests::new(known.cloned().collect());
+        let known = self
+            .knowledge
+            .requests
+            .iter()
+            .rev()
+            .skip(age)
+            .take(BLOCK_REQUESTS_MAX)
+            .filter(|_| chance.random_ratio(1, 3));
+        let requests = Requests::fitting(known.cloned().collect()).unwrap_or_else(Requests::null);
         match chance.random_range(0..3) {
             0 if self.tactics.forges => with_invalid_proofs(&requests, chance),
             1 if self.tactics.forges => Requests::new(requests.iter().filter_map(forged).collect()),

@@ -73,7 +73,7 @@ pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
 /// Requests stay unsynced for a whole view timeout, and a stall of many minutes takes few events.
 fn long_timeouts() -> Config {
     let (view_timeout, status_interval) = (Duration::from_secs(2), Duration::from_millis(500));
-    Config { view_timeout, status_interval, log_window: 8, checkpoint_entries: 4, ..Config::new(keys()) }
+    Config { view_timeout, status_interval, log_window: 8, checkpoint_entries: 4, ..Config::new(keys(13)) }
 }
 
 fn one_adversary() -> Setup<Pbft> {

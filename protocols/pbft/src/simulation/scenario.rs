@@ -46,7 +46,7 @@ impl ScenarioProtocol for Pbft {
             log_window: 8,
             window_entries: 2,
             batch_delay: Duration::ZERO,
-            ..Config::new(super::keys())
+            ..Config::new(super::keys(7))
         }
     }
 
