@@ -1,6 +1,10 @@
 //! What only the laboratory uses. This may change in any release.
 
-pub use crate::analysis::{comparison::within, selection::select};
+pub use crate::analysis::{
+    comparison::within,
+    quantity::{Better, Quantity, Round},
+    selection::select,
+};
 pub use crate::format::{
     added::{Added, Server},
     by_site::{AtSite, SiteLoss},

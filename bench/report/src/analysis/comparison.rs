@@ -1,6 +1,6 @@
 //! Compares two runs, such as those of two versions, or of two months.
 //!
-//! Each figure is compared twice. Its *absolute* change is what a user sees, but the host machine may have caused it. Its *relative* change
+//! A figure of speed is compared twice. Its *absolute* change is what a user sees, but the host machine may have caused it. Its *relative* change
 //! is that of its ratio to a base in the same round, which the host machine hardly moves. The base is the floor. In plans without it, the
 //! base is the same system in the cell `default`, or with the first value of an option. Capacities have another base if that of the floor
 //! is unknown.
@@ -11,14 +11,18 @@
 //! Under `closed:1` with only reads or only writes and no faults, the counts of a linearizable protocol do not depend on the host machine,
 //! so one round decides. Under other loads, operations share messages and syncs, and more so on a slower machine. There a count `differs`
 //! if the ranges of four or more rounds do not overlap, which does not decide the exit code.
+//!
+//! Failures, times that timers make, and figures without a base are held against the change of the run's floors: see `host`. What could
+//! not be tested is in `gaps`.
 
 mod base;
-mod quantity;
+mod gaps;
+mod host;
 pub(crate) mod shift;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-pub(crate) use self::quantity::Quantity;
 use self::{
     base::{base, changed_parameter, difference, name_of_base, side},
     shift::Shift,
@@ -26,12 +30,13 @@ use self::{
 use crate::analysis::{
     bases::base_setting,
     capacity::summarised,
+    quantity::{Nature, Quantity, Round},
     ratios::{FLOOR, Side, floor_of},
     rows::order,
 };
 use crate::format::prediction::Label;
 use crate::{
-    Cell, Manifest, Run, Validity,
+    Cell, Manifest, Run,
     spread::Spread,
     statistics::{Samples, joint_p, percent},
 };
@@ -43,8 +48,6 @@ const NOISE: f64 = 0.11;
 /// The least threshold for capacities. The rates of a search are about 12 % apart. So the ratio of two capacities can change by one step, which is up
 /// to 15.8 % because rates are rounded, although neither system has changed.
 const CAPACITY_NOISE: f64 = 0.16;
-/// Begins the reason why a row is not compared, if only the first run has a result for it.
-pub(crate) const LOST: &str = "every round of the second run is";
 /// Begin the entries of [`Comparison::controls`] that name the cluster of a predicted run. The struct cannot get a field for them.
 pub(crate) const PREDICTED: [&str; 2] =
     ["the first run is predicted on cluster ", "the second run is predicted on cluster "];
@@ -75,7 +78,13 @@ pub struct Figure {
     pub(crate) is_exact: bool,
     /// The logarithm of the largest absolute change that means nothing.
     pub(crate) threshold: f64,
-    /// Whether it changed, whatever the host machine did: relative to its base, or as an exact count.
+    /// Whether a floor in any cell of both runs shows how the speed of the host machine changed.
+    pub(crate) has_floor: bool,
+    /// Whether it is worse by more than any floor, although that is not shown to be the system's doing.
+    pub(crate) is_unexplained: bool,
+    /// The gaps of the whole comparison, in words. All its figures share them, because [`Comparison`] cannot get a field.
+    pub(crate) gaps: Arc<[String]>,
+    /// Whether it changed, whatever the host machine did: relative to its base, by more than the floors, or as a count that is exact or of failures.
     pub change: Change,
 }
 
@@ -92,10 +101,19 @@ pub struct Comparison {
     pub figures: Vec<Figure>,
 }
 
+impl Comparison {
+    /// What should have been tested and was not, in words.
+    pub(crate) fn gaps(&self) -> &[String] {
+        self.figures.first().map_or(&[], |figure| &figure.gaps)
+    }
+}
+
 /// A run with one row for each search.
 pub(crate) struct Measured<'a> {
     manifest: &'a Manifest,
     cells: Vec<Cell>,
+    /// The figures of each of these; none for a round that is no result.
+    figures: Vec<BTreeMap<Quantity, f64>>,
     rounds: BTreeSet<u32>,
     /// The places in `cells` of the rounds of each cell and system.
     rows: BTreeMap<(String, String), Vec<usize>>,
@@ -111,7 +129,8 @@ impl<'a> Measured<'a> {
         for (place, cell) in cells.iter().enumerate() {
             rows.entry((cell.cell.clone(), cell.system.clone())).or_default().push(place);
         }
-        Self { manifest, rounds: cells.iter().map(|cell| cell.round).collect(), cells, rows }
+        let figures = cells.iter().map(figures_of).collect();
+        Self { manifest, rounds: cells.iter().map(|cell| cell.round).collect(), cells, figures, rows }
     }
 
     /// This run with the names that `other` has for the same rows; `None` if no name differs. The name of a cell changes when its plan gains
@@ -143,26 +162,47 @@ impl<'a> Measured<'a> {
         firsts
     }
 
+    fn places(&self, side: Side<'_>) -> &[usize] {
+        self.rows.get(&(side.cell.to_owned(), side.system.to_owned())).map_or(&[], |places| places)
+    }
+
     fn rounds_of(&self, side: Side<'_>) -> impl Iterator<Item = &Cell> + Clone {
-        let places = self.rows.get(&(side.cell.to_owned(), side.system.to_owned()));
-        places.into_iter().flatten().map(|place| &self.cells[*place])
+        self.places(side).iter().map(|place| &self.cells[*place])
+    }
+
+    /// The figures that any round of a row has.
+    pub(crate) fn quantities(&self, side: Side<'_>) -> BTreeSet<Quantity> {
+        self.places(side).iter().flat_map(|place| self.figures[*place].keys().cloned()).collect()
     }
 
     /// The figure in each round; `None` where the round has no result.
-    pub(crate) fn values(&self, side: Side<'_>, quantity: Quantity) -> Vec<Option<f64>> {
-        let results =
-            self.rounds_of(side).filter(|cell| cell.verdict.holds() && cell.validity != Validity::Invalid);
-        let value = |round: &u32| quantity.of(results.clone().find(|cell| cell.round == *round)?);
-        self.rounds
-            .iter()
-            .map(|round| value(round).filter(|value| *value > 0.0 || quantity.is_count()))
-            .collect()
+    pub(crate) fn values(&self, side: Side<'_>, quantity: &Quantity) -> Vec<Option<f64>> {
+        let places = self.places(side);
+        let value = |round: &u32| {
+            let mut of_round = places.iter().filter(|place| self.cells[**place].round == *round);
+            of_round.find_map(|place| self.figures[*place].get(quantity).copied())
+        };
+        self.rounds.iter().map(value).collect()
+    }
+
+    /// Whether a floor is what is measured, and not the base of another system.
+    pub(crate) fn has_only_floors(&self) -> bool {
+        self.rows.keys().all(|(_, system)| system == floor_of(system))
     }
 
     /// Its rows in words.
     fn contents(&self) -> String {
         listed(&Vec::from_iter(self.firsts().into_iter().map(|cell| name(side(cell)))))
     }
+}
+
+fn figures_of(cell: &Cell) -> BTreeMap<Quantity, f64> {
+    if gaps::flaw(cell).is_some() {
+        return BTreeMap::new();
+    }
+    let round = Round::of(cell);
+    let all = Quantity::compared(cell).into_iter().filter_map(|it| it.of(&round).map(|value| (it, value)));
+    all.filter(|(quantity, value)| *value > 0.0 || quantity.nature() != Nature::Speed).collect()
 }
 
 /// Compares the cells that both runs have; the error says why there are none.
@@ -207,6 +247,10 @@ pub(crate) fn between(runs: [&Measured<'_>; 2], threshold: Option<f64>) -> Resul
         });
     }
     let noise = decide(&mut figures, &same, threshold);
+    host::judge(&mut figures, &same, runs.iter().all(|run| run.has_only_floors()));
+    figures.sort_by_key(|figure| figure.change);
+    let gaps = Arc::from(gaps::all(runs, &figures));
+    figures.iter_mut().for_each(|figure| figure.gaps = Arc::clone(&gaps));
     let mut controls = controls(&figures, &same);
     controls.extend(changed.iter().map(|product| format!("{product}: its versions differ or are unknown")));
     let machines = runs.map(|run| &run.manifest.machine);
@@ -240,39 +284,31 @@ fn figures(runs: [&Measured<'_>; 2], same: &[&str], changed: &[&str]) -> (Vec<Fi
         let reason = difference(side(own), runs).or_else(|| {
             let base = base(own, runs, setting.as_deref(), same, changed);
             figures.extend(
-                Quantity::of_load(own).iter().filter_map(|quantity| Figure::of(own, base, *quantity, runs)),
+                runs[0].quantities(side(own)).into_iter().filter_map(|it| Figure::of(own, base, it, runs)),
             );
-            (figures.len() == count).then(|| without_figures(side(own), runs))
+            (figures.len() == count).then(|| gaps::without_figures(side(own), runs))
         });
         reason.into_iter().for_each(|reason| left_out.entry(reason).or_default().push(name(side(own))));
     }
-    (figures, left_out.into_iter().map(|(reason, names)| format!("{}: {reason}", listed(&names))).collect())
+    (figures, by_reason(left_out))
 }
 
-/// Why a row that both runs have has no figures.
-fn without_figures(side: Side<'_>, runs: [&Measured<'_>; 2]) -> String {
-    let flaw = |cell: &Cell| match cell.verdict.holds() {
-        true => (cell.validity == Validity::Invalid).then(|| cell.validity.name()),
-        false => Some(cell.verdict.name()),
-    };
-    let of_run = |(run, words): (&Measured<'_>, &str)| {
-        let flaws: BTreeSet<&str> = run.rounds_of(side).map(flaw).collect::<Option<_>>()?;
-        Some(format!("{words} {}", Vec::from_iter(flaws).join(" or ")))
-    };
-    let flawed = [(runs[1], LOST), (runs[0], "every round of the first run is")].into_iter().find_map(of_run);
-    flawed.unwrap_or_else(|| "a run has no figure of it, or only a bound".to_owned())
+/// A sentence for each reason, with the names of its rows.
+fn by_reason(rows: BTreeMap<String, Vec<String>>) -> Vec<String> {
+    rows.into_iter().map(|(reason, names)| format!("{}: {reason}", listed(&names))).collect()
 }
 
 impl Figure {
     fn of(own: &Cell, base: Option<Side<'_>>, quantity: Quantity, runs: [&Measured<'_>; 2]) -> Option<Self> {
         let side = side(own);
-        let values: Samples = runs.map(|run| run.values(side, quantity));
-        let mut absolute = Shift::of(&values).filter(|shift| shift.medians != [0.0; 2])?;
-        let relative = base.filter(|_| !quantity.is_count()).and_then(|base| {
+        let values: Samples = runs.map(|run| run.values(side, &quantity));
+        let absolute =
+            Shift::of(&values, &quantity).filter(|shift| quantity.is_tested() || !shift.is_nothing())?;
+        let relative = base.filter(|_| quantity.nature() == Nature::Speed).and_then(|base| {
             let ratio = |(own, base): (&Option<f64>, Option<f64>)| Some((*own)? / base?);
             let ratios = [0, 1]
-                .map(|run| values[run].iter().zip(runs[run].values(base, quantity)).map(ratio).collect());
-            Some((name_of_base(side, base).to_owned(), Shift::of(&ratios)?))
+                .map(|run| values[run].iter().zip(runs[run].values(base, &quantity)).map(ratio).collect());
+            Some((name_of_base(side, base).to_owned(), Shift::of(&ratios, &quantity)?))
         });
         // One operation at a time shares nothing, unless a store exchanges its writes in rounds. A mix is drawn by chance, and a program
         // may send messages by a timer.
@@ -281,27 +317,54 @@ impl Figure {
             && own.fault_schedule.is_none()
             && own.read_fraction.fract() == 0.0
             && floor_of(&own.system) == FLOOR;
-        let is_exact = quantity.is_count() && is_unshared;
-        if quantity.is_count() {
-            absolute.decide_count(quantity, &values, is_exact);
-        }
-        let change = if is_exact { absolute.finding.change() } else { Change::None };
-        let (cell, system) = (own.cell.clone(), own.system.clone());
-        Some(Self { cell, system, quantity, absolute, relative, is_exact, threshold: 0.0, change })
+        Some(Self {
+            cell: own.cell.clone(),
+            system: own.system.clone(),
+            is_exact: quantity.nature() == Nature::Cost && is_unshared,
+            quantity,
+            absolute,
+            relative,
+            threshold: 0.0,
+            has_floor: false,
+            is_unexplained: false,
+            gaps: Arc::default(),
+            change: Change::None,
+        })
+    }
+
+    pub(crate) fn is_of_floor(&self) -> bool {
+        self.system == floor_of(&self.system)
+    }
+
+    /// Whether it is a time or a rate with enough rounds for the test.
+    pub(crate) fn is_tested(&self) -> bool {
+        self.absolute.p.is_some()
+    }
+
+    /// The relative change if it has one, otherwise the absolute one.
+    pub(crate) fn deciding(&self) -> &Shift {
+        self.relative.as_ref().map_or(&self.absolute, |(_, shift)| shift)
     }
 }
 
-/// Decides which times and rates have changed, and sorts the changed figures to the front. Returns the thresholds in words.
+/// Decides which figures have changed. Returns the thresholds in words.
 fn decide(figures: &mut [Figure], products: &[&str], given: Option<f64>) -> Vec<String> {
     let is_product = |figure: &Figure| products.contains(&&figure.system[..]);
-    test(figures.iter_mut().filter(|it| !it.quantity.is_count()).map(|it| &mut it.absolute));
+    test(figures.iter_mut().filter(|it| it.quantity.is_tested()).map(|it| &mut it.absolute));
     test(figures.iter_mut().filter(|it| !is_product(it)).filter_map(|it| Some(&mut it.relative.as_mut()?.1)));
     let range = |threshold: f64| format!("{} to {}", percent(-threshold), percent(threshold));
     let usual = given.unwrap_or(NOISE).ln_1p();
     let reason = if given.is_some() { "" } else { ", by which runs of one program have differed" };
     let mut noise = vec![format!("{}{reason}", range(usual))];
-    for quantity in BTreeSet::from_iter(figures.iter().map(|it| it.quantity).filter(|it| !it.is_count())) {
-        let least = if quantity == Quantity::Capacity { usual.max(CAPACITY_NOISE.ln_1p()) } else { usual };
+    for figure in figures.iter_mut().filter(|it| !it.quantity.is_tested()) {
+        figure.threshold = usual;
+        figure.absolute.decide_by_ranges(&figure.quantity, usual, figure.is_exact);
+        figure.change = if figure.is_exact { figure.absolute.finding.change() } else { Change::None };
+    }
+    for quantity in
+        BTreeSet::from_iter(figures.iter().map(|it| it.quantity.clone()).filter(Quantity::is_tested))
+    {
+        let least = if quantity.is_capacity() { usual.max(CAPACITY_NOISE.ln_1p()) } else { usual };
         // A product has not changed, so its largest change is noise of these two runs, or a change of the base.
         let of_products = figures.iter().filter(|it| it.quantity == quantity && is_product(it));
         let of_products = of_products.filter_map(|it| Some((it, it.relative.as_ref()?)));
@@ -318,14 +381,13 @@ fn decide(figures: &mut [Figure], products: &[&str], given: Option<f64>) -> Vec<
         noise.extend(reason.map(|reason| format!("for {} {}, {reason}", quantity.name(), range(relative))));
         for figure in figures.iter_mut().filter(|figure| figure.quantity == quantity) {
             figure.threshold = least;
-            figure.absolute.decide(quantity, least);
+            figure.absolute.decide(&quantity, least);
             if let Some((_, shift)) = &mut figure.relative {
-                shift.decide(quantity, relative);
+                shift.decide(&quantity, relative);
                 figure.change = shift.finding.change();
             }
         }
     }
-    figures.sort_by_key(|figure| figure.change);
     noise
 }
 
@@ -341,14 +403,14 @@ fn controls(figures: &[Figure], products: &[&str]) -> Vec<String> {
     let mut changes: BTreeMap<(bool, &str), BTreeMap<Quantity, Vec<f64>>> = BTreeMap::new();
     let has_others = figures.iter().any(|figure| figure.system != figures[0].system);
     for Figure { system, quantity, absolute, .. } in
-        figures.iter().filter(|it| has_others && !it.quantity.is_count())
+        figures.iter().filter(|it| has_others && it.quantity.nature() == Nature::Speed)
     {
         let is_product = products.contains(&&system[..]);
         if is_product || system == floor_of(system) {
             changes
                 .entry((is_product, system))
                 .or_default()
-                .entry(*quantity)
+                .entry(quantity.clone())
                 .or_default()
                 .push(absolute.value);
         }

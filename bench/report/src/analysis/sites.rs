@@ -50,12 +50,7 @@ impl<'a> Sited<'a> {
 
     /// The mean response time of the operations of all sites.
     pub(crate) fn mean_ns(&self) -> Option<f64> {
-        let mean = |sites: &Vec<AtSite>| {
-            let count = |site: &AtSite| site.response_ns.count as f64;
-            let sum: f64 = sites.iter().map(|site| count(site) * site.mean_ns.unwrap_or(0) as f64).sum();
-            Some(sum / sites.iter().map(count).sum::<f64>()).filter(|mean| mean.is_finite())
-        };
-        Some(Spread::of(self.rounds.iter().filter_map(mean))?.median)
+        Some(Spread::of(self.rounds.iter().filter_map(|sites| mean_ns(sites)))?.median)
     }
 
     /// The site with the highest mean response time.
@@ -84,6 +79,13 @@ impl<'a> Sited<'a> {
             place.varied.iter().filter(|(key, _)| *key != LEADER_SITE.id && !key.contains('.')).collect(),
         )
     }
+}
+
+/// The mean response time of the operations of all sites in one round.
+pub(crate) fn mean_ns(sites: &[AtSite]) -> Option<f64> {
+    let count = |site: &AtSite| site.response_ns.count as f64;
+    let sum: f64 = sites.iter().map(|site| count(site) * site.mean_ns.unwrap_or(0) as f64).sum();
+    Some(sum / sites.iter().map(count).sum::<f64>()).filter(|mean| mean.is_finite())
 }
 
 /// The rows that differ only in the site of their leader.

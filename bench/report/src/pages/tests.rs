@@ -117,8 +117,8 @@ fn every_file_table_and_chart_of_a_prediction_names_its_cluster() {
     let both = ["raft", "pbft"].map(|system| [cell_of(system, 1, 5e3), at_rate(system)]).concat();
     assert_eq!(brief(&all_predicted(both, "lan"), None).unwrap().matches(LABEL).count(), 4);
     assert!(!tables(&sample_run(), None).contains("redicted"));
-    let stored = [Stored { commit: String::new(), run }];
-    assert!(Trend::of("plan", &stored).text(None).contains(LABEL));
+    let stored = [Stored { commit: String::new(), is_cut_off: false, run }];
+    assert!(Trend::of("plan", &stored, false).text(None).contains(LABEL));
 }
 
 #[test]
@@ -164,7 +164,9 @@ fn a_comparison_pairs_the_rows_and_says_which_side_is_predicted() {
         [(sample_run(), "measured"), (all_predicted(sample_run(), "cloud"), "predicted on cluster cloud")]
     {
         let compared = within(&run(before), &after, None).unwrap();
-        assert_eq!(compared.figures.len(), within(&after, &after, None).unwrap().figures.len());
+        // Only predictions have the use of the main loop, one figure for each of the four systems.
+        let unpaired = if words == "measured" { 4 } else { 0 };
+        assert_eq!(compared.figures.len() + unpaired, within(&after, &after, None).unwrap().figures.len());
         let json = json(&compared);
         assert!(json["after"]["cluster"] == "lan" && json["before"]["predicted"] == (words != "measured"));
         for text in [text(&compared, None), markdown(&compared), json.to_string()] {

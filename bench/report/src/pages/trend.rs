@@ -1,20 +1,20 @@
-//! The figures of a plan over the commits that stored its runs.
-//!
-//! Each run is [compared](crate::analysis::comparison) with the one before it on the same kind of host machine.
+//! The [courses](crate::analysis::trend) of a plan's figures over the commits that stored its runs: in words, as JSON and as a page.
 
-use std::{collections::BTreeMap, path::Path};
+use std::path::Path;
 
 use qlab_input::text::Escaped;
 use serde_json::{Value, json};
 
 use crate::analysis::{
-    comparison::{Change, Measured, Quantity, between},
-    ratios::Side,
+    quantity::Quantity,
+    ratios::floor_of,
     rows::order,
+    trend::{Courses, Key, Move, Point},
 };
 use crate::format::run_dir::at;
 use crate::pages::page::{self, PageError};
 use crate::tables::{
+    comparison::change,
     layout::{Layout, number, word},
     notes::paragraph,
     table::render,
@@ -27,8 +27,6 @@ use crate::{
         plot::{Chart, Figure, Mark, Series},
         sheet::{Look, Sheet},
     },
-    spread::Spread,
-    statistics::percent,
 };
 
 /// The characters of a line in a terminal, from low to high.
@@ -44,6 +42,8 @@ const COMMIT_DIGITS: usize = 8;
 pub struct Stored {
     /// The full name of the commit.
     pub commit: String,
+    /// Whether a shallow clone begins with that commit, so that an earlier one may have added the run.
+    pub is_cut_off: bool,
     /// The run.
     pub run: Run,
 }
@@ -54,95 +54,92 @@ pub struct Trend<'a> {
     plan: &'a str,
     /// Oldest first.
     stored: &'a [Stored],
-    /// The kinds of host machines, in words.
-    machines: Vec<String>,
-    /// By cell, system and figure, in the order of the runs.
-    courses: BTreeMap<(String, String, Quantity), Vec<Point>>,
+    is_shallow: bool,
+    /// The kinds of host machines: their keys, and in words.
+    machines: Vec<(&'a str, String)>,
+    courses: Courses,
 }
 
 /// The cell, system and figure of a course, and its points.
-type Course<'a> = (&'a (String, String, Quantity), &'a Vec<Point>);
-
-/// A figure in one run.
-#[derive(Debug)]
-struct Point {
-    /// The places of the run and of its host machine in their lists.
-    run: usize,
-    machine: usize,
-    median: f64,
-    /// Whether the run before it on that machine has this figure, with the same parameters.
-    continues: bool,
-    /// Its change since then as a logarithm, if one is shown, and whether that is its change relative to the floor.
-    change: Option<(f64, bool)>,
-}
+type Course<'a> = (&'a Key, &'a Vec<Point>);
 
 impl<'a> Trend<'a> {
-    /// Of the runs of a plan, oldest first.
-    pub fn of(plan: &'a str, stored: &'a [Stored]) -> Self {
-        let mut trend = Self { plan, stored, machines: Vec::new(), courses: BTreeMap::new() };
-        let mut latest: BTreeMap<&str, (usize, Measured<'_>)> = BTreeMap::new();
-        for (number, Stored { run, .. }) in stored.iter().enumerate() {
-            let (measured, key) = (Measured::of(run), &run.manifest.machine_key[..]);
-            let earlier = latest.get(key);
-            let machine = earlier.map_or(trend.machines.len(), |(machine, _)| *machine);
-            trend
-                .machines
-                .extend(earlier.is_none().then(|| format!("{}, {key}", run.manifest.machine.processors())));
-            let compared = earlier.and_then(|(_, earlier)| between([earlier, &measured], None).ok());
-            let figures = compared.iter().flat_map(|comparison| &comparison.figures);
-            let figures = BTreeMap::from_iter(figures.map(|it| ((&it.cell, &it.system, it.quantity), it)));
-            for first in measured.firsts() {
-                for &quantity in Quantity::of_load(first).iter().filter(|quantity| !quantity.is_count()) {
-                    let values = measured.values(Side { cell: &first.cell, system: &first.system }, quantity);
-                    let Some(Spread { median, .. }) = Spread::of(values.into_iter().flatten()) else {
-                        continue;
-                    };
-                    let figure = figures.get(&(&first.cell, &first.system, quantity));
-                    let changed = figure.filter(|it| {
-                        it.change != Change::None || it.absolute.finding.change() != Change::None
-                    });
-                    let change = changed.map(|it| match it.change {
-                        Change::None => (it.absolute.value, false),
-                        _ => (it.deciding().value, true),
-                    });
-                    let course = trend
-                        .courses
-                        .entry((first.cell.clone(), first.system.clone(), quantity))
-                        .or_default();
-                    course.push(Point { run: number, machine, median, continues: figure.is_some(), change });
-                }
+    /// Of the runs of a plan, oldest first, in a clone that may be shallow.
+    pub fn of(plan: &'a str, stored: &'a [Stored], is_shallow: bool) -> Self {
+        let runs = Vec::from_iter(stored.iter().map(|it| &it.run));
+        let mut machines = Vec::new();
+        for manifest in stored.iter().map(|it| &it.run.manifest) {
+            let key = &manifest.machine_key[..];
+            if machines.iter().all(|(known, _)| *known != key) {
+                machines.push((key, format!("{}, {key}", manifest.machine.processors())));
             }
-            latest.insert(key, (machine, measured));
         }
-        trend
+        Self { plan, stored, is_shallow, machines, courses: Courses::of(&runs) }
     }
 
-    /// The result in one sentence.
+    /// The result, and what limits it.
     pub fn answer(&self) -> String {
-        let changes = self.courses.values().flatten().filter(|point| point.change.is_some());
+        let gaps = &self.courses.gaps;
+        let gap = gaps.last().map(|(run, reason)| {
+            format!(
+                " Runs that were not compared in full: {}, the last in commit {} ({reason}).",
+                gaps.len(),
+                self.commit(*run)
+            )
+        });
+        let shallow = " This clone is shallow, so runs may be missing, and ≤ marks a commit that may not be the one that added its run: git fetch --unshallow.";
+        format!("{}.{}{}", self.result(), gap.unwrap_or_default(), if self.is_shallow { shallow } else { "" })
+    }
+
+    fn result(&self) -> String {
+        let steps = self.courses.points.values().flatten().filter(|point| point.step.is_some());
+        let last = steps.clone().map(|point| point.run).max();
+        let steps = last.map(|last| {
+            format!("changes of figures: {}, the last in commit {}", steps.count(), self.commit(last))
+        });
         let stored = format!("{} has {} stored runs", self.plan, self.stored.len());
-        match changes.clone().map(|point| point.run).max() {
-            Some(last) => format!(
-                "{stored}; changes of figures: {}, the last in commit {}.",
-                changes.count(),
-                self.commit(last)
+        match steps.into_iter().chain(self.drifts()).reduce(|steps, drifts| format!("{steps}; {drifts}")) {
+            Some(changes) => format!("{stored}; {changes}"),
+            None if self.stored.len() == 1 => format!(
+                "{} has one stored run, in commit {}, so nothing was compared",
+                self.plan,
+                self.commit(0)
             ),
-            None if self.stored.len() == 1 => {
-                format!("{} has one stored run, in commit {}.", self.plan, self.commit(0))
-            }
-            None => format!("{stored}, and no figure is shown to have changed between two of them."),
+            None if self.courses.compared == 0 => format!("{stored}, but nothing was compared"),
+            None => format!("{stored}, and no figure is shown to have changed between two of them"),
         }
+    }
+
+    /// The number of drifts in words, with the one that matters most.
+    fn drifts(&self) -> Option<String> {
+        let all = self.courses.points.iter().filter_map(|(key, course)| {
+            course.iter().rev().find_map(|point| Some((key, point.run, point.drift?)))
+        });
+        let ((cell, system, quantity), run, drift) =
+            all.clone().min_by_key(|&((_, system, quantity), _, drift)| {
+                (system == floor_of(system), quantity.loss(drift.value) < 0.0, quantity.nature(), quantity)
+            })?;
+        Some(format!(
+            "figures that drifted: {}, such as {} of {system} in {cell} ({}{} from commit {} to {})",
+            all.count(),
+            quantity.name(),
+            change(drift.value),
+            if drift.is_relative { " relative to its base" } else { "" },
+            self.commit(drift.since),
+            self.commit(run)
+        ))
     }
 
     /// A table for each cell and the answer, for a terminal of this width or for a pipe.
     pub fn text(&self, width: Option<u16>) -> String {
-        let courses = self.ordered();
+        let courses = self.shown();
         let table = |of_cell: &[Course<'_>]| {
             format!("{}\n{}\n", of_cell[0].0.0, render(&self.layout(of_cell).labelled(self.cells()), width))
         };
         let key = format!(
             "The course has the medians of the last {SHOWN_RUNS_MAX} runs, from 0, with a gap where parameters changed. Changes are the \
-             last {SHOWN_CHANGES_MAX} that qlab compare shows, each with its commit; ! marks a change relative to the floor."
+             last {SHOWN_CHANGES_MAX} that qlab compare shows, each with its commit, or a drift with its first and last commit. ! marks a change \
+             that the host machine does not explain; for speeds, it is that of the ratio to the floor."
         );
         let paragraphs = [key, self.answer()].map(|text| paragraph(&text, width));
         courses.chunk_by(|(a, _), (b, _)| a.0 == b.0).map(table).chain(paragraphs).collect()
@@ -153,19 +150,10 @@ impl<'a> Trend<'a> {
         let has_machines = self.machines.len() > 1;
         let mut rows = Vec::new();
         for ((_, system, quantity), course) in courses {
-            for (machine, name) in self.machines.iter().enumerate() {
-                let points = Vec::from_iter(course.iter().filter(|point| point.machine == machine));
+            for (key, name) in &self.machines {
+                let points = self.on_machine(key, course);
                 let Some((first, last)) = points.first().zip(points.last()) else { continue };
-                let change = |point: &&Point| {
-                    let (shift, is_own) = point.change?;
-                    Some(format!(
-                        "{}:{}{}",
-                        self.commit(point.run),
-                        percent(shift).replace(' ', ""),
-                        if is_own { "!" } else { "" }
-                    ))
-                };
-                let changes = Vec::from_iter(points.iter().filter_map(change));
+                let changes = Vec::from_iter(points.iter().flat_map(|point| self.changes(point)));
                 let mut row = vec![
                     word(system),
                     word(quantity.name()),
@@ -184,23 +172,48 @@ impl<'a> Trend<'a> {
         Layout { headings: headings.map(String::from).collect(), rows, caption: String::new() }
     }
 
-    /// All points, for programs. A change is a share: 1 means twice as much.
+    /// The step and the drift of a point, each as one word.
+    fn changes(&self, point: &Point) -> impl Iterator<Item = String> {
+        let word = |it: Move| {
+            let size = change(it.value).replace(" %", "%").replace(' ', "-");
+            format!("{}:{size}{}", self.commit(point.run), if it.is_own { "!" } else { "" })
+        };
+        let drift = point.drift.map(|it| format!("{}..{}", self.commit(it.since), word(it)));
+        point.step.map(word).into_iter().chain(drift)
+    }
+
+    /// All points, for programs. A change is a share: 1 means twice as much. A change from 0 has only its `result`.
     pub fn json(&self) -> Value {
-        let point = |point: &Point| {
-            let Stored { commit, run } = &self.stored[point.run];
+        let point = |point: &Point, quantity: &Quantity| {
+            let Stored { commit, run, is_cut_off } = &self.stored[point.run];
+            let result = |it: Move| if quantity.loss(it.value) > 0.0 { "worse" } else { "better" };
+            let drift = |it: Move| json!({ "since": self.stored[it.since].commit, "change": it.value.exp_m1(), "is_relative": it.is_relative, "result": result(it) });
             json!({
                 "commit": commit,
+                "is_cut_off": is_cut_off,
                 "run": run.manifest.run,
                 "machine_key": run.manifest.machine_key,
                 "value": point.median,
-                "change": point.change.map(|(shift, _)| shift.exp_m1()),
-                "is_relative": point.change.is_some_and(|(_, is_own)| is_own),
+                "change": point.step.map(|it| it.value.exp_m1()),
+                "is_relative": point.step.is_some_and(|it| it.is_relative),
+                "result": point.step.map(result),
+                "drift": point.drift.map(drift),
             })
         };
         let figures = self.ordered().into_iter().map(|((cell, system, quantity), course)| {
-            json!({ "cell": cell, "system": system, "figure": quantity.id(), "points": Vec::from_iter(course.iter().map(point)) })
+            let points = Vec::from_iter(course.iter().map(|it| point(it, quantity)));
+            json!({ "cell": cell, "system": system, "figure": quantity.id(), "points": points })
         });
-        json!({ "plan": self.plan, "answer": self.answer(), "figures": Vec::from_iter(figures) })
+        let gap =
+            |(run, reason): &(usize, String)| json!({ "commit": self.stored[*run].commit, "reason": reason });
+        json!({
+            "plan": self.plan,
+            "answer": self.answer(),
+            "is_shallow": self.is_shallow,
+            "compared": self.courses.compared,
+            "not_compared": Vec::from_iter(self.courses.gaps.iter().map(gap)),
+            "figures": Vec::from_iter(figures),
+        })
     }
 
     /// Writes a page with a chart for each cell. It replaces only an earlier one.
@@ -208,10 +221,10 @@ impl<'a> Trend<'a> {
         let title = format!("Trend of {}", self.plan);
         let mut text =
             format!("<h1>{}</h1>\n<p class=\"answer\">{}</p>\n", Escaped(&title), Escaped(&self.answer()));
-        for of_cell in self.ordered().chunk_by(|(a, _), (b, _)| a.0 == b.0) {
+        for of_cell in self.shown().chunk_by(|(a, _), (b, _)| a.0 == b.0) {
             let figures =
-                of_cell.iter().map(|((_, system, quantity), course)| self.figure(system, *quantity, course));
-            let key = "large and hollow: a change since the run before; large and filled: one relative to the floor; a gap: other parameters";
+                of_cell.iter().map(|((_, system, quantity), course)| self.figure(system, quantity, course));
+            let key = "large and hollow: a change, or the end of a drift; large and filled: one beyond the floor's; a gap: other parameters";
             let svg = Chart { figures: figures.collect(), key: key.to_owned() }.draw(Sheet::PAGE)?;
             let svg = svg.map(|svg| Sheet::PAGE.labelled(svg, self.cells())).transpose()?;
             text += &page::part(
@@ -222,15 +235,15 @@ impl<'a> Trend<'a> {
         Ok(page::replace(path, &title, &text).map_err(at(path))?)
     }
 
-    fn figure(&self, system: &str, quantity: Quantity, course: &[Point]) -> Figure {
+    fn figure(&self, system: &str, quantity: &Quantity, course: &[Point]) -> Figure {
         let place = |point: &Point| (point.run as f64, point.median);
-        let of_machine = |(machine, name): (usize, &String)| {
-            let points = Vec::from_iter(course.iter().filter(|point| point.machine == machine));
+        let of_machine = |(machine, (key, name)): (usize, &(&str, String))| {
+            let points = self.on_machine(key, course);
             let lines = points
                 .chunk_by(|_, next| next.continues)
                 .map(|piece| piece.iter().map(|it| place(it)).collect());
-            let mark = |point: &&Point| match point.change {
-                Some((_, is_own)) => Mark { at: place(point), radius: 6, is_hollow: !is_own },
+            let mark = |point: &&Point| match point.step.or(point.drift) {
+                Some(Move { is_own, .. }) => Mark { at: place(point), radius: 6, is_hollow: !is_own },
                 None => Mark { at: place(point), radius: 2, is_hollow: false },
             };
             let series = Series::new(name, Look::of(COLOURS[machine % COLOURS.len()], machine));
@@ -240,7 +253,7 @@ impl<'a> Trend<'a> {
                 ..series
             })
         };
-        let labels = (0..self.stored.len()).map(|run| (run as f64, self.commit(run).to_owned())).collect();
+        let labels = (0..self.stored.len()).map(|run| (run as f64, self.commit(run))).collect();
         let x = Axis::linear(
             "the commit that stored the run",
             |_| String::new(),
@@ -261,14 +274,27 @@ impl<'a> Trend<'a> {
     }
 
     fn ordered(&self) -> Vec<Course<'_>> {
-        let mut courses = Vec::from_iter(&self.courses);
+        let mut courses = Vec::from_iter(&self.courses.points);
         courses.sort_by_cached_key(|((cell, ..), _)| order(cell));
         courses
     }
 
-    fn commit(&self, run: usize) -> &str {
-        let commit = &self.stored[run].commit;
-        commit.get(..COMMIT_DIGITS).unwrap_or(commit)
+    /// The courses of times and rates, and all others that have changed.
+    fn shown(&self) -> Vec<Course<'_>> {
+        let mut courses = self.ordered();
+        courses.retain(|((.., quantity), course)| {
+            course.iter().any(|it| quantity.is_tested() && it.median > 0.0 || it.step.or(it.drift).is_some())
+        });
+        courses
+    }
+
+    fn on_machine<'b>(&self, key: &str, course: &'b [Point]) -> Vec<&'b Point> {
+        course.iter().filter(|point| self.stored[point.run].run.manifest.machine_key == key).collect()
+    }
+
+    fn commit(&self, run: usize) -> String {
+        let Stored { commit, is_cut_off, .. } = &self.stored[run];
+        format!("{}{}", if *is_cut_off { "≤" } else { "" }, commit.get(..COMMIT_DIGITS).unwrap_or(commit))
     }
 }
 
@@ -288,6 +314,25 @@ mod tests {
     use crate::analysis::ratios::FLOOR;
     use crate::testing::{cell_of, manifest};
 
+    /// Runs of four rounds, each with its host machine, and the throughputs of the floor and of raft.
+    fn stored(runs: &[(&str, f64, f64)]) -> Vec<Stored> {
+        let stored = runs.iter().copied().zip(1..).map(|((machine, floor_per_s, raft_per_s), number)| {
+            let cells = (1..=4)
+                .flat_map(|round| [cell_of(FLOOR, round, floor_per_s), cell_of("raft", round, raft_per_s)]);
+            let manifest = crate::Manifest { machine_key: machine.into(), ..manifest("floor") };
+            Stored {
+                commit: format!("c{number}"),
+                is_cut_off: false,
+                run: Run { dir: "run".into(), manifest, cells: cells.collect() },
+            }
+        });
+        stored.collect()
+    }
+
+    fn answer(stored: &[Stored]) -> String {
+        Trend::of("floor", stored, false).answer()
+    }
+
     #[test]
     fn each_host_machine_has_a_line_and_a_change_is_marked_at_its_commit() {
         let runs = [
@@ -297,18 +342,9 @@ mod tests {
             ("a", 200.0, 100.0),
             ("a", 200.0, 50.0),
         ];
-        let stored = runs.into_iter().zip(1..).map(|((machine, floor_per_s, raft_per_s), number)| {
-            let cells = (1..=4)
-                .flat_map(|round| [cell_of(FLOOR, round, floor_per_s), cell_of("raft", round, raft_per_s)]);
-            let manifest = crate::Manifest { machine_key: machine.into(), ..manifest("floor") };
-            Stored {
-                commit: format!("c{number}"),
-                run: Run { dir: "run".into(), manifest, cells: cells.collect() },
-            }
-        });
-        let stored: Vec<Stored> = stored.collect();
-        let trend = Trend::of("floor", &stored);
-        let rows = trend.layout(&trend.ordered()).rows;
+        let stored = stored(&runs);
+        let trend = Trend::of("floor", &stored, false);
+        let rows = trend.layout(&trend.shown()).rows;
         let shown =
             |row: usize| Vec::from_iter(rows[row][..6].iter().map(|entry| &entry.value[..])).join(" | ");
         assert_eq!(shown(0), "raft | throughput | 50 | 50 | ▅▅█▅ | c4:+100% c5:-50%!");
@@ -317,5 +353,58 @@ mod tests {
         let page = tempfile::NamedTempFile::new().unwrap();
         trend.write_page(page.path()).unwrap();
         assert_eq!(std::fs::read_to_string(page.path()).unwrap().matches(" r=\"6\"").count(), 3);
+    }
+
+    #[test]
+    fn small_steps_add_up_to_a_drift_also_after_a_gain_that_hides_them() {
+        let creep = [100.0, 93.0, 87.0, 81.0, 75.0, 70.0].map(|per_s| ("a", 200.0, per_s));
+        let json = Trend::of("floor", &stored(&creep), false).json();
+        let words = "figures that drifted: 1, such as throughput of raft in saturated (-30 % relative to its base from commit";
+        assert_eq!(json["answer"], format!("floor has 6 stored runs; {words} c1 to c6)."));
+        let drift = &json["figures"][0]["points"][5]["drift"];
+        assert!(drift["since"] == "c1" && (drift["change"].as_f64().unwrap() + 0.3).abs() < 1e-9, "{drift}");
+        let after_gain = answer(&stored(&[&creep[5..], &creep].concat()));
+        assert!(after_gain.ends_with(&format!("{words} c2 to c7).")), "{after_gain}");
+        assert!(answer(&stored(&[creep[0], creep[1], creep[0]])).ends_with("changed between two of them."));
+    }
+
+    #[test]
+    fn a_floor_shows_a_change_between_kinds_of_host_machines_once() {
+        let slower_node = stored(&[("a", 100.0, 50.0), ("b", 50.0, 5.0), ("a", 100.0, 10.0)]);
+        assert_eq!(
+            answer(&slower_node),
+            "floor has 3 stored runs; changes of figures: 1, the last in commit c2."
+        );
+        let slower_host = stored(&[("a", 100.0, 50.0), ("b", 50.0, 25.0)]);
+        assert!(answer(&slower_host).ends_with("changed between two of them."));
+    }
+
+    #[test]
+    fn runs_that_cannot_be_tested_are_not_called_unchanged() {
+        let check = |edit: fn(&mut Vec<Cell>), reason: &str| {
+            let mut runs = stored(&[("a", 100.0, 50.0), ("b", 100.0, 5.0)]);
+            edit(&mut runs[1].run.cells);
+            let answer = answer(&runs);
+            assert!(answer.contains("nothing was compared") && answer.contains(reason), "{answer}");
+        };
+        check(|cells| cells.retain(|it| it.system != FLOOR), "another kind of host machine, and no floor");
+        check(|cells| cells.retain(|it| it.system == FLOOR), "only the first run has it");
+        check(|cells| cells.retain(|it| it.round < 4), "needs 4 rounds");
+        check(|cells| cells.iter_mut().for_each(|it| it.keys = 1), "keys changed");
+        check(|cells| cells[1].verdict = crate::Verdict::Violated, "VIOLATED in 1 of 4 rounds");
+        check(Vec::clear, "no common cell");
+        assert!(answer(&stored(&[("a", 2.0, 1.0)])).ends_with("nothing was compared."));
+    }
+
+    #[test]
+    fn failures_get_a_course_when_they_begin() {
+        let mut runs = stored(&[("a", 100.0, 50.0); 3]);
+        runs[2].run.cells.iter_mut().filter(|it| it.system != FLOOR).for_each(|it| it.errors = 500);
+        let text = Trend::of("floor", &runs, false).text(None);
+        let lines = Vec::from_iter(text.lines().filter(|line| line.contains("failed share")));
+        assert!(
+            matches!(lines[..], [line] if line.contains("▁▁█") && line.trim_end().ends_with(" c3:from-0!")),
+            "{text}"
+        );
     }
 }

@@ -4,9 +4,10 @@ use serde_json::{Value, json};
 
 use crate::analysis::{
     comparison::{
-        Change, Comparison, Figure, LOST, PREDICTED, ROUNDS_MIN,
+        Change, Comparison, Figure, PREDICTED, ROUNDS_MIN,
         shift::{Finding, Shift},
     },
+    quantity::{Better, Nature},
     ratios::floor_of,
     rows::order,
 };
@@ -27,31 +28,28 @@ use crate::tables::{
 const ROUNDS_MAX: usize = 100;
 /// Changes that the answer names, of each kind.
 const EXAMPLES: usize = 2;
+/// The result of a figure that has changed, and does not judge the system.
+const DIFFERS: &str = "differs";
 const HEADINGS: [&str; 6] = ["system", "figure", "before", "after", "change", "result"];
 
 /// What a program should make of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Conclusion {
-    /// Times were tested, and no system is shown to be worse.
+    /// Every row that both runs have was tested, and no system is shown to be worse.
     NotWorse,
     /// A system is worse, whatever the host machine did.
     Worse,
-    /// No time of a system could be tested, a row is no result any more, or a time is worse and nothing shows whether the host machine was
-    /// slower.
+    /// A row or a figure could not be tested, or a figure is worse and the host machine may be the cause.
     Unknown,
 }
 
 /// What a program should make of it.
 pub fn conclusion(comparison: &Comparison) -> Conclusion {
-    let has_only_floors =
-        comparison.left_out.is_empty() && comparison.figures.iter().all(Figure::is_of_floor);
-    let mut of_systems = comparison.times().filter(|figure| has_only_floors || !figure.is_of_floor());
     if comparison.count(Change::Worse) > 0 {
         Conclusion::Worse
-    } else if comparison.lost().is_some()
-        || of_systems.clone().all(|figure| figure.absolute.estimate.is_none())
-        || of_systems
-            .any(|figure| comparison.stands_alone(figure) && figure.absolute.finding == Finding::Worse)
+    } else if !comparison.gaps().is_empty()
+        || !comparison.has_tested_a_system()
+        || comparison.figures.iter().any(|figure| figure.is_unexplained)
     {
         Conclusion::Unknown
     } else {
@@ -85,11 +83,11 @@ pub fn markdown(comparison: &Comparison) -> String {
 
 /// The same for programs. A change is a share: 1 means twice as much.
 pub fn json(comparison: &Comparison) -> Value {
-    let shift = |it: &Shift| {
-        let interval =
-            it.estimate.as_ref().map(|it| [it.interval.start().exp_m1(), it.interval.end().exp_m1()]);
-        let result = it.finding.name().to_lowercase();
-        json!({ "before": it.medians[0], "after": it.medians[1], "change": it.value.exp_m1(), "interval": interval, "p": it.p, "result": result, "rounds_needed": it.finding.rounds() })
+    let shift = |it: &Shift, better: Better| {
+        let interval = it.interval().map(|it| [it.interval.start().exp_m1(), it.interval.end().exp_m1()]);
+        let is_only_different = better == Better::Neither && it.finding.change() != Change::None;
+        let result = if is_only_different { DIFFERS } else { it.finding.name() }.to_lowercase();
+        json!({ "before": it.medians()[0], "after": it.medians()[1], "change": it.value.exp_m1(), "interval": interval, "p": it.p, "result": result, "rounds_needed": it.finding.rounds() })
     };
     let figure = |it: &Figure| {
         json!({
@@ -97,9 +95,12 @@ pub fn json(comparison: &Comparison) -> Value {
             "system": it.system,
             "figure": it.quantity.id(),
             "is_exact": it.is_exact,
-            "absolute": shift(&it.absolute),
+            "rule": it.quantity.rule(),
+            "is_worse": it.change == Change::Worse,
+            "is_unexplained": it.is_unexplained,
+            "absolute": shift(&it.absolute, it.quantity.better()),
             "base": it.relative.as_ref().map(|(base, _)| base),
-            "relative": it.relative.as_ref().map(|(_, it)| shift(it)),
+            "relative": it.relative.as_ref().map(|(_, relative)| shift(relative, it.quantity.better())),
         })
     };
     let mut json = json!({
@@ -108,6 +109,7 @@ pub fn json(comparison: &Comparison) -> Value {
         "better": comparison.count(Change::Better),
         "notes": comparison.notes(),
         "not_compared": comparison.left_out,
+        "not_tested": comparison.gaps(),
         "figures": Vec::from_iter(comparison.figures.iter().map(figure)),
     });
     if comparison.origins().is_some() {
@@ -151,47 +153,73 @@ impl Comparison {
     }
 
     fn result(&self) -> String {
-        if let Some(lost) = self.lost().filter(|_| self.count(Change::Worse) == 0) {
-            return format!("Cannot tell: {lost}.");
-        }
-        let times = self.times().count();
+        let gaps = Some(self.gaps().join("; ")).filter(|gaps| !gaps.is_empty());
+        let result = match (self.changes(), gaps) {
+            (Some(changes), Some(gaps)) => return format!("Changed: {changes}. Not tested: {gaps}."),
+            (None, Some(gaps)) => return format!("Cannot tell: {gaps}."),
+            (Some(changes), None) => format!("Changed: {changes}"),
+            (None, None) => self.without_changes(),
+        };
+        result + if self.left_out.is_empty() { "." } else { "; some rows were not compared." }
+    }
+
+    /// What has changed, in words.
+    fn changes(&self) -> Option<String> {
         let absolute = Vec::from_iter(
             self.times().map(|it| (it, &it.absolute)).filter(|(_, it)| it.finding.change() != Change::None),
         );
         let own = Vec::from_iter(
             self.figures.iter().filter(|it| it.change != Change::None).map(|it| (it, it.deciding())),
         );
+        let unexplained =
+            Vec::from_iter(self.figures.iter().filter(|it| it.is_unexplained).map(|it| (it, &it.absolute)));
+        let of_systems = if own.iter().any(|(it, _)| it.relative.is_none()) {
+            format!("independently of the host machine, {}", tally(own))
+        } else if !own.is_empty() {
+            format!("relative to their bases, {}", tally(own))
+        } else if absolute.is_empty() && unexplained.is_empty() {
+            return None;
+        } else if self.has_bases() {
+            "none is shown to have changed relative to its base".to_owned()
+        } else {
+            "the host machine may be the cause".to_owned()
+        };
+        // Without any floor, the first part has already named the times.
+        let is_named = !self.has_bases() && unexplained.iter().all(|(it, _)| it.quantity.is_tested());
+        let parts = [
+            (!absolute.is_empty())
+                .then(|| format!("of {} times and rates, {}", self.times().count(), tally(absolute))),
+            (!is_named && !unexplained.is_empty())
+                .then(|| format!("no floor explains {} worse, {}", unexplained.len(), examples(unexplained))),
+            Some(of_systems),
+        ];
+        Some(Vec::from_iter(parts.into_iter().flatten()).join("; "))
+    }
+
+    fn without_changes(&self) -> String {
         let mut open = Vec::from_iter(self.times().filter_map(|it| it.deciding().finding.rounds()));
         open.sort_unstable();
-        let of_times =
-            (!absolute.is_empty()).then(|| format!("of {times} times and rates, {}", tally(absolute)));
-        let of_systems = match (own.iter().any(|(it, _)| it.is_exact), self.has_bases()) {
-            (true, _) => format!("independently of the host machine, {}", tally(own.clone())),
-            _ if !own.is_empty() => format!("relative to their bases, {}", tally(own.clone())),
-            (_, true) => "none is shown to have changed relative to its base".to_owned(),
-            (_, false) => "the host machine may be the cause".to_owned(),
+        let varies = |it: &&Figure| {
+            it.quantity.nature() == Nature::Failure && it.absolute.finding != Finding::NoChange
         };
-        let result = match open.get(open.len() / 2) {
-            _ if of_times.is_some() || !own.is_empty() => {
-                format!("Changed: {}.", Vec::from_iter(of_times.into_iter().chain([of_systems])).join("; "))
-            }
-            Some(needed) => format!(
-                "Cannot tell: no change is shown, but {} of {times} times and rates may have changed; {} in each run would decide most.",
+        match (open.get(open.len() / 2), self.figures.iter().find(varies)) {
+            _ if !self.has_tested_a_system() => "Cannot tell: no time of a system was compared".to_owned(),
+            (Some(needed), _) => format!(
+                "Cannot tell: no change is shown, but {} of {} times and rates may have changed; {} in each run would decide most",
                 open.len(),
+                self.times().count(),
                 rounds(*needed)
             ),
-            None if conclusion(self) == Conclusion::Unknown => {
-                "Cannot tell: no time of a system was compared.".to_owned()
+            (None, Some(it)) => {
+                format!("Cannot tell: no change is shown, but {} varies between the rounds", it.name())
             }
-            None => "No change: the interval of every time and rate lies within the threshold.".to_owned(),
-        };
-        match self.left_out.len() {
-            0 => result,
-            _ => format!("{}; some rows were not compared.", result.trim_end_matches('.')),
+            (None, None) => {
+                "No change: the interval of every tested time and rate lies within the threshold".to_owned()
+            }
         }
     }
 
-    /// All figures as a table, the changed ones first.
+    /// The main figures and all that differ as a table, the changed ones first.
     pub fn layout(&self) -> Layout {
         let of_figure = |figure: &Figure| {
             let with_cell = |row: Vec<Entry>| [word(&figure.cell)].into_iter().chain(row).collect();
@@ -199,13 +227,13 @@ impl Comparison {
         };
         let headings = [CELL.heading].into_iter().chain(HEADINGS).map(String::from).collect();
         let caption = format!("{} {}", self.label(), self.caption()).trim_start().to_owned();
-        Layout { headings, rows: self.figures.iter().flat_map(of_figure).collect(), caption }
+        Layout { headings, rows: self.shown().flat_map(of_figure).collect(), caption }
     }
 
     /// The table of each cell, with the floor first.
     fn by_cell(&self) -> Vec<(&str, Layout)> {
-        let mut figures = Vec::from_iter(&self.figures);
-        figures.sort_by_cached_key(|it| (order(&it.cell), !it.is_of_floor(), &it.system, it.quantity));
+        let mut figures = Vec::from_iter(self.shown());
+        figures.sort_by_cached_key(|it| (order(&it.cell), !it.is_of_floor(), &it.system, &it.quantity));
         let table = |figures: &[&Figure]| Layout {
             headings: HEADINGS.map(String::from).into(),
             rows: figures.iter().flat_map(|figure| figure.rows()).collect(),
@@ -224,30 +252,24 @@ impl Comparison {
             ""
         };
         format!(
-            "Before and after are medians of the rounds. Below a change stands its interval of 95 %.{relative}"
+            "Before and after are medians of the rounds. Below a change stands its interval of 95 %.{relative} Further figures have a row only if they differ; --json has all."
         )
     }
 
     fn times(&self) -> impl Iterator<Item = &Figure> + Clone {
-        self.figures.iter().filter(|figure| !figure.quantity.is_count())
+        self.figures.iter().filter(|figure| figure.quantity.is_tested())
     }
 
-    /// Rows for which only the first run has a result, in words.
-    fn lost(&self) -> Option<&String> {
-        self.left_out.iter().find(|reason| reason.contains(LOST))
+    fn shown(&self) -> impl Iterator<Item = &Figure> {
+        self.figures.iter().filter(|it| match it.quantity.nature() {
+            Nature::Detail | Nature::Context => it.absolute.finding.change() != Change::None,
+            _ => !it.absolute.is_nothing(),
+        })
     }
 
-    /// Whether a figure has no base, and is none.
-    fn stands_alone(&self, figure: &Figure) -> bool {
-        let has_it_as_base = |other: &Figure| {
-            let Some((base, _)) = other.relative.as_ref().filter(|_| other.quantity == figure.quantity)
-            else {
-                return false;
-            };
-            (base, &other.system) == (&figure.cell, &figure.system)
-                || (base, &other.cell) == (&figure.system, &figure.cell)
-        };
-        figure.relative.is_none() && !self.figures.iter().any(has_it_as_base)
+    fn has_tested_a_system(&self) -> bool {
+        let has_only_floors = self.left_out.is_empty() && self.figures.iter().all(Figure::is_of_floor);
+        self.figures.iter().any(|figure| figure.is_tested() && (has_only_floors || !figure.is_of_floor()))
     }
 
     fn has_bases(&self) -> bool {
@@ -256,9 +278,13 @@ impl Comparison {
 
     /// What the reader must know besides the table.
     fn notes(&self) -> Vec<String> {
-        let of_floor = || self.times().filter(|figure| figure.is_of_floor());
+        let of_floor = || self.times().filter(|it| it.is_of_floor() && it.quantity.nature() == Nature::Speed);
         let lacks_floor = !self.has_bases()
-            || self.times().any(|figure| !figure.is_of_floor() && self.stands_alone(figure));
+            || self.times().any(|figure| {
+                !figure.is_of_floor()
+                    && figure.relative.is_none()
+                    && figure.quantity.nature() == Nature::Speed
+            });
         let without_floor = "Without a floor beside a system in both runs, a change of its times may be that of the host machine.";
         let on_floor = if !self.has_bases() {
             None
@@ -273,8 +299,9 @@ impl Comparison {
         } else {
             None
         };
-        let is_batched =
-            |it: &Figure| it.quantity.is_count() && !it.is_exact && it.absolute.finding != Finding::NoChange;
+        let is_batched = |it: &Figure| {
+            it.quantity.nature() == Nature::Cost && !it.is_exact && it.absolute.finding != Finding::NoChange
+        };
         let on_counts = "Where operations share messages and syncs, their counts follow the speed of the host machine. Those of closed:1 do not.";
         let titled = |title: &str, lines: &[String]| {
             (!lines.is_empty()).then(|| format!("{title}: {}.", lines.join("; ")))
@@ -295,67 +322,74 @@ impl Comparison {
 }
 
 impl Figure {
-    fn is_of_floor(&self) -> bool {
-        self.system == floor_of(&self.system)
+    fn name(&self) -> String {
+        format!("{} of {} in {}", self.quantity.name(), self.system, self.cell)
     }
 
     /// The row of its absolute change, and that of its relative one.
     fn rows(&self) -> impl Iterator<Item = Vec<Entry>> {
         let row = |names: [&str; 2], shift: &Shift, form: fn(f64) -> String| {
-            let values = shift.medians.map(form).map(number);
+            let values = shift.medians().map(form).map(number);
             names.map(word).into_iter().chain(values).chain(entries(shift, self)).collect()
         };
         let relative = self.relative.as_ref().map(|(base, shift)| {
             row(["", &format!("÷ {}", if base == floor_of(base) { "floor" } else { base })], shift, ratio)
         });
-        [row([&self.system, self.quantity.name()], &self.absolute, self.quantity.form())]
+        [row([&self.system, &self.quantity.name()], &self.absolute, self.quantity.form())]
             .into_iter()
             .chain(relative)
     }
-
-    /// The relative change if it has one, otherwise the absolute one.
-    pub(crate) fn deciding(&self) -> &Shift {
-        self.relative.as_ref().map_or(&self.absolute, |(_, shift)| shift)
-    }
 }
 
-/// How many of these changes are worse and better, with examples. Those are the worse ones first, then the main figures of the systems.
-fn tally(mut changed: Vec<(&Figure, &Shift)>) -> String {
-    changed.sort_by_key(|(it, shift)| {
-        (it.is_of_floor(), shift.finding.change(), it.quantity, -(1e3 * shift.value.abs()) as i64)
-    });
+/// How many of these changes are worse and better, with examples.
+fn tally(changed: Vec<(&Figure, &Shift)>) -> String {
     let worse = changed.iter().filter(|(_, shift)| shift.finding == Finding::Worse).count();
-    let named = |(it, shift): &(&Figure, &Shift)| {
-        format!("{} of {} in {} ({})", it.quantity.name(), it.system, it.cell, change(shift))
+    format!("{worse} worse and {} better, {}", changed.len() - worse, examples(changed))
+}
+
+/// Names some changes: the worse ones first, and among those the failures and the main figures of the systems.
+fn examples(mut changed: Vec<(&Figure, &Shift)>) -> String {
+    changed.sort_by_key(|&(it, shift)| {
+        (
+            it.is_of_floor(),
+            shift.finding.change(),
+            it.quantity.nature(),
+            &it.quantity,
+            -(1e3 * shift.value.abs()) as i64,
+        )
+    });
+    let named = |(it, shift): &(&Figure, &Shift)| match shift.medians() {
+        [0.0, after] => format!("{} (from 0 to {})", it.name(), it.quantity.form()(after)),
+        _ => format!("{} ({})", it.name(), percent(shift.value)),
     };
-    let examples = Vec::from_iter(changed.iter().take(EXAMPLES).map(named)).join(" and ");
     let which = if changed.len() > EXAMPLES { "such as" } else { "namely" };
-    format!("{worse} worse and {} better, {which} {examples}", changed.len() - worse)
+    format!("{which} {}", Vec::from_iter(changed.iter().take(EXAMPLES).map(named)).join(" and "))
 }
 
 /// A change with its interval, and the finding with the rounds that it needs.
 fn entries(shift: &Shift, figure: &Figure) -> [Entry; 2] {
-    let is_count = figure.quantity.is_count();
+    let is_count = figure.quantity.nature() == Nature::Cost;
     let interval = shift
-        .estimate
-        .as_ref()
-        .filter(|_| !is_count)
+        .interval()
+        .filter(|_| figure.quantity.is_tested())
         .map(|it| it.interval_in_percent().replacen(" %", "", 1));
     let needed = shift.finding.rounds().map(|needed| format!("needs {}", rounds(needed)));
     // Adding 0 removes the sign of a negative zero.
     let exact = format!("{:+.1} %", (1e3 * shift.value.exp_m1()).round() / 10.0 + 0.0);
-    let value = if is_count && shift.value.is_finite() { exact } else { change(shift) };
+    let value = if is_count && shift.value.is_finite() { exact } else { change(shift.value) };
     // A count that follows the speed of the host machine is no judgement of the system.
-    let is_only_different = is_count && !figure.is_exact && shift.finding.change() != Change::None;
-    let result = if is_only_different { "differs" } else { shift.finding.name() };
+    let judges = figure.quantity.is_tested() || figure.change != Change::None || figure.is_unexplained;
+    let is_only_different = !judges && shift.finding.change() != Change::None;
+    let result = if is_only_different { DIFFERS } else { shift.finding.name() };
     [
         Entry { detail: interval.unwrap_or_default(), ..number(value) },
         Entry { detail: needed.unwrap_or_default(), ..word(result) },
     ]
 }
 
-fn change(shift: &Shift) -> String {
-    if shift.value == f64::INFINITY { "from 0".to_owned() } else { percent(shift.value) }
+/// The logarithm of a ratio, in words.
+pub(crate) fn change(value: f64) -> String {
+    if value == f64::INFINITY { "from 0".to_owned() } else { percent(value) }
 }
 
 fn rounds(needed: usize) -> String {

@@ -6,6 +6,7 @@ use crate::analysis::{
     capacity::capacities,
     objective::Objective,
     parameters::shared_parameters,
+    quantity::{Quantity, Round},
     rows::{Row, rows},
 };
 use crate::format::{
@@ -140,9 +141,10 @@ pub(crate) fn csv(all: &[Joined<'_>], cells: &[Cell], records: &[LatencyRecord])
     });
     let searches: Vec<_> = searches.collect();
     let keys = varied(all.iter().map(|it| it.row.first).chain(searches.iter().map(|(_, [cell])| cell)));
-    let mut rows: Vec<Vec<(String, String)>> = all.iter().map(|it| it.fields(&keys)).collect();
+    let quantities = BTreeSet::from_iter(Quantity::listed().chain(cells.iter().flat_map(Quantity::counters)));
+    let mut rows: Vec<Vec<(String, String)>> = all.iter().map(|it| it.fields(&keys, &quantities)).collect();
     for (capacity, passed) in &searches {
-        let mut fields = of(passed, records)[0].fields(&keys);
+        let mut fields = of(passed, records)[0].fields(&keys, &quantities);
         for (name, value) in &mut fields {
             match &name[..] {
                 "cell" => *value = text(&capacity.cell),
@@ -162,7 +164,17 @@ pub(crate) fn csv(all: &[Joined<'_>], cells: &[Cell], records: &[LatencyRecord])
 
 impl Joined<'_> {
     /// The name of each column, and its field.
-    fn fields(&self, varied: &BTreeSet<String>) -> Vec<(String, String)> {
+    fn fields(&self, varied: &BTreeSet<String>, quantities: &BTreeSet<Quantity>) -> Vec<(String, String)> {
+        let mut fields = self.first_fields(varied);
+        let rounds = Vec::from_iter(self.row.cells.iter().map(|cell| Round::of(cell)));
+        let taken = BTreeSet::from_iter(fields.iter().map(|(name, _)| name.clone()));
+        let others = quantities.iter().filter(|it| !taken.contains(&it.id()));
+        fields.extend(others.map(|it| (heading(it.id()), real(it.joined(&rounds)))));
+        fields
+    }
+
+    /// The columns of release 0.3.0, which keep their places.
+    fn first_fields(&self, varied: &BTreeSet<String>) -> Vec<(String, String)> {
         let (row, first, place) = (&self.row, self.row.first, self.row.first.place());
         let (json, throughput) = (first.to_json(), row.throughput_per_s);
         let named = |(name, value): (&str, String)| (name.to_owned(), value);
@@ -195,11 +207,7 @@ impl Joined<'_> {
                     .map(|(part, ns)| (format!("{class}_{part}_ns"), real(ns.map(|ns| ns as f64))))
             });
         let varied = varied.iter().map(|key| {
-            let name = format!("varied.{key}");
-            (
-                if name.contains([',', '"']) { text(&name) } else { name },
-                place.varied.get(key).map(|it| text(it)).unwrap_or_default(),
-            )
+            (heading(format!("varied.{key}")), place.varied.get(key).map(|it| text(it)).unwrap_or_default())
         });
         let predicted = Prediction::of(first)
             .map(|it| [("predicted", true.to_string()), ("cluster", text(&it.cluster))].map(named));
@@ -227,6 +235,10 @@ fn real(value: Option<f64>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
 }
 
+fn heading(name: String) -> String {
+    if name.contains([',', '"']) { text(&name) } else { name }
+}
+
 /// A field in quotes. A spreadsheet would compute one that begins like a formula, unless an apostrophe precedes it.
 fn text(value: &str) -> String {
     let guard = if value.starts_with(['=', '+', '-', '@', '\t', '\r']) { "'" } else { "" };
@@ -236,7 +248,7 @@ fn text(value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{latencies, measured_cell, searched};
+    use crate::testing::{fault_run, latencies, measured_cell, own_figures, searched};
 
     #[test]
     fn latencies_are_those_of_the_merged_rounds_and_a_search_is_one_row() {
@@ -269,5 +281,32 @@ mod tests {
     #[test]
     fn a_name_is_no_formula() {
         assert_eq!([text("=1+1"), text("a\"b")], ["\"'=1+1\"", "\"a\"\"b\""]);
+    }
+
+    #[test]
+    fn the_csv_has_the_figures_of_clocks_visibility_faults_and_counters() {
+        let (mut cells, _) = fault_run();
+        (cells[0].errors, cells[0].visible_ns.p99) = (61_500, Some(570));
+        cells[0].counters.insert("elections".into(), 2);
+        cells.push(Cell { cell: "time".into(), clock: own_figures().1, ..Cell::default() });
+        let written = csv(&of(&cells, &[]), &cells, &[]);
+        let rows: Vec<std::collections::BTreeMap<String, String>> =
+            ::csv::Reader::from_reader(written.as_bytes()).deserialize().map(Result::unwrap).collect();
+        for (column, fields) in [
+            ("clock_bound_p50_ns", ["", "184000"]),
+            ("clock_error_max_ns", ["", "9000000"]),
+            ("visible_p99_ns", ["570", ""]),
+            ("unavailable_ns", ["231000000", ""]),
+            ("unrecovered", ["1", ""]),
+            ("failed_share", ["0.25", ""]),
+            ("counter.elections", ["2", ""]),
+        ] {
+            assert_eq!([&rows[0][column], &rows[1][column]], fields, "{column}");
+        }
+        assert_eq!(
+            written.lines().next().unwrap().split(',').count(),
+            rows[0].len(),
+            "no column is there twice"
+        );
     }
 }

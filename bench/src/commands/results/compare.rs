@@ -17,12 +17,13 @@ Each figure has its absolute change, which the host machine may have caused, and
 the change of its ratio to the floor of the same run. A test needs four rounds
 in each run. \"No change\" needs an interval within the threshold; otherwise the
 result is \"cannot tell\", with the rounds that would decide. Messages, bytes and
-syncs are compared without a threshold.
+syncs are compared without a threshold. Failed operations, unavailability,
+visibility and all other figures that --slo can bound are compared too.
 
-Exit code: 0 when no system is shown to be worse; 1 when one is worse relative
-to the floor, or in a count under closed:1; 2 when the command line is wrong; 3
-when no time could be tested, when one is worse and has no floor, or when a row
-of the second run is no result.
+Exit code: 0 when every common row was tested and none is shown to be worse; 1
+when one is worse relative to the floor, in its failures, or in a count under
+closed:1; 2 when the command line is wrong; 3 when a row or a figure could not be
+tested, or when one is worse and no floor shows why.
 
 Examples:
   qlab compare old/cells.csv new/cells.csv
@@ -79,6 +80,9 @@ pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
             after.manifest.run
         ));
         return Ok(ExitCode::from(UNKNOWN));
+    }
+    if before.cells == after.cells {
+        console::note("both runs have the same rows, so this compares a run with itself");
     }
     let comparison = match internal::within(&before, &after, args.threshold) {
         Ok(comparison) => comparison,

@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context, anyhow, bail, ensure};
 use qlab_report::Run;
 use qlab_report::internal::{Stored, of_contents};
-use qlab_report::run_dir::{CELLS_FILE, MANIFEST_FILE};
+use qlab_report::run_dir::MANIFEST_FILE;
 use rayon::prelude::*;
 
 use crate::common::code::{git, git_bytes};
@@ -43,9 +43,10 @@ impl Folder {
 
     fn read(&self) -> anyhow::Result<Run> {
         let place = format!("{}:{}", self.commit, self.path);
-        let [manifest, cells] = [MANIFEST_FILE, CELLS_FILE]
-            .map(|file| git_bytes(&["cat-file", "blob", &format!("{place}/{file}")]));
-        Ok(of_contents(Path::new(&place), &manifest?, &cells?)?)
+        let read = |file: &str| {
+            git_bytes(&["cat-file", "blob", &format!("{place}/{file}")]).map_err(std::io::Error::other)
+        };
+        Ok(of_contents(Path::new(&place), &read)?)
     }
 }
 
@@ -84,10 +85,14 @@ pub(super) fn all(plan: &str) -> anyhow::Result<Vec<Stored>> {
     // A later version of a manifest may withdraw its run.
     let unusable = read.iter().flatten().filter(|run| !run.manifest.is_usable());
     let mut passed = BTreeSet::from_iter(unusable.map(|run| run.manifest.run.clone()));
+    let cut_off =
+        if is_shallow() { git(&["rev-list", "--max-parents=0", "HEAD", "--"])? } else { String::new() };
     let mut stored = Vec::new();
     for (Folder { commit, .. }, run) in folders.into_iter().zip(read) {
         match run {
-            Ok(run) if passed.insert(run.manifest.run.clone()) => stored.push(Stored { commit, run }),
+            Ok(run) if passed.insert(run.manifest.run.clone()) => {
+                stored.push(Stored { is_cut_off: cut_off.lines().any(|it| it == commit), commit, run })
+            }
             Ok(_) => {}
             Err(error) => console::note(format!("left out: {error:#}")),
         }
@@ -103,6 +108,10 @@ pub(super) fn all(plan: &str) -> anyhow::Result<Vec<Stored>> {
 fn changed_manifests() -> anyhow::Result<Vec<Folder>> {
     let files = format!(":(top,glob)**/runs/*/*/*/{MANIFEST_FILE}");
     let flags = [
+        // A merge lists the files that it has from none of its parents.
+        "-c",
+        "--full-history",
+        "--root",
         "--reverse",
         "--topo-order",
         "--diff-filter=AM",
@@ -114,7 +123,10 @@ fn changed_manifests() -> anyhow::Result<Vec<Folder>> {
     let of_commit = |entry: &str| {
         let mut parts = entry.split('\0').map(|part| part.trim_start_matches('\n'));
         let commit = parts.next().unwrap_or_default();
-        Vec::from_iter(parts.filter_map(|file| Folder::of(commit, file)))
+        let mut folders = Vec::from_iter(parts.filter_map(|file| Folder::of(commit, file)));
+        // Git sorts them by host machine first.
+        folders.sort_by(|a, b| a.parts().cmp(&b.parts()));
+        folders
     };
     Ok(log.split('\u{1}').flat_map(of_commit).collect())
 }
@@ -129,13 +141,17 @@ fn what_there_is(plan: &str) -> String {
     let plans = Vec::from_iter(
         BTreeSet::from_iter(folders.iter().map(|folder| folder.parts()[2])).into_iter().take(LISTED_MAX),
     );
-    let is_shallow = git(&["rev-parse", "--is-shallow-repository"]).is_ok_and(|answer| answer == "true");
     let found = match (&commits[..], &plans[..]) {
         ([], []) => "no run is committed: commit a folder that qlab run --out has written".to_owned(),
         ([], plans) => format!("the plans with committed runs are {}", plans.join(", ")),
         (commits, _) => format!("the latest commits that stored a run of {plan} are {}", commits.join(", ")),
     };
-    if is_shallow { format!("{found}, but this clone is shallow: git fetch --unshallow") } else { found }
+    if is_shallow() { format!("{found}, but this clone is shallow: git fetch --unshallow") } else { found }
+}
+
+/// Whether the clone lacks the commits before some commit.
+pub(super) fn is_shallow() -> bool {
+    git(&["rev-parse", "--is-shallow-repository"]).is_ok_and(|answer| answer == "true")
 }
 
 fn check_repository() -> anyhow::Result<()> {

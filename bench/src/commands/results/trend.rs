@@ -16,7 +16,11 @@ use crate::common::flags::path;
 const HELP: &str = "\
 The runs are those that commits up to HEAD have added, in any folder of results.
 Each kind of host machine has a line. A change is marked if qlab compare shows
-it since the run before, which needs four rounds in each.
+it since the run before, which needs four rounds in each, and between two kinds
+of host machines a floor. A drift is a change over several runs. The answer says
+which runs were not compared.
+
+This is a report: its exit code is 0 whatever it finds. qlab compare is the guard.
 
 Examples:
   qlab trend requests --open";
@@ -45,7 +49,7 @@ pub fn trend(args: &TrendArgs) -> anyhow::Result<ExitCode> {
         Ok(stored) => stored,
         Err(error) => return Ok(exit::usage(format!("{error:#}"))),
     };
-    let trend = Trend::of(&args.plan, &stored);
+    let trend = Trend::of(&args.plan, &stored, history::is_shallow());
     if args.json {
         print(&format!("{}\n", trend.json()))?;
         return Ok(ExitCode::SUCCESS);

@@ -37,7 +37,9 @@ pub(super) fn base<'a>(
             systems.sort_by_key(|system| (*system != floor_of(system), !same.contains(system)));
             let is_known = |row: &&Cell| {
                 runs.iter().all(|run| {
-                    run.values(side(row), Quantity::Capacity).iter().flatten().count() >= ROUNDS_MIN
+                    let has_rounds =
+                        |it: &Quantity| run.values(side(row), it).iter().flatten().count() >= ROUNDS_MIN;
+                    run.quantities(side(row)).iter().any(|it| it.is_capacity() && has_rounds(it))
                 })
             };
             systems.into_iter().filter_map(|system| counterpart(cells, own, system)).find(is_known)

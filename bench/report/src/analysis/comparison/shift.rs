@@ -1,7 +1,8 @@
 //! How one figure differs between two runs, and what its rounds can tell about that.
 
-use super::{Change, ROUNDS_MIN, quantity::Quantity};
+use super::{Change, Quantity, ROUNDS_MIN};
 use crate::{
+    analysis::quantity::Nature,
     spread::Spread,
     statistics::{Estimate, Samples, shift},
 };
@@ -20,11 +21,13 @@ const JOINT_FACTOR: f64 = 1.5;
 pub(crate) struct Shift {
     /// The logarithms of the values in each round.
     pub(super) samples: Samples,
-    /// The median of each run.
-    pub(crate) medians: [f64; 2],
-    /// The logarithm of their ratio.
+    /// The median and the range of each run.
+    pub(super) spreads: [Spread; 2],
+    /// The rounds with a value, of the run that has fewer.
+    rounds: usize,
+    /// The logarithm of the ratio of the medians.
     pub(crate) value: f64,
-    /// `None` with too few rounds.
+    /// `None` with too few rounds, and for a figure that is judged by its ranges.
     pub(crate) estimate: Option<Estimate>,
     /// The probability of such a change in any figure of equal runs; `None` if it was not tested.
     pub(crate) p: Option<f64>,
@@ -39,7 +42,7 @@ pub(crate) enum Finding {
     NoChange,
     /// With the rounds of each run that would probably decide.
     CannotTell(usize),
-    /// A count differs among the rounds of a run as much as between the runs. More rounds would not decide.
+    /// A figure differs among the rounds of a run as much as between the runs. More rounds would not decide.
     Overlapping,
 }
 
@@ -68,37 +71,87 @@ impl Finding {
 
 impl Shift {
     /// Of the values in each round of both runs; `None` if a run has none.
-    pub(super) fn of(values: &Samples) -> Option<Self> {
+    pub(super) fn of(values: &Samples, quantity: &Quantity) -> Option<Self> {
         let [before, after] = values.each_ref().map(|values| Spread::of(values.iter().flatten().copied()));
-        let medians @ [before, after] = [before?.median, after?.median];
-        let logarithm = |value: &Option<f64>| value.filter(|value| *value > 0.0).map(f64::ln);
+        let spreads @ [before, after] = [before?, after?];
+        // 0 has no logarithm. It is tested as a value well within the figure's precision.
+        let positive = |value: f64| [value, quantity.slack() / 2.0].into_iter().find(|it| *it > 0.0);
+        let logarithm = |value: &Option<f64>| value.and_then(positive).map(f64::ln);
         let samples = values.each_ref().map(|values| Vec::from_iter(values.iter().map(logarithm)));
         let [known_before, known_after] = known(&samples);
-        let (value, estimate) = ((after / before).ln(), shift(&known_before, &known_after));
-        Some(Self { samples, medians, value, estimate, p: None, finding: Finding::CannotTell(ROUNDS_MIN) })
+        let estimate =
+            (quantity.nature() <= Nature::Cost).then(|| shift(&known_before, &known_after)).flatten();
+        let value = if after.median == before.median { 0.0 } else { (after.median / before.median).ln() };
+        let rounds = values.iter().map(|values| values.iter().flatten().count()).min()?;
+        Some(Self {
+            samples,
+            spreads,
+            rounds,
+            value,
+            estimate,
+            p: None,
+            finding: Finding::CannotTell(ROUNDS_MIN),
+        })
+    }
+
+    pub(crate) fn medians(&self) -> [f64; 2] {
+        self.spreads.map(|spread| spread.median)
+    }
+
+    /// The estimate, unless a value is 0, to which there is no ratio.
+    pub(crate) fn interval(&self) -> Option<&Estimate> {
+        self.estimate.as_ref().filter(|_| self.spreads.iter().all(|spread| spread.min > 0.0))
+    }
+
+    pub(crate) const fn has_rounds(&self) -> bool {
+        self.rounds >= ROUNDS_MIN
+    }
+
+    /// Whether every value is 0.
+    pub(crate) fn is_nothing(&self) -> bool {
+        self.spreads.iter().all(|spread| spread.max == 0.0)
+    }
+
+    /// The logarithm of the factor between the nearest values of the two runs; negative if their ranges overlap.
+    pub(super) fn distance(&self) -> f64 {
+        let [before, after] = self.spreads;
+        (before.min.max(after.min) / before.max.min(after.max)).ln()
+    }
+
+    /// Whether the medians differ by more than the threshold and the figure's slack.
+    fn exceeds(&self, quantity: &Quantity, threshold: f64) -> bool {
+        let [before, after] = self.medians();
+        self.value.abs() > threshold && (after - before).abs() > quantity.slack()
+    }
+
+    /// Whether no two values do.
+    fn is_tight(&self, quantity: &Quantity, threshold: f64) -> bool {
+        let [before, after] = self.spreads;
+        let (least, most) = (before.min.min(after.min), before.max.max(after.max));
+        most <= (least * threshold.exp()).max(least + quantity.slack())
     }
 
     /// Decides about a time or a rate. `threshold` is the logarithm of the largest change that means nothing.
-    pub(super) fn decide(&mut self, quantity: Quantity, threshold: f64) {
+    pub(super) fn decide(&mut self, quantity: &Quantity, threshold: f64) {
         let is_shown = |it: &Estimate| it.is_significant() && self.p.is_some_and(|p| p <= P_MAX);
         self.finding = match &self.estimate {
-            Some(estimate) if is_shown(estimate) && self.value.abs() > threshold => self.direction(quantity),
-            Some(estimate) if estimate.reach() <= threshold => Finding::NoChange,
+            Some(estimate) if is_shown(estimate) && self.exceeds(quantity, threshold) => {
+                self.direction(quantity)
+            }
+            Some(estimate) if estimate.reach() <= threshold || self.is_tight(quantity, threshold) => {
+                Finding::NoChange
+            }
             _ => Finding::CannotTell(self.rounds_needed(threshold)),
         };
     }
 
-    /// Decides about a count by its values alone. One round is enough if it `is_exact`, and otherwise all rounds must agree.
-    pub(super) fn decide_count(&mut self, quantity: Quantity, values: &Samples, is_exact: bool) {
-        let [before, after] = known(values);
-        let has_rounds = is_exact || before.len().min(after.len()) >= ROUNDS_MIN;
-        let [before, after] =
-            [before, after].map(|values| Spread::of(values.into_iter()).expect("a shift has values"));
-        let tolerance = COUNT_TOLERANCE.ln_1p();
-        let is_tight = before.max.max(after.max) <= before.min.min(after.min) * (1.0 + COUNT_TOLERANCE);
-        self.finding = if is_tight || is_exact && self.value.abs() <= tolerance {
+    /// Decides by the values alone. One round is enough for a count that `is_exact`, and otherwise all rounds must agree.
+    pub(super) fn decide_by_ranges(&mut self, quantity: &Quantity, threshold: f64, is_exact: bool) {
+        let threshold = if quantity.nature() == Nature::Cost { COUNT_TOLERANCE.ln_1p() } else { threshold };
+        let (has_rounds, exceeds) = (is_exact || self.has_rounds(), self.exceeds(quantity, threshold));
+        self.finding = if self.is_tight(quantity, threshold) || is_exact && !exceeds {
             Finding::NoChange
-        } else if has_rounds && !before.overlaps(&after) && self.value.abs() > tolerance {
+        } else if has_rounds && !self.spreads[0].overlaps(&self.spreads[1]) && exceeds {
             self.direction(quantity)
         } else if has_rounds {
             Finding::Overlapping
@@ -107,8 +160,8 @@ impl Shift {
         };
     }
 
-    fn direction(&self, quantity: Quantity) -> Finding {
-        if (self.value > 0.0) == quantity.more_is_better() { Finding::Better } else { Finding::Worse }
+    fn direction(&self, quantity: &Quantity) -> Finding {
+        if quantity.loss(self.value) < 0.0 { Finding::Better } else { Finding::Worse }
     }
 
     /// The rounds with which the interval would exclude 0 or fit within the threshold, if the change and the spread stayed as they are.

@@ -1,3 +1,5 @@
+mod guards;
+
 use super::{shift::Finding, *};
 use crate::analysis::{bases::DEFAULT, ratios::FLOOR};
 use crate::tables::comparison::{Conclusion, conclusion, json, markdown, text};
@@ -22,12 +24,12 @@ fn alone(throughputs_per_s: impl IntoIterator<Item = f64>) -> Run {
     run_of((1..).zip(throughputs_per_s).map(|(round, per_s)| cell_of("raft", round, per_s)))
 }
 
-fn of_raft(comparison: &Comparison, quantity: Quantity) -> &Figure {
-    comparison.figures.iter().find(|it| it.system == "raft" && it.quantity == quantity).unwrap()
+fn of_raft<'a>(comparison: &'a Comparison, name: &str) -> &'a Figure {
+    comparison.figures.iter().find(|it| it.system == "raft" && it.quantity.name() == name).unwrap()
 }
 
 fn findings(comparison: &Comparison) -> (Finding, Option<Finding>) {
-    let figure = of_raft(comparison, Quantity::Throughput);
+    let figure = of_raft(comparison, "throughput");
     (figure.absolute.finding, figure.relative.as_ref().map(|(_, shift)| shift.finding))
 }
 
@@ -136,7 +138,7 @@ fn single_rounds_of_other_plans_show_their_figures() {
     other.cells.iter_mut().for_each(|cell| cell.cell = "renamed".into());
     let comparison = compare(&run(1, 0.5, 1.0), &other).unwrap();
     assert_eq!(
-        (of_raft(&comparison, Quantity::Throughput).absolute.medians, conclusion(&comparison)),
+        (of_raft(&comparison, "throughput").absolute.medians(), conclusion(&comparison)),
         ([500.0, 250.0], Conclusion::Unknown)
     );
     assert_eq!(findings(&comparison).0, Finding::CannotTell(ROUNDS_MIN));
@@ -151,7 +153,7 @@ fn counts_are_compared_exactly_and_decide_where_operations_share_nothing() {
             run_of((1..=rounds).map(round))
         });
         let comparison = compare(&before, &after).unwrap();
-        (of_raft(&comparison, Quantity::Syncs).absolute.finding, comparison.count(Change::Worse))
+        (of_raft(&comparison, "fsyncs/op").absolute.finding, comparison.count(Change::Worse))
     };
     assert_eq!(compared("closed:1", 1, [3.0, 3.1]), (Finding::Worse, 1));
     assert_eq!(compared("closed:1", 1, [0.0, 3.0]), (Finding::Worse, 1));

@@ -20,6 +20,12 @@ const BY_SITE: Metric = stored("by_site", Text, "a JSON array with an object for
 /// The columns of format 7, and from `PREDICTED` on those of format 8.
 pub(crate) const ADDED: &[Metric] = &[READ, WRITE, SYNC_MEAN, SYNC_P99, SYNCING, COMMIT_MEAN, COMMIT_P99, SERVER_CPU, LEADER_CHANGES, PREDICTED, CLUSTER, BOTTLENECK, USE, BY_SITE];
 
+// Figures that no table of a run has a column for.
+pub(crate) const FAILED_SHARE: Metric = derived("failed_share", Share, "operations that were refused, never sent or given up, among all", "");
+pub(crate) const OUTAGES: Metric = derived("outages", Count, "measurements without planned faults in which nothing was answered for half a second", "");
+pub(crate) const UNRECOVERED: Metric = derived("unrecovered", Count, "faults after which the throughput did not become normal again", "");
+pub(crate) const OWN_COUNTER: Metric = derived("counter", Count, "a counter that the protocol declares", "");
+
 pub(crate) const READ_P50: Metric = READ.part("p50", "read\np50");
 pub(crate) const READ_P99: Metric = READ.part("p99", "read\np99");
 pub(crate) const WRITE_P50: Metric = WRITE.part("p50", "write\np50");

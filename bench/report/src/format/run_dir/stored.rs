@@ -3,12 +3,13 @@
 use std::path::Path;
 
 use super::{
-    BEGUN_FILE, CELLS_FILE, MANIFEST_FILE, Run, RunError, at, columns, file_name, is_partial, manifest_of,
-    read_if_exists,
+    BEGUN_FILE, CELLS_FILE, FAULTS_FILE, MANIFEST_FILE, Run, RunError, at, columns, csv_error, file_name,
+    is_partial, manifest_of, read_if_exists,
 };
 use crate::Manifest;
 use crate::format::{
     columns::{read_cells, resaved},
+    faults::{attach, read_faults},
     manifest::{FORMAT, Summary},
 };
 
@@ -46,15 +47,30 @@ fn unfinished(dir: &Path) -> Result<Run, RunError> {
     Ok(run)
 }
 
-/// The run with this `run.json` and this `cells.csv`, without the effects of faults. `dir` names it in errors.
-pub fn of_contents(dir: &Path, manifest: &[u8], cells: &[u8]) -> Result<Run, RunError> {
-    let manifest = manifest_of(&dir.join(MANIFEST_FILE), manifest)?;
-    if manifest.files.get(CELLS_FILE).is_some_and(|hash| *hash != blake3::hash(cells).to_hex().as_str()) {
-        return Err(at(&dir.join(CELLS_FILE))(std::io::Error::other(
-            "changed since the run: its hash differs",
-        )));
+/// The run whose files `read` returns by name. Its failed operations are not attributed to faults. `dir` names it in errors.
+pub fn of_contents(dir: &Path, read: &dyn Fn(&str) -> std::io::Result<Vec<u8>>) -> Result<Run, RunError> {
+    let path = dir.join(MANIFEST_FILE);
+    let manifest = manifest_of(&path, &read(MANIFEST_FILE).map_err(at(&path))?)?;
+    let unchanged = |file: &str| {
+        let check = |bytes: Vec<u8>| match manifest.files.get(file) {
+            Some(hash) if *hash != blake3::hash(&bytes).to_hex().as_str() => {
+                Err(std::io::Error::other("changed since the run: its hash differs"))
+            }
+            _ => Ok(bytes),
+        };
+        read(file).and_then(check).map_err(at(&dir.join(file)))
+    };
+    let mut cells = read_cells(&unchanged(CELLS_FILE)?[..]).map_err(columns(dir))?;
+    if manifest.files.contains_key(FAULTS_FILE) {
+        match unchanged(FAULTS_FILE) {
+            // A repository may keep only the other two files. A comparison then says what it lacks.
+            Err(_) if read(FAULTS_FILE).is_err() => {}
+            faults => {
+                attach(&mut cells, read_faults(&faults?[..]).map_err(csv_error(&dir.join(FAULTS_FILE)))?)
+            }
+        }
     }
-    Ok(Run { dir: dir.to_owned(), manifest, cells: read_cells(cells).map_err(columns(dir))? })
+    Ok(Run { dir: dir.to_owned(), manifest, cells })
 }
 
 #[cfg(test)]
@@ -97,14 +113,19 @@ mod tests {
         assert_eq!(read_any(&dir.join(CELLS_FILE)).unwrap(), run);
         fs::copy(dir.join(CELLS_FILE), &lone).unwrap();
         assert_eq!(read_any(&lone).unwrap().cells, run.cells);
-        let [manifest, cells] = [MANIFEST_FILE, CELLS_FILE].map(|file| fs::read(dir.join(file)).unwrap());
-        assert_eq!(of_contents(&dir, &manifest, &cells).unwrap(), run);
-        assert!(
-            of_contents(&dir, &manifest, &cells[1..])
-                .unwrap_err()
-                .to_string()
-                .contains("changed since the run")
-        );
+    }
+
+    #[test]
+    fn the_contents_of_files_give_a_run_with_its_faults_unless_one_was_changed() {
+        let results = tempfile::tempdir().unwrap();
+        let dir = write_run(results.path(), "faults", &crate::testing::fault_run().0);
+        let with_changed = |changed: &str| {
+            of_contents(&dir, &|file| Ok(fs::read(dir.join(file))?.split_off(usize::from(file == changed))))
+        };
+        assert_eq!(with_changed("").unwrap(), Run::read(&dir).unwrap());
+        for file in [CELLS_FILE, FAULTS_FILE] {
+            assert!(with_changed(file).unwrap_err().to_string().contains("changed since the run"));
+        }
     }
 
     #[test]

@@ -1,0 +1,205 @@
+//! The course of each figure over a series of runs, and where it changed.
+//!
+//! A *step* is a change since the run before, or since the last one on the same kind of host machine. A *drift* is a change over several
+//! runs that their steps do not add up to. Between two kinds of host machines, only a change that a floor attributes to the system counts.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crate::analysis::{
+    comparison::{Change, Figure, Measured, ROUNDS_MIN, between},
+    quantity::{Nature, Quantity},
+    ratios::Side,
+};
+use crate::{Run, spread::Spread};
+
+/// A cell, a system and a figure.
+pub(crate) type Key = (String, String, Quantity);
+
+/// A figure in one run.
+#[derive(Debug)]
+pub(crate) struct Point {
+    /// The place of the run in the series.
+    pub(crate) run: usize,
+    pub(crate) median: f64,
+    has_rounds: bool,
+    /// Whether the run before it on its kind of host machine has this row, with the same parameters.
+    pub(crate) continues: bool,
+    pub(crate) step: Option<Move>,
+    /// Only the last point with enough rounds on each kind of host machine can have one.
+    pub(crate) drift: Option<Move>,
+}
+
+/// A change that a comparison shows.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Move {
+    /// The place of the earlier run.
+    pub(crate) since: usize,
+    /// The logarithm of the ratio.
+    pub(crate) value: f64,
+    /// Whether it is the system's own, whatever the host machine did.
+    pub(crate) is_own: bool,
+    /// Whether the value is that of a ratio to a base.
+    pub(crate) is_relative: bool,
+    threshold: f64,
+}
+
+/// What a series of runs shows.
+#[derive(Debug)]
+pub(crate) struct Courses {
+    /// In the order of the runs.
+    pub(crate) points: BTreeMap<Key, Vec<Point>>,
+    /// The number of runs in which a system was tested against an earlier run.
+    pub(crate) compared: usize,
+    /// The places of the runs that were not tested or only in part, each with the reason.
+    pub(crate) gaps: Vec<(usize, String)>,
+}
+
+/// The runs, and those comparisons of two that were needed.
+struct Series<'a> {
+    runs: &'a [&'a Run],
+    measured: Vec<Measured<'a>>,
+    pairs: RefCell<BTreeMap<[usize; 2], Rc<Pair>>>,
+}
+
+/// The comparison of two runs.
+#[derive(Default)]
+struct Pair {
+    /// By cell and system. Of two kinds of host machines, only the figures that can be compared between them.
+    rows: BTreeMap<(String, String), Vec<Figure>>,
+    is_tested: bool,
+    gap: Option<String>,
+}
+
+impl Courses {
+    /// Of runs, oldest first.
+    pub(crate) fn of(runs: &[&Run]) -> Self {
+        let measured = runs.iter().map(|run| Measured::of(run)).collect();
+        let series = Series { runs, measured, pairs: RefCell::default() };
+        let mut points = BTreeMap::new();
+        (0..runs.len()).for_each(|run| series.add(run, &mut points));
+        for (key, course) in points.iter_mut().filter(|(key, _)| key.2.nature() != Nature::Context) {
+            (0..course.len()).for_each(|last| course[last].drift = series.drift(key, course, last));
+        }
+        let is_compared =
+            |run: &usize| series.pairs.borrow().iter().any(|([_, to], it)| to == run && it.is_tested);
+        let gap = |run: usize| {
+            let gaps = series.predecessors(run).map(|since| series.pair(since, run).gap.clone());
+            Some((run, gaps.collect::<Option<Vec<String>>>()?.pop()?))
+        };
+        let gaps = (1..runs.len()).filter_map(gap).collect();
+        Self { points, compared: (1..runs.len()).filter(is_compared).count(), gaps }
+    }
+}
+
+impl Series<'_> {
+    /// Adds the points of a run to the courses.
+    fn add(&self, run: usize, courses: &mut BTreeMap<Key, Vec<Point>>) {
+        for first in self.measured[run].firsts() {
+            let (side, row) = (
+                Side { cell: &first.cell, system: &first.system },
+                (first.cell.clone(), first.system.clone()),
+            );
+            let continues =
+                self.last_alike(run).is_some_and(|since| self.pair(since, run).rows.contains_key(&row));
+            for quantity in self.measured[run].quantities(side) {
+                let values = self.measured[run].values(side, &quantity).into_iter().flatten();
+                let has_rounds = values.clone().count() >= ROUNDS_MIN;
+                let Some(Spread { median, .. }) = Spread::of(values) else { continue };
+                let key = (row.0.clone(), row.1.clone(), quantity);
+                let course = courses.entry(key.clone()).or_default();
+                let mut steps = self.predecessors(run).filter_map(|since| self.change(&key, since, run));
+                let step = steps.find(|step| self.is_new(step, course, run));
+                course.push(Point { run, median, has_rounds, continues, step, drift: None });
+            }
+        }
+    }
+
+    /// The drift up to a point: since the first run that can be compared with it, the first such run on its kind of host machine, or the last step.
+    fn drift(&self, key: &Key, course: &[Point], last: usize) -> Option<Move> {
+        let (run, (so_far, later)) = (course[last].run, course.split_at(last + 1));
+        if !course[last].has_rounds || later.iter().any(|it| it.has_rounds && self.are_alike(it.run, run)) {
+            return None;
+        }
+        let earlier = || course[..last].iter().filter(|it| it.has_rounds && it.run + 1 < run);
+        let row = (key.0.clone(), key.1.clone());
+        let is_comparable = |it: &&Point| self.pair(it.run, run).rows.contains_key(&row);
+        let starts = [
+            earlier().find(is_comparable),
+            earlier().filter(|it| self.are_alike(it.run, run)).find(is_comparable),
+            earlier().rfind(|it| it.step.is_some()),
+        ];
+        let mut drifts = starts.into_iter().flatten().filter_map(|it| self.change(key, it.run, run));
+        drifts.find(|drift| self.is_new(drift, so_far, run))
+    }
+
+    /// Whether a change up to `run` is more than the steps that these points already have.
+    fn is_new(&self, change: &Move, points: &[Point], run: usize) -> bool {
+        let step =
+            |it: &Point| it.step.filter(|step| step.is_own || !change.is_own && self.are_alike(it.run, run));
+        let steps = points.iter().filter(|it| it.run > change.since).filter_map(step);
+        let sum = steps.map(|step| step.value).reduce(|sum, value| sum + value);
+        sum.is_none_or(|sum| (change.value - sum).abs() > change.threshold)
+    }
+
+    fn change(&self, (cell, system, quantity): &Key, since: usize, run: usize) -> Option<Move> {
+        let pair = self.pair(since, run);
+        let figure =
+            pair.rows.get(&(cell.clone(), system.clone()))?.iter().find(|it| it.quantity == *quantity)?;
+        let is_own = figure.change != Change::None;
+        let has_moved = quantity.is_tested() && figure.absolute.finding.change() != Change::None;
+        (is_own || figure.is_unexplained || has_moved && self.are_alike(since, run)).then(|| Move {
+            since,
+            value: if is_own { figure.deciding().value } else { figure.absolute.value },
+            is_own,
+            is_relative: is_own && figure.relative.is_some(),
+            threshold: figure.threshold,
+        })
+    }
+
+    /// The run before this one, and the last one on its kind of host machine if that is another.
+    fn predecessors(&self, run: usize) -> impl Iterator<Item = usize> {
+        run.checked_sub(1).into_iter().chain(self.last_alike(run).filter(|alike| alike + 1 < run))
+    }
+
+    fn last_alike(&self, run: usize) -> Option<usize> {
+        (0..run).rfind(|earlier| self.are_alike(*earlier, run))
+    }
+
+    /// Whether two runs are of the same kind of host machine.
+    fn are_alike(&self, a: usize, b: usize) -> bool {
+        self.runs[a].manifest.machine_key == self.runs[b].manifest.machine_key
+    }
+
+    fn pair(&self, since: usize, run: usize) -> Rc<Pair> {
+        let compare =
+            || Rc::new(Pair::of([&self.measured[since], &self.measured[run]], self.are_alike(since, run)));
+        Rc::clone(self.pairs.borrow_mut().entry([since, run]).or_insert_with(compare))
+    }
+}
+
+impl Pair {
+    fn of(runs: [&Measured<'_>; 2], are_alike: bool) -> Self {
+        let comparison = match between(runs, None) {
+            Ok(comparison) => comparison,
+            Err(reason) => return Self { gap: Some(reason), ..Self::default() },
+        };
+        let mut pair = Self { gap: comparison.gaps().first().cloned(), ..Self::default() };
+        let has_only_floors = runs.iter().all(|run| run.has_only_floors());
+        for figure in comparison.figures {
+            let is_test = figure.is_tested() && (has_only_floors || !figure.is_of_floor());
+            if are_alike || figure.has_floor || figure.relative.is_some() || figure.change != Change::None {
+                pair.is_tested |= is_test;
+                pair.rows.entry((figure.cell.clone(), figure.system.clone())).or_default().push(figure);
+            } else if is_test {
+                let Figure { system, cell, .. } = figure;
+                pair.gap.get_or_insert_with(|| {
+                    format!("{system} in {cell}: another kind of host machine, and no floor")
+                });
+            }
+        }
+        pair.gap = pair.gap.or(comparison.left_out.into_iter().next());
+        pair
+    }
+}
