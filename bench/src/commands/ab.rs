@@ -180,6 +180,11 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
     }
     let interrupt = Interrupt::listen()?;
     console::note(&what);
+    if args.flags.iter().any(|flag| flag.starts_with("--slo")) {
+        console::note(
+            "--slo decides nothing here, because the versions share a processor: check it with qlab run",
+        );
+    }
     let comparison = Comparison {
         args,
         old: old.program()?,
@@ -345,7 +350,15 @@ impl Comparison<'_> {
         let error = String::from_utf8_lossy(&output.stderr);
         let printed: Output = serde_json::from_slice(&output.stdout)
             .with_context(|| format!("{command:?} printed no results: {}", error.trim()))?;
-        let Some(row) = printed.cells.into_iter().next() else {
+        ensure!(
+            printed
+                .cells
+                .windows(2)
+                .all(|rows| rows[0].cell == rows[1].cell && rows[0].system == rows[1].system),
+            "the flags after -- make several rows, but qlab ab compares one: give each flag one value, and leave out --load and --system there"
+        );
+        // Of several repeats, the first with the worst verdict counts.
+        let Some(row) = printed.cells.into_iter().rev().max_by_key(|row| row.verdict) else {
             bail!("{command:?} measured nothing: {}", error.trim())
         };
         Ok(row)

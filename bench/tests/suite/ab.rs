@@ -28,6 +28,8 @@ fn the_exit_code_of_a_comparison_is_1_only_for_a_regression_or_a_violation() {
     let cases = [
         (vec![valid.clone()], 0, "SAME: CPU/op (together) changed by +0 %"),
         (vec![with_verdict(Verdict::Violated)], 1, "violated its guarantee"),
+        (vec![valid.clone(), with_verdict(Verdict::Violated)], 1, "violated its guarantee"),
+        (vec![valid.clone(), Cell { cell: "other".into(), ..valid.clone() }], 2, "make several rows"),
         (Vec::new(), 2, "measured nothing"),
         (vec![with_verdict(Verdict::Unknown)], 3, "is unknown"),
         (vec![overloaded], 3, "in 3 of 3 rounds"),

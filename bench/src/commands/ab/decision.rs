@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use qlab_report::Verdict;
+use qlab_report::ratios::Metric;
+use qlab_report::{Verdict, internal};
 
 use super::figure::{Answer, Figure};
 use super::round::{Round, Rounds};
@@ -36,6 +37,15 @@ impl Decision {
             Some((answer, figure)) => (answer, figure.in_words()),
             None => (Answer::CannotTell, "the processor time of an operation is unknown.".to_owned()),
         };
+        let all = || stages.into_iter().flatten();
+        let (answer, mut reason) = match all().find_map(untested).filter(|_| answer.code() == 0) {
+            Some(gap) => (Answer::CannotTell, gap),
+            None => (answer, reason),
+        };
+        if let replaced @ 1.. = all().filter(|round| !round.new_keeps_up()).count() {
+            reason +=
+                &format!(" Rounds that were replaced because the new version did not keep up: {replaced}.");
+        }
         Self { answer, reason, figures }
     }
 
@@ -44,6 +54,19 @@ impl Decision {
         let (answer, reason) = by_verdict(rounds).or_else(|| by_overload(rounds))?;
         Some(Self { answer, reason, figures: Vec::new() })
     }
+}
+
+/// What a round that is compared has not tested, in words.
+fn untested(round: &Round) -> Option<String> {
+    if !round.is_comparable() {
+        return None;
+    }
+    if let Some((version, _)) = round.rows().find(|(_, row)| internal::Round::of(row).missed_faults() > 0) {
+        return Some(format!("a fault never struck the {version} version."));
+    }
+    let deciding = [Metric::CpuPerOp, Metric::Throughput, Metric::SyncsPerOp, Metric::MessagesPerOp];
+    let lost = deciding.into_iter().find(|it| it.of(&round.old).is_some() && it.of(&round.new).is_none())?;
+    Some(format!("only the old version reports {}.", lost.name()))
 }
 
 fn by_verdict(rounds: &[Round]) -> Option<(Answer, String)> {
@@ -250,7 +273,11 @@ mod tests {
 
     #[test]
     fn rounds_in_which_a_version_did_not_keep_up_are_not_compared() {
-        assert_eq!(overloaded(2, &[|round| &mut round.new]).answer, Answer::Same);
+        let Decision { answer, reason, .. } = overloaded(2, &[|round| &mut round.new]);
+        assert!(
+            answer == Answer::Same && reason.ends_with("the new version did not keep up: 4."),
+            "{reason}"
+        );
     }
 
     #[test]
@@ -289,5 +316,34 @@ mod tests {
         assert_eq!(answer, Answer::CannotTell);
         assert!(reason.starts_with("CPU/op (together) changed by "), "{reason}");
         assert!(reason.contains("would not have counted") && reason.contains("measure about"), "{reason}");
+    }
+
+    #[test]
+    fn a_version_that_saves_work_by_refusing_operations_after_a_fault_is_slower() {
+        let with_errors = |of_old, of_new| {
+            let mut rounds = rounds(-0.1, 0.02);
+            for Round { old, old_again, new, .. } in &mut rounds {
+                for (row, errors) in [(old, of_old), (old_again, of_old), (new, of_new)] {
+                    (row.service_ns.count, row.errors) = (20_000 - errors, errors);
+                }
+            }
+            decide(&idle(0.0), &rounds)
+        };
+        let Decision { answer, reason, .. } = with_errors(0, 800);
+        assert!(answer == Answer::Slower && reason.contains("too many operations failed"), "{reason}");
+        assert_eq!([with_errors(700, 800).answer, with_errors(800, 0).answer], [Answer::Faster; 2]);
+    }
+
+    #[test]
+    fn a_missed_fault_a_lost_figure_and_too_few_rounds_give_no_answer() {
+        let check = |edit: fn(&mut Vec<Round>), words: &str| {
+            let mut rounds = rounds(0.0, 0.02);
+            edit(&mut rounds);
+            let Decision { answer, reason, .. } = decide(&idle(0.0), &rounds);
+            assert!(answer == Answer::CannotTell && reason.contains(words), "{reason}");
+        };
+        check(|it| it[3].new.faults.push(Default::default()), "a fault never struck the new version");
+        check(|it| it[3].new.messages_per_op = None, "only the old version reports messages/op");
+        check(|it| it.truncate(5), "is unknown");
     }
 }

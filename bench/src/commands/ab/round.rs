@@ -1,13 +1,16 @@
 //! The rows that a comparison measures, and which of them can be compared.
 //!
 //! A version has not kept up if its row has `GENERATOR_BOUND`, `ERRORS`, `SILENCE` or `STOPPED`, or if it answers clearly less than 95 % of
-//! its load.
+//! its load. Failures after a fault are no reason for doubt, so a row has not kept up either if far more of its operations fail than in the
+//! other rows of its round.
 
-use qlab_report::{Cell, Reason};
+use qlab_report::{Cell, Reason, internal};
 use serde::Serialize;
 
 /// Share of the offered rate that a version must answer.
 const ANSWERED_SHARE_MIN: f64 = 0.95;
+/// A row may have twice the share of failed operations that another row of its round has, and this share more.
+const FAILED_SHARE_SLACK: f64 = 0.001;
 
 /// The reasons for doubt with which a version has not kept up.
 const FAILURES: [Reason; 4] = [Reason::GeneratorBound, Reason::Errors, Reason::Silence, Reason::Stopped];
@@ -44,17 +47,30 @@ impl Round {
     }
 
     pub(super) fn new_keeps_up(&self) -> bool {
-        keeps_up(&self.new)
+        keeps_up(&self.new) && !self.fails_alone(&self.new)
     }
 
     pub(super) fn old_keeps_up(&self) -> bool {
-        keeps_up(&self.old) && keeps_up(&self.old_again)
+        [&self.old, &self.old_again].into_iter().all(|row| keeps_up(row) && !self.fails_alone(row))
+    }
+
+    fn versions(&self) -> [&Cell; 3] {
+        [&self.old, &self.old_again, &self.new]
+    }
+
+    /// Whether far more operations failed in this row than in both others. A refusal costs less than an answer.
+    fn fails_alone(&self, row: &Cell) -> bool {
+        let share = |row: &Cell| internal::Round::of(row).failed_share();
+        let mut shares = self.versions().map(share);
+        shares.sort_by(f64::total_cmp);
+        share(row) > 2.0 * shares[1] + FAILED_SHARE_SLACK
     }
 
     /// The reasons for doubt that exclude this round from the comparison.
     pub(super) fn failures(&self) -> impl Iterator<Item = Reason> {
-        let reasons = [&self.old, &self.old_again, &self.new].into_iter().flat_map(|row| &row.reasons);
-        reasons.copied().filter(|reason| FAILURES.contains(reason))
+        let reasons = self.versions().into_iter().flat_map(|row| &row.reasons);
+        let errors = self.versions().iter().any(|row| self.fails_alone(row)).then_some(Reason::Errors);
+        reasons.copied().filter(|reason| FAILURES.contains(reason)).chain(errors)
     }
 
     /// All rows, each with the name of its version.
