@@ -370,7 +370,7 @@ impl<'a> Runner<'a> {
         let remarks = remarks.chain(logs::keep(trial, &cell, self.writer.dir()));
         let mut misses = match &trial.point.slo {
             slo if slo.is_empty() => Vec::new(),
-            slo => slo.misses(&cell, &measured.outcome.recorder.total().response),
+            slo => slo.misses(&cell, &measured.outcome.recorder),
         };
         // The steps of a search may overload a system on purpose.
         if self.plan.has_slo() && cell.validity == Validity::Invalid && trial.point.objective.is_none() {

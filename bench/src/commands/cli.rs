@@ -150,8 +150,8 @@ pub struct RunArgs {
     /// Faults to inject during the measurement, such as kill-leader@2s,partition@5s/500ms; see below.
     #[arg(long, value_name = "FAULTS")]
     pub faults: Option<String>,
-    /// What every measurement must keep, such as p99=10ms, failed=0, failed=0.1% or throughput=20k, separated by commas. The exit code
-    /// is 1 if a row misses one of them or is INVALID.
+    /// What every measurement must keep, such as p99=10ms, failed=0, failed=0.1%, throughput=20k, unavailable=1s or messages/op=30,
+    /// separated by commas. The exit code is 1 if a row misses one of them, lacks its figure or is INVALID.
     #[arg(long, value_name = "OBJECTIVE,…")]
     pub slo: Vec<String>,
     /// The other parameters of the cell.

@@ -1,30 +1,41 @@
 //! What every measurement of a cell must keep: `p99=10ms,failed=0,throughput=20k`.
+//!
+//! A term bounds any [figure](Quantity) of a row, or any quantile of its response times. A figure that was not measured keeps no bound. An
+//! operation that was refused, never sent or given up keeps no bound of latency.
 
-use std::{fmt, str::FromStr};
+use std::{fmt, str::FromStr, time::Duration};
 
 use hdrhistogram::Histogram;
-use qlab_input::{count, rate, share, written_number};
+use qlab_input::{ValueError, count, duration, rate, share, size, written_duration, written_number};
+use qlab_loadgen::mix::Class;
+use qlab_loadgen::recorder::{ClassRecord, LATENCY_NS_MAX, Recorder};
 use qlab_report::Cell;
-use qlab_report::numbers::{self, nanoseconds};
+use qlab_report::internal::{Better, Quantity, Round};
+use qlab_report::metrics::Unit;
+use qlab_report::numbers::nanoseconds;
 use qlab_report::objective::Objective;
+use qlab_report::quantiles::samples;
 
-const FAILED: &str = "failed";
-const THROUGHPUT: &str = "throughput";
+/// Where an operation without an answer sorts among response times: after the longest that can be recorded.
+const UNANSWERED_NS: u64 = 2 * LATENCY_NS_MAX;
+/// The operations whose response times a term can bound, each with the word before its quantile.
+const SCOPES: [Scope; 3] =
+    [("read", &[Class::Read]), ("write", &[Class::Write, Class::ReadModifyWrite]), ("", &Class::ALL)];
+
+type Scope = (&'static str, &'static [Class]);
 
 /// Service-level objectives; none by default.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Slo(Vec<Term>);
 
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 enum Term {
-    /// With whether it bounds the visibility, which it does only if that is written.
-    Latency(Objective, bool),
-    /// Most operations without a result.
-    Failed(u64),
-    /// The same as a share of all.
-    FailedShare(f64),
-    /// Fewest operations answered per second.
-    Throughput(f64),
+    /// A quantile of response times.
+    Latency(Scope, Objective),
+    /// The highest value of a figure, in its unit.
+    Most(Quantity, f64),
+    /// Its lowest value.
+    Least(Quantity, f64),
 }
 
 impl Slo {
@@ -33,49 +44,74 @@ impl Slo {
         self.0.is_empty()
     }
 
-    /// Each way in which a row misses them, in words. `responses` are its response times.
-    pub fn misses(&self, cell: &Cell, responses: &Histogram<u64>) -> Vec<String> {
-        self.0
-            .iter()
-            .filter_map(|term| Some(format!("{term} is missed: {}", term.miss(cell, responses)?)))
-            .collect()
+    /// Each way in which a row misses them, in words. `recorder` has its operations.
+    pub fn misses(&self, cell: &Cell, recorder: &Recorder) -> Vec<String> {
+        let round = Round::of(cell);
+        let miss = |term: &Term| match term {
+            Term::Latency((_, classes), objective) => {
+                latency_miss(*objective, &merged(recorder, classes), cell)
+            }
+            Term::Most(quantity, most) => figure_miss(quantity, &round, |value| value <= *most),
+            Term::Least(quantity, least) => figure_miss(quantity, &round, |value| value >= *least),
+        };
+        self.0.iter().filter_map(|term| Some(format!("{term} is missed: {}", miss(term)?))).collect()
     }
 }
 
-impl Term {
-    /// What was measured instead; `None` if the row keeps it.
-    fn miss(self, cell: &Cell, responses: &Histogram<u64>) -> Option<String> {
-        let (throughput_per_s, failed) = (cell.throughput_per_s.unwrap_or(0.0), cell.failed());
-        // Operations that were refused have no response time.
-        let of_all = failed as f64 / (responses.len() + cell.errors).max(1) as f64;
-        match self {
-            Self::Latency(objective, bounds_visibility) => {
-                let response = objective.quantile_of(responses, cell.response_ns.count);
-                let visible = || beyond(objective.visible_ns(), cell.visible_ns.p99, cell.visible_ns.max);
-                beyond(objective.limit_ns(), response, cell.response_ns.max).or_else(|| {
-                    visible().filter(|_| bounds_visibility).map(|words| format!("of the visibility, {words}"))
-                })
-            }
-            Self::Failed(most) => (failed > most).then(|| format!("{failed} operations failed")),
-            Self::FailedShare(most) => {
-                (of_all > most).then(|| format!("{} of the operations failed", numbers::percent(of_all)))
-            }
-            Self::Throughput(least) => (throughput_per_s < least)
-                .then(|| format!("{} operations per second were answered", numbers::count(throughput_per_s))),
+fn merged(recorder: &Recorder, classes: &[Class]) -> ClassRecord {
+    let mut all = recorder.class(classes[0]).clone();
+    classes[1..].iter().for_each(|class| all.merge(recorder.class(*class)));
+    all
+}
+
+/// What was measured instead; `None` if the operations keep the objective.
+///
+/// The response times lack refused operations, and have those that were given up with the time that they waited. The service times lack
+/// both. Each gives a quantile with the operations that it lacks as the slowest ones, and the longer quantile counts.
+fn latency_miss(objective: Objective, record: &ClassRecord, cell: &Cell) -> Option<String> {
+    let (all, failed) = (record.offered(), record.offered() - record.answered);
+    let completed = |times: &Histogram<u64>| {
+        let mut times = times.clone();
+        times.auto(true);
+        if let lacking @ 1.. = all - times.len() {
+            times.record_n(UNANSWERED_NS, lacking).expect("the histogram grows");
+        }
+        times
+    };
+    let times = [&record.response, &record.service].map(completed);
+    let samples = samples(all, cell.operations_per_request);
+    let quantile_ns = times.iter().filter_map(|times| objective.quantile_of(times, samples)).max();
+    match quantile_ns.unwrap_or(times[0].max().max(times[1].max())) {
+        _ if all == 0 => Some("nothing was measured".to_owned()),
+        UNANSWERED_NS.. => Some(unanswered(failed, all)),
+        ns if ns <= objective.limit_ns() => None,
+        ns if quantile_ns.is_none() => Some(too_few(&nanoseconds(ns as f64))),
+        ns if failed == 0 => Some(format!("it is {}", nanoseconds(ns as f64))),
+        ns => {
+            Some(format!("it is {}, with {failed} failed operations as the slowest", nanoseconds(ns as f64)))
         }
     }
 }
 
-/// How a quantile exceeds its limit. If the samples are too few for it, the longest one must keep the limit.
-fn beyond(limit_ns: u64, quantile_ns: Option<u64>, longest_ns: Option<u64>) -> Option<String> {
-    let time = |ns: u64| (ns > limit_ns).then(|| nanoseconds(ns as f64));
-    match (quantile_ns, longest_ns) {
-        (Some(ns), _) => time(ns).map(|time| format!("it is {time}")),
-        (None, Some(ns)) => time(ns).map(|time| {
-            format!("the samples are too few for this quantile, and the longest is {time}; measure longer")
-        }),
-        (None, None) => Some("nothing was measured".to_owned()),
+/// What was measured instead; `None` if the row keeps the bound. If the samples are too few for a quantile, the longest one must keep it.
+fn figure_miss(quantity: &Quantity, round: &Round<'_>, is_kept: impl Fn(f64) -> bool) -> Option<String> {
+    if quantity.failed_share_max().is_some_and(|most| round.failed_share() > most) {
+        return round.failures().map(|(failed, all)| unanswered(failed, all));
     }
+    let beyond = |value: f64| (!is_kept(value)).then(|| quantity.form()(value));
+    match (quantity.of(round), quantity.longest(round)) {
+        (Some(value), _) => beyond(value).map(|value| format!("it is {value}")),
+        (None, Some(longest)) => beyond(longest).map(|longest| too_few(&longest)),
+        (None, None) => Some(quantity.absence(round).to_owned()),
+    }
+}
+
+fn unanswered(failed: u64, all: u64) -> String {
+    format!("{failed} of {all} operations failed, and those keep no bound of latency")
+}
+
+fn too_few(longest: &str) -> String {
+    format!("the samples are too few for this quantile, and the longest is {longest}; measure longer")
 }
 
 impl FromStr for Slo {
@@ -83,10 +119,12 @@ impl FromStr for Slo {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let advice = |reason| format!("{reason}; write objectives such as p99=10ms,failed=0,throughput=20k");
-        text.split(',')
-            .map(|term| term.trim().to_lowercase().parse().map_err(advice))
-            .collect::<Result<_, _>>()
-            .map(Self)
+        // As in the objective of a capacity, a + before a name joins two terms. Before a digit, it is part of a number.
+        let joins = |at: usize| text[at + 1..].trim_start().starts_with(char::is_alphabetic);
+        let text = String::from_iter(
+            text.char_indices().map(|(at, it)| if it == '+' && joins(at) { ',' } else { it }),
+        );
+        text.split(',').map(|term| term.trim().parse().map_err(advice)).collect::<Result<_, _>>().map(Self)
     }
 }
 
@@ -94,72 +132,92 @@ impl FromStr for Term {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let after = |name: &str, relations: [char; 3]| {
-            Some(
-                text.strip_prefix(name)?.trim_start().strip_prefix(relations)?.trim_start_matches('=').trim(),
-            )
-        };
-        Ok(match (after(FAILED, ['=', '<', '≤']), after(THROUGHPUT, ['=', '>', '≥'])) {
-            (Some(most), _) if most.ends_with('%') => Self::FailedShare(share(most)?),
-            (Some(bound), _) if text.contains('<') && !text.contains('=') => {
-                Self::Failed(count(bound)?.checked_sub(1).ok_or("no count is below 0")?)
+        const SIGNS: [char; 5] = ['=', '<', '≤', '>', '≥'];
+        let (name, rest) =
+            text.split_at(text.find(SIGNS).ok_or_else(|| format!("{text:?} is no objective"))?);
+        let (relation, bound) = rest.split_at(rest.len() - rest.trim_start_matches(SIGNS).len());
+        let quantity = Quantity::named(match &name.trim().to_lowercase()[..] {
+            "failed" if bound.ends_with('%') => "failed share",
+            "visible" => "visible p99",
+            _ => name.trim(),
+        });
+        let name = quantity.as_ref().map_or(name.trim().to_lowercase(), typed);
+        if let Some((scope, quantile)) = quantile_of_responses(&name) {
+            return Ok(Self::Latency(scope, format!("{quantile}{rest}").parse()?));
+        }
+        let quantity = quantity.ok_or_else(|| unknown(&name))?;
+        if quantity.is_capacity() {
+            return Err("a capacity is no figure of one measurement: offer that rate with --load, and bound the latency".to_owned());
+        }
+        let bound = value(quantity.unit(), bound.trim())?;
+        // Only a count is likely to equal its bound.
+        let step = f64::from(quantity.unit() == Unit::Count && ["<", ">"].contains(&relation));
+        match (relation.trim_end_matches('='), quantity.better()) {
+            ("<", _) if bound < step => Err("no count is below 0".to_owned()),
+            ("" | "<" | "≤", Better::Less | Better::Neither) => Ok(Self::Most(quantity, bound - step)),
+            ("" | ">" | "≥", Better::More | Better::Neither) => Ok(Self::Least(quantity, bound + step)),
+            (_, Better::More) => {
+                Err(format!("{text:?} is no objective: {name} takes a lower bound, with = or >="))
             }
-            (Some(most), _) => Self::Failed(count(most)?),
-            (_, Some(least)) => Self::Throughput(rate(least)?),
-            _ if text.starts_with('p') => Self::Latency(text.parse()?, text.contains('+')),
-            _ => return Err(format!("{text:?} is no objective")),
-        })
+            _ => Err(format!("{text:?} is no objective: {name} takes an upper bound, with = or <=")),
+        }
+    }
+}
+
+/// The two parts of a name such as `p95` or `read-p99`.
+fn quantile_of_responses(name: &str) -> Option<(Scope, &str)> {
+    SCOPES.into_iter().find_map(|scope| {
+        let quantile = name.strip_prefix(scope.0)?.trim_start_matches([' ', '-', '_']);
+        (!quantile.strip_prefix('p')?.contains(char::is_alphabetic)).then_some((scope, quantile))
+    })
+}
+
+/// The name of a figure as one word.
+fn typed(quantity: &Quantity) -> String {
+    quantity.name().replace(' ', "-")
+}
+
+/// Names the figures that begin alike, or else all.
+fn unknown(name: &str) -> String {
+    let all = Vec::from_iter(Quantity::listed().filter(|it| !it.is_capacity()).map(|it| typed(&it)));
+    let beginning = String::from_iter(name.chars().take(4));
+    let alike = Vec::from_iter(all.iter().filter(|it| it.to_lowercase().contains(&beginning)).cloned());
+    format!("{name:?} is no figure: choose from {}", if alike.is_empty() { all } else { alike }.join(", "))
+}
+
+fn value(unit: Unit, text: &str) -> Result<f64, ValueError> {
+    Ok(match unit {
+        Unit::Nanoseconds => duration(text)?.as_nanos() as f64,
+        Unit::Microseconds => duration(text)?.as_nanos() as f64 / 1e3,
+        Unit::Count => count(text)? as f64,
+        Unit::Bytes => size(text)? as f64,
+        Unit::Share => share(text)?,
+        // Earlier releases read `/S` too.
+        _ => rate(text.strip_suffix("/S").unwrap_or(text))?,
+    })
+}
+
+fn written(unit: Unit, value: f64) -> String {
+    let time = |ns: f64| written_duration(Duration::from_nanos(ns.round() as u64));
+    match unit {
+        Unit::Nanoseconds => time(value),
+        Unit::Microseconds => time(1e3 * value),
+        Unit::Share => format!("{}%", written_number((1e12 * value).round() / 1e10)),
+        _ => written_number(value),
     }
 }
 
 impl fmt::Display for Term {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Latency(objective, _) => objective.fmt(f),
-            Self::Failed(most) => write!(f, "{FAILED}={most}"),
-            Self::FailedShare(most) => write!(f, "{FAILED}={}%", written_number(100.0 * most)),
-            Self::Throughput(least) => write!(f, "{THROUGHPUT}={}", written_number(*least)),
-        }
+        let (quantity, relation, bound) = match self {
+            Self::Latency(("", _), objective) => return objective.fmt(f),
+            Self::Latency((scope, _), objective) => return write!(f, "{scope}-{objective}"),
+            Self::Least(quantity, bound) if quantity.better() == Better::Neither => (quantity, ">=", bound),
+            Self::Most(quantity, bound) | Self::Least(quantity, bound) => (quantity, "=", bound),
+        };
+        write!(f, "{}{relation}{}", typed(quantity), written(quantity.unit(), *bound))
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use qlab_report::Quantiles;
-
-    use super::*;
-
-    /// The misses of a row with so many answers of 1 ms, one of 50 ms, and two failures.
-    fn misses(slo: &str, answers: u64) -> String {
-        let mut responses = Histogram::new(3).unwrap();
-        responses.record_n(1_000_000, answers).unwrap();
-        responses.record(50_000_000).unwrap();
-        let (response_ns, throughput_per_s) = (Quantiles::of(&responses), Some(20_000.0));
-        let cell = Cell { response_ns, throughput_per_s, errors: 2, ..Cell::default() };
-        slo.parse::<Slo>().unwrap().misses(&cell, &responses).join("; ")
-    }
-
-    #[test]
-    fn each_term_is_kept_up_to_its_bound() {
-        assert_eq!(misses("p99=2ms, P95 < 2ms, failed=2, failed<=0.1%, throughput>=20k", 1997), "");
-        assert_eq!(misses("p50=999us", 1997), "p50=999us is missed: it is 1.00 ms");
-        assert_eq!(misses("failed<2", 1997), "failed=1 is missed: 2 operations failed");
-        assert!(
-            misses("failed=0.09%", 1997).contains("0.100 % of")
-                && misses("throughput=21k", 1997).contains("20k")
-        );
-    }
-
-    #[test]
-    fn nothing_is_kept_without_evidence() {
-        assert!(misses("p99=2ms", 500).contains("too few") && misses("p99=60ms", 500).is_empty());
-        assert!(misses("p99=2ms+visible=1s", 1997).ends_with("of the visibility, nothing was measured"));
-    }
-
-    #[test]
-    fn a_wrong_objective_is_refused_with_examples() {
-        for text in ["", "p99", "latency=1ms", "throughput<20k", "failed>0", "failed=few", "p99=10ms,"] {
-            assert!(text.parse::<Slo>().unwrap_err().contains("p99=10ms,failed=0"), "{text}");
-        }
-    }
-}
+mod tests;

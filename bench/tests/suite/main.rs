@@ -8,6 +8,7 @@ mod connections;
 mod documents;
 mod eventual;
 mod faults;
+mod guard;
 mod hosts;
 mod journal;
 mod locks;

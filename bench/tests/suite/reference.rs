@@ -7,6 +7,7 @@ use std::fs;
 
 use laboratory::cli::manual;
 use laboratory::plan::{Draft, Kind, PLAN_KEYS, Plan, Point, System, flag};
+use qlab_report::internal::Quantity;
 use qlab_report::layout::on_one_line;
 use qlab_report::markdown::Blocks;
 use qlab_report::{columns, metrics};
@@ -47,6 +48,7 @@ fn block(name: &str) -> String {
         ["options"] => options::all(),
         ["faults"] => faults(),
         ["headings"] => headings(),
+        ["figures"] => figures(),
         ["counters"] => counters(),
         ["columns"] => cell_columns(),
         ["fields", of] => table(
@@ -167,6 +169,21 @@ fn headings() -> String {
         &["heading", "meaning"],
         rows.into_iter().map(|(headings, meaning)| [code(headings), meaning.to_owned()]),
     )
+}
+
+fn figures() -> String {
+    let row = |it: Quantity| {
+        let (name, better) = (it.name().replace(' ', "-"), format!("{:?}", it.better()).to_lowercase());
+        [
+            code([name]),
+            code([it.id()]),
+            it.unit().name().into(),
+            better,
+            it.rule().into(),
+            it.meaning().into(),
+        ]
+    };
+    table(&["name", "id", "unit", "better", "rule", "meaning"], Quantity::listed().map(row))
 }
 
 fn counters() -> String {
