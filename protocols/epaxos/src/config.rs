@@ -42,7 +42,7 @@ pub(crate) struct Bounds {
     pub(crate) fetched_instances: usize,
     /// The size of the answer to one fetch, in records of the journal: 4 MiB by default.
     pub(crate) answer_records: usize,
-    /// Writes of one owner that are discarded in a burst, so that a report of progress causes no long pause.
+    /// Writes of one owner that are discarded in a burst, so that a report of progress causes no long pause. A full replica discards more.
     pub(crate) discarded_writes: usize,
 }
 

@@ -30,7 +30,7 @@ impl EPaxos {
     pub(crate) fn discard(&mut self) {
         for owner in self.seat.members.iter() {
             let mut writes = 0;
-            while writes < self.config.bounds.discarded_writes {
+            while writes < self.config.bounds.discarded_writes || self.is_full() {
                 let id = Id::new(owner, self.instances.floor.discarded.end(owner) + 1);
                 if self.is_retained(id) || !self.may_discard(id) {
                     break;

@@ -19,6 +19,7 @@ use rand_pcg::Pcg32;
 use crate::config::{BOUNDS, Bounds, WINDOW_INSTANCES_MAX};
 use crate::quorums::Quorums;
 use crate::register::Register;
+use crate::ticks::TIMEOUT_TICKS;
 use crate::{Config, EPaxos};
 
 /// Memory of an instance for each byte of its records, at most.
@@ -75,9 +76,18 @@ impl Subject for EPaxos {
         load.check_coordinator(core, 1)?;
         let Config { retained_bytes, bounds, .. } = core.config;
         let store_bytes = load.keys * (size_of::<Register>() + 8 + load.value_bytes);
-        let full_bytes = 2 * retained_bytes + store_bytes + bounds.excess_bytes + load.request_bytes;
-        // Each owner proposes until it is full, and may discard and do so again before its report arrives.
-        let limit = 2 * core.seat.members.len() * full_bytes + RESTART_FACTOR * load.recovered_bytes;
-        at_most("bytes of instances", core.instances.bytes(), limit)
+        let full_bytes = 2 * retained_bytes + store_bytes + bounds.excess_bytes;
+        // Each owner proposes until it is full. It may do so in every tick until it reports this replica as silent.
+        let fills = (TIMEOUT_TICKS as usize + 2) * core.seat.members.len();
+        let limit = fills * full_bytes + RESTART_FACTOR * load.recovered_bytes;
+        if core.instances.bytes() <= limit {
+            return Ok(());
+        }
+        // Recoveries also create instances without a proposal, which `ahead_instances` limits.
+        let sizes = || {
+            let proposed = core.instances.iter().filter(|(_, it)| it.proposal.is_some());
+            proposed.map(|(_, it)| size_of_val(it) + it.proposal_bytes())
+        };
+        at_most("bytes of instances", sizes().sum(), limit + fills * sizes().max().unwrap_or(0))
     }
 }

@@ -1,9 +1,12 @@
 //! Seeded bugs of EPaxos*, and the laws that find them.
 
+use std::time::Duration;
+
 use qlab_engine::mutants::{Mutant, mutant};
 
-use crate::EPaxos;
+use crate::config::{BOUNDS, Bounds};
 use crate::mutants::*;
+use crate::{Config, EPaxos};
 
 /// Faults after which only some replicas know an instance, and others recover it.
 const RECOVERIES: &str = "loss,partition,one-way,partial";
@@ -17,4 +20,18 @@ pub(crate) const MUTANTS: &[Mutant<EPaxos>] = &[
     mutant(EARLY_FAST_COMMIT, &["X6"]),
     mutant(REUSED_NUMBER, &["X3"]).within(500),
     mutant(LOCAL_READ, &["G1"]),
+    mutant(ENDLESS_COPY, &["L a replica catches up while its disk stays slow"])
+        .under("disk-stall")
+        .within(1_000),
+    mutant(UNLIMITED_INSTANCES, &["G9"]).under("one-way").with(little_memory).within(1_000),
 ];
+
+fn little_memory() -> Config {
+    Config {
+        recovery_timeout: Duration::from_millis(80),
+        batch_bytes: 1,
+        retained_bytes: 0,
+        bounds: Bounds { excess_bytes: 1_000, ..BOUNDS },
+        ..Config::default()
+    }
+}
