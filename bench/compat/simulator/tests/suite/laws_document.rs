@@ -35,7 +35,8 @@ fn laws_in_the_document_and_in_the_source_files_are_the_same() {
     let in_source: BTreeSet<String> = strings.filter(|text| is_law(text)).map(str::to_owned).collect();
 
     let document = fs::read_to_string(root.join("../../../protocols/INVARIANTS.md")).unwrap();
-    let rows = document.lines().filter_map(|line| line.strip_prefix("| "));
+    let tables = document.split("\n\n").filter(|block| block.starts_with("| code | name |"));
+    let rows = tables.flat_map(str::lines).filter_map(|line| line.strip_prefix("| "));
     let laws = rows.map(|row| row.split(" | ").take(2).collect::<Vec<_>>().join(" "));
     let in_document: BTreeSet<String> = laws.filter(|law| law != "code name").collect();
 
