@@ -62,7 +62,7 @@ pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
     mutant("sessions: a replay reopens a session after further evictions", &["G3", "G1"])
         .under("none")
         .among("one adversary", one_adversary)
-        .within(3_000),
+        .within(1_000),
     // Tentative execution.
     mutant("votes: f + 1 tentative answers are enough", &["B9", "B15"]),
     mutant(EARLY_EXECUTION, &["B15"]),

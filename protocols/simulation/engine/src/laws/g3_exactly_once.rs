@@ -1,11 +1,12 @@
 //! G3: each request of a session is executed once, so that all answers to it are the same. No request is executed in a session
 //! that is not open; a client without an open session gets an error. A tentative answer counts once a client has accepted it:
-//! before that, the entry may be undone and executed again elsewhere.
+//! before that, the entry may be undone and executed again elsewhere. A session that has expired is never open in a later entry: a put that
+//! is executed twice may well have the same outcome.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use qlab_kernel::client::{AnswerBody, answers};
-use qlab_kernel::{Outcome, SessionId};
+use qlab_kernel::{Index, Outcome, SessionId};
 
 use super::{Verdict, broken};
 
@@ -15,8 +16,10 @@ const LAW: &str = "G3 each request is executed once";
 #[derive(Debug, Default)]
 pub(crate) struct ExactlyOnce {
     outcomes: HashMap<(SessionId, u64), Outcome>,
-    /// Sessions that an answer reported as open.
-    opened: HashSet<SessionId>,
+    /// Sessions that an answer reported as open, each with the entry of that answer.
+    opened: HashMap<SessionId, Index>,
+    /// A later entry in which the session had expired.
+    expired: HashMap<SessionId, Index>,
     /// Whether sessions must be opened before any other request in them.
     opens_sessions: bool,
 }
@@ -34,6 +37,7 @@ impl ExactlyOnce {
                 continue;
             }
             for (sequence, outcome) in (answer.first.0..).zip(outcomes.iter()) {
+                self.follow_session(answer.session, answer.index, outcome)?;
                 if is_final(outcome) {
                     self.executed(answer.session, sequence, outcome)?;
                 }
@@ -42,11 +46,26 @@ impl ExactlyOnce {
         Ok(())
     }
 
-    fn executed(&mut self, session: SessionId, sequence: u64, outcome: Outcome) -> Verdict {
-        if outcome.status == Outcome::OPENED {
-            self.opened.insert(session);
+    /// Replicas answer in any order, so only the entries tell what came first.
+    fn follow_session(&mut self, session: SessionId, index: Index, outcome: Outcome) -> Verdict {
+        let is_after =
+            |entries: &HashMap<SessionId, Index>| entries.get(&session).is_some_and(|it| *it < index);
+        match outcome.status {
+            Outcome::OPENED if is_after(&self.expired) => {
+                return broken(
+                    LAW,
+                    format!("session {session} has expired, and entry {index} opens it again"),
+                );
+            }
+            Outcome::OPENED => _ = self.opened.entry(session).or_insert(index),
+            Outcome::EXPIRED if is_after(&self.opened) => _ = self.expired.entry(session).or_insert(index),
+            _ => {}
         }
-        if self.opens_sessions && !self.opened.contains(&session) {
+        Ok(())
+    }
+
+    fn executed(&mut self, session: SessionId, sequence: u64, outcome: Outcome) -> Verdict {
+        if self.opens_sessions && !self.opened.contains_key(&session) {
             return broken(
                 LAW,
                 format!(
