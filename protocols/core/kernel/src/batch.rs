@@ -98,8 +98,10 @@ impl Batch {
         builder.finish()
     }
 
-    /// Opens a session in a generation.
-    #[doc(hidden)]
+    /// Opens a session in a generation, so that no replay can open it again after its eviction.
+    ///
+    /// Begin with [`Generation::ZERO`]. If the outcome is [`EXPIRED`](crate::Outcome::EXPIRED), open a session with a new identifier, in the
+    /// generation that the outcome's `number` gives. Never use one identifier in two different openings.
     #[must_use]
     pub fn opening(session: SessionId, generation: Generation) -> Self {
         let mut builder = BatchBuilder::new();
@@ -223,7 +225,6 @@ impl<'a> Burst<'a> {
     }
 
     /// The generation of an opening, if it has one.
-    #[doc(hidden)]
     #[must_use]
     pub fn generation(&self) -> Option<Generation> {
         self.settled.0.checked_sub(HAS_GENERATION).filter(|_| self.opens_session()).map(Generation)
@@ -271,8 +272,7 @@ impl BatchBuilder {
         Self::default()
     }
 
-    /// Adds a burst that opens a session in a generation.
-    #[doc(hidden)]
+    /// Adds a burst that opens a session in a generation: see [`Batch::opening`].
     pub fn open(&mut self, session: SessionId, generation: Generation) {
         self.begin(session, Sequence::ZERO, Sequence(HAS_GENERATION | generation.0));
     }

@@ -59,7 +59,6 @@ counter!(
 counter!(
     /// Orders the sessions of one client, from 0 and below 2⁶³. Many sessions may share a generation. Once a service has evicted one of
     /// them, it opens only sessions of later generations.
-    #[doc(hidden)]
     Generation
 );
 counter!(

@@ -14,24 +14,40 @@
 //! A Byzantine replica can have any old request ordered again, at any time. An open session executes each number once. So it is enough that
 //! an evicted session is never opened again.
 //!
-//! A client opens each session in one *generation*, which its proof covers. The table keeps a *floor* for each client, and opens no session
+//! A client opens each session in one *generation*, with [`Batch::opening`](qlab_kernel::Batch::opening). Its proof covers the generation.
+//! The table keeps a *floor* for each client, and opens no session
 //! below it. An eviction raises the floor above the session's generation. Floors never fall and are never dropped, so every copy of that
 //! opening is refused.
 //!
 //! The refusal names the floor, and the client opens another session in that generation. Processes that share a client's identity thus
 //! need no common counter or clock. An opening at the floor fails only if another one has succeeded, and its session was evicted meanwhile.
 //!
+//! # Why replays do not choose the evicted session
+//!
+//! Once a client has named a generation, its session counts as used only when it is created or executes a new command. Each request does
+//! that at most once. So a session that its client has left becomes older than all that still write.
+//!
 //! # Openings without a generation
 //!
 //! Logs of release a9cce771 contain such openings, and must give the state that they gave then. Their sessions are listed when they are
-//! evicted, up to [`SESSIONS_MAX`] or the size of the table. Once that list has lost one, such openings are refused for every client that has
-//! ever named a generation. A client that never names one is protected only by the list.
+//! evicted, up to [`SESSIONS_MAX`] or the size of the table. A client that never names a generation is protected only by that list.
+//!
+//! The full list drops a session of the client with the largest share, and the largest share never grows again. So a client that has lost
+//! one stays within one of the largest share for ever. The list alone thus shows who may have lost one, also in a snapshot of that release.
+//! A client with fewer than [`SESSIONS_MAX`] ÷ clients − 1 listed sessions is never among them, whatever the others do.
+//!
+//! If a client may have lost one, its new openings without a generation look like replays. All are refused once it has named a generation.
+//! When it first names one, its open sessions are closed too, because replays may have opened them.
+//! From then on none of its writes is executed again.
 
 mod encoding;
+#[cfg(test)]
+mod replay_tests;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::SharedTable;
+use crate::shared_table::Visit;
 use qlab_kernel::ids::Generation;
 use qlab_kernel::limits::{SESSION_WINDOW, SESSIONS_CEILING, SESSIONS_MAX};
 use qlab_kernel::{Outcome, Sequence, SessionId, mutant};
@@ -92,21 +108,27 @@ impl Sessions {
     }
 
     /// The same in the generation that the client has named, if any.
-    #[doc(hidden)]
     pub fn open_in(&mut self, id: SessionId, generation: Option<Generation>) -> Outcome {
+        if generation.is_some() && !self.floors.contains_key(&id.owner()) {
+            self.begin_generations(id.owner());
+        }
         let is_closed = self.is_closed(id, generation);
         mutant!("sessions: a delayed request reopens an evicted session", is_closed = false);
         if is_closed {
+            // The session may be closed only by the list, which can lose it.
+            generation.into_iter().for_each(|generation| self.raise_floor(id.owner(), generation));
             let floor = self.floors.get(&id.owner()).copied().unwrap_or_default();
             return Outcome { status: Outcome::EXPIRED, number: floor.0 };
         }
-        if self.table.use_entry(&id).is_none() {
+        if let Some(OpenSession { session, .. }) = self.visit(id) {
+            // Its eviction will exclude only the opening that created it.
+            if let Some(other) = generation.filter(|_| generation > session.generation) {
+                self.raise_floor(id.owner(), other);
+            }
+        } else {
             let client = mutant!(id.owner(), "sessions: all clients share one quota", 0);
             while let Some((evicted, session)) = self.table.make_room(client, 1) {
                 self.close(evicted, session.generation);
-            }
-            if generation.is_some() {
-                self.floors.entry(id.owner()).or_default();
             }
             self.table.insert(
                 client,
@@ -118,11 +140,38 @@ impl Sessions {
         Outcome::of(Outcome::OPENED)
     }
 
+    /// A client names its first generation.
+    fn begin_generations(&mut self, client: u16) {
+        self.floors.insert(client, Generation::ZERO);
+        if self.list_may_have_lost(client) {
+            let open = self.table.iter().map(|(id, ..)| *id).filter(|id| id.owner() == client);
+            for id in open.collect::<Vec<_>>() {
+                self.table.remove(&id);
+                self.forget(id);
+            }
+        }
+    }
+
+    fn list_may_have_lost(&self, client: u16) -> bool {
+        self.forgotten.uses() > self.forgotten.len() as u64
+            && self.forgotten.gap_to_largest_share(client) <= 1
+    }
+
+    fn visit(&mut self, id: SessionId) -> Option<OpenSession<'_>> {
+        let (session, mut visit) = self.table.visit(&id)?;
+        if session.generation.is_none() && !self.floors.contains_key(&id.owner()) {
+            // Logs of release a9cce771 must evict the same sessions as they did then.
+            visit.count_as_use();
+        }
+        Some(OpenSession { session, visit })
+    }
+
     /// Whether the session may have been evicted.
     fn is_closed(&self, id: SessionId, generation: Option<Generation>) -> bool {
-        let list_has_lost_some = self.forgotten.uses() > self.forgotten.len() as u64;
-        let is_below =
-            |floor: &Generation| generation.map_or(list_has_lost_some, |generation| generation < *floor);
+        let is_below = |floor: &Generation| match generation {
+            Some(generation) => generation < *floor,
+            None => self.list_may_have_lost(id.owner()),
+        };
         self.forgotten.get(&id).is_some()
             || self.table.get(&id).is_none() && self.floors.get(&id.owner()).is_some_and(is_below)
     }
@@ -130,8 +179,13 @@ impl Sessions {
     fn close(&mut self, evicted: SessionId, generation: Option<Generation>) {
         mutant!(REPLAY, { return crate::mutants::list_only_the_latest(&mut self.forgotten, evicted) });
         let Some(generation) = generation else { return self.forget(evicted) };
-        let floor = self.floors.entry(evicted.owner()).or_default();
-        *floor = generation.next().max(*floor);
+        self.raise_floor(evicted.owner(), generation);
+    }
+
+    fn raise_floor(&mut self, client: u16, above: Generation) {
+        mutant!(REPLAY, { return });
+        let floor = self.floors.entry(client).or_default();
+        *floor = above.next().max(*floor);
     }
 
     /// Marks a session as evicted, so that it is not opened again.
@@ -161,13 +215,13 @@ impl Sessions {
     /// or was forgotten.
     pub fn enter(&mut self, id: SessionId, settled: Sequence) -> Option<OpenSession<'_>> {
         mutant!("sessions: a request of an unknown session opens that session", { _ = self.open(id) });
-        let session = self.table.use_entry(&id)?;
+        let OpenSession { session, visit } = self.visit(id)?;
         while session.settled < settled {
             // No request after the last answer has arrived, so there is nothing left to forget: continue at `settled`.
             session.answers.pop_front();
             session.settled = if session.answers.is_empty() { settled } else { session.settled.next() };
         }
-        Some(OpenSession { session })
+        Some(OpenSession { session, visit })
     }
 
     /// A copy of these sessions as they are now, for [`put_back`](Self::put_back).
@@ -202,6 +256,7 @@ impl Sessions {
 #[derive(Debug)]
 pub struct OpenSession<'a> {
     session: &'a mut Session,
+    visit: Visit<'a>,
 }
 
 impl OpenSession<'_> {
@@ -218,6 +273,10 @@ impl OpenSession<'_> {
         let offset = usize::try_from(offset).expect("below the window");
         let answers = &mut self.session.answers;
         mutant!("sessions: a repeated request is executed again", { return execute() });
+        let execute = || {
+            self.visit.count_as_use();
+            execute()
+        };
         if offset < answers.len() {
             return *answers[offset].get_or_insert_with(execute);
         }

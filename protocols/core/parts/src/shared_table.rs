@@ -44,6 +44,19 @@ struct Share<K> {
     by_use: BTreeSet<(u64, K)>,
 }
 
+/// A visit to an entry that may turn out to be a use.
+#[derive(Debug)]
+pub(crate) struct Visit<'a> {
+    used: &'a mut u64,
+    now: u64,
+}
+
+impl Visit<'_> {
+    pub(crate) const fn count_as_use(&mut self) {
+        *self.used = self.now;
+    }
+}
+
 impl<K: Ord + Copy, V> SharedTable<K, V> {
     /// An empty table for entries with a total weight of `weight_max`.
     #[must_use]
@@ -70,10 +83,22 @@ impl<K: Ord + Copy, V> SharedTable<K, V> {
 
     /// Returns an entry and marks it as the last one used.
     pub fn use_entry(&mut self, key: &K) -> Option<&mut V> {
+        let (value, mut visit) = self.visit(key)?;
+        visit.count_as_use();
+        Some(value)
+    }
+
+    /// Returns an entry and advances the clock. The caller decides whether this is a use.
+    pub(crate) fn visit(&mut self, key: &K) -> Option<(&mut V, Visit<'_>)> {
         self.uses += 1;
-        let entry = self.entries.get_mut(key)?;
-        entry.used = self.uses;
-        Some(&mut entry.value)
+        let Entry { value, used, .. } = self.entries.get_mut(key)?;
+        Some((value, Visit { used, now: self.uses }))
+    }
+
+    /// By how much the largest share exceeds that of `client`.
+    pub(crate) fn gap_to_largest_share(&self, client: u16) -> usize {
+        let largest = self.shares.values().map(|share| share.weight).max().unwrap_or_default();
+        largest - self.shares.get(&client).map_or(0, |share| share.weight)
     }
 
     /// Adds an entry of `client`, or replaces the one with the same key. Call [`make_room`](Self::make_room) first.
