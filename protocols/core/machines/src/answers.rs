@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use qlab_kernel::client::{ANSWER_HEADER_BYTES, AnswerBuilder};
 use qlab_kernel::limits::FRAME_BYTES_MAX;
-use qlab_kernel::{Index, Reply, ReplyBody, SessionId};
+use qlab_kernel::{Index, Reply, ReplyBody, Sequence, SessionId};
 
 /// Bytes of an outcome in an answer.
 const OUTCOME_BYTES: usize = 9;
@@ -18,6 +18,17 @@ pub trait Answers {
     /// `None` if that client is not connected here or cannot take more answers. Its commands are executed all the same, but their
     /// answers are not encoded.
     fn room(&mut self, session: SessionId, bytes: usize) -> Option<&mut AnswerBuilder>;
+
+    /// The same for an answer that begins with this command, and comes from the state after this entry.
+    #[doc(hidden)]
+    fn room_for(
+        &mut self,
+        (session, _): (SessionId, Sequence),
+        _: Index,
+        bytes: usize,
+    ) -> Option<&mut AnswerBuilder> {
+        self.room(session, bytes)
+    }
 }
 
 /// No client is connected: the service encodes no answers. For followers, replays, and simulations that only compare states.

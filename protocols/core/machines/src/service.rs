@@ -201,7 +201,7 @@ impl<M: Machine> Service<M> {
         count: usize,
         answers: &'a mut impl Answers,
     ) -> Option<&'a mut AnswerBuilder> {
-        let answer = answers.room(session, outcomes_bytes(count))?;
+        let answer = answers.room_for((session, first), self.chain.index, outcomes_bytes(count))?;
         answer.begin_written(session, first, self.chain.index);
         self.tentative.iter().for_each(|tentative| answer.mark_tentative(tentative.view));
         Some(answer)
@@ -222,7 +222,11 @@ impl<M: Machine> Service<M> {
             let answer_with_room = match answer {
                 Some(begun) if begun.len() + item_bytes(len) <= FRAME_BYTES_MAX => begun,
                 _ => {
-                    let Some(fresh) = answers.room(session, value_bytes(len)) else { return };
+                    let Some(fresh) =
+                        answers.room_for((session, sequence), self.chain.index, value_bytes(len))
+                    else {
+                        return;
+                    };
                     fresh.begin_values(session, sequence, self.chain.index);
                     view.into_iter().for_each(|view| fresh.mark_tentative(view));
                     fresh

@@ -2,13 +2,20 @@
 //!
 //! A small request can read a large value many times. So the answers of a burst have a limit for each connection and for each client. Further
 //! answers are not encoded, and the client retries.
+//!
+//! Where every replica answers, a Byzantine leader can cause answers by ordering old requests again. There, answers stop at half of each
+//! limit, and a connection's queue counts too. So replays never overflow the queue, which would end the connection.
+//!
+//! The room above is a reserve for the oldest unsettled command of each session. Only a request that the client itself sends here gives
+//! credit for it, and a client that waits sends its request to all replicas. The command is answered once in each entry while the credit
+//! lasts, because the client needs answers of several replicas from the same entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use qlab_kernel::client::AnswerBuilder;
 use qlab_kernel::limits::{FRAME_BYTES_MAX, SESSIONS_CEILING};
-use qlab_kernel::{Batch, NodeId, Refusal, SessionId, Ticket};
+use qlab_kernel::{Batch, Index, NodeId, Refusal, Sequence, SessionId, Ticket};
 use qlab_machines::Answers;
 use qlab_parts::SharedTable;
 use qlab_transport::LinkId;
@@ -30,7 +37,7 @@ pub(crate) struct Clients {
     /// The connections of each client. Their numbers ascend with time.
     by_owner: BTreeMap<usize, BTreeSet<LinkId>>,
     /// A route may outlast its connection.
-    routes: SharedTable<SessionId, LinkId>,
+    routes: SharedTable<SessionId, Route>,
     /// Connections with answers to send. If a connection is listed twice, nothing is left to send the second time.
     unsent: Vec<LinkId>,
     /// Complete frames, in order.
@@ -40,6 +47,21 @@ pub(crate) struct Clients {
     client_bytes: FxHashMap<usize, usize>,
     /// The frame that was handed out last, and its length then. What it has gained since is not counted yet.
     growing: Option<(LinkId, usize)>,
+    /// The session whose credit pays for that growth.
+    debtor: Option<SessionId>,
+    /// Bytes of earlier bursts that connections have not sent yet. Kept only if every session is answered.
+    queued: FxHashMap<LinkId, usize>,
+}
+
+/// What the last request of a session has shown.
+struct Route {
+    link: LinkId,
+    /// The oldest unsettled command.
+    awaited: Sequence,
+    /// Bytes that its answers can still take from the reserve.
+    credit_bytes: usize,
+    /// The last entry whose answer took some.
+    answered_in: Option<Index>,
 }
 
 struct Connection {
@@ -62,6 +84,8 @@ impl Clients {
             connection_bytes_max: CLIENT_QUEUE_BYTES,
             client_bytes: FxHashMap::default(),
             growing: None,
+            debtor: None,
+            queued: FxHashMap::default(),
         }
     }
 
@@ -85,48 +109,73 @@ impl Clients {
     /// Routes the answers of the sessions in a request to the connection over which it came.
     pub(crate) fn set_routes(&mut self, client: LinkId, batch: &Batch) {
         for burst in batch.bursts() {
+            let awaited = burst.settled.min(burst.first);
+            let fresh = Route { link: client, awaited, credit_bytes: FRAME_BYTES_MAX, answered_in: None };
             if let Some(route) = self.routes.use_entry(&burst.session) {
-                *route = client;
+                *route = fresh;
                 continue;
             }
             let owner = burst.session.owner();
             while self.routes.make_room(owner, 1).is_some() {}
-            self.routes.insert(owner, burst.session, 1, client);
+            self.routes.insert(owner, burst.session, 1, fresh);
         }
+    }
+
+    /// Learns how many bytes still wait in the connections that were answered.
+    pub(crate) fn note_queues(&mut self, mut queued_bytes: impl FnMut(LinkId) -> usize) {
+        self.queued.retain(|client, bytes| {
+            *bytes = queued_bytes(*client);
+            *bytes > 0
+        });
     }
 
     /// Takes the answers gathered so far: one frame for each client, or more if they are long.
     pub(crate) fn take_frames(&mut self) -> impl Iterator<Item = (LinkId, Bytes)> {
+        self.count_growth();
         for client in self.unsent.drain(..) {
             let Some(Connection { answers, framed_bytes, .. }) = self.connections.get_mut(&client) else {
                 continue;
             };
             *framed_bytes = 0;
+            if self.answers_every_session {
+                self.queued.entry(client).or_default();
+            }
             if !answers.is_empty() {
                 self.frames.push((client, answers.finish()));
             }
         }
         self.client_bytes.clear();
-        self.growing = None;
         self.frames.drain(..)
     }
 
     fn route(&self, session: SessionId) -> Option<LinkId> {
-        let last_used = self.routes.get(&session).copied().filter(|it| self.connections.contains_key(it));
+        let last_used =
+            self.routes.get(&session).map(|route| route.link).filter(|it| self.connections.contains_key(it));
         let owner = || self.by_owner.get(&session.owner().into())?.last().copied();
         last_used.or_else(|| if self.answers_every_session { owner() } else { None })
     }
 
     /// The frame may grow to its full size, so the answers exceed a limit by less than one frame.
-    fn builder(&mut self, client: LinkId, bytes: usize) -> Option<&mut AnswerBuilder> {
+    fn fits(&mut self, client: LinkId, bytes: usize, limit: usize) -> bool {
         self.count_growth();
-        let Connection { owner, answers, framed_bytes } = self.connections.get_mut(&client)?;
-        let client_bytes = self.client_bytes.get(owner).copied().unwrap_or_default();
-        if *framed_bytes + answers.len() + bytes > self.connection_bytes_max
-            || client_bytes + bytes > FULL_CONNECTIONS * self.connection_bytes_max
-        {
-            return None;
-        }
+        self.connections.get(&client).is_some_and(|Connection { owner, answers, framed_bytes, .. }| {
+            let queued = self.queued.get(&client).copied().unwrap_or_default();
+            let client_bytes = self.client_bytes.get(owner).copied().unwrap_or_default();
+            queued + framed_bytes + answers.len() + bytes <= limit
+                && client_bytes + bytes <= FULL_CONNECTIONS * limit
+        })
+    }
+
+    const fn limit_without_reserve(&self) -> usize {
+        if self.answers_every_session { self.connection_bytes_max / 2 } else { self.connection_bytes_max }
+    }
+
+    fn builder(&mut self, client: LinkId, bytes: usize) -> Option<&mut AnswerBuilder> {
+        self.fits(client, bytes, self.limit_without_reserve()).then(|| self.frame(client, bytes))?
+    }
+
+    fn frame(&mut self, client: LinkId, bytes: usize) -> Option<&mut AnswerBuilder> {
+        let Connection { answers, framed_bytes, .. } = self.connections.get_mut(&client)?;
         if answers.is_empty() {
             self.unsent.push(client);
         } else if answers.len() + bytes > FRAME_BYTES_MAX {
@@ -138,10 +187,14 @@ impl Clients {
     }
 
     fn count_growth(&mut self) {
+        let debtor = self.debtor.take();
         if let Some((client, before)) = self.growing.take()
             && let Some(Connection { owner, answers, .. }) = self.connections.get(&client)
         {
             *self.client_bytes.entry(*owner).or_default() += answers.len() - before;
+            if let Some(route) = debtor.and_then(|session| self.routes.get_mut(&session)) {
+                route.credit_bytes = route.credit_bytes.saturating_sub(answers.len() - before);
+            }
         }
     }
 }
@@ -169,11 +222,32 @@ impl Answers for Clients {
         let client = self.route(session)?;
         self.builder(client, bytes)
     }
+
+    fn room_for(
+        &mut self,
+        (session, first): (SessionId, Sequence),
+        entry: Index,
+        bytes: usize,
+    ) -> Option<&mut AnswerBuilder> {
+        let client = self.route(session)?;
+        if !self.fits(client, bytes, self.limit_without_reserve()) {
+            // The last eighth is left for the growth of a frame, and for headers.
+            let fits = self.fits(client, bytes, self.connection_bytes_max / 8 * 7);
+            let route = self.routes.get_mut(&session)?;
+            if !fits || route.awaited != first || route.credit_bytes == 0 || route.answered_in == Some(entry)
+            {
+                return None;
+            }
+            route.answered_in = Some(entry);
+            self.debtor = Some(session);
+        }
+        self.frame(client, bytes)
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use qlab_kernel::{BatchBuilder, Command, Index, Sequence};
+    use qlab_kernel::{BatchBuilder, Command};
     use qlab_machines::answers::NoClients;
     use qlab_machines::{Kv, Service};
 
@@ -223,6 +297,46 @@ mod tests {
             assert!(bytes.abs_diff(limit) <= FRAME_BYTES_MAX, "{bytes} bytes over {links} connections");
             assert!(!other.is_empty());
         }
+    }
+
+    #[test]
+    fn replayed_reads_neither_displace_awaited_answers_nor_overflow_the_queue() {
+        const LIMIT: usize = 16 << 20;
+        let (mut store, link) = (Service::<Kv>::default(), LinkId(1));
+        let [writer, reader, idle, stranger] = [1, 2, 3, 4].map(SessionId);
+        let put = Command::Put { key: b"k", value: &[7; 64 << 10] }.to_bytes();
+        let write = |sequence| Batch::of(writer, Sequence(sequence), &[&put]);
+        let get = Command::Get { key: b"k" }.to_bytes();
+        let read = |session, first, count| Batch::of(session, Sequence(first), &vec![&get[..]; count]);
+        store.apply(Index(1), &opening(std::iter::once(writer)), &mut NoClients);
+        store.apply(Index(2), &write(1), &mut NoClients);
+        let mut clients = Clients { connection_bytes_max: LIMIT, ..Clients::new(true) };
+        clients.connect(link, 0);
+        for request in [read(idle, 1, 300), read(reader, 301, 1), write(2)] {
+            clients.set_routes(link, &request);
+        }
+        let mut queued = 0;
+        for entry in 3..13 {
+            clients.note_queues(|_| queued);
+            for session in [stranger, reader, idle] {
+                store.query(&read(session, 1, 300), None, &mut clients);
+            }
+            (0..20).for_each(|_| store.query(&read(reader, 301, 1), None, &mut clients));
+            store.apply(Index(entry), &write(2), &mut clients);
+            let mut answered = Vec::new();
+            for (_, frame) in clients.take_frames() {
+                queued += frame.len();
+                answered.extend(
+                    qlab_kernel::client::answers(&frame)
+                        .map(|it| it.unwrap())
+                        .map(|it| (it.session, it.first.0)),
+                );
+            }
+            assert!(answered.ends_with(&[(reader, 301), (writer, 2)]), "entry {entry}: {answered:?}");
+            assert!(queued < LIMIT);
+        }
+        clients.note_queues(|_| 0);
+        assert!(clients.room(stranger, 64).is_some());
     }
 
     #[test]

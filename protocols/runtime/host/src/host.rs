@@ -230,6 +230,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
         self.tracer.wrote(awaited);
         self.observations.note_holdings(driver.take_holdings(), awaited);
         self.observations.note_durable(driver.durable(), now);
+        self.clients.note_queues(|client| self.endpoint.queued_bytes(client));
         let Self { counts, observations, tracer, .. } = self;
         let served = self.replica.serve(clock::now, &mut self.clients, |news, _| {
             count(counts, &news);

@@ -225,6 +225,10 @@ impl Connection {
         writer.ok_or(Dropped::NotConnected)?.queue.push(encode)
     }
 
+    pub(crate) fn queued_bytes(&self) -> usize {
+        self.writers.iter().map(|writer| writer.queue.bytes()).sum()
+    }
+
     /// Passes a frame to QUIC as one datagram. The only queue is QUIC's.
     fn push_datagram(&mut self, encode: impl FnOnce(&mut FrameSink<'_>)) -> Result<usize, Dropped> {
         let frame = encode_alone(encode)?;

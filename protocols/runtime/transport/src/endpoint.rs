@@ -206,6 +206,12 @@ impl Endpoint {
         queued
     }
 
+    /// Bytes in the queue of a client's connection.
+    #[doc(hidden)]
+    pub fn queued_bytes(&mut self, client: LinkId) -> usize {
+        self.network.queued_bytes(client)
+    }
+
     /// Sends everything that is queued.
     pub fn flush(&mut self) {
         self.network.flush();

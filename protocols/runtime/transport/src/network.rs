@@ -212,6 +212,10 @@ impl Network {
         queued.inspect_err(|reason| self.counts.dropped(*reason))
     }
 
+    pub(crate) fn queued_bytes(&mut self, link: LinkId) -> usize {
+        find(&mut self.connections, link).map_or(0, |connection| connection.queued_bytes())
+    }
+
     /// Sends everything that is queued, as far as the windows allow.
     pub(crate) fn flush(&mut self) {
         let now = clock();

@@ -91,6 +91,10 @@ impl Queue {
         Ok(framed)
     }
 
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     fn admit(&self, framed: usize) -> Result<(), Dropped> {
         if framed - HEADER_BYTES > FRAME_BYTES_MAX {
             Err(Dropped::Oversized)
