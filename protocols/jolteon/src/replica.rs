@@ -105,8 +105,8 @@ impl Protocol for Jolteon {
             Input::Captured { index, image } => self.on_captured(index, image),
             Input::Timeout if self.status_at <= now => {
                 self.status_at = now + self.config.status_interval;
-                self.sent_blocks.renew();
-                self.sent_proposals.renew();
+                self.sent_blocks.renew(self.config.status_interval);
+                self.sent_proposals.renew(self.config.status_interval);
                 self.review_requests(now);
                 self.repeat_and_ask(effects);
                 self.review_checkpoints(now, effects);

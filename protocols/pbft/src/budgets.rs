@@ -1,5 +1,7 @@
 //! The work that each peer can ask for in a status interval. State transfer has a budget of its own.
 
+use std::time::Duration;
+
 use qlab_bft::budget::Budget;
 use qlab_kernel::{Effects, NodeId};
 
@@ -23,9 +25,9 @@ impl Budgets {
         Self { statuses: answers(), bodies: answers(), votes: answers(), signatures: Budget::new(SIGNATURES) }
     }
 
-    pub(crate) fn renew(&mut self) {
+    pub(crate) fn renew(&mut self, interval: Duration) {
         let Self { statuses, bodies, votes, signatures } = self;
-        [statuses, bodies, votes, signatures].into_iter().for_each(Budget::renew);
+        [statuses, bodies, votes, signatures].into_iter().for_each(|budget| budget.renew(interval));
     }
 }
 

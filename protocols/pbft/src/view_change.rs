@@ -1,6 +1,9 @@
 //! Leaving a view: votes for the next one (OSDI '99 §4.4, §4.5.2).
+//!
+//! Verifying votes is charged to their sender. That must not delay a correct primary's view, so the primary that a replica waits for can
+//! also send it one named vote of each voter. A correct primary needs no more, and a Byzantine one gets this only once in its own view.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use qlab_kernel::{Effects, Event, Index, NodeId, Term, Time, mutant};
@@ -28,6 +31,8 @@ pub(crate) struct Views {
     pub(crate) pending: BTreeMap<NodeId, Arc<NewView>>,
     /// Votes that the pending new-view messages name. They differ from `votes` if a replica sent conflicting or later votes.
     named: BTreeMap<(NodeId, Digest), Arc<ViewChange>>,
+    /// The voters of the named votes that the primary of the current view has sent beyond its budget.
+    beyond_budget: BTreeSet<NodeId>,
     /// Requests that this replica has fetched in order to begin its view.
     pub(crate) collected: Collected,
     ahead: BTreeMap<NodeId, VecDeque<Message>>,
@@ -112,6 +117,7 @@ impl Pbft {
         self.silent_until = Index::ZERO;
         self.views.forget_pending_below(view);
         self.views.collected = Collected::default();
+        self.views.beyond_budget.clear();
         let vote = Arc::new(self.vote_for(view));
         self.view_lsn = effects.persist(Record::Voted(Arc::clone(&vote)));
         self.views.votes.insert(self.seat.me, vote);
@@ -157,8 +163,11 @@ impl Pbft {
             self.consider_votes(now, effects);
             return;
         }
+        let is_awaited = is_named && vote.view == self.view && from == self.quorum.primary(self.view);
+        let has_room = self.budgets.signatures.has_room(from)
+            || is_awaited && self.views.beyond_budget.insert(vote.voter);
         // A vote that is ignored is sent or fetched again in each status interval.
-        if !self.budgets.signatures.has_room(from) {
+        if !has_room {
             return;
         }
         if let Err(fault) = self.examine(from, &vote) {

@@ -3,26 +3,33 @@
 //! A request of a few bytes can make a replica copy or hash megabytes. So each peer has an allowance for each status interval, and its further
 //! requests are ignored. That is safe, because the network may lose any message. A correct peer asks again in each interval, and the first
 //! request of an interval is answered whatever its size. Each kind of request has its own budget, so that no kind displaces another.
+//!
+//! An allowance grows in proportion to an interval above 100 ms. So each kind of answer is capped at 160 MiB/s for a peer, or at 16 MiB in
+//! each shorter interval.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use qlab_kernel::{NodeId, Outgoing, Sink, Wire};
 
-/// The allowance for answers, in pieces of a snapshot: 16 MiB outside of simulations.
+/// The longest interval that gets only the base allowance.
+const BASE_INTERVAL: Duration = Duration::from_millis(100);
+/// The base allowance for answers, in pieces of a snapshot: 16 MiB outside of simulations.
 const PIECES: usize = 64;
-/// Most messages that an allowance pays for, however small they are.
+/// Most messages that the base allowance pays for, however small they are.
 const MESSAGES_MAX: usize = 8192;
 
 /// What each peer has spent of its allowance.
 #[derive(Debug)]
 pub struct Budget {
+    base: usize,
     allowance: usize,
     spent: BTreeMap<NodeId, usize>,
 }
 
 impl Budget {
-    pub const fn new(allowance: usize) -> Self {
-        Self { allowance, spent: BTreeMap::new() }
+    pub const fn new(base: usize) -> Self {
+        Self { base, allowance: base, spent: BTreeMap::new() }
     }
 
     /// A budget for the bytes of answers.
@@ -45,7 +52,7 @@ impl Budget {
 
     /// Charges the bytes of one answer, to this interval only.
     pub fn charge_bytes(&mut self, peer: NodeId, bytes: usize) {
-        self.charge(peer, bytes.max(self.allowance / MESSAGES_MAX).min(self.left(peer)));
+        self.charge(peer, bytes.max(self.base / MESSAGES_MAX).min(self.left(peer)));
     }
 
     /// Charges each message to its receiver.
@@ -58,7 +65,9 @@ impl Budget {
     }
 
     /// Called in each status interval.
-    pub fn renew(&mut self) {
+    pub fn renew(&mut self, interval: Duration) {
+        let scaled = self.base as u128 * interval.as_millis() / BASE_INTERVAL.as_millis();
+        self.allowance = usize::try_from(scaled).unwrap_or(usize::MAX).max(self.base);
         self.spent.values_mut().for_each(|spent| *spent = spent.saturating_sub(self.allowance));
     }
 
@@ -73,5 +82,25 @@ struct Length(usize);
 impl Sink for Length {
     fn put(&mut self, bytes: &[u8]) {
         self.0 += bytes.len();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_interval_allows_the_same_bytes_and_messages_per_second() {
+        for (millis, bytes, expected) in
+            [(20, 1 << 20, 16), (250, 1 << 20, 40), (1_000, 1 << 20, 160), (1_000, 1, 81_920)]
+        {
+            let (mut budget, peer) = (Budget::for_answers(256 << 10), NodeId(1));
+            for _ in 0..2 {
+                budget.renew(Duration::from_millis(millis));
+                let answers =
+                    std::iter::from_fn(|| budget.has_room(peer).then(|| budget.charge_bytes(peer, bytes)));
+                assert_eq!(answers.count(), expected, "{millis} ms");
+            }
+        }
     }
 }

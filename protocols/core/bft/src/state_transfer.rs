@@ -140,7 +140,7 @@ impl<S: Stable> StateTransfer<S> {
     /// Called in each status interval. Renews the budgets.
     /// Drops snapshots whose receivers have stopped asking. Otherwise the old state would stay in memory while they are down.
     pub fn forget_old(&mut self, now: Time, status_interval: Duration) {
-        self.budget.renew();
+        self.budget.renew(status_interval);
         self.outgoing.retain(|_, (_, asked_at)| *asked_at + status_interval * SNAPSHOT_KEPT_INTERVALS >= now);
     }
 

@@ -293,3 +293,30 @@ fn a_prepare_with_an_invalid_signature_is_replaced_by_the_next_one() {
         assert_eq!(signers, Some(vec![0, 2, 3]));
     }
 }
+
+#[test]
+fn a_primary_that_has_spent_its_budget_can_send_each_named_vote_once() {
+    for (corrupted_copies, verified, begins) in [(0, 0, true), (5, 1, false)] {
+        let mut world = World::new(config());
+        let votes = [0, 1, 2].map(|voter| match vote(&world, voter, 1, vec![]) {
+            Message::ViewChange(vote) => vote,
+            _ => unreachable!(),
+        });
+        let signature = Signature([0; SIGNATURE_BYTES]);
+        let corrupted = Message::ViewChange(Arc::new(ViewChange { signature, ..(*votes[0]).clone() }));
+        votes[1..]
+            .iter()
+            .for_each(|vote| world.receive(3, vote.voter.0, Message::ViewChange(Arc::clone(vote))));
+        // These cost as much as one long vote.
+        (0..1_024).for_each(|_| world.receive(3, 1, corrupted.clone()));
+        let names = votes.iter().map(|vote| (vote.voter, vote.digest())).collect();
+        let mut new_view = NewView { view: Term(1), votes: names, proposals: vec![], signature };
+        new_view.signature = world.config.keys.sign(NodeId(1), &new_view.statement());
+        world.receive(3, 1, Message::NewView(Arc::new(new_view)));
+        let before = world.members[3].counter("verifications");
+        (0..corrupted_copies).for_each(|_| world.receive(3, 1, corrupted.clone()));
+        assert_eq!(world.members[3].counter("verifications") - before, verified);
+        world.receive(3, 1, Message::ViewChange(Arc::clone(&votes[0])));
+        assert_eq!((world.core(3).view(), world.core(3).is_active()), (Term(1), begins));
+    }
+}
