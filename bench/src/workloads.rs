@@ -82,7 +82,10 @@ pub enum LastReads {
         after: Duration,
     },
     /// The check reads every node.
-    EveryNode,
+    EveryNode {
+        /// The time that it waits before.
+        after: Duration,
+    },
 }
 
 /// What a [probe](crate::measure::probes) watches.
@@ -146,6 +149,11 @@ pub enum Settling {
 
 /// What a check may ask of a cluster.
 pub trait Replicas {
+    /// Whether the user has interrupted the run.
+    fn is_interrupted(&self) -> bool {
+        false
+    }
+
     /// The status of every replica that serves and must have the common state.
     fn statuses(&mut self) -> anyhow::Result<Vec<Status>>;
 

@@ -106,7 +106,7 @@ impl Routed {
                 .chain(point.requests().map(|it| it.to_string()))
                 .collect(),
         };
-        let Config { first_node: names, delay_ms } =
+        let Config { first_node: names, delay_ms, .. } =
             Config::of(&point.options()).map_err(anyhow::Error::msg)?;
         let delay = Duration::from_millis(delay_ms.into());
         let links = Links { delay, ..point.placement.as_ref().map(links).unwrap_or_default() };

@@ -60,9 +60,13 @@ impl Replicas for Checked<'_> {
         Ok(statuses)
     }
 
+    fn is_interrupted(&self) -> bool {
+        self.trial.interrupt.is_requested()
+    }
+
     fn read_all(&mut self) -> anyhow::Result<Option<Vec<Result<(), Failure>>>> {
         self.cluster.expect_alive()?;
-        Ok((!self.trial.interrupt.is_requested()).then(|| self.cluster.read_all()))
+        Ok((!self.is_interrupted()).then(|| self.cluster.read_all()))
     }
 }
 

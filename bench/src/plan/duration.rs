@@ -5,6 +5,7 @@ use std::time::Duration;
 use qlab_loadgen::arrivals::Load as Offered;
 
 use super::{Load, Placement, Plan, Point};
+use crate::workloads::LastReads;
 
 /// The pause between a heavy measurement and one of latency. With the start of the replicas and the warm-up, it covers the stalls that
 /// follow the first.
@@ -75,7 +76,16 @@ impl Point {
         let of_outsider =
             if self.system.outsider().is_some() && started > 0.0 { OUTSIDER_START_S } else { 0.0 };
         let sweeps_s = self.swept_keys() / self.rate_per_s(SWEEP_OUTSTANDING);
-        START_S + started * REPLICA_START_S + of_outsider + START_ROUND_TRIPS * self.round_trip_s() + sweeps_s
+        let quiet_s = match self.workload().last_reads() {
+            LastReads::EveryNode { after } => after.as_secs_f64(),
+            LastReads::EveryKey { .. } | LastReads::Nothing => 0.0,
+        };
+        START_S
+            + started * REPLICA_START_S
+            + of_outsider
+            + START_ROUND_TRIPS * self.round_trip_s()
+            + sweeps_s
+            + quiet_s
     }
 
     /// The operations that write every key before the load, and read it afterwards.

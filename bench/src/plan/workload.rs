@@ -1,10 +1,12 @@
 //! The [workload](crate::workloads) of a point.
 
+use std::time::Duration;
+
 use qlab_loadgen::keys::KeyDistribution;
 use qlab_products::Guarantee;
-use qlab_products::maelstrom::internal::Names;
+use qlab_products::maelstrom::internal::Config;
 
-use super::Point;
+use super::{Point, System};
 use crate::workloads::eventual::EventualStore;
 use crate::workloads::idle::Idle;
 use crate::workloads::locks::Locks;
@@ -19,12 +21,14 @@ impl Point {
         if !self.has_load() {
             Box::new(Idle)
         } else if let Some(requests) = self.requests() {
-            let names = Names::chosen(&self.options()).unwrap_or_default();
+            let Config { first_node: names, quiet_ms, .. } = Config::of(&self.options()).unwrap_or_default();
+            // The floor does nothing between requests.
+            let quiet_ms = if self.system == System::PROGRAM_FLOOR { 0 } else { quiet_ms };
             let nodes = (0..self.replicas as usize).map(|node| names.of(node)).collect();
             Box::new(Program {
                 requests,
                 nodes,
-                has_faults: !self.faults.is_empty(),
+                quiet: Duration::from_millis(quiet_ms.into()),
                 has_restarts: self.faults.kills(),
             })
         } else if let Some(load) = self.machine.lock_load() {

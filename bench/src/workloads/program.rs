@@ -3,8 +3,8 @@
 //! The load generator only says when a read or a write is due. A workload's `Ledger` makes the request, and judges each answer as it
 //! arrives. So no answer is kept, although a read may return a whole set. To add a workload, write a file like `echo.rs`, and list it below.
 //!
-//! Maelstrom reads once after the load. Here the check ends as soon as the sets are right, or the counters have stayed right for one of
-//! `STABLE_TIMES`. So it misses an error that a node makes only later.
+//! After the load the nodes get no request for a while, and then each is read once, as in Maelstrom. There is no earlier or second read,
+//! because a read can move a node forward: it would repair what the check is to find. So the time until nodes converge is not known.
 
 mod clients;
 
@@ -13,7 +13,6 @@ use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
-use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::run::Outcome;
 use qlab_products::maelstrom::internal::serve;
 use qlab_report::Verdict;
@@ -22,8 +21,8 @@ use serde_json::Value;
 
 pub use self::clients::Clients;
 use super::verdict::Judgement;
-use super::{Check, Findings, LastReads, Replicas, Setting, Settling, Workload};
-use crate::common::clock::wait;
+use super::{Check, Findings, LastReads, Replicas, Setting, Workload};
+use crate::common::clock::{Stopwatch, wait};
 
 /// Declares the modules, and lists the `KIND` of each.
 macro_rules! kinds {
@@ -42,12 +41,8 @@ kinds! {
     pn_counter,
 }
 
-/// Time that nodes have to converge. Maelstrom waits 10 s, and its own examples send their state every 5 s.
-const CONVERGENCE_TIME_MAX: Duration = Duration::from_secs(12);
-/// Time for which they must stay so, if a late message can undo it: without faults, and with faults, after which nodes send much again.
-const STABLE_TIMES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
-/// Interval between comparisons.
-const COMPARISON_INTERVAL: Duration = Duration::from_millis(200);
+/// Longest time for which the wait before the last reads ignores an interrupt.
+const INTERRUPT_CHECK: Duration = Duration::from_millis(100);
 
 /// One of the workloads.
 #[derive(Debug)]
@@ -90,11 +85,6 @@ trait Ledger: Send {
     /// A sentence on what is still wrong with the last read of each node; `None` if they have converged.
     fn difference(&self) -> Option<String> {
         None
-    }
-
-    /// Whether a message that arrives twice can make nodes wrong that were right.
-    fn can_overshoot(&self) -> bool {
-        false
     }
 
     /// For each acknowledged write whose way can be seen: when it was sent, and the last time at which it was not on all nodes.
@@ -176,82 +166,57 @@ pub struct Program {
     pub requests: Requests,
     /// The names of the nodes.
     pub nodes: Vec<String>,
-    /// Whether the cell has faults.
-    pub has_faults: bool,
+    /// The time without requests between the load and the last reads.
+    pub quiet: Duration,
     /// Whether faults kill nodes. One that restarts may have to learn again what others had told it.
     pub has_restarts: bool,
 }
 
 impl Workload for Program {
     fn last_reads(&self) -> LastReads {
-        if self.requests.has_reads() { LastReads::EveryNode } else { LastReads::Nothing }
+        if self.requests.has_reads() {
+            LastReads::EveryNode { after: self.quiet }
+        } else {
+            LastReads::Nothing
+        }
     }
 
     fn check(&self, _: Setting) -> anyhow::Result<Box<dyn Check>> {
         let ledger = (self.requests.kind.ledger)(self);
-        let stable_time =
-            if ledger.can_overshoot() { STABLE_TIMES[usize::from(self.has_faults)] } else { Duration::ZERO };
         let clients = Arc::new(Clients::new(self, ledger));
-        Ok(Box::new(Checked { program: self.clone(), clients, stable_time, drained_ns: None }))
+        Ok(Box::new(Checked { program: self.clone(), clients }))
     }
 }
 
 struct Checked {
     program: Program,
     clients: Arc<Clients>,
-    stable_time: Duration,
-    drained_ns: Option<u64>,
 }
 
 impl Checked {
-    /// Reads all nodes until they have converged or have had their time. Returns the time that they took.
-    fn converge(
-        &self,
-        replicas: &mut dyn Replicas,
-        judgement: &mut Judgement,
-    ) -> anyhow::Result<Option<u64>> {
-        let drained_ns = self.drained_ns.unwrap_or_else(monotonic_ns);
-        let (waited, mut equal_after) = (|| Duration::from_nanos(monotonic_ns() - drained_ns), None);
-        while self.clients.violation().is_none() {
-            let is_late = waited() > CONVERGENCE_TIME_MAX;
-            let Some(reads) = replicas.read_all()? else {
-                judgement.mark_incomplete("the nodes were not seen to be equal");
-                break;
-            };
-            let unread =
-                self.program.nodes.iter().zip(reads).find_map(|(node, read)| Some((node, read.err()?)));
-            match (unread, self.clients.difference()) {
-                (None, None) => {
-                    let after = *equal_after.get_or_insert_with(waited);
-                    if waited() >= after + self.stable_time {
-                        return Ok(Some(after.as_nanos() as u64));
-                    }
-                }
-                _ if !is_late => equal_after = None,
-                (Some((node, failure)), _) => {
-                    judgement
-                        .mark_incomplete(&format!("node {node} has not answered its last read: {failure}"));
-                    break;
-                }
-                (None, Some(how)) => {
-                    judgement.violate(&format!("{CONVERGENCE_TIME_MAX:?} after the load, {how}"));
-                    break;
-                }
-            }
-            wait(COMPARISON_INTERVAL);
+    /// Leaves the nodes alone for their quiet time, and judges one read of each.
+    fn read_last(&self, replicas: &mut dyn Replicas, judgement: &mut Judgement) -> anyhow::Result<()> {
+        let (quiet, waited) = (self.program.quiet, Stopwatch::start());
+        while waited.elapsed() < quiet && !replicas.is_interrupted() {
+            wait(INTERRUPT_CHECK.min(quiet));
         }
-        Ok(None)
+        let Some(reads) = replicas.read_all()? else {
+            judgement.mark_incomplete("the nodes were not seen to be equal");
+            return Ok(());
+        };
+        let unread = self.program.nodes.iter().zip(reads).find_map(|(node, read)| Some((node, read.err()?)));
+        if let Some((node, failure)) = unread {
+            judgement.mark_incomplete(&format!("node {node} has not answered its last read: {failure}"));
+        } else if let Some(how) = self.clients.difference() {
+            judgement.violate(&format!("{quiet:?} after the load, {how}"));
+        }
+        Ok(())
     }
 }
 
 impl Check for Checked {
     fn clients(&self) -> Option<Arc<Clients>> {
         Some(self.clients.clone())
-    }
-
-    fn settle(&mut self, _: &mut dyn Replicas, drained_ns: u64) -> anyhow::Result<Settling> {
-        self.drained_ns = Some(drained_ns);
-        Ok(Settling::AskAfter(Duration::MAX))
     }
 
     fn finish(
@@ -264,7 +229,9 @@ impl Check for Checked {
         let read_interval_ns = self.clients.read_interval_ns();
         if requests.has_reads() {
             findings.freshness.promise = Some("eventual".to_owned());
-            findings.converged_after_ns = self.converge(replicas, &mut findings.judgement)?;
+            if self.clients.violation().is_none() {
+                self.read_last(replicas, &mut findings.judgement)?;
+            }
         }
         if let Some(how) = self.clients.violation() {
             findings.judgement.violate(&how);
@@ -295,7 +262,7 @@ mod testing {
     pub(super) fn ledger(name: &str, nodes: usize, has_restarts: bool) -> Box<dyn Ledger> {
         let requests = Requests::find(name).unwrap().unwrap();
         let nodes = (0..nodes).map(qlab_products::maelstrom::name).collect();
-        (requests.kind.ledger)(&Program { requests, nodes, has_faults: has_restarts, has_restarts })
+        (requests.kind.ledger)(&Program { requests, nodes, quiet: Duration::ZERO, has_restarts })
     }
 
     /// A call that takes 5 ns.
@@ -304,11 +271,11 @@ mod testing {
     }
 
     #[test]
-    fn a_counter_that_is_right_for_a_moment_has_not_converged() {
-        /// A node whose counter is right at the first read, and too high at the next.
-        struct Overshooting(Arc<Clients>, i64);
+    fn each_node_is_read_once_after_its_quiet_time() {
+        /// A node that notes when it is read.
+        struct Node(Arc<Clients>, Stopwatch, Vec<Duration>);
 
-        impl Replicas for Overshooting {
+        impl Replicas for Node {
             fn statuses(&mut self) -> anyhow::Result<Vec<qlab_host::control::Status>> {
                 Ok(Vec::new())
             }
@@ -316,20 +283,19 @@ mod testing {
             fn read_all(
                 &mut self,
             ) -> anyhow::Result<Option<Vec<Result<(), qlab_products::client::Failure>>>> {
-                self.0.enter_read(0, 0, &Ok(serde_json::json!({ "value": self.1 })));
-                self.1 += 1;
+                self.0.enter_read(0, 0, &Ok(serde_json::json!({ "value": 0 })));
+                self.2.push(self.1.elapsed());
                 Ok(Some(vec![Ok(())]))
             }
         }
 
-        let requests = Requests::find("g-counter").unwrap().unwrap();
-        let program = Program { requests, nodes: vec!["n0".into()], has_faults: false, has_restarts: false };
+        let (requests, quiet) = (Requests::find("g-counter").unwrap().unwrap(), Duration::from_millis(30));
+        let program = Program { requests, nodes: vec!["n0".into()], quiet, has_restarts: false };
         let check = program.check(Setting { generators: 1, is_one_host: true }).unwrap();
-        let (mut node, recorder) =
-            (Overshooting(check.clients().unwrap(), 0), Recorder::new(Window::NONE, 1));
-        let judgement = check.finish(&mut Outcome::empty(recorder), &mut node).unwrap().judgement;
-        assert_eq!(judgement.verdict, Verdict::Violated);
-        assert!(judgement.explanation.contains("node n0 has returned 1"), "{}", judgement.explanation);
+        let mut node = Node(check.clients().unwrap(), Stopwatch::start(), Vec::new());
+        let findings = check.finish(&mut Outcome::empty(Recorder::new(Window::NONE, 1)), &mut node).unwrap();
+        assert_eq!(findings.judgement.verdict, Verdict::Converged);
+        assert!(matches!(node.2[..], [at] if at >= quiet), "{:?}", node.2);
     }
 
     #[test]

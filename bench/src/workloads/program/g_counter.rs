@@ -122,10 +122,6 @@ impl Ledger for Counter {
         }
     }
 
-    fn can_overshoot(&self) -> bool {
-        true
-    }
-
     fn difference(&self) -> Option<String> {
         let (first, value) = self.nodes.first()?;
         let (open, acknowledged) = (self.open.values().sum::<u64>(), self.acknowledged);

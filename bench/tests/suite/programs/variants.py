@@ -55,6 +55,18 @@ class SendsOnce(Node):
             facts.clear()
 
 
+class GossipsWhenRead(Node):
+    """Only a read makes it pass its updates on."""
+
+    def gossip(self):
+        pass
+
+    def serve(self, request):
+        if request["type"] == "read":
+            super().gossip()
+        return super().serve(request)
+
+
 class CountsRetries(Node):
     """All nodes agree on the wrong total: a delta that arrives again from its origin becomes a new fact."""
 
@@ -134,9 +146,12 @@ class Timestamps(UsesService):
 
 
 class Counter(UsesService):
-    def steps(self, request):
+    def catch_up(self):
         # A new value brings the node to the newest state of a sequentially consistent store.
         yield {"type": "write", "key": ["barrier", self.me], "value": self.unique_id()}
+
+    def steps(self, request):
+        yield from self.catch_up()
         while True:
             total = (yield {"type": "read", "key": "total"}).get("value", 0)
             if request["type"] == "read":
@@ -144,6 +159,11 @@ class Counter(UsesService):
             cas = {"type": "cas", "key": "total", "from": total, "to": total + request["delta"], "create_if_not_exists": True}
             if (yield cas)["type"] == "cas_ok":
                 return {}
+
+
+class TrustsOneRead(Counter):
+    def catch_up(self):
+        yield from ()
 
 
 globals()[sys.argv[1]]().run()

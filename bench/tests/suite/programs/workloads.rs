@@ -118,6 +118,15 @@ fn updates_that_are_lost_or_counted_wrongly_are_violations() {
 
 #[test]
 #[ignore = "needs Python"]
+fn nodes_that_make_progress_only_when_they_are_read_have_not_converged() {
+    let cases =
+        [("TrustsOneRead seq-kv", "g-counter", "adds"), ("GossipsWhenRead", "broadcast:line", "lacks")];
+    let flags = format!("{LOAD} --replicas 9 --read-fraction 0 --option maelstrom.quiet_ms=2s");
+    at_once(&cases, |(class, workload, reason)| violated(&variant(class), workload, &flags, reason));
+}
+
+#[test]
+#[ignore = "needs Python"]
 fn a_node_that_refuses_everything_or_all_updates_of_the_load_gets_no_verdict() {
     let all = ["echo", "unique-ids", "broadcast", "g-counter", "pn-counter"];
     let at_start = all.map(|workload| ("Refuses", workload, 1, "(code 11)"));

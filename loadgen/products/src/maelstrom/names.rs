@@ -4,13 +4,22 @@ use qlab_system::Options;
 use serde::Deserialize;
 
 /// The options of a program.
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// The name of the first node.
     pub first_node: Names,
     /// The time of every message between two nodes, or between a node and a service. Distances and faults add to it.
     pub delay_ms: u16,
+    /// The time without requests after the load, in which sets and counters must converge. Maelstrom waits 10 s, and its own examples send
+    /// their state every 5 s.
+    pub quiet_ms: u32,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self { first_node: Names::N0, delay_ms: 0, quiet_ms: 12_000 }
+    }
 }
 
 impl Config {
