@@ -11,6 +11,7 @@
 //! | `preset` | the workloads of YCSB and Maelstrom, by name |
 //! | `workload`, `audit` | the workload of a point, and the operations that it carries for the verdict |
 //! | `subject` | what is measured of a system: its service, or also what its adapter adds |
+//! | `failover` | when clients leave a replica |
 //! | `notes` | parameters that do not have the effect which their values suggest, and the timeouts that sites set |
 //! | `size` | whether a cell fits into stores, queues and windows |
 //! | `duration` | about how long a plan takes |
@@ -30,6 +31,7 @@ mod distances;
 mod draft;
 mod duration;
 mod earlier;
+mod failover;
 mod faults;
 mod gossip;
 mod keys;
@@ -63,6 +65,7 @@ pub use distances::Distances;
 pub(crate) use draft::invalid;
 pub use draft::{Draft, PLAN_KEYS, PlanError, flag};
 pub(crate) use duration::{HEAVY_BYTES, REST};
+pub use failover::Failover;
 pub use faults::{Change, End, Fault, Kind, OVERLOAD, Random, Schedule, Victim};
 pub use gossip::GossipSetup;
 pub(crate) use load::CLOSED_LOOP_PER_S;

@@ -30,7 +30,7 @@ use tokio::sync::watch;
 
 use super::Report;
 use crate::common::interrupt::Interrupt;
-use crate::plan::Placement;
+use crate::plan::{Failover, Placement};
 use crate::workloads::program::Clients;
 
 /// Operations in one report.
@@ -51,6 +51,8 @@ pub struct Load {
     pub audit: Audit,
     /// Its arrivals, if its clients have a site.
     pub portion: Portion,
+    /// How its clients notice a failure.
+    pub failover: Failover,
 }
 
 /// How a load generator reaches a cluster.
@@ -245,17 +247,23 @@ impl Load {
         let endpoint = ClientEndpoint::start(socket, identity, roster, options)?;
         let (nodes, reach) = contact.reach();
         Ok(match &contact.credentials {
-            None => Connections::Quic(Quic::start(endpoint, nodes, self.connections, reach)?),
+            None => {
+                let start = if self.failover.has_standby { Quic::start_with_standby } else { Quic::start };
+                let mut quic = start(endpoint, nodes, self.connections, reach)?;
+                if self.failover.has_keepalive {
+                    quic.keep_alive();
+                }
+                Connections::Quic(quic)
+            }
             Some(credentials) => {
                 let prover = credentials.prover();
                 let prove: Prover = Box::new(move |request: &Request| prover.prove(request));
-                Connections::Voting(Voting::start_with_reach(
-                    endpoint,
-                    credentials.votes(),
-                    self.connections,
-                    prove,
-                    reach,
-                )?)
+                let mut voting =
+                    Voting::start_with_reach(endpoint, credentials.votes(), self.connections, prove, reach)?;
+                if self.failover.has_keepalive {
+                    voting.keep_alive();
+                }
+                Connections::Voting(voting)
             }
         })
     }

@@ -251,6 +251,10 @@ pub struct CellArgs {
     /// Number of client connections: up to 6144 with a log, 3072 without, and 1024 for products and programs [default: 16].
     #[arg(long, value_name = "N,…")]
     pub connections: Vec<String>,
+    /// Time without an answer after which a client asks another replica, such as 500ms [default: 1s, with faults 250ms, with sites at least
+    /// 16 round trips].
+    #[arg(long = "client-timeout", value_name = "TIME,…")]
+    pub client_timeout_ms: Vec<String>,
     /// Most operations in one request: clients pack what waits [default: 1].
     #[arg(long, value_name = "N")]
     pub pack: Option<String>,
@@ -443,6 +447,7 @@ impl RunArgs {
             ("workload", &cell.workload),
             ("load", &self.load),
             ("connections", &cell.connections),
+            ("client_timeout_ms", &cell.client_timeout_ms),
             ("datagram_bytes", &cell.datagram_bytes),
             ("client_site", &cell.client_site),
             ("leader_site", &cell.leader_site),

@@ -30,7 +30,7 @@ use crate::common::clock::wait;
 use crate::common::interrupt::Interrupt;
 use crate::hosts::Agent;
 use crate::hosts::clock::{ClockWatch, EXCHANGE_INTERVAL};
-use crate::plan::{Placement, Schedule};
+use crate::plan::{Failover, Placement, Schedule};
 use crate::trial::Trial;
 
 /// Interval between checks that all replicas are alive.
@@ -51,6 +51,8 @@ pub struct Generators {
     pub audit: Audit,
     placement: Option<Placement>,
     faults: Schedule,
+    /// How their clients notice a failure.
+    pub failover: Failover,
 }
 
 /// The results of all generators.
@@ -76,6 +78,7 @@ impl Generators {
             audit: trial.point.audit(trial.point.warmup(trial.plan.warmup)),
             placement: trial.point.placement.clone(),
             faults: trial.point.faults.clone(),
+            failover: trial.point.failover(),
         }
     }
 
@@ -88,6 +91,7 @@ impl Generators {
             audit: Audit::default(),
             placement: None,
             faults: Schedule::default(),
+            failover: Failover::default(),
         }
     }
 
@@ -109,6 +113,7 @@ impl Generators {
                 spec,
                 audit: self.audit.clone(),
                 portion: Portion::default(),
+                failover: self.failover,
             }
         };
         let mut loads = Vec::from_iter((0..self.count).map(load));

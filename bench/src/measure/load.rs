@@ -36,8 +36,7 @@ pub fn spec(trial: &Trial<'_>) -> Spec {
         length_ns: nanoseconds(fault.duration),
         factor: OVERLOAD,
     });
-    // The links of a study may lose most datagrams, and a client that changes its replica does not learn the outcomes of its writes.
-    let timeout = point.client_timeout().max(if point.is_study() { GIVE_UP } else { Duration::ZERO });
+    let timeout = point.client_timeout();
     // Clients outwait the loss of a majority. Otherwise operations from before the fault would count as failures of an undisturbed system.
     let losses: Duration = point.faults.losses().map(|(fault, _)| fault.duration).sum();
     // No update of a study is due at an edge of the window, so the window has the planned number.

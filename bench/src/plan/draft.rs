@@ -383,7 +383,11 @@ impl DraftCell {
 
 /// The flag that sets a key.
 pub fn flag(key: &str) -> String {
-    if key == "rounds" { "--repeats".to_owned() } else { format!("--{}", key.replace('_', "-")) }
+    match key {
+        "rounds" => "--repeats".to_owned(),
+        "client_timeout_ms" => "--client-timeout".to_owned(),
+        _ => format!("--{}", key.replace('_', "-")),
+    }
 }
 
 /// The key of an option of a system, however its name was typed.

@@ -20,12 +20,14 @@ const PACK_MAX: i64 = 4096;
 const SPIN_US_MAX: i64 = 1000;
 /// Sizes of datagrams, from the least that QUIC needs to what a jumbo frame carries.
 const DATAGRAM_BYTES: (i64, i64) = (1200, 8952);
+/// Timeouts of clients, from the interval in which they are checked to ten minutes.
+const CLIENT_TIMEOUT_MS: (i64, i64) = (10, 600_000);
 /// Load generators per cell.
 const GENERATORS_MAX: i64 = 64;
 
 impl Point {
     /// The keys of a cell besides its name and the tables of switches.
-    pub const KEYS: [&'static str; 27] = [
+    pub const KEYS: [&'static str; 28] = [
         "system",
         "program",
         "replicas",
@@ -39,6 +41,7 @@ impl Point {
         "load",
         "percent_of",
         "connections",
+        "client_timeout_ms",
         "pack",
         "spin_us",
         "datagram_bytes",
@@ -93,6 +96,7 @@ impl Point {
             "load" => self.load = value.word()?,
             "percent_of" => self.percent_of = Some(value.word()?),
             "connections" => self.connections = value.whole((1, CONNECTIONS_MAX.into()))?,
+            "client_timeout_ms" => self.client_timeout_ms = Some(value.whole(CLIENT_TIMEOUT_MS)?),
             "pack" => self.pack = value.whole((1, PACK_MAX))?,
             "spin_us" => self.spin_us = value.whole((0, SPIN_US_MAX))?,
             "datagram_bytes" => self.datagram_bytes = Some(value.whole(DATAGRAM_BYTES)?),

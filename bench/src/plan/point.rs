@@ -26,10 +26,6 @@ use crate::registry::Registry;
 pub(super) const NOT_IN_NAMES: [char; 4] = [' ', ',', '|', '\n'];
 /// Stands for the system's default number of replicas until the point is complete.
 pub(super) const REPLICAS_UNSET: u32 = 0;
-/// The timeout of clients, unless sites need a longer one.
-const TIMEOUT: Duration = Duration::from_secs(1);
-/// The same in runs with faults: a longer timeout would hide how fast a cluster recovers.
-const FAULT_TIMEOUT: Duration = Duration::from_millis(250);
 /// The usual load of the measurement with an overload after a search, as a share of the capacity. Twice this share is offered meanwhile.
 const BEFORE_OVERLOAD: f64 = 0.75;
 /// When the overload begins, and how long it lasts.
@@ -70,6 +66,8 @@ pub struct Point {
     pub objective: Option<Objective>,
     /// Client connections.
     pub connections: u32,
+    /// The timeout of clients; `None` for the one that suits the faults and the distances.
+    pub client_timeout_ms: Option<u64>,
     /// Most operations in one request.
     pub pack: u32,
     /// Microseconds for which idle replicas look for news before they sleep.
@@ -124,12 +122,6 @@ impl Point {
         self.placement.as_ref().map_or(1, |placement| placement.clients.len())
     }
 
-    /// Time without an answer after which a client sends a command again, to another replica.
-    pub fn client_timeout(&self) -> Duration {
-        let usual = if self.faults.is_overload_only() { TIMEOUT } else { FAULT_TIMEOUT };
-        usual.max(self.placement.as_ref().map(Placement::client_timeout).unwrap_or_default())
-    }
-
     /// Whether it measures how a system serves its clients.
     pub fn is_service(&self) -> bool {
         self.has_load() && !self.is_study()
@@ -179,6 +171,7 @@ impl Point {
             percent_of: None,
             objective: None,
             connections: 16,
+            client_timeout_ms: None,
             pack: 1,
             spin_us: 0,
             datagram_bytes: None,
@@ -276,6 +269,7 @@ impl Point {
             .chain(self.machine.switches())
             .chain(self.sites.switches())
             .chain(self.objective.map(|objective| (OBJECTIVE.to_owned(), objective.to_string())))
+            .chain(self.client_timeout_ms.map(|ms| ("client_timeout_ms".to_owned(), ms.to_string())))
             .chain((self.pack > 1).then(|| ("pack".to_owned(), self.pack.to_string())))
             .chain((self.spin_us > 0).then(|| ("spin_us".to_owned(), self.spin_us.to_string())))
             .chain(self.datagram_bytes.map(|bytes| ("datagram_bytes".to_owned(), bytes.to_string())))

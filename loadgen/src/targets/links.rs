@@ -16,7 +16,7 @@ use crate::target::Event;
 /// answers. A dead replica must not delay a client that others would serve, and a distant one must be reached in the end.
 const DIAL_TIMEOUT_MIN: Duration = Duration::from_millis(100);
 /// See [`DIAL_TIMEOUT_MIN`].
-const DIAL_TIMEOUT_MAX: Duration = Duration::from_secs(2);
+pub(super) const DIAL_TIMEOUT_MAX: Duration = Duration::from_secs(2);
 /// A replica is dialled by as many links at once as handshakes of this length fit into the shortest timeout. It is several times what
 /// one takes.
 const HANDSHAKE_TIME: Duration = Duration::from_millis(3);
@@ -61,7 +61,7 @@ pub enum Reach {
 }
 
 impl Reach {
-    fn dial_timeout(self) -> Duration {
+    pub(super) fn dial_timeout(self) -> Duration {
         match self {
             Self::Near => DIAL_TIMEOUT_MIN,
             // The handshake takes one round trip, or two if the replica is busy and verifies the client's address.
@@ -162,8 +162,14 @@ impl<C: Connections> Links<C> {
         self.enqueue(link, place.unwrap_or(next));
     }
 
-    /// Waits for events of the connections and appends them to `events`. Cancel safe.
-    pub(crate) async fn receive(&mut self, events: &mut Vec<Event>) {
+    /// Replaces a connection by a new one to the same replica.
+    pub(crate) fn redial(&mut self, link: usize) {
+        self.redirect(link, Some(self.links[link].place));
+    }
+
+    /// Waits for events of the connections and appends them to `events`, or returns without any at `until_ns`. Cancel safe.
+    pub(crate) async fn receive(&mut self, events: &mut Vec<Event>, until_ns: Option<u64>) {
+        let until_ns = until_ns.unwrap_or(u64::MAX);
         loop {
             if self.next_dial_ns < u64::MAX {
                 self.enqueue_due(monotonic_ns());
@@ -178,7 +184,11 @@ impl<C: Connections> Links<C> {
                 continue;
             }
             let time = u64::try_from(self.connections.time_to_deadline().as_nanos()).unwrap_or(u64::MAX);
-            let wake_ns = monotonic_ns().saturating_add(time).min(self.next_dial_ns);
+            let now_ns = monotonic_ns();
+            if now_ns >= until_ns {
+                return;
+            }
+            let wake_ns = now_ns.saturating_add(time).min(self.next_dial_ns).min(until_ns);
             tokio::select! {
                 biased;
                 () = self.connections.ready() => {}

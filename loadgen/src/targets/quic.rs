@@ -1,5 +1,8 @@
 //! The laboratory's replicas over QUIC.
 
+mod keepalive;
+mod standby;
+
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
@@ -10,7 +13,10 @@ use rustc_hash::FxHashMap;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
+use self::keepalive::Keepalive;
+use self::standby::Standby;
 use super::links::{Connections, Links, Reach, Redial};
+use crate::clock::monotonic_ns;
 use crate::driver::Retry;
 use crate::target::{Event, Target};
 
@@ -18,6 +24,8 @@ use crate::target::{Event, Target};
 #[derive(Debug)]
 pub struct Quic {
     links: Links<Wires>,
+    /// `None` if each client has a single connection.
+    standby: Option<Box<Standby>>,
 }
 
 impl Quic {
@@ -34,7 +42,27 @@ impl Quic {
     ) -> io::Result<Self> {
         let places = replicas.len();
         let wires = Wires::new(endpoint, replicas, links)?;
-        Ok(Self { links: Links::start(wires, places, links, Redial::Next, reach)? })
+        Ok(Self { links: Links::start(wires, places, links, Redial::Next, reach)?, standby: None })
+    }
+
+    /// The same for clients that also keep a connection to every other replica, to change to it at once.
+    #[doc(hidden)]
+    pub fn start_with_standby(
+        endpoint: ClientEndpoint,
+        replicas: Vec<NodeId>,
+        links: usize,
+        reach: Reach,
+    ) -> io::Result<Self> {
+        let places = replicas.len();
+        let standby = Some(Box::new(Standby::new(replicas.clone(), links, reach, monotonic_ns())));
+        let wires = Wires::new(endpoint, replicas, links * places)?;
+        Ok(Self { links: Links::start(wires, places, links * places, Redial::Same, reach)?, standby })
+    }
+
+    /// Leaves a replica that acknowledges nothing, without waiting for a timeout.
+    #[doc(hidden)]
+    pub fn keep_alive(&mut self) {
+        self.links.connections.keep_alive();
     }
 }
 
@@ -44,21 +72,36 @@ impl Target for Quic {
     }
 
     fn links(&self) -> usize {
-        self.links.len()
+        self.standby.as_ref().map_or(self.links.len(), |standby| standby.clients())
     }
 
     fn send(&mut self, link: usize, request: Request) {
+        let link = self.standby.as_mut().map_or(link, |standby| standby.ask(link));
         self.links.connections.send(link, |sink| request.encode(sink));
     }
 
     fn redirect(&mut self, link: usize, leader: Option<NodeId>) {
         let replicas = &self.links.connections.replicas;
         let place = leader.and_then(|leader| replicas.iter().position(|replica| *replica == leader));
-        self.links.redirect(link, place);
+        let Some(standby) = &mut self.standby else { return self.links.redirect(link, place) };
+        standby.redirect(link, place, monotonic_ns());
+        standby.redials.drain(..).for_each(|link| self.links.redial(link));
     }
 
     async fn receive(&mut self, events: &mut Vec<Event>) {
-        self.links.receive(events).await;
+        let Some(standby) = &mut self.standby else { return self.links.receive(events, None).await };
+        let mut received = Vec::new();
+        while standby.events.is_empty() {
+            self.links.receive(&mut received, standby.deadline_ns).await;
+            for event in received.drain(..) {
+                if let Event::Up { link } = event {
+                    self.links.connections.subscribe(link);
+                }
+                standby.note(event);
+            }
+            standby.advance(monotonic_ns());
+        }
+        events.append(&mut standby.events);
     }
 }
 
@@ -73,6 +116,7 @@ pub(super) struct Wires {
     present: Vec<Option<LinkId>>,
     links: FxHashMap<LinkId, usize>,
     arrived: Vec<ClientEvent>,
+    keepalive: Option<Keepalive>,
 }
 
 impl Wires {
@@ -84,15 +128,39 @@ impl Wires {
         let register = || AsyncFd::with_interest(endpoint.as_fd().try_clone_to_owned()?, Interest::READABLE);
         let socket = endpoint.port().is_none().then(register).transpose()?;
         let (present, links) = (vec![None; links], FxHashMap::default());
-        Ok(Self { endpoint, replicas, socket, present, links, arrived: Vec::new() })
+        Ok(Self { endpoint, replicas, socket, present, links, arrived: Vec::new(), keepalive: None })
+    }
+
+    pub(super) fn keep_alive(&mut self) {
+        self.keepalive.get_or_insert_default();
+    }
+
+    /// Asks the replica to say when it becomes the leader, by an empty frame.
+    fn subscribe(&mut self, link: usize) {
+        self.send(link, |_| {});
+        self.expect_nothing(link);
     }
 
     /// Queues a frame on a link. If there is no connection or no room, the frame is lost until the driver's timeout.
     pub(super) fn send(&mut self, link: usize, encode: impl FnOnce(&mut FrameSink<'_>)) {
         let sent =
             self.present[link].ok_or(Dropped::NotConnected).and_then(|id| self.endpoint.send(id, encode));
-        if let Err(reason) = sent {
-            tracing::debug!(link, %reason, "request not sent");
+        match sent {
+            Ok(()) => self.keepalive.iter_mut().for_each(|keepalive| keepalive.watch(link)),
+            Err(reason) => tracing::debug!(link, %reason, "request not sent"),
+        }
+    }
+
+    fn expect_nothing(&mut self, link: usize) {
+        self.keepalive.iter_mut().for_each(|keepalive| keepalive.forget(link));
+    }
+
+    /// Ends the connections whose replicas acknowledge nothing.
+    fn end_silent(&mut self, events: &mut Vec<Event>) {
+        let Some(keepalive) = &mut self.keepalive else { return };
+        for link in keepalive.check(monotonic_ns(), |link| self.endpoint.ping(self.present[link]?)) {
+            self.hang_up(link);
+            events.push(Event::Down { link });
         }
     }
 
@@ -100,6 +168,7 @@ impl Wires {
     fn remove(&mut self, id: LinkId) -> Option<usize> {
         let link = self.links.remove(&id)?;
         self.present[link] = None;
+        self.expect_nothing(link);
         Some(link)
     }
 }
@@ -130,7 +199,10 @@ impl Connections for Wires {
         for event in arrived.drain(..) {
             match event {
                 ClientEvent::Frame { from, frame } => {
-                    events.extend(self.links.get(&from).map(|link| Event::Frame { link: *link, frame }));
+                    if let Some(&link) = self.links.get(&from) {
+                        self.expect_nothing(link);
+                        events.push(Event::Frame { link, frame });
+                    }
                 }
                 ClientEvent::Up(id) => {
                     events.extend(self.links.get(&id).map(|link| Event::Up { link: *link }))
@@ -142,10 +214,13 @@ impl Connections for Wires {
             }
         }
         self.arrived = arrived;
+        self.end_silent(events);
     }
 
     fn time_to_deadline(&self) -> Duration {
-        self.endpoint.time_to_deadline()
+        let ping_ns = self.keepalive.as_ref().and_then(Keepalive::deadline_ns);
+        let to_ping = ping_ns.map(|at_ns| Duration::from_nanos(at_ns.saturating_sub(monotonic_ns())));
+        self.endpoint.time_to_deadline().min(to_ping.unwrap_or(Duration::MAX))
     }
 
     async fn ready(&mut self) {

@@ -105,6 +105,12 @@ impl<P: Prove> Voting<P> {
         })
     }
 
+    /// Leaves a replica that acknowledges nothing, without waiting for a timeout.
+    #[doc(hidden)]
+    pub fn keep_alive(&mut self) {
+        self.links.connections.keep_alive();
+    }
+
     /// Index of the only replica that gets the request; `None` if it goes to all replicas.
     fn receiver(&mut self, link: usize, request: &Request) -> Option<usize> {
         let (Request::Write(batch) | Request::Read(batch)) = request;
@@ -215,7 +221,7 @@ impl<P: Prove> Target for Voting<P> {
 
     async fn receive(&mut self, events: &mut Vec<Event>) {
         while self.output.is_empty() {
-            self.links.receive(&mut self.received).await;
+            self.links.receive(&mut self.received, None).await;
             let mut received = std::mem::take(&mut self.received);
             received.drain(..).for_each(|event| self.on_event(event));
             self.received = received;

@@ -67,6 +67,8 @@ struct Route {
 struct Connection {
     /// The client, by its position in the roster.
     owner: usize,
+    /// Whether the client is told when this replica becomes the leader.
+    is_subscribed: bool,
     answers: AnswerBuilder,
     /// Bytes of its complete frames in this burst.
     framed_bytes: usize,
@@ -91,13 +93,31 @@ impl Clients {
 
     /// The client at position `owner` of the roster has connected.
     pub(crate) fn connect(&mut self, client: LinkId, owner: usize) {
-        self.connections.insert(client, Connection { owner, answers: AnswerBuilder::new(), framed_bytes: 0 });
+        self.connections.insert(
+            client,
+            Connection { owner, is_subscribed: false, answers: AnswerBuilder::new(), framed_bytes: 0 },
+        );
         self.by_owner.entry(owner).or_default().insert(client);
     }
 
     pub(crate) fn disconnect(&mut self, client: LinkId) {
         if let Some(Connection { owner, .. }) = self.connections.remove(&client) {
             self.by_owner.entry(owner).or_default().remove(&client);
+        }
+    }
+
+    /// The client wants to know when this replica becomes the leader.
+    pub(crate) fn subscribe(&mut self, client: LinkId) {
+        self.connections.entry(client).and_modify(|connection| connection.is_subscribed = true);
+    }
+
+    /// Tells the subscribers that this replica has become the leader.
+    pub(crate) fn announce(&mut self, leader: NodeId) {
+        let subscribed = self.connections.iter().filter(|(_, connection)| connection.is_subscribed);
+        for client in Vec::from_iter(subscribed.map(|(client, _)| *client)) {
+            if let Some(answer) = self.builder(client, 64) {
+                answer.moved(Some(leader));
+            }
         }
     }
 

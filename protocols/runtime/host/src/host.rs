@@ -181,6 +181,8 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
                     self.endpoint.reject_peer(from);
                 }
             },
+            // An empty frame is a subscription. It also opens the stream, without which a client can be sent nothing.
+            Arrival::Client { from, frame } if frame.is_empty() => self.clients.subscribe(from),
             Arrival::Client { from, frame } => return self.decode_request(from, frame),
             Arrival::ClientUp { client, index } => self.clients.connect(client, index),
             Arrival::ClientDown(client) => self.clients.disconnect(client),
@@ -231,6 +233,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
         self.observations.note_holdings(driver.take_holdings(), awaited);
         self.observations.note_durable(driver.durable(), now);
         self.clients.note_queues(|client| self.endpoint.queued_bytes(client));
+        let elected_before = self.counts.elected;
         let Self { counts, observations, tracer, .. } = self;
         let served = self.replica.serve(clock::now, &mut self.clients, |news, _| {
             count(counts, &news);
@@ -242,6 +245,9 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             }
         });
         served.context("a snapshot cannot be restored")?;
+        if self.counts.elected > elected_before && self.replica.leads() {
+            self.clients.announce(self.endpoint.node());
+        }
         let mut answered_at = None;
         for (client, frame) in self.clients.take_frames() {
             self.tracer.answered(&frame, *answered_at.get_or_insert_with(clock::now));

@@ -107,6 +107,14 @@ impl ClientEndpoint {
         self.network.push(Some(link), Lane::Control, encode)
     }
 
+    /// Asks the replica for an acknowledgement. Returns the datagrams that it has sent on this connection, and the round-trip time.
+    #[doc(hidden)]
+    pub fn ping(&mut self, link: LinkId) -> Option<(u64, Duration)> {
+        let quic = &mut self.network.get(link)?.quic;
+        quic.ping();
+        Some((quic.stats().udp_rx.datagrams, quic.rtt()))
+    }
+
     /// Appends what has arrived to `events`. Never waits.
     pub fn receive(&mut self, events: &mut Vec<ClientEvent>) {
         self.network.receive();
