@@ -231,6 +231,7 @@ fn explain(
         response_ns: &outcome.recorder.total().response,
         generators: &outcome.traces,
         replicas: &traces.into_iter().map(traced).collect::<Vec<_>>(),
+        healed_ns: strikes.iter().filter_map(|strike| strike.until_ns).collect(),
         awaited_peers: trial.point.awaited_peers(),
         distances: &Distances::of(trial.point, strikes),
         are_answers_counted: trial.point.system.about().tolerates_byzantine,

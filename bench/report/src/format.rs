@@ -20,6 +20,7 @@ pub(crate) mod memory;
 pub mod metrics;
 pub mod numbers;
 pub(crate) mod operations;
+pub(crate) mod outage;
 pub(crate) mod output;
 pub mod place;
 pub(crate) mod prediction;

@@ -11,6 +11,7 @@ pub use crate::format::{
     lines::TableLine,
     memory::MemoryReading,
     operations::{Kind, Outcome, Sample, Sampled},
+    outage::Outage,
     prediction::{Bottleneck, Prediction, ReplicaUse, Resource},
     run_dir::{
         compressed::compress,

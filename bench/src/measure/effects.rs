@@ -38,6 +38,23 @@ pub fn outage(recorder: &Recorder, kind: Loop) -> Option<FaultEffect> {
     Trace::of(recorder, kind).outage()
 }
 
+/// The longest time without an answer after each fault.
+pub fn silences(
+    strikes: &[Strike],
+    recorder: &Recorder,
+) -> impl Iterator<Item = Option<std::ops::Range<u64>>> {
+    let spans = strikes.iter().map(|strike| span(strike, strikes, recorder.window()));
+    spans.map(|span| span.map(|(at_ns, until_ns)| recorder.answers().longest_silence(at_ns, until_ns)))
+}
+
+/// The time in which the effects of a fault are counted; `None` if it did not strike in the window, which may have been cut short.
+fn span(strike: &Strike, all: &[Strike], window: Window) -> Option<(u64, u64)> {
+    let later =
+        all.iter().filter(|other| other.fault.start >= strike.fault.end() && other.at_ns > strike.at_ns);
+    let horizon_ns = later.filter_map(|other| other.at_ns).min().unwrap_or(window.end_ns);
+    strike.at_ns.filter(|at_ns| window.contains(*at_ns)).map(|at_ns| (at_ns, horizon_ns))
+}
+
 /// Whole slices before the first strike; all of them if there is none.
 pub fn undisturbed_slices(strikes: &[Strike], recorder: &Recorder) -> usize {
     let window = recorder.window();
@@ -108,21 +125,16 @@ impl<'a> Trace<'a> {
 
     fn effects(&self, strikes: &[Strike]) -> Vec<FaultEffect> {
         let first_ns = strikes.iter().filter_map(|strike| strike.at_ns).min();
-        let horizon_ns = |strike: &Strike| {
-            let later = strikes
-                .iter()
-                .filter(|other| other.fault.start >= strike.fault.end() && other.at_ns > strike.at_ns);
-            later.filter_map(|other| other.at_ns).min().unwrap_or(self.window.end_ns)
-        };
-        strikes.iter().map(|strike| self.effect(strike, first_ns, horizon_ns(strike))).collect()
+        strikes
+            .iter()
+            .map(|strike| self.effect(strike, first_ns, span(strike, strikes, self.window)))
+            .collect()
     }
 
     /// `first_ns` is the time of the first strike.
-    fn effect(&self, strike: &Strike, first_ns: Option<u64>, horizon_ns: u64) -> FaultEffect {
+    fn effect(&self, strike: &Strike, first_ns: Option<u64>, span: Option<(u64, u64)>) -> FaultEffect {
         let shares = first_ns.and_then(|first_ns| Some(self.shares(first_ns, self.usual(first_ns)?)));
         let since_start = |at_ns: u64| at_ns.saturating_sub(self.window.start_ns);
-        // A window that was cut short ends before later strikes.
-        let span = strike.at_ns.filter(|at_ns| self.window.contains(*at_ns)).map(|at_ns| (at_ns, horizon_ns));
         FaultEffect {
             kind: strike.fault.kind.to_string(),
             due_ns: u64::try_from(strike.fault.start.as_nanos()).unwrap_or(u64::MAX),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Recorder;
-use qlab_report::internal::{Added, AtSite, MemoryReading, Sample};
+use qlab_report::internal::{Added, AtSite, MemoryReading, Outage, Sample};
 use qlab_report::quantiles::{is_known, samples};
 use qlab_report::tail::Course;
 use qlab_report::{
@@ -17,7 +17,7 @@ use qlab_system::Counter;
 
 use crate::cluster::used::Used;
 use crate::common::clock::milliseconds;
-use crate::measure::effects::{Loop, effects, outage};
+use crate::measure::effects::{Loop, effects, outage, silences};
 use crate::measure::expected::{expected_cost, expected_latency};
 use crate::measure::validity::{Facts, validity};
 use crate::measure::{Measurement, sites};
@@ -61,6 +61,10 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let [read_ns, write_ns] = sites::reads_and_writes(recorder, cell.operations_per_request);
     AtSite::store(&sites::figures(point, measured), &mut cell);
     Added { read_ns, write_ns, server: measured.claims.server }.store(&mut cell);
+    let lost = if survivors.is_some() { sites::lost(point) } else { Vec::new() };
+    for (fault, silence) in silences(&measured.strikes, survivors.as_ref().unwrap_or(recorder)).enumerate() {
+        Outage::store(&mut cell, fault, sites::client_ns(measured, silence, |site| !lost.contains(&site)));
+    }
     measured.prediction.iter().for_each(|prediction| prediction.store(&mut cell));
     if cell.failed() > 0 {
         let slices = slices(&cell, recorder);

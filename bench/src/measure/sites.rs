@@ -3,6 +3,8 @@
 //! For the loss of a site, each other site has its longest time without an answer, and its latency in the last third of the loss. The
 //! clients of the lost site finish the operations that they have begun, so that these can be judged.
 
+use std::ops::Range;
+
 use qlab_loadgen::clock::nanoseconds;
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Recorder;
@@ -64,11 +66,26 @@ pub(super) fn leader(measured: &Measurement) -> Option<usize> {
 
 /// The measurements of the sites that no fault takes; `None` if no site is lost, or each at some time.
 pub(super) fn survivors(point: &Point, measured: &Measurement) -> Option<Recorder> {
-    let placement = point.placement.as_ref()?;
-    let lost = Vec::from_iter(point.faults.losses().flat_map(|(_, site)| placement.clients_at(site)));
+    let lost = lost(point);
     let left =
         measured.by_site.iter().enumerate().filter(|(site, _)| !lost.is_empty() && !lost.contains(site));
     together(left.map(|(_, recorder)| recorder))
+}
+
+/// The sites of clients that a fault takes.
+pub(super) fn lost(point: &Point) -> Vec<usize> {
+    let Some(placement) = &point.placement else { return Vec::new() };
+    point.faults.losses().flat_map(|(_, site)| placement.clients_at(site)).collect()
+}
+
+/// The part of a silence that is due to the clients at some sites. Load generators have the sites in turn.
+pub(super) fn client_ns(
+    measured: &Measurement,
+    silence: Option<Range<u64>>,
+    has_site: impl Fn(usize) -> bool,
+) -> Option<u64> {
+    let sites = measured.by_site.len().max(1);
+    measured.explained.as_ref()?.arrivals.client_ns(&silence?, |generator| has_site(generator % sites))
 }
 
 /// What a fault did to the clients at `site`, if it is the loss of a site.
@@ -90,11 +107,13 @@ fn loss(strike: &Strike, site: usize, placement: &Placement, measured: &Measurem
     }
     let end_ns = window.end_ns.min(window.start_ns + nanoseconds(fault.end()));
     let at_ns = strike.at_ns.filter(|at_ns| !is_lost && *at_ns < end_ns);
+    let silence = at_ns.map(|at_ns| recorder.answers().longest_silence(at_ns, end_ns));
     Some(SiteLoss {
         lost_site: lost.to_owned(),
         is_lost,
         leader_site: strike.leader_after.map(|leader| placement.replicas[leader].clone()),
-        unavailable_ns: at_ns.map(|at_ns| recorder.answers().longest_silence_ns(at_ns, end_ns)),
+        unavailable_ns: silence.as_ref().map(|silence| silence.end - silence.start),
+        client_ns: client_ns(measured, silence, |other| other == site),
         after_ns: Quantiles::of_samples(
             &after,
             samples(after.len(), measured.outcome.counters.operations_per_request()),

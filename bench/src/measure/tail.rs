@@ -7,6 +7,7 @@
 
 mod causes;
 mod distances;
+mod outage;
 
 use std::collections::HashMap;
 
@@ -20,6 +21,7 @@ use qlab_trace::{CommandId, StallKind};
 
 use self::causes::{Cluster, Timeline, Way};
 pub use self::distances::Distances;
+use self::outage::{Arrivals, Life};
 
 /// Most marks of one kind in a course; the longest are kept.
 const MARKS_MAX: usize = 12;
@@ -47,6 +49,8 @@ pub struct Traces<'a> {
     pub generators: &'a [GeneratorTrace],
     /// Those of the replicas that ran at the end.
     pub replicas: &'a [Traced],
+    /// When each fault ended.
+    pub healed_ns: Vec<u64>,
     /// Number of peers that a replica waits for before it answers.
     pub awaited_peers: usize,
     /// The times that datagrams take in any case.
@@ -63,6 +67,8 @@ pub struct Explained {
     pub tail: Option<Tail>,
     /// What happened when, without the names of its row.
     pub course: Course,
+    /// For the parts of outages.
+    pub arrivals: Arrivals,
 }
 
 impl Traces<'_> {
@@ -75,11 +81,19 @@ impl Traces<'_> {
             marks: self.marks(),
             ..Course::default()
         };
-        Explained { tail: self.tail(), course }
+        let life = |replica: &Traced| Life {
+            traced_since_ns: replica.trace.since_ns.wrapping_sub(replica.ahead_ns),
+            elections_ns: elections_ns(replica).collect(),
+        };
+        let arrivals = Arrivals {
+            ways: self.ways(),
+            replicas: self.replicas.iter().map(life).collect(),
+            healed_ns: self.healed_ns.clone(),
+        };
+        Explained { tail: self.tail(&arrivals.ways), course, arrivals }
     }
 
-    fn tail(&self) -> Option<Tail> {
-        let ways = self.ways();
+    fn tail(&self, ways: &[Way]) -> Option<Tail> {
         if !is_known(self.response_ns.len(), 990) {
             return None;
         }

@@ -75,8 +75,12 @@ impl Quantity {
             Source::Share(read) => read(round).map(|(part, whole)| part as f64 / whole as f64),
             Source::Quantile(read, per_mille) => quantile(&read(round), per_mille).map(|ns| ns as f64),
             Source::Fault(applies, read) => {
-                let faults = chosen.map_or(Some(&cell.faults[..]), |place| cell.faults.get(place..=place))?;
-                let values = faults.iter().filter(|it| applies(it)).map(|it| it.at_ns.and(read(it, cell)));
+                let faults = cell
+                    .faults
+                    .iter()
+                    .enumerate()
+                    .filter(|(at, it)| chosen.is_none_or(|place| place == *at) && applies(it));
+                let values = faults.map(|(at, it)| it.at_ns.and(read(cell, at)));
                 let worst = if self.better() == Better::More { f64::min } else { f64::max };
                 values.collect::<Option<Vec<u64>>>()?.into_iter().map(|value| value as f64).reduce(worst)
             }

@@ -75,7 +75,7 @@ impl Added {
 
 /// Whether a key of [`Cell::counters`] names a counter of a protocol.
 pub(crate) fn is_counter(key: &str) -> bool {
-    split(key).is_none()
+    split(key).is_none() && !key.starts_with(super::outage::PREFIX)
 }
 
 fn split(key: &str) -> Option<(&str, &str)> {

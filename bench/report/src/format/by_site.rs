@@ -40,6 +40,9 @@ pub struct SiteLoss {
     pub leader_site: Option<String>,
     /// The longest time without an answer during the loss.
     pub unavailable_ns: Option<u64>,
+    /// The clients' part of that time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_ns: Option<u64>,
     /// The response times of the operations that were due in the last third of the loss; none if nothing was answered then.
     pub after_ns: Quantiles,
 }

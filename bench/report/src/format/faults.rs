@@ -5,6 +5,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 pub use super::fault_effect::{FaultEffect, OUTAGE, OVERLOAD_KIND, TRANSFER_LEADER};
+use super::outage::Outage;
 use crate::{Cell, CellKey, Slice};
 
 /// One line of `faults.csv`.
@@ -107,14 +108,17 @@ pub fn read_faults(input: impl io::Read) -> Result<Vec<FaultRow>, csv::Error> {
     csv::Reader::from_reader(input).deserialize().collect()
 }
 
-/// Adds the faults to their cells.
-pub(crate) fn attach(cells: &mut [Cell], rows: Vec<FaultRow>) {
-    for row in rows {
+/// Adds the faults in the contents of `faults.csv` to their cells.
+pub(crate) fn attach(cells: &mut [Cell], contents: &[u8]) -> Result<(), csv::Error> {
+    let outages = csv::Reader::from_reader(contents).into_deserialize::<Outage>();
+    for (row, outage) in read_faults(contents)?.into_iter().zip(outages) {
         let key = row.key();
         if let Some(cell) = cells.iter_mut().find(|cell| cell.key() == key) {
+            Outage::store(cell, cell.faults.len(), outage?.client_ns);
             cell.faults.push(row.into_effect());
         }
     }
+    Ok(())
 }
 
 /// Attributes the failed operations of a cell to its faults. `slices` are those of the cell.
@@ -165,11 +169,11 @@ mod tests {
         let missed = FaultEffect { node: None, at_ns: None, until_ns: None, recovered_ns: None, ..fault() };
         let mut first = cell();
         first.faults = vec![FaultEffect { answered: Some(7), successor: Some(2), ..fault() }, missed];
+        Outage::store(&mut first, 0, Some(5));
         let mut csv = csv::Writer::from_writer(Vec::new());
-        FaultRow::of(&first).iter().for_each(|row| csv.serialize(row).unwrap());
-        let rows = read_faults(&csv.into_inner().unwrap()[..]).unwrap();
+        FaultRow::of(&first).iter().zip(Outage::all(&first)).for_each(|row| csv.serialize(row).unwrap());
         let mut cells = [crate::testing::cell_of("paxos", 1, 1.0), cell()];
-        attach(&mut cells, rows);
+        attach(&mut cells, &csv.into_inner().unwrap()).unwrap();
         assert!(cells[0].faults.is_empty());
         assert_eq!(cells[1], first);
     }

@@ -198,6 +198,8 @@ metrics! {
     STRUCK_AT = derived("struck_at", Nanoseconds, "time of the fault in the window", "at");
     VICTIM = derived("victim", Text, "the replica that it struck in each round; `0→1` is a transfer of leadership or a replacement", "replica");
     UNAVAILABLE = derived("unavailable", Nanoseconds, "the longest time without an answer after the fault", "unavailable");
+    PROTOCOL_PART = derived("unavailable_protocol", Nanoseconds, "the part of `unavailable` in which replicas elected a leader, restarted, or worked on a request", "protocol's\npart");
+    CLIENT_PART = derived("unavailable_client", Nanoseconds, "the rest of `unavailable`: until a request reached a replica that could serve it", "clients'\npart");
     DEGRADED = derived("degraded", Nanoseconds, "the time with less than half of the throughput before the first fault", "below half");
     RECOVERED = derived("recovered", Nanoseconds, "from the fault until the start of the first 100 ms with normal throughput; a burst of late answers can make it shorter than `unavailable`", "recovered");
     MEANWHILE = derived("meanwhile", PerSecond, "operations answered until the fault was over", "meanwhile\n/s");

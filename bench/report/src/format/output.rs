@@ -8,6 +8,7 @@ use crate::format::{
     added::{Added, is_counter},
     by_site::AtSite,
     cell::{Cell, UNKNOWN_DURABILITY},
+    outage::Outage,
     prediction::Prediction,
 };
 
@@ -41,6 +42,8 @@ struct Printed {
     added: Added,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     by_site: Vec<AtSite>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    outages: Vec<Outage>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     predicted: bool,
     #[serde(flatten)]
@@ -54,6 +57,7 @@ impl Printed {
             cell: cell.clone(),
             added,
             by_site: AtSite::of(cell),
+            outages: Outage::all(cell).collect(),
             predicted: prediction.is_some(),
             prediction,
         };
@@ -64,9 +68,12 @@ impl Printed {
 }
 
 fn parsed<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Cell>, D::Error> {
-    let whole = |Printed { mut cell, added, by_site, predicted, prediction }| {
+    let whole = |Printed { mut cell, added, by_site, outages, predicted, prediction }| {
         added.store(&mut cell);
         AtSite::store(&by_site, &mut cell);
+        for (fault, outage) in outages.into_iter().enumerate() {
+            Outage::store(&mut cell, fault, outage.client_ns);
+        }
         if predicted {
             let invalid =
                 || serde::de::Error::custom("a predicted row needs a valid cluster, use and bottleneck");

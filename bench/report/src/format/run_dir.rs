@@ -164,8 +164,8 @@ impl Run {
     fn with_rows(dir: &Path, manifest: Manifest) -> Result<Self, RunError> {
         let cells = cells_of(dir, &manifest)?;
         let mut run = Self { dir: dir.to_owned(), manifest, cells };
-        let faults = run.faults()?;
-        attach(&mut run.cells, faults);
+        let path = dir.join(FAULTS_FILE);
+        attach(&mut run.cells, &read_if_exists(&path)?.unwrap_or_default()).map_err(csv_error(&path))?;
         let has_failures = |cell: &Cell| cell.failed() > 0 && !cell.faults.is_empty();
         let slices = if run.cells.iter().any(has_failures) { run.slices()? } else { Vec::new() };
         for cell in run.cells.iter_mut().filter(|cell| has_failures(cell)) {

@@ -68,9 +68,9 @@ pub enum Cause {
     Processor,
     /// A replica made or restored a snapshot. Writing it counts as `disk`.
     Snapshot,
-    /// No stall explains the wait, and replicas elected a leader before the answer.
+    /// No stall explains the wait, and replicas were electing a leader.
     Election,
-    /// The client had to send the request again, without an election.
+    /// The client had to send the request again, or had not yet found the new leader.
     Retry,
     /// A replica read no requests, because too many were in progress.
     Backlog,

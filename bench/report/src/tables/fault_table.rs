@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use crate::analysis::objective::Objective;
 use crate::format::{
     metrics::{
-        CAUGHT_UP, CELL, DEGRADED, FAULT, MEANWHILE, Metric, P99_BEFORE, P99_MEANWHILE, RECOVERED, STRUCK_AT,
-        SYSTEM, UNAVAILABLE, VICTIM,
+        CAUGHT_UP, CELL, CLIENT_PART, DEGRADED, FAULT, MEANWHILE, Metric, P99_BEFORE, P99_MEANWHILE,
+        PROTOCOL_PART, RECOVERED, STRUCK_AT, SYSTEM, UNAVAILABLE, VICTIM,
     },
     numbers::{ABSENT, count, nanoseconds, range},
+    outage::Outage,
 };
 use crate::tables::{
     layout::{Entry, Layout, number, word},
@@ -37,7 +38,16 @@ pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
     let repeats = faults.values().map(Vec::len).max()?;
     let of_repeats =
         if repeats == 1 { String::new() } else { format!(", median and min–max of {repeats} repeats") };
-    let mut metrics = vec![CELL, SYSTEM, FAULT, STRUCK_AT, VICTIM, UNAVAILABLE, DEGRADED, RECOVERED];
+    let mut metrics = vec![CELL, SYSTEM, FAULT, STRUCK_AT, VICTIM, UNAVAILABLE];
+    let is_divided =
+        faults.values().flatten().flat_map(|(_, row)| Outage::all(row)).any(|it| it.client_ns.is_some());
+    metrics.extend([PROTOCOL_PART, CLIENT_PART].into_iter().filter(|_| is_divided));
+    metrics.extend([DEGRADED, RECOVERED]);
+    let parts = if is_divided {
+        "clients' part: until a request reached a replica that could serve it; "
+    } else {
+        ""
+    };
     // Runs of format 1 may lack this.
     let has_rate = faults.values().flatten().any(|(fault, _)| fault.answered.is_some());
     metrics.extend(has_rate.then_some(MEANWHILE));
@@ -57,20 +67,23 @@ pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
         if has_rate { "; meanwhile: throughput from when it struck until it was over" } else { "" };
     let rows = faults.iter().map(|(key, repeats)| entries(*key, repeats, &metrics)).collect();
     let caption = format!(
-        "{transfers}unavailable: longest time without an answer; below half, recovered: against the throughput before the first \
+        "{transfers}unavailable: longest time without an answer; {parts}below half, recovered: against the throughput before the first \
          fault{meanwhile}{changes}{of_repeats}"
     );
     let failed = faults.values().map(|repeats| repeats.iter().map(|(fault, _)| fault.failed).sum());
     Some(MetricTable::new(metrics, rows, caption, failed))
 }
 
-fn entries((cell, system, _): Key<'_>, repeats: &[Repeat<'_>], metrics: &[Metric]) -> Vec<Entry> {
+fn entries((cell, system, place): Key<'_>, repeats: &[Repeat<'_>], metrics: &[Metric]) -> Vec<Entry> {
     let nodes: Vec<String> = repeats.iter().map(|(fault, _)| replica(fault)).collect();
     // Without answers before the first fault, there is no throughput to recover to. An overload needs none.
     let can_recover = |(fault, _): &Repeat<'_>| {
         fault.at_ns.is_some() && (fault.degraded_ns.is_some() || fault.kind == OVERLOAD_KIND)
     };
     let unrecovered = if repeats.iter().any(can_recover) { "not" } else { ABSENT };
+    let part = |of: fn(Outage) -> Option<u64>| {
+        spread(repeats, |(_, row)| of(Outage::of(row, place)).map(|ns| ns as f64), nanoseconds, ABSENT)
+    };
     let all = [
         (CELL, word(cell)),
         (SYSTEM, word(system)),
@@ -78,6 +91,8 @@ fn entries((cell, system, _): Key<'_>, repeats: &[Repeat<'_>], metrics: &[Metric
         (STRUCK_AT, time(repeats, |fault| fault.at_ns, "missed")),
         (VICTIM, number(nodes.join(" "))),
         (UNAVAILABLE, time(repeats, |fault| fault.unavailable_ns, ABSENT)),
+        (PROTOCOL_PART, part(|outage| outage.protocol_ns)),
+        (CLIENT_PART, part(|outage| outage.client_ns)),
         (DEGRADED, time(repeats, |fault| fault.degraded_ns, ABSENT)),
         (RECOVERED, time(repeats, |fault| fault.recovered_ns, unrecovered)),
         (MEANWHILE, spread(repeats, |(fault, row)| fault.answered_per_s(row.measure_ms), count, ABSENT)),

@@ -7,6 +7,7 @@ use crate::format::{
     by_site::{AtSite, SiteLoss},
     metrics::{self, CLIENT_SITE, LEADER_SITE, Metric, SYSTEM, headings},
     numbers::{ABSENT, nanoseconds, or_absent},
+    outage::Outage,
 };
 use crate::tables::layout::{Entry, Layout, number, word};
 use crate::{Cell, Validity};
@@ -21,8 +22,10 @@ const LATENCIES: [Figure<AtSite>; 6] = [
     (metrics::WRITE_P50, |it| it.write_ns.p50),
     (metrics::WRITE_P99, |it| it.write_ns.p99),
 ];
-const EFFECTS: [Figure<SiteLoss>; 3] = [
+const EFFECTS: [Figure<SiteLoss>; 5] = [
     (metrics::UNAVAILABLE, |it| it.unavailable_ns),
+    (metrics::PROTOCOL_PART, |it| Outage::new(it.unavailable_ns, it.client_ns).protocol_ns),
+    (metrics::CLIENT_PART, |it| it.client_ns),
     (metrics::P50_AFTER, |it| it.after_ns.p50),
     (metrics::P99_AFTER, |it| it.after_ns.p99),
 ];
@@ -68,11 +71,12 @@ fn losses(all: &[Sited<'_>]) -> Option<Layout> {
             for (site, at) in row.sites().iter().enumerate().filter(|(_, at)| is_left(at)) {
                 let mut times =
                     EFFECTS.map(|(_, figure)| time(row.at(site, |it| figure(it.losses.get(place)?))));
+                let [.., p50, _] = &mut times;
                 let losses = row.rounds.iter().filter_map(|sites| sites.get(site)?.losses.get(place));
                 match (losses.filter(|it| it.after_ns.max.is_none()).count(), row.rounds.len()) {
                     (0, _) => {}
-                    (outages, rounds) if outages == rounds => times[1] = number("outage"),
-                    (outages, rounds) => times[1] = number(format!("outage in {outages} of {rounds}")),
+                    (outages, rounds) if outages == rounds => *p50 = number("outage"),
+                    (outages, rounds) => *p50 = number(format!("outage in {outages} of {rounds}")),
                 }
                 lines.push(
                     [&names(row)[..], &[&loss.lost_site, &leaders, &at.site].map(word), &times].concat(),
@@ -80,7 +84,8 @@ fn losses(all: &[Sited<'_>]) -> Option<Layout> {
             }
         }
     }
-    let columns = [[metrics::LOST_SITE, metrics::LEADER_AFTER, CLIENT_SITE], EFFECTS.map(|it| it.0)].concat();
+    let columns =
+        [&[metrics::LOST_SITE, metrics::LEADER_AFTER, CLIENT_SITE][..], &EFFECTS.map(|it| it.0)].concat();
     table(
         &columns,
         lines,

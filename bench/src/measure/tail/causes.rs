@@ -82,6 +82,10 @@ impl Way {
         self.at_ns[2]
     }
 
+    pub(super) const fn completed_ns(&self) -> u64 {
+        self.at_ns[7]
+    }
+
     pub(super) fn stages(&self) -> Stages {
         let [generator, there, batch, journal, quorum, execution, back] =
             self.spans().map(|it| it.end - it.start);
@@ -150,8 +154,10 @@ impl Cluster {
     pub(super) fn blame(&self, way: &Way, flight: Flight, times_ns: &mut [u64; Cause::ALL.len()]) {
         let [late, there, batch, journal, quorum, execution, back] = way.spans();
         let (client, own) = (&self.generators[way.generator], &self.replicas[way.replica]);
-        let has_election = self.elections_ns.iter().any(|at_ns| (late.start..back.end).contains(at_ns));
-        let unless_election = |cause| if has_election { Cause::Election } else { cause };
+        let last_election =
+            |span: Range<u64>| self.elections_ns.iter().copied().filter(|at_ns| span.contains(at_ns)).max();
+        let (elected_ns, has_later_election) =
+            (last_election(late.start..there.end), last_election(there.end..back.end).is_some());
         let mut divide =
             |span: &Range<u64>, flight_ns: u64, suspects: &[(&Timeline, &[StallKind])], rest: Cause| {
                 let mut unexplained_ns = (span.end - span.start).saturating_sub(flight_ns);
@@ -171,13 +177,27 @@ impl Cluster {
                 times_ns[rest as usize] += unexplained_ns;
             };
         let (held, waits) = ((own, &[StallKind::Backlog][..]), (client, &[StallKind::Processor][..]));
-        let network = unless_election(Cause::Network);
-        divide(&late, 0, &[held, waits], unless_election(Cause::Processor));
+        let network = if has_later_election { Cause::Election } else { Cause::Network };
+        let unless_searching =
+            |cause| if elected_ns.is_some() || has_later_election { Cause::Retry } else { cause };
+        // An election explains the time before the arrival only until its own end. The rest is the client's search for the leader.
+        let mut before_arrival =
+            |span: Range<u64>, flight_ns, suspects: &[(&Timeline, &[StallKind])], rest| {
+                let split_ns = elected_ns.map_or(span.start, |at_ns| at_ns.clamp(span.start, span.end));
+                divide(&(span.start..split_ns), 0, suspects, Cause::Election);
+                divide(&(split_ns..span.end), flight_ns, suspects, unless_searching(rest));
+            };
+        before_arrival(late, 0, &[held, waits], Cause::Processor);
         // If the replica has read an earlier copy, the later ones did not delay the answer.
         let last_sent_ns =
             if way.resent_ns < there.end { way.resent_ns.max(there.start) } else { there.start };
-        divide(&(there.start..last_sent_ns), 0, &[], unless_election(Cause::Retry));
-        divide(&(last_sent_ns..there.end), flight.there_ns, &[held, (own, OF_MAIN_THREAD), waits], network);
+        before_arrival(there.start..last_sent_ns, 0, &[], Cause::Retry);
+        before_arrival(
+            last_sent_ns..there.end,
+            flight.there_ns,
+            &[held, (own, OF_MAIN_THREAD), waits],
+            Cause::Network,
+        );
         // An entry waits for room in a window: for the quorum of earlier entries, or for the leader's own disk.
         let peer = |span| (self.awaited_peer(way.replica, span).unwrap_or(own), OF_JOURNAL);
         divide(
@@ -302,6 +322,11 @@ mod tests {
     fn an_election_takes_what_no_stall_explains() {
         let snapshot: &[_] = &[(StallKind::Snapshot, 0, 30)];
         assert_eq!(blamed([snapshot, &[], &[]], &[50]), [(Cause::Snapshot, 30), (Cause::Election, 70)]);
+    }
+
+    #[test]
+    fn an_election_does_not_explain_the_search_for_its_winner() {
+        assert_eq!(blamed([&[]; 3], &[3]), [(Cause::Network, 90), (Cause::Election, 3), (Cause::Retry, 7)]);
     }
 
     #[test]

@@ -250,7 +250,11 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
         }
         let mut answered_at = None;
         for (client, frame) in self.clients.take_frames() {
-            self.tracer.answered(&frame, *answered_at.get_or_insert_with(clock::now));
+            self.tracer.answered(
+                &frame,
+                *answered_at.get_or_insert_with(clock::now),
+                P::EVERY_REPLICA_ANSWERS,
+            );
             // If the client has disconnected or does not read, the answer is lost. The client then retries, here or at another
             // replica.
             let _ = self.endpoint.reply(client, |sink| sink.put_shared(&frame));

@@ -7,7 +7,7 @@ use std::collections::{HashMap, VecDeque};
 
 use qlab_driver::News;
 use qlab_kernel::client::{AnswerBody, answers};
-use qlab_kernel::{Batch, Event, Lsn, Request, Sequence, SessionId, Time};
+use qlab_kernel::{Batch, Event, Lsn, Refusal, Request, Sequence, SessionId, Time};
 use qlab_trace::{CommandId, ProcessorWaits, SAMPLES_MAX, Sample, Stall, StallKind, Stalls};
 use serde::{Deserialize, Serialize};
 
@@ -188,12 +188,15 @@ impl Tracer {
         }
     }
 
-    /// A frame of answers is queued.
-    pub(crate) fn answered(&mut self, frame: &[u8], now: Time) {
+    /// A frame of answers is queued. Where every replica answers, one that names the leader still keeps the request.
+    pub(crate) fn answered(&mut self, frame: &[u8], now: Time, every_replica_answers: bool) {
         if self.pending.is_empty() {
             return;
         }
         for answer in answers(frame).flatten() {
+            if every_replica_answers && matches!(answer.body, AnswerBody::Refused(Refusal::NotLeader(_))) {
+                continue;
+            }
             let is_result = matches!(answer.body, AnswerBody::Written(_) | AnswerBody::Values(_));
             for command in numbered(answer.session, answer.first, answer.count) {
                 // A refused command begins anew when it is sent again.
@@ -291,7 +294,7 @@ mod tests {
         let mut answer = AnswerBuilder::new();
         answer.begin_written(SessionId(1), Sequence(1), Index(1));
         answer.push_outcome(Outcome { status: 0, number: 0 });
-        tracer.answered(&answer.finish(), Time(950));
+        tracer.answered(&answer.finish(), Time(950), false);
         tracer.take().passages.commands()[0].1
     }
 

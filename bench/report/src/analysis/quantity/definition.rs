@@ -64,8 +64,8 @@ pub(super) enum Source {
     Share(fn(&Round<'_>) -> Option<(u64, u64)>),
     /// In thousandths, so that 1,000 is the maximum.
     Quantile(fn(&Round<'_>) -> Quantiles, u64),
-    /// The faults that must have the figure, and that of one of them.
-    Fault(fn(&FaultEffect) -> bool, fn(&FaultEffect, &Cell) -> Option<u64>),
+    /// The faults that must have the figure, and that of the one at a place of the row.
+    Fault(fn(&FaultEffect) -> bool, fn(&Cell, usize) -> Option<u64>),
 }
 
 /// A figure of which less is better, and which is compared in every row that has it.

@@ -4,7 +4,7 @@ use super::definition::Better::{More, Neither};
 use super::definition::Nature::{Context, Cost, Detail, Failure, Speed, Wait};
 use super::definition::Source::{Capacity, Fault, Quantile, Real, Share, Total, Whole};
 use super::definition::{Definition, figure};
-use crate::format::metrics::*;
+use crate::format::{metrics::*, outage::Outage};
 use crate::{Cell, FaultEffect, Verdict};
 
 /// Small virtual machines often pause for so long.
@@ -48,14 +48,16 @@ pub(super) static LIST: &[Definition] = &[
     figure("refusals", "refusals", REFUSALS, Context, Whole(|it| it.cell.refusals)),
     figure("redirects", "redirects", REDIRECTS, Context, Whole(|it| it.cell.redirects)),
     // Faults.
-    figure("unavailable", "unavailable_ns", UNAVAILABLE, Wait, Fault(every, |it, _| it.unavailable_ns)).slack(PAUSE_NS),
-    figure("below half", "degraded_ns", DEGRADED, Wait, Fault(every, |it, _| it.degraded_ns)).slack(SLICE_NS),
-    figure("recovered", "recovered_ns", RECOVERED, Wait, Fault(every, |it, _| it.recovered_ns)).slack(SLICE_NS),
+    figure("unavailable", "unavailable_ns", UNAVAILABLE, Wait, Fault(every, |row, at| row.faults[at].unavailable_ns)).slack(PAUSE_NS),
+    figure("unavailable protocol", "unavailable_protocol_ns", PROTOCOL_PART, Context, Fault(every, |row, at| Outage::of(row, at).protocol_ns)).slack(PAUSE_NS),
+    figure("unavailable client", "unavailable_client_ns", CLIENT_PART, Context, Fault(every, |row, at| Outage::of(row, at).client_ns)).slack(PAUSE_NS),
+    figure("below half", "degraded_ns", DEGRADED, Wait, Fault(every, |row, at| row.faults[at].degraded_ns)).slack(SLICE_NS),
+    figure("recovered", "recovered_ns", RECOVERED, Wait, Fault(every, |row, at| row.faults[at].recovered_ns)).slack(SLICE_NS),
     figure("unrecovered", "unrecovered", UNRECOVERED, Failure, Total(|it| it.unrecovered())).compared_if(|it| it.fault_schedule.is_some()),
-    figure("meanwhile", "meanwhile_per_s", MEANWHILE, Detail, Fault(every, |it, row| Some(it.answered_per_s(row.measure_ms)?.round() as u64))).better(More),
-    figure("caught up", "caught_up_ns", CAUGHT_UP, Wait, Fault(adds_replica, |it, _| it.caught_up_ns)).slack(PAUSE_NS),
+    figure("meanwhile", "meanwhile_per_s", MEANWHILE, Detail, Fault(every, |row, at| Some(row.faults[at].answered_per_s(row.measure_ms)?.round() as u64))).better(More),
+    figure("caught up", "caught_up_ns", CAUGHT_UP, Wait, Fault(adds_replica, |row, at| row.faults[at].caught_up_ns)).slack(PAUSE_NS),
     figure("p99 before", "p99_before_ns", P99_BEFORE, Detail, Whole(|it| it.cell.faults.first()?.p99_before_ns)).slack(PAUSE_NS).latency(),
-    figure("p99 meanwhile", "p99_meanwhile_ns", P99_MEANWHILE, Detail, Fault(every, |it, _| it.p99_meanwhile_ns)).slack(PAUSE_NS).latency(),
+    figure("p99 meanwhile", "p99_meanwhile_ns", P99_MEANWHILE, Detail, Fault(every, |row, at| row.faults[at].p99_meanwhile_ns)).slack(PAUSE_NS).latency(),
     // Stores whose reads may be stale.
     figure("visible p50", "visible_p50_ns", VISIBLE, Wait, Quantile(|it| it.cell.visible_ns, 500)).slack(TIMER_NS).compared_if(is_weak),
     figure("visible p99", "visible_p99_ns", VISIBLE_P99, Wait, Quantile(|it| it.cell.visible_ns, 990)).slack(PAUSE_NS).compared_if(is_weak),

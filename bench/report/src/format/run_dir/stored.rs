@@ -9,7 +9,7 @@ use super::{
 use crate::Manifest;
 use crate::format::{
     columns::{read_cells, resaved},
-    faults::{attach, read_faults},
+    faults::attach,
     manifest::{FORMAT, Summary},
 };
 
@@ -65,9 +65,7 @@ pub fn of_contents(dir: &Path, read: &dyn Fn(&str) -> std::io::Result<Vec<u8>>) 
         match unchanged(FAULTS_FILE) {
             // A repository may keep only the other two files. A comparison then says what it lacks.
             Err(_) if read(FAULTS_FILE).is_err() => {}
-            faults => {
-                attach(&mut cells, read_faults(&faults?[..]).map_err(csv_error(&dir.join(FAULTS_FILE)))?)
-            }
+            faults => attach(&mut cells, &faults?).map_err(csv_error(&dir.join(FAULTS_FILE)))?,
         }
     }
     Ok(Run { dir: dir.to_owned(), manifest, cells })

@@ -24,6 +24,7 @@ use crate::format::{
     manifest::{Summary, to_sorted_json},
     memory::MemoryReading,
     operations::Sample,
+    outage::Outage,
     prediction::Label,
     utc,
 };
@@ -98,19 +99,18 @@ impl RunWriter {
         self.failure.take().map_or(Ok(()), Err)?;
         self.cells.write(cell).map_err(columns(&self.partial))?;
         latencies.iter().try_for_each(|record| self.hlog.write(record)).map_err(hlog(&self.partial))?;
-        append_rows(
-            &mut self.faults,
-            &self.partial.join(FAULTS_FILE),
-            &FaultRow::of(cell),
-            self.label.as_ref(),
-        )?;
+        // The columns of a prediction are older than those of an outage, and keep their places.
+        let faults = FaultRow::of(cell).into_iter().zip(Outage::all(cell));
+        let lines = faults.map(|(row, outage)| (row, self.label.as_slice(), outage));
+        append_rows(&mut self.faults, &self.partial.join(FAULTS_FILE), lines)?;
         self.rows.push(cell.clone());
         Ok(())
     }
 
     /// Appends slices of a time series. The first slice creates the file.
     pub fn append_slices(&mut self, slices: &[Slice]) -> Result<(), RunError> {
-        append_rows(&mut self.slices, &self.partial.join(SLICES_FILE), slices, self.label.as_ref())
+        let lines = slices.iter().map(|slice| (slice, self.label.as_slice()));
+        append_rows(&mut self.slices, &self.partial.join(SLICES_FILE), lines)
     }
 
     /// Appends the course of a measurement. The first one creates the file.
@@ -191,17 +191,13 @@ fn append_line(path: &Path, value: &impl Serialize) -> Result<(), RunError> {
 fn append_rows(
     file: &mut Option<csv::Writer<File>>,
     path: &Path,
-    rows: &[impl Serialize],
-    label: Option<&Label>,
+    mut rows: impl ExactSizeIterator<Item: Serialize>,
 ) -> Result<(), RunError> {
-    if file.is_none() && !rows.is_empty() {
+    if file.is_none() && rows.len() > 0 {
         *file = Some(csv::Writer::from_writer(new_file(path)?));
     }
     let Some(file) = file else { return Ok(()) };
-    let written = rows.iter().try_for_each(|row| match label {
-        Some(label) => file.serialize((row, label)),
-        None => file.serialize(row),
-    });
+    let written = rows.try_for_each(|row| file.serialize(row));
     written.and_then(|()| Ok(file.flush()?)).map_err(csv_error(path))
 }
 
