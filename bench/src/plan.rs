@@ -65,7 +65,7 @@ pub use distances::Distances;
 pub(crate) use draft::invalid;
 pub use draft::{Draft, PLAN_KEYS, PlanError, flag};
 pub(crate) use duration::{HEAVY_BYTES, REST};
-pub use failover::Failover;
+pub(crate) use failover::Failover;
 pub use faults::{Change, End, Fault, Kind, OVERLOAD, Random, Schedule, Victim};
 pub use gossip::GossipSetup;
 pub(crate) use load::CLOSED_LOOP_PER_S;

@@ -13,7 +13,7 @@ use qlab_node::entry::{self, Entry};
 use qlab_products::maelstrom::floor;
 use qlab_report::book::{self, Mode};
 use qlab_report::page::PAGE_FILE;
-use qlab_report::{Output, Verdict, internal};
+use qlab_report::{Output, internal};
 use serde::Serialize;
 
 use crate::check::{self, CheckArgs};
@@ -22,7 +22,7 @@ use crate::cli::{
 };
 use crate::commands::predict::{self, PredictArgs};
 use crate::common::console::{self, print};
-use crate::common::exit::{self, FAILED, UNKNOWN, USAGE};
+use crate::common::exit::{self, FAILED, USAGE};
 use crate::common::interrupt::Interrupt;
 use crate::common::log;
 use crate::doctor::{self, Diagnosis};
@@ -31,7 +31,7 @@ use crate::model::Blueprint;
 use crate::plan::{MAIN_JOB, Plan, System};
 use crate::registry::Registry;
 use crate::run::preview::{self, Preview};
-use crate::run::{self, Summary};
+use crate::run::{self, ending::Ending};
 use crate::workloads::program::Requests;
 use crate::{ab, agent, clean, journal, results, sim, study};
 
@@ -133,11 +133,12 @@ fn run_plan(args: &RunArgs, plan: Plan, blueprint: Option<Blueprint>) -> anyhow:
     preview::placement(&plan, &places).iter().for_each(console::note);
     // The running program, even if its file has been replaced meanwhile.
     let summary = run::run(&plan, Path::new("/proc/self/exe"), &agents, blueprint, out, *live, &interrupt)?;
+    let ending = Ending::of(&plan, &summary, !args.system.is_empty());
     let page = summary.run_dir.join(PAGE_FILE);
     let text = if *json {
         let output = Output { run_dir: Some(summary.run_dir.clone()), cells: summary.cells.clone() };
         let slo_misses = plan.has_slo().then_some(&summary.misses[..]);
-        serde_json::to_string(&Printed { output, slo_misses })? + "\n"
+        serde_json::to_string(&Printed { output, slo_misses, untested: &ending.untested })? + "\n"
     } else {
         let brief = internal::brief(&summary.cells, console::width()).filter(|_| plan.name == MAIN_JOB);
         let tables = brief.unwrap_or_else(|| internal::tables(&summary.cells, console::width()));
@@ -147,25 +148,8 @@ fn run_plan(args: &RunArgs, plan: Plan, blueprint: Option<Blueprint>) -> anyhow:
     if *open {
         results::show(&page);
     }
-    if summary.interrupted {
-        console::note(match summary.cells.last() {
-            Some(last) => format!(
-                "interrupted: the figures end in round {} of {}, which may be incomplete",
-                last.round, plan.rounds
-            ),
-            None => "interrupted: nothing was measured".to_owned(),
-        });
-    }
-    match &summary.misses[..] {
-        [] if plan.has_slo() && !summary.interrupted => console::note("every row keeps its objectives"),
-        [] => {}
-        [only] => console::note(format!("an objective is missed: {only}")),
-        all @ [first, ..] => {
-            console::note(format!("objectives are missed {} times, first: {first}", all.len()))
-        }
-    }
-    internal::invalid_rows(&summary.cells).into_iter().for_each(console::note);
-    Ok(verdict_code(&summary))
+    ending.notes.iter().for_each(console::note);
+    Ok(ending.code)
 }
 
 /// The output of `--json`.
@@ -176,20 +160,9 @@ struct Printed<'a> {
     /// Absent if the plan has no objectives.
     #[serde(skip_serializing_if = "Option::is_none")]
     slo_misses: Option<&'a [String]>,
-}
-
-/// 0 only when every objective is kept, every verdict holds, and every control has the verdict that it must have.
-fn verdict_code(summary: &Summary) -> ExitCode {
-    let unexpected: Vec<_> = summary.cells.iter().filter(|cell| !cell.is_as_expected()).collect();
-    let has_failed =
-        unexpected.iter().any(|cell| cell.verdict == Verdict::Violated || cell.expected.is_some());
-    if has_failed || summary.interrupted || !summary.misses.is_empty() {
-        ExitCode::from(FAILED)
-    } else if summary.cells.is_empty() || !unexpected.is_empty() {
-        ExitCode::from(UNKNOWN)
-    } else {
-        ExitCode::SUCCESS
-    }
+    /// Absent if everything was tested.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    untested: &'a [String],
 }
 
 /// Runs the replica that a file describes, with the function of its system that `serve` calls.

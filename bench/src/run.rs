@@ -7,9 +7,11 @@
 //! | [`search`] | the rates at which a capacity is searched |
 //! | `rest` | the pause between a heavy measurement and one of latency |
 //! | [`simulated`] | gossip among simulated nodes |
+//! | `ending` | the exit code, and the last sentences |
 //! | `logs` | the logs of a program's nodes, where a verdict does not hold |
 //! | [`remarks`] | remarks on limits that change figures |
 
+pub(crate) mod ending;
 mod logs;
 pub mod preview;
 pub mod remarks;
@@ -73,6 +75,8 @@ pub struct Summary {
     pub cells: Vec<Cell>,
     /// Each miss of an objective, in words.
     pub misses: Vec<String>,
+    /// Each fault that has tested nothing, in words.
+    pub(crate) idle_faults: Vec<String>,
     /// Whether the user interrupted it.
     pub interrupted: bool,
 }
@@ -131,6 +135,7 @@ pub(crate) fn run(
         progress,
         remarks: Vec::new(),
         misses: Vec::new(),
+        idle_faults: Vec::new(),
         searches: BTreeMap::new(),
         is_live,
         violations: Vec::new(),
@@ -155,6 +160,7 @@ struct Runner<'a> {
     is_live: bool,
     remarks: Vec<String>,
     misses: Vec<String>,
+    idle_faults: Vec<String>,
     /// The search for a capacity in each round so far, by the point's place in the plan.
     searches: BTreeMap<usize, Vec<Search>>,
     /// The sections of the page [`VIOLATION_PAGE`].
@@ -355,6 +361,8 @@ impl<'a> Runner<'a> {
         }
         self.writer.note_order(step.clone());
         self.keep(&cell, &measured, started)?;
+        self.idle_faults
+            .extend(ending::idle_faults(trial.point, &cell).iter().map(|it| format!("{step}: {it}")));
         // A hypervisor cannot be ended, and has a remark of its own.
         let of_programs =
             cell.interference.foreign_share.unwrap_or(0.0) - cell.interference.stolen_share.unwrap_or(0.0);
@@ -458,7 +466,13 @@ impl<'a> Runner<'a> {
             console::note(format!("the page of the run could not be written: {error}"));
         }
         match (failure, kept) {
-            (None, kept) => Ok(Summary { run_dir: kept?, cells, misses: self.misses, interrupted }),
+            (None, kept) => Ok(Summary {
+                run_dir: kept?,
+                cells,
+                misses: self.misses,
+                idle_faults: self.idle_faults,
+                interrupted,
+            }),
             (Some(failure), kept) => {
                 let rows = kept
                     .ok()

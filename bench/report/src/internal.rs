@@ -8,6 +8,7 @@ pub use crate::analysis::{
 pub use crate::format::{
     added::{Added, Server},
     by_site::{AtSite, SiteLoss},
+    faults::has_struck,
     lines::TableLine,
     memory::MemoryReading,
     operations::{Kind, Outcome, Sample, Sampled},

@@ -52,7 +52,7 @@ pub struct Load {
     /// Its arrivals, if its clients have a site.
     pub portion: Portion,
     /// How its clients notice a failure.
-    pub failover: Failover,
+    pub(crate) failover: Failover,
 }
 
 /// How a load generator reaches a cluster.

@@ -254,7 +254,7 @@ pub struct CellArgs {
     /// Time without an answer after which a client asks another replica, such as 500ms [default: 1s, with faults 250ms, with sites at least
     /// 16 round trips].
     #[arg(long = "client-timeout", value_name = "TIME,…")]
-    pub client_timeout_ms: Vec<String>,
+    pub(crate) client_timeout_ms: Vec<String>,
     /// Most operations in one request: clients pack what waits [default: 1].
     #[arg(long, value_name = "N")]
     pub pack: Option<String>,

@@ -39,7 +39,7 @@ pub fn outage(recorder: &Recorder, kind: Loop) -> Option<FaultEffect> {
 }
 
 /// The longest time without an answer after each fault.
-pub fn silences(
+pub(crate) fn silences(
     strikes: &[Strike],
     recorder: &Recorder,
 ) -> impl Iterator<Item = Option<std::ops::Range<u64>>> {

@@ -52,7 +52,7 @@ pub struct Generators {
     placement: Option<Placement>,
     faults: Schedule,
     /// How their clients notice a failure.
-    pub failover: Failover,
+    pub(crate) failover: Failover,
 }
 
 /// The results of all generators.

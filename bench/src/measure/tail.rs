@@ -50,7 +50,7 @@ pub struct Traces<'a> {
     /// Those of the replicas that ran at the end.
     pub replicas: &'a [Traced],
     /// When each fault ended.
-    pub healed_ns: Vec<u64>,
+    pub(crate) healed_ns: Vec<u64>,
     /// Number of peers that a replica waits for before it answers.
     pub awaited_peers: usize,
     /// The times that datagrams take in any case.
@@ -68,7 +68,7 @@ pub struct Explained {
     /// What happened when, without the names of its row.
     pub course: Course,
     /// For the parts of outages.
-    pub arrivals: Arrivals,
+    pub(crate) arrivals: Arrivals,
 }
 
 impl Traces<'_> {

@@ -28,6 +28,8 @@ const SAMPLES_MIN: u64 = 1000;
 const DRIFT_MAX: f64 = 0.2;
 /// Operations that may be in progress at the edge of a window or slice, however low the rate is.
 const IN_PROGRESS_MAX: u64 = 3;
+/// Round trips between sites that an undisturbed operation may take.
+const OPERATION_ROUND_TRIPS: u32 = 4;
 /// Factor by which the median response time may grow from the first to the last third of the window.
 const GROWTH_MAX: f64 = 2.0;
 /// A growth by less is no reason for doubt, whatever the factor: small virtual machines often pause for 10 to 20 ms.
@@ -170,9 +172,13 @@ impl Facts<'_> {
         } else {
             let undisturbed = undisturbed(self.measured);
             let errors: u64 = undisturbed.iter().map(|slice| slice.errors).sum();
-            // An operation of the last slice may still have waited when the fault struck. If it is not sent again, as with products, the fault
+            // An operation of the last slices may still have waited when the fault struck. If it is not sent again, as with products, the fault
             // makes its outcome unknown.
-            let unknown: u64 = undisturbed.iter().rev().skip(1).map(|slice| slice.unknown).sum();
+            let in_progress = 1
+                + (OPERATION_ROUND_TRIPS * self.round_trip)
+                    .as_nanos()
+                    .div_ceil(self.recorder().slice_ns().into()) as usize;
+            let unknown: u64 = undisturbed.iter().rev().skip(in_progress).map(|slice| slice.unknown).sum();
             (errors + unknown, undisturbed.iter().map(|slice| slice.offered).sum())
         };
         failed as f64 / offered.max(1) as f64

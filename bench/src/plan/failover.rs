@@ -15,11 +15,11 @@ const STUDY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the clients of built-in systems do to notice a failure before their timeout. Both cost datagrams, so only cells with faults have them.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct Failover {
+pub(crate) struct Failover {
     /// Whether each keeps a connection to every replica, on which a new leader announces itself.
-    pub has_standby: bool,
+    pub(crate) has_standby: bool,
     /// Whether they leave a replica that acknowledges no ping.
-    pub has_keepalive: bool,
+    pub(crate) has_keepalive: bool,
 }
 
 impl Point {

@@ -67,7 +67,7 @@ pub struct Point {
     /// Client connections.
     pub connections: u32,
     /// The timeout of clients; `None` for the one that suits the faults and the distances.
-    pub client_timeout_ms: Option<u64>,
+    pub(crate) client_timeout_ms: Option<u64>,
     /// Most operations in one request.
     pub pack: u32,
     /// Microseconds for which idle replicas look for news before they sleep.

@@ -7,6 +7,7 @@ mod check;
 mod connections;
 mod documents;
 mod eventual;
+mod failover;
 mod faults;
 mod guard;
 mod hosts;

@@ -226,7 +226,7 @@ fn the_other_commands_keep_their_keys() {
 
 #[test]
 fn the_results_of_each_format_are_sound_and_have_a_page() {
-    let counts = ["1 runs, 1 campaigns, 8 studies", "1 runs, 1 campaigns", "10 runs, 0 campaigns"];
+    let counts = ["1 runs, 1 campaigns, 8 studies", "1 runs, 1 campaigns", "11 runs, 0 campaigns"];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
         let dir = copy(release);
         assert_eq!(printed_in(dir.path(), "results validate"), format!("{counts}, 0 problems\n"));

@@ -8,11 +8,11 @@ use crate::{ClusterDir, printed_in, run};
 const LOAD: &str = "--load open:300/constant --read-fraction 0.5 --keys 200 --warmup 500ms --repeats 1";
 const FAR: &str = "--sites virginia+ireland+california";
 
-fn ms(ns: &Value) -> u64 {
+pub(crate) fn ms(ns: &Value) -> u64 {
     ns.as_u64().unwrap() / 1_000_000
 }
 
-fn predicted(flags: &str) -> Vec<Value> {
+pub(crate) fn predicted(flags: &str) -> Vec<Value> {
     let dir = ClusterDir::new();
     std::fs::write(dir.path().join("fast.toml"), FAST).unwrap();
     let command = format!("predict {LOAD} {flags} --cluster fast.toml --json");

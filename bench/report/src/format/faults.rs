@@ -121,6 +121,12 @@ pub(crate) fn attach(cells: &mut [Cell], contents: &[u8]) -> Result<(), csv::Err
     Ok(())
 }
 
+/// Whether a fault has struck within the window of its row. Otherwise the row says nothing about it.
+#[doc(hidden)]
+pub fn has_struck(fault: &FaultEffect, row: &Cell) -> bool {
+    fault.at_ns.is_some_and(|at_ns| at_ns / 1_000_000 < row.measure_ms)
+}
+
 /// Attributes the failed operations of a cell to its faults. `slices` are those of the cell.
 ///
 /// An operation counts for the last fault that struck by the end of the slice after the one in which it was first sent: it may still

@@ -23,8 +23,9 @@ Examples:
 
 Exit code: 0 when everything holds, 1 when a verdict is violated, --slo is
 missed, a version is slower or the command failed, 2 when the command line is
-wrong or qlab ab failed, 3 when the answer is unknown. Without --slo, an INVALID
-row alone does not change the code.";
+wrong or qlab ab failed, 3 when the answer is unknown: a verdict is, a fault
+never struck, or a system was not measured or has no capacity. Without --slo,
+an INVALID row alone does not change the code.";
 
 pub(super) const CAPACITY_EXAMPLES: &str = "\
 The rate is doubled until one fails, then bisected. A rate passes if the history

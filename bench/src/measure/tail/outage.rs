@@ -12,7 +12,7 @@ use super::causes::Way;
 
 /// When requests reached the replicas, and when those could serve, by this host machine's clock.
 #[derive(Debug)]
-pub struct Arrivals {
+pub(crate) struct Arrivals {
     pub(super) ways: Vec<Way>,
     pub(super) replicas: Vec<Life>,
     /// When each fault ended.
@@ -28,7 +28,11 @@ pub(super) struct Life {
 
 impl Arrivals {
     /// The part of a silence that is due to the clients of some load generators; `None` if no request that waited in it was traced.
-    pub fn client_ns(&self, silence: &Range<u64>, has_generator: impl Fn(usize) -> bool) -> Option<u64> {
+    pub(crate) fn client_ns(
+        &self,
+        silence: &Range<u64>,
+        has_generator: impl Fn(usize) -> bool,
+    ) -> Option<u64> {
         let ends_it = |way: &&Way| way.arrived_ns() < silence.end && silence.end <= way.completed_ns();
         let ways = self.ways.iter().filter(|way| has_generator(way.generator)).filter(ends_it);
         let first = ways.min_by_key(|way| way.arrived_ns())?;
