@@ -12,6 +12,7 @@ use crate::analysis::{
 };
 use crate::format::{
     by_site::AtSite,
+    faults::has_struck,
     numbers::{count, nanoseconds, or_absent},
     place::LOAD,
     prediction::labelled,
@@ -82,6 +83,13 @@ fn of_capacities(cells: &[Cell]) -> Option<String> {
 
 fn of_faults(cells: &[Cell]) -> Option<String> {
     let struck = cells.iter().filter(|cell| cell.fault_schedule.is_some());
+    let mut planned = struck.clone().flat_map(|cell| cell.faults.iter().map(move |fault| (fault, cell)));
+    if let Some((fault, Cell { system, cell, .. })) = planned.find(|(fault, cell)| !has_struck(fault, cell)) {
+        return Some(format!(
+            "The fault {} never struck {system} in {cell}, so that verdict says nothing about it",
+            fault.kind
+        ));
+    }
     let outages = struck.flat_map(|cell| {
         let of_all = cell.faults.iter().map(|it| (it.unavailable_ns, it.kind.clone()));
         // One site may wait while the others are answered.
@@ -207,6 +215,14 @@ mod tests {
         Reason, Verdict,
         testing::{cell_of, fault_run, searched},
     };
+
+    #[test]
+    fn a_fault_that_never_struck_is_named_instead_of_the_outages_of_others() {
+        let (mut cells, _) = crate::testing::fault_run();
+        assert!(sentence(&cells).starts_with("Every verdict is as expected"));
+        cells[1].faults[0].at_ns = None;
+        assert!(sentence(&cells).starts_with("The fault kill-leader never struck"));
+    }
 
     #[test]
     fn the_fastest_and_the_slowest_system_with_one_guarantee_are_compared() {

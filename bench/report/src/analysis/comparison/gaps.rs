@@ -7,6 +7,7 @@ use crate::analysis::{
     quantity::Nature,
     ratios::{Side, floor_of},
 };
+use crate::format::faults::has_struck;
 use crate::{Cell, Status, Validity};
 
 /// Why a round is no result; `None` if it is one.
@@ -16,7 +17,7 @@ pub(super) fn flaw(cell: &Cell) -> Option<&'static str> {
     } else if cell.validity == Validity::Invalid {
         Some(cell.validity.name())
     } else {
-        cell.faults.iter().any(|fault| fault.at_ns.is_none()).then_some("without a fault that was planned")
+        cell.faults.iter().any(|fault| !has_struck(fault, cell)).then_some("without a fault that was planned")
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::format::{
     added::Added,
     by_site::{AtSite, SiteLoss},
+    faults::has_struck,
     metrics::Metric,
     prediction::{Prediction, ReplicaUse},
 };
@@ -143,7 +144,7 @@ impl<'a> Round<'a> {
 
     /// The planned faults that never struck.
     pub fn missed_faults(&self) -> u64 {
-        self.faults(|it| it.at_ns.is_none())
+        self.faults(|it| !has_struck(it, self.cell))
     }
 
     pub(super) fn unrecovered_faults(&self) -> u64 {
@@ -162,7 +163,7 @@ impl<'a> Round<'a> {
             .then(|| self.faults(|it| it.kind == OUTAGE))
     }
 
-    fn faults(&self, is_counted: fn(&FaultEffect) -> bool) -> u64 {
+    fn faults(&self, is_counted: impl Fn(&FaultEffect) -> bool) -> u64 {
         self.cell.faults.iter().filter(|it| is_counted(it)).count() as u64
     }
 
