@@ -79,6 +79,7 @@ pub use running::{ClusterArgs, Running, RunningArgs};
 pub use scalar::{Scalar, in_range};
 pub use sites::{ClientSite, Placement, Sites};
 pub use slo::Slo;
+pub(crate) use slo::objective_ns;
 pub use subject::Subject;
 pub use system::{Capabilities, System};
 

@@ -21,6 +21,7 @@ use crate::measure::effects::{Loop, effects, outage, silences};
 use crate::measure::expected::{expected_cost, expected_latency};
 use crate::measure::validity::{Facts, validity};
 use crate::measure::{Measurement, sites};
+use crate::plan::objective_ns;
 use crate::trial::Trial;
 
 /// The row of one measurement.
@@ -115,9 +116,10 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         leader_site: leader.and_then(site_of),
         expected_p50_ns: expected.map(|latency| latency.as_nanos() as u64),
         response_ns: quantiles(LatencyKind::Response, &total.response),
-        objective_ns: trial.point.objective.and_then(|objective| {
-            objective.quantile_of(&total.response, samples(total.response.len(), operations_per_request))
-        }),
+        objective_ns: trial
+            .point
+            .objective
+            .and_then(|objective| objective_ns(objective, &total, operations_per_request)),
         service_ns: quantiles(LatencyKind::Service, &total.service),
         lag_ns: quantiles(LatencyKind::Lag, &total.lag),
         hand_off_ns: quantiles(LatencyKind::HandOff, &hand_overs.hand_off),

@@ -64,12 +64,23 @@ fn merged(recorder: &Recorder, classes: &[Class]) -> ClassRecord {
     all
 }
 
-/// What was measured instead; `None` if the operations keep the objective.
-///
+/// The quantile of an objective, with the failed operations as the slowest; `None` if it is one of those, or if the samples are too few.
+pub(crate) fn objective_ns(
+    objective: Objective,
+    record: &ClassRecord,
+    per_request: Option<f64>,
+) -> Option<u64> {
+    quantile_and_longest_ns(objective, record, per_request).0.filter(|ns| *ns < UNANSWERED_NS)
+}
+
 /// The response times lack refused operations, and have those that were given up with the time that they waited. The service times lack
 /// both. Each gives a quantile with the operations that it lacks as the slowest ones, and the longer quantile counts.
-fn latency_miss(objective: Objective, record: &ClassRecord, cell: &Cell) -> Option<String> {
-    let (all, failed) = (record.offered(), record.offered() - record.answered);
+fn quantile_and_longest_ns(
+    objective: Objective,
+    record: &ClassRecord,
+    per_request: Option<f64>,
+) -> (Option<u64>, u64) {
+    let all = record.offered();
     let completed = |times: &Histogram<u64>| {
         let mut times = times.clone();
         times.auto(true);
@@ -79,9 +90,16 @@ fn latency_miss(objective: Objective, record: &ClassRecord, cell: &Cell) -> Opti
         times
     };
     let times = [&record.response, &record.service].map(completed);
-    let samples = samples(all, cell.operations_per_request);
+    let samples = samples(all, per_request);
     let quantile_ns = times.iter().filter_map(|times| objective.quantile_of(times, samples)).max();
-    match quantile_ns.unwrap_or(times[0].max().max(times[1].max())) {
+    (quantile_ns, times[0].max().max(times[1].max()))
+}
+
+/// What was measured instead; `None` if the operations keep the objective.
+fn latency_miss(objective: Objective, record: &ClassRecord, cell: &Cell) -> Option<String> {
+    let (all, failed) = (record.offered(), record.offered() - record.answered);
+    let (quantile_ns, longest_ns) = quantile_and_longest_ns(objective, record, cell.operations_per_request);
+    match quantile_ns.unwrap_or(longest_ns) {
         _ if all == 0 => Some("nothing was measured".to_owned()),
         UNANSWERED_NS.. => Some(unanswered(failed, all)),
         ns if ns <= objective.limit_ns() => None,

@@ -8,7 +8,7 @@ mod steps;
 use std::collections::BTreeMap;
 
 pub use self::steps::verdicts_in_words;
-use crate::analysis::objective::Objective;
+use crate::analysis::{objective::Objective, quantity::Round};
 use crate::format::{
     numbers::{ABSENT, count},
     place::{CONFIRM, SEARCH_PREFIX, Step},
@@ -52,7 +52,11 @@ impl Obstacle {
             (cell.verdict == Verdict::Violated, Self::Verdict),
             (!cell.verdict.holds(), Self::Unchecked),
             (has(Reason::GeneratorBound), Self::Generator),
-            (has(Reason::Errors), Self::Errors),
+            (
+                has(Reason::Errors)
+                    || cell.failed() > 0 && !objective.tolerates(Round::of(cell).failed_share()),
+                Self::Errors,
+            ),
             (has(Reason::NotSteady) || has(Reason::Stopped), Self::Goodput),
             (is_late, if has(Reason::LateSend) { Self::HostMachine } else { Self::Latency }),
             (
@@ -263,6 +267,22 @@ mod tests {
         tables::capacity::definition,
         testing::{cell_of, fault, searched as at},
     };
+
+    #[test]
+    fn failed_operations_count_as_the_slowest_even_if_they_are_too_few_for_a_doubt() {
+        let times = crate::Quantiles { count: 100_000, p99: Some(1), max: Some(9_000), ..Default::default() };
+        let row = Cell {
+            verdict: Verdict::Linearizable,
+            response_ns: times,
+            service_ns: times,
+            objective_ns: Some(2_000),
+            errors: 50,
+            ..Cell::default()
+        };
+        let obstacles =
+            ["p99=1s", "p99=1us", "p99.99=1s"].map(|text| Obstacle::of(&row, text.parse().unwrap()));
+        assert_eq!(obstacles, [None, Some(Obstacle::Latency), Some(Obstacle::Errors)]);
+    }
 
     #[test]
     fn only_a_confirmed_rate_is_the_capacity() {

@@ -69,7 +69,13 @@ impl Objective {
     pub(crate) fn measured_ns(self, cell: &Cell) -> Option<u64> {
         let quantiles = cell.response_ns.with_shares();
         let usual = quantiles.into_iter().find(|(per_mille, _)| per_mille * 1_000 == self.per_million);
-        usual.map_or(cell.objective_ns, |(_, ns)| ns).or(cell.response_ns.max)
+        let with_failures = cell.objective_ns.filter(|_| cell.failed() > 0);
+        usual.map_or(cell.objective_ns, |(_, ns)| ns.max(with_failures)).or(cell.response_ns.max)
+    }
+
+    /// Whether the quantile is still that of an answered operation if this share has failed.
+    pub(crate) fn tolerates(self, failed_share: f64) -> bool {
+        failed_share * MILLION as f64 <= (MILLION - self.per_million) as f64
     }
 
     /// The name of the quantile: `p99`.
