@@ -69,7 +69,7 @@ pub fn spec(trial: &Trial<'_>) -> Spec {
         contexts: point.system.has_contexts(),
         warmup: warmup + half_gap.unwrap_or_default().min(trial.measure() / 2),
         measure: trial.measure(),
-        cooldown: if point.is_study() { Duration::ZERO } else { COOLDOWN },
+        cooldown: if point.is_study() { Duration::ZERO } else { COOLDOWN + point.reading_time() },
         slice: if has_faults { FAULT_SLICE } else { slice(trial.measure()) },
         connect_timeout: CONNECT_TIME_MAX,
         timeout,

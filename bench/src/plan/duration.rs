@@ -77,7 +77,7 @@ impl Point {
             if self.system.outsider().is_some() && started > 0.0 { OUTSIDER_START_S } else { 0.0 };
         let sweeps_s = self.swept_keys() / self.rate_per_s(SWEEP_OUTSTANDING);
         let quiet_s = match self.workload().last_reads() {
-            LastReads::EveryNode { after } => after.as_secs_f64(),
+            LastReads::EveryNode { after } => (self.reading_time() + after).as_secs_f64(),
             LastReads::EveryKey { .. } | LastReads::Nothing => 0.0,
         };
         START_S

@@ -44,6 +44,15 @@ impl Slo {
         self.0.is_empty()
     }
 
+    /// The longest bound on the time until a write is visible.
+    pub(crate) fn visible_ns(&self) -> Option<u64> {
+        let bound = |term: &Term| match term {
+            Term::Most(quantity, ns) if quantity.is_visibility() => Some(*ns as u64),
+            _ => None,
+        };
+        self.0.iter().filter_map(bound).max()
+    }
+
     /// Each way in which a row misses them, in words. `recorder` has its operations.
     pub fn misses(&self, cell: &Cell, recorder: &Recorder) -> Vec<String> {
         let round = Round::of(cell);

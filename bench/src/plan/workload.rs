@@ -11,9 +11,12 @@ use crate::workloads::eventual::EventualStore;
 use crate::workloads::idle::Idle;
 use crate::workloads::locks::Locks;
 use crate::workloads::ordered::OrderedStore;
-use crate::workloads::program::Program;
+use crate::workloads::program::{Program, Requests};
 use crate::workloads::store::Store;
 use crate::workloads::{LastReads, Workload};
+
+/// Longest load after the window. A write that takes much longer is missed by the last reads.
+const READING_TIME_MAX: Duration = Duration::from_secs(60);
 
 impl Point {
     /// What its clients ask, and how the answers are judged.
@@ -52,6 +55,15 @@ impl Point {
             && self.is_service()
             && !self.system.writes_once()
             && self.key_distribution != KeyDistribution::Fresh
+    }
+
+    /// How long the load must go on after the window, for its reads to show whether a program misses a bound of visibility.
+    pub(crate) fn reading_time(&self) -> Duration {
+        if self.system != System::PROGRAM || !self.requests().is_some_and(Requests::has_reads) {
+            return Duration::ZERO;
+        }
+        let bound_ns = self.slo.visible_ns().max(self.objective.map(|objective| objective.visible_ns()));
+        Duration::from_nanos(bound_ns.unwrap_or(0)).min(READING_TIME_MAX)
     }
 
     /// Whether every key is read once after the load.

@@ -87,8 +87,11 @@ fn a_workload_without_keys_has_none_in_its_table_and_gets_an_answer() {
 #[test]
 fn nodes_that_do_not_replicate_violate_both_workloads() {
     let dir = ClusterDir::new();
-    let (code, printed) =
-        measured(&floor(), "--workload lin-kv,g-set --load open:300 --measure 300ms", dir.path());
+    let (code, printed) = measured(
+        &floor(),
+        "--workload lin-kv,g-set --option maelstrom.quiet_ms=1s --load open:300 --measure 300ms",
+        dir.path(),
+    );
     assert!(
         code == Some(1)
             && printed["cells"].as_array().unwrap().iter().all(|cell| cell["verdict"] == "VIOLATED")

@@ -9,7 +9,11 @@ pub use self::definition::{Better, Round};
 use self::definition::{Definition, Source};
 use self::list::{COUNTER, LIST};
 use crate::analysis::objective::Objective;
-use crate::format::{added::is_counter, metrics::Unit, numbers::nanoseconds};
+use crate::format::{
+    added::is_counter,
+    metrics::{Unit, VISIBLE, VISIBLE_P99},
+    numbers::nanoseconds,
+};
 use crate::{Cell, Quantiles, spread::Spread};
 
 /// A figure of a row. Figures are ordered as in the list.
@@ -171,6 +175,11 @@ impl Quantity {
             Unit::Microseconds => |us| nanoseconds(1e3 * us),
             unit => unit.form(),
         }
+    }
+
+    /// Whether it is a time until writes are visible.
+    pub fn is_visibility(&self) -> bool {
+        [VISIBLE, VISIBLE_P99].contains(&self.definition().metric)
     }
 
     /// Whether it is the result of a search.

@@ -163,6 +163,14 @@ fn the_weaker_stores_are_not_linearizable() {
 
 #[test]
 #[ignore = "needs Python"]
+fn a_bound_of_visibility_that_is_longer_than_the_window_can_be_missed() {
+    let flags = "--workload broadcast:total --load open:100 --measure 500ms --option maelstrom.delay_ms=3s --slo visible=1500ms";
+    let (code, printed) = measured(&example(), flags, ClusterDir::new().path());
+    assert!(code == Some(1) && printed["slo_misses"].to_string().contains("the longest is"), "{printed}");
+}
+
+#[test]
+#[ignore = "needs Python"]
 fn a_delay_between_nodes_shows_in_the_spread_of_a_broadcast_and_not_in_its_latency() {
     let _turn = ClusterDir::new();
     let flags = "--load open:100 --measure 2s --option maelstrom.delay_ms=400";
