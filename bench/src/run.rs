@@ -27,6 +27,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use indicatif::ProgressBar;
+use qlab_loadgen::{recorder::Recorder, window::Window};
 use qlab_report::manifest::{FORMAT, Host};
 use qlab_report::place::Step;
 use qlab_report::{
@@ -245,6 +246,8 @@ impl<'a> Runner<'a> {
         match (&point.subject, point.objective) {
             (Subject::Gossip(setup), _) if point.subject.is_simulated() => {
                 let row = simulated::measure(&trial, setup).with_context(|| step.clone())?;
+                let misses = point.slo.misses(&row, &Recorder::new(Window::NONE, 1));
+                self.misses.extend(misses.iter().map(|miss| format!("{step}: {miss}")));
                 self.writer.note_order(step);
                 Ok(self.writer.append(&row, &[])?)
             }

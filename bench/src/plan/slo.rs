@@ -129,6 +129,8 @@ fn figure_miss(quantity: &Quantity, round: &Round<'_>, is_kept: impl Fn(f64) -> 
     match (quantity.of(round), quantity.longest(round)) {
         (Some(value), _) => beyond(value).map(|value| format!("it is {value}")),
         (None, Some(longest)) => beyond(longest).map(|longest| too_few(&longest)),
+        // That is not the system's miss. The run reports the fault as not tested.
+        (None, None) if quantity.is_of_faults() && round.missed_faults() > 0 => None,
         (None, None) => Some(quantity.absence(round).to_owned()),
     }
 }

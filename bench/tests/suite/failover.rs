@@ -40,7 +40,7 @@ fn distant_clients_leave_a_dead_replica_early_unless_their_timeout_is_set() {
 fn a_run_whose_fault_never_struck_does_not_pass() {
     // No replica leads while the second fault is due.
     let flags = "run --system raft --keys 20 --load open:100 --warmup 100ms --measure 3s --repeats 1 --json \
-                 --slo failed=100% --faults kill-all@500ms/1500ms,pause-leader@700ms/100ms";
+                 --slo unavailable=1h --faults kill-all@500ms/1500ms,pause-leader@700ms/100ms";
     let output = qlab(flags, ClusterDir::new().path()).output().unwrap();
     let error = text(&output.stderr);
     assert!(output.status.code() == Some(3) && !error.contains("keeps"), "{error}");

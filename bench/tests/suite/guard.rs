@@ -192,3 +192,14 @@ fn the_figures_of_clocks_can_be_bounded_and_exported() {
         heading.split(',').zip(row.split(',')).find(|(name, _)| *name == "clock_bound_p50_ns").unwrap();
     assert_eq!(bound.parse().ok(), run.cells[0].clock.unwrap().bound_ns.p50);
 }
+
+#[test]
+fn a_study_of_simulated_nodes_can_miss_an_objective() {
+    let dir = tempfile::tempdir().unwrap();
+    let output = crate::qlab_in(
+        dir.path(),
+        "run --system gossip --option gossip.simulated_nodes=8 --slo all-know-it=1us",
+    );
+    let error = crate::text(&output.stderr);
+    assert!(output.status.code() == Some(1) && error.contains("is missed: it is"), "{error}");
+}

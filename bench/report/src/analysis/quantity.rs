@@ -120,14 +120,16 @@ impl Quantity {
         }
     }
 
+    /// Whether it is an effect of faults.
+    pub fn is_of_faults(&self) -> bool {
+        matches!(self.definition().source, Source::Fault(..))
+    }
+
     /// Why a round has no value, in words.
     pub fn absence(&self, round: &Round<'_>) -> &'static str {
         match self.definition().source {
             Source::Fault(..) if round.cell.faults.is_empty() => {
                 "nothing was measured, because the row has no fault"
-            }
-            Source::Fault(..) if round.missed_faults() > 0 => {
-                "nothing was measured, because a fault never struck"
             }
             Source::Fault(..) if round.unrecovered_faults() > 0 => "the system did not recover from a fault",
             _ => "nothing was measured",

@@ -112,12 +112,11 @@ fn every_figure_can_be_bounded_and_none_is_kept_without_a_measurement() {
         assert!(miss.starts_with(&format!("{term} is missed: nothing was measured")), "{term}: {miss}");
     }
     let struck = FaultEffect { at_ns: Some(0), degraded_ns: Some(MS), ..FaultEffect::default() };
-    for (fault, words) in [(FaultEffect::default(), "never struck"), (struck, "did not recover")] {
-        assert!(
-            misses("recovered=1h", &recorder, &Cell { faults: vec![fault], ..Cell::default() })
-                .contains(words)
-        );
-    }
+    let miss = |fault| {
+        misses("recovered=1h", &recorder, &Cell { faults: vec![fault], measure_ms: 1, ..Cell::default() })
+    };
+    assert!(miss(struck).contains("did not recover"));
+    assert_eq!(miss(FaultEffect::default()), "", "a fault that never struck gives exit code 3");
 }
 
 #[test]
