@@ -60,6 +60,11 @@ impl FaultEffect {
         ["replace-follower", "replace-leader", "grow", "shrink"].contains(&&self.kind[..])
     }
 
+    /// Without answers before the first fault, there is no throughput to recover to. An overload needs none.
+    pub(crate) fn can_recover(&self) -> bool {
+        self.at_ns.is_some() && (self.degraded_ns.is_some() || self.kind == OVERLOAD_KIND)
+    }
+
     /// The throughput during a fault. Answers count only within the window of `measure_ms`, even if the fault lasts longer.
     pub(crate) fn answered_per_s(&self, measure_ms: u64) -> Option<f64> {
         let until_ns = self.until_ns?.min(measure_ms.saturating_mul(1_000_000));

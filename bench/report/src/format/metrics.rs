@@ -134,7 +134,7 @@ metrics! {
     SLOWEST_STAGES = stored("slowest", Nanoseconds, "time that the slowest 1 % spent in this stage on average").at(&["tail", "slowest_ns"]).with(STAGES);
     TAIL_SHARES = stored("tail", Share, "time of the slowest 1 % that has this cause").at(&["tail", "shares"]).with(CAUSES);
     // Format 3.
-    OBJECTIVE = stored("objective_ns", Nanoseconds, "the quantile of the response time that a search for a capacity limits");
+    OBJECTIVE = stored("objective_ns", Nanoseconds, "the quantile of the response time that a search for a capacity limits, with failed operations as the slowest");
     // Format 4.
     PLAN_CELL = stored("plan_cell", Text, "the cell's name in the plan, without the values that vary").at(&["place", "cell"]);
     SEARCH_STEPS = stored("search_steps", Words, "how a search for a capacity came to this row: rate, again (the rate failed once), repeat (of the whole search), overload").at(&["place", "steps"]);

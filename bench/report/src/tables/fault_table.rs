@@ -15,7 +15,7 @@ use crate::tables::{
     layout::{Entry, Layout, number, word},
     metric_table::MetricTable,
 };
-use crate::{Cell, FaultEffect, OVERLOAD_KIND, TRANSFER_LEADER, spread::Spread};
+use crate::{Cell, FaultEffect, TRANSFER_LEADER, spread::Spread};
 
 /// Identifies a fault over all repeats: the cell, the system, and the fault's index.
 type Key<'a> = (&'a str, &'a str, usize);
@@ -76,11 +76,7 @@ pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
 
 fn entries((cell, system, place): Key<'_>, repeats: &[Repeat<'_>], metrics: &[Metric]) -> Vec<Entry> {
     let nodes: Vec<String> = repeats.iter().map(|(fault, _)| replica(fault)).collect();
-    // Without answers before the first fault, there is no throughput to recover to. An overload needs none.
-    let can_recover = |(fault, _): &Repeat<'_>| {
-        fault.at_ns.is_some() && (fault.degraded_ns.is_some() || fault.kind == OVERLOAD_KIND)
-    };
-    let unrecovered = if repeats.iter().any(can_recover) { "not" } else { ABSENT };
+    let unrecovered = if repeats.iter().any(|(fault, _)| fault.can_recover()) { "not" } else { ABSENT };
     let part = |of: fn(Outage) -> Option<u64>| {
         spread(repeats, |(_, row)| of(Outage::of(row, place)).map(|ns| ns as f64), nanoseconds, ABSENT)
     };

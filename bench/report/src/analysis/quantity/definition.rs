@@ -7,7 +7,7 @@ use crate::format::{
     metrics::Metric,
     prediction::{Prediction, ReplicaUse},
 };
-use crate::{Cell, FaultEffect, OUTAGE, OVERLOAD_KIND, Quantiles};
+use crate::{Cell, FaultEffect, OUTAGE, Quantiles};
 
 #[derive(Clone, Copy)]
 pub(super) struct Definition {
@@ -148,13 +148,13 @@ impl<'a> Round<'a> {
     }
 
     pub(super) fn unrecovered_faults(&self) -> u64 {
-        self.faults(|it| can_recover(it) && it.recovered_ns.is_none())
+        self.faults(|it| it.can_recover() && it.recovered_ns.is_none())
     }
 
     /// The same; `None` unless it is known of every fault.
     pub(super) fn unrecovered(&self) -> Option<u64> {
         let faults = &self.cell.faults;
-        (!faults.is_empty() && faults.iter().all(can_recover)).then(|| self.unrecovered_faults())
+        (!faults.is_empty() && faults.iter().all(FaultEffect::can_recover)).then(|| self.unrecovered_faults())
     }
 
     /// Only rows without planned faults are searched for an outage.
@@ -191,9 +191,4 @@ impl<'a> Round<'a> {
     pub(super) fn busiest(&self, read: fn(&ReplicaUse) -> f64) -> Option<f64> {
         self.replicas.iter().map(read).reduce(f64::max)
     }
-}
-
-/// Without answers before the first fault, there is no throughput to recover to. An overload needs none.
-fn can_recover(fault: &FaultEffect) -> bool {
-    fault.at_ns.is_some() && (fault.degraded_ns.is_some() || fault.kind == OVERLOAD_KIND)
 }
