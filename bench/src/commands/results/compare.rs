@@ -22,12 +22,10 @@ visibility and all other figures that --slo can bound are compared too.
 
 Exit code: 0 when every common row was tested and none is shown to be worse; 1
 when one is worse relative to the floor, in its failures, or in a count under
-closed:1; 2 when the command line is wrong; 3 when a row or a figure could not be
-tested, or when one is worse and no floor shows why.
-
-Examples:
-  qlab compare old/cells.csv new/cells.csv
-  qlab compare --plan nightly v1.0 HEAD --markdown";
+closed:1; 2 when the command line is wrong; 3 when a row or a figure could not
+be tested, or when one is worse and no floor shows why.  Examples:   qlab
+compare old/cells.csv new/cells.csv   qlab compare --plan nightly v1.0 HEAD
+--markdown";
 
 /// Flags of `compare`.
 #[derive(Args, Clone, Debug)]
