@@ -97,6 +97,7 @@ fn row(point: &Point, round: u32, Conditions { host, node, outage, .. }: Conditi
         cell: point.cell.clone(),
         load: point.load.to_string(),
         round,
+        measure_ms: 3_000,
         fault_schedule: (!point.faults.is_empty()).then(|| point.faults.to_string()),
         faults: effects.collect(),
         response_ns: times,

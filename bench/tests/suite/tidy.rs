@@ -123,7 +123,7 @@ const RELEASED_NAMES: &[(&str, isize)] = &[
 
 /// How these numbers have changed since, and why. Every public name is promised from the next release on.
 const CHANGED_NAMES: &[(&str, isize, &str)] = &[
-    ("qlab", 105, "not promised: the modules are public for tests and benchmarks"),
+    ("qlab", 107, "not promised: the modules are public for tests and benchmarks"),
     ("qlab-engine", 8, "a protocol states when it must make progress and keep its leader"),
     ("qlab-engine", 3, "with a `Description`, a protocol states each fact once"),
     ("qlab-epaxos", 7, "a new protocol: its type, and its `Config` with five options"),
