@@ -209,7 +209,6 @@ impl Protocol for Dynamo {
     }
 
     fn step(&mut self, now: Time, input: Input<Message>, effects: &mut Effects<Self>) {
-        self.answer_bytes = 0;
         self.write_incarnation(effects);
         match input {
             Input::Message { from, message } => self.on_message(now, from, message, effects),
@@ -225,6 +224,7 @@ impl Protocol for Dynamo {
     }
 
     fn flush(&mut self, _: Time, effects: &mut Effects<Self>) {
+        self.answer_bytes = 0;
         self.write_incarnation(effects);
         self.outbox.emit(self.incarnation.is_durable(self.durable), effects);
         self.rewrite(effects);
