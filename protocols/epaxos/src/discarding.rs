@@ -11,6 +11,10 @@
 //! The argument holds for any majority, and durable commits are never undone. So a peer's report that it has discarded an instance proves
 //! the condition too. A replica that gets reports from less than a majority depends on this.
 //!
+//! Keeping an instance longer is always safe. For a peer that is connected or has fetched in the last eight timeouts, a replica keeps up to
+//! twice `retained_bytes` and the size of the store. If more than that collects during a copy, or a sync of the peer takes longer, the peer
+//! may need another copy.
+//!
 //! A replica that has missed an instance cannot execute or discard those that depend on it. Above a limit of memory it is *full*:
 //!
 //! 1. It proposes nothing. So no owner adds much more than that limit to the instances that it has not discarded.
@@ -48,11 +52,11 @@ impl EPaxos {
         }
     }
 
-    /// Whether an instance is kept for a peer. A connected peer gets more room, because it may be copying all registers meanwhile.
+    /// Whether an instance is kept for a peer. An awaited peer gets more room, because it may be copying all registers meanwhile.
     fn is_retained(&self, id: Id) -> bool {
         let (holders, bytes, room) =
             (self.peers.holders(id), self.instances.bytes(), self.config.retained_bytes);
-        let is_awaited = || !self.peers.connected().difference(holders).is_empty();
+        let is_awaited = || !self.peers.awaited().difference(holders).is_empty();
         holders != self.seat.peers() && (bytes <= room || bytes <= self.retained_bytes_max() && is_awaited())
     }
 

@@ -10,6 +10,8 @@ use crate::ticks::TIMEOUT_TICKS;
 const OWNER_BACK_OFF_MAX: u64 = 32;
 /// Ticks after which a back-off is halved. The slowest owner proposes again sooner.
 const DECAY_TICKS: u64 = 4 * OWNER_BACK_OFF_MAX * TIMEOUT_TICKS;
+/// Ticks for which a connection or a fetch counts as recent. They bridge the silence of a peer during a slow sync.
+const RECENT_TICKS: u64 = 8 * TIMEOUT_TICKS;
 
 #[derive(Debug)]
 pub(crate) struct Peers(Vec<Peer>);
@@ -24,6 +26,10 @@ pub(crate) struct Peer {
     pub(crate) discarded: Prefix,
     /// Ticks since its last step, apart from those of reads.
     silent_ticks: u64,
+    /// Ticks since it was last connected.
+    disconnected_ticks: u64,
+    /// Ticks since its last fetch.
+    fetch_ticks: Option<u64>,
     /// Whether it gets the reports of this replica.
     receives: bool,
     has_majority: bool,
@@ -50,6 +56,9 @@ impl Peers {
     pub(crate) fn on_step(&mut self, from: NodeId, step: &Step) {
         if !matches!(step, Step::Read { .. } | Step::ReadOk { .. }) {
             self.get_mut(from).silent_ticks = 0;
+        }
+        if matches!(step, Step::Fetch { .. } | Step::FetchRegisters { .. }) {
+            self.get_mut(from).fetch_ticks = Some(0);
         }
     }
 
@@ -80,6 +89,8 @@ impl Peers {
 
     pub(crate) fn tick(&mut self) {
         for peer in &mut self.0 {
+            peer.disconnected_ticks = if peer.is_connected() { 0 } else { peer.disconnected_ticks + 1 };
+            peer.fetch_ticks = peer.fetch_ticks.map(|ticks| ticks + 1);
             peer.silent_ticks += 1;
             peer.overdue.join(&peer.committed);
             peer.back_off_ticks += 1;
@@ -91,12 +102,25 @@ impl Peers {
 
     /// The peers with a link that works in both directions.
     pub(crate) fn connected(&self) -> NodeSet {
-        self.iter().filter(|peer| peer.reports() && peer.receives).map(|peer| peer.node).collect()
+        self.select(Peer::is_connected)
+    }
+
+    pub(crate) fn recently_connected(&self) -> NodeSet {
+        self.select(|peer| peer.is_connected() || peer.disconnected_ticks < RECENT_TICKS)
+    }
+
+    /// The peers that are connected or have fetched recently.
+    pub(crate) fn awaited(&self) -> NodeSet {
+        self.select(|peer| peer.is_connected() || peer.fetch_ticks.is_some_and(|ticks| ticks < RECENT_TICKS))
     }
 
     /// The peers that have committed this instance and all earlier ones of its owner.
     pub(crate) fn holders(&self, id: Id) -> NodeSet {
-        self.iter().filter(|peer| peer.committed.contains(id)).map(|peer| peer.node).collect()
+        self.select(|peer| peer.committed.contains(id))
+    }
+
+    fn select(&self, is_wanted: impl Fn(&Peer) -> bool) -> NodeSet {
+        self.iter().filter(|peer| is_wanted(peer)).map(|peer| peer.node).collect()
     }
 }
 
@@ -105,7 +129,11 @@ impl Peer {
         self.silent_ticks < TIMEOUT_TICKS
     }
 
+    const fn is_connected(&self) -> bool {
+        self.reports() && self.receives
+    }
+
     const fn can_commit(&self) -> bool {
-        self.reports() && self.receives && self.has_majority
+        self.is_connected() && self.has_majority
     }
 }

@@ -12,8 +12,9 @@
 //! A reservation is renewed when only the spare numbers are left, and then has twice as many. They follow the demand, up to the window,
 //! because each costs a recovery after a restart. The rules hold for a reservation of any size.
 //!
-//! An owner proposes only while it is connected to a majority. Otherwise its instance would block its keys at the peers that it reaches,
-//! become a no-op, and return in the next instance. Waiting is always safe.
+//! An owner proposes only if it was connected to each replica of a majority in the last eight timeouts. Otherwise its instance would block its
+//! keys at the peers that it reaches, become a no-op, and return in the next instance. The connections need not overlap, because peers with
+//! slow syncs are silent in turns. Safety does not depend on when an owner proposes.
 //!
 //! Without syncs, a power failure can lose a reservation, and safety with it. The owner still skips the numbers that it knows to be used, so
 //! that it keeps running and the clients' history shows the loss.
@@ -59,7 +60,7 @@ impl EPaxos {
     pub(crate) fn propose(&mut self, effects: &mut Effects) {
         while !self.proposing.queue.is_empty()
             && self.proposing.uncommitted.len() < self.config.window_instances
-            && self.has_majority()
+            && self.peers.recently_connected().len() + 1 >= self.quorums.slow
             && !self.is_full()
             && let Some(id) = self.next_id(effects)
         {

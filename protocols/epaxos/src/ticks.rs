@@ -45,7 +45,7 @@ impl EPaxos {
         self.tick_record = effects.awaited();
     }
 
-    pub(crate) fn has_majority(&self) -> bool {
+    fn has_majority(&self) -> bool {
         self.peers.connected().len() + 1 >= self.quorums.slow
     }
 
