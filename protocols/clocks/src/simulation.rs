@@ -6,6 +6,7 @@ pub(crate) mod mutants;
 
 use std::time::Duration;
 
+use qlab_engine::internal::Reach;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::{Description, Schedule, Subject, pick};
@@ -24,6 +25,8 @@ impl Subject for Clock {
     type Laws = ClockLaws;
 
     const DESCRIPTION: Description<Self> = Description::OF_SYSTEM;
+
+    const REACH: Reach = Reach::SLOWNESS;
 
     #[cfg(feature = "mutants")]
     const MUTANTS: &'static [Mutant<Self>] = mutants::MUTANTS;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use qlab_engine::internal::Reach;
 use qlab_engine::laws::{Laws, ObservedBurst, Verdict, Violation};
 use qlab_engine::{Schedule, Subject};
 use qlab_kernel::{NodeId, Time};
@@ -14,6 +15,8 @@ use crate::simulation::{CONVERGENCE_TIMEOUT, THINK_MAX_MIN, node_config, operate
 
 impl Subject for Gossip {
     type Laws = GossipLaws;
+
+    const REACH: Reach = Reach::SLOWNESS;
 
     const ACTS: bool = true;
 

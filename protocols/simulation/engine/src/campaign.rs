@@ -105,14 +105,34 @@ pub fn campaign(
     seeds.into_par_iter().map(run_seed).reduce(Summary::default, Summary::merge)
 }
 
-/// The schedule of a seed for this system.
+/// The schedule of a seed for this system. Its sizes are the usual ones, so it suits a fixed [`Setup::config`].
+///
+/// For a few seeds of the built-in systems, `qlab sim` has more replicas or larger values. [`crate::worlds`] gives those schedules.
 pub fn schedule<S: Subject>(seed: u64, choice: Choice) -> Schedule {
     schedule_of_variant::<S>(seed, choice, None)
 }
 
 /// The schedule of a seed for one of the system's [variants](Subject::VARIANTS), or for its usual worlds.
 pub fn schedule_of_variant<S: Subject>(seed: u64, choice: Choice, variant: Option<&'static str>) -> Schedule {
-    let extremes = Extremes::of(seed, S::REACH);
+    schedule_with::<S>(seed, choice, variant, &Extremes::default())
+}
+
+/// The schedule of a seed that also draws the configuration. Rarely it has many replicas or large values.
+#[doc(hidden)]
+pub fn schedule_of_any_size<S: Subject>(
+    seed: u64,
+    choice: Choice,
+    variant: Option<&'static str>,
+) -> Schedule {
+    schedule_with::<S>(seed, choice, variant, &Extremes::of(seed, S::REACH))
+}
+
+fn schedule_with<S: Subject>(
+    seed: u64,
+    choice: Choice,
+    variant: Option<&'static str>,
+    extremes: &Extremes,
+) -> Schedule {
     let nodes = |drawn| extremes.nodes.unwrap_or_else(|| S::nodes(drawn));
     let mut schedule = Schedule { variant, ..Schedule::drawn(seed, choice, nodes) };
     extremes.adapt(&mut schedule);

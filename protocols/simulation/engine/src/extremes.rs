@@ -12,7 +12,7 @@ use rand_pcg::Pcg32;
 use crate::draw::{percent, pick};
 use crate::schedule::Schedule;
 
-/// The extremes that a system opts into. Every system gets slow disks and links in the fault phase.
+/// The extremes that a system opts into.
 #[derive(Clone, Copy, Debug)]
 pub struct Reach {
     /// Further numbers of replicas. They do not pass through `Subject::nodes`.
@@ -21,18 +21,24 @@ pub struct Reach {
     pub value_bytes: &'static [usize],
     /// Whether clients may append.
     pub appends: bool,
-    /// Whether a replica must catch up while its disk stays slow.
+    /// Whether disks and links may stay slow.
+    pub slowness: bool,
+    /// Whether a replica must then catch up while its disk stays slow.
     pub slow_catch_up: bool,
 }
 
 impl Reach {
     /// None of them.
-    pub const NONE: Self = Self { nodes: &[], value_bytes: &[], appends: false, slow_catch_up: false };
+    pub const NONE: Self =
+        Self { nodes: &[], value_bytes: &[], appends: false, slowness: false, slow_catch_up: false };
+    /// Only disks and links that stay slow.
+    pub const SLOWNESS: Self = Self { slowness: true, ..Self::NONE };
     /// All of them.
     pub const ALL: Self = Self {
         nodes: &[6, 8, 9, 13],
         value_bytes: &[2 << 10, 2 << 10, 16 << 10, VALUE_BYTES_MAX],
         appends: true,
+        slowness: true,
         slow_catch_up: true,
     };
 }
@@ -63,7 +69,7 @@ impl Extremes {
         // Both together would take a hundred times as long as a usual world.
         let value_bytes = rarely(reach.value_bytes).filter(|_| nodes.is_none());
         let config = (has_config || value_bytes.is_some()).then_some(config);
-        Self { nodes, value_bytes, appends, config, slowness: Some(slowness) }
+        Self { nodes, value_bytes, appends, config, slowness: reach.slowness.then_some(slowness) }
     }
 
     /// Sets the size of values. Expensive worlds get fewer operations.
@@ -95,4 +101,17 @@ pub fn extreme_limits(limits: &mut Limits, value_bytes: usize, chance: &mut Pcg3
 #[must_use]
 pub fn extreme_chunk_bytes(drawn: usize, value_bytes: usize) -> usize {
     drawn.max(value_bytes / 4)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_systems_that_opt_in_get_slow_disks_and_links() {
+        let slow = |reach| (0..1000).filter(|seed| Extremes::of(*seed, reach).slowness.is_some()).count();
+        assert_eq!(slow(Reach::NONE), 0);
+        assert!((150..250).contains(&slow(Reach::SLOWNESS)));
+        assert_eq!(slow(Reach::ALL), slow(Reach::SLOWNESS));
+    }
 }

@@ -2,7 +2,7 @@
 
 use qlab_machines::MachineKind;
 
-use crate::campaign::{attempt, schedule_of_variant};
+use crate::campaign::{attempt, schedule_of_any_size};
 use crate::faults::Choice;
 use crate::schedule::Schedule;
 use crate::subject::Subject;
@@ -31,7 +31,7 @@ impl Worlds {
             choice,
             variant: None,
             variant_names: || S::VARIANTS.iter().map(|variant| variant.name).collect(),
-            schedule: schedule_of_variant::<S>,
+            schedule: schedule_of_any_size::<S>,
             run: |schedule, machine, records_trace| {
                 attempt::<S>(schedule, &Setup { machine, records_trace, ..Setup::default() })
             },

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use qlab_clocks::sync::Clock;
-use qlab_engine::campaign::{schedule, schedule_of_variant};
+use qlab_engine::campaign::schedule_of_any_size;
 use qlab_engine::{Choice, Fault, Schedule, Setup, Subject, Summary, attempt, campaign};
 use qlab_gossip::GossipStore;
 use qlab_jolteon::Jolteon;
@@ -17,6 +17,10 @@ use qlab_pbft::Pbft;
 use qlab_raft::Raft;
 use qlab_unreplicated::Unreplicated;
 use rand_pcg::Pcg32;
+
+fn schedule<S: Subject>(seed: u64, choice: Choice) -> Schedule {
+    schedule_of_any_size::<S>(seed, choice, None)
+}
 
 fn swarm<S: Subject>(seeds: Range<u64>) -> Summary {
     swarm_of::<S>(seeds, Setup::default)
@@ -58,7 +62,7 @@ fn the_adversary_of_pbft_builds_no_view_from_a_vote_far_beyond_its_window() {
 /// In this world a slow replica has 17,000 unread messages when the others have converged.
 #[test]
 fn a_leader_is_watched_only_after_slow_replicas_have_read_their_backlog() {
-    let world = schedule_of_variant::<MultiPaxos>(1_798_380_777_055, Choice::Swarm, Some("omni"));
+    let world = schedule_of_any_size::<MultiPaxos>(1_798_380_777_055, Choice::Swarm, Some("omni"));
     assert_eq!(attempt::<MultiPaxos>(&world, &Setup::default()).violation, None);
 }
 
@@ -130,8 +134,9 @@ fn multi_paxos_breaks_no_law_in_a_swarm_and_every_fault_and_event_occurs() {
 }
 
 fn swarm_of_variant<S: Subject>(variant: &'static str, seeds: Range<u64>) -> Summary {
-    let world =
-        |seed| attempt(&schedule_of_variant::<S>(seed, Choice::Swarm, Some(variant)), &Setup::<S>::default());
+    let world = |seed| {
+        attempt(&schedule_of_any_size::<S>(seed, Choice::Swarm, Some(variant)), &Setup::<S>::default())
+    };
     let summary = campaign(seeds, &world, &|_| ());
     assert!(summary.failures.is_empty(), "{} {variant}: {:#?}", S::NAME, summary.failures);
     expect_faults_except::<S>(&[], &summary);
@@ -329,6 +334,21 @@ fn few_worlds_have_large_values_and_some_have_the_largest() {
     let sizes = (0..1000).map(|seed| schedule::<Raft>(seed, Choice::Swarm).traffic.value_bytes);
     let large: Vec<usize> = sizes.filter(|bytes| *bytes > 100).collect();
     assert!(large.len() < 50 && large.contains(&qlab_kernel::command::VALUE_BYTES_MAX), "{large:?}");
+}
+
+#[test]
+fn schedules_for_fixed_configurations_have_the_usual_sizes() {
+    for seed in 0..1000 {
+        let Schedule { nodes, traffic, .. } = campaign::schedule::<Raft>(seed, Choice::Swarm);
+        assert!(nodes <= 7 && traffic.value_bytes <= 100, "seed {seed}");
+    }
+}
+
+#[test]
+fn every_built_in_system_gets_slow_disks_and_links() {
+    for system in systems::NAMES {
+        assert!(with_system!(*system, S => S::REACH.slowness).unwrap(), "{system}");
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@ use qlab_kernel::mutants;
 use rayon::prelude::*;
 
 use super::Mutant;
-use crate::campaign::{attempt, schedule_of_variant};
+use crate::campaign::{attempt, schedule_of_any_size, schedule_of_variant};
 use crate::faults::Choice;
 use crate::subject::Subject;
 use crate::world::Setup;
@@ -70,8 +70,9 @@ impl<P: Subject> Mutant<P> {
     }
 
     fn broken_law(&self, seed: u64) -> Option<&'static str> {
-        let schedule = schedule_of_variant::<P>(seed, self.choice(), self.variant);
-        Some(attempt(&schedule, &self.setup()).violation?.law)
+        let setup = self.setup();
+        let draw = if setup.config.is_some() { schedule_of_variant::<P> } else { schedule_of_any_size::<P> };
+        Some(attempt(&draw(seed, self.choice(), self.variant), &setup).violation?.law)
     }
 
     /// Describes the failure if a range did not find the mutant or if no expected law was broken.

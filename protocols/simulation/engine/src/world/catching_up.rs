@@ -40,14 +40,17 @@ impl<S: Subject> World<'_, S> {
         self.start(slow)?;
         self.run_until(self.now + LOAD_TIME)?;
         self.clients_active = false;
-        self.await_catch_up()?;
+        self.await_catch_up(slow)?;
         self.network.slowness = Slowness::default();
         self.converge(S::convergence_timeout(&self.config))
     }
 
-    fn await_catch_up(&mut self) -> Verdict {
-        for _ in 0..TIMEOUTS {
-            let (end, applied) = (self.now + S::convergence_timeout(&self.config) * 2, self.applied());
+    /// Some replica must advance in each timeout, and the slow one in the last. Until then, it may be receiving a snapshot.
+    fn await_catch_up(&mut self, slow: usize) -> Verdict {
+        for timeout in 1..=TIMEOUTS {
+            let progress =
+                |world: &Self| if timeout < TIMEOUTS { world.applied() } else { world.applied_by(slow) };
+            let (end, applied) = (self.now + S::convergence_timeout(&self.config) * 2, progress(self));
             loop {
                 let Some(missing) = self.unfinished_work()? else {
                     self.outcome.marks.add("caught up with a slow disk", 1);
@@ -55,7 +58,7 @@ impl<S: Subject> World<'_, S> {
                 };
                 if self.now < end {
                     self.run_until(self.now + CHECK_INTERVAL)?;
-                } else if self.applied() == applied {
+                } else if progress(self) == applied {
                     return broken(LAW, missing);
                 } else {
                     break;
