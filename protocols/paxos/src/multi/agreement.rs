@@ -2,7 +2,7 @@
 //!
 //! An acceptor with a gap can neither apply nor remove later slots. Above a limit of memory, it ignores values more than a window beyond the
 //! gap. That equals a lost message, so it is safe. The gap is then among the slots that the leader knows to be chosen, so the acceptor
-//! learns it without a quorum, and takes values again.
+//! learns it without a quorum, and takes values again. It asks at the next heartbeat, because the ignored values fill the leader's window.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -69,6 +69,8 @@ pub(crate) struct Following {
     accepted: Vec<Span>,
     /// The leader's last request to succeed it holds until then.
     asked_until: Time,
+    /// Whether a value was ignored for lack of room since the last heartbeat.
+    has_ignored: bool,
 }
 
 impl MultiPaxos {
@@ -193,6 +195,7 @@ impl MultiPaxos {
         let held = self.slots.ballot(index);
         if index > self.chosen && held != ballot && held != Ballot::CHOSEN {
             if !self.has_room_for(index) {
+                self.following.has_ignored = true;
                 return;
             }
             let lsn = effects.persist(Record::Accept { ballot, index, batch: batch.clone() });
@@ -235,7 +238,11 @@ impl MultiPaxos {
             effects.send_early(from, reply);
         }
         self.record_source(now, from, commit);
-        self.learn_if_stalled(now, effects);
+        if std::mem::take(&mut self.following.has_ignored) {
+            self.learn_now(now, effects);
+        } else {
+            self.learn_if_stalled(now, effects);
+        }
     }
 
     /// The last slot up to which every slot from `oldest` on is accepted in the leader's ballot or known to be chosen.

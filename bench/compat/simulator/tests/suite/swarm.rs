@@ -53,6 +53,13 @@ fn multi_paxos_transfers_leadership_to_an_acceptor_that_still_answers() {
     swarm::<MultiPaxos>(50_005_013..50_005_014);
 }
 
+/// In this world both acceptors have a gap, and have ignored a value for lack of room.
+#[test]
+fn multi_paxos_transfers_leadership_in_time_to_a_full_acceptor() {
+    let world = schedule::<MultiPaxos>(203, "partition,one-way,partial,transfer".parse().unwrap());
+    assert_eq!(attempt::<MultiPaxos>(&world, &Setup::default()).violation, None);
+}
+
 /// In this world the adversary gets a vote with a certificate for a sequence number near 2⁴⁷.
 #[test]
 fn the_adversary_of_pbft_builds_no_view_from_a_vote_far_beyond_its_window() {
