@@ -20,7 +20,7 @@ it since the run before, which needs four rounds in each, and between two kinds
 of host machines a floor. A drift is a change over several runs. The answer says
 which runs were not compared.
 
-This is a report: its exit code is 0 whatever it finds. qlab compare is the guard.
+Its exit code is 0 whatever it finds: qlab compare is the guard.
 
 Examples:
   qlab trend requests --open";
