@@ -132,6 +132,8 @@ const CHANGED_NAMES: &[(&str, isize, &str)] = &[
     ("qlab-pbft", -18, "it re-exports those types, whose methods count in qlab-bft"),
     ("qlab-node", 2, "EPaxos* and Jolteon are built-in systems"),
     ("qlab-system", 1, "a system states for how many peers a replica waits before it answers"),
+    ("qlab-kernel", 3, "a client names the generation of its session"),
+    ("qlab-parts", 1, "a service opens a session in that generation"),
 ];
 
 const LICENCES: [&str; 2] = ["LICENSE-APACHE", "LICENSE-MIT"];
