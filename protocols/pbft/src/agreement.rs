@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use qlab_kernel::{Effects, Event, Index, NodeId, Time, mutant};
-use qlab_keys::{Authentication, Digest, Signature};
+use qlab_keys::{Digest, Signature};
 
 use crate::Pbft;
 use crate::message::{Message, PrePrepare, acceptance_statement};
@@ -24,6 +24,8 @@ pub(crate) struct Burst {
     pub(crate) touched: BTreeSet<Index>,
     /// Whether a pre-prepare or prepare was sent to all peers.
     has_voted: bool,
+    /// Whether a vouch has arrived, which a doubted proposal may wait for.
+    pub(crate) has_vouch: bool,
 }
 
 impl Pbft {
@@ -90,28 +92,6 @@ impl Pbft {
         } else if held.is_none() && !is_planned {
             self.admit(now, pre_prepare, effects);
         }
-    }
-
-    /// Accepts a proposal if the clients' proofs in it are valid here. Otherwise the proposal waits until enough replicas support it.
-    fn admit(&mut self, now: Time, pre_prepare: PrePrepare, effects: &mut Effects<Self>) {
-        let doubts = self.doubts(&pre_prepare.requests);
-        if doubts.is_empty() {
-            self.accept(now, pre_prepare, effects);
-            return;
-        }
-        if self.config.authentication == Authentication::Macs {
-            self.view_timer.become_wary();
-        }
-        for request in doubts {
-            // Early: a doubt is no vote on this entry.
-            effects.send_early(
-                self.quorum.primary(self.view),
-                Message::Doubt { request: request.copy_digest() },
-            );
-        }
-        self.burst.touched.insert(pre_prepare.seq);
-        let slot = self.slots.at(pre_prepare.seq);
-        slot.doubted = Some(pre_prepare);
     }
 
     /// Accepts the primary's proposal for an entry. The decision is final in this view.
@@ -192,23 +172,15 @@ impl Pbft {
     /// Accepts, certifies and commits entries according to the messages of this burst.
     pub(crate) fn conclude(&mut self, now: Time, effects: &mut Effects<Self>) {
         let mut touched = std::mem::take(&mut self.burst.touched);
+        if std::mem::take(&mut self.burst.has_vouch) {
+            let doubted = self.slots.after(self.executed).filter(|(_, slot)| slot.doubted.is_some());
+            touched.extend(doubted.map(|(seq, _)| seq));
+        }
         touched.retain(|seq| self.is_in_window(*seq));
         touched.iter().for_each(|seq| self.accept_supported(now, *seq, effects));
         self.certify(&touched, effects);
         touched.iter().for_each(|seq| self.count_commits(*seq));
         self.burst.touched.clear();
-    }
-
-    /// Accepts a doubted proposal once f + 1 replicas support it, the primary included. At least one of them is correct, so the
-    /// requests do come from their clients.
-    fn accept_supported(&mut self, now: Time, seq: Index, effects: &mut Effects<Self>) {
-        let Some(slot) = self.slots.get_mut(seq) else { return };
-        let Some(digest) = slot.doubted.as_ref().map(|doubted| *doubted.requests.digest()) else { return };
-        if 1 + slot.prepares(&digest).count() >= self.quorum.weak()
-            && let Some(doubted) = slot.doubted.take()
-        {
-            self.accept(now, doubted, effects);
-        }
     }
 
     /// Sends the commits of entries whose certificates have become durable.

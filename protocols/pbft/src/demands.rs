@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use qlab_kernel::{NodeSet, Time};
+use qlab_kernel::{NodeId, NodeSet, Time};
 use qlab_keys::Digest;
 
 use crate::request::ClientRequest;
@@ -16,7 +16,9 @@ pub(crate) struct Demand {
     pub(crate) copy: Digest,
     /// Whether this replica has the copy from its client.
     pub(crate) is_direct: bool,
-    /// The peers at which the proof of this copy is valid.
+    /// The copy with the MACs that peers have repaired: see `vouching`.
+    pub(crate) repaired: Option<ClientRequest>,
+    /// The peers that have vouched for the copy or repaired it.
     pub(crate) vouchers: NodeSet,
     pub(crate) at: Time,
 }
@@ -105,6 +107,17 @@ impl Demands {
             self.confirmed.insert((now, number));
         }
         confirms
+    }
+
+    /// Takes a peer's own MAC from its copy of a confirmed request, unless it has vouched. Returns the copy with all such MACs.
+    pub(crate) fn take_mac(&mut self, peer: NodeId, theirs: &ClientRequest) -> Option<ClientRequest> {
+        let Entry { demand, confirmed_at } = self.entries.get_mut(self.by_request.get(theirs.digest())?)?;
+        let mac = theirs.mac(peer).filter(|mac| Some(*mac) != demand.request.mac(peer))?;
+        if confirmed_at.is_none() || !demand.vouchers.insert(peer) {
+            return None;
+        }
+        demand.repaired = Some(demand.repaired.as_ref().unwrap_or(&demand.request).with_mac(peer, mac)?);
+        demand.repaired.clone()
     }
 
     pub(crate) fn is_confirmed(&self, request: &Digest) -> bool {

@@ -140,12 +140,12 @@ pub enum Message {
         /// Digest of the requests of each entry.
         digests: Vec<Digest>,
     },
-    /// The client's proof in a proposed request is invalid at the sender. Sent to the primary.
+    /// The client's proof in a proposed or relayed request is invalid at the sender.
     Doubt {
         /// Digest of the request together with its proof.
         request: Digest,
     },
-    /// From a backup: the client's proof in a relayed request is valid at the sender. From the primary: it will propose the request.
+    /// From a backup: the client's proof in a request is valid at the sender. From the primary: it will propose the request.
     Vouch {
         /// Digest of the request together with its proof.
         request: Digest,

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use qlab_kernel::{Index, Lsn, NodeId, Term, Time, mutant};
 use qlab_keys::{Digest, Signature};
 
-use crate::message::{PrePrepare, Prepared};
+use crate::message::Prepared;
 use crate::request::Requests;
+use crate::vouching::Doubted;
 
 /// Maximum number of bodies kept for one sequence number: that of the prepared digest, and the newest others. A restarted replica
 /// keeps as many as its journal has.
@@ -24,7 +25,7 @@ pub(crate) struct Slots {
 pub(crate) struct Slot {
     pub(crate) accepted: Option<Accepted>,
     /// A pre-prepare that is not accepted yet, because the proof of one of its requests is invalid here.
-    pub(crate) doubted: Option<PrePrepare>,
+    pub(crate) doubted: Option<Doubted>,
     prepares: BTreeMap<NodeId, Acceptance>,
     commits: BTreeMap<NodeId, Digest>,
     /// The certificate of the highest view, and its record.

@@ -89,6 +89,11 @@ impl Authenticator {
         verdicts.filter(|(_, good)| !good).map(|(request, _)| request).collect()
     }
 
+    /// A copy whose MAC for this replica is valid. The caller must know that the request comes from its client.
+    pub fn with_valid_mac(&self, request: &ClientRequest) -> Option<ClientRequest> {
+        request.with_mac(self.me, &self.keys.mac(self.me, request.client(), request.digest())?)
+    }
+
     pub const fn work(&self) -> &Work {
         &self.work
     }

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use qlab_kernel::fields::ShortList;
 use qlab_kernel::limits::{BATCH_BYTES_MAX, PROOF_BYTES_MAX};
 use qlab_kernel::wire::put_bytes;
-use qlab_kernel::{Batch, Reader, Request, Sink, Wire, WireError};
-use qlab_keys::{Digest, Hasher, request_statement};
+use qlab_kernel::{Batch, NodeId, Reader, Request, Sink, Wire, WireError};
+use qlab_keys::{Digest, Hasher, MAC_BYTES, request_statement};
 
 /// Maximum number of requests in one entry.
 pub const REQUESTS_MAX: usize = 4096;
@@ -79,6 +79,20 @@ impl ClientRequest {
     #[doc(hidden)]
     pub fn with_proof(&self, proof: Bytes) -> Self {
         Self { proof, ..self.clone() }
+    }
+
+    /// The MAC for a replica; `None` if the proof is too short.
+    #[doc(hidden)]
+    pub fn mac(&self, replica: NodeId) -> Option<&[u8; MAC_BYTES]> {
+        self.proof.as_chunks().0.get(usize::from(replica.0))
+    }
+
+    /// The same request with another MAC for one replica; `None` if the proof is too short.
+    #[doc(hidden)]
+    pub fn with_mac(&self, replica: NodeId, mac: &[u8; MAC_BYTES]) -> Option<Self> {
+        let mut proof = self.proof.to_vec();
+        *proof.as_chunks_mut().0.get_mut(usize::from(replica.0))? = *mac;
+        Some(self.with_proof(proof.into()))
     }
 
     /// The commands of the request.

@@ -257,6 +257,13 @@ impl Keyring {
         }
     }
 
+    /// The MAC that `client` makes for replica `me`, who has the same key; `None` if the client is unknown.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn mac(&self, me: NodeId, client: u16, statement: &Statement) -> Option<[u8; MAC_BYTES]> {
+        self.mac_key(me, client).map(|key| mac(key, statement))
+    }
+
     fn mac_key(&self, me: NodeId, client: u16) -> Option<&[u8; 32]> {
         match &*self.0 {
             Scheme::Ed25519 { clients, .. } => clients.get(usize::from(client)).map(|(_, mac)| mac),

@@ -210,7 +210,7 @@ fn a_primary_leaves_its_view_if_its_proposal_is_not_executed() {
 }
 
 #[test]
-fn requests_doubted_by_different_replicas_cost_at_most_one_view() {
+fn requests_doubted_by_different_replicas_cost_no_view() {
     let mut world = World::new(config());
     for (client, unconvinced) in [(1, 1), (2, 2), (3, 3)] {
         let convinced: Vec<usize> = (0..4).filter(|place| *place != unconvinced).collect();
@@ -220,7 +220,7 @@ fn requests_doubted_by_different_replicas_cost_at_most_one_view() {
     world.run_until(10 * SECOND, |world| world.have_executed(0..4, 1));
     world.write_to_all(0);
     world.pass(5 * SECOND);
-    assert!(world.core(1).view() <= Term(1), "{}", world.summary());
+    assert_eq!(world.core(1).view(), Term(0), "{}", world.summary());
     assert!((0..4).all(|place| world.commands(place) == 4), "{}", world.summary());
 }
 

@@ -213,7 +213,7 @@ fn no_copy_of_a_request_costs_a_view_wherever_it_is_valid_and_whoever_gets_it() 
 }
 
 #[test]
-fn copies_that_different_backups_vouch_for_do_not_share_an_entry() {
+fn copies_that_different_backups_vouch_for_cost_no_view() {
     let mut world = World::new(Config { window_entries: 1, ..config() });
     silence_faulty(&mut world);
     // The first entry keeps the window closed until the other two are confirmed.
@@ -288,7 +288,6 @@ fn what_a_primary_has_confirmed_costs_no_later_view() {
     }
 }
 
-/// Each of these copies could have other vouchers, and need an entry of its own.
 #[test]
 fn a_backup_demands_one_copy_of_its_peers_at_a_time() {
     let (mut world, relays) = (World::of_seven(config()), Rc::new(Cell::new(0)));
@@ -393,4 +392,82 @@ fn a_client_whose_proof_a_primary_has_corrupted_regains_its_standing() {
     world.pass(8 * SECOND);
     assert!((0..4).all(|place| !world.core(place).is_in_bad_standing(0)));
     assert_eq!(entries_for_a_burst(&mut world), entries_before);
+}
+
+/// No backup can authenticate the whole entry, and no client has enough doubters to lose its standing.
+#[test]
+fn clients_cannot_stall_an_entry_together() {
+    for mut world in [World::new, World::of_seven].map(|new| new(Config { window_entries: 1, ..config() })) {
+        let correct = silence_faulty(&mut world);
+        // This keeps the window closed, so that the others share an entry.
+        world.write_to(0, 0);
+        for client in [1, 2] {
+            let request = new_requests(&mut world, client, 1).remove(0);
+            world.ask(
+                0,
+                as_sent(&valid_at(&request, |place| place == 0 || place % 2 == usize::from(client) % 2)),
+            );
+        }
+        world.pass(2 * SECOND);
+        assert_first_view(&world, correct, "two clients");
+        assert_eq!((world.commands(1), world.executed(1).len()), (3, 2));
+    }
+}
+
+/// A faulty client gives copies to the backups at which they are valid. The faulty backups vouch for them to the `informed` replicas.
+fn collude(world: &mut World, valid: usize, informed: std::ops::Range<usize>) {
+    let copy = valid_at(&new_requests(world, 3, 1)[0], |place| valid >> place & 1 == 1);
+    for (to, from) in informed.flat_map(|to| [(to, 5), (to, 6)]) {
+        world.receive(to, from, Message::Vouch { request: copy.copy_digest() });
+    }
+    (1..5).for_each(|backup| world.ask(backup, as_sent(&copy)));
+}
+
+#[test]
+fn faulty_backups_that_hide_their_vouches_from_the_primary_cost_no_view() {
+    let mut world = World::of_seven(config());
+    let correct = silence_faulty(&mut world);
+    for valid in 0..1 << correct {
+        collude(&mut world, valid, 1..5);
+        pass_slowly(&mut world, SECOND);
+        assert_first_view(&world, correct, &format!("valid at {valid:b}"));
+    }
+    assert!(world.commands(1) >= 10, "ten copies are valid at three or four correct backups");
+}
+
+#[test]
+fn demands_with_different_vouchers_share_an_entry() {
+    let mut world = World::of_seven(Config { window_entries: 1, ..config() });
+    let correct = silence_faulty(&mut world);
+    world.write_to(0, 0);
+    [0b00110, 0b01010, 0b10010].into_iter().for_each(|valid| collude(&mut world, valid, 0..5));
+    pass_slowly(&mut world, 2 * SECOND);
+    assert_first_view(&world, correct, "three sets of vouchers");
+    assert_eq!(world.executed(1)[1].commands(), 3);
+}
+
+/// The primary and another replica are faulty. Neither can count twice.
+#[test]
+fn f_replicas_get_no_forged_request_accepted_or_repaired() {
+    let mut world = World::of_seven(config());
+    let forged = valid_at(&new_requests(&mut world, 0, 1)[0], |_| false);
+    let (view, seq, requests) =
+        (Term(0), world.core(1).executed().next(), Requests::new(vec![forged.clone()]));
+    let (digest, keys) = (*requests.digest(), world.config.keys.clone());
+    let sign = |node| keys.sign(NodeId(node), &acceptance_statement(view, seq, &digest));
+    let vouch = Message::Vouch { request: forged.copy_digest() };
+    let repairs = |world: &mut World| {
+        world.receive(1, 6, Message::Relay(forged.clone()));
+        world.members[1].sends.iter().any(|sent| matches!(sent.message, Message::Relay(_)))
+    };
+    world.receive(1, 0, Message::PrePrepare(PrePrepare { view, seq, requests, signature: sign(0) }));
+    world.receive(1, 6, Message::Prepare { view, seq, digest, signature: sign(6) });
+    [0, 6].into_iter().for_each(|faulty| world.receive(1, faulty, vouch.clone()));
+    assert_eq!((repairs(&mut world), world.core(1).accepted_at(seq)), (false, None));
+    world.receive(1, 2, vouch);
+    assert_eq!(
+        (repairs(&mut world), world.core(1).accepted_at(seq)),
+        (true, Some(digest)),
+        "a third replica"
+    );
 }
