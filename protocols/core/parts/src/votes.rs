@@ -11,9 +11,11 @@
 //! entries will do: a write has the same outcome in all, and each was ordered between the request and its answer.
 //!
 //! A leader can repeat a command in every entry, so that the newest results of near and far replicas never match. So the client also keeps
-//! the votes for *pinned* entries, at most one entry for each replica. At first that is the entry of the replica's first result. Answers
-//! may be lost, so at attempts 2, 4, 8 and so on the client pins the entries of the newest results instead. No correct replica's answers are
-//! then beyond the highest entry that a correct one has pinned. All their votes for it count, once the pins outlast the delays.
+//! some earlier votes, chosen such that they are those for the same entries. A vote has *rank* k if a multiple of 2ᵏ, and of no higher power of
+//! two, lies after the entry of the replica's previous vote and up to its own. The client keeps each replica's first vote, and its latest of
+//! each rank. Take the first repetition from a multiple of 2ᵏ on. Its votes have at least rank k at all replicas, whichever other answers
+//! were lost or left out, and stay for 2ᵏ entries. So they match once 2ᵏ entries take longer than the delays differ. Ranks end at 20, which assumes
+//! that neither that difference nor the time between two retries holds 2¹⁹ entries.
 //!
 //! Replicas can only vote on commands that the client has requested, and the client limits those: no replica can make this table
 //! grow.

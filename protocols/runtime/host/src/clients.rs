@@ -6,9 +6,10 @@
 //! Where every replica answers, a Byzantine leader can cause answers by ordering old requests again. There, answers stop at half of each
 //! limit, and a connection's queue counts too. So replays never overflow the queue, which would end the connection.
 //!
-//! The room above is a reserve for the oldest unsettled command of each session. Only a request that the client itself sends here gives
-//! credit for it, and a client that waits sends its request to all replicas. The command is answered once in each entry while the credit
-//! lasts, because the client needs answers of several replicas from the same entry.
+//! The room above is a reserve for the oldest unsettled command of each session. A client that waits sends its request to all
+//! replicas, and so tells them which that is. A leader can repeat that command too, so its answers get rarer: the k-th one after a request is
+//! followed by none before the next entry that is a multiple of 2ᵏ. Among e entries, at most log₂ e + 2 are thus answered. Wherever a replica
+//! began to count, these include the first repetition from each multiple of 2ᵏ > 2e on. [The client keeps those votes](qlab_parts::votes).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,8 +48,6 @@ pub(crate) struct Clients {
     client_bytes: FxHashMap<usize, usize>,
     /// The frame that was handed out last, and its length then. What it has gained since is not counted yet.
     growing: Option<(LinkId, usize)>,
-    /// The session whose credit pays for that growth.
-    debtor: Option<SessionId>,
     /// Bytes of earlier bursts that connections have not sent yet. Kept only if every session is answered.
     queued: FxHashMap<LinkId, usize>,
 }
@@ -58,10 +57,10 @@ struct Route {
     link: LinkId,
     /// The oldest unsettled command.
     awaited: Sequence,
-    /// Bytes that its answers can still take from the reserve.
-    credit_bytes: usize,
-    /// The last entry whose answer took some.
-    answered_in: Option<Index>,
+    /// Answers that it has had from the reserve.
+    reserved_answers: u32,
+    /// The first entry that can give it another.
+    next_entry: Index,
 }
 
 struct Connection {
@@ -86,7 +85,6 @@ impl Clients {
             connection_bytes_max: CLIENT_QUEUE_BYTES,
             client_bytes: FxHashMap::default(),
             growing: None,
-            debtor: None,
             queued: FxHashMap::default(),
         }
     }
@@ -130,7 +128,7 @@ impl Clients {
     pub(crate) fn set_routes(&mut self, client: LinkId, batch: &Batch) {
         for burst in batch.bursts() {
             let awaited = burst.settled.min(burst.first);
-            let fresh = Route { link: client, awaited, credit_bytes: FRAME_BYTES_MAX, answered_in: None };
+            let fresh = Route { link: client, awaited, reserved_answers: 0, next_entry: Index::ZERO };
             if let Some(route) = self.routes.use_entry(&burst.session) {
                 *route = fresh;
                 continue;
@@ -207,14 +205,10 @@ impl Clients {
     }
 
     fn count_growth(&mut self) {
-        let debtor = self.debtor.take();
         if let Some((client, before)) = self.growing.take()
             && let Some(Connection { owner, answers, .. }) = self.connections.get(&client)
         {
             *self.client_bytes.entry(*owner).or_default() += answers.len() - before;
-            if let Some(route) = debtor.and_then(|session| self.routes.get_mut(&session)) {
-                route.credit_bytes = route.credit_bytes.saturating_sub(answers.len() - before);
-            }
         }
     }
 }
@@ -254,12 +248,11 @@ impl Answers for Clients {
             // The last eighth is left for the growth of a frame, and for headers.
             let fits = self.fits(client, bytes, self.connection_bytes_max / 8 * 7);
             let route = self.routes.get_mut(&session)?;
-            if !fits || route.awaited != first || route.credit_bytes == 0 || route.answered_in == Some(entry)
-            {
+            if !fits || route.awaited != first || entry < route.next_entry {
                 return None;
             }
-            route.answered_in = Some(entry);
-            self.debtor = Some(session);
+            route.reserved_answers += 1;
+            route.next_entry = Index(entry.next().0.next_multiple_of(1 << route.reserved_answers));
         }
         self.frame(client, bytes)
     }
@@ -332,12 +325,11 @@ mod tests {
         store.apply(Index(2), &write(1), &mut NoClients);
         let mut clients = Clients { connection_bytes_max: LIMIT, ..Clients::new(true) };
         clients.connect(link, 0);
-        for request in [read(idle, 1, 300), read(reader, 301, 1), write(2)] {
-            clients.set_routes(link, &request);
-        }
+        clients.set_routes(link, &read(idle, 1, 300));
         let mut queued = 0;
         for entry in 3..13 {
             clients.note_queues(|_| queued);
+            [read(reader, 301, 1), write(2)].iter().for_each(|retry| clients.set_routes(link, retry));
             for session in [stranger, reader, idle] {
                 store.query(&read(session, 1, 300), None, &mut clients);
             }
@@ -357,6 +349,46 @@ mod tests {
         }
         clients.note_queues(|_| 0);
         assert!(clients.room(stranger, 64).is_some());
+    }
+
+    /// The leader repeats a read in some entries, and keeps the connections full. Requests and answers take 40 entries longer for each replica.
+    #[test]
+    fn a_repeated_read_is_accepted_although_each_replica_gets_the_retries_at_other_entries() {
+        let (session, link) = (SessionId(1), LinkId(1));
+        let read = Batch::of(session, Sequence(1), &[&Command::Get { key: b"k" }.to_bytes()]);
+        for gap in [1, 3, 7] {
+            let mut arrivals = BTreeMap::new();
+            for replica in 0..3 {
+                let (mut clients, delay) = (Clients::new(true), 40 * u64::from(replica));
+                clients.connect(link, 0);
+                clients.queued.insert(link, CLIENT_QUEUE_BYTES / 2);
+                for entry in 1_100..2_100 {
+                    if entry % 200 == delay {
+                        clients.set_routes(link, &read);
+                    }
+                    if entry % gap == 0
+                        && let Some(answer) =
+                            clients.room_for((session, Sequence(1)), Index(entry), 128 << 10)
+                    {
+                        answer.begin_values(session, Sequence(1), Index(entry));
+                        answer.push_value(0, &[entry as u8; 128 << 10]);
+                    }
+                    arrivals
+                        .extend(clients.take_frames().map(|(_, frame)| ((entry + delay, replica), frame)));
+                }
+            }
+            assert!(
+                arrivals.len() <= 3 * 5 * 9,
+                "{} answers of three replicas to five retries",
+                arrivals.len()
+            );
+            let (mut votes, mut agreed) = (qlab_parts::Votes::new(7, 3), Vec::new());
+            votes.asked(&qlab_kernel::Request::Read(read.clone()));
+            arrivals
+                .iter()
+                .for_each(|((_, from), frame)| votes.take(NodeId(*from), frame, &mut agreed).unwrap());
+            assert_eq!(agreed.len(), 1, "a repetition in every {gap} entries");
+        }
     }
 
     #[test]

@@ -1,11 +1,14 @@
 //! The votes on one command.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use qlab_kernel::{Index, NodeId, NodeSet, Term, mutant};
 
 /// Largest value that is kept for comparison, in bytes. Of a longer value, only the BLAKE3 hash is kept.
 const VALUE_BYTES_KEPT_MAX: usize = 1024;
+/// The highest rank of a vote.
+const RANK_MAX: u32 = 20;
 
 /// One replica's result for a command, borrowed from its frame.
 #[derive(Debug)]
@@ -30,12 +33,13 @@ pub(super) enum ResultBody<'a> {
 pub(super) struct Slot {
     /// The first result. Correct replicas return no other, so the usual case allocates no list.
     first: Option<CountedResult>,
-    /// Results that differ from the first. Each has a voter, and a replica votes only for pinned entries and for its newest one.
+    /// Results that differ from the first. Each has a voter.
     others: Vec<CountedResult>,
     busy: NodeSet,
     is_answered: bool,
     attempt: Attempt,
-    attempts: u32,
+    /// The entry of each replica's latest vote of each rank.
+    ranked: BTreeMap<(NodeId, u32), Index>,
 }
 
 /// How often the client has sent the command.
@@ -58,8 +62,6 @@ struct CountedResult {
     voters: NodeSet,
     /// The voters that have returned nothing since.
     newest_of: NodeSet,
-    /// Whether its votes outlast results from other entries.
-    is_pinned: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -81,18 +83,7 @@ impl Slot {
             *self = Self::default();
         }
         self.attempt = if is_first { Attempt::First } else { Attempt::Later };
-        self.attempts = self.attempts.saturating_add(1);
-        if self.attempts.is_power_of_two() {
-            self.pin_newest();
-        }
         is_first
-    }
-
-    fn pin_newest(&mut self) {
-        for counted in self.first.iter_mut().chain(&mut self.others) {
-            (counted.voters, counted.is_pinned) = (counted.newest_of, true);
-        }
-        self.drop_unsupported();
     }
 
     /// Whether the first attempt has failed now, because 2f + 1 replicas have answered and do not agree. `matching` is f + 1.
@@ -149,30 +140,34 @@ impl Slot {
         committed >= matching || tentative.max().is_some_and(|voters| voters + committed >= needed)
     }
 
-    /// Adds a replica's vote. Of its earlier ones, only those for other entries that are pinned remain.
+    /// Adds a replica's vote in place of those for the same entry and of the same rank.
     fn count(&mut self, from: NodeId, result: &ReplicaResult<'_>) {
-        let results = || self.first.iter().chain(&self.others);
-        let is_pinned = results().all(|counted| !counted.voters.contains(from))
-            || results().any(|counted| counted.is_pinned && counted.index == result.index);
+        let outranked = self.rank(from, result.index);
         let mut is_known = false;
         for counted in self.first.iter_mut().chain(&mut self.others) {
-            let is_same_entry = counted.index == result.index;
-            counted.is_pinned |= is_pinned && is_same_entry;
             if !is_known && counted.matches(result) {
                 counted.voters.insert(from);
                 counted.newest_of.insert(from);
                 is_known = true;
             } else {
                 counted.newest_of.remove(from);
-                if is_same_entry || !counted.is_pinned {
+                if counted.index == result.index || Some(counted.index) == outranked {
                     counted.voters.remove(from);
                 }
             }
         }
         self.drop_unsupported();
         if !is_known {
-            self.add(CountedResult::new(from, result, is_pinned));
+            self.add(CountedResult::new(from, result));
         }
+    }
+
+    /// Notes the rank of a replica's new vote. Returns the entry of its last one with that rank.
+    fn rank(&mut self, from: NodeId, index: Index) -> Option<Index> {
+        let previous =
+            self.first.iter().chain(&self.others).find(|counted| counted.newest_of.contains(from))?;
+        let rank = (previous.index.0 ^ index.0).checked_ilog2()?.min(RANK_MAX);
+        self.ranked.insert((from, rank), index)
     }
 
     fn drop_unsupported(&mut self) {
@@ -192,7 +187,7 @@ impl Slot {
 }
 
 impl CountedResult {
-    fn new(from: NodeId, result: &ReplicaResult<'_>, is_pinned: bool) -> Self {
+    fn new(from: NodeId, result: &ReplicaResult<'_>) -> Self {
         let body = match result.body {
             ResultBody::Number(number) => Body::Number(number),
             ResultBody::Value(value) => {
@@ -201,7 +196,7 @@ impl CountedResult {
         };
         let ReplicaResult { index, view, status, .. } = *result;
         let voters = [from].into_iter().collect();
-        Self { index, view, status, body, voters, newest_of: voters, is_pinned }
+        Self { index, view, status, body, voters, newest_of: voters }
     }
 
     /// Whether both have the same content. Their views may differ.
@@ -257,12 +252,19 @@ mod tests {
     #[test]
     fn one_replica_neither_fills_the_slot_nor_counts_twice() {
         let mut slot = Slot::default();
-        for time in 0..1_000 {
+        for time in 0..1_000_u64 {
             if time % 10 == 0 {
                 slot.ask();
             }
-            assert!(!slot.vote(NodeId(0), &result(time % 7, (time % 3 > 0).then_some(Term(time))), 2));
-            assert!(slot.first.iter().chain(&slot.others).count() <= 2);
+            assert!(!slot.vote(
+                NodeId(0),
+                &result(
+                    time.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> (time % 64),
+                    (time % 3 > 0).then_some(Term(time))
+                ),
+                2
+            ));
+            assert!(slot.first.iter().chain(&slot.others).count() <= RANK_MAX as usize + 2);
         }
     }
 }
