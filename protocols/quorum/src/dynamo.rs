@@ -61,6 +61,7 @@
 //! | `coordinator`, `operation` | operations in progress |
 //! | `writing`, `reading` | writes; reads and read repair |
 //! | `replica` | answers to coordinators |
+//! | `full_homes` | the limit on writes to the ranges of other replicas |
 //! | `handoff` | hinted handoff |
 //! | `anti_entropy` | comparison of Merkle trees |
 //! | `tombstones` | removal of tombstones |
@@ -87,6 +88,7 @@ pub mod content;
 mod coordinator;
 pub mod digest;
 pub mod envelope;
+mod full_homes;
 mod handoff;
 mod invariant;
 mod journal;
@@ -105,7 +107,9 @@ mod writing;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
 use bytes::Bytes;
-use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, NodeSet, Protocol, Readings, Seat, Time, WallTime};
+use qlab_kernel::{
+    Effects, Event, Input, Lsn, NodeId, NodeSet, Protocol, Readings, Refusal, Request, Seat, Time, WallTime,
+};
 
 pub use config::{Config, Conflicts, Guarantee};
 pub use content::{Content, State};
@@ -155,6 +159,8 @@ pub struct Dynamo {
     uncompared_at: Time,
     /// Keys whose state is being learnt from a home, with the number of writes that wait for it. Only looked up, never iterated.
     learning: HashMap<Bytes, u32>,
+    /// By range.
+    spent: BTreeMap<u16, full_homes::Spent>,
 
     /// Hinted handoff: keys that some home may lack, each with the time at which its state is sent again.
     handoffs: VecDeque<(Time, Bytes)>,
@@ -212,6 +218,9 @@ impl Protocol for Dynamo {
         self.write_incarnation(effects);
         match input {
             Input::Message { from, message } => self.on_message(now, from, message, effects),
+            Input::Request { ticket, request: Request::Write(batch), .. } if !self.check_credit(&batch) => {
+                effects.refuse(ticket, batch, Refusal::Busy);
+            }
             Input::Request { ticket, request, .. } => self.on_request(now, ticket, request, effects),
             Input::Durable(lsn) => {
                 self.durable = self.durable.max(lsn);

@@ -38,7 +38,7 @@ pub enum Step {
         /// The state held; empty without one.
         state: State,
     },
-    /// Requests that the receiver joins this state to its own.
+    /// Requests that the receiver joins this state to its own. A full replica does not answer an empty one.
     Store {
         /// Identifies the request.
         round: u64,

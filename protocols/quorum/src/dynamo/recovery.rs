@@ -41,6 +41,7 @@ pub(crate) fn recover(
         uncompared: BTreeSet::new(),
         uncompared_at: now,
         learning: HashMap::new(),
+        spent: BTreeMap::new(),
         handoffs: VecDeque::new(),
         handoffs_at: now,
         tombstones: VecDeque::new(),

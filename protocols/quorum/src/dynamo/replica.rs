@@ -29,6 +29,10 @@ impl Dynamo {
         state: &State,
         effects: &mut Effects<Self>,
     ) {
+        if state.context().is_empty() && self.store.weight_bytes() >= self.config.limits.store_bytes_max {
+            // See `full_homes`.
+            return;
+        }
         self.absorb(now, &key, state, effects);
         let (_, _, lsn) = self.held(&key);
         self.send_after(lsn, from, Step::Stored { round, key });

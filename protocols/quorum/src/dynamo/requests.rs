@@ -49,7 +49,7 @@ impl Coordinator for Dynamo {
 
 impl Dynamo {
     /// Parses a put with its context. Any other command yields the outcome that rejects it.
-    fn parse_write(&self, command: &[u8]) -> Result<(Bytes, Write), Outcome> {
+    pub(super) fn parse_write(&self, command: &[u8]) -> Result<(Bytes, Write), Outcome> {
         // Only a put carries a context. Compare-and-set, append and delete commands do not.
         let malformed = || Outcome::of(Outcome::MALFORMED);
         let Ok(Command::Put { key, value }) = Command::parse(command) else { return Err(malformed()) };

@@ -8,7 +8,7 @@ use super::digest::{Digest, Tree};
 use super::ring::{BUCKETS, Place, Ring};
 
 /// Estimated memory of an entry besides its key and values, in bytes.
-const ENTRY_BYTES: usize = 320;
+pub(super) const ENTRY_BYTES: usize = 320;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Entry {

@@ -48,6 +48,7 @@ impl Dynamo {
             self.write(now, client, key, write, effects);
             return;
         }
+        self.spend_credit(&key, write.value.as_ref().map_or(0, Bytes::len));
         // This replica may have forgotten the dots of its earlier writes to the key. Every home knows them, so one is asked first.
         *self.learning.entry(key.clone()).or_default() += 1;
         let task = Task::Learn(write);
@@ -150,6 +151,7 @@ impl Dynamo {
         key: &[u8],
         effects: &mut Effects<Self>,
     ) {
+        self.renew_credit(round);
         self.add_holder(round, from);
         self.progress_store(now, round, effects);
         if let Some(entry) = self.store.get_mut(key).filter(|entry| entry.round == round) {
