@@ -6,7 +6,8 @@ pub(crate) mod mutants;
 
 use std::time::Duration;
 
-use qlab_engine::internal::Reach;
+use qlab_engine::internal::{Load, Reach, at_most};
+use qlab_engine::laws::Verdict;
 #[cfg(feature = "mutants")]
 use qlab_engine::mutants::Mutant;
 use qlab_engine::{Description, Schedule, Subject, pick};
@@ -45,6 +46,10 @@ impl Subject for Clock {
             frequency_error_ppm_max: pick(chance, &[50, 500, 5_000]),
             error_max: Duration::from_millis(pick(chance, &[100, 1_000])),
         }
+    }
+
+    fn check_memory(core: &Self, _: &Load) -> Verdict {
+        core.samples().try_for_each(|(held, limit)| at_most("samples", held, limit))
     }
 
     fn clock_drift_ppm_max(config: &Config) -> Option<u32> {

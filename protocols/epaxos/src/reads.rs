@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use qlab_kernel::command::{ABSENT, FOUND};
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Batch, NodeId, NodeSet, ReplyBody, mutant};
 use qlab_parts::own_sessions::Client;
 
@@ -18,7 +19,7 @@ use crate::step::Step;
 use crate::ticks::is_retry_due;
 
 /// Size from which the reads of a burst share one copy of a value. Otherwise one request could copy it a hundred thousand times.
-const SHARED_BYTES_MIN: usize = 512;
+const SHARED_BYTES_MIN: Knob = Knob { usual: 512, tiny: 1 };
 
 /// Reads in progress, in the order of their stages. `Limits::commands_max` limits them.
 #[derive(Debug, Default)]
@@ -47,7 +48,7 @@ struct Round {
 impl Reads {
     fn copy(&mut self, place: usize, value: &[u8]) -> Bytes {
         let copy = || Bytes::copy_from_slice(value);
-        if value.len() < SHARED_BYTES_MIN {
+        if value.len() < SHARED_BYTES_MIN.get() {
             copy()
         } else {
             self.shared.entry(place).or_insert_with(copy).clone()

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use qlab_bft::state_transfer::{Arrived, Stable, StateTransfer};
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Commit, Effects, Event, Image, Index, NodeId, NodeSet, Seat, Term, Time};
 use qlab_keys::{Digest, Signature};
 use qlab_parts::snapshot::{Chunk, removable_up_to};
@@ -21,9 +22,9 @@ use crate::verification::Checked;
 
 /// Snapshots from the stable checkpoint on, beyond which a replica takes no part. Byzantine voters that sign no checkpoint could otherwise
 /// fill its memory and its journal while a correct replica is cut off.
-const SNAPSHOTS_MAX: usize = 8;
+const SNAPSHOTS_MAX: Knob = Knob { usual: 8, tiny: 2 };
 /// Most blocks between two checkpoints. Each round may leave an abandoned block in the journal, however small the executed one is.
-const BLOCKS_MAX: usize = 1024;
+const BLOCKS_MAX: Knob = Knob { usual: 1024, tiny: 4 };
 /// Status intervals after which a replica asks for a snapshot although blocks arrive, unless they come from f + 1 peers. A Byzantine
 /// one may send one at a time.
 const INTERVALS_BEHIND_MAX: u32 = 20;
@@ -66,12 +67,12 @@ impl Checkpoints {
 
     /// Whether this replica may propose and vote: PBFT's high watermark.
     pub(crate) fn has_room(&self) -> bool {
-        self.snapshots.len() <= SNAPSHOTS_MAX
+        self.snapshots.len() <= SNAPSHOTS_MAX.get()
     }
 
     /// Counts an executed block. Returns whether it is a checkpoint.
     pub(crate) fn count(&mut self, block_bytes: usize, interval_bytes: usize) -> bool {
-        let block_bytes = block_bytes.max(interval_bytes.div_ceil(BLOCKS_MAX));
+        let block_bytes = block_bytes.max(interval_bytes.div_ceil(BLOCKS_MAX.get()));
         let is_due = self.bytes + block_bytes >= interval_bytes;
         self.bytes = if is_due { 0 } else { self.bytes + block_bytes };
         is_due

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, NodeId, NodeSet, Time, mutant};
 
 use crate::Jolteon;
@@ -16,7 +17,7 @@ use crate::message::{ITEMS_MAX, Message, Record};
 use crate::verification::{Checked, require};
 
 /// Most messages in one answer.
-const ANSWER_MESSAGES: usize = 8;
+const ANSWER_MESSAGES: Knob = Knob { usual: 8, tiny: 2 };
 /// A missing block is mostly on its way. A replica waits for this part of a status interval before it asks.
 const PATIENCE_DIVISOR: u32 = 4;
 
@@ -83,7 +84,7 @@ impl Jolteon {
     fn answer(&self, ancestor: BlockId, tip: &Qc) -> Option<Vec<Message>> {
         let mut chain = self.tree.chain(ancestor, tip.block())?.peekable();
         let mut messages = Vec::new();
-        while let Some(first) = chain.next_if(|_| messages.len() < ANSWER_MESSAGES) {
+        while let Some(first) = chain.next_if(|_| messages.len() < ANSWER_MESSAGES.get()) {
             let (mut blocks, mut bytes) = (vec![first.clone()], first.bytes());
             while let Some(block) = chain
                 .next_if(|next| blocks.len() < ITEMS_MAX && bytes + next.bytes() <= self.config.fetched_bytes)
@@ -92,7 +93,7 @@ impl Jolteon {
                 blocks.push(block.clone());
             }
             let qc = Arc::clone(chain.peek().map_or(tip, |next| &next.qc));
-            let ends_answer = chain.peek().is_none() || messages.len() + 1 == ANSWER_MESSAGES;
+            let ends_answer = chain.peek().is_none() || messages.len() + 1 == ANSWER_MESSAGES.get();
             messages.push(Message::Blocks { blocks, qc, ends_answer });
         }
         Some(messages)

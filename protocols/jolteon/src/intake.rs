@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use qlab_bft::lately::{Lately, Opinions};
 use qlab_bft::request::{ClientRequest, Requests};
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, NodeId, NodeSet, Refusal, Request, Ticket, Time};
 use qlab_keys::{Authentication, Digest};
 use qlab_machines::service::INTERNAL_SESSION;
@@ -14,6 +15,8 @@ use crate::Jolteon;
 use crate::block::body_bytes_max;
 use crate::config::Leader;
 use crate::message::{ITEMS_MAX, Message};
+
+const ITEMS_KNOB: Knob = Knob { usual: ITEMS_MAX, tiny: 8 };
 
 /// Round timeouts for which a replica stays wary, for each replica of the cluster. Crashed leaders cost less than one.
 const WARY_TIMEOUTS: u32 = 4;
@@ -166,7 +169,7 @@ impl Jolteon {
     }
 
     fn vouch_for_oldest(&mut self, is_due: impl Fn(Time) -> bool) {
-        let oldest = self.mempool.in_turn(0, |waiting| is_due(waiting.since)).take(ITEMS_MAX);
+        let oldest = self.mempool.in_turn(0, |waiting| is_due(waiting.since)).take(ITEMS_KNOB.get());
         self.intake.to_vouch.extend(oldest.map(ClientRequest::digest));
     }
 
@@ -180,7 +183,7 @@ impl Jolteon {
             // A leader may count on this vouch after the request has left the mempool.
             self.intake.vouches.add(now, self.seat.me, *digest);
         }
-        for requests in requests.chunks(ITEMS_MAX) {
+        for requests in requests.chunks(ITEMS_KNOB.get()) {
             self.tell_all(&Message::Vouch { requests: requests.to_vec() }, effects);
         }
     }

@@ -35,11 +35,12 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use qlab_bft::request::ClientRequest;
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{NodeId, NodeSet, Time};
 use qlab_keys::Digest;
 
 /// Number of clients that can use their whole share at the same time.
-const FULL_SHARES: usize = 8;
+const FULL_SHARES: Knob = Knob { usual: 8, tiny: 1 };
 
 /// A client, and the number of the request's arrival.
 type Place = (u16, u64);
@@ -78,7 +79,7 @@ impl Mempool {
     pub(crate) fn add(&mut self, now: Time, request: ClientRequest, client_bytes_max: usize) -> bool {
         let queue = self.queues.entry(request.client()).or_default();
         if queue.bytes >= client_bytes_max
-            || queue.bytes > 0 && self.bytes >= client_bytes_max.saturating_mul(FULL_SHARES)
+            || queue.bytes > 0 && self.bytes >= client_bytes_max.saturating_mul(FULL_SHARES.get())
         {
             return false;
         }

@@ -101,6 +101,11 @@ impl Tree {
         self.history.range(self.history.partition_point(|executed| executed.block.id.round <= round)..)
     }
 
+    #[cfg(feature = "simulation")]
+    pub(crate) fn pending_blocks(&self) -> impl Iterator<Item = &Block> {
+        self.pending.values().map(|(block, _)| block)
+    }
+
     pub(crate) const fn history_bytes(&self) -> usize {
         self.history_bytes
     }

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use qlab_bft::budget::Budget;
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, NodeId};
 
 use crate::{Config, Pbft};
 
 /// Signatures in the view-change votes of one sender. A vote is verified whole, and a long one delays that sender's next.
-const SIGNATURES: usize = 1024;
+const SIGNATURES: Knob = Knob { usual: 1024, tiny: 16 };
 
 #[derive(Debug)]
 pub(crate) struct Budgets {
@@ -22,7 +23,12 @@ pub(crate) struct Budgets {
 impl Budgets {
     pub(crate) fn new(config: &Config) -> Self {
         let answers = || Budget::for_answers(config.snapshot_chunk_bytes);
-        Self { statuses: answers(), bodies: answers(), votes: answers(), signatures: Budget::new(SIGNATURES) }
+        Self {
+            statuses: answers(),
+            bodies: answers(),
+            votes: answers(),
+            signatures: Budget::new(SIGNATURES.get()),
+        }
     }
 
     pub(crate) fn renew(&mut self, interval: Duration) {

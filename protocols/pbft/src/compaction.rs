@@ -5,6 +5,7 @@
 //! checkpoint's snapshot is written to the journal: a replica writes its snapshots only as fast as its log grows.
 
 use qlab_bft::state_transfer::Arrived;
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Commit, Effects, Event, Image, Index, Term, mutant};
 use qlab_parts::Snapshot;
 use qlab_parts::snapshot::removable_up_to;
@@ -17,7 +18,7 @@ use crate::record::Record;
 /// Bytes of entries that are held for the receiver of a snapshot, even if another snapshot would be smaller. A replica answers only what it
 /// executes itself. If a faulty primary leaves it out and gives no answers, a client that needs 2f + 1 of them waits for that replica
 /// (Berger, Reiser and Bessani 2021). Agreement does not depend on how long executed entries are kept.
-pub(crate) const HELD_BYTES_MIN: usize = 1 << 20;
+pub(crate) const HELD_BYTES_MIN: Knob = Knob { usual: 1 << 20, tiny: 1000 };
 
 impl Pbft {
     /// Requests the state machine's snapshot at a checkpoint that was just reached. It is also written to the journal if the last
@@ -96,7 +97,7 @@ impl Pbft {
     /// Discards old executed entries, except for those that a peer needs after a snapshot that it receives or may request.
     pub(crate) fn cut_recent(&mut self) {
         let retained_bytes = self.config.retained_log_bytes;
-        let bytes = self.recent.bytes().saturating_sub(retained_bytes + HELD_BYTES_MIN);
+        let bytes = self.recent.bytes().saturating_sub(retained_bytes + HELD_BYTES_MIN.get());
         let until = removable_up_to(self.stable.seq, bytes, self.state_transfer.sent_snapshots());
         self.recent.cut(until, retained_bytes);
     }

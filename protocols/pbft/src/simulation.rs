@@ -107,7 +107,7 @@ impl Subject for Pbft {
         let entries = config.log_window.max((core.executed.0 - core.stable.seq.0) as usize);
         at_most("snapshots", core.checkpoints.images.len(), entries + 1)?;
         let kept_bytes =
-            config.retained_log_bytes + HELD_BYTES_MIN + load.snapshot_bytes + load.recovered_bytes;
+            config.retained_log_bytes + HELD_BYTES_MIN.get() + load.snapshot_bytes + load.recovered_bytes;
         at_most(
             "bytes of executed entries",
             core.recent.bytes(),

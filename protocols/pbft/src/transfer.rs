@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Index, NodeId, Term, Time};
 use qlab_keys::Digest;
 
@@ -17,11 +18,11 @@ use crate::request::Requests;
 use crate::slots::Acceptance;
 
 /// Maximum number of entries for which messages are sent again to a replica that makes no progress.
-const RESENT_ENTRIES: usize = 64;
+const RESENT_ENTRIES: Knob = Knob { usual: 64, tiny: 2 };
 /// Maximum number of executed entries reported to it at a time, as long as their requests fit into [`RESENT_BYTES`].
-const REPORTED_ENTRIES: usize = 512;
+const REPORTED_ENTRIES: Knob = Knob { usual: 512, tiny: 3 };
 /// Maximum bytes of requests that are sent to it again, or that it will fetch.
-const RESENT_BYTES: usize = 4 << 20;
+const RESENT_BYTES: Knob = Knob { usual: 4 << 20, tiny: 500 };
 
 /// The progress of the peers, and which of them to ask for missing data.
 #[derive(Debug, Default)]
@@ -79,7 +80,7 @@ impl Pbft {
         self.transfer.turn += 1;
         let lacking =
             self.slots.after(self.executed).filter_map(|(seq, slot)| Some((seq, slot.missing_body()?)));
-        for (seq, digest) in lacking.take(REPORTED_ENTRIES).collect::<Vec<_>>() {
+        for (seq, digest) in lacking.take(REPORTED_ENTRIES.get()).collect::<Vec<_>>() {
             self.fetch_body(seq, digest, effects);
         }
         if let Some(wanted) = self.checkpoints.wanted.as_ref().filter(|_| self.is_behind()) {
@@ -141,10 +142,10 @@ impl Pbft {
     /// Reports the entries executed after `executed`, as far as they are still in memory.
     fn send_executed(&self, to: NodeId, executed: Index, effects: &mut Effects<Self>) {
         let (mut digests, mut bytes) = (Vec::new(), 0);
-        for (_, requests) in self.recent.after(executed).take(REPORTED_ENTRIES) {
+        for (_, requests) in self.recent.after(executed).take(REPORTED_ENTRIES.get()) {
             digests.push(*requests.digest());
             bytes += requests.bytes();
-            if bytes >= RESENT_BYTES {
+            if bytes >= RESENT_BYTES.get() {
                 break;
             }
         }
@@ -189,12 +190,12 @@ impl Pbft {
     /// may have received some of these entries in a snapshot, and may not have voted for them since.
     fn resend_messages(&mut self, to: NodeId, executed: Index, effects: &mut Effects<Self>) {
         let open = self.slots.after(executed.min(self.executed));
-        let seqs: Vec<Index> = open.map(|(seq, _)| seq).take(RESENT_ENTRIES).collect();
+        let seqs: Vec<Index> = open.map(|(seq, _)| seq).take(RESENT_ENTRIES.get()).collect();
         let mut bytes = 0;
         for seq in seqs {
             if self.is_primary()
                 && self.may_prepare(seq)
-                && bytes < RESENT_BYTES
+                && bytes < RESENT_BYTES.get()
                 && let Some(pre_prepare) = self.pre_prepare_of(seq)
             {
                 bytes += pre_prepare.requests.bytes();

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Event, Index, NodeId, Term, Time, mutant};
 use qlab_keys::{Digest, SIGNATURE_BYTES, Signature};
 
@@ -15,7 +16,7 @@ use crate::record::Record;
 use crate::vote_choice::Collected;
 
 /// Maximum number of messages of later views kept for each peer: messages of a view may arrive before it begins here.
-const AHEAD_MAX: usize = 1024;
+const AHEAD_MAX: Knob = Knob { usual: 1024, tiny: 1 };
 
 /// The votes for later views, and the new-view messages of the current view and of the next.
 #[derive(Debug, Default)]
@@ -57,7 +58,7 @@ impl Views {
     /// Keeps a message of a view that has not begun here.
     pub(crate) fn keep_ahead(&mut self, from: NodeId, message: Message) {
         let ahead = self.ahead.entry(from).or_default();
-        if ahead.len() == AHEAD_MAX {
+        if ahead.len() == AHEAD_MAX.get() {
             ahead.pop_front();
         }
         ahead.push_back(message);

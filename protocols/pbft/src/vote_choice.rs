@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Index, NodeSet, mutant};
 use qlab_keys::Digest;
 
@@ -19,7 +20,7 @@ use crate::message::{Message, Prepared, ViewChange};
 use crate::request::Requests;
 
 /// Maximum number of entries whose requests one voter is asked for in one status interval.
-const ASKED_ENTRIES_MAX: usize = 64;
+const ASKED_ENTRIES_MAX: Knob = Knob { usual: 64, tiny: 1 };
 
 /// The requests that a primary collects before its view begins. They are kept until it leaves that view.
 #[derive(Debug, Default)]
@@ -67,7 +68,8 @@ impl Pbft {
         for vote in &votes {
             let open = vote.prepared.iter().filter(|prepared| prepared.seq > committed);
             let missing = open.filter(|prepared| !self.is_available(prepared, &votes));
-            let missing: Vec<_> = missing.take(ASKED_ENTRIES_MAX).map(|it| (it.seq, it.digest)).collect();
+            let missing: Vec<_> =
+                missing.take(ASKED_ENTRIES_MAX.get()).map(|it| (it.seq, it.digest)).collect();
             if missing.is_empty() {
                 usable.push(Arc::clone(vote));
             } else if self.views.collected.asked.insert(vote.voter) {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Index, NodeId, Term, Time, mutant};
 use qlab_parts::handover::Follower;
 use qlab_parts::window::Sent;
@@ -64,9 +65,9 @@ struct Sending {
 /// How long the leader keeps a snapshot for a follower that sends no messages, in multiples of `election_timeout_max`.
 const SNAPSHOT_TIMEOUTS: u32 = 10;
 /// Snapshot chunks in flight to one follower, at most.
-const SNAPSHOT_CHUNKS_IN_FLIGHT: u64 = 8;
+const SNAPSHOT_CHUNKS_IN_FLIGHT: Knob = Knob { usual: 8, tiny: 2 };
 /// Entries in flight to a learner, at least. It must receive old entries much faster than the leader appends new ones.
-const LEARNER_WINDOW_ENTRIES: usize = 64;
+const LEARNER_WINDOW_ENTRIES: Knob = Knob { usual: 64, tiny: 4 };
 
 /// The leader's state that is needed to send messages to a peer.
 pub(crate) struct View<'a> {
@@ -190,7 +191,7 @@ impl Peer {
             Phase::Stream => {
                 let Config { window_entries, window_bytes, .. } = *view.config;
                 let entries_max = if self.is_learner(view) {
-                    window_entries.max(LEARNER_WINDOW_ENTRIES)
+                    window_entries.max(LEARNER_WINDOW_ENTRIES.get())
                 } else {
                     window_entries
                 };
@@ -213,7 +214,7 @@ impl Peer {
         }
         let Some(Sending { snapshot, sent_bytes, have_bytes, began }) = sending else { return };
         let chunk_bytes = view.config.snapshot_chunk_bytes;
-        let until = have_bytes.saturating_add(SNAPSHOT_CHUNKS_IN_FLIGHT * chunk_bytes as u64);
+        let until = have_bytes.saturating_add(SNAPSHOT_CHUNKS_IN_FLIGHT.get() as u64 * chunk_bytes as u64);
         let until = if is_learner { until.min(view.bytes_for_learner(*began)) } else { until };
         while *sent_bytes == 0 || *sent_bytes < until.min(snapshot.image.len()) {
             let chunk = snapshot.chunk(*sent_bytes, chunk_bytes);

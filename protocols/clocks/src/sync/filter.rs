@@ -3,6 +3,7 @@
 //! A fast answer bounds the time tightly. An answer that waited in a queue does not, and an average would spread its error to the
 //! others. The filter considers the delay *and* the age, because the bound of an old answer widens each second.
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Time, mutant};
 
 use super::exchange::Sample;
@@ -11,6 +12,7 @@ use super::rate::Rate;
 
 /// Number of answers kept for each source (NSTAGE in RFC 5905).
 pub const STAGES: usize = 8;
+const STAGES_KNOB: Knob = Knob { usual: STAGES, tiny: 2 };
 
 /// The last answers of one source.
 #[derive(Clone, Debug, Default)]
@@ -20,6 +22,12 @@ pub struct Filter {
 }
 
 impl Filter {
+    /// Answers that it holds, and their limit.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn samples(&self) -> (usize, usize) {
+        (self.stages.len(), STAGES_KNOB.get())
+    }
+
     /// Adds the newest answer. If it contradicts the earlier ones, the source or the oscillator has jumped, and the earlier
     /// answers are discarded.
     pub fn push(&mut self, sample: Sample, rate: Rate) {
@@ -27,7 +35,7 @@ impl Filter {
         if expected.is_some_and(|interval| !interval.overlaps(sample.interval)) {
             self.clear();
         }
-        if self.stages.len() == STAGES {
+        if self.stages.len() == STAGES_KNOB.get() {
             self.stages.remove(0);
         }
         self.stages.push(sample);
@@ -44,7 +52,7 @@ impl Filter {
     /// Whether every stage is filled.
     #[must_use]
     pub fn is_full(&self) -> bool {
-        self.stages.len() == STAGES
+        self.stages.len() == STAGES_KNOB.get()
     }
 
     /// Discards all answers.

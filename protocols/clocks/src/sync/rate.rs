@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Time, mutant};
 
 use super::interval::{Interval, difference_ns};
@@ -17,6 +18,7 @@ pub const FREQUENCY_TOLERANCE_PPB: u64 = 15_000;
 
 /// Number of intervals kept, one for each poll. A longer baseline gives a better rate.
 pub const NOTES_MAX: usize = 32;
+const NOTES_KNOB: Knob = Knob { usual: NOTES_MAX, tiny: 2 };
 
 const BILLION: i128 = 1_000_000_000;
 
@@ -72,6 +74,12 @@ struct Note {
 }
 
 impl RateEstimator {
+    /// Notes that it holds, and their limit.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn samples(&self) -> (usize, usize) {
+        (self.notes.len(), NOTES_KNOB.get())
+    }
+
     /// An estimator without measurements: the oscillator deviates by at most `frequency_error_ppb`. It keeps one interval for
     /// each `spacing`.
     #[must_use]
@@ -96,7 +104,7 @@ impl RateEstimator {
                 (last.at, last.interval) = (at, interval);
             }
             _ => {
-                if self.notes.len() == NOTES_MAX {
+                if self.notes.len() == NOTES_KNOB.get() {
                     self.notes.pop_front();
                 }
                 self.notes.push_back(Note { since: at, at, interval });

@@ -144,6 +144,12 @@ impl Protocol for Clock {
 }
 
 impl Clock {
+    /// The length and the limit of each list of samples.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn samples(&self) -> impl Iterator<Item = (usize, usize)> {
+        self.follower.iter().flat_map(|follower| follower.synchroniser.samples())
+    }
+
     /// The interval that contains the true time; `None` unless synchronised. A reference counts itself as true.
     #[must_use]
     pub fn now(&self, now: Time) -> Option<Interval> {

@@ -64,6 +64,12 @@ struct Request {
 }
 
 impl Synchroniser {
+    /// The length and the limit of each list of samples.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn samples(&self) -> impl Iterator<Item = (usize, usize)> {
+        self.sources.iter().map(|source| source.filter.samples()).chain([self.rate.samples()])
+    }
+
     /// A synchroniser without answers. The clock shows the oscillator's readings until it is set, once.
     #[must_use]
     pub fn new(config: &Config, sources: NodeSet, now: Time) -> Self {

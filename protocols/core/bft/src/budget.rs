@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{NodeId, Outgoing, Sink, Wire};
 
 /// The longest interval that gets only the base allowance.
@@ -17,7 +18,7 @@ const BASE_INTERVAL: Duration = Duration::from_millis(100);
 /// The base allowance for answers, in pieces of a snapshot: 16 MiB outside of simulations.
 const PIECES: usize = 64;
 /// Most messages that the base allowance pays for, however small they are.
-const MESSAGES_MAX: usize = 8192;
+const MESSAGES_MAX: Knob = Knob { usual: 8192, tiny: 16 };
 
 /// What each peer has spent of its allowance.
 #[derive(Debug)]
@@ -52,7 +53,7 @@ impl Budget {
 
     /// Charges the bytes of one answer, to this interval only.
     pub fn charge_bytes(&mut self, peer: NodeId, bytes: usize) {
-        self.charge(peer, bytes.max(self.base / MESSAGES_MAX).min(self.left(peer)));
+        self.charge(peer, bytes.max(self.base / MESSAGES_MAX.get()).min(self.left(peer)));
     }
 
     /// Charges each message to its receiver.

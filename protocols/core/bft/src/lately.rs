@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{NodeId, NodeSet, Time};
 use qlab_keys::Digest;
 
 use crate::request::{ClientRequest, Requests};
 
 /// Maximum number of requests that are remembered, of those that are indexed and of the others.
-const REQUESTS_MAX: usize = 1 << 16;
+const REQUESTS_MAX: Knob = Knob { usual: 1 << 16, tiny: 16 };
 
 /// The latest requests of some kind, each with its time.
 #[derive(Debug, Default)]
@@ -28,7 +29,7 @@ impl Lately {
     pub fn add(&mut self, now: Time, digest: Digest) {
         self.order.push_back((now, digest));
         self.added_at.insert(digest, now);
-        if self.order.len() > REQUESTS_MAX
+        if self.order.len() > REQUESTS_MAX.get()
             && let Some((at, oldest)) = self.order.pop_front()
             && self.added_at.get(&oldest) == Some(&at)
         {
@@ -42,7 +43,7 @@ impl Lately {
         self.entries.push_back((now, requests));
         while let Some((_, oldest)) = self
             .entries
-            .pop_front_if(|(at, _)| *at + memory <= now || self.requests_in_entries > REQUESTS_MAX)
+            .pop_front_if(|(at, _)| *at + memory <= now || self.requests_in_entries > REQUESTS_MAX.get())
         {
             self.requests_in_entries -= oldest.len();
         }

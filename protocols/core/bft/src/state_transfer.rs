@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Event, Index, Lsn, NodeId, Protocol, Seat, Term, Time, mutant};
 use qlab_keys::{Digest, Hasher};
 use qlab_parts::images::Received;
@@ -18,7 +19,7 @@ use crate::budget::Budget;
 use crate::quorum::Quorum;
 
 /// Maximum number of pieces in one answer.
-const ANSWER_PIECES: usize = 8;
+const ANSWER_PIECES: Knob = Knob { usual: 8, tiny: 2 };
 /// Status intervals without progress after which a replica requests a snapshot, tries another peer, or tries another snapshot.
 const IDLE_INTERVALS_MAX: u32 = 2;
 /// Status intervals for which a snapshot is kept for a replica that requests no more of it.
@@ -99,7 +100,7 @@ impl<S: Stable> Incoming<S> {
     /// The piece that begins at `offset`, if it was requested.
     fn piece(&mut self, offset: u64, chunk_bytes: usize) -> Option<&mut Piece> {
         let (ahead, chunk_bytes) = (offset.checked_sub(self.asked_from)?, chunk_bytes as u64);
-        let is_asked = ahead % chunk_bytes == 0 && ahead / chunk_bytes < ANSWER_PIECES as u64;
+        let is_asked = ahead % chunk_bytes == 0 && ahead / chunk_bytes < ANSWER_PIECES.get() as u64;
         (is_asked && offset >= self.have_bytes).then(|| self.pieces.entry(offset).or_default())
     }
 
@@ -164,7 +165,7 @@ impl<S: Stable> StateTransfer<S> {
         if !self.budget.has_room(to) {
             return true;
         }
-        let chunks = snapshot.chunks_from(have_bytes, self.chunk_bytes).take(ANSWER_PIECES);
+        let chunks = snapshot.chunks_from(have_bytes, self.chunk_bytes).take(ANSWER_PIECES.get());
         let chunks = chunks.inspect(|chunk| self.budget.charge_bytes(to, chunk.bytes.len()));
         // Early: the receiver accepts a piece only if f + 1 replicas report the same hash.
         if hashes {
@@ -277,7 +278,7 @@ impl<S: Stable> StateTransfer<S> {
             let chunk = piece.sent.expect("the source's hash is stored only with its piece");
             incoming.have_bytes = chunk.end();
             incoming.sources_tried = 0;
-            let is_all = chunk.end() >= incoming.asked_from + (ANSWER_PIECES * self.chunk_bytes) as u64;
+            let is_all = chunk.end() >= incoming.asked_from + (ANSWER_PIECES.get() * self.chunk_bytes) as u64;
             match images.receive(&chunk, effects.last().next()) {
                 Received::Nothing => {}
                 // No message waits for a piece, except for the last one.

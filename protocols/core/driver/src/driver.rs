@@ -10,14 +10,15 @@ use std::collections::VecDeque;
 use std::vec::Drain;
 
 use qlab_kernel::eventual::Holding;
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{
     Batch, Commit, Effects, Event, Input, Lsn, Outgoing, Protocol, Refused, Reply, Seat, Time, WallTime,
 };
 
 /// Messages that wait for the journal. Further ones are lost, as on a full link. Otherwise they would pile up behind a stalled disk.
-const WAITING_MESSAGES_MAX: usize = 1 << 16;
+const WAITING_MESSAGES_MAX: Knob = Knob { usual: 1 << 16, tiny: 32 };
 /// The same for replies.
-const WAITING_REPLIES_MAX: usize = 1 << 18;
+const WAITING_REPLIES_MAX: Knob = Knob { usual: 1 << 18, tiny: 4 };
 
 /// The core, which is the protocol's part of a replica, and its outputs.
 #[derive(Clone, Debug)]
@@ -103,11 +104,11 @@ impl<P: Protocol> Driver<P> {
         for outgoing in self.effects.take_sends() {
             if outgoing.after <= self.durable {
                 self.ready.push(outgoing);
-            } else if self.gated.len() < WAITING_MESSAGES_MAX {
+            } else if self.gated.len() < WAITING_MESSAGES_MAX.get() {
                 self.gated.push_back(outgoing);
             }
         }
-        let has_room = self.replies.len() < WAITING_REPLIES_MAX;
+        let has_room = self.replies.len() < WAITING_REPLIES_MAX.get();
         self.replies
             .extend(self.effects.take_replies().filter(|reply| has_room || reply.after <= self.durable));
     }
@@ -256,7 +257,7 @@ mod tests {
     fn messages_behind_a_stalled_disk_are_limited() {
         let seat = Seat { me: NodeId(0), members: NodeSet::first(2), seed: 1 };
         let mut driver = Driver::<Relay>::recover(seat, &(), Time(0), std::iter::empty(), Lsn::ZERO);
-        for _ in 0..=WAITING_MESSAGES_MAX {
+        for _ in 0..=WAITING_MESSAGES_MAX.get() {
             driver.burst(
                 Time(0),
                 WallTime(0),
@@ -264,7 +265,7 @@ mod tests {
                 [Input::Message { from: NodeId(1), message: Number(2) }],
             );
         }
-        assert_eq!(driver.waiting().count(), WAITING_MESSAGES_MAX);
+        assert_eq!(driver.waiting().count(), WAITING_MESSAGES_MAX.get());
     }
 
     #[test]

@@ -24,6 +24,7 @@
 //! | [`eventual`] | what a replica of an eventually consistent store tells its observers |
 //! | [`readings`] | values of a replica on which figures and verdicts rest |
 //! | [`limits`] | limits that all protocols share, by name and unit |
+//! | `knob` | fixed limits that the simulator makes tiny |
 //! | [`mutants`] | seeded bugs, activated by name; compiled only with the feature `mutants` |
 
 #![forbid(unsafe_code)]
@@ -38,6 +39,8 @@ pub mod eventual;
 pub mod fields;
 pub mod ids;
 pub mod image;
+#[doc(hidden)]
+pub mod knob;
 pub mod limits;
 pub mod mutants;
 pub mod node_set;

@@ -53,6 +53,7 @@ mod status;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Image, Outcome, Reader, Section, WireError, mutant};
 
 pub use self::command::Command;
@@ -70,12 +71,16 @@ use crate::{Machine, Value};
 
 /// Owners that are open.
 pub const OWNERS_MAX: usize = 4096;
+const OWNERS_KNOB: Knob = Knob { usual: OWNERS_MAX, tiny: 4 };
 /// Locks that are held.
 pub const LOCKS_MAX: usize = 1 << 16;
+const LOCKS_KNOB: Knob = Knob { usual: LOCKS_MAX, tiny: 2 };
 /// Claims of one owner, held or waiting.
 pub const CLAIMS_MAX: usize = 256;
+const CLAIMS_KNOB: Knob = Knob { usual: CLAIMS_MAX, tiny: 2 };
 /// Claims that wait for one lock.
 pub const WAITERS_MAX: usize = 1024;
+const WAITERS_KNOB: Knob = Knob { usual: WAITERS_MAX, tiny: 1 };
 
 /// The state of the lock service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -204,7 +209,7 @@ impl Locks {
     }
 
     fn open(&mut self, ttl_ns: u64) -> Result<Outcome, Refused> {
-        if self.owners.len() >= OWNERS_MAX {
+        if self.owners.len() >= OWNERS_KNOB.get() {
             return Err(Refused(FULL));
         }
         self.last_owner.0 += 1;
@@ -235,7 +240,7 @@ impl Locks {
             return Ok(outcome);
         }
         let lock = self.locks.get_mut(&id).expect("a lock that was not granted exists");
-        if lock.queue.len() >= WAITERS_MAX {
+        if lock.queue.len() >= WAITERS_KNOB.get() {
             return Err(Refused(FULL));
         }
         lock.queue.push_back(claim);
@@ -260,8 +265,8 @@ impl Locks {
                 Err(Refused(OTHER_MODE))
             };
         }
-        let locks_full = self.locks.len() >= LOCKS_MAX && !self.locks.contains_key(&id);
-        if locks_full || self.owner(claim.owner)?.claims.len() >= CLAIMS_MAX {
+        let locks_full = self.locks.len() >= LOCKS_KNOB.get() && !self.locks.contains_key(&id);
+        if locks_full || self.owner(claim.owner)?.claims.len() >= CLAIMS_KNOB.get() {
             return Err(Refused(FULL));
         }
         let lock = self.locks.entry(id).or_insert_with(Lock::new);

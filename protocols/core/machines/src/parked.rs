@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Batch, Sequence, SessionId, Time};
 use qlab_parts::SharedTable;
 
@@ -11,6 +12,7 @@ use crate::{Answers, Machine, Service};
 
 /// Queries that wait at one replica. With more, the client with the most of them gets its oldest one answered from the current state.
 pub const PARKED_MAX: usize = 1 << 16;
+const PARKED_KNOB: Knob = Knob { usual: PARKED_MAX, tiny: 2 };
 /// Longest time that a query waits. It is far below the timeout of a client.
 pub const PARKED_TIME_MAX: Duration = Duration::from_millis(100);
 
@@ -23,7 +25,7 @@ pub struct Parked {
 
 impl Default for Parked {
     fn default() -> Self {
-        Self { queries: SharedTable::new(PARKED_MAX) }
+        Self { queries: SharedTable::new(PARKED_KNOB.get()) }
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use qlab_kernel::client::AnswerBuilder;
+use qlab_kernel::knob::Knob;
 use qlab_kernel::limits::{FRAME_BYTES_MAX, SESSIONS_MAX};
 use qlab_kernel::{
     Batch, Burst, Chain, Image, Index, Outcome, Reader, Sequence, SessionId, Sink, Term, Wire, WireError,
@@ -17,9 +18,9 @@ use crate::{Answers, Machine};
 pub const INTERNAL_SESSION: SessionId = SessionId::owned(u16::MAX, 0);
 
 /// Outcomes in one answer. A burst of more commands gets several answers, and room is requested once for each.
-const OUTCOMES_MAX: usize = 4096;
+const OUTCOMES_MAX: Knob = Knob { usual: 4096, tiny: 2 };
 
-const _: () = assert!(outcomes_bytes(OUTCOMES_MAX) <= FRAME_BYTES_MAX);
+const _: () = assert!(outcomes_bytes(OUTCOMES_MAX.usual) <= FRAME_BYTES_MAX);
 
 /// Why a snapshot was rejected. The state is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -253,6 +254,6 @@ impl<M: Machine> Service<M> {
 fn pieces(burst: &Burst<'_>) -> impl Iterator<Item = (Sequence, usize)> + use<> {
     let (first, count) = (burst.first.0, burst.count as usize);
     (0..count)
-        .step_by(OUTCOMES_MAX)
-        .map(move |at| (Sequence(first + at as u64), OUTCOMES_MAX.min(count - at)))
+        .step_by(OUTCOMES_MAX.get())
+        .map(move |at| (Sequence(first + at as u64), OUTCOMES_MAX.get().min(count - at)))
 }

@@ -11,12 +11,13 @@ use std::collections::VecDeque;
 use crate::Snapshot;
 use crate::pace::Pace;
 use crate::snapshot::{Assembly, Chunk};
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Commit, Effects, Event, Image, Index, Lsn, Protocol, Seat};
 
 /// Groups of sections that are freed at a time for each waiting image. The longer the queue, the faster it empties.
-const FREED_GROUPS: usize = 32;
+const FREED_GROUPS: Knob = Knob { usual: 32, tiny: 1 };
 /// Pieces of an image that are freed for each piece written. More than one, to catch up after the image was shared.
-const FREED_PIECES: u64 = 4;
+const FREED_PIECES: Knob = Knob { usual: 4, tiny: 1 };
 
 /// A replica's snapshots. The protocol defines which records contain them, and what else must be written with them.
 #[derive(Debug, Default)]
@@ -113,7 +114,7 @@ impl Images {
         if let Phase::Writing { pace, .. } = &mut self.phase {
             pace.log_grew(bytes as u64);
         }
-        let groups = FREED_GROUPS * self.to_free.len();
+        let groups = FREED_GROUPS.get() * self.to_free.len();
         if let Some(mut image) = self.to_free.pop_front()
             && !image.discard(groups)
         {
@@ -177,7 +178,7 @@ impl Images {
         }
         let chunk = snapshot.chunk(*written_bytes, chunk_bytes);
         *written_bytes = chunk.end().max(1);
-        let until = chunk.end().min(*freed_bytes + FREED_PIECES * chunk_bytes as u64);
+        let until = chunk.end().min(*freed_bytes + FREED_PIECES.get() as u64 * chunk_bytes as u64);
         if snapshot.image.release(*freed_bytes..until) {
             *freed_bytes = until;
         }

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::{BufMut, BytesMut};
+use qlab_kernel::knob::Knob;
 
 use qlab_kernel::limits::BATCH_BYTES_MAX;
 use qlab_kernel::{Batch, Effects, Protocol, Refusal, Request, Ticket};
@@ -19,7 +20,7 @@ pub struct Intake {
 }
 
 /// Bytes of a block. A block stays in memory as long as any entry in it.
-const BLOCK_BYTES: usize = 1 << 20;
+const BLOCK_BYTES: Knob = Knob { usual: 1 << 20, tiny: 100 };
 
 impl Intake {
     /// Adds a request at the end.
@@ -58,7 +59,7 @@ impl Intake {
             return self.waiting.pop_front().map(|(_, batch)| batch);
         }
         if self.block.capacity() < bytes {
-            self.block = BytesMut::with_capacity(BLOCK_BYTES.max(bytes));
+            self.block = BytesMut::with_capacity(BLOCK_BYTES.get().max(bytes));
         }
         for (_, batch) in self.waiting.drain(..count) {
             self.block.put_slice(batch.bytes());

@@ -1,11 +1,12 @@
 //! The outgoing steps of one burst, packed into few messages for each peer.
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, NodeId, NodeSet, Protocol};
 
 use crate::steps::{STEPS_MAX, Step, Steps};
 
 /// Maximum size of a message in bytes. A larger step is sent alone.
-const MESSAGE_BYTES: usize = 256 << 10;
+const MESSAGE_BYTES: Knob = Knob { usual: 256 << 10, tiny: 200 };
 
 /// Steps that are sent at the end of the burst.
 #[derive(Clone, Debug)]
@@ -70,7 +71,9 @@ fn messages<S: Step>(steps: &mut Vec<S>) -> Vec<Steps<S>> {
     for step in steps.drain(..) {
         bytes += step.bytes_max();
         match packed.last_mut() {
-            Some(last) if bytes <= MESSAGE_BYTES && last.steps.len() < STEPS_MAX => last.steps.push(step),
+            Some(last) if bytes <= MESSAGE_BYTES.get() && last.steps.len() < STEPS_MAX => {
+                last.steps.push(step)
+            }
             _ => {
                 bytes = step.bytes_max();
                 packed.push(Steps { steps: vec![step] });

@@ -12,10 +12,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Batch, Commit, Effects, Protocol, Refusal, Ticket, Time, mutant};
 
 /// Rounds whose start times are kept. Forgetting older ones only makes the lease look shorter.
-const OPEN_ROUNDS_MAX: usize = 64;
+const OPEN_ROUNDS_MAX: Knob = Knob { usual: 64, tiny: 2 };
 
 /// A leader's waiting reads, and its rounds of heartbeats.
 #[derive(Debug, Default)]
@@ -79,7 +80,7 @@ impl WaitingReads {
     /// Begins a round. Returns its number.
     pub fn begin_round(&mut self, now: Time) -> u64 {
         self.round += 1;
-        if self.open_rounds.len() == OPEN_ROUNDS_MAX {
+        if self.open_rounds.len() == OPEN_ROUNDS_MAX.get() {
             self.open_rounds.pop_front();
         }
         self.open_rounds.push_back((self.round, now));

@@ -26,6 +26,7 @@ mod slot;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use qlab_kernel::knob::Knob;
 
 use self::frames::Frames;
 use self::slot::{ReplicaResult, ResultBody, Slot};
@@ -37,6 +38,7 @@ use qlab_kernel::{Burst, NodeId, NodeSet, Refusal, Request, Sequence, SessionId}
 /// Sessions whose answers are voted on: two for each that a service can remember, because reads have their own. With
 /// more, the session that was begun first is removed; its commands must be requested again.
 pub const VOTED_SESSIONS_MAX: usize = 4 * SESSIONS_MAX;
+const VOTED_SESSIONS_KNOB: Knob = Knob { usual: VOTED_SESSIONS_MAX, tiny: 4 };
 
 /// The votes on the answers to one client.
 #[derive(Debug)]
@@ -137,7 +139,7 @@ impl Votes {
 
     fn ring(&mut self, session: SessionId) -> &mut Ring {
         if !self.sessions.contains_key(&session) {
-            if self.begun.len() == VOTED_SESSIONS_MAX
+            if self.begun.len() == VOTED_SESSIONS_KNOB.get()
                 && let Some(oldest) = self.begun.pop_front()
             {
                 self.sessions.remove(&oldest);

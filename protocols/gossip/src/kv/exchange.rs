@@ -1,5 +1,6 @@
 //! Rounds and exchanges: a replica sends its feed in batches, and takes in the feeds of its peers.
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, NodeId, Time, mutant};
 use qlab_parts::rewriting::ItemsBuilder;
 
@@ -10,7 +11,7 @@ use super::{GossipStore, Message, Write};
 use crate::Exchange;
 
 /// Registers that are examined for one batch. After a restart most are skipped, and clients must not wait for the whole feed.
-const EXAMINED_MAX: usize = 4096;
+const EXAMINED_MAX: Knob = Knob { usual: 4096, tiny: 2 };
 
 impl GossipStore {
     pub(super) fn begin_round(&mut self, to: NodeId) {
@@ -71,7 +72,7 @@ impl GossipStore {
     fn next_batch(&mut self, to: NodeId) -> Deltas {
         let after = self.cursor_at(self.peers[usize::from(to.0)].sent);
         let peer = &mut self.peers[usize::from(to.0)];
-        let examined_max = if peer.has_room(&self.config) { EXAMINED_MAX } else { 0 };
+        let examined_max = if peer.has_room(&self.config) { EXAMINED_MAX.get() } else { 0 };
         let (mut writes, mut until) = (ItemsBuilder::default(), self.registers.end());
         for (examined, register) in self.registers.after(after.position).enumerate() {
             if examined == examined_max || writes.bytes() >= self.config.batch_bytes {

@@ -5,13 +5,14 @@
 
 use std::collections::VecDeque;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Batch, Effects, Refusal, Request, Ticket, Time};
 use qlab_parts::Coordinator;
 
 use super::GossipStore;
 
 /// Maximum bytes of the requests that wait. Beyond it, the replica refuses writes as busy.
-const WAITING_BYTES_MAX: usize = 32 << 20;
+const WAITING_BYTES_MAX: Knob = Knob { usual: 32 << 20, tiny: 100 };
 
 /// The requests that wait, oldest first.
 #[derive(Debug, Default)]
@@ -32,7 +33,7 @@ impl GossipStore {
         let Request::Write(batch) = request else { return self.on_request(now, ticket, request, effects) };
         if self.throttle.waiting.is_empty() && self.throttled_until(&batch).is_none_or(|until| until <= now) {
             self.accept(now, ticket, batch, effects);
-        } else if self.throttle.waiting_bytes < WAITING_BYTES_MAX {
+        } else if self.throttle.waiting_bytes < WAITING_BYTES_MAX.get() {
             self.counts.throttled += 1;
             self.throttle.waiting_bytes += batch.len();
             self.throttle.waiting.push_back((ticket, batch));

@@ -3,11 +3,14 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use qlab_kernel::knob::Knob;
 use qlab_parts::own_sessions::Client;
 
 use super::State;
 use super::change::CHANGE_COMMANDS_MAX;
 use crate::Ballot;
+
+const CHANGE_COMMANDS_KNOB: Knob = Knob { usual: CHANGE_COMMANDS_MAX, tiny: 2 };
 
 /// Commands on the same register that wait for an answer.
 #[derive(Clone, Debug, Default)]
@@ -33,7 +36,7 @@ impl Commands {
     /// have other commands, because the first may have been accepted.
     pub(crate) fn change(&mut self, ballot: Ballot, base: State) -> State {
         if self.change.is_none() {
-            self.covered = self.waiting.len().min(CHANGE_COMMANDS_MAX);
+            self.covered = self.waiting.len().min(CHANGE_COMMANDS_KNOB.get());
         }
         let change = *self.change.get_or_insert(ballot);
         base.with(change, self.waiting.iter().take(self.covered).map(|waiting| waiting.write.as_ref()))

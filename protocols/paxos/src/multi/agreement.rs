@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Batch, Effects, Index, Lsn, NodeId, NodeSet, Seat, Time, mutant};
 use qlab_parts::Handover;
 use qlab_parts::intake::Requests;
@@ -18,6 +19,8 @@ use super::slots::Slots;
 use super::stream::{Stream, View};
 use super::{MultiPaxos, Role};
 use crate::Ballot;
+
+const RUNS_KNOB: Knob = Knob { usual: RUNS_MAX, tiny: 1 };
 
 /// State that only a leader has.
 #[derive(Debug, Default)]
@@ -261,7 +264,7 @@ impl MultiPaxos {
     pub(super) fn send_replies(&mut self, effects: &mut Effects<Self>) {
         let accepted = std::mem::take(&mut self.following.accepted);
         let Some(leader) = self.leader.filter(|leader| *leader != self.seat.me) else { return };
-        for spans in accepted.chunks(RUNS_MAX) {
+        for spans in accepted.chunks(RUNS_KNOB.get()) {
             let accepted = Message::Accepted { ballot: self.promised, spans: spans.to_vec() };
             // Gated: the acknowledgement states that all these slots are durable.
             mutant!(effects.send(leader, accepted), MULTI_EARLY_ACK, effects.send_early(leader, accepted));

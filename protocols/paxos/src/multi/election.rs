@@ -1,6 +1,7 @@
 //! Election timeouts, the canvass before an election, promises and changes of role (Paxos Made Simple §2.2 and §3; Paxos for
 //! System Builders §3.2).
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Event, Index, NodeId, NodeSet, Time, mutant};
 
 use super::agreement::{Following, Leader};
@@ -10,6 +11,8 @@ use super::phase1::Candidacy;
 use super::record::Record;
 use super::{MultiPaxos, Role};
 use crate::Ballot;
+
+const RUNS_KNOB: Knob = Knob { usual: RUNS_MAX, tiny: 1 };
 
 impl MultiPaxos {
     pub(super) fn on_timeout(&mut self, now: Time, effects: &mut Effects<Self>) {
@@ -147,7 +150,7 @@ impl MultiPaxos {
             }
             self.promise(now, ballot, effects);
         }
-        let (runs, until) = self.slots.runs(first.max(self.chosen.next()), RUNS_MAX);
+        let (runs, until) = self.slots.runs(first.max(self.chosen.next()), RUNS_KNOB.get());
         let promise = Message::Promise { ballot, first, until, chosen: self.chosen, runs };
         mutant!(MULTI_EARLY_PROMISE, { return effects.send_early(from, promise) });
         // Gated: when this message leaves, the promise and every accept before it are durable.

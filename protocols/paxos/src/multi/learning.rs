@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Batch, Effects, Index, NodeId, Time};
 use qlab_parts::Snapshot;
 use qlab_parts::images::Received;
@@ -19,12 +20,12 @@ use crate::Ballot;
 /// How long a snapshot is kept for a replica that has stopped asking for it, in multiples of `election_timeout_max`.
 const SNAPSHOT_TIMEOUTS: u32 = 10;
 /// Maximum number of slots in one answer.
-const ANSWER_SLOTS: usize = 256;
+const ANSWER_SLOTS: Knob = Knob { usual: 256, tiny: 3 };
 /// From this number of slots on, an answer ends once its values reach `window_bytes`. Otherwise a small window would cost a round trip for
 /// each slot, during which an elected replica that is behind cannot lead.
 pub(crate) const ANSWER_SLOTS_MIN: usize = 8;
 /// Maximum number of snapshot chunks in one answer.
-const ANSWER_CHUNKS: usize = 8;
+const ANSWER_CHUNKS: Knob = Knob { usual: 8, tiny: 2 };
 
 /// What this replica lacks, which peer has it, and the snapshots that this replica sends to others.
 #[derive(Debug, Default)]
@@ -130,14 +131,14 @@ impl MultiPaxos {
 
     fn send_slots(&self, to: NodeId, first: Index, effects: &mut Effects<Self>) {
         let (mut index, mut bytes) = (first, 0);
-        for count in 1..=ANSWER_SLOTS {
+        for count in 1..=ANSWER_SLOTS.get() {
             if index > self.chosen {
                 return;
             }
             let batch = self.slots.batch(index);
             bytes += batch.len();
             let is_full = count >= ANSWER_SLOTS_MIN && bytes >= self.config.window_bytes;
-            let last = count == ANSWER_SLOTS || index == self.chosen || is_full;
+            let last = count == ANSWER_SLOTS.get() || index == self.chosen || is_full;
             // Early: a chosen value is durable on a quorum, whatever this replica loses in a crash.
             effects.send_early(to, Message::Chosen { index, batch, last });
             if last {
@@ -184,7 +185,7 @@ impl MultiPaxos {
         effects: &mut Effects<Self>,
     ) {
         let offset = if snapshot.index == image { have_bytes } else { 0 };
-        let chunks = snapshot.chunks_from(offset, self.config.snapshot_chunk_bytes).take(ANSWER_CHUNKS);
+        let chunks = snapshot.chunks_from(offset, self.config.snapshot_chunk_bytes).take(ANSWER_CHUNKS.get());
         let mut chunks = chunks.peekable();
         while let Some(chunk) = chunks.next() {
             // Early: the snapshot holds only chosen values.

@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Batch, Effects, Index, NodeId, Time, mutant};
 
 use super::message::{Message, Run};
@@ -14,7 +15,7 @@ use super::{MultiPaxos, Role};
 use crate::Ballot;
 
 /// Maximum number of values requested at the same time.
-const FETCHES_IN_FLIGHT: usize = 16;
+const FETCHES_IN_FLIGHT: Knob = Knob { usual: 16, tiny: 1 };
 
 /// State that only a candidate has.
 #[derive(Debug, Default)]
@@ -162,7 +163,9 @@ impl MultiPaxos {
             let missing_values = (candidacy.known.next().0..=last.0).map(Index).filter_map(|index| {
                 missing(candidacy, index).map(|(ballot, holder)| (index, ballot, holder))
             });
-            for (index, accepted_in, holder) in missing_values.take(FETCHES_IN_FLIGHT).collect::<Vec<_>>() {
+            for (index, accepted_in, holder) in
+                missing_values.take(FETCHES_IN_FLIGHT.get()).collect::<Vec<_>>()
+            {
                 candidacy.fetching.insert(index);
                 effects.send(holder, Message::Fetch { ballot: self.promised, index, accepted_in });
             }

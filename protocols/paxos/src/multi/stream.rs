@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Index, NodeId, Time};
 use qlab_parts::Window;
 use qlab_parts::handover::Follower;
@@ -14,7 +15,7 @@ use super::slots::Slots;
 use crate::Ballot;
 
 /// Number of windows of chosen slots that the leader sends by itself. An acceptor that lacks more must ask for them.
-const WINDOWS_BEHIND_MAX: u64 = 16;
+const WINDOWS_BEHIND_MAX: Knob = Knob { usual: 16, tiny: 2 };
 
 /// The values in flight to one acceptor.
 #[derive(Debug)]
@@ -58,8 +59,8 @@ impl Stream {
 
     pub(crate) fn send(&mut self, view: &View<'_>, effects: &mut Effects<MultiPaxos>) {
         // An acceptor that lacks many chosen slots asks for them, and gets many in one answer.
-        let is_far_behind =
-            view.chosen.0 >= self.next.0 + WINDOWS_BEHIND_MAX * view.config.window_entries as u64;
+        let is_far_behind = view.chosen.0
+            >= self.next.0 + WINDOWS_BEHIND_MAX.get() as u64 * view.config.window_entries as u64;
         self.skip_to(if is_far_behind { view.chosen } else { view.slots.base() }.next());
         while self.next <= view.until
             && self.window.has_room(view.config.window_entries, view.config.window_bytes)

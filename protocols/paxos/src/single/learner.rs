@@ -1,5 +1,6 @@
 //! The learner of every instance: answers waiting commands and sends decisions to the other replicas.
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Time};
 
 use super::{Paxos, Step, Value};
@@ -7,7 +8,7 @@ use crate::Ballot;
 use crate::registers::Place;
 
 /// Once this many decisions are pending, they are sent without waiting any longer.
-const UNSENT_DECISIONS_MAX: usize = 1024;
+const UNSENT_DECISIONS_MAX: Knob = Knob { usual: 1024, tiny: 1 };
 
 impl Paxos {
     /// Stores the chosen value and answers the commands that wait for it.
@@ -40,7 +41,7 @@ impl Paxos {
 
     /// Sends the pending decisions to the other replicas if that is due.
     pub(super) fn send_decisions(&mut self, now: Time) {
-        if self.unsent_decisions.len() < UNSENT_DECISIONS_MAX
+        if self.unsent_decisions.len() < UNSENT_DECISIONS_MAX.get()
             && self.send_decisions_at.is_none_or(|at| now < at)
         {
             return;

@@ -3,6 +3,7 @@
 //! each other the states that differ.
 
 use bytes::Bytes;
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{NodeId, Time, mutant};
 
 use super::Dynamo;
@@ -10,8 +11,10 @@ use super::content::is_tombstone;
 use super::digest::{CHILDREN, Digest, LEVELS};
 use super::message::{BUCKET_KEYS_MAX, Step};
 
+const BUCKET_KEYS_KNOB: Knob = Knob { usual: BUCKET_KEYS_MAX, tiny: 1 };
+
 /// Maximum number of differing branches that are followed from one node. Later comparisons find the others.
-const BRANCHES_MAX: usize = 4;
+const BRANCHES_MAX: Knob = Knob { usual: 4, tiny: 1 };
 
 impl Dynamo {
     /// Begins the next comparison: one range with one other home.
@@ -56,7 +59,7 @@ impl Dynamo {
     ) {
         let mine = self.store.tree(range).and_then(|tree| tree.children(level, index));
         let Some(mine) = mine else { return };
-        let differing = (0..CHILDREN).filter(|at| mine[*at] != theirs[*at]).take(BRANCHES_MAX);
+        let differing = (0..CHILDREN).filter(|at| mine[*at] != theirs[*at]).take(BRANCHES_MAX.get());
         for at in differing {
             let child = index * CHILDREN as u16 + at as u16;
             if level + 1 == LEVELS {
@@ -68,7 +71,7 @@ impl Dynamo {
     }
 
     fn send_bucket(&mut self, to: NodeId, range: u16, bucket: u16, is_answer: bool) {
-        let entries = self.store.bucket(range, bucket).take(BUCKET_KEYS_MAX);
+        let entries = self.store.bucket(range, bucket).take(BUCKET_KEYS_KNOB.get());
         let keys = entries.map(|entry| (Bytes::copy_from_slice(&entry.key), entry.digest)).collect();
         self.outbox.early(to, Step::Bucket { range, bucket, is_answer, keys });
     }

@@ -4,6 +4,7 @@
 //! coordinator that is not a home of the key, keeps the state until every home holds it, also across restarts. Then it forgets the key.
 
 use bytes::Bytes;
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Time, mutant};
 
 use super::Dynamo;
@@ -11,7 +12,7 @@ use super::message::Step;
 use super::record::Record;
 
 /// Maximum number of keys that are handed off at a time.
-const HANDOFFS_MAX: usize = 64;
+const HANDOFFS_MAX: Knob = Knob { usual: 64, tiny: 1 };
 /// Number of such batches in a retry interval.
 const BATCHES_PER_INTERVAL: u32 = 4;
 
@@ -45,7 +46,7 @@ impl Dynamo {
         if now < self.handoffs_at {
             return;
         }
-        for _ in 0..HANDOFFS_MAX {
+        for _ in 0..HANDOFFS_MAX.get() {
             let Some((_, key)) = self.handoffs.pop_front_if(|(at, _)| *at <= now) else { break };
             self.send_handoff(now, &key, effects);
         }

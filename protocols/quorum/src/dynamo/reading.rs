@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use qlab_kernel::command::{ABSENT, FOUND};
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, NodeSet, ReplyBody, Time};
 use qlab_parts::own_sessions::Client;
 
@@ -13,9 +14,9 @@ use super::operation::{Operation, Read, Task};
 use super::{Dynamo, envelope};
 
 /// Maximum number of keys that wait to be compared. Anti-entropy repairs the others.
-const UNCOMPARED_MAX: usize = 1 << 16;
+const UNCOMPARED_MAX: Knob = Knob { usual: 1 << 16, tiny: 1 };
 /// Bytes of values that the answers of one burst copy. Further answers count as lost, and their clients ask again.
-const BURST_ANSWER_BYTES_MAX: usize = 256 << 20;
+const BURST_ANSWER_BYTES_MAX: Knob = Knob { usual: 256 << 20, tiny: 500 };
 
 impl Dynamo {
     pub(super) fn begin_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
@@ -82,7 +83,7 @@ impl Dynamo {
         if self.uncompared.is_empty() {
             self.uncompared_at = now + self.config.read_repair_interval;
         }
-        if self.uncompared.len() < UNCOMPARED_MAX {
+        if self.uncompared.len() < UNCOMPARED_MAX.get() {
             self.uncompared.insert(key);
         }
     }
@@ -120,7 +121,7 @@ impl Dynamo {
     fn answer(&mut self, client: Client, state: &State, effects: &mut Effects<Self>) {
         self.counts.siblings += state.values().filter(|content| !content.is_deletion()).count() as u64;
         self.sessions.complete(client);
-        if self.answer_bytes >= BURST_ANSWER_BYTES_MAX {
+        if self.answer_bytes >= BURST_ANSWER_BYTES_MAX.get() {
             return;
         }
         self.answer_bytes += state.values().map(Content::value_bytes).sum::<usize>();

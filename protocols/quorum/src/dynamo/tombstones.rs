@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, NodeId, NodeSet, Time, mutant};
 
 use super::Dynamo;
@@ -12,14 +13,14 @@ use super::digest::Digest;
 use super::operation::{Operation, Task};
 
 /// Maximum number of tombstones that are examined at a time.
-const TOMBSTONES_MAX: usize = 256;
+const TOMBSTONES_MAX: Knob = Knob { usual: 256, tiny: 1 };
 /// Timers of tombstones beyond two for each key, from which those of replaced tombstones are dropped.
 pub(crate) const SPARE_TIMERS: usize = 16;
 
 impl Dynamo {
     /// Examines the tombstones whose grace period is over.
     pub(super) fn examine_tombstones(&mut self, now: Time, effects: &mut Effects<Self>) {
-        for _ in 0..TOMBSTONES_MAX {
+        for _ in 0..TOMBSTONES_MAX.get() {
             let Some((_, key, digest)) = self.tombstones.pop_front_if(|(at, ..)| *at <= now) else { break };
             self.examine_tombstone(now, &key, digest, effects);
         }

@@ -7,6 +7,7 @@ use qlab_causality::context::dot_number;
 use qlab_causality::dotted::SIBLINGS_MAX;
 use qlab_causality::{HybridClock, HybridTime, VectorClock};
 use qlab_kernel::command::FULL;
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, NodeId, NodeSet, Outcome, ReplyBody, Time, mutant};
 use qlab_parts::own_sessions::Client;
 
@@ -15,6 +16,8 @@ use super::coordinator::counted;
 use super::message::Step;
 use super::operation::{Operation, Task, Write};
 use super::{Conflicts, Dynamo, SIBLINGS_BYTES_MAX};
+
+const SIBLINGS_KNOB: Knob = Knob { usual: SIBLINGS_MAX, tiny: 3 };
 
 impl Dynamo {
     /// The outcome that a write will have here. The error is `FULL`: the values that its client has not read leave no room for
@@ -29,7 +32,7 @@ impl Dynamo {
         let unread = entry.state.dotted().filter(|(dot, _)| dot.count > seen.get(dot.node));
         let (count, unread_bytes) =
             unread.fold((0, 0), |(count, sum), (_, content)| (count + 1, sum + content.value_bytes()));
-        let is_full = count >= SIBLINGS_MAX
+        let is_full = count >= SIBLINGS_KNOB.get()
             || unread_bytes + value_bytes > SIBLINGS_BYTES_MAX / self.seat.members.len();
         if is_full { Err(Outcome::of(FULL)) } else { Ok(*outcome) }
     }

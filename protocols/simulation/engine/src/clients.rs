@@ -229,6 +229,7 @@ impl Client {
         let pending = self.pending[place].as_mut().expect("a request is pending in this place");
         shared.attempts += 1;
         pending.attempts += 1;
+        pending.narrow();
         pending.attempt_number = shared.attempts;
         pending.to = (!self.asks_all).then_some(self.next_replica);
         shared.retries += u64::from(pending.attempts > 1);

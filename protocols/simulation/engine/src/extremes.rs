@@ -25,14 +25,22 @@ pub struct Reach {
     pub slowness: bool,
     /// Whether a replica must then catch up while its disk stays slow.
     pub slow_catch_up: bool,
+    /// Whether [knobs](qlab_kernel::knob) may be tiny.
+    pub knobs: bool,
 }
 
 impl Reach {
     /// None of them.
-    pub const NONE: Self =
-        Self { nodes: &[], value_bytes: &[], appends: false, slowness: false, slow_catch_up: false };
-    /// Only disks and links that stay slow.
-    pub const SLOWNESS: Self = Self { slowness: true, ..Self::NONE };
+    pub const NONE: Self = Self {
+        nodes: &[],
+        value_bytes: &[],
+        appends: false,
+        slowness: false,
+        slow_catch_up: false,
+        knobs: false,
+    };
+    /// Only disks and links that stay slow, and tiny knobs.
+    pub const SLOWNESS: Self = Self { slowness: true, knobs: true, ..Self::NONE };
     /// All of them.
     pub const ALL: Self = Self {
         nodes: &[6, 8, 9, 13],
@@ -40,6 +48,7 @@ impl Reach {
         appends: true,
         slowness: true,
         slow_catch_up: true,
+        knobs: true,
     };
 }
 
@@ -53,6 +62,8 @@ pub(crate) struct Extremes {
     pub(crate) config: Option<Pcg32>,
     /// Draws the disks and links that stay slow, if the world may have some.
     pub(crate) slowness: Option<Pcg32>,
+    /// Chooses the tiny knobs, if the world has some.
+    pub(crate) knobs: Option<u64>,
 }
 
 impl Extremes {
@@ -69,7 +80,9 @@ impl Extremes {
         // Both together would take a hundred times as long as a usual world.
         let value_bytes = rarely(reach.value_bytes).filter(|_| nodes.is_none());
         let config = (has_config || value_bytes.is_some()).then_some(config);
-        Self { nodes, value_bytes, appends, config, slowness: reach.slowness.then_some(slowness) }
+        let (all, some) = (Some(u64::MAX), Some(chance.random()));
+        let knobs = pick(chance, &[None, None, some, all]).filter(|_| reach.knobs);
+        Self { nodes, value_bytes, appends, config, knobs, slowness: reach.slowness.then_some(slowness) }
     }
 
     /// Sets the size of values. Expensive worlds get fewer operations.

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Outcome, mutant};
 
 use super::ids::{LockId, Token};
@@ -13,6 +14,7 @@ use super::{FENCED, FULL, Refused, TOO_LARGE, WRITTEN};
 
 /// Registers that are kept.
 pub const REGISTERS_MAX: usize = 1 << 16;
+const REGISTERS_KNOB: Knob = Knob { usual: REGISTERS_MAX, tiny: 2 };
 /// Bytes of a register's value.
 pub const REGISTER_BYTES_MAX: usize = 1024;
 
@@ -57,7 +59,7 @@ impl Registers {
         if value.len() > REGISTER_BYTES_MAX {
             return Err(Refused(TOO_LARGE));
         }
-        if self.registers.len() >= REGISTERS_MAX && !self.registers.contains_key(&id) {
+        if self.registers.len() >= REGISTERS_KNOB.get() && !self.registers.contains_key(&id) {
             return Err(Refused(FULL));
         }
         Ok(self.registers.entry(id).or_default())

@@ -3,10 +3,11 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use qlab_kernel::knob::Knob;
 use qlab_kernel::{Index, NodeId, NodeSet, Term, mutant};
 
 /// Largest value that is kept for comparison, in bytes. Of a longer value, only the BLAKE3 hash is kept.
-const VALUE_BYTES_KEPT_MAX: usize = 1024;
+const VALUE_BYTES_KEPT_MAX: Knob = Knob { usual: 1024, tiny: 4 };
 /// The highest rank of a vote.
 const RANK_MAX: u32 = 20;
 
@@ -217,7 +218,7 @@ impl CountedResult {
 }
 
 fn value_or_hash(value: &[u8]) -> Cow<'_, [u8]> {
-    if value.len() <= VALUE_BYTES_KEPT_MAX {
+    if value.len() <= VALUE_BYTES_KEPT_MAX.get() {
         Cow::Borrowed(value)
     } else {
         Cow::Owned(blake3::hash(value).as_bytes().to_vec())

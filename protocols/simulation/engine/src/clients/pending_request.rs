@@ -9,6 +9,9 @@ use qlab_kernel::ids::Generation;
 use qlab_kernel::{Batch, BatchBuilder, NodeId, Request, Sequence, SessionId, Time};
 use qlab_machines::Command;
 
+/// Attempts in which a request is repeated whole.
+const WHOLE_ATTEMPTS: u32 = 8;
+
 #[derive(Debug)]
 pub(super) struct PendingRequest {
     pub(super) session: SessionId,
@@ -76,6 +79,21 @@ impl PendingRequest {
         let request = if reads { Request::Read(batch) } else { Request::Write(batch) };
         let operations = operations.into_iter().map(Some).collect();
         Self { first, request, operations, ..Self::opening(now, session, Generation::ZERO) }
+    }
+
+    /// Leaves the answered commands out of a read that has been repeated often. Its answers together may exceed what a replica sends at once.
+    pub(super) fn narrow(&mut self) {
+        let (Request::Read(batch), WHOLE_ATTEMPTS..) = (&self.request, self.attempts) else { return };
+        let answered = self.operations.iter().take_while(|operation| operation.is_none()).count();
+        let (first, mut builder) = (Sequence(self.first.0 + answered as u64), BatchBuilder::new());
+        for burst in batch.bursts() {
+            builder.begin(self.session, first, burst.settled);
+            burst
+                .commands()
+                .filter(|(sequence, _)| *sequence >= first)
+                .for_each(|(_, it)| _ = builder.push_bytes(it));
+        }
+        self.request = Request::Read(builder.finish());
     }
 
     pub(super) const fn is_opening(&self) -> bool {
