@@ -73,6 +73,11 @@ impl Backlog {
         self.known.get(digest).map(|known| &known.request)
     }
 
+    /// Whether the request is here with the same proof.
+    pub(crate) fn has_copy(&self, request: &ClientRequest) -> bool {
+        self.get(request.digest()).is_some_and(|known| known.proof() == request.proof())
+    }
+
     /// Whether no request waits to be proposed.
     pub(crate) fn is_idle(&self) -> bool {
         self.queues.is_empty()

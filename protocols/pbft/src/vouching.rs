@@ -58,8 +58,7 @@ impl Pbft {
 
     /// Whether the proof of exactly this copy is valid here. One that is in the backlog has been checked.
     pub(crate) fn is_valid_copy(&self, request: &ClientRequest) -> bool {
-        let known = self.backlog.get(request.digest());
-        known.is_some_and(|known| known.proof() == request.proof()) || self.authenticator.is_proved(request)
+        self.backlog.has_copy(request) || self.authenticator.is_proved(request)
     }
 
     /// Doubts a copy, or vouches for it to its doubters and to the `interested` peers. Returns whether it is valid.
@@ -96,6 +95,9 @@ impl Pbft {
         self.vouching.doubts.add(now, from, copy);
         if self.vouching.valid.remembers(&copy) {
             self.vouch(from, copy, effects);
+        }
+        if self.is_primary() && self.vouching.doubts.of(&copy).len() >= self.quorum.weak() {
+            self.convict(now, &copy, effects);
         }
     }
 

@@ -471,3 +471,21 @@ fn f_replicas_get_no_forged_request_accepted_or_repaired() {
         "a third replica"
     );
 }
+
+#[test]
+fn a_client_stalls_a_primary_only_once_although_a_faulty_backup_ends_the_stall_in_time() {
+    let mut world = World::new(Config { window_entries: 1, ..config() });
+    silence_faulty(&mut world);
+    let copies =
+        Vec::from_iter(new_requests(&mut world, 3, 2).iter().map(|it| valid_at(it, |place| place == 0)));
+    copies.iter().for_each(|copy| world.ask(0, as_sent(copy)));
+    world.pass(Duration::from_millis(300));
+    (1..3).for_each(|backup| {
+        world.receive(backup, BYZANTINE, Message::Vouch { request: copies[0].copy_digest() })
+    });
+    world.write_to(0, 0);
+    world.settle();
+    assert_eq!((world.commands(1), world.core(0).is_in_bad_standing(3)), (2, true));
+    world.pass(2 * SECOND);
+    assert_first_view(&world, 3, "a stall that ended");
+}
