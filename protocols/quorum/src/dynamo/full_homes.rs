@@ -1,12 +1,12 @@
 //! Keeps a coordinator from filling the homes of keys that it does not store itself.
 //!
 //! It has a credit for each such range: its share of `limits.store_bytes_max`. Once half is spent, it sends the homes an empty state with each
-//! request. Only a home with room acknowledges that, and so renews the credit. Without credit, new values are refused as busy. A refused write
-//! has no effect, so no guarantee of the stored values depends on this.
+//! request. Only a home with room acknowledges that, and so renews the credit. Without credit, new values are refused as busy. A deletion
+//! passes unless the home lacks the key, and is then answered `FULL`. A refused write has no effect,
+//! so no guarantee of the stored values depends on this.
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use qlab_kernel::Batch;
 
 use super::Dynamo;
@@ -35,38 +35,35 @@ impl Dynamo {
         self.spent.retain(|_, spent| spent.round != round);
     }
 
+    pub(super) fn has_credit(&self, key: &[u8]) -> bool {
+        self.spent.get(&self.ring.place(key).range).is_none_or(|spent| spent.bytes < self.credit_bytes())
+    }
+
     /// Whether there is credit for all new values of a request. Asks for more where it runs low.
     pub(super) fn check_credit(&mut self, writes: &Batch) -> bool {
-        let credit_bytes = self.config.limits.store_bytes_max / self.seat.members.len();
-        let is_low = |spent: &Spent| 2 * spent.bytes >= credit_bytes;
-        if !self.spent.values().any(is_low) {
+        let low = self.spent.iter().filter(|(_, spent)| 2 * spent.bytes >= self.credit_bytes());
+        let mut low: BTreeMap<u16, u64> = low.map(|(range, spent)| (*range, spent.round)).collect();
+        if low.is_empty() {
             return true;
         }
         let mut has_credit = true;
-        for (range, key) in self.growing_ranges(writes) {
-            let Some(Spent { bytes, round }) = self.spent.get(&range).copied().filter(is_low) else {
-                continue;
-            };
-            has_credit &= bytes < credit_bytes;
-            for home in self.ring.homes(range).iter() {
-                // Early: an empty state changes nothing.
-                self.outbox.early(home, Step::Store { round, key: key.clone(), state: State::default() });
+        for burst in writes.bursts() {
+            for (sequence, command) in burst.commands() {
+                let Ok((key, write)) = self.parse_write(command) else { continue };
+                has_credit &= self.has_credit(&key)
+                    || write.value.is_none()
+                    || self.sessions.is_retry((burst.session, sequence));
+                let Some(round) = low.remove(&self.ring.place(&key).range) else { continue };
+                for home in self.homes_of(&key).iter() {
+                    // Early: an empty state changes nothing.
+                    self.outbox.early(home, Step::Store { round, key: key.clone(), state: State::default() });
+                }
             }
         }
         has_credit
     }
 
-    /// The ranges for which a request has new values, each with one of the keys.
-    fn growing_ranges(&self, writes: &Batch) -> BTreeMap<u16, Bytes> {
-        let mut ranges = BTreeMap::new();
-        for burst in writes.bursts() {
-            let new =
-                burst.commands().filter(|(sequence, _)| !self.sessions.is_retry((burst.session, *sequence)));
-            let values = new
-                .filter_map(|(_, it)| self.parse_write(it).ok())
-                .filter(|(_, write)| write.value.is_some());
-            ranges.extend(values.map(|(key, _)| (self.ring.place(&key).range, key)));
-        }
-        ranges
+    const fn credit_bytes(&self) -> usize {
+        self.config.limits.store_bytes_max / self.seat.members.len()
     }
 }

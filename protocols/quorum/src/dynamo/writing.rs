@@ -51,7 +51,6 @@ impl Dynamo {
             self.write(now, client, key, write, effects);
             return;
         }
-        self.spend_credit(&key, write.value.as_ref().map_or(0, Bytes::len));
         // This replica may have forgotten the dots of its earlier writes to the key. Every home knows them, so one is asked first.
         *self.learning.entry(key.clone()).or_default() += 1;
         let task = Task::Learn(write);
@@ -209,7 +208,11 @@ impl Dynamo {
         let (client, write) = (*client, write.clone());
         self.operations.remove(&round);
         self.end_learning(&key);
-        let Err(full) = self.expected_outcome(&key, &write) else {
+        // The tombstone of an unknown key frees nothing.
+        let lacks_room = write.value.is_none() && self.store.get(&key).is_none() && !self.has_credit(&key);
+        let expected = if lacks_room { Err(Outcome::of(FULL)) } else { self.expected_outcome(&key, &write) };
+        let Err(full) = expected else {
+            self.spend_credit(&key, write.value.as_ref().map_or(0, Bytes::len));
             return self.write(now, client, key, write, effects);
         };
         self.sessions.complete_with(client, full);
