@@ -14,7 +14,7 @@
 //!
 //! An owner proposes only if it was connected to each replica of a majority in the last eight timeouts. Otherwise its instance would block its
 //! keys at the peers that it reaches, become a no-op, and return in the next instance. The connections need not overlap, because peers with
-//! slow syncs are silent in turns. Safety does not depend on when an owner proposes.
+//! slow syncs are silent in turns. A start counts as a connection to all. Safety does not depend on when an owner proposes.
 //!
 //! Without syncs, a power failure can lose a reservation, and safety with it. The owner still skips the numbers that it knows to be used, so
 //! that it keeps running and the clients' history shows the loss.

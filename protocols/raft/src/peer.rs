@@ -243,7 +243,7 @@ impl Peer {
         }
     }
 
-    /// The logs can agree only up to `agreement`. If the follower's `hint` is that very entry, they do (Raft §5.3, Log Matching), and a
+    /// The logs can agree only up to `agreement`. If the follower's `hint` is that very entry of this log, they do (Raft §5.3), and a
     /// probing leader streams at once. That saves a new leader a round trip. The follower checks every `Append` all the same.
     pub(crate) fn on_conflict(&mut self, previous: Index, hint: Place, agreement: Place) {
         let stale = match self.phase {

@@ -351,7 +351,8 @@ mod tests {
         assert!(clients.room(stranger, 64).is_some());
     }
 
-    /// The leader repeats a read in some entries, and keeps the connections full. Requests and answers take 40 entries longer for each replica.
+    /// The leader repeats a read in some entries, and keeps the connections full. For each replica, requests take 40 entries longer, and
+    /// answers 280.
     #[test]
     fn a_repeated_read_is_accepted_although_each_replica_gets_the_retries_at_other_entries() {
         let (session, link) = (SessionId(1), LinkId(1));
@@ -373,8 +374,9 @@ mod tests {
                         answer.begin_values(session, Sequence(1), Index(entry));
                         answer.push_value(0, &[entry as u8; 128 << 10]);
                     }
-                    arrivals
-                        .extend(clients.take_frames().map(|(_, frame)| ((entry + delay, replica), frame)));
+                    arrivals.extend(
+                        clients.take_frames().map(|(_, frame)| ((entry + 7 * delay, replica), frame)),
+                    );
                 }
             }
             assert!(
