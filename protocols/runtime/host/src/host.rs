@@ -1,6 +1,5 @@
 //! The main loop: waits for a burst of inputs, passes it to the replica, and carries out the replica's effects.
 
-use std::collections::BTreeMap;
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, TryRecvError};
@@ -9,21 +8,18 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use bytes::Bytes;
-use qlab_driver::{Clients as _, News, Replica};
+use qlab_driver::{Clients as _, News};
 use qlab_journal::{Counters, JournalThread, Pressure};
 use qlab_kernel::client::split_request;
 use qlab_kernel::limits::BURST_INPUTS_MAX;
-use qlab_kernel::{
-    Event, Index, Input, Lsn, Message, NodeId, NodeSet, Outgoing, Protocol, Refusal, Request, Sink, Ticket,
-    Time, Wire,
-};
+use qlab_kernel::{Event, Index, Lsn, NodeId, NodeSet, Refusal, Request, Sink, Ticket, Time};
 use qlab_transport::{Arrival, Endpoint, LinkControl, LinkId, LinkRule};
 
 use crate::clients::Clients;
 use crate::clock::{self, Oscillator};
-use crate::control::{ContentStatus, JournalStatus, Order, Report, Status, report};
+use crate::control::{JournalStatus, Order, Report, Status, report};
+use crate::hosted::Hosted;
 use crate::observed::Observations;
-use crate::tamper::Tamper;
 use crate::trace::Tracer;
 use crate::usage::{self, Memory};
 use crate::waker::Waker;
@@ -60,9 +56,9 @@ impl Durability {
 const JOURNAL_FAILED: &str = "the journal failed; a replica that cannot write its journal must stop";
 
 /// A replica with its journal, connections and clock.
-pub(crate) struct Host<P: Protocol, T> {
-    pub(crate) replica: Replica<P>,
-    pub(crate) tamper: T,
+pub(crate) struct Host<'a> {
+    pub(crate) replica: Box<dyn Hosted + 'a>,
+    pub(crate) every_replica_answers: bool,
     pub(crate) clients: Clients,
     pub(crate) endpoint: Endpoint,
     pub(crate) journal: JournalThread,
@@ -77,20 +73,17 @@ pub(crate) struct Host<P: Protocol, T> {
     pub(crate) tracer: Tracer,
     /// Time for which the loop looks for news before it sleeps.
     pub(crate) spin: Duration,
-    /// The [backlog](Protocol::backlog) from which no further requests are read.
+    /// The [backlog](qlab_kernel::Protocol::backlog) from which no further requests are read.
     pub(crate) backlog_max: usize,
     /// The clock that the core reads.
     pub(crate) oscillator: Oscillator,
     pub(crate) memory: Memory,
-    /// Inputs that did not come from a connection.
-    pub(crate) next: Vec<Input<P::Message>>,
 }
 
-impl<P: Protocol, T: Tamper<P>> Host<P, T> {
+impl Host<'_> {
     /// Runs until an order stops the replica, standard input closes, or an error is final.
     pub(crate) fn run(mut self) -> anyhow::Result<()> {
         let mut arrivals = Vec::with_capacity(BURST_INPUTS_MAX);
-        let mut burst = Vec::with_capacity(BURST_INPUTS_MAX);
         loop {
             match self.wait(&mut arrivals) {
                 Some(Order::Stop) => return self.stop(),
@@ -102,11 +95,11 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             let now = self.oscillator.read(host_now);
             let durable = self.durability.lsn();
             self.tracer.begin_burst(host_now, durable);
-            self.collect(&mut arrivals, &mut burst)?;
-            self.tamper.hear(now, &mut burst);
-            let tamper = &mut self.tamper;
-            let change_effects = |effects: &mut _| tamper.speak(now, effects);
-            self.replica.burst((now, clock::wall()), durable, burst.drain(..), change_effects);
+            if let Some(reason) = self.durability.failure.get() {
+                return Err(anyhow!(reason.clone()).context(JOURNAL_FAILED));
+            }
+            arrivals.drain(..).for_each(|arrival| self.take_arrival(arrival));
+            self.replica.burst(now, durable);
             self.counts.bursts += 1;
             self.carry_out(host_now)?;
         }
@@ -115,7 +108,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
     /// Sends what the last burst has queued, then waits for an input, a deadline or an order. Returns the order, if there is one.
     fn wait(&mut self, arrivals: &mut Vec<Arrival>) -> Option<Order> {
         let began = clock::now();
-        let holds_clients = self.replica.driver().core().backlog() >= self.backlog_max;
+        let holds_clients = self.replica.backlog() >= self.backlog_max;
         self.endpoint.hold_clients(holds_clients);
         self.tracer.hold_clients(holds_clients, began);
         loop {
@@ -143,99 +136,66 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
 
     /// Whether there are inputs that did not come from a connection.
     fn has_news(&self) -> bool {
-        let is_durable = self.durability.lsn() > self.replica.driver().durable();
-        is_durable
-            || !self.next.is_empty()
-            || self.replica.has_image()
-            || self.durability.failure.get().is_some()
+        self.replica.has_news(self.durability.lsn()) || self.durability.failure.get().is_some()
     }
 
     fn time_to_deadline(&self) -> Duration {
         // Without a deadline, the replica is stepped once a minute.
-        let deadline = self.replica.deadline().into_iter().chain(self.tamper.deadline()).min();
+        let deadline = self.replica.deadline();
         deadline
             .map_or(Duration::from_secs(60), |deadline| deadline.since(self.oscillator.read(clock::now())))
     }
 
-    fn collect(
-        &mut self,
-        arrivals: &mut Vec<Arrival>,
-        burst: &mut Vec<Input<P::Message>>,
-    ) -> anyhow::Result<()> {
-        if let Some(reason) = self.durability.failure.get() {
-            return Err(anyhow!(reason.clone()).context(JOURNAL_FAILED));
-        }
-        burst.append(&mut self.next);
-        for arrival in arrivals.drain(..) {
-            burst.extend(self.decode_arrival(arrival));
-        }
-        Ok(())
-    }
-
-    fn decode_arrival(&mut self, arrival: Arrival) -> Option<Input<P::Message>> {
+    fn take_arrival(&mut self, arrival: Arrival) {
         match arrival {
-            Arrival::Peer { from, frame, .. } => match P::Message::decode_all(frame) {
-                Ok(message) => return Some(Input::Message { from, message }),
-                Err(error) => {
+            Arrival::Peer { from, frame, .. } => {
+                if let Err(error) = self.replica.add_message(from, frame) {
                     tracing::warn!(%from, %error, "a peer sent a frame that cannot be decoded");
                     self.endpoint.reject_peer(from);
                 }
-            },
+            }
             // An empty frame is a subscription. It also opens the stream, without which a client can be sent nothing.
             Arrival::Client { from, frame } if frame.is_empty() => self.clients.subscribe(from),
-            Arrival::Client { from, frame } => return self.decode_request(from, frame),
+            Arrival::Client { from, frame } => self.take_request(from, frame),
             Arrival::ClientUp { client, index } => self.clients.connect(client, index),
             Arrival::ClientDown(client) => self.clients.disconnect(client),
             Arrival::PeerUp(node) => tracing::info!(%node, "peer connected"),
             Arrival::PeerDown(node) => tracing::info!(%node, "peer disconnected"),
         }
-        None
     }
 
-    fn decode_request(&mut self, from: LinkId, frame: Bytes) -> Option<Input<P::Message>> {
+    fn take_request(&mut self, from: LinkId, frame: Bytes) {
         let (request, proof) = match split_request(frame) {
             Ok(split) => split,
             Err(error) => {
                 tracing::warn!(client = from.0, %error, "a client sent a frame that cannot be decoded");
-                self.endpoint.reject_client(from);
-                return None;
+                return self.endpoint.reject_client(from);
             }
         };
         let (Request::Write(batch) | Request::Read(batch)) = &request;
         if !self.clients.owns(from, batch) {
             tracing::warn!(client = from.0, "a client sent a request in a session of another client");
-            self.endpoint.reject_client(from);
-            return None;
+            return self.endpoint.reject_client(from);
         }
         let is_overloaded = matches!(request, Request::Write(_)) && self.pressure == Pressure::High;
         if is_overloaded {
             self.counts.refused += 1;
-            self.clients.refuse(Ticket(from.0), batch, Refusal::Busy);
-            return None;
+            return self.clients.refuse(Ticket(from.0), batch, Refusal::Busy);
         }
         self.clients.set_routes(from, batch);
         self.tracer.arrived(&request);
-        Some(Input::Request { ticket: Ticket(from.0), request, proof })
+        self.replica.add_request(Ticket(from.0), request, proof);
     }
 
     /// Carries out the replica's effects.
     pub(crate) fn carry_out(&mut self, now: Time) -> anyhow::Result<()> {
-        let driver = self.replica.driver_mut();
-        // Also without records, to pass `needed_from` on.
-        let submitted = self.journal.submit(driver.records(), driver.needed_from(), driver.awaited());
-        self.pressure = submitted.context(JOURNAL_FAILED)?;
-        for outgoing in driver.take_sends() {
-            send::<P>(&mut self.endpoint, &mut self.counts, outgoing);
-        }
-        let awaited = driver.awaited();
-        driver.batched().iter().for_each(|batch| self.tracer.batched(batch));
-        self.tracer.wrote(awaited);
-        self.observations.note_holdings(driver.take_holdings(), awaited);
-        self.observations.note_durable(driver.durable(), now);
+        self.pressure = self.replica.write(&mut self.journal).context(JOURNAL_FAILED)?;
+        self.replica.send(&mut self.endpoint, &mut self.counts);
+        self.replica.observe(now, &mut self.tracer, &mut self.observations);
         self.clients.note_queues(|client| self.endpoint.queued_bytes(client));
         let elected_before = self.counts.elected;
         let Self { counts, observations, tracer, .. } = self;
-        let served = self.replica.serve(clock::now, &mut self.clients, |news, _| {
+        let served = self.replica.serve(&mut self.clients, &mut |news, _| {
             count(counts, &news);
             tracer.note(&news);
             if let News::Event(event) = news
@@ -253,7 +213,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             self.tracer.answered(
                 &frame,
                 *answered_at.get_or_insert_with(clock::now),
-                P::EVERY_REPLICA_ANSWERS,
+                self.every_replica_answers,
             );
             // If the client has disconnected or does not read, the answer is lost. The client then retries, here or at another
             // replica.
@@ -270,7 +230,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             Order::Tracing { is_on: true } => self.tracer.start(clock::now()),
             Order::Tracing { is_on: false } => self.tracer.stop(),
             Order::Trace => report(&Report::Trace(Box::new(self.tracer.take()))),
-            Order::Yield { to } => self.next.push(Input::Yield { to: to.map(NodeId) }),
+            Order::Yield { to } => self.replica.add_yield(to.map(NodeId)),
             Order::SyncDelay { ms } => self.journal.set_sync_delay(Duration::from_millis(ms)),
             Order::Link { delay_ms, jitter_ms, loss } => {
                 let (delay, jitter) = (Duration::from_millis(delay_ms), Duration::from_millis(jitter_ms));
@@ -283,7 +243,7 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
                     voters.iter().all(|node| usize::from(*node) < NodeSet::CAPACITY),
                     "a voter of {voters:?} does not exist"
                 );
-                self.replica.driver_mut().core_mut().change_members(voters.into_iter().map(NodeId).collect());
+                self.replica.change_members(voters.into_iter().map(NodeId).collect());
             }
             Order::Start { .. } | Order::Stop => {}
         }
@@ -297,15 +257,13 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
     }
 
     fn status(&self) -> Status {
-        let (chain, now) = (self.replica.application().chain(), clock::now());
-        let core = self.replica.driver().core();
+        let (chain, now) = (self.replica.chain(), clock::now());
+        let mut status = self.counts.clone();
+        let counters = self.replica.describe(self.oscillator.read(now), &mut status);
         Status {
             node: self.endpoint.node().0,
             at_ns: now.0,
             wall_ns: clock::wall().0,
-            content: core.content().map(|it| ContentStatus { ranges: it.ranges, in_transit: it.in_transit }),
-            leader: core.leader().map(|node| node.0),
-            members: core.members(),
             applied_index: chain.index.0,
             chain: (chain.index > Index::ZERO)
                 .then(|| chain.hash.iter().map(|byte| format!("{byte:02x}")).collect()),
@@ -313,9 +271,8 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
             memory_peak_kib: self.memory.peak_kib().unwrap_or_default(),
             journal: journal_status(&self.journal_counters),
             transport: self.endpoint.counts(),
-            readings: core.readings(self.oscillator.read(now)),
-            counters: by_name(core.counters(self.oscillator.read(now))),
-            ..self.counts.clone()
+            counters: counters.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
+            ..status
         }
     }
 
@@ -324,11 +281,6 @@ impl<P: Protocol, T: Tamper<P>> Host<P, T> {
         self.endpoint.close();
         Ok(())
     }
-}
-
-/// Outside of [`Host`], so that it is not compiled again for each protocol.
-fn by_name(counters: Vec<(&str, u64)>) -> BTreeMap<String, u64> {
-    counters.into_iter().map(|(name, count)| (name.to_owned(), count)).collect()
 }
 
 fn count(counts: &mut Status, news: &News<'_>) {
@@ -346,12 +298,6 @@ fn count(counts: &mut Status, news: &News<'_>) {
         News::Event(Event::Misbehaved(_)) => counts.misbehaved += 1,
         News::Event(_) => {}
     }
-}
-
-fn send<P: Protocol>(endpoint: &mut Endpoint, counts: &mut Status, outgoing: Outgoing<P::Message>) {
-    counts.messages += 1;
-    // If the peer cannot be reached, the message is lost. Protocols retransmit what matters.
-    let _ = endpoint.send(outgoing.to, outgoing.message.lane(), |sink| outgoing.message.encode(sink));
 }
 
 fn journal_status(counters: &Counters) -> JournalStatus {

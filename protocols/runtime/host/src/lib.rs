@@ -13,6 +13,7 @@
 //! | [`process`] | a replica process from start to end |
 //! | `records` | decodes the records of a journal |
 //! | `host` | the main loop: wait for inputs, step the replica, carry out its effects |
+//! | `hosted` | the part of it that depends on the protocol |
 //! | `clients` | the connections of clients, their sessions, and answers to be sent |
 //! | `tamper` | changes a correct replica into a Byzantine one |
 //! | [`clock`] | the only place that reads clocks, and clock errors for experiments |
@@ -29,6 +30,7 @@ pub mod config;
 pub mod control;
 pub mod earlier;
 mod host;
+mod hosted;
 #[doc(hidden)]
 pub mod internal;
 pub mod keys;

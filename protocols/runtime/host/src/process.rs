@@ -17,7 +17,7 @@ use qlab_journal::{
     Disk, Durability, FileDisk, Journal, JournalOptions, JournalThread, MemoryDisk, ModelledDisk, Pressure,
     VolatileDisk,
 };
-use qlab_kernel::limits::SESSIONS_CEILING;
+use qlab_kernel::limits::{BURST_INPUTS_MAX, SESSIONS_CEILING};
 use qlab_kernel::{Lsn, NodeId, Protocol};
 use qlab_machines::{Application, MachineKind};
 use qlab_transport::{Endpoint, Identity, LinkControl, Options, ReplicaEntry, Roster, Socket};
@@ -26,6 +26,7 @@ use crate::clients::Clients;
 use crate::config::{Config, Distances};
 use crate::control::{Order, Report, Status, report};
 use crate::host::{self, Host};
+use crate::hosted::{Hosted, Typed};
 use crate::internal::Sizing;
 use crate::observed::Observations;
 use crate::records::decode;
@@ -68,6 +69,27 @@ pub fn serve<P: Protocol>(
     tamper: impl Tamper<P>,
     takes: impl FnMut(&str) -> bool + Send + 'static,
 ) -> anyhow::Result<()> {
+    let check_journal =
+        |application| Ok(earlier::check_journal::<P>(&config.data, config.seat(), options, application)?);
+    let recover: Recover<'_> = Box::new(|application, records, last| {
+        let (records, now) = (decode::<P>(records)?, config.oscillator.read(clock::now()));
+        let replica = Replica::recover(config.seat(), options, application, now, records.into_iter(), last);
+        Ok(Box::new(Typed { replica, tamper, inputs: Vec::with_capacity(BURST_INPUTS_MAX) }))
+    });
+    serve_any(config, P::EVERY_REPLICA_ANSWERS, &check_journal, recover, Box::new(takes))
+}
+
+/// Makes a replica from the records of its journal, and the number of the last one.
+type Recover<'a> =
+    Box<dyn FnOnce(Application, Vec<(Lsn, Bytes)>, Lsn) -> anyhow::Result<Box<dyn Hosted + 'a>> + 'a>;
+
+fn serve_any(
+    config: &Config,
+    every_replica_answers: bool,
+    check_journal: &dyn Fn(Application) -> anyhow::Result<()>,
+    recover: Recover<'_>,
+    takes: Box<dyn FnMut(&str) -> bool + Send>,
+) -> anyhow::Result<()> {
     let sizing = &Sizing::read()?;
     sizing.core.map_or(Ok(()), pin)?;
     // After a crash, the time would count as that of the recovery.
@@ -75,23 +97,20 @@ pub fn serve<P: Protocol>(
     let Some(Connected { endpoint, link, orders, waker }) = connect(config, sizing, takes)? else {
         return Ok(());
     };
-    let seat = config.seat();
     let machine: MachineKind = config.machine.parse()?;
     let application = || Application::new(machine, config.hash_key, sizing.sessions);
     if !config.first_start && config.data.is_dir() {
-        earlier::check_journal::<P>(&config.data, seat, options, application())?;
+        check_journal(application())?;
     }
     let RecoveredJournal { records, last, thread, durability } = recover_journal(config, sizing, &waker)?;
-    let records = decode::<P>(records)?;
-    let now = config.oscillator.read(clock::now());
-    let replica = Replica::recover(seat, options, application(), now, records.into_iter(), last);
-    let clients = Clients::new(P::EVERY_REPLICA_ANSWERS);
+    let replica = recover(application(), records, last)?;
+    let clients = Clients::new(every_replica_answers);
     let journal_trace = JournalTrace::default();
     let tracer = Tracer::new(journal_trace.clone());
     thread.observe_syncs(move |took| journal_trace.synced(took));
     let mut host = Host {
         replica,
-        tamper,
+        every_replica_answers,
         clients,
         endpoint,
         journal_counters: thread.counters(),
@@ -108,11 +127,10 @@ pub fn serve<P: Protocol>(
         backlog_max: BACKLOG_MAX + (config.round_trip_us / BACKLOG_GAP_US) as usize,
         oscillator: config.oscillator,
         memory,
-        next: Vec::new(),
     };
     // Restores the state machine.
     host.carry_out(clock::now())?;
-    report(&Report::Ready { recovered_index: host.replica.application().chain().index.0 });
+    report(&Report::Ready { recovered_index: host.replica.chain().index.0 });
     host.run()
 }
 

@@ -1,0 +1,133 @@
+//! The part of a host that is compiled for each protocol. The main loop reaches it by one indirect call for each input, and a few for each burst.
+
+use bytes::Bytes;
+use qlab_driver::{News, Replica};
+use qlab_journal::{JournalThread, Pressure};
+use qlab_kernel::{
+    Chain, Input, Lsn, Message, NodeId, NodeSet, Outgoing, Protocol, Request, Ticket, Time, Wire, WireError,
+};
+use qlab_machines::RestoreError;
+use qlab_transport::Endpoint;
+
+use crate::clients::Clients;
+use crate::clock;
+use crate::control::{ContentStatus, Status};
+use crate::observed::Observations;
+use crate::tamper::Tamper;
+use crate::trace::Tracer;
+
+/// A replica of any protocol, and the inputs of its next burst.
+pub(crate) trait Hosted {
+    fn add_message(&mut self, from: NodeId, frame: Bytes) -> Result<(), WireError>;
+    fn add_request(&mut self, ticket: Ticket, request: Request, proof: Bytes);
+    fn add_yield(&mut self, to: Option<NodeId>);
+    fn change_members(&mut self, voters: NodeSet);
+    fn burst(&mut self, now: Time, durable: Lsn);
+    fn write(&mut self, journal: &mut JournalThread) -> anyhow::Result<Pressure>;
+    fn send(&mut self, endpoint: &mut Endpoint, counts: &mut Status);
+    fn observe(&mut self, now: Time, tracer: &mut Tracer, observations: &mut Observations);
+    fn serve(
+        &mut self,
+        clients: &mut Clients,
+        watch: &mut dyn FnMut(News<'_>, &Chain),
+    ) -> Result<(), RestoreError>;
+    /// Whether a burst is due without an input from a connection.
+    fn has_news(&self, durable: Lsn) -> bool;
+    fn deadline(&self) -> Option<Time>;
+    fn backlog(&self) -> usize;
+    fn leads(&self) -> bool;
+    fn chain(&self) -> Chain;
+    /// Fills in what the core knows, and returns its counters.
+    fn describe(&self, now: Time, status: &mut Status) -> Vec<(&'static str, u64)>;
+}
+
+pub(crate) struct Typed<P: Protocol, T> {
+    pub(crate) replica: Replica<P>,
+    pub(crate) tamper: T,
+    pub(crate) inputs: Vec<Input<P::Message>>,
+}
+
+impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
+    fn add_message(&mut self, from: NodeId, frame: Bytes) -> Result<(), WireError> {
+        P::Message::decode_all(frame).map(|message| self.inputs.push(Input::Message { from, message }))
+    }
+
+    fn add_request(&mut self, ticket: Ticket, request: Request, proof: Bytes) {
+        self.inputs.push(Input::Request { ticket, request, proof });
+    }
+
+    fn add_yield(&mut self, to: Option<NodeId>) {
+        self.inputs.push(Input::Yield { to });
+    }
+
+    fn change_members(&mut self, voters: NodeSet) {
+        self.replica.driver_mut().core_mut().change_members(voters);
+    }
+
+    fn burst(&mut self, now: Time, durable: Lsn) {
+        self.tamper.hear(now, &mut self.inputs);
+        let change_effects = |effects: &mut _| self.tamper.speak(now, effects);
+        self.replica.burst((now, clock::wall()), durable, self.inputs.drain(..), change_effects);
+    }
+
+    fn write(&mut self, journal: &mut JournalThread) -> anyhow::Result<Pressure> {
+        let driver = self.replica.driver();
+        // Also without records, to pass `needed_from` on.
+        Ok(journal.submit(driver.records(), driver.needed_from(), driver.awaited())?)
+    }
+
+    fn send(&mut self, endpoint: &mut Endpoint, counts: &mut Status) {
+        for Outgoing { to, message, .. } in self.replica.driver_mut().take_sends() {
+            counts.messages += 1;
+            // If the peer cannot be reached, the message is lost. Protocols retransmit what matters.
+            let _ = endpoint.send(to, message.lane(), |sink| message.encode(sink));
+        }
+    }
+
+    fn observe(&mut self, now: Time, tracer: &mut Tracer, observations: &mut Observations) {
+        let driver = self.replica.driver_mut();
+        let awaited = driver.awaited();
+        driver.batched().iter().for_each(|batch| tracer.batched(batch));
+        tracer.wrote(awaited);
+        observations.note_holdings(driver.take_holdings(), awaited);
+        observations.note_durable(driver.durable(), now);
+    }
+
+    fn serve(
+        &mut self,
+        clients: &mut Clients,
+        watch: &mut dyn FnMut(News<'_>, &Chain),
+    ) -> Result<(), RestoreError> {
+        self.replica.serve(clock::now, clients, watch)
+    }
+
+    fn has_news(&self, durable: Lsn) -> bool {
+        durable > self.replica.driver().durable() || self.replica.has_image()
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        self.replica.deadline().into_iter().chain(self.tamper.deadline()).min()
+    }
+
+    fn backlog(&self) -> usize {
+        self.replica.driver().core().backlog()
+    }
+
+    fn leads(&self) -> bool {
+        self.replica.leads()
+    }
+
+    fn chain(&self) -> Chain {
+        self.replica.application().chain()
+    }
+
+    fn describe(&self, now: Time, status: &mut Status) -> Vec<(&'static str, u64)> {
+        let core = self.replica.driver().core();
+        status.content =
+            core.content().map(|it| ContentStatus { ranges: it.ranges, in_transit: it.in_transit });
+        status.leader = core.leader().map(|node| node.0);
+        status.members = core.members();
+        status.readings = core.readings(now);
+        core.counters(now)
+    }
+}
