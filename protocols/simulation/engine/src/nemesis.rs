@@ -11,16 +11,15 @@ use crate::draw::{below, percent};
 use crate::faults::Fault;
 use crate::laws::{Verdict, Violation, broken};
 use crate::network::Cut;
-use crate::process::{Running, can_start};
+use crate::process::can_start;
 use crate::schedule::{Injection, Target};
-use crate::subject::Subject;
 use crate::world::{CLOCKS_START, World, WorldEvent};
 
 /// Longest time for which a strobing clock runs fast or slow.
 const STROBE_MAX: Duration = Duration::from_millis(40);
 const LAW: &str = "W2 replicas refuse damaged journals";
 
-impl<S: Subject> World<'_, S> {
+impl World<'_> {
     pub(crate) fn inject(&mut self, number: usize) -> Result<(), Violation> {
         let injection = self.schedule.injections[number];
         let target = match injection.target {
@@ -90,7 +89,7 @@ impl<S: Subject> World<'_, S> {
             Fault::ClockJump if !self.trusts_clocks() => {
                 self.processes[target].clock.jump(self.now, injection.duration)
             }
-            Fault::ClockStrobe if !S::STEADY_CLOCKS => {
+            Fault::ClockStrobe if !self.facts.steady_clocks => {
                 let healing = Time(1) + self.schedule.fault_phase;
                 self.strobe(target, until.min(healing), true);
             }
@@ -132,7 +131,7 @@ impl<S: Subject> World<'_, S> {
         // Without a loss of power, the operating system keeps everything that was written.
         let keep_percent = if loses_power { [0, 50, 90][chance.random_range(0..3)] } else { 100 };
         self.processes[process].disk.lose_power(|| percent(chance, keep_percent));
-        if loses_power && !S::has_true_time(self.processes[process].node, &self.config) {
+        if loses_power && !self.facts.with_true_time.contains(self.processes[process].node) {
             let shown = Time(self.chance.random_range(CLOCKS_START));
             self.processes[process].clock.restart(self.now, shown);
         }
@@ -150,13 +149,13 @@ impl<S: Subject> World<'_, S> {
     fn may_lose(&self, process: usize) -> bool {
         let faulty = self.processes.iter().filter(|host| host.lost || host.is_byzantine).count();
         let host = &self.processes[process];
-        let is_tolerated = faulty < S::faulty_max(self.schedule.nodes, &self.config);
+        let is_tolerated = faulty < self.facts.faulty_max;
         !host.lost && !host.is_byzantine && is_tolerated && self.keeps_majorities_without(process)
     }
 
     fn wipe(&mut self, process: usize, restart_at: Time) {
         self.processes[process].disk = FaultDisk::default();
-        if self.setup.rejoins_empty {
+        if self.facts.rejoins_empty {
             self.schedule_at(restart_at, WorldEvent::Start { process });
         } else {
             // A host refuses an empty disk under an identity that has run before.
@@ -166,7 +165,7 @@ impl<S: Subject> World<'_, S> {
 
     /// Flips a bit of a synced record while its replica is down. No replica may start from such a disk.
     fn flip(&mut self, process: usize, salt: u64, restart_at: Time) -> Result<bool, Violation> {
-        let durable = self.processes[process].running.as_ref().map_or(Lsn::ZERO, Running::durable);
+        let durable = self.processes[process].running.as_ref().map_or(Lsn::ZERO, |running| running.durable());
         self.kill(process, false, restart_at)?;
         let host = &mut self.processes[process];
         let segments = qlab_journal::inspect(&mut host.disk.image())

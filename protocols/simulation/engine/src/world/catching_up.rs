@@ -8,7 +8,6 @@ use crate::draw::pick;
 use crate::faults::Fault;
 use crate::laws::{Verdict, broken};
 use crate::slowness::Slowness;
-use crate::subject::Subject;
 
 const LAW: &str = "L a replica catches up while its disk stays slow";
 /// How long clients make requests while the replica is down, and again after its start.
@@ -16,13 +15,13 @@ const LOAD_TIME: Duration = Duration::from_millis(600);
 /// A replica that still advances after so many timeouts passes: a window of one entry takes a sync for each.
 const TIMEOUTS: usize = 2;
 
-impl<S: Subject> World<'_, S> {
+impl World<'_> {
     /// Begins and ends in a world that has converged.
     pub(super) fn check_slow_catch_up(&mut self) -> Verdict {
         let nodes = self.schedule.nodes;
-        let is_due = S::REACH.slow_catch_up
+        let is_due = self.facts.reach.slow_catch_up
             && self.schedule.faults.contains(Fault::DiskStall)
-            && S::faulty_max(nodes, &self.config) > 0
+            && self.facts.faulty_max > 0
             && self.correct_processes().count() == nodes
             && self.byzantine_clients.is_empty();
         let followers: Vec<usize> = (0..nodes).filter(|node| Some(*node) != self.leader()).collect();
@@ -42,7 +41,7 @@ impl<S: Subject> World<'_, S> {
         self.clients_active = false;
         self.await_catch_up(slow)?;
         self.network.slowness = Slowness::default();
-        self.converge(S::convergence_timeout(&self.config))
+        self.converge(self.facts.convergence_timeout)
     }
 
     /// Some replica must advance in each timeout, and the slow one in the last. Until then, it may be receiving a snapshot.
@@ -50,7 +49,7 @@ impl<S: Subject> World<'_, S> {
         for timeout in 1..=TIMEOUTS {
             let progress =
                 |world: &Self| if timeout < TIMEOUTS { world.applied() } else { world.applied_by(slow) };
-            let (end, applied) = (self.now + S::convergence_timeout(&self.config) * 2, progress(self));
+            let (end, applied) = (self.now + self.facts.convergence_timeout * 2, progress(self));
             loop {
                 let Some(missing) = self.unfinished_work()? else {
                     self.outcome.marks.add("caught up with a slow disk", 1);

@@ -7,13 +7,12 @@ use rand_pcg::Pcg32;
 use super::World;
 use super::healing::CHECK_INTERVAL;
 use crate::laws::Verdict;
-use crate::subject::Subject;
 
 const LAW: &str = "L a change of the voters completes after the last fault";
 
-impl<S: Subject> World<'_, S> {
+impl World<'_> {
     pub(super) fn note_initial_voters(&mut self) {
-        let members = self.processes[0].running.as_ref().and_then(|running| running.core().members());
+        let members = self.processes[0].running.as_ref().and_then(|running| running.members());
         self.voter_sets.extend(members.map(|members| members.voters));
     }
 
@@ -47,7 +46,7 @@ impl<S: Subject> World<'_, S> {
             // Even if they are the voters now, a leader may still work on an earlier request.
             self.ask_for(voters);
             self.run_until(self.now + CHECK_INTERVAL)?;
-            self.wait_for(LAW, late + S::convergence_timeout(&self.config), |world| {
+            self.wait_for(LAW, late + self.facts.convergence_timeout, |world| {
                 world.ask_for(voters);
                 Ok((!world.has_voters(voters)).then(|| format!("the voters have not become {voters}")))
             })?;
@@ -71,7 +70,7 @@ impl<S: Subject> World<'_, S> {
     fn ask_for(&mut self, voters: NodeSet) {
         for process in 0..self.processes.len() {
             if let Some(running) = &mut self.processes[process].running {
-                running.core_mut().change_members(voters);
+                running.change_members(voters);
                 self.schedule_burst(process);
             }
         }
@@ -80,7 +79,7 @@ impl<S: Subject> World<'_, S> {
     /// Whether each of `voters` knows that they are the voters, and follows one of them.
     fn has_voters(&self, voters: NodeSet) -> bool {
         voters.iter().all(|node| {
-            let core = self.processes[usize::from(node.0)].running.as_ref().map(|running| running.core());
+            let core = self.processes[usize::from(node.0)].running.as_ref();
             core.is_some_and(|core| {
                 core.members() == Some(Members { voters, is_changing: false })
                     && core.leader().is_some_and(|leader| voters.contains(leader))

@@ -8,7 +8,6 @@ use super::World;
 use super::traffic::TIMELY_BURST_INPUTS;
 use crate::faults::Fault;
 use crate::laws::{Violation, broken};
-use crate::subject::Subject;
 
 const LAW: &str = "L another replica leads soon after a planned leadership transfer";
 /// How long clients send requests before the handover. Every place has had a request by then.
@@ -18,12 +17,12 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(1);
 /// Longest duration of a message, a burst and a sync meanwhile. Earlier requests must be in the log within the time allowed.
 const STEP_MAX: Duration = Duration::from_micros(50);
 
-impl<S: Subject> World<'_, S> {
+impl World<'_> {
     /// Worlds with the fault `Transfer` have one more handover here. Without other faults, a law can demand that it succeeds in time.
     pub(super) fn check_handover(&mut self) -> Result<(), Violation> {
-        let is_due = self.schedule.faults.contains(Fault::Transfer) && self.setup.twins == 0;
+        let is_due = self.schedule.faults.contains(Fault::Transfer) && self.facts.twins == 0;
         let others = self.correct_processes().count() - 1;
-        let Some(within) = S::handover_max(&self.config).filter(|_| is_due && others > 0) else {
+        let Some(within) = self.facts.handover_max.filter(|_| is_due && others > 0) else {
             return Ok(());
         };
         self.start_fast_clients();
@@ -48,7 +47,7 @@ impl<S: Subject> World<'_, S> {
             self.outcome.marks.add("handed over in a calm world", u64::from(self.has_other_leader(old)));
         }
         self.clients_active = false;
-        self.converge(S::convergence_timeout(&self.config))
+        self.converge(self.facts.convergence_timeout)
     }
 
     fn start_fast_clients(&mut self) {

@@ -6,10 +6,9 @@
 use std::time::Duration;
 
 use super::healing::CHECK_INTERVAL;
-use super::{World, WorldEvent};
+use super::{Replica, World, WorldEvent};
 use crate::draw::percent;
 use crate::laws::{Verdict, Violation, broken};
-use crate::subject::Subject;
 
 const LAW: &str = "L a correct leader on a timely network is not deposed";
 /// Worlds with this check, in percent of those without a Byzantine replica. All others have it.
@@ -23,9 +22,9 @@ const STEPS_PER_TIMEOUT: u32 = 200;
 /// Unread inputs beyond which a process is behind. Fewer are the heartbeats of one moment.
 const BACKLOG_MIN: usize = 16;
 
-impl<S: Subject> World<'_, S> {
+impl World<'_> {
     pub(super) fn check_leader_stays(&mut self) -> Verdict {
-        let Some(timeout) = S::leader_timeout(self.schedule.nodes, &self.config) else { return Ok(()) };
+        let Some(timeout) = self.facts.leader_timeout else { return Ok(()) };
         let has_byzantine = self.processes.iter().any(|host| host.is_byzantine);
         if !self.byzantine_clients.is_empty()
             || !has_byzantine && !percent(&mut self.phase_chance, WORLDS_PERCENT)
@@ -64,12 +63,12 @@ impl<S: Subject> World<'_, S> {
         for (at, event) in late {
             self.schedule_in(at.since(began), event);
         }
-        self.converge(S::convergence_timeout(&self.config))
+        self.converge(self.facts.convergence_timeout)
     }
 
     /// Lets slow processes read what has piled up during faults. Until then, messages do not reach them in time.
     fn read_backlogs(&mut self) -> Verdict {
-        let end = self.now + S::convergence_timeout(&self.config);
+        let end = self.now + self.facts.convergence_timeout;
         let burst_max = self.network.conditions.burst_inputs_max;
         while self.now < end
             && self.processes.iter().any(|host| host.inbox.len() > burst_max.max(BACKLOG_MIN))
@@ -82,12 +81,11 @@ impl<S: Subject> World<'_, S> {
     /// The correct replica that all correct replicas follow; `None` only in a protocol that tolerates Byzantine replicas. There, a
     /// Byzantine leader may stay, and a replica that has left a view alone may never return.
     fn await_correct_leader(&mut self, timeout: Duration) -> Result<Option<usize>, Violation> {
-        let may_disagree = S::TOLERATES_BYZANTINE_REPLICAS;
-        let end =
-            self.now + if may_disagree { timeout * TIMEOUTS } else { S::convergence_timeout(&self.config) };
-        let leader_of = |core: &S| core.leader().filter(|_| S::takes_part(core));
+        let may_disagree = self.facts.tolerates_byzantine_replicas;
+        let end = self.now + if may_disagree { timeout * TIMEOUTS } else { self.facts.convergence_timeout };
+        let leader_of = |replica: &dyn Replica| replica.leader().filter(|_| replica.takes_part());
         loop {
-            let named: Vec<_> = self.correct_processes().map(|(_, it)| leader_of(it?.core())).collect();
+            let named: Vec<_> = self.correct_processes().map(|(_, it)| leader_of(it?)).collect();
             let agreed = named.first().copied().flatten().filter(|_| named.iter().all(|it| *it == named[0]));
             let leader = agreed.map(|leader| usize::from(leader.0));
             if let Some(leader) = leader.filter(|leader| !self.processes[*leader].lost) {
@@ -118,7 +116,7 @@ impl<S: Subject> World<'_, S> {
             self.clients_active = self.now < began + timeout * TIMEOUTS;
             self.run_until(self.now + CHECK_INTERVAL)?;
             let is_one_behind = self.outcome.marks.count("installed a snapshot") > installed
-                || self.correct_processes().any(|(_, it)| it.is_some_and(|it| !S::takes_part(it.core())));
+                || self.correct_processes().any(|(_, it)| it.is_some_and(|it| !it.takes_part()));
             if self.starts() != starts || has_byzantine && is_one_behind {
                 return Ok(None);
             }

@@ -1,6 +1,6 @@
 //! Lasting faults: links stay cut and replicas stay down, and the protocol must answer its clients all the same.
 //!
-//! Only the links that [`Subject::progress`] names are certain to work. They lose no message, and the processes at their ends are timely.
+//! Only the links that [`crate::Subject::progress`] names are certain to work. They lose no message, and the processes at their ends are timely.
 //! Byzantine replicas and clients continue to act. The kinds of the lasting faults are among those of the schedule.
 
 use std::time::Duration;
@@ -16,7 +16,6 @@ use crate::faults::Fault;
 use crate::laws::Verdict;
 use crate::network::Cut;
 use crate::slowness::Slowness;
-use crate::subject::Subject;
 
 const LAW: &str = "L requests are answered while faults last, if the promised links work";
 /// Worlds with lasting faults, in percent of those that can have some. The others heal at once, which finds other bugs: new
@@ -40,10 +39,10 @@ struct LastingFaults {
     cut: Option<Cut>,
 }
 
-impl<S: Subject> World<'_, S> {
+impl World<'_> {
     /// Replaces all faults by lasting ones, if the protocol promises progress under some. Leaves them in place.
     pub(super) fn check_lasting_faults(&mut self) -> Verdict {
-        let Some(connectivity) = S::progress(self.schedule.nodes, &self.config) else { return Ok(()) };
+        let Some(connectivity) = self.facts.progress else { return Ok(()) };
         let has_clients = !self.clients.is_empty() || !self.lock_clients.is_empty();
         if !has_clients || !percent(&mut self.phase_chance, WORLDS_PERCENT) {
             return Ok(());
@@ -54,7 +53,7 @@ impl<S: Subject> World<'_, S> {
         self.run_until(self.now + SETTLING)?;
 
         let (since, before) = (self.now, self.operations());
-        let timeout = self.late_max() + S::convergence_timeout(&self.config);
+        let timeout = self.late_max() + self.facts.convergence_timeout;
         let answers_before = self.lock_laws.answers();
         let history_before = self.client_state.history.operations().len();
         self.wait_for(LAW, timeout, |world| {
@@ -161,6 +160,6 @@ impl<S: Subject> World<'_, S> {
         if !has(true) {
             return Some("no new read succeeds");
         }
-        (!has(false) && !S::may_fill(&self.config)).then_some("no new write succeeds")
+        (!has(false) && !self.facts.may_fill).then_some("no new write succeeds")
     }
 }

@@ -16,25 +16,24 @@ use crate::draw::below;
 use crate::faults::Fault;
 use crate::laws::Verdict;
 use crate::lock_clients::{LockClient, pause};
-use crate::subject::Subject;
 use crate::world::WorldEvent;
 
 /// Largest difference between the rates of two clocks where safety does not depend on clocks, in parts per million. Such clocks only
 /// cause early timeouts.
 const UNTRUSTED_CLOCK_DRIFT_PPM: u32 = 600_000;
 
-impl<S: Subject> World<'_, S> {
+impl World<'_> {
     pub(super) fn draw_lock_clients(&mut self) {
-        if self.setup.machine != MachineKind::Locks {
+        if self.facts.machine != MachineKind::Locks {
             return;
         }
         for number in 0..self.schedule.clients as u64 {
             let mut clock = Clock::starting_at(Time(self.chance.random_range(1 << 39..1 << 40)));
             if self.schedule.faults.contains(Fault::ClockDrift) {
-                let half_ppm = i64::from(self.clock_drift_ppm() / 2 * self.setup.drift_factor);
+                let half_ppm = i64::from(self.clock_drift_ppm() / 2 * self.facts.drift_factor);
                 clock.set_drift(self.now, self.chance.random_range(-half_ppm..=half_ppm));
             }
-            let (nodes, matching) = (self.schedule.nodes, S::matching(self.schedule.nodes));
+            let (nodes, matching) = (self.schedule.nodes, self.facts.matching);
             let votes = (matching > 1).then(|| Votes::new(nodes, matching));
             self.lock_clients.push(LockClient::new(number, nodes, self.schedule.keys, clock, votes));
         }
@@ -42,8 +41,8 @@ impl<S: Subject> World<'_, S> {
 
     /// Largest difference between the rates of two clocks, in parts per million. Leases tolerate less than most systems.
     pub(crate) fn clock_drift_ppm(&self) -> u32 {
-        let system_ppm = S::clock_drift_ppm_max(&self.config).unwrap_or(UNTRUSTED_CLOCK_DRIFT_PPM);
-        match self.setup.machine {
+        let system_ppm = self.facts.clock_drift_ppm_max.unwrap_or(UNTRUSTED_CLOCK_DRIFT_PPM);
+        match self.facts.machine {
             MachineKind::Kv => system_ppm,
             MachineKind::Locks => system_ppm.min(2 * CLOCK_DRIFT_PPM_MAX as u32),
         }
@@ -51,7 +50,7 @@ impl<S: Subject> World<'_, S> {
 
     /// Whether safety depends on clocks. If so, no clock jumps.
     pub(crate) fn trusts_clocks(&self) -> bool {
-        self.setup.machine == MachineKind::Locks || S::clock_drift_ppm_max(&self.config).is_some()
+        self.facts.machine == MachineKind::Locks || self.facts.clock_drift_ppm_max.is_some()
     }
 
     pub(super) fn send_lock_request(&mut self, client: ClientNumber) {

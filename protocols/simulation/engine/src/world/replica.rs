@@ -1,0 +1,143 @@
+//! A running replica and its messages, without the type of their protocol.
+
+use std::any::Any;
+use std::fmt::Debug;
+use std::rc::Rc;
+
+use qlab_journal::JournalError;
+use qlab_kernel::{Chain, Input, Lane, Lsn, Members, NodeId, NodeSet, Term, Time};
+use qlab_machines::Locks;
+use rand_pcg::Pcg32;
+
+use crate::process::Running;
+use crate::subject::Subject;
+
+const ONE_PROTOCOL: &str = "a world has one protocol";
+
+pub(crate) type Message = Rc<dyn AnyMessage>;
+
+pub(crate) trait AnyMessage: Any + Debug {
+    fn lane(&self) -> Lane;
+    /// The message after encoding and decoding.
+    fn through_codec(&self) -> Message;
+}
+
+impl<M: qlab_kernel::Message + 'static> AnyMessage for M {
+    fn lane(&self) -> Lane {
+        qlab_kernel::Message::lane(self)
+    }
+
+    fn through_codec(&self) -> Message {
+        Rc::new(M::decode_all(self.to_bytes().into()).expect("an encoded message can be decoded"))
+    }
+}
+
+pub(super) fn typed_input<M: Clone + 'static>(input: Input<Message>) -> Input<M> {
+    match input {
+        Input::Message { from, message } => Input::Message {
+            from,
+            message: Rc::unwrap_or_clone((message as Rc<dyn Any>).downcast().expect(ONE_PROTOCOL)),
+        },
+        Input::Request { ticket, request, proof } => Input::Request { ticket, request, proof },
+        Input::Durable(lsn) => Input::Durable(lsn),
+        Input::Captured { index, image } => Input::Captured { index, image },
+        Input::Timeout => Input::Timeout,
+        Input::Yield { to } => Input::Yield { to },
+    }
+}
+
+/// The functions of [`Running`], of its core and of [`Subject`] with the same names.
+pub(crate) trait Replica: Any {
+    fn wants_commit(&self) -> bool;
+    fn begin_commit(&mut self);
+    fn commit(&mut self) -> Result<(), JournalError>;
+    fn durable(&self) -> Lsn;
+    fn needs_burst(&self) -> bool;
+    fn deadline(&self) -> Option<Time>;
+    fn chain(&self) -> Chain;
+    fn locks(&self) -> Option<&Locks>;
+    fn leader(&self) -> Option<NodeId>;
+    fn backlog(&self) -> usize;
+    fn members(&self) -> Option<Members>;
+    fn change_members(&mut self, voters: NodeSet);
+    fn takes_part(&self) -> bool;
+    fn committed(&self) -> u64;
+    fn act(&mut self, now: Time, chance: &mut Pcg32);
+    fn view_of(&self, message: &Message) -> Option<Term>;
+}
+
+impl dyn Replica {
+    pub(super) fn typed<S: Subject>(&self) -> &Running<S> {
+        (self as &dyn Any).downcast_ref().expect(ONE_PROTOCOL)
+    }
+
+    pub(super) fn typed_mut<S: Subject>(&mut self) -> &mut Running<S> {
+        (self as &mut dyn Any).downcast_mut().expect(ONE_PROTOCOL)
+    }
+}
+
+impl<S: Subject> Replica for Running<S> {
+    fn wants_commit(&self) -> bool {
+        self.wants_commit()
+    }
+
+    fn begin_commit(&mut self) {
+        self.begin_commit();
+    }
+
+    fn commit(&mut self) -> Result<(), JournalError> {
+        self.commit()
+    }
+
+    fn durable(&self) -> Lsn {
+        self.durable()
+    }
+
+    fn needs_burst(&self) -> bool {
+        self.needs_burst()
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        self.deadline()
+    }
+
+    fn chain(&self) -> Chain {
+        self.chain()
+    }
+
+    fn locks(&self) -> Option<&Locks> {
+        self.locks()
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        self.core().leader()
+    }
+
+    fn backlog(&self) -> usize {
+        self.core().backlog()
+    }
+
+    fn members(&self) -> Option<Members> {
+        self.core().members()
+    }
+
+    fn change_members(&mut self, voters: NodeSet) {
+        self.core_mut().change_members(voters);
+    }
+
+    fn takes_part(&self) -> bool {
+        S::takes_part(self.core())
+    }
+
+    fn committed(&self) -> u64 {
+        S::committed(self.core())
+    }
+
+    fn act(&mut self, now: Time, chance: &mut Pcg32) {
+        S::act(self.core_mut(), now, chance);
+    }
+
+    fn view_of(&self, message: &Message) -> Option<Term> {
+        S::view_of(self.core(), (&**message as &dyn Any).downcast_ref().expect(ONE_PROTOCOL))
+    }
+}
