@@ -37,7 +37,9 @@ impl Pbft {
     /// Proposes waiting requests, as far as the windows allow.
     pub(crate) fn propose(&mut self, now: Time, effects: &mut Effects<Self>) {
         while self.may_propose() && self.batch_deadline().is_none_or(|deadline| deadline <= now) {
-            let taken = self.take_for_entry();
+            let demanded = self.take_demands();
+            self.slots.at(self.next).is_direct = demanded.is_none();
+            let taken = demanded.unwrap_or_else(|| self.backlog.take(self.config.entry_bytes_max()));
             taken.iter().for_each(|request| effects.batches(request.batch()));
             let requests = Requests::new(taken);
             self.relaying.remove_received(&requests);

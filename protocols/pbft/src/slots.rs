@@ -26,6 +26,8 @@ pub(crate) struct Slot {
     pub(crate) accepted: Option<Accepted>,
     /// A pre-prepare that is not accepted yet, because the proof of one of its requests is invalid here.
     pub(crate) doubted: Option<Doubted>,
+    /// Whether this primary has proposed copies that it has from their clients.
+    pub(crate) is_direct: bool,
     prepares: BTreeMap<NodeId, Acceptance>,
     commits: BTreeMap<NodeId, Digest>,
     /// The certificate of the highest view, and its record.
@@ -101,7 +103,7 @@ impl Slots {
     pub(crate) fn leave_view(&mut self) {
         for slot in self.slots.values_mut() {
             slot.accepted = None;
-            slot.doubted = None;
+            (slot.doubted, slot.is_direct) = (None, false);
             slot.prepares.clear();
             slot.commits.clear();
         }
