@@ -5,7 +5,7 @@
 use std::cell::Cell;
 
 thread_local! {
-    /// Each knob has one of these bits, and is tiny while that is set.
+    /// Each knob has one of these bits, and is tiny while that is set. Some share a bit.
     static TINY: Cell<u64> = const { Cell::new(0) };
 }
 

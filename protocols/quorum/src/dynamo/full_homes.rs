@@ -1,9 +1,9 @@
 //! Keeps a coordinator from filling the homes of keys that it does not store itself.
 //!
 //! It has a credit for each such range: its share of `limits.store_bytes_max`. Once half is spent, it sends the homes an empty state with each
-//! request. Only a home with room acknowledges that, and so renews the credit. Without credit, new values are refused as busy. A deletion
-//! passes unless the home lacks the key, and is then answered `FULL`. A refused write has no effect,
-//! so no guarantee of the stored values depends on this.
+//! request. Only a home with room acknowledges that, and so renews the credit. Without credit, new values are refused as busy, and the
+//! deletion of a key that the asked home lacks is answered `FULL`. That also happens if a whole credit is spent within one round trip.
+//! A refused write has no effect, so no guarantee of the stored values depends on this.
 
 use std::collections::BTreeMap;
 

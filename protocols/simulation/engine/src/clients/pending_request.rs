@@ -81,7 +81,7 @@ impl PendingRequest {
         Self { first, request, operations, ..Self::opening(now, session, Generation::ZERO) }
     }
 
-    /// Leaves the answered commands out of a read that has been repeated often. Its answers together may exceed what a replica sends at once.
+    /// Lets a read that was repeated often begin at its first unanswered command. All its answers may exceed what a replica sends at once.
     pub(super) fn narrow(&mut self) {
         let (Request::Read(batch), WHOLE_ATTEMPTS..) = (&self.request, self.attempts) else { return };
         let answered = self.operations.iter().take_while(|operation| operation.is_none()).count();
