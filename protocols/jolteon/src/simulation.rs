@@ -83,11 +83,11 @@ impl Subject for Jolteon {
         let share = core.mempool.client_bytes().max().unwrap_or(0);
         at_most("bytes of a client's requests", share, config.client_bytes_max + request_bytes)?;
         at_most("outlines", core.outlines.len(), core.seat.peers().len() * config.outlines_max)?;
-        // A round that has begun has a proposal and a certified block. A restart forgets which proposal was the first.
+        // A round has a proposal and a certified block. A restart forgets which proposal was the first.
         let (mut further_bytes, mut earlier) = (0, [None; 2]);
         for block in core.tree.pending_blocks() {
             let round = block.id.round;
-            if earlier[0] == Some(round) || round > core.safety.round() {
+            if earlier[0] == Some(round) {
                 further_bytes += block.requests.bytes().max(1);
             }
             earlier = [earlier[1], Some(round)];
