@@ -26,6 +26,8 @@ pub struct Quic {
     links: Links<Wires>,
     /// `None` if each client has a single connection.
     standby: Option<Box<Standby>>,
+    /// Reused buffer: the events of its connections.
+    received: Vec<Event>,
 }
 
 impl Quic {
@@ -42,7 +44,11 @@ impl Quic {
     ) -> io::Result<Self> {
         let places = replicas.len();
         let wires = Wires::new(endpoint, replicas, links)?;
-        Ok(Self { links: Links::start(wires, places, links, Redial::Next, reach)?, standby: None })
+        Ok(Self {
+            links: Links::start(wires, places, links, Redial::Next, reach)?,
+            standby: None,
+            received: Vec::new(),
+        })
     }
 
     /// The same for clients that also keep a connection to every other replica, to change to it at once.
@@ -56,7 +62,11 @@ impl Quic {
         let places = replicas.len();
         let standby = Some(Box::new(Standby::new(replicas.clone(), links, reach, monotonic_ns())));
         let wires = Wires::new(endpoint, replicas, links * places)?;
-        Ok(Self { links: Links::start(wires, places, links * places, Redial::Same, reach)?, standby })
+        Ok(Self {
+            links: Links::start(wires, places, links * places, Redial::Same, reach)?,
+            standby,
+            received: Vec::new(),
+        })
     }
 
     /// Leaves a replica that acknowledges nothing, without waiting for a timeout.
@@ -90,10 +100,9 @@ impl Target for Quic {
 
     async fn receive(&mut self, events: &mut Vec<Event>) {
         let Some(standby) = &mut self.standby else { return self.links.receive(events, None).await };
-        let mut received = Vec::new();
         while standby.events.is_empty() {
-            self.links.receive(&mut received, standby.deadline_ns).await;
-            for event in received.drain(..) {
+            self.links.receive(&mut self.received, standby.deadline_ns).await;
+            for event in self.received.drain(..) {
                 if let Event::Up { link } = event {
                     self.links.connections.subscribe(link);
                 }
