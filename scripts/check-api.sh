@@ -6,7 +6,7 @@ if (($# > 1)) || [[ ${1-} == -* ]]; then
     cat >&2 <<'USAGE'
 usage: scripts/check-api.sh [REVISION]
 
-Compares the public items and the features of all library crates with those of REVISION (default: the last release, 5b2630d8).
+Compares the public items and the features of all library crates with those of REVISION (default: the last release, a9cce771).
 It needs jq and `cargo install --locked cargo-semver-checks@0.51.0`. The crate `laboratory` is left to scripts/check-example.sh.
 The description of REVISION is made once, and kept in target/api.
 Exit code: 0, 1 for a break or a failed build, or 2 for invalid arguments or a missing tool.
@@ -19,7 +19,7 @@ refuse() {
 }
 
 cd "$(dirname "$0")/.."
-revision=${1-5b2630d8}
+revision=${1-a9cce771}
 commit=$(git rev-parse --quiet --verify "$revision^{commit}") || refuse "$revision is no commit of this repository: name one, or fetch it"
 cargo semver-checks --version > /dev/null 2>&1 || refuse 'the tool is missing: run cargo install --locked cargo-semver-checks@0.51.0'
 CARGO_TARGET_DIR=$(realpath -m "${CARGO_TARGET_DIR:-target}")
@@ -56,11 +56,6 @@ if [[ ! -d $released ]]; then
 fi
 describe "$work/current"
 
-# cargo-semver-checks does not follow a re-export into another crate. protocols/pbft/tests/suite/released.rs checks these items instead.
-cp -r "$released" "$work/baseline"
-jq '(.index[] | select(.name | IN("Work", "ClientRequest", "Requests", "REQUESTS_MAX", "BODY_BYTES_MAX")) | .visibility) = "crate"' \
-    "$released/qlab_pbft.json" > "$work/baseline/qlab_pbft.json"
-
 broken=()
 while read -r crate features; do
     echo "== $crate"
@@ -68,7 +63,7 @@ while read -r crate features; do
     for feature in ${features//,/ }; do
         [[ ,${current#* }, == *,$feature,* ]] || broken+=("$crate (the feature $feature is missing)")
     done
-    cargo semver-checks --release-type minor --baseline-rustdoc "$work/baseline/$crate.json" --current-rustdoc "$work/current/$crate.json" ||
+    cargo semver-checks --release-type minor --baseline-rustdoc "$released/$crate.json" --current-rustdoc "$work/current/$crate.json" ||
         broken+=("$crate")
 done < "$released/crates"
 

@@ -75,13 +75,19 @@ fn shell(script: &str, zeroth: &Path, dir: &Path) -> std::process::Output {
     Command::new("sh").args(["-ec", script]).arg(zeroth).current_dir(dir).env("HOME", dir).output().unwrap()
 }
 
+/// The folder that [`SET_UP`] makes.
+pub(crate) fn repository() -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let made = shell(SET_UP, &in_repository(""), dir.path());
+    assert!(made.status.success(), "{}", text(&made.stderr));
+    dir
+}
+
 #[test]
 fn the_commands_in_the_documents_work() {
     let (mut tried, mut doctors) = (0, BTreeSet::new());
     for (path, document) in documents().into_iter().filter(|(_, document)| document.contains("```sh")) {
-        let dir = tempfile::tempdir().unwrap();
-        let made = shell(SET_UP, &in_repository(""), dir.path());
-        assert!(made.status.success(), "{}", text(&made.stderr));
+        let dir = repository();
         for (kind, content) in
             document.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'))
         {

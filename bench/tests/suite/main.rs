@@ -50,6 +50,9 @@ use qlab_report::validate::validate;
 use serde_json::Value;
 use tempfile::TempDir;
 
+// The example of the last release refers to `crate::chain`.
+use self::releases::example::chain;
+
 /// The shares of this machine that no test has taken.
 static FREE: Mutex<u32> = Mutex::new(5);
 static FREED: Condvar = Condvar::new();

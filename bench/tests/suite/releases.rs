@@ -1,8 +1,22 @@
 //! What was written against a release keeps working, and what a release stored still opens.
 //!
 //! `tests/releases` has a folder for each release, with files that are never changed: its plans, the commands of its README and of
-//! its help, what it printed with `--json`, and results and a journal that it wrote. `later` has samples of the formats since.
+//! its manual, what it printed with `--json` (of `ab`, the first round), and results, exports and journals that it wrote. `later` has
+//! samples of the formats since. Only what programs read is compared, and no sentence, printed table or chart.
 
+#[allow(dead_code, unreachable_pub, unexpected_cfgs, reason = "compiling the example is the test")]
+#[path = "../releases/a9cce771/example"]
+#[rustfmt::skip]
+pub(crate) mod example {
+    pub(crate) mod chain;
+    mod simulation;
+    mod system;
+
+    /// As in its `main.rs`, whose modules are private.
+    fn main() -> std::process::ExitCode {
+        laboratory::main(laboratory::builtin().with::<chain::Chain>())
+    }
+}
 #[allow(unused_imports, reason = "naming the items is the test")]
 #[path = "../releases/43e4c8f5/items.rs"]
 mod items;
@@ -28,16 +42,17 @@ use qlab_report::{Run, Study};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::{ClusterDir, printed_in, qlab_in, text};
+use crate::{ClusterDir, documents, in_repository, printed_in, qlab_in, text};
 
-const RELEASES: [&str; 2] = ["1c894132", "43e4c8f5"];
+const RELEASES: [&str; 4] = ["1c894132", "43e4c8f5", "5b2630d8", LAST];
+pub(crate) const LAST: &str = "a9cce771";
 /// The run of which each release has a sample.
 const SAMPLE_RUN: &str = "run --system raft --keys 100 --load open:500/constant --faults pause-follower@500ms/200ms \
                           --warmup 100ms --measure 1s --json --out results";
 /// The column and key that release 43e4c8f5 removed.
 const REMOVED: &str = "repeat";
 
-fn stored(release: &str) -> PathBuf {
+pub(crate) fn stored(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases").join(release)
 }
 
@@ -60,6 +75,16 @@ fn files(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path())
 }
 
+fn json(file: &Path) -> Value {
+    serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
+}
+
+/// The folder of the run of which a release printed `json/NAME.json`.
+fn run_dir(release: &str, name: &str) -> PathBuf {
+    stored(release)
+        .join(json(&stored(release).join(format!("json/{name}.json")))["run_dir"].as_str().unwrap())
+}
+
 /// The paths of all keys, such as `.cells.response_ns.p50`.
 fn keys(value: &Value) -> BTreeSet<String> {
     let with_inner = |(key, inner)| {
@@ -72,21 +97,48 @@ fn keys(value: &Value) -> BTreeSet<String> {
     }
 }
 
-fn assert_has_keys(today: &str, earlier: &Path) {
-    let [today, earlier] =
-        [today, &fs::read_to_string(earlier).unwrap()].map(|json| keys(&serde_json::from_str(json).unwrap()));
+/// The values that are missing or different today, except under the `ignored` key. Objects and lists may have grown.
+fn changes(earlier: &Value, today: &Value, ignored: &str) -> Vec<String> {
+    match (earlier, today) {
+        (Value::Object(earlier), Value::Object(today)) => {
+            let of_key = |(key, value): (&String, _)| match today.get(key) {
+                Some(today) => {
+                    changes(value, today, ignored).iter().map(|it| format!(".{key}{it}")).collect()
+                }
+                None => vec![format!(".{key} is missing")],
+            };
+            earlier.iter().filter(|(key, _)| *key != ignored).flat_map(of_key).collect()
+        }
+        (Value::Array(earlier), Value::Array(today)) if today.len() >= earlier.len() => {
+            let fewest = |item| today.iter().map(|it| changes(item, it, ignored)).min_by_key(Vec::len);
+            earlier.iter().filter_map(fewest).flatten().collect()
+        }
+        // serde_json may be off by the last bit of a number.
+        _ if earlier.as_f64().zip(today.as_f64()).is_some_and(|(a, b)| (a - b).abs() <= a.abs() * 1e-15) => {
+            Vec::new()
+        }
+        _ => Vec::from_iter((earlier != today).then(|| format!(" was {earlier}, and is {today}"))),
+    }
+}
+
+fn assert_has_keys(today: &str, file: &Path) {
+    let (today, earlier) = (keys(&serde_json::from_str(today).unwrap()), keys(&json(file)));
     // The keys of these objects are data: what happened to occur.
     let is_data = |key: &str| {
         [".marks.", ".summary.reasons.", ".summary.validity."].iter().any(|it| key.starts_with(it))
     };
     let is_promised = |key: &&String| !key.ends_with(&format!(".{REMOVED}")) && !is_data(key);
-    assert_eq!(earlier.difference(&today).filter(is_promised).collect::<Vec<_>>(), [""; 0]);
+    assert_eq!(earlier.difference(&today).filter(is_promised).collect::<Vec<_>>(), [""; 0], "{file:?}");
 }
 
 #[test]
 fn the_commands_and_plans_of_each_release_are_accepted() {
-    let dir = tempfile::tempdir().unwrap();
     for release in RELEASES {
+        let dir = copy(release);
+        for (target, link) in [("scripts", "scripts"), ("scripts/raft-node.py", "node.py")] {
+            std::os::unix::fs::symlink(in_repository(target), dir.path().join(link)).unwrap();
+        }
+        let before = files(dir.path()).count();
         let plans = files(&stored(release).join("plans"));
         let plans = plans.flat_map(|plan| [plan.file_stem().unwrap().into(), plan]);
         let runs = plans.map(|plan| format!("run '{}'", plan.display()));
@@ -94,17 +146,15 @@ fn the_commands_and_plans_of_each_release_are_accepted() {
         for command in commands.lines().map(str::to_owned).chain(runs) {
             let words = shlex::split(&format!("qlab {command}")).unwrap();
             Cli::try_parse_from(&words).unwrap_or_else(|error| panic!("{command}: {error}"));
-            if ["run", "capacity"].contains(&&words[1][..]) {
-                let printed = printed_in(dir.path(), &format!("{command} --dry-run"));
-                assert!(printed.contains(if command.contains("--json") {
-                    "expected_s"
-                } else {
-                    "would take"
-                }));
+            // The clusters and certificates of the manual do not exist.
+            if ["run", "capacity", "predict"].contains(&&words[1][..]) && !command.contains("--endpoints") {
+                let command = command.replace(" --dry-run", "").replace(" --json", "");
+                let printed = printed_in(dir.path(), &format!("{command} --dry-run --json"));
+                assert!(printed.contains("expected_s") || command.contains("--validate"), "{command}");
             }
         }
+        assert_eq!(files(dir.path()).count(), before, "a dry run writes nothing");
     }
-    assert_eq!(files(dir.path()).count(), 0, "a dry run writes nothing");
 }
 
 #[test]
@@ -168,7 +218,7 @@ fn a_run_keeps_the_keys_and_columns_of_each_release() {
     let today = Run::read_all(&dir.path().join("results")).unwrap().remove(0).dir;
     for release in RELEASES {
         assert_has_keys(&printed, &stored(release).join("json/run.json"));
-        let earlier = Run::read_all(&stored(release).join("results")).unwrap().remove(0).dir;
+        let earlier = run_dir(release, "run");
         assert_has_keys(&fs::read_to_string(today.join("run.json")).unwrap(), &earlier.join("run.json"));
         for file in ["cells.csv", "slices.csv", "faults.csv"] {
             let (today, mut earlier) = (columns(&today.join(file)), columns(&earlier.join(file)));
@@ -199,6 +249,61 @@ fn columns(file: &Path) -> Vec<String> {
 }
 
 #[test]
+fn a_prediction_with_sites_keeps_the_keys_files_and_columns_of_the_last_release() {
+    let (dir, earlier) = (ClusterDir::new(), run_dir(LAST, "run-predicted"));
+    let command = Run::read(&earlier).unwrap().manifest.command;
+    let printed = printed_in(dir.path(), command.strip_prefix("qlab ").unwrap());
+    assert_has_keys(&printed, &stored(LAST).join("json/run-predicted.json"));
+    let today = Run::read_all(&dir.path().join("results")).unwrap().remove(0).dir;
+    assert!(today.starts_with(dir.path().join("results/runs/command-line-predicted-lan")));
+    assert_has_keys(&fs::read_to_string(today.join("run.json")).unwrap(), &earlier.join("run.json"));
+    assert!(columns(&today.join("cells.csv")).starts_with(&columns(&earlier.join("cells.csv"))));
+    printed_in(&earlier, "predict --cluster cluster.toml --dry-run");
+}
+
+#[test]
+fn exports_keep_the_files_columns_and_values_of_the_last_release() {
+    let runs = [stored(LAST).join("results"), in_repository("bench/tests/samples")];
+    let runs = Vec::from_iter(runs.iter().flat_map(|dir| Run::read_all(dir).unwrap()));
+    for earlier in files(&stored(LAST).join("exports")) {
+        let run = runs.iter().find(|run| run.dir.file_name() == earlier.file_name()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        printed_in(dir.path(), &format!("report '{}' --export .", run.dir.display()));
+        for file in fs::read_to_string(earlier.join("files.txt")).unwrap().lines() {
+            assert!(dir.path().join(file).exists(), "{earlier:?}: {file}");
+        }
+        let width = columns(&earlier.join("table.csv")).len();
+        let [today, earlier] = [dir.path(), &earlier].map(|dir| {
+            let reader = csv::ReaderBuilder::new().has_headers(false).from_path(dir.join("table.csv"));
+            let rows = reader.unwrap().into_records();
+            Vec::from_iter(rows.map(|row| csv::StringRecord::from_iter(row.unwrap().iter().take(width))))
+        });
+        assert_eq!(today, earlier);
+    }
+}
+
+#[test]
+fn compare_and_trend_keep_the_keys_and_figures_of_the_last_release() {
+    let dir = documents::repository();
+    for (verb, arguments) in [("compare", "--plan requests HEAD~1 HEAD"), ("trend", "requests")] {
+        let printed = printed_in(dir.path(), &format!("{verb} {arguments} --json"));
+        let earlier = stored(LAST).join(format!("json/{verb}.json"));
+        assert_has_keys(&printed, &earlier);
+        let today: Value = serde_json::from_str(&printed).unwrap();
+        assert_eq!(changes(&json(&earlier)["figures"], &today["figures"], "commit"), [""; 0], "{verb}");
+    }
+}
+
+#[test]
+fn ab_reads_the_rows_of_a_release_and_keeps_its_keys() {
+    let dir = copy(RELEASES[1]);
+    // The shell stands in for both versions, and executes the script `run`. A round with a silence would not count.
+    fs::write(dir.path().join("run"), "sed s/SILENCE/LOW_SAMPLES/ json/run.json").unwrap();
+    let printed = printed_in(dir.path(), "ab /bin/sh /bin/sh --rounds 6 --json");
+    RELEASES[2..].iter().for_each(|release| assert_has_keys(&printed, &stored(release).join("json/ab.json")));
+}
+
+#[test]
 fn the_other_commands_keep_their_keys() {
     let _processors = ClusterDir::new();
     let dir = copy(RELEASES[0]);
@@ -226,40 +331,34 @@ fn the_other_commands_keep_their_keys() {
 
 #[test]
 fn the_results_of_each_format_are_sound_and_have_a_page() {
-    let counts = ["1 runs, 1 campaigns, 8 studies", "1 runs, 1 campaigns", "11 runs, 0 campaigns"];
+    let counts = [
+        "1 runs, 1 campaigns, 8 studies",
+        "1 runs, 1 campaigns",
+        "1 runs, 1 campaigns",
+        "5 runs, 1 campaigns",
+        "11 runs, 0 campaigns",
+    ];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
         let dir = copy(release);
         assert_eq!(printed_in(dir.path(), "results validate"), format!("{counts}, 0 problems\n"));
         for run in Run::read_all(&dir.path().join("results")).unwrap() {
             let printed = printed_in(dir.path(), &format!("report '{}'", run.dir.display()));
             let page = fs::read_to_string(printed.lines().last().unwrap()).unwrap();
-            assert!(printed.contains("linearizable") && page.contains("Effects of faults"), "{printed}");
+            let cell = &run.cells[0];
+            assert!(printed.contains(cell.verdict.name()) && page.contains(cell.verdict.name()), "{printed}");
+            assert!(cell.faults.is_empty() || page.contains("Effects of faults"), "{printed}");
         }
     }
 }
 
 #[test]
 fn stored_figures_are_read_as_they_were_printed() {
-    for release in RELEASES {
-        let printed: Value =
-            serde_json::from_slice(&fs::read(stored(release).join("json/run.json")).unwrap()).unwrap();
-        let run = Run::read_all(&stored(release).join("results")).unwrap().remove(0);
-        let read = serde_json::to_value(&run.cells[0]).unwrap();
-        for key in keys(&printed["cells"][0])
-            .iter()
-            .filter(|key| !key.starts_with(".faults") && **key != format!(".{REMOVED}"))
-        {
-            let [earlier, today] =
-                [&printed["cells"][0], &read].map(|cell| cell.pointer(&key.replace('.', "/")).unwrap());
-            // serde_json may be off by the last bit of a number.
-            let is_near =
-                earlier.as_f64().zip(today.as_f64()).is_some_and(|(a, b)| (a - b).abs() <= a * 1e-15);
-            assert!(
-                earlier.is_object() || earlier == today || is_near,
-                "{release} {key}: {earlier} is read as {today}"
-            );
-        }
-        assert_eq!(read["faults"][0]["kind"], "pause-follower");
+    let others = ["run-predicted", "run-capacity", "run-gossip", "run-clock"].map(|name| (LAST, name));
+    for (release, name) in RELEASES.map(|release| (release, "run")).into_iter().chain(others) {
+        let printed = json(&stored(release).join(format!("json/{name}.json")));
+        let cells = Run::read(&run_dir(release, name)).unwrap().cells;
+        let read = serde_json::to_value(qlab_report::Output { run_dir: None, cells }).unwrap();
+        assert_eq!(changes(&printed["cells"], &read["cells"], REMOVED), [""; 0], "{release} {name}");
     }
     let format_2 = Run::read_all(&stored("later").join("results")).unwrap().remove(0);
     let gossip = format_2.cells.iter().find(|cell| cell.system == "gossip").unwrap();

@@ -1,6 +1,7 @@
 //! Clusters continue from the journals of a release, with their data and their sessions.
 //!
 //! Each sample is what [`Cluster::fill`] left: a snapshot, later entries, and open and evicted sessions with random numbers.
+//! For the systems that it had, release 5b2630d8 writes the same bytes as a9cce771.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

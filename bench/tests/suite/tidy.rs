@@ -3,13 +3,13 @@
 mod names;
 mod source;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use laboratory::plan::System;
 
 use self::source::{PACKAGES, Package, manifest};
-use crate::in_repository;
+use crate::{in_repository, releases};
 
 /// The folders of crates, from the lowest. A crate is in the innermost one that contains it: `protocols` stands for the protocols.
 const CRATE_FOLDERS: [&str; 7] = [
@@ -82,58 +82,6 @@ const NAMES_AS_DATA: &[(&str, &str, &str)] = &[
     ("bench/src/plan/draft/earlier_plans.rs", "gossip clock", "plans of the first release"),
     ("bench/src/plan/earlier.rs", "paxos abd dynamo", "options of earlier releases"),
     ("loadgen/products/src/contact.rs", "valkey", "a scheme of URLs"),
-];
-
-/// The number of public names that each library had in the last release.
-const RELEASED_NAMES: &[(&str, isize)] = &[
-    ("qlab", 1111),
-    ("qlab-byzantine", 4),
-    ("qlab-causality", 74),
-    ("qlab-checker", 212),
-    ("qlab-clocks", 145),
-    ("qlab-driver", 87),
-    ("qlab-engine", 465),
-    ("qlab-epidemic", 35),
-    ("qlab-gossip", 379),
-    ("qlab-host", 156),
-    ("qlab-input", 20),
-    ("qlab-journal", 200),
-    ("qlab-kernel", 452),
-    ("qlab-keys", 41),
-    ("qlab-linux", 0),
-    ("qlab-loadgen", 453),
-    ("qlab-machines", 244),
-    ("qlab-node", 65),
-    ("qlab-parts", 275),
-    ("qlab-paxos", 285),
-    ("qlab-pbft", 223),
-    ("qlab-peers", 16),
-    ("qlab-products", 150),
-    ("qlab-published", 39),
-    ("qlab-quorum", 193),
-    ("qlab-raft", 140),
-    ("qlab-report", 869),
-    ("qlab-simulator", 52),
-    ("qlab-statistics", 20),
-    ("qlab-system", 93),
-    ("qlab-trace", 31),
-    ("qlab-transport", 204),
-    ("qlab-unreplicated", 15),
-];
-
-/// How these numbers have changed since, and why. Every public name is promised from the next release on.
-const CHANGED_NAMES: &[(&str, isize, &str)] = &[
-    ("qlab", 107, "not promised: the modules are public for tests and benchmarks"),
-    ("qlab-engine", 8, "a protocol states when it must make progress and keep its leader"),
-    ("qlab-engine", 3, "with a `Description`, a protocol states each fact once"),
-    ("qlab-epaxos", 7, "a new protocol: its type, and its `Config` with five options"),
-    ("qlab-jolteon", 17, "a new protocol: its type, and its `Config` with nine options and their values"),
-    ("qlab-bft", 25, "PBFT's requests and `Work` have moved here"),
-    ("qlab-pbft", -18, "it re-exports those types, whose methods count in qlab-bft"),
-    ("qlab-node", 2, "EPaxos* and Jolteon are built-in systems"),
-    ("qlab-system", 1, "a system states for how many peers a replica waits before it answers"),
-    ("qlab-kernel", 3, "a client names the generation of its session"),
-    ("qlab-parts", 1, "a service opens a session in that generation"),
 ];
 
 const LICENCES: [&str; 2] = ["LICENSE-APACHE", "LICENSE-MIT"];
@@ -249,21 +197,39 @@ fn only_its_own_crate_or_adapter_has_the_name_of_a_system() {
     );
 }
 
+/// A line of a list has the path of a module or an item, and then its members. Only the list of additions is ever written.
 #[test]
-fn the_number_of_public_names_changes_only_with_a_reason() {
-    let fault = |package: &Package| {
-        let released =
-            RELEASED_NAMES.iter().filter(|(name, _)| *name == package.name).map(|(_, count)| count);
-        let changes =
-            CHANGED_NAMES.iter().filter(|(name, _, reason)| *name == package.name && !reason.is_empty());
-        let expected: isize = released.chain(changes.map(|(_, change, _)| change)).sum();
-        let change = package.public_names().len().cast_signed() - expected;
-        (change != 0).then(|| format!("({:?}, {change}, \"\"),", package.name))
+fn released_names_stay_public_and_new_ones_are_listed() {
+    // The modules of `qlab` are public only for its tests. The example of the release uses what it promises.
+    let libraries = PACKAGES.iter().filter(|package| package.is_library() && package.name != "qlab");
+    let mut added = BTreeMap::from_iter(libraries.flat_map(Package::public_names));
+    let (today, mut missing) = (added.clone(), Vec::new());
+    for line in fs::read_to_string(releases::stored(releases::LAST).join("names.txt")).unwrap().lines() {
+        let (path, members) = line.split_once(' ').unwrap_or((line, ""));
+        let members = BTreeSet::from_iter(members.split_whitespace().map(String::from));
+        match today.get(path) {
+            None => missing.push(path.to_owned()),
+            Some(now) => {
+                missing.extend(members.difference(now).map(|member| format!("{path} {member}")));
+                let new = added.remove(path).map(|left| &left - &members).filter(|new| !new.is_empty());
+                added.extend(new.map(|new| (path.to_owned(), new)));
+            }
+        }
+    }
+    assert_eq!(missing, [""; 0], "restore these released names; a re-export will do");
+
+    let line = |(path, members): (String, BTreeSet<String>)| {
+        members.iter().fold(path, |line, it| line + " " + it) + "\n"
     };
-    assert_none(
-        PACKAGES.iter().filter(|package| package.is_library()).filter_map(fault),
-        "The numbers of public names have changed by this much. Make new items private, or #[doc(hidden)] if only the crates of this \
-         workspace need them. If users need them, add these lines to CHANGED_NAMES with the reason. If a number fell, run scripts/check-api.sh first.",
+    let (added, file) =
+        (String::from_iter(added.into_iter().map(line)), releases::stored("later").join("names.txt"));
+    if std::env::var("QLAB_GOLDEN").is_ok_and(|mode| mode == "write") {
+        fs::write(&file, &added).unwrap();
+    }
+    assert!(
+        fs::read_to_string(&file).unwrap() == added,
+        "{file:?} differs from the names that were added since the release:\n{added}\nMake new items private, or #[doc(hidden)] if only the \
+         crates of this workspace need them. If users need them, run this test with QLAB_GOLDEN=write."
     );
 }
 

@@ -1,10 +1,10 @@
 //! What a path refers to within a crate, and which names other crates can see. Items that a macro declares are not seen.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use syn::{Attribute, Fields, Ident, ImplItem, Item, Meta, TraitItem, Type, UseTree, Visibility};
 
-use super::source::{Package, Segments};
+use super::source::{PACKAGES, Package, Segments};
 
 /// Most imports that are followed from a name to its item. Imports with `*` may form circles.
 const HOPS_MAX: usize = 6;
@@ -179,45 +179,46 @@ impl Package {
         }
     }
 
-    /// Each public path of a module or an item, and each public member of those items once.
-    pub(super) fn public_names(&self) -> BTreeSet<String> {
-        let (mut names, mut items) = (BTreeSet::new(), BTreeSet::new());
-        self.export(&[], "", &mut names, &mut items);
-        for (path, module) in &self.modules {
-            names.extend(module.names.macros.iter().map(|name| format!("{name}!")));
-            for (of, members) in module.names.members.iter().filter(|(_, members)| !members.is_empty()) {
-                let types = self.resolve(path, of, HOPS_MAX).into_iter().filter(|it| items.contains(it));
-                let types = Vec::from_iter(
-                    types.filter_map(|(home, item)| Some((home, Some((item?.0, &members[..]))))),
-                );
-                items.extend(types);
-            }
-        }
-        for (home, (name, members)) in items.into_iter().filter_map(|(home, item)| Some((home, item?))) {
-            names.extend(members.iter().map(|member| format!("{}::{name}::{member}", home.join("::"))));
-        }
+    /// Each public path of a module or an item, with the public members of that item. The file that declares it does not matter.
+    pub(super) fn public_names(&self) -> BTreeMap<String, BTreeSet<String>> {
+        let root = self.name.replace('-', "_");
+        let macros = self.modules.values().flat_map(|module| &module.names.macros);
+        let mut names = BTreeMap::from_iter(macros.map(|name| (format!("{root}::{name}!"), BTreeSet::new())));
+        self.export(&(Vec::new(), None), &root, &mut names);
         names
     }
 
-    /// Adds the public names of a module, which other crates reach by the path `prefix`.
-    fn export<'a>(
-        &'a self,
-        module: &[String],
-        prefix: &str,
-        names: &mut BTreeSet<String>,
-        items: &mut BTreeSet<Target<'a>>,
-    ) {
+    /// Adds the public names of a target, which other crates reach by `path`.
+    fn export(&self, target: &Target<'_>, path: &str, names: &mut BTreeMap<String, BTreeSet<String>>) {
+        let (module, None) = target else {
+            return names.entry(path.to_owned()).or_default().extend(self.members(target).cloned());
+        };
         for declared in self.modules[module].names.declared.iter().filter(|it| it.is_public) {
-            let targets = self.targets(module, declared, HOPS_MAX);
-            let is_own_glob = declared.name == GLOB && !targets.is_empty();
-            let path = if is_own_glob { prefix.to_owned() } else { format!("{prefix}::{}", declared.name) };
-            names.extend((!is_own_glob).then(|| path.clone()));
-            for target in targets {
-                match target {
-                    (inner, None) if inner != module => self.export(&inner, &path, names, items),
-                    item => _ = items.insert(item),
-                }
+            let path =
+                if declared.name == GLOB { path.to_owned() } else { format!("{path}::{}", declared.name) };
+            names.entry(path.clone()).or_default();
+            for inner in self.targets(module, declared, HOPS_MAX).iter().filter(|it| *it != target) {
+                self.export(inner, &path, names);
+            }
+            if let Kind::Import(import) = &declared.kind
+                && let Some(other) = PACKAGES.iter().find(|it| it.name.replace('-', "_") == import[0])
+            {
+                other
+                    .resolve(&[], &import[1..], HOPS_MAX)
+                    .iter()
+                    .for_each(|it| other.export(it, &path, names));
             }
         }
+    }
+
+    /// The public members of an item, with those of its `impl` blocks.
+    fn members<'a>(&'a self, target: &Target<'a>) -> impl Iterator<Item = &'a String> {
+        let (name, own) = target.1.unwrap_or_default();
+        let blocks =
+            self.modules.iter().flat_map(|(path, it)| it.names.members.iter().map(move |it| (path, it)));
+        let blocks = blocks.filter(move |(path, (of, _))| {
+            of.last().is_some_and(|it| it == name) && self.resolve(path, of, HOPS_MAX).contains(target)
+        });
+        blocks.flat_map(|(_, (_, members))| members).chain(own)
     }
 }
