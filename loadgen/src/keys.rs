@@ -22,7 +22,7 @@ pub const YCSB_SKEW: f64 = 0.99;
 pub const SKEW_MAX: f64 = 10.0;
 /// A prime above [`KEYS_MAX`], so that multiplying by it permutes the keys, whatever their count.
 const SPREAD: u64 = 2_654_435_761;
-/// The share of hot keys that stands for `conflict`. It rounds to one key.
+/// The share of hot keys that stands for `conflict`.
 const CONFLICT_KEYS: f64 = -1.0;
 
 /// How keys are chosen. Written and parsed as `uniform`, `zipf:0.99`, `zipfian`, `latest`, `latest:0.8`, `hotspot:0.2:0.8`,
@@ -55,19 +55,40 @@ pub enum KeyDistribution {
     },
 }
 
+/// What a [`KeyDistribution`] means. Programs match that enum exhaustively, so it has negative values in place of two variants.
+enum Shape {
+    Uniform,
+    Fresh,
+    Zipfian,
+    Zipf { skew: f64 },
+    Latest { skew: f64 },
+    Hotspot { keys: f64, operations: f64 },
+    Conflict { operations: f64 },
+}
+
 impl KeyDistribution {
     /// What YCSB calls `zipfian`: ten billion ranks with the weights of `zipf:0.99`, hashed onto the keys, including inserted ones.
-    // It is a value outside the range of skews, and no variant, because programs match this enum exhaustively.
     #[doc(hidden)]
     pub const ZIPFIAN: Self = Self::Zipf { skew: -YCSB_SKEW };
+
+    fn shape(self) -> Shape {
+        match self {
+            Self::ZIPFIAN => Shape::Zipfian,
+            Self::Hotspot { keys: CONFLICT_KEYS, operations } => Shape::Conflict { operations },
+            Self::Uniform => Shape::Uniform,
+            Self::Fresh => Shape::Fresh,
+            Self::Zipf { skew } => Shape::Zipf { skew },
+            Self::Latest { skew } => Shape::Latest { skew },
+            Self::Hotspot { keys, operations } => Shape::Hotspot { keys, operations },
+        }
+    }
 
     /// The share of the operations that go to key 0, if it is `conflict`. A [`Tape`](crate::tape::Tape) gives the other operations the
     /// other keys in turn.
     #[doc(hidden)]
     #[must_use]
     pub fn conflict_share(self) -> Option<f64> {
-        let Self::Hotspot { keys, operations } = self else { return None };
-        (keys == CONFLICT_KEYS).then_some(operations)
+        if let Shape::Conflict { operations } = self.shape() { Some(operations) } else { None }
     }
 
     /// Checks that there are enough keys for so many generators.
@@ -88,7 +109,7 @@ impl KeyDistribution {
     #[doc(hidden)]
     #[must_use]
     pub fn hot_keys(self, keys: u32) -> Option<u32> {
-        let Self::Hotspot { keys: share, operations } = self else { return None };
+        let Shape::Hotspot { keys: share, operations } = self.shape() else { return None };
         let is_all_or_nothing = share == operations && (share == 0.0 || share == 1.0);
         (keys > 1 && !is_all_or_nothing).then(|| ((f64::from(keys) * share) as u32).clamp(1, keys - 1))
     }
@@ -133,18 +154,16 @@ fn up_to(max: f64, text: &str) -> Option<f64> {
 
 impl fmt::Display for KeyDistribution {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Uniform => write!(f, "uniform"),
-            Self::Fresh => write!(f, "fresh"),
+        match self.shape() {
+            Shape::Uniform => write!(f, "uniform"),
+            Shape::Fresh => write!(f, "fresh"),
             // Without rounding, 0.07 would be 7.000000000000001%.
-            Self::Hotspot { keys: CONFLICT_KEYS, operations } => {
-                write!(f, "conflict:{}%", (operations * 1e12).round() / 1e10)
-            }
-            Self::Hotspot { keys, operations } => write!(f, "hotspot:{keys}:{operations}"),
-            &Self::ZIPFIAN => write!(f, "zipfian"),
-            Self::Zipf { skew } => write!(f, "zipf:{skew}"),
-            Self::Latest { skew } if *skew == YCSB_SKEW => write!(f, "latest"),
-            Self::Latest { skew } => write!(f, "latest:{skew}"),
+            Shape::Conflict { operations } => write!(f, "conflict:{}%", (operations * 1e12).round() / 1e10),
+            Shape::Hotspot { keys, operations } => write!(f, "hotspot:{keys}:{operations}"),
+            Shape::Zipfian => write!(f, "zipfian"),
+            Shape::Zipf { skew } => write!(f, "zipf:{skew}"),
+            Shape::Latest { skew: YCSB_SKEW } => write!(f, "latest"),
+            Shape::Latest { skew } => write!(f, "latest:{skew}"),
         }
     }
 }
@@ -160,7 +179,7 @@ pub struct KeySampler {
     cursor: Option<u32>,
     /// Keys written so far, for `fresh`.
     written: Option<u32>,
-    /// The number of hot keys and their share of the operations, for `hotspot`.
+    /// The number of hot keys and their share of the operations, for `hotspot` and `conflict`.
     hot: Option<(u32, f64)>,
     /// Keys inserted so far. They follow the others.
     inserted: u32,
@@ -177,20 +196,19 @@ impl KeySampler {
         let zipf = |skew| {
             Some(Zipf::new(f64::from(keys), skew).expect("the skew is not negative, and there is a key"))
         };
-        let (ranks, cursor, written) = match distribution {
-            KeyDistribution::Uniform | KeyDistribution::ZIPFIAN | KeyDistribution::Hotspot { .. } => {
-                (None, None, None)
+        let uniform =
+            Self { keys, ranks: None, scrambled: None, cursor: None, written: None, hot: None, inserted: 0 };
+        match distribution.shape() {
+            Shape::Uniform => uniform,
+            Shape::Fresh => Self { written: Some(0), ..uniform },
+            Shape::Zipfian => Self { scrambled: Some(Scrambled::new()), ..uniform },
+            Shape::Zipf { skew } => Self { ranks: zipf(skew), ..uniform },
+            Shape::Latest { skew } => Self { ranks: zipf(skew), cursor: Some(keys - 1), ..uniform },
+            Shape::Hotspot { operations, .. } => {
+                Self { hot: distribution.hot_keys(keys).zip(Some(operations)), ..uniform }
             }
-            KeyDistribution::Zipf { skew } => (zipf(skew), None, None),
-            KeyDistribution::Latest { skew } => (zipf(skew), Some(keys - 1), None),
-            KeyDistribution::Fresh => (None, None, Some(0)),
-        };
-        let hot = match distribution {
-            KeyDistribution::Hotspot { operations, .. } => distribution.hot_keys(keys).zip(Some(operations)),
-            _ => None,
-        };
-        let scrambled = (distribution == KeyDistribution::ZIPFIAN).then(Scrambled::new);
-        Self { keys, ranks, scrambled, cursor, written, hot, inserted: 0 }
+            Shape::Conflict { operations } => Self { hot: (keys > 1).then_some((1, operations)), ..uniform },
+        }
     }
 
     /// Number of keys that the writes so far have used up: by inserts, or because each write takes a fresh key.

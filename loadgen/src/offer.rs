@@ -7,9 +7,7 @@ use std::pin::Pin;
 use qlab_kernel::Request;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::audit::Audit;
-use crate::portion::Portion;
-use crate::run::{Moment, Outcome, RunError, Spec, run_portion};
+use crate::run::{Job, Moment, Outcome, RunError, Spec, run_job};
 use crate::targets::quic::Quic;
 use crate::targets::typed::Typed;
 use crate::targets::voting::Voting;
@@ -41,24 +39,22 @@ pub fn offer(
     observe: &mut dyn FnMut(Moment, u64),
     stop: Pin<&mut dyn Future<Output = ()>>,
 ) -> Result<Outcome, RunError> {
-    offer_audited(Some(runtime), connections, spec, &Audit::default(), &Portion::default(), observe, stop)
+    offer_job(Some(runtime), connections, Job::whole(spec), observe, stop)
 }
 
-/// The same with an audit, for a portion of the load. A thread of a model has no runtime.
+/// The same for a job. A thread of a model has no runtime.
 #[doc(hidden)]
-pub fn offer_audited(
+pub fn offer_job(
     runtime: Option<&Runtime>,
     connections: Connections,
-    spec: &Spec,
-    audit: &Audit,
-    portion: &Portion,
+    job: Job<'_>,
     observe: &mut dyn FnMut(Moment, u64),
     stop: Pin<&mut dyn Future<Output = ()>>,
 ) -> Result<Outcome, RunError> {
     let load = async {
         match connections {
-            Connections::Quic(quic) => run_portion(quic, spec, audit, portion, observe, stop).await,
-            Connections::Voting(voting) => run_portion(voting, spec, audit, portion, observe, stop).await,
+            Connections::Quic(quic) => run_job(quic, job, observe, stop).await,
+            Connections::Voting(voting) => run_job(voting, job, observe, stop).await,
             Connections::Typed(typed) => {
                 let (errors, last_reads) = (typed.errors(), typed.last_reads());
                 let observe = |moment, now_ns| {
@@ -67,7 +63,7 @@ pub fn offer_audited(
                     }
                     observe(moment, now_ns);
                 };
-                let outcome = run_portion(typed, spec, audit, portion, observe, stop).await?;
+                let outcome = run_job(typed, job, observe, stop).await?;
                 Ok(Outcome { errors: errors.answers(), ..outcome })
             }
         }

@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow};
 use qlab_host::process::CLIENT_QUEUE_BYTES;
 use qlab_kernel::{NodeId, Request};
 use qlab_loadgen::history::Operation;
-use qlab_loadgen::internal::{Audit, Portion, offer_audited};
+use qlab_loadgen::internal::{self, Audit, Portion, offer_job};
 use qlab_loadgen::offer::{self, Connections, Prover};
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::targets::Reach;
@@ -20,7 +20,7 @@ use qlab_loadgen::targets::voting::Voting;
 use qlab_node::keys::Credentials;
 use qlab_os::model;
 use qlab_products::contact;
-use qlab_products::internal::{Allowance, Guard, let_close};
+use qlab_products::internal::{Allowance, Care, Guard, let_close};
 use qlab_transport::{
     ClientEndpoint, Fingerprint, Identity, LinkControl, Options, ReplicaEntry, Roster, RosterError, Socket,
 };
@@ -167,14 +167,9 @@ impl Load {
             Target::Running { contact, allowance, preload_writes } => {
                 let writes_max =
                     allowance.writes_max.saturating_add(if self.spec.preload { *preload_writes } else { 0 });
-                let guard = Guard::new(&contact.system, Allowance { writes_max, ..allowance.clone() });
-                self.offer_guarded(
-                    &runtime,
-                    contact,
-                    &guard.context("the system is no product")?,
-                    observe,
-                    stop,
-                )
+                let care = Care::of(&contact.system).context("the system is no product")?;
+                let guard = Guard::new(&contact.system, care, Allowance { writes_max, ..allowance.clone() });
+                self.offer_guarded(&runtime, contact, &guard, observe, stop)
             }
         }
     }
@@ -235,7 +230,9 @@ impl Load {
         mut observe: impl FnMut(Moment, u64),
         stop: impl Future<Output = ()>,
     ) -> Result<Outcome, RunError> {
-        offer_audited(runtime, connections, &self.spec, &self.audit, &self.portion, &mut observe, pin!(stop))
+        let job =
+            internal::Job { spec: &self.spec, audit: self.audit.clone(), portion: self.portion.clone() };
+        offer_job(runtime, connections, job, &mut observe, pin!(stop))
     }
 
     fn connect(&self, contact: &Contact) -> anyhow::Result<Connections> {

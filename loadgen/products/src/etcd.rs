@@ -16,8 +16,8 @@ use serde::Deserialize;
 
 use self::client::Connection;
 use crate::internal::Care;
+use crate::outsider::{Guarantee, Members, Outsider, Settings, Setup, read};
 use crate::product::{Launch, Member, Product, Site, is_on_path, words};
-use crate::{Guarantee, Members, Outsider, Settings, Setup, read};
 
 /// The default quota of storage. etcd keeps every revision of a key, so a long or heavy load exceeds this.
 const QUOTA_BYTES_MIN: u64 = 2 << 30;

@@ -17,7 +17,6 @@ pub use self::reading::{Reading, Times};
 use crate::client::Pending;
 use crate::contact::Contact;
 use crate::product::{Administrator, State};
-use crate::{etcd, valkey, zookeeper};
 
 /// The key among [`Contact::options`] that holds the number of Valkey's database.
 pub const DATABASE: &str = "database";
@@ -50,17 +49,6 @@ pub struct Care {
 }
 
 impl Care {
-    /// That of the product with this name.
-    #[must_use]
-    pub fn of(system: &str) -> Option<&'static Self> {
-        let all = [
-            (&etcd::ETCD, &etcd::CARE),
-            (&valkey::VALKEY, &valkey::CARE),
-            (&zookeeper::ZOOKEEPER, &zookeeper::CARE),
-        ];
-        all.into_iter().find(|(outsider, _)| outsider.about.name == system).map(|(_, care)| care)
-    }
-
     /// The [`administer`](crate::product::Product::administer) of the product.
     pub(crate) fn administer(&self, contact: Arc<Contact>, member: usize) -> Pending<Arc<dyn Administrator>> {
         let opened = (self.open)(contact, member);

@@ -28,7 +28,7 @@ use qlab_system::{About, Keys, Leader, Options};
 
 use self::client::Connection;
 use self::names::Names;
-use crate::{Guarantee, Members, Outsider, Setup};
+use crate::outsider::{Guarantee, Members, Outsider, Setup};
 
 /// The variable that names the folder of a node.
 pub const DATA_DIR: &str = "QLAB_DATA_DIR";

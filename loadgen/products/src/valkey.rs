@@ -14,8 +14,8 @@ use self::client::Connection;
 use crate::client::Failure;
 use crate::contact::Contact;
 use crate::internal::{Care, DATABASE};
+use crate::outsider::{Guarantee, Members, Outsider, Settings, Setup, read};
 use crate::product::{Launch, Member, Product, Site, is_on_path, words};
-use crate::{Guarantee, Members, Outsider, Settings, Setup, read};
 
 /// The system `valkey`.
 pub static VALKEY: Outsider = Outsider {

@@ -15,8 +15,8 @@ use serde::Deserialize;
 use self::client::Connection;
 use self::steward::Administration;
 use crate::internal::Care;
+use crate::outsider::{Guarantee, Members, Outsider, Settings, Setup, read};
 use crate::product::{Launch, Member, Product, Site, is_on_path, words};
-use crate::{Guarantee, Members, Outsider, Settings, Setup, read};
 
 /// Where Debian installs the server, and a library that writes its log.
 const DEBIAN_JARS: [&str; 2] = ["/usr/share/java/zookeeper.jar", "/usr/share/java/slf4j-simple.jar"];

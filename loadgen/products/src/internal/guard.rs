@@ -64,19 +64,19 @@ struct Spent {
 }
 
 impl Guard {
-    /// A guard for a cluster of this product, during the first sweep; `None` if there is no such product.
+    /// A guard for a cluster of this product, during the first sweep.
     #[must_use]
-    pub fn new(system: &str, allowance: Allowance) -> Option<Arc<Self>> {
-        Some(Arc::new(Self {
+    pub fn new(system: &str, care: &'static Care, allowance: Allowance) -> Arc<Self> {
+        Arc::new(Self {
             system: system.to_owned(),
-            care: Care::of(system)?,
+            care,
             allowance,
             spent: Mutex::default(),
             gauges: Mutex::default(),
             next_turn: Mutex::new(Some(Instant::now())),
             refuses_packs: AtomicBool::new(false),
             writing: Lifetime::default(),
-        }))
+        })
     }
 
     /// Lets a connection to a member open when there is room for it, and watches its operations.
@@ -294,7 +294,7 @@ mod tests {
     /// How many of these writes are sent if two may take space, and the keys before `c` are counted.
     fn sent(system: &str, keys: &str) -> usize {
         let allowance = Allowance { writes_max: 2, first_new_key: b"c".into(), ..Allowance::default() };
-        let guard = Guard::new(system, allowance).unwrap();
+        let guard = Guard::new(system, Care::of(system).unwrap(), allowance);
         keys.as_bytes().chunks(1).filter(|key| guard.spend([*key].into_iter()).is_ok()).count()
     }
 

@@ -25,7 +25,7 @@ impl Default for Config {
 impl Config {
     /// Reads the options.
     pub fn of(options: &Options) -> Result<Self, String> {
-        crate::read(options)
+        crate::outsider::read(options)
     }
 }
 

@@ -13,9 +13,9 @@ use tokio::sync::{mpsc, oneshot};
 use super::link::{Link, checked};
 use super::resp::{Commands, Reply};
 use super::{Config, Reads};
-use crate::Settings;
 use crate::client::{Client, Failure, Lifetime, Outcomes, Pending, Read};
 use crate::contact::Contact;
+use crate::outsider::Settings;
 
 /// Longest wait for the syncs of a write. Its outcome is unknown after that.
 const WAIT_MS: u64 = 5_000;

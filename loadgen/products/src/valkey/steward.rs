@@ -8,9 +8,9 @@ use super::Config;
 use super::client::{Connection, NO_CAS};
 use super::link::checked;
 use super::resp::{Commands, Reply};
-use crate::Settings;
 use crate::client::{Client, Failure, Pending, Read, in_time};
 use crate::internal::{Choice, Condition, MARKER, Naming, Replication, Steward, Survey};
+use crate::outsider::Settings;
 use crate::product::{REMOVAL_STEP_MAX, State, field};
 
 /// Keys that one step of a scan visits.

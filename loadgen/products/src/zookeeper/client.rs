@@ -7,9 +7,9 @@ use bytes::{Buf, Bytes};
 use super::Config;
 use super::session::Field::{Bool, Buffer, Int};
 use super::session::{Answer, Session, take_buffer};
-use crate::Settings;
 use crate::client::{Client, Failure, Lifetime, Pending, Read};
 use crate::contact::Contact;
+use crate::outsider::Settings;
 
 // Types of requests.
 const CREATE: i32 = 1;
@@ -45,7 +45,7 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) async fn open(contact: Arc<Contact>, member: usize) -> Result<Arc<Self>, Failure> {
-        let config: Config = crate::read(&contact.options).map_err(Failure::Refused)?;
+        let config: Config = crate::outsider::read(&contact.options).map_err(Failure::Refused)?;
         let parent = format!("/{}", contact.prefix.trim_matches('/')).trim_end_matches('/').to_owned();
         let session = Session::open(&contact, member).await?;
         Ok(Arc::new(Self { session, parent, syncs_reads: config.settings == Settings::Comparable }))
