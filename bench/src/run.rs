@@ -30,9 +30,7 @@ use indicatif::ProgressBar;
 use qlab_loadgen::{recorder::Recorder, window::Window};
 use qlab_report::manifest::{FORMAT, Host};
 use qlab_report::place::Step;
-use qlab_report::{
-    Cell, Design, EchoCosts, Health, Manifest, Reason, RunWriter, Status, Validity, Verdict, utc,
-};
+use qlab_report::{Cell, Design, EchoCosts, Health, Manifest, RunWriter, Status, Validity, Verdict, utc};
 
 use self::rest::Rest;
 use self::search::Search;
@@ -41,14 +39,13 @@ use crate::common::calibration::Calibration;
 use crate::common::clock::{Stopwatch, milliseconds, wait};
 use crate::common::interrupt::Interrupt;
 use crate::common::machine::{self, HealthProbe};
-use crate::common::processors::FOREIGN_SHARE_MAX;
 use crate::common::work::WorkDir;
 use crate::common::{code, console, echo};
 use crate::hosts::{Agent, reach};
 use crate::measure::generators::Generators;
 use crate::measure::live::Live;
 use crate::measure::{self, Measurement, load, row, validity};
-use crate::model::{self, Blueprint, Model};
+use crate::model::{Blueprint, Model};
 use crate::plan::{MAIN_JOB, OVERLOAD, Plan, Point, Slot, Subject};
 use crate::trial::Trial;
 use crate::workloads::verdict;
@@ -59,8 +56,6 @@ const LONG: Duration = Duration::from_secs(60);
 const SILENT_MAX: Duration = Duration::from_secs(10);
 /// Longest time for which a pause ignores an interrupt.
 const INTERRUPT_CHECK: Duration = Duration::from_millis(50);
-/// Share of the processor time that a hypervisor may withhold without a remark.
-const WITHHELD_SHARE_MAX: f64 = 0.01;
 
 /// The cluster in the folder of a predicted run.
 const CLUSTER_FILE: &str = "cluster.toml";
@@ -169,32 +164,9 @@ struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
-    /// Says which limits of the host machines change the figures.
-    fn remark_on_machines(&mut self) {
-        let (plan, hosts) = (self.plan, self.hosts);
-        if hosts.is_empty() || plan.loads_from_here(hosts.len()) {
-            let remarks = remarks::of_machine(&machine::machine(self.work.path()), plan, hosts.is_empty());
-            remarks.into_iter().for_each(|remark| self.remark(remark));
-        }
-        for (place, agent) in hosts.iter().enumerate() {
-            let has_journals = !plan.replicas_at(place, hosts.len()).is_empty();
-            for remark in remarks::of_machine(&agent.machine, plan, has_journals) {
-                self.remark(format!("host machine {}: {remark}", agent.name));
-            }
-        }
-    }
-
     fn run_all(&mut self) -> anyhow::Result<()> {
-        self.remark_on_machines();
-        if self.model.is_some() {
-            self.remark(model::ACCURACY.to_owned());
-        }
-        if self.model.is_some_and(|model| model.calibration.is_disturbed) {
-            self.remark(
-                "the calibration lost processor time, so syncs and wake-ups may be too slow: end any other programs"
-                    .into(),
-            );
-        }
+        let remarks = remarks::of_run(self.plan, self.hosts, self.work.path(), self.model);
+        remarks.into_iter().for_each(|remark| self.remark(remark));
         for slot in self.plan.schedule() {
             if self.interrupt.is_requested() {
                 break;
@@ -366,27 +338,11 @@ impl<'a> Runner<'a> {
         self.keep(&cell, &measured, started)?;
         self.idle_faults
             .extend(ending::idle_faults(trial.point, &cell).iter().map(|it| format!("{step}: {it}")));
-        // A hypervisor cannot be ended, and has a remark of its own.
-        let of_programs =
-            cell.interference.foreign_share.unwrap_or(0.0) - cell.interference.stolen_share.unwrap_or(0.0);
-        if cell.reasons.contains(&Reason::MachineBusy) && of_programs > FOREIGN_SHARE_MAX {
-            let others =
-                if seen.has_hidden_processes { "those that are not members of the cluster" } else { "them" };
-            self.remark(format!(
-                "other programs use a host machine of this run: end {others}, or expect suspect figures"
-            ));
-        }
+        remarks::of_other_programs(&cell, &seen).into_iter().for_each(|remark| self.remark(remark));
         let remarks = measured.remarks.iter().chain(&seen.events).cloned();
         let remarks = remarks.chain(validity::remarks(&cell, &measured));
         let remarks = remarks.chain(logs::keep(trial, &cell, self.writer.dir()));
-        let mut misses = match &trial.point.slo {
-            slo if slo.is_empty() => Vec::new(),
-            slo => slo.misses(&cell, &measured.outcome.recorder),
-        };
-        // The steps of a search may overload a system on purpose.
-        if self.plan.has_slo() && cell.validity == Validity::Invalid && trial.point.objective.is_none() {
-            misses.push("the row is INVALID".to_owned());
-        }
+        let misses = misses(trial, &cell, &measured.outcome.recorder);
         self.misses.extend(misses.iter().map(|miss| format!("{step}: {miss}")));
         let remarks = remarks.chain(misses);
         let round_trip = reach::longest_round_trip(self.hosts, trial.point.placement.as_ref());
@@ -454,14 +410,7 @@ impl<'a> Runner<'a> {
         let logs = if failure.is_some() { self.work.keep_logs() } else { None };
         let cells = self.writer.cells().to_vec();
         let health = self.health.read();
-        if let Some(share) =
-            health.steal_fraction.filter(|share| self.model.is_none() && *share > WITHHELD_SHARE_MAX)
-        {
-            let percent = 100.0 * share;
-            console::note(format!(
-                "the hypervisor withheld {percent:.0} % of the processor time, which raises high percentiles"
-            ));
-        }
+        remarks::of_hypervisor(&health).filter(|_| self.model.is_none()).into_iter().for_each(console::note);
         let kept = self.writer.finish(status, health);
         // The rows are kept even if they cannot be drawn.
         let page = kept.as_ref().ok().map(|dir| qlab_report::page::write(dir));
@@ -493,12 +442,21 @@ fn step(slot: Slot, point: &Point) -> String {
     format!("{} {} {}", slot.round, point.system, point.cell)
 }
 
-/// The arguments of this program, as a command that repeats the run.
+/// Each objective that a row misses, in words.
+fn misses(Trial { plan, point, .. }: &Trial<'_>, cell: &Cell, recorder: &Recorder) -> Vec<String> {
+    let mut misses = if point.slo.is_empty() { Vec::new() } else { point.slo.misses(cell, recorder) };
+    // The steps of a search may overload a system on purpose.
+    if plan.has_slo() && cell.validity == Validity::Invalid && point.objective.is_none() {
+        misses.push("the row is INVALID".to_owned());
+    }
+    misses
+}
+
+/// The arguments of this program, as a command with which a shell repeats the run.
 fn command() -> String {
-    let arguments = std::env::args()
-        .skip(1)
-        .map(|argument| if argument.contains([' ', '\'', '"']) { format!("{argument:?}") } else { argument });
-    std::iter::once("qlab".to_owned()).chain(arguments).collect::<Vec<_>>().join(" ")
+    let arguments = Vec::from_iter(std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()));
+    shlex::try_join(["qlab"].into_iter().chain(arguments.iter().map(String::as_str)))
+        .expect("the kernel passes no argument with a zero byte")
 }
 
 /// The cost of the transport, for runs whose tables can compare it with that of a system. It is left out if it cannot be measured.

@@ -1,18 +1,57 @@
 //! Remarks on conditions that change the figures of a run: limits of the host machines and of the transport.
 
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use qlab_report::numbers::{bytes, nanoseconds};
 use qlab_report::objective::Objective;
-use qlab_report::{Cell, Durability, Limits, Machine};
+use qlab_report::{Cell, Durability, Health, Limits, Machine, Reason};
 use qlab_transport::{SOCKET_BUFFER_BYTES, STREAM_WINDOW_BYTES};
 
+use crate::cluster::Seen;
+use crate::common::{machine::machine, processors::FOREIGN_SHARE_MAX};
+use crate::hosts::Agent;
+use crate::model::{ACCURACY, Model};
 use crate::plan::{Plan, Point};
 
 /// File systems whose syncs reach no disk.
 const IN_MEMORY: [&str; 2] = ["tmpfs", "ramfs"];
 /// Share of a stream's bandwidth from which it may be the bottleneck. Headers and acknowledgements need a part of the window.
 const STREAM_SHARE_MAX: f64 = 0.7;
+/// Share of the processor time that a hypervisor may withhold without a remark.
+const WITHHELD_SHARE_MAX: f64 = 0.01;
+
+/// Remarks before the first measurement. `work` is the folder of the journals on this host machine.
+pub(super) fn of_run(plan: &Plan, hosts: &[Arc<Agent>], work: &Path, model: Option<&Model>) -> Vec<String> {
+    let is_used = hosts.is_empty() || plan.loads_from_here(hosts.len());
+    let mut remarks = if is_used { of_machine(&machine(work), plan, hosts.is_empty()) } else { Vec::new() };
+    for (place, agent) in hosts.iter().enumerate() {
+        let own = of_machine(&agent.machine, plan, !plan.replicas_at(place, hosts.len()).is_empty());
+        remarks.extend(own.iter().map(|remark| format!("host machine {}: {remark}", agent.name)));
+    }
+    remarks.extend(model.map(|_| ACCURACY.to_owned()));
+    remarks.extend(model.filter(|model| model.calibration.is_disturbed).map(|_| {
+        "the calibration lost processor time, so syncs and wake-ups may be too slow: end any other programs".to_owned()
+    }));
+    remarks
+}
+
+/// A hypervisor does not count, because it cannot be ended.
+pub(super) fn of_other_programs(cell: &Cell, seen: &Seen) -> Option<String> {
+    let share = cell.interference.foreign_share? - cell.interference.stolen_share.unwrap_or(0.0);
+    let others = if seen.has_hidden_processes { "those that are not members of the cluster" } else { "them" };
+    (cell.reasons.contains(&Reason::MachineBusy) && share > FOREIGN_SHARE_MAX).then(|| {
+        format!("other programs use a host machine of this run: end {others}, or expect suspect figures")
+    })
+}
+
+pub(super) fn of_hypervisor(health: &Health) -> Option<String> {
+    let percent = 100.0 * health.steal_fraction.filter(|share| *share > WITHHELD_SHARE_MAX)?;
+    Some(format!(
+        "the hypervisor withheld {percent:.0} % of the processor time, which raises high percentiles"
+    ))
+}
 
 /// Remarks on a host machine. `has_journals` says whether replicas run there.
 pub fn of_machine(machine: &Machine, plan: &Plan, has_journals: bool) -> Vec<String> {

@@ -198,3 +198,16 @@ fn a_matrix_may_lie_beside_the_file_that_names_it() {
         }
     }
 }
+
+#[test]
+fn a_shell_reads_the_stored_command_as_it_was_typed() {
+    let dir = crate::ClusterDir::new();
+    let typed = r#"run --system unreplicated --keys 1 --load open:50/constant --warmup 0s --measure 200ms --slo 'p50<1h' --out "it's \$HOME; *""#;
+    let (output, words) = (qlab_in(dir.path(), typed), shlex::split(typed).unwrap());
+    let runs = qlab_report::Run::read_all(&dir.path().join(words.last().unwrap()))
+        .unwrap_or_else(|_| panic!("{output:?}"));
+    let script = format!("qlab() {{ printf '%s\\n' \"$@\"; }}; {}", runs[0].manifest.command);
+    let read =
+        std::process::Command::new("sh").args(["-c", &script]).current_dir(dir.path()).output().unwrap();
+    assert_eq!(Vec::from_iter(text(&read.stdout).lines()), words);
+}
