@@ -14,7 +14,7 @@ use indicatif::ProgressBar;
 use qlab_loadgen::recorder::Progress;
 use qlab_report::numbers::{count, nanoseconds};
 
-use self::picture::{Picture, SECONDS_SHOWN};
+use self::picture::{SECONDS_SHOWN, picture};
 use crate::common::console;
 
 /// The view of one measurement.
@@ -76,7 +76,7 @@ impl<'a> Live<'a> {
             console::note(format!("{}: {}", self.step, second.line()));
         }
         self.seconds.push_back(second);
-        if self.seconds.len() > SECONDS_SHOWN.into() {
+        if self.seconds.len() > SECONDS_SHOWN {
             self.seconds.pop_front();
         }
         self.draw();
@@ -87,7 +87,7 @@ impl<'a> Live<'a> {
     fn draw(&self) {
         if self.is_detailed && !self.progress.is_hidden() {
             let columns = console::columns(&io::stderr()).unwrap_or(u16::MAX);
-            self.progress.set_prefix(Picture(&self.seconds).text(columns));
+            self.progress.set_prefix(picture(&self.seconds, columns.into()));
         }
     }
 }
