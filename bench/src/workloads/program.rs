@@ -6,7 +6,13 @@
 //! After the load the nodes get no request for a while, and then each is read once, as in Maelstrom. There is no earlier or second read,
 //! because a read can move a node forward: it would repair what the check is to find. So the time until nodes converge is not known.
 
+mod broadcast;
 mod clients;
+mod echo;
+mod g_counter;
+mod g_set;
+mod pn_counter;
+mod unique_ids;
 
 use std::fmt;
 use std::io::{self, Read, Write};
@@ -24,22 +30,8 @@ use super::verdict::Judgement;
 use super::{Check, Findings, LastReads, Replicas, Setting, Workload};
 use crate::common::clock::{Stopwatch, wait};
 
-/// Declares the modules, and lists the `KIND` of each.
-macro_rules! kinds {
-    ($($name:ident,)*) => {
-        $(mod $name;)*
-        static KINDS: &[&Kind] = &[$(&$name::KIND),*];
-    };
-}
-
-kinds! {
-    echo,
-    unique_ids,
-    g_set,
-    broadcast,
-    g_counter,
-    pn_counter,
-}
+static KINDS: &[&Kind] =
+    &[&echo::KIND, &unique_ids::KIND, &g_set::KIND, &broadcast::KIND, &g_counter::KIND, &pn_counter::KIND];
 
 /// Longest time for which the wait before the last reads ignores an interrupt.
 const INTERRUPT_CHECK: Duration = Duration::from_millis(100);
