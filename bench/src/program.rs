@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context, bail};
 use clap::Parser;
 use qlab_host::config::Config;
-use qlab_node::entry::{self, Entry};
+use qlab_node::entry::Entry;
 use qlab_products::maelstrom::floor;
 use qlab_report::book::{self, Mode};
 use qlab_report::page::PAGE_FILE;
@@ -167,8 +167,8 @@ struct Printed<'a> {
 
 /// Runs the replica that a file describes, with the function of its system that `serve` calls.
 fn replica(path: &Path, serve: fn(Entry, &Config) -> anyhow::Result<()>) -> anyhow::Result<ExitCode> {
-    let systems = Registry::installed().entries();
-    child(|| qlab_host::process::run(path, |config| serve(entry::find(systems, &config.system)?, config)))
+    let systems = Registry::installed();
+    child(|| qlab_host::process::run(path, |config| serve(systems.find(&config.system)?, config)))
 }
 
 /// Runs a process that the laboratory has started.

@@ -6,7 +6,7 @@ use qlab_engine::Subject;
 use qlab_engine::subject::contradiction;
 use qlab_node::entry::{self, Entry};
 use qlab_node::internal::{Hooks, Variant};
-use qlab_system::{About, Counter, Options, System};
+use qlab_system::{About, Counter, Options, OptionsError, System};
 
 /// The flags of the command line list the systems, and clap makes their parsers without any argument. So a process has one registry.
 static INSTALLED: OnceLock<Registry> = OnceLock::new();
@@ -14,14 +14,12 @@ static INSTALLED: OnceLock<Registry> = OnceLock::new();
 /// The systems that a program can measure and simulate.
 #[derive(Clone, Debug)]
 pub struct Registry {
-    entries: Vec<Entry>,
-    /// By the place of the entry.
-    hooks: Vec<Hooks>,
+    systems: Vec<(Entry, Hooks)>,
 }
 
 /// The built-in systems.
 pub fn builtin() -> Registry {
-    Registry { entries: entry::builtin(), hooks: Hooks::builtin() }
+    Registry { systems: entry::builtin().into_iter().zip(Hooks::builtin()).collect() }
 }
 
 impl Registry {
@@ -34,8 +32,7 @@ impl Registry {
         if let Some(reason) = self.obstacle(&S::ABOUT, S::COUNTERS).or_else(contradiction::<S>) {
             panic!("cannot add the system {:?}: {reason}", S::ABOUT.name);
         }
-        self.entries.push(Entry::of::<S>());
-        self.hooks.push(Hooks::of::<S>());
+        self.systems.push((Entry::of::<S>(), Hooks::of::<S>()));
         self
     }
 
@@ -65,12 +62,17 @@ impl Registry {
         INSTALLED.get_or_init(builtin)
     }
 
-    pub(crate) fn entries(&self) -> &[Entry] {
-        &self.entries
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> + Clone {
+        self.systems.iter().map(|(entry, _)| entry)
+    }
+
+    /// The error lists all names.
+    pub(crate) fn find(&self, name: &str) -> Result<Entry, OptionsError> {
+        entry::find(&Vec::from_iter(self.entries().copied()), name)
     }
 
     pub(crate) fn entry(&self, name: &str) -> Option<&Entry> {
-        self.entries.iter().find(|entry| entry.about.name == name)
+        self.entries().find(|entry| entry.about.name == name)
     }
 
     /// Most peers that a replica waits for before it answers; `None` for an unknown system or invalid options.
@@ -84,7 +86,7 @@ impl Registry {
     }
 
     fn hooks(&self, name: &str) -> Option<Hooks> {
-        self.entries.iter().position(|entry| entry.about.name == name).map(|place| self.hooks[place])
+        self.systems.iter().find(|(entry, _)| entry.about.name == name).map(|(_, hooks)| *hooks)
     }
 }
 
@@ -118,7 +120,7 @@ mod tests {
 
     #[test]
     fn every_built_in_system_could_be_added_from_outside() {
-        let empty = Registry { entries: Vec::new(), hooks: Vec::new() };
+        let empty = Registry { systems: Vec::new() };
         for name in NAMES {
             let added =
                 with_system!(*name, S => empty.obstacle(&S::ABOUT, S::COUNTERS).or_else(contradiction::<S>));

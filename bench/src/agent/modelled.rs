@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use qlab_host::internal::Sizing;
-use qlab_node::entry;
 use qlab_os::model::{self, Launch, Process};
 
 use super::processes::write_files;
@@ -62,7 +61,7 @@ impl Modelled {
         }
         let (path, node, incarnation) =
             (write_files(&self.dir, &start)?, start.config.node, start.incarnation);
-        let entry = entry::find(Registry::installed().entries(), &start.config.system)?;
+        let entry = Registry::installed().find(&start.config.system)?;
         let serve = if start.is_byzantine { entry.serve_byzantine } else { entry.serve };
         let (said, ended) = (self.reports.clone(), self.reports.clone());
         let launch = Launch {

@@ -55,7 +55,7 @@ Exit code: 0 when every invariant always holds, 1 when one is broken.";
 #[command(after_help = EXAMPLES)]
 pub struct SimArgs {
     /// System under test. Without it, all systems are tested, one after the other.
-    #[arg(value_parser = flags::names(Registry::installed().entries().iter().map(|entry| entry.about.name)))]
+    #[arg(value_parser = flags::names(Registry::installed().entries().map(|entry| entry.about.name)))]
     system: Option<String>,
     /// State machine that is replicated: a key-value store, or locks (raft, multi-paxos, jolteon and unreplicated only).
     #[arg(long, value_name = "NAME", default_value_t = MachineKind::Kv, value_parser = machine_kind)]
@@ -213,8 +213,7 @@ fn moved_scenario(path: &Path) -> Option<PathBuf> {
 fn run_scenario(path: &Path, rewrite: bool) -> Result<Report, SimError> {
     let named = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let text = qlab_input::text::read(path).map_err(|error| SimError::Usage(named(&error)))?;
-    let systems: Vec<_> =
-        Registry::installed().entries().iter().filter_map(|entry| entry.scenarios).collect();
+    let systems: Vec<_> = Registry::installed().entries().filter_map(|entry| entry.scenarios).collect();
     let performance = match scenario::run(&systems, &text) {
         Ok(performance) => performance,
         Err(error @ ScenarioError::Unreadable { .. }) => {

@@ -54,7 +54,7 @@ impl System {
 
     /// All systems.
     pub fn all() -> impl Iterator<Item = Self> {
-        let own = Registry::installed().entries().iter().map(|entry| entry.about);
+        let own = Registry::installed().entries().map(|entry| entry.about);
         own.chain(qlab_products::ALL.map(|outsider| &outsider.about)).map(Self)
     }
 

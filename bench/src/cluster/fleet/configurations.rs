@@ -7,7 +7,6 @@ use std::time::Duration;
 use anyhow::bail;
 use qlab_host::config::{Config, Distances};
 use qlab_host::keys::PublicKey;
-use qlab_node::entry;
 use qlab_node::keys::Credentials;
 use qlab_os::model;
 use qlab_transport::Identity;
@@ -28,7 +27,7 @@ pub(super) fn configurations(
     }
     let identities: Vec<Identity> =
         (0..spec.replicas).map(|_| Identity::generate()).collect::<Result<_, _>>()?;
-    let system = entry::find(Registry::installed().entries(), &spec.system)?;
+    let system = Registry::installed().find(&spec.system)?;
     let rules = (system.configure)(&spec.options, identities.len())?.client_rules;
     let credentials = rules.map(|rules| Credentials::new(rules, &identities, client));
     let fingerprints: Vec<_> = identities.iter().map(Identity::fingerprint).collect();
