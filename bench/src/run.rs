@@ -28,6 +28,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use indicatif::ProgressBar;
 use qlab_loadgen::{recorder::Recorder, window::Window};
+use qlab_report::internal::Origin;
 use qlab_report::manifest::{FORMAT, Host};
 use qlab_report::place::Step;
 use qlab_report::{Cell, Design, EchoCosts, Health, Manifest, RunWriter, Status, Validity, Verdict, utc};
@@ -103,10 +104,16 @@ pub(crate) fn run(
     }
     let health = HealthProbe::start();
     let manifest = manifest(plan, hosts, work.path(), health.read());
-    let mut writer =
-        RunWriter::create(out, manifest, &plan.source, &plan.system_names(), &plan.switch_names())?;
+    let origin = model.as_ref().map_or(Origin::Measured, |it| Origin::Predicted(it.blueprint.name.clone()));
+    let writer = RunWriter::with_origin(
+        &origin,
+        out,
+        manifest,
+        &plan.source,
+        &plan.system_names(),
+        &plan.switch_names(),
+    )?;
     if let Some(model) = &model {
-        writer.note_prediction(&model.blueprint.name);
         std::fs::write(writer.dir().join(CLUSTER_FILE), model.text())?;
     }
     // A place for the picture of the last minute.

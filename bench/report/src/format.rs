@@ -1,13 +1,13 @@
 //! The files that runs, campaigns and studies write: their fields, and how they are written, read and validated.
 
 pub mod activity;
-pub(crate) mod added;
 pub(crate) mod by_site;
 pub(crate) mod campaign;
 pub(crate) mod cell;
 pub mod clock;
 pub mod columns;
 pub(crate) mod course;
+pub(crate) mod extras;
 pub(crate) mod fault_effect;
 pub mod faults;
 pub mod files;
@@ -20,6 +20,7 @@ pub(crate) mod memory;
 pub mod metrics;
 pub mod numbers;
 pub(crate) mod operations;
+pub(crate) mod origin;
 pub(crate) mod outage;
 pub(crate) mod output;
 pub mod place;

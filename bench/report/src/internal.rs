@@ -6,12 +6,13 @@ pub use crate::analysis::{
     selection::select,
 };
 pub use crate::format::{
-    added::{Added, Server},
     by_site::{AtSite, SiteLoss},
+    extras::{Extras, Server},
     faults::has_struck,
     lines::TableLine,
     memory::MemoryReading,
     operations::{Kind, Outcome, Sample, Sampled},
+    origin::Origin,
     outage::Outage,
     prediction::{Bottleneck, Prediction, ReplicaUse, Resource},
     run_dir::{

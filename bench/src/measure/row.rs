@@ -6,7 +6,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Recorder;
-use qlab_report::internal::{Added, AtSite, MemoryReading, Outage, Sample};
+use qlab_report::internal::{Extras, MemoryReading, Outage, Sample};
 use qlab_report::quantiles::{is_known, samples};
 use qlab_report::tail::Course;
 use qlab_report::{
@@ -60,13 +60,15 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         ..if point.has_load() { of_load(trial, measured) } else { trial.row() }
     };
     let [read_ns, write_ns] = sites::reads_and_writes(recorder, cell.operations_per_request);
-    AtSite::store(&sites::figures(point, measured), &mut cell);
-    Added { read_ns, write_ns, server: measured.claims.server }.store(&mut cell);
     let lost = if survivors.is_some() { sites::lost(point) } else { Vec::new() };
-    for (fault, silence) in silences(&measured.strikes, survivors.as_ref().unwrap_or(recorder)).enumerate() {
-        Outage::store(&mut cell, fault, sites::client_ns(measured, silence, |site| !lost.contains(&site)));
-    }
-    measured.prediction.iter().for_each(|prediction| prediction.store(&mut cell));
+    let outages = silences(&measured.strikes, survivors.as_ref().unwrap_or(recorder))
+        .map(|silence| sites::client_ns(measured, silence, |site| !lost.contains(&site)))
+        .zip(&cell.faults)
+        .map(|(client_ns, fault)| Outage::new(fault.unavailable_ns, client_ns))
+        .collect();
+    let (by_site, prediction) = (sites::figures(point, measured), measured.prediction.clone());
+    Extras { read_ns, write_ns, server: measured.claims.server, by_site, outages, prediction }
+        .store(&mut cell);
     if cell.failed() > 0 {
         let slices = slices(&cell, recorder);
         qlab_report::faults::count_failures(&mut cell, &slices);

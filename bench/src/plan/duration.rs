@@ -130,7 +130,7 @@ impl Point {
 mod tests {
     use std::path::Path;
 
-    use qlab_report::{Run, internal::Prediction};
+    use qlab_report::{Run, internal::Extras};
 
     use crate::plan::Draft;
 
@@ -145,7 +145,7 @@ mod tests {
                 / plan.duration().as_secs_f64();
             let is_simulated = plan.points.iter().any(|point| point.subject.is_simulated());
             // A prediction takes as long as its threads compute, which a dry run says.
-            let most = if Prediction::of(&cells[0]).is_some() { f64::INFINITY } else { 1.5 };
+            let most = if Extras::of(&cells[0]).prediction.is_some() { f64::INFINITY } else { 1.5 };
             assert!(is_simulated || (1.0 / 1.5..=most).contains(&ratio), "{}: {ratio}", plan.name);
         }
     }

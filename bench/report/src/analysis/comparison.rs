@@ -18,6 +18,7 @@
 mod base;
 mod gaps;
 mod host;
+mod omission;
 pub(crate) mod shift;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,7 @@ use std::sync::Arc;
 
 use self::{
     base::{base, changed_parameter, difference, name_of_base, side},
+    omission::{ORDINALS, Omissions, listed, name},
     shift::Shift,
 };
 use crate::analysis::{
@@ -34,7 +36,7 @@ use crate::analysis::{
     ratios::{FLOOR, Side, floor_of},
     rows::order,
 };
-use crate::format::prediction::Label;
+use crate::format::origin::Origin;
 use crate::{
     Cell, Manifest, Run,
     spread::Spread,
@@ -48,11 +50,6 @@ const NOISE: f64 = 0.11;
 /// The least threshold for capacities. The rates of a search are about 12 % apart. So the ratio of two capacities can change by one step, which is up
 /// to 15.8 % because rates are rounded, although neither system has changed.
 const CAPACITY_NOISE: f64 = 0.16;
-/// Begin the entries of [`Comparison::controls`] that name the cluster of a predicted run. The struct cannot get a field for them.
-pub(crate) const PREDICTED: [&str; 2] =
-    ["the first run is predicted on cluster ", "the second run is predicted on cluster "];
-/// Most rows that a sentence names.
-const NAMED_MAX: usize = 6;
 
 /// The result for one figure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,8 +79,8 @@ pub struct Figure {
     pub(crate) has_floor: bool,
     /// Whether it is worse by more than any floor, although that is not shown to be the system's doing.
     pub(crate) is_unexplained: bool,
-    /// The gaps of the whole comparison, in words. All its figures share them, because [`Comparison`] cannot get a field.
-    pub(crate) gaps: Arc<[String]>,
+    /// All figures of a comparison share this, because [`Comparison`] cannot get a field.
+    scope: Arc<Scope>,
     /// Whether it changed, whatever the host machine did: relative to its base, by more than the floors, or as a count that is exact or of failures.
     pub change: Change,
 }
@@ -101,10 +98,24 @@ pub struct Comparison {
     pub figures: Vec<Figure>,
 }
 
+/// What a comparison has found besides its figures.
+#[derive(Debug, Default)]
+pub(crate) struct Scope {
+    pub(crate) origins: [Origin; 2],
+    /// The [controls](Comparison::controls) without the origins.
+    pub(crate) conditions: Vec<String>,
+    /// What should have been tested and was not.
+    gaps: Omissions,
+}
+
 impl Comparison {
+    pub(crate) fn scope(&self) -> Arc<Scope> {
+        self.figures.first().map(|figure| Arc::clone(&figure.scope)).unwrap_or_default()
+    }
+
     /// What should have been tested and was not, in words.
-    pub(crate) fn gaps(&self) -> &[String] {
-        self.figures.first().map_or(&[], |figure| &figure.gaps)
+    pub(crate) fn gaps(&self) -> Vec<String> {
+        self.scope().gaps.sentences()
     }
 }
 
@@ -249,26 +260,23 @@ pub(crate) fn between(runs: [&Measured<'_>; 2], threshold: Option<f64>) -> Resul
     let noise = decide(&mut figures, &same, threshold);
     host::judge(&mut figures, &same, runs.iter().all(|run| run.has_only_floors()));
     figures.sort_by_key(|figure| figure.change);
-    let gaps = Arc::from(gaps::all(runs, &figures));
-    figures.iter_mut().for_each(|figure| figure.gaps = Arc::clone(&gaps));
-    let mut controls = controls(&figures, &same);
-    controls.extend(changed.iter().map(|product| format!("{product}: its versions differ or are unknown")));
-    let machines = runs.map(|run| &run.manifest.machine);
-    let labels = runs.map(|run| Label::of(&run.cells));
-    if labels.iter().any(Option::is_some) {
-        controls.extend(
-            PREDICTED
-                .iter()
-                .zip(labels)
-                .filter_map(|(words, label)| Some(format!("{words}{}", label?.cluster))),
-        );
-    } else if machines.iter().all(|machine| machine.cores > 0) && machines[0].key() != machines[1].key() {
-        controls.push(format!(
+    let mut conditions = controls(&figures, &same);
+    conditions.extend(changed.iter().map(|product| format!("{product}: its versions differ or are unknown")));
+    let ([old, new], origins) =
+        (runs.map(|run| &run.manifest.machine), runs.map(|run| Origin::of(&run.cells)));
+    let predicted = ORDINALS.iter().zip(&origins).filter(|(_, origin)| **origin != Origin::Measured);
+    let predicted =
+        Vec::from_iter(predicted.map(|(run, origin)| format!("the {run} run is {}", origin.words())));
+    if predicted.is_empty() && old.cores.min(new.cores) > 0 && old.key() != new.key() {
+        conditions.push(format!(
             "another host machine: {} instead of {}",
-            machines[1].processors(),
-            machines[0].processors()
+            new.processors(),
+            old.processors()
         ));
     }
+    let controls = [conditions.clone(), predicted].concat();
+    let scope = Arc::new(Scope { origins, conditions, gaps: gaps::all(runs, &figures) });
+    figures.iter_mut().for_each(|figure| figure.scope = Arc::clone(&scope));
     Ok(Comparison { controls, noise, left_out, figures })
 }
 
@@ -276,7 +284,7 @@ pub(crate) fn between(runs: [&Measured<'_>; 2], threshold: Option<f64>) -> Resul
 fn figures(runs: [&Measured<'_>; 2], same: &[&str], changed: &[&str]) -> (Vec<Figure>, Vec<String>) {
     let has_floor = runs[0].cells.iter().any(|cell| cell.system == floor_of(&cell.system));
     let setting = if has_floor { None } else { base_setting(&runs[0].cells) };
-    let (mut figures, mut left_out) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
+    let (mut figures, mut left_out) = (Vec::new(), Omissions::default());
     let only_second =
         runs[1].firsts().into_iter().filter(|cell| runs[0].rounds_of(side(cell)).next().is_none());
     for own in runs[0].firsts().into_iter().chain(only_second) {
@@ -288,14 +296,9 @@ fn figures(runs: [&Measured<'_>; 2], same: &[&str], changed: &[&str]) -> (Vec<Fi
             );
             (figures.len() == count).then(|| gaps::without_figures(side(own), runs))
         });
-        reason.into_iter().for_each(|reason| left_out.entry(reason).or_default().push(name(side(own))));
+        reason.into_iter().for_each(|reason| left_out.add(reason, side(own)));
     }
-    (figures, by_reason(left_out))
-}
-
-/// A sentence for each reason, with the names of its rows.
-fn by_reason(rows: BTreeMap<String, Vec<String>>) -> Vec<String> {
-    rows.into_iter().map(|(reason, names)| format!("{}: {reason}", listed(&names))).collect()
+    (figures, left_out.sentences())
 }
 
 impl Figure {
@@ -327,7 +330,7 @@ impl Figure {
             threshold: 0.0,
             has_floor: false,
             is_unexplained: false,
-            gaps: Arc::default(),
+            scope: Arc::default(),
             change: Change::None,
         })
     }
@@ -422,18 +425,6 @@ fn controls(figures: &[Figure], products: &[&str]) -> Vec<String> {
         format!("{system}: {}", Vec::from_iter(changes.into_iter().filter_map(of_quantity)).join(", "))
     };
     changes.into_iter().map(of_system).collect()
-}
-
-fn name(side: Side<'_>) -> String {
-    format!("{} in {}", side.system, side.cell)
-}
-
-fn listed(names: &[String]) -> String {
-    match names.split_at_checked(NAMED_MAX) {
-        _ if names.is_empty() => "no rows".to_owned(),
-        Some((first, rest @ [_, _, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
-        _ => names.join(", "),
-    }
 }
 
 #[cfg(test)]

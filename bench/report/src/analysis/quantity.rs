@@ -10,7 +10,6 @@ use self::definition::{Definition, Source};
 use self::list::{COUNTER, LIST};
 use crate::analysis::objective::Objective;
 use crate::format::{
-    added::is_counter,
     metrics::{Unit, VISIBLE, VISIBLE_P99},
     numbers::nanoseconds,
 };
@@ -45,7 +44,7 @@ impl Quantity {
     }
 
     pub(crate) fn counters(cell: &Cell) -> impl Iterator<Item = Self> {
-        cell.counters.keys().filter(|key| is_counter(key)).map(|key| Self(Key::Counter(key.clone())))
+        cell.own_counters().map(|(key, _)| Self(Key::Counter(key.clone())))
     }
 
     /// The figures by which this row is compared with another run. Each of several faults has its own, so that the worst hides no other.

@@ -6,7 +6,7 @@ use crate::analysis::{
     objective::Objective,
     rows::{Row, rows},
 };
-use crate::format::{by_site::AtSite, metrics::LEADER_SITE};
+use crate::format::{by_site::AtSite, extras::Extras, metrics::LEADER_SITE};
 use crate::{Cell, Validity, spread::Spread};
 
 /// A row with figures by site. Each figure is the median of the rounds.
@@ -30,7 +30,7 @@ impl<'a> Sited<'a> {
                     format!(" {}={value}", key.split_once('.').map_or(&key[..], |it| it.1))
                 }));
             let cell = if has_one_cell { String::new() } else { format!(" in {}", place.cell) };
-            let rounds = row.cells.iter().map(|cell| AtSite::of(cell)).collect();
+            let rounds = row.cells.iter().map(|cell| Extras::of(cell).by_site).collect();
             Self { name: format!("{system}{varied}{cell}"), rounds, row }
         };
         let fixed = rows(cells).into_iter().filter(|row| Objective::of(row.first).is_none());

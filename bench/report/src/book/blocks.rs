@@ -43,7 +43,7 @@ use crate::format::{
     manifest::Summary,
     metrics::{CELL, FAULT, SYSTEM, VALIDITY},
     numbers::ABSENT,
-    prediction::{Label, labelled, reworded},
+    origin::Origin,
     run_dir::CELLS_FILE,
 };
 use crate::tables::{
@@ -101,8 +101,8 @@ impl Document<'_> {
                     + &markdown::table(&trials::layout(&kinds)))
             }
             ["faults"] => {
-                let runs =
-                    newest_runs(&found.runs).filter(|run| has_faults(run) && Label::of(&run.cells).is_none());
+                let runs = newest_runs(&found.runs)
+                    .filter(|run| has_faults(run) && Origin::of(&run.cells) == Origin::Measured);
                 let parts = runs.map(|run| self.of_run(&["faults"], run, &run.cells));
                 let text = parts.collect::<Result<Vec<_>, _>>()?.join("\n");
                 Ok(if text.is_empty() { "No run with faults is committed.\n".to_owned() } else { text })
@@ -136,7 +136,7 @@ impl Document<'_> {
     /// A block about these cells of a run. `words` are its name without the plan.
     fn of_run(&mut self, words: &[&str], run: &Run, cells: &[Cell]) -> Result<String, String> {
         let name = |kind| drawings::name(&run.manifest.plan, kind);
-        let drawn = |svg| drawings::labelled(svg, cells);
+        let origin = &Origin::of(cells);
         let tolerates = self.found.tolerates;
         let overview = || {
             Overview::of(
@@ -149,21 +149,21 @@ impl Document<'_> {
         let brief = |all: MetricTable| with_doubts(all.brief(None), &all, cells);
         let memory = || run.memory().map_err(|error| error.to_string());
         let (chart, table) = match *words {
-            ["answer", cell] => return summary::answer(cells, cell).map(|text| labelled(text, cells)),
+            ["answer", cell] => return summary::answer(cells, cell).map(|text| origin.labelled(text)),
             ["chart"] => return Ok(self.link(&name("load")).trim_end().to_owned() + "\n"),
-            ["cost", cell] => return self.add(&name("cost"), drawn(charts::cost::draw(cell, cells))),
+            ["cost", cell] => return self.add(&name("cost"), charts::cost::draw(cell, cells)),
             ["throughput"] => {
-                return self.add(&name("throughput"), drawn(totals::throughput(Sheet::PAGE, cells)));
+                return self.add(&name("throughput"), totals::throughput(Sheet::PAGE.of(origin), cells));
             }
-            ["errors"] => return self.add(&name("errors"), drawn(totals::clock_errors(cells))),
-            ["headline"] => return Ok(markdown::table(&overview()?.headline(&run.manifest).labelled(cells))),
-            ["sweep"] => return self.add(&name("sweep"), drawn(charts::sweep::draw(cells))),
+            ["errors"] => return self.add(&name("errors"), totals::clock_errors(cells)),
+            ["headline"] => {
+                return Ok(markdown::table(&overview()?.headline(&run.manifest).labelled(origin)));
+            }
+            ["sweep"] => return self.add(&name("sweep"), charts::sweep::draw(cells)),
             ["course"] => {
                 let course = charts::recovery::draw(cells, &samples::slices(run, cells)?);
-                let memory = charts::memory::chart(cells, &memory()?).draw(Sheet::PAGE);
-                return Ok(
-                    self.add(&name("course"), drawn(course))? + &self.add(&name("memory"), drawn(memory))?
-                );
+                let memory = charts::memory::chart(cells, &memory()?).draw(Sheet::PAGE.of(origin));
+                return Ok(self.add(&name("course"), course)? + &self.add(&name("memory"), memory)?);
             }
             ["drift"] => (None, drift::layout(cells, &samples::slices(run, cells)?, &memory()?)),
             ["grid", parameter, figure] => (None, grid::layout(cells, parameter, figure)?),
@@ -183,7 +183,7 @@ impl Document<'_> {
             ["table"] => (Some("spread"), brief(figures::all(cells))),
             ["rows"] => (None, Layout::of(cells)),
             ["freshness"] => {
-                self.add(&name("staleness"), drawn(charts::staleness::draw(&run.cells)))?;
+                self.add(&name("staleness"), charts::staleness::draw(&run.cells))?;
                 (Some("staleness"), brief(figures::freshness(cells)))
             }
             ["ratios"] => (None, ratios(cells, FLOOR)?),
@@ -199,7 +199,7 @@ impl Document<'_> {
             ["faults"] => {
                 let all = fault_table::table(cells).ok_or("the run has no faults")?;
                 let slices = samples::slices(run, cells)?;
-                self.add(&name("recovery"), drawn(charts::recovery::draw(cells, &slices)))?;
+                self.add(&name("recovery"), charts::recovery::draw(cells, &slices))?;
                 (Some("recovery"), with_doubts(faults(&all), &all, cells))
             }
             _ => return Err(UNKNOWN.to_owned()),
@@ -208,10 +208,11 @@ impl Document<'_> {
         let conditions = match words {
             // Its caption names the one rate that it shows.
             ["summary"] => String::new(),
-            _ => conditions::sentence(cells, &table.caption),
+            ["capacity" | "table" | "rows" | "freshness"] => conditions::sentence(cells, false),
+            _ => conditions::sentence(cells, true),
         };
-        let table = markdown::table(&without_empty_columns(table).labelled(cells));
-        Ok(format!("{chart}{table}\n{conditions}{}", self.origin(run, cells)))
+        let table = markdown::table(&without_empty_columns(table).labelled(origin));
+        Ok(format!("{chart}{table}\n{conditions}{}", self.source(run, cells)))
     }
 
     /// Keeps a chart, and links to it.
@@ -238,19 +239,19 @@ impl Document<'_> {
     }
 
     /// Where the figures of these cells come from, with a link to all rows. The page of the run counts the doubts.
-    fn origin(&self, run: &Run, cells: &[Cell]) -> String {
+    fn source(&self, run: &Run, cells: &[Cell]) -> String {
         let dir = run.dir.strip_prefix(&self.found.dir).unwrap_or(&run.dir);
-        let computed = if Label::of(cells).is_some() { "computed on " } else { "" };
-        let verdicts = Summary::of(cells).verdicts_in_words();
+        let origin = Origin::of(cells);
+        let computed = origin.cluster().map_or("", |_| "computed on ");
+        let verdicts = Summary::of(cells).verdicts_in_words(&origin);
         let is_valid = cells.iter().all(|cell| cell.validity == Validity::Valid);
         let doubts = if is_valid { "" } else { " `qlab report` lists the doubts." };
         format!(
-            "[All rows of `{}`]({}{}/{CELLS_FILE}): {computed}{}. These figures come from {}.{doubts}\n",
+            "[All rows of `{}`]({}{}/{CELLS_FILE}): {computed}{}. These figures come from {verdicts}.{doubts}\n",
             run.manifest.plan,
             self.results,
             dir.display(),
             run.manifest.conditions(Machine::processors),
-            if computed.is_empty() { verdicts } else { reworded(&verdicts) }
         )
     }
 }

@@ -16,14 +16,14 @@ pub(super) fn shown(words: &[&str], cells: &[Cell]) -> Vec<Cell> {
     cells.iter().filter(is_shown).cloned().collect()
 }
 
-/// The loads, the parameters that `caption` lacks, and the rounds. Empty if all rows are steps of searches and `caption` has the rest.
-pub(super) fn sentence(cells: &[Cell], caption: &str) -> String {
+/// The loads, the parameters and the rounds. The parameters that all rows share are left to the caption, unless `names_shared`.
+pub(super) fn sentence(cells: &[Cell], names_shared: bool) -> String {
     let fixed = || cells.iter().filter(|cell| Objective::of(cell).is_none());
     let rounds = fixed().max_by_key(|cell| cell.round).map(|cell| {
         let rounds = if cell.round == 1 { "one round".to_owned() } else { format!("{} rounds", cell.round) };
         if cell.is_service() { format!("{rounds} of {} s", cell.measure_ms as f64 / 1e3) } else { rounds }
     });
-    let shared = Some(shared_parameters(cells)).filter(|shared| !caption.contains(shared));
+    let shared = Some(shared_parameters(cells)).filter(|shared| names_shared && !shared.is_empty());
     let parts =
         Vec::from_iter(loads(fixed()).into_iter().chain(shared).chain(differences(cells)).chain(rounds));
     if parts.is_empty() { String::new() } else { format!("Conditions: {}. ", parts.join("; ")) }
@@ -70,9 +70,9 @@ mod tests {
     #[test]
     fn cells_are_named_if_their_loads_differ_and_the_caption_is_not_repeated() {
         let cells = [cell(), Cell { cell: "idle".into(), load: "open:10".into(), ..cell() }];
-        assert!(sentence(&cells[..1], "").starts_with("Conditions: load `closed:64`; values of 256 B"));
+        assert!(sentence(&cells[..1], true).starts_with("Conditions: load `closed:64`; values of 256 B"));
         assert_eq!(
-            sentence(&cells, &shared_parameters(&cells)),
+            sentence(&cells, false),
             "Conditions: load `closed:64` in `saturated`; load `open:10` in `idle`; one round of 5 s. "
         );
     }
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn a_parameter_that_differs_between_cells_is_stated_for_each() {
         let cells = [cell(), Cell { cell: "contended".into(), keys: 8, ..cell() }];
-        assert!(sentence(&cells, "").contains("; 10k keys in `saturated`; 8 keys in `contended`; "));
+        assert!(sentence(&cells, true).contains("; 10k keys in `saturated`; 8 keys in `contended`; "));
     }
 
     #[test]

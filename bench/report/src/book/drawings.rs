@@ -8,11 +8,11 @@ use std::{
 
 use super::{BookError, CHARTS, Found, Mode, Stale, newest_runs};
 use crate::analysis::{objective::Objective, ratios::Metric};
-use crate::format::{files, run_dir::file_name};
+use crate::format::{files, origin::Origin, run_dir::file_name};
 use crate::tables::{ratio_table, summary};
 use crate::{
-    Cell, Run,
-    charts::{self, ChartError, sheet::Sheet},
+    Run,
+    charts::{self, sheet::Sheet},
 };
 
 /// The kinds of charts, with which the names of their files end, and what each shows.
@@ -48,14 +48,6 @@ pub(super) fn name(plan: &str, kind: &str) -> String {
     format!("{plan}-{kind}.svg")
 }
 
-/// A chart of these rows, with their label if they are predicted.
-pub(super) fn labelled(
-    drawn: Result<Option<String>, ChartError>,
-    cells: &[Cell],
-) -> Result<Option<String>, ChartError> {
-    drawn?.map(|svg| Sheet::PAGE.labelled(svg, cells)).transpose()
-}
-
 impl Drawings {
     /// The charts of the newest run of every plan.
     pub(super) fn of_runs(found: &Found) -> Result<Self, BookError> {
@@ -67,16 +59,17 @@ impl Drawings {
                 Ok(None)
             };
             let effects = ratio_table::of_default(&run.cells);
+            let origin = Origin::of(&run.cells);
+            let sheet = Sheet::PAGE.of(&origin);
             let drawn = [
                 ("spread", charts::spread::draw(&run.cells)),
                 ("load", over_load),
-                ("regions", charts::regions::draw(Sheet::PAGE, &run.cells)),
-                ("effects", effects.map_or(Ok(None), |effects| charts::effects::draw(&effects))),
+                ("regions", charts::regions::draw(sheet, &run.cells)),
+                ("effects", effects.map_or(Ok(None), |effects| charts::effects::draw_on(sheet, &effects))),
             ];
             for (kind, svg) in drawn {
                 let name = name(&run.manifest.plan, kind);
                 let path = found.dir.join(CHARTS).join(&name);
-                let svg = labelled(svg, &run.cells);
                 all.extend(svg.map_err(|reason| BookError::Chart { path, reason })?.map(|svg| (name, svg)));
             }
         }

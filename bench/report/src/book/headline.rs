@@ -9,7 +9,7 @@ use crate::analysis::{
 use crate::format::{
     metrics::{GUARANTEE, P50, P99, SYSTEM, TOLERATES},
     numbers::{ABSENT, count, nanoseconds, or_absent, range},
-    prediction::{Label, Prediction},
+    origin::Origin,
 };
 use crate::tables::{
     capacity::{demands, median_in_words},
@@ -31,10 +31,11 @@ pub(super) struct Headline<'a> {
 
 impl Headline<'_> {
     pub(super) fn layout(&self) -> Result<Layout, String> {
-        let are_measured = [self.rates, self.faults, self.measured].iter().all(|it| Label::of(it).is_none());
-        let label = Label::of(self.predicted)
-            .filter(|_| are_measured)
-            .ok_or("the last run must be a prediction, and no other")?;
+        let origins = [self.rates, self.faults, self.measured, self.predicted].map(Origin::of);
+        let [Origin::Measured, Origin::Measured, Origin::Measured, origin @ Origin::Predicted(_)] = origins
+        else {
+            return Err("the last run must be a prediction, and no other".to_owned());
+        };
         let lowest = self
             .rates
             .iter()
@@ -67,7 +68,7 @@ impl Headline<'_> {
              Latencies: at {}/s, {} rounds of {} s merged. Ranges contain all rounds. failed: operations without a result.{} Conditions: {}, {}.",
             demands(&measured),
             median_in_words(measured.iter().map(|it| it.searches.len()).max().unwrap_or_default()),
-            label.words(),
+            origin.words(),
             window_ms as f64 / 1e3,
             count(lowest),
             all[0].cells.len(),
@@ -156,8 +157,7 @@ fn capacity(found: Option<&Capacity<'_>>) -> Entry {
 
 /// What limits the first rate that failed, without its share.
 fn bottleneck(found: &Capacity<'_>) -> Option<String> {
-    let sentence = Prediction::of(found.first_failed()?)?.bottleneck?.sentence;
-    Some(sentence.rsplit_once(": ")?.0.trim_start_matches("limited by ").to_owned())
+    found.first_failed()?.prediction()?.limit()
 }
 
 fn failures(failed: u64) -> String {
@@ -167,7 +167,7 @@ fn failures(failed: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::prediction::{Bottleneck, Resource};
+    use crate::internal::{Bottleneck, Extras, Prediction, ReplicaUse, Resource};
     use crate::testing::{cell, latencies, searched};
 
     /// The same row of a store that waits for so many copies.
@@ -200,7 +200,9 @@ mod tests {
             is_saturated: true,
             sentence,
         });
-        Prediction { bottleneck, ..Prediction::default() }.store(&mut predicted[1]);
+        let replicas = vec![ReplicaUse { leads: true, ..ReplicaUse::default() }];
+        let prediction = Some(Prediction { bottleneck, replicas, ..Prediction::default() });
+        Extras { prediction, ..Extras::default() }.store(&mut predicted[1]);
         let headline = Headline {
             rates: &rates,
             records: &[latencies(&rates[2]), latencies(&rates[3])].concat(),

@@ -3,11 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::analysis::objective::Objective;
-use crate::format::{
-    added::{Added, is_counter},
-    by_site::AtSite,
-    quantiles::is_published,
-};
+use crate::format::{extras::Extras, quantiles::is_published};
 use crate::{Cell, Quantiles, Run, Slice};
 
 /// Runs of earlier formats were not planned for this rule, and keep their tables.
@@ -30,16 +26,15 @@ pub(super) fn thin(cells: &mut [Cell]) {
 
 /// Calls `change` with the quantiles of each histogram that tables show, and with a number that is the same in every round.
 fn visit(cell: &mut Cell, mut change: impl FnMut(usize, &mut Quantiles)) {
-    let (mut added, mut sites) = (Added::of(cell), AtSite::of(cell));
+    let mut extras = Extras::of(cell);
     let own = [&mut cell.response_ns, &mut cell.visible_ns, &mut cell.hand_off_ns, &mut cell.freed_ns];
     let of_clocks = cell.clock.iter_mut().flat_map(|it| [&mut it.bound_ns, &mut it.error_ns]);
-    let of_sites = sites.iter_mut().flat_map(|it| [&mut it.response_ns, &mut it.read_ns, &mut it.write_ns]);
+    let of_sites =
+        extras.by_site.iter_mut().flat_map(|it| [&mut it.response_ns, &mut it.read_ns, &mut it.write_ns]);
     let all =
-        own.into_iter().chain([&mut added.read_ns, &mut added.write_ns]).chain(of_clocks).chain(of_sites);
+        own.into_iter().chain([&mut extras.read_ns, &mut extras.write_ns]).chain(of_clocks).chain(of_sites);
     all.enumerate().for_each(|(at, quantiles)| change(at, quantiles));
-    cell.counters.retain(|key, _| is_counter(key));
-    added.store(cell);
-    AtSite::store(&sites, cell);
+    extras.store(cell);
 }
 
 /// The slices of these rows. A slice keeps its median in any case, so that a chart can show a fault.
@@ -72,10 +67,10 @@ mod tests {
             let mut cells = [1, 2].map(|round| cell_of("raft", round, 1.0));
             for cell in &mut cells {
                 cell.response_ns.count = count;
-                Added { read_ns: cell.response_ns, ..Added::default() }.store(cell);
+                Extras { read_ns: cell.response_ns, ..Extras::default() }.store(cell);
             }
             thin(&mut cells);
-            for it in [cells[0].response_ns, Added::of(&cells[1]).read_ns] {
+            for it in [cells[0].response_ns, Extras::of(&cells[1]).read_ns] {
                 assert_eq!((it.p50.is_some(), it.p99.is_some(), it.p999), (true, has_p99, None));
             }
         }

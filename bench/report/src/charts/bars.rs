@@ -43,7 +43,7 @@ enum Item {
 }
 
 /// The SVG of these figures, one above the other; `None` without bars.
-pub(crate) fn draw(figures: &[Bars<'_>], sheet: Sheet) -> Result<Option<String>, ChartError> {
+pub(crate) fn draw(figures: &[Bars<'_>], sheet: Sheet<'_>) -> Result<Option<String>, ChartError> {
     if figures.iter().all(|figure| figure.bars.is_empty()) {
         return Ok(None);
     }
@@ -64,12 +64,12 @@ impl<'a> Bars<'a> {
     }
 
     /// The SVG of this figure alone; `None` without bars.
-    pub(crate) fn draw(self, sheet: Sheet) -> Result<Option<String>, ChartError> {
+    pub(crate) fn draw(self, sheet: Sheet<'_>) -> Result<Option<String>, ChartError> {
         draw(&[self], sheet)
     }
 
     /// Adds the items of this figure, and returns where it ends.
-    fn lay_out(&self, sheet: Sheet, mut y: i32, items: &mut Vec<Item>) -> i32 {
+    fn lay_out(&self, sheet: Sheet<'_>, mut y: i32, items: &mut Vec<Item>) -> i32 {
         let (line, full) = (sheet.line(), sheet.width - 2 * MARGIN);
         let paragraph = |text: &str, y: i32, items: &mut Vec<Item>| {
             let lines = sheet.fold(text, full);

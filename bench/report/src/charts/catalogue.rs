@@ -25,7 +25,7 @@ pub(crate) struct Drawn {
 pub(crate) const RATIOS: &str = "Comparison";
 pub(crate) const STAGES: &str = "Where the time went";
 
-pub(crate) fn draw(cells: &[Cell], records: &Records, sheet: Sheet) -> Result<Vec<Drawn>, ChartError> {
+pub(crate) fn draw(cells: &[Cell], records: &Records, sheet: Sheet<'_>) -> Result<Vec<Drawn>, ChartError> {
     let (Records { latencies, slices, courses, samples, memory }, mut all) = (records, Vec::new());
     let mut add = |name: &str, heading, svg: Result<Option<String>, ChartError>| {
         svg.map(|svg| all.extend(svg.map(|svg| Drawn { name: name.to_owned(), heading, svg })))
@@ -69,7 +69,7 @@ pub(crate) fn draw(cells: &[Cell], records: &Records, sheet: Sheet) -> Result<Ve
     if let Some(cell) = rate.or(cells.first().map(|cell| &cell.cell[..])) {
         add("cost", "Cost of an operation", cost::draw_on(sheet, cell, cells))?;
     }
-    all.into_iter().map(|chart| Ok(Drawn { svg: sheet.labelled(chart.svg, cells)?, ..chart })).collect()
+    Ok(all)
 }
 
 /// The rows whose latency is explained: all, or those of the common rate or of the first cell if they are too many.

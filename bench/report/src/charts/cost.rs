@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{ChartError, bars::Bars, sheet::Sheet};
 use crate::format::numbers::count;
+use crate::format::origin::Origin;
 use crate::{Cell, spread::Spread};
 
 /// One system: its name, and the median processor time of each of [`ROLES`], in microseconds.
@@ -15,10 +16,10 @@ const ROLES_WITH_ROTATION: [&str; 4] =
 
 /// The chart of one cell; `None` if no processor time was measured in it.
 pub fn draw(name: &str, cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    draw_on(Sheet::PAGE, name, cells)
+    draw_on(Sheet::PAGE.of(&Origin::of(cells)), name, cells)
 }
 
-pub(super) fn draw_on(sheet: Sheet, name: &str, cells: &[Cell]) -> Result<Option<String>, ChartError> {
+pub(super) fn draw_on(sheet: Sheet<'_>, name: &str, cells: &[Cell]) -> Result<Option<String>, ChartError> {
     let own: Vec<&Cell> = cells.iter().filter(|cell| cell.cell == name).collect();
     let systems = BTreeSet::from_iter(own.iter().map(|cell| &cell.system[..]));
     let mut bars: Vec<Bar> = systems.into_iter().filter_map(|system| bar(system, &own)).collect();

@@ -12,6 +12,7 @@ use super::{
 use crate::format::{
     course::{Course, MarkKind},
     numbers::nanoseconds,
+    origin::Origin,
 };
 use crate::{Cell, analysis::causes::rounds};
 
@@ -28,7 +29,7 @@ type Rounds<'a> = Vec<(&'a Cell, &'a Course)>;
 
 /// A figure for each cell and system in these rows; `None` if no row has a course.
 pub fn draw(cells: &[Cell], courses: &[Course]) -> Result<Option<String>, ChartError> {
-    chart(cells, courses).draw(Sheet::PAGE)
+    chart(cells, courses).draw(Sheet::PAGE.of(&Origin::of(cells)))
 }
 
 pub(super) fn chart(cells: &[Cell], courses: &[Course]) -> Chart {

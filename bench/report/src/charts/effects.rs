@@ -14,7 +14,7 @@ use crate::tables::ratio_table::RatioTable;
 const MARGIN: i32 = 8;
 /// Room beside each panel.
 const GAP: i32 = 14;
-const KEY: &str = "dark: the interval of 95 % excludes 1; hollow: a measurement is suspect";
+const KEY: &str = "dark: the interval of 95 % excludes 1; hollow: a round is suspect";
 const UNCERTAIN: RGBColor = RGBColor(185, 185, 185);
 
 /// The chart of a comparison, as SVG; `None` if no ratio has an interval.
@@ -23,12 +23,12 @@ pub fn draw(comparison: &RatioTable) -> Result<Option<String>, ChartError> {
 }
 
 /// On a page the panels stand side by side, and in a column one above the other.
-pub(super) fn draw_on(sheet: Sheet, comparison: &RatioTable) -> Result<Option<String>, ChartError> {
+pub(crate) fn draw_on(sheet: Sheet<'_>, comparison: &RatioTable) -> Result<Option<String>, ChartError> {
     if comparison.rows.iter().flat_map(|(_, ratios)| ratios).all(|ratio| ratio.change.is_none()) {
         return Ok(None);
     }
     let (line, panels) = (sheet.line(), comparison.metrics.len() as i32);
-    let columns = if sheet == Sheet::PAGE { panels } else { 1 };
+    let columns = if sheet.width == Sheet::PAGE.width { panels } else { 1 };
     let names = Vec::from_iter(
         comparison.rows.iter().map(|(names, _)| sheet.fold(&names.join(" "), sheet.width / 2)),
     );

@@ -153,7 +153,7 @@ fn key(lines: &[Line<'_>], is_divided: bool) -> String {
     let marks = [
         Some(match lines.iter().any(|line| line.is_merged) {
             true => "mark: all rounds merged; bar: range of the rounds",
-            false => "mark and bar: median and range of all measurements",
+            false => "mark and bar: median and range",
         }),
         points.any(|point| !point.is_usable).then_some("hollow: one is suspect"),
         lines.iter().any(|line| line.marked.is_some()).then_some("large mark: capacity"),

@@ -18,6 +18,7 @@ use crate::analysis::{
 use crate::format::{
     metrics::OFFERED,
     numbers::{ABSENT, count, nanoseconds},
+    origin::Origin,
 };
 use crate::tables::layout::{Entry, Layout, number};
 use crate::{Cell, LatencyRecord, Quantiles};
@@ -45,17 +46,20 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
         });
         iter::once(number(count(rate as f64))).chain(entries).collect()
     };
-    let doubts =
-        if points.clone().all(|point| point.is_usable) { "" } else { "; ?: a measurement is suspect" };
+    let doubts = if points.clone().all(|point| point.is_usable) { "" } else { "; ?: a round is suspect" };
     let has_pass = lines.iter().any(|line| rates.iter().any(|rate| pass(line, *rate).is_some()));
-    let rule =
-        if has_pass { "; in a search, one measurement within the objective passes a rate" } else { "" };
+    let noun = Origin::of(cells).noun();
+    let rule = if has_pass {
+        format!("; in a search, one {noun} within the objective passes a rate")
+    } else {
+        String::new()
+    };
     (!lines.is_empty()).then(|| Layout {
         headings: iter::once(OFFERED.heading.to_owned()).chain(names(&lines)).collect(),
         rows: rates.into_iter().map(row).collect(),
         caption: format!(
             "99th percentile of the response time, by the number of operations offered per second: the median of all \
-             measurements at that rate{rule}{doubts}"
+             {noun}s at that rate{rule}{doubts}"
         ),
     })
 }
@@ -126,7 +130,7 @@ pub fn draw_merged(
     records: &[LatencyRecord],
     quantile: Metric,
 ) -> Result<Option<String>, ChartError> {
-    chart(cells, records, quantile).draw(Sheet::PAGE)
+    chart(cells, records, quantile).draw(Sheet::PAGE.of(&Origin::of(cells)))
 }
 
 pub(super) fn chart(cells: &[Cell], records: &[LatencyRecord], quantile: Metric) -> Chart {

@@ -90,7 +90,7 @@ struct Grid {
 
 impl Chart {
     /// The SVG; `None` without figures.
-    pub(crate) fn draw(&self, sheet: Sheet) -> Result<Option<String>, ChartError> {
+    pub(crate) fn draw(&self, sheet: Sheet<'_>) -> Result<Option<String>, ChartError> {
         let Some(first) = self.figures.first() else { return Ok(None) };
         let (grid, line, text_width) = (self.grid(sheet), sheet.line(), sheet.width - 2 * MARGIN);
         let axis_top = grid.height * (1 + (self.figures.len() as i32 - 1) / grid.columns);
@@ -113,8 +113,8 @@ impl Chart {
         drawn.map(Some)
     }
 
-    fn grid(&self, sheet: Sheet) -> Grid {
-        let columns = match (self.figures.len(), sheet == Sheet::PAGE) {
+    fn grid(&self, sheet: Sheet<'_>) -> Grid {
+        let columns = match (self.figures.len(), sheet.width == Sheet::PAGE.width) {
             (1, _) | (2, false) => 1,
             (2 | 4, true) | (_, false) => 2,
             (_, true) => 3,
@@ -130,7 +130,7 @@ impl Chart {
     }
 
     /// An entry for each name of a series, and the end of the legend.
-    fn legend(&self, sheet: Sheet, top: i32) -> (Vec<LegendEntry<'_>>, i32) {
+    fn legend(&self, sheet: Sheet<'_>, top: i32) -> (Vec<LegendEntry<'_>>, i32) {
         let all = self.figures.iter().flat_map(|figure| &figure.plots).flat_map(|(_, series)| series);
         let (mut entries, mut x, mut y, mut end) = (Vec::<LegendEntry<'_>>::new(), MARGIN, top, top);
         for series in all.filter(|series| !series.name.is_empty()) {
@@ -152,7 +152,7 @@ impl Chart {
 
 impl Figure {
     /// Bold letters are wider.
-    fn title_lines(&self, sheet: Sheet, width: i32) -> Vec<String> {
+    fn title_lines(&self, sheet: Sheet<'_>, width: i32) -> Vec<String> {
         sheet.fold(&self.title, (width - 2 * MARGIN) * 9 / 10)
     }
 

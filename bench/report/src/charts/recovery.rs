@@ -14,6 +14,7 @@ use super::{
 };
 use crate::analysis::rows::order;
 use crate::format::numbers::{count, nanoseconds};
+use crate::format::origin::Origin;
 use crate::{Cell, Slice, spread::Spread};
 
 /// Most cells of a chart. A run with more has none.
@@ -25,7 +26,7 @@ const TOP_OVER_USUAL: f64 = 2.2;
 
 /// The figures, as SVG; `None` if there are no slices, or too many cells.
 pub fn draw(cells: &[Cell], slices: &[Slice]) -> Result<Option<String>, ChartError> {
-    chart(&figures(cells, slices)).draw(Sheet::PAGE)
+    chart(&figures(cells, slices)).draw(Sheet::PAGE.of(&Origin::of(cells)))
 }
 
 /// The chart of each cell, with its name.

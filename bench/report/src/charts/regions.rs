@@ -8,7 +8,7 @@ use super::{
 use crate::{Cell, analysis::rows::Row, format::numbers::nanoseconds, tables::regions::by_site};
 
 /// The chart as SVG, with a part for each site of clients; `None` if the run has no sites. The same run yields the same bytes.
-pub(crate) fn draw(sheet: Sheet, cells: &[Cell]) -> Result<Option<String>, ChartError> {
+pub(crate) fn draw(sheet: Sheet<'_>, cells: &[Cell]) -> Result<Option<String>, ChartError> {
     let sites = by_site(cells);
     let measured_ns = |row: &Row<'_>| row.p50_ns.map_or(0.0, |spread| spread.median);
     let expected_ns = |row: &Row<'_>| row.first.expected_p50_ns.map(|ns| ns as f64);

@@ -7,8 +7,7 @@ use plotters::{
 };
 
 use super::{ChartError, Failure};
-use crate::Cell;
-use crate::format::prediction::{Label, reworded};
+use crate::format::origin::Origin;
 
 const FONT: &str = "sans-serif";
 /// Patterns of lines, in pixels drawn and left out. The first is solid.
@@ -19,18 +18,19 @@ const DASHED_WIDTH: u32 = 100;
 /// A place in pixels, from the upper left corner.
 pub(crate) type Pixel = (i32, i32);
 
-/// The width of a chart and the size of its text, in pixels.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Sheet {
+/// The width of a chart and the size of its text, in pixels, and the origin of its figures.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sheet<'a> {
     pub(crate) width: i32,
     font: i32,
+    origin: &'a Origin,
 }
 
-impl Sheet {
+impl Sheet<'_> {
     /// For a browser.
-    pub(crate) const PAGE: Self = Self { width: 960, font: 14 };
+    pub(crate) const PAGE: Self = Self { width: 960, font: 14, origin: &Origin::Measured };
     /// For one column of a paper. At 85 mm, its text has 7 points.
-    pub(crate) const COLUMN: Self = Self { width: 400, font: 15 };
+    pub(crate) const COLUMN: Self = Self { width: 400, font: 15, origin: &Origin::Measured };
 
     /// The distance of two lines of text.
     pub(crate) const fn line(self) -> i32 {
@@ -59,26 +59,25 @@ impl Sheet {
         lines.iter().map(|line| line.trim_end().to_owned()).collect()
     }
 
-    /// A chart of these rows that was drawn on this sheet. If they are predicted, it says so in further lines at its bottom.
-    pub(crate) fn labelled(self, svg: String, cells: &[Cell]) -> Result<String, ChartError> {
-        let Some(label) = Label::of(cells) else { return Ok(svg) };
-        let height = size(&svg).expect("a chart begins with its size").1 as i32;
-        let (_, elements) = svg.split_once("/>\n").expect("a chart has a background");
-        let margin = self.line() / 2;
-        // Bold letters are wider.
-        let lines = self.fold(&label.sentence(elements), self.width * 5 / 6);
-        let taller = height + lines.len() as i32 * self.line() + 2 * margin;
-        let frame = self.draw(taller, |canvas| canvas.title(&lines, (margin, height + margin)))?;
-        Ok(frame.trim_end_matches("</svg>\n").to_owned() + &reworded(elements))
+    /// The same sheet for figures of this origin.
+    pub(crate) const fn of(self, origin: &Origin) -> Sheet<'_> {
+        Sheet { width: self.width, font: self.font, origin }
     }
 
-    /// Draws an SVG of this height.
+    /// Draws an SVG of this height. That of a prediction says so in further lines at its bottom.
     pub(crate) fn draw(
         self,
         height: i32,
         draw: impl FnOnce(&Canvas<'_>) -> Result<(), Failure>,
     ) -> Result<String, ChartError> {
-        let svg = svg((self.width as u32, height as u32), |root| draw(&Canvas { root, sheet: self }))?;
+        // Bold letters are wider.
+        let label = self.fold(&self.origin.label().unwrap_or_default(), self.width * 5 / 6);
+        let margin = if label.is_empty() { 0 } else { self.line() / 2 };
+        let whole = height + label.len() as i32 * self.line() + 2 * margin;
+        let svg = svg((self.width as u32, whole as u32), |root| {
+            let canvas = Canvas { root, sheet: self.of(&Origin::Measured) };
+            draw(&canvas).and_then(|()| canvas.title(&label, (margin, height + margin)))
+        })?;
         // The background stays as it is, because it identifies a chart, also one of an earlier release.
         let (beginning, elements) = svg.split_at(svg.find("/>\n").map_or(0, |at| at + 3));
         let elements: String = elements.lines().filter(|line| *line != "</svg>").map(shortened).collect();
@@ -158,7 +157,8 @@ impl Look {
 /// An SVG that is being drawn.
 pub(crate) struct Canvas<'a> {
     root: DrawingArea<SVGBackend<'a>, Shift>,
-    pub(crate) sheet: Sheet,
+    /// For its measures.
+    pub(crate) sheet: Sheet<'static>,
 }
 
 impl Canvas<'_> {

@@ -11,6 +11,7 @@ use super::{
     sheet::{Look, Sheet},
 };
 use crate::format::numbers::count;
+use crate::format::origin::Origin;
 use crate::{Cell, Gossip, Quartet};
 
 /// The shares of nodes for which lines are drawn.
@@ -43,7 +44,7 @@ impl<'a> Spread<'a> {
 /// The chart of the first cell of the plan that compares sizes, as SVG; `None` if there is none. Only the first round is drawn,
 /// because the others would be drawn over it.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    chart(cells).draw(Sheet::PAGE)
+    chart(cells).draw(Sheet::PAGE.of(&Origin::of(cells)))
 }
 
 pub(super) fn chart(cells: &[Cell]) -> Chart {

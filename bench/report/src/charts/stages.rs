@@ -7,16 +7,17 @@ use super::{
 };
 use crate::format::{
     numbers::nanoseconds,
+    origin::Origin,
     tail::{Stages, Tail},
 };
 use crate::{Cell, analysis::causes::rounds};
 
 /// A bar for each cell and system in these rows, with the means over its rounds; `None` if no row has stages.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    draw_on(Sheet::PAGE, cells)
+    draw_on(Sheet::PAGE.of(&Origin::of(cells)), cells)
 }
 
-pub(super) fn draw_on(sheet: Sheet, cells: &[Cell]) -> Result<Option<String>, ChartError> {
+pub(super) fn draw_on(sheet: Sheet<'_>, cells: &[Cell]) -> Result<Option<String>, ChartError> {
     let groups = rounds(cells);
     let has_cells = groups.iter().any(|rounds| rounds[0].cell != groups[0][0].cell);
     let figure = |title: &str, stages: fn(Tail) -> Stages| {

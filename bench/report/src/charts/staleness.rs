@@ -12,6 +12,7 @@ use crate::analysis::{
     rows::{Row, rows},
 };
 use crate::format::numbers::percent;
+use crate::format::origin::Origin;
 use crate::{Cell, Freshness, Validity};
 
 /// Smaller shares are drawn as this one: a logarithmic scale has no zero.
@@ -30,7 +31,7 @@ const FRESH: [(f64, FreshShare); 6] = [
 
 /// The chart of all cells without faults whose reads may be stale, as SVG; `None` if there are none.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    chart(cells).draw(Sheet::PAGE)
+    chart(cells).draw(Sheet::PAGE.of(&Origin::of(cells)))
 }
 
 pub(super) fn chart(cells: &[Cell]) -> Chart {

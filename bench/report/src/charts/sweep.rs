@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{ChartError, axis::Axis, lines, plot::Chart, sheet::Sheet};
 use crate::analysis::{objective::Objective, ratios::Metric};
 use crate::format::numbers::{count, nanoseconds};
+use crate::format::origin::Origin;
 use crate::{Cell, Verdict};
 
 /// A parameter gets a logarithmic axis if its values are further apart than this factor.
@@ -13,7 +14,7 @@ const LINEAR_SPAN_MAX: f64 = 8.0;
 
 /// The chart of the first parameter with several numbers, as SVG; `None` if there is none.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    charts(cells).first().map_or(Ok(None), |(_, chart)| chart.draw(Sheet::PAGE))
+    charts(cells).first().map_or(Ok(None), |(_, chart)| chart.draw(Sheet::PAGE.of(&Origin::of(cells))))
 }
 
 /// The chart of each parameter with several numbers.

@@ -3,10 +3,11 @@
 use super::{ChartError, bars::Bars, sheet::Sheet};
 use crate::analysis::rows::{Row, rows};
 use crate::format::numbers::{count, nanoseconds};
+use crate::format::origin::Origin;
 use crate::{Campaign, Cell};
 
 /// The median throughput of each system in each cell.
-pub(crate) fn throughput(sheet: Sheet, cells: &[Cell]) -> Result<Option<String>, ChartError> {
+pub(crate) fn throughput(sheet: Sheet<'_>, cells: &[Cell]) -> Result<Option<String>, ChartError> {
     let bar = |row: &Row<'_>| {
         Some((format!("{}: {}", row.first.cell, row.first.system), vec![row.throughput_per_s?.median]))
     };
@@ -23,7 +24,8 @@ pub(crate) fn clock_errors(cells: &[Cell]) -> Result<Option<String>, ChartError>
     };
     let parts = ["actual error", "rest of the bound"];
     let bars = rows(cells).iter().filter_map(bar).collect();
-    Bars::new("p99 of the bound that clocks claim", &parts, bars, nanoseconds).draw(Sheet::PAGE)
+    Bars::new("p99 of the bound that clocks claim", &parts, bars, nanoseconds)
+        .draw(Sheet::PAGE.of(&Origin::of(cells)))
 }
 
 /// The faults that took effect in each campaign.

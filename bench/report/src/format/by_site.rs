@@ -1,12 +1,8 @@
 //! The figures of a row for each site of its clients.
-//!
-//! Like a [prediction](super::prediction), they travel as JSON in one entry of [`Cell::switches`]. In `--json` and in `cells.csv` they are `by_site`.
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Cell, Quantiles};
-
-pub(super) const BY_SITE: &str = "by_site";
+use crate::Quantiles;
 
 /// What the clients at one site experienced during the window.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,19 +41,4 @@ pub struct SiteLoss {
     pub client_ns: Option<u64>,
     /// The response times of the operations that were due in the last third of the loss; none if nothing was answered then.
     pub after_ns: Quantiles,
-}
-
-impl AtSite {
-    /// Gives the figures of all sites to a row.
-    pub fn store(sites: &[Self], cell: &mut Cell) {
-        if !sites.is_empty() {
-            let json = serde_json::to_string(sites).expect("names and numbers can be written as JSON");
-            cell.switches.insert(BY_SITE.to_owned(), json);
-        }
-    }
-
-    /// Those of a row; none if it has no sites, or a format before 8.
-    pub fn of(cell: &Cell) -> Vec<Self> {
-        cell.switches.get(BY_SITE).and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
-    }
 }

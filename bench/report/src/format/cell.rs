@@ -215,11 +215,6 @@ pub struct Cell {
 }
 
 impl Cell {
-    /// Whether its replicas lead in turn.
-    pub(crate) fn rotates_leader(&self) -> bool {
-        self.switches.get(ROTATING_ROLES.0).is_some_and(|roles| roles == ROTATING_ROLES.1)
-    }
-
     /// Operations without a result: refused, never sent or given up.
     pub const fn failed(&self) -> u64 {
         self.errors.saturating_add(self.unknown)
@@ -237,21 +232,6 @@ impl Cell {
     pub(crate) fn series(&self) -> Option<String> {
         let spacing = if self.load.ends_with(CONSTANT) { CONSTANT } else { "" };
         Some(self.place().without_rate()?.name("") + spacing)
-    }
-
-    pub(crate) fn knows_durability(&self) -> bool {
-        !self.switches.contains_key(UNKNOWN_DURABILITY.0)
-    }
-
-    /// Sets what a write survives; `None` if that is unknown.
-    #[doc(hidden)]
-    pub fn set_durability(&mut self, durability: Option<Durability>) {
-        let (name, value) = UNKNOWN_DURABILITY;
-        self.durability = durability.unwrap_or(Durability::Memory);
-        match durability {
-            Some(_) => self.switches.remove(name),
-            None => self.switches.insert(name.to_owned(), value.to_owned()),
-        };
     }
 
     /// Identifies this row within its run.

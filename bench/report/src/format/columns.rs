@@ -10,10 +10,8 @@ use std::io;
 
 use serde_json::{Map, Value};
 
-use crate::format::added::Added;
-use crate::format::by_site::{AtSite, BY_SITE};
+use crate::format::extras::Extras;
 use crate::format::metrics::{ADDED, FORMAT_1, LATER, Metric, Unit};
-use crate::format::prediction::Prediction;
 use crate::{Cell, Manifest};
 
 /// A column of release 1c894132, which is always 1.
@@ -214,14 +212,9 @@ fn read_row(record: &csv::StringRecord, columns: &[Option<Column>]) -> Result<Ce
         column.place(&mut json, value);
     }
     let no_cell = |reason| ColumnsError::Row { line, reason };
-    let added = Added::take(&mut json).map_err(no_cell)?;
-    let prediction = Prediction::of_fields(&json).map_err(no_cell)?;
-    let by_site = json.get(BY_SITE).and_then(Value::as_str).unwrap_or("[]");
-    let by_site: Vec<AtSite> = serde_json::from_str(by_site).map_err(no_cell)?;
+    let extras = Extras::take(&mut json).map_err(no_cell)?;
     let mut cell = serde_json::from_value(json.into()).map_err(no_cell)?;
-    added.store(&mut cell);
-    AtSite::store(&by_site, &mut cell);
-    prediction.inspect(|it| it.store(&mut cell));
+    extras.store(&mut cell);
     Ok(cell)
 }
 
@@ -291,10 +284,9 @@ mod tests {
         let (gossip, clock) = own_figures();
         let mut cell =
             Cell { gossip, clock, tail: Some(tail()), activity: Some(Activity::default()), ..cell() };
-        let server = Some(crate::format::added::Server { leader_changes: Some(0), ..Default::default() });
-        Added { server, ..Added::default() }.store(&mut cell);
-        Prediction::default().store(&mut cell);
-        AtSite::store(&[AtSite::default()], &mut cell);
+        let server = Some(crate::format::extras::Server { leader_changes: Some(0), ..Default::default() });
+        let (prediction, by_site) = (Some(Default::default()), vec![Default::default()]);
+        Extras { server, prediction, by_site, ..Extras::default() }.store(&mut cell);
         let mut json = cell.to_json();
         for other in ["switches", "faults"] {
             json.as_object_mut().unwrap().remove(other);

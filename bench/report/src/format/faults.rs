@@ -5,7 +5,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 pub use super::fault_effect::{FaultEffect, OUTAGE, OVERLOAD_KIND, TRANSFER_LEADER};
-use super::outage::Outage;
+use super::{extras::Extras, outage::Outage};
 use crate::{Cell, CellKey, Slice};
 
 /// One line of `faults.csv`.
@@ -114,7 +114,9 @@ pub(crate) fn attach(cells: &mut [Cell], contents: &[u8]) -> Result<(), csv::Err
     for (row, outage) in read_faults(contents)?.into_iter().zip(outages) {
         let key = row.key();
         if let Some(cell) = cells.iter_mut().find(|cell| cell.key() == key) {
-            Outage::store(cell, cell.faults.len(), outage?.client_ns);
+            let mut extras = Extras::of(cell);
+            extras.outages.push(outage?);
+            extras.store(cell);
             cell.faults.push(row.into_effect());
         }
     }
@@ -175,9 +177,12 @@ mod tests {
         let missed = FaultEffect { node: None, at_ns: None, until_ns: None, recovered_ns: None, ..fault() };
         let mut first = cell();
         first.faults = vec![FaultEffect { answered: Some(7), successor: Some(2), ..fault() }, missed];
-        Outage::store(&mut first, 0, Some(5));
+        Extras { outages: vec![Outage::new(None, Some(5))], ..Extras::default() }.store(&mut first);
         let mut csv = csv::Writer::from_writer(Vec::new());
-        FaultRow::of(&first).iter().zip(Outage::all(&first)).for_each(|row| csv.serialize(row).unwrap());
+        FaultRow::of(&first)
+            .iter()
+            .zip(Extras::of(&first).outages)
+            .for_each(|row| csv.serialize(row).unwrap());
         let mut cells = [crate::testing::cell_of("paxos", 1, 1.0), cell()];
         attach(&mut cells, &csv.into_inner().unwrap()).unwrap();
         assert!(cells[0].faults.is_empty());

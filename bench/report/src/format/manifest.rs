@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::origin::Origin;
 use crate::format::numbers::bytes;
 use crate::{Cell, Limits, Validity};
 
@@ -266,11 +267,11 @@ impl Summary {
 
     /// The summary in words: `10 measurements: 10 linearizable; 9 VALID, 1 SUSPECT (1 LATE_SEND)`.
     pub fn in_words(&self) -> String {
-        format!("{}; {}", self.verdicts_in_words(), self.validity_in_words())
+        format!("{}; {}", self.verdicts_in_words(&Origin::Measured), self.validity_in_words())
     }
 
-    pub(crate) fn verdicts_in_words(&self) -> String {
-        format!("{} measurements: {}", self.cells, words(&self.verdicts))
+    pub(crate) fn verdicts_in_words(&self, origin: &Origin) -> String {
+        format!("{} {}s: {}", self.cells, origin.noun(), words(&self.verdicts))
     }
 
     pub(crate) fn validity_in_words(&self) -> String {

@@ -5,10 +5,8 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use crate::format::{
-    added::{Added, is_counter},
-    by_site::AtSite,
     cell::{Cell, UNKNOWN_DURABILITY},
-    outage::Outage,
+    extras::Extras,
     prediction::Prediction,
 };
 
@@ -33,17 +31,13 @@ impl Cell {
     }
 }
 
-/// A cell with its added figures and its prediction beside its fields.
+/// A cell with its extras beside its fields.
 #[derive(Serialize, Deserialize)]
 struct Printed {
     #[serde(flatten)]
     cell: Cell,
     #[serde(flatten)]
-    added: Added,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    by_site: Vec<AtSite>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    outages: Vec<Outage>,
+    extras: Extras,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     predicted: bool,
     #[serde(flatten)]
@@ -52,32 +46,22 @@ struct Printed {
 
 impl Printed {
     fn of(cell: &Cell) -> Self {
-        let (added, prediction) = (Added::of(cell), Prediction::of(cell));
-        let mut printed = Self {
-            cell: cell.clone(),
-            added,
-            by_site: AtSite::of(cell),
-            outages: Outage::all(cell).collect(),
-            predicted: prediction.is_some(),
-            prediction,
-        };
-        printed.cell.switches = cell.plain_switches();
-        printed.cell.counters.retain(|key, _| is_counter(key));
-        printed
+        let (mut extras, mut cell) = (Extras::of(cell), cell.clone());
+        Extras::default().store(&mut cell);
+        Self { cell, predicted: extras.prediction.is_some(), prediction: extras.prediction.take(), extras }
     }
 }
 
 fn parsed<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Cell>, D::Error> {
-    let whole = |Printed { mut cell, added, by_site, outages, predicted, prediction }| {
-        added.store(&mut cell);
-        AtSite::store(&by_site, &mut cell);
-        for (fault, outage) in outages.into_iter().enumerate() {
-            Outage::store(&mut cell, fault, outage.client_ns);
+    let whole = |Printed { mut cell, extras, predicted, prediction }| {
+        if predicted && prediction.is_none() {
+            return Err(serde::de::Error::custom(
+                "a predicted row needs a valid cluster, use and bottleneck",
+            ));
         }
-        if predicted {
-            let invalid =
-                || serde::de::Error::custom("a predicted row needs a valid cluster, use and bottleneck");
-            prediction.ok_or_else(invalid)?.store(&mut cell);
+        // The JSON of a bare `Cell` has its extras within.
+        if predicted || extras != Extras::default() {
+            Extras { prediction: prediction.filter(|_| predicted), ..extras }.store(&mut cell);
         }
         Ok(cell)
     };

@@ -12,8 +12,8 @@ use hdrhistogram::Histogram;
 use qlab_statistics::histograms;
 
 use crate::format::{
-    added::Added,
     campaign::CAMPAIGNS,
+    extras::Extras,
     manifest::{FORMAT, Summary},
     quantiles::samples,
     run_dir::{
@@ -241,8 +241,8 @@ fn cell_problems(cell: &Cell) -> Vec<String> {
     let broken = broken.map(str::to_owned);
     let latencies = [
         ("response_ns", cell.response_ns),
-        ("read_ns", Added::of(cell).read_ns),
-        ("write_ns", Added::of(cell).write_ns),
+        ("read_ns", Extras::of(cell).read_ns),
+        ("write_ns", Extras::of(cell).write_ns),
         ("service_ns", cell.service_ns),
         ("lag_ns", cell.lag_ns),
         ("hand_off_ns", cell.hand_off_ns),

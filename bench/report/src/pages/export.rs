@@ -11,6 +11,7 @@ use crate::analysis::selection::Selection;
 use crate::charts::{self, catalogue, sheet::Sheet};
 use crate::format::{
     files,
+    origin::Origin,
     run_dir::{at, compressed, entries_of, file_name},
 };
 use crate::pages::page::PageError;
@@ -70,6 +71,7 @@ pub fn others(dir: &Path, written: &[PathBuf]) -> Vec<PathBuf> {
 
 fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
     let (cells, records) = (&selection.run.cells, selection.records()?);
+    let origin = &Origin::of(cells);
     let rows = joined::of(cells, &records.latencies);
     let text = joined::csv(&rows, cells, &records.latencies);
     let mut files = vec![File {
@@ -89,7 +91,7 @@ fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
         ("site-means", site_means),
     ];
     for (stem, layout) in
-        tables.into_iter().filter_map(|(stem, layout)| Some((stem, layout?.labelled(cells))))
+        tables.into_iter().filter_map(|(stem, layout)| Some((stem, layout?.labelled(origin))))
     {
         let text = format!("{MARKDOWN_BEGINNING}{}", markdown::table_of_text(&layout));
         files.push(File {
@@ -105,7 +107,7 @@ fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
         });
     }
     let mut taken = BTreeSet::new();
-    for chart in catalogue::draw(cells, &records, Sheet::COLUMN)? {
+    for chart in catalogue::draw(cells, &records, Sheet::COLUMN.of(origin))? {
         let stem = stem(&chart.name);
         let names = (1..)
             .map(|number| if number == 1 { format!("{stem}.svg") } else { format!("{stem}-{number}.svg") });

@@ -13,7 +13,7 @@ use crate::format::{
     cell::doubts,
     files,
     manifest::FLAGS,
-    prediction::Label,
+    origin::Origin,
     records::Records,
     run_dir::{self, at},
 };
@@ -25,7 +25,7 @@ use crate::tables::{
     server, sites, usage,
 };
 use crate::{
-    Cell, Machine, Run, RunError, Status,
+    Machine, Run, RunError, Status,
     charts::{ChartError, catalogue, sheet::Sheet},
 };
 
@@ -87,8 +87,8 @@ fn head(title: &str) -> String {
 
 fn title(run: &Run) -> String {
     let plan = &run.manifest.plan;
-    let Some(label) = Label::of(&run.cells) else { return subject(plan, run) };
-    format!("{}, {}", subject(plan.trim_end_matches(&label.plan_suffix()), run), label.words())
+    let origin @ Origin::Predicted(_) = Origin::of(&run.cells) else { return subject(plan, run) };
+    format!("{}, {}", subject(plan.trim_end_matches(&origin.plan_suffix()), run), origin.words())
 }
 
 /// The plan's name, or the systems if flags describe the cells.
@@ -112,7 +112,8 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         Escaped(&title(run)),
         Escaped(&answer::sentence(cells))
     );
-    let table = |layout: &Layout| table(layout, cells);
+    let origin = &Origin::of(cells);
+    let table = |layout: &Layout| table(layout, origin);
     let joined = joined::layout(&joined::of(cells, &records.latencies));
     for layout in [capacity::layout(cells), joined].iter().flatten() {
         text += &wide(&table(layout));
@@ -122,7 +123,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         ("Use", usage::layout(cells).iter().map(table).collect()),
         (
             "Effects of faults",
-            fault_table::table(cells).map(|it| with_meanings(&it, cells)).unwrap_or_default(),
+            fault_table::table(cells).map(|it| with_meanings(&it, origin)).unwrap_or_default(),
         ),
         ("What the members report", server::layout(cells).iter().map(table).collect()),
     ];
@@ -130,7 +131,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         Some((_, known)) => *known += &content,
         None => parts.push((heading, content)),
     };
-    catalogue::draw(cells, &records, Sheet::PAGE)?
+    catalogue::draw(cells, &records, Sheet::PAGE.of(origin))?
         .into_iter()
         .for_each(|chart| add(chart.heading, chart.svg));
     add(catalogue::STAGES, paragraph(&causes::sentences(&catalogue::explained(cells))));
@@ -138,11 +139,11 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         .iter()
         .map(RatioTable::layout)
         .for_each(|it| add(catalogue::RATIOS, table(&it)));
-    add("Counters of the protocols", own_counters(run).unwrap_or_default());
-    add("All rows", with_meanings(&figures::all(cells), cells));
+    add("Counters of the protocols", own_counters(run, origin).unwrap_or_default());
+    add("All rows", with_meanings(&figures::all(cells), origin));
     // An unfinished run of an earlier release has no manifest.
     if manifest.machine.cores > 0 {
-        let (heading, on) = match Label::of(cells) {
+        let (heading, on) = match origin.cluster() {
             Some(_) => ("How it was predicted", "was computed on"),
             None => ("How it was measured", "on"),
         };
@@ -177,8 +178,8 @@ fn paragraph(text: &str) -> String {
 }
 
 /// The tables of the counters that protocols declare, and their meanings.
-fn own_counters(run: &Run) -> Option<String> {
-    let tables: String = counters::layouts(&run.cells).iter().map(|it| table(it, &run.cells)).collect();
+fn own_counters(run: &Run, origin: &Origin) -> Option<String> {
+    let tables: String = counters::layouts(&run.cells).iter().map(|it| table(it, origin)).collect();
     let of_system = |(system, own): (&String, &BTreeMap<String, String>)| {
         own.iter()
             .map(|(name, meaning)| meaning_line(&format!("{name} of {system}"), meaning))
@@ -189,19 +190,22 @@ fn own_counters(run: &Run) -> Option<String> {
 }
 
 /// A table, and the meaning of each column on request.
-fn with_meanings(MetricTable { metrics, layout }: &MetricTable, cells: &[Cell]) -> String {
+fn with_meanings(MetricTable { metrics, layout }: &MetricTable, origin: &Origin) -> String {
     let meanings: String =
         metrics.iter().map(|metric| meaning_line(&on_one_line(metric.heading), metric.meaning)).collect();
-    format!("{}<details><summary>What the columns mean</summary>{meanings}</details>\n", table(layout, cells))
+    format!(
+        "{}<details><summary>What the columns mean</summary>{meanings}</details>\n",
+        table(layout, origin)
+    )
 }
 
 fn meaning_line(name: &str, meaning: &str) -> String {
     format!("<b>{}</b>: {}<br>", Escaped(name), Escaped(&meaning.replace('`', "")))
 }
 
-/// A layout of these rows as an HTML table.
-pub(crate) fn table(layout: &Layout, cells: &[Cell]) -> String {
-    let layout = layout.clone().labelled(cells);
+/// A layout as an HTML table.
+pub(crate) fn table(layout: &Layout, origin: &Origin) -> String {
+    let layout = layout.clone().labelled(origin);
     let headings: String =
         layout.headings.iter().map(|heading| format!("<th>{}", Escaped(&on_one_line(heading)))).collect();
     let entry = |entry: &Entry| {

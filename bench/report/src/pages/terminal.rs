@@ -10,11 +10,12 @@ use crate::tables::{
     table::render,
     usage,
 };
-use crate::{Cell, charts::load};
+use crate::{Cell, charts::load, format::origin::Origin};
 
 /// All tables, for a terminal of this width or for a pipe. A search for a capacity has dozens of rows: the page of the run shows them, and
 /// the terminal only those with an unexpected verdict.
 pub fn tables(cells: &[Cell], width: Option<u16>) -> String {
+    let origin = &Origin::of(cells);
     let is_listed = |cell: &&Cell| Objective::of(cell).is_none() || !cell.is_as_expected();
     let listed: Vec<Cell> = cells.iter().filter(is_listed).cloned().collect();
     let rows = (!listed.is_empty()).then(|| Layout::of(&listed));
@@ -25,7 +26,7 @@ pub fn tables(cells: &[Cell], width: Option<u16>) -> String {
     let tables =
         rows.into_iter().chain(counters::layouts(&listed)).chain(ratios).chain(answers.into_iter().flatten());
     let tables = tables.chain(usage::narrow(cells)).chain(sites::layouts(cells, true).into_iter().flatten());
-    let text: String = tables.map(|layout| render(&layout.labelled(cells), width) + "\n").collect();
+    let text: String = tables.map(|layout| render(&layout.labelled(origin), width) + "\n").collect();
     let notes = match notes(&listed, row_count, width) {
         none if none.is_empty() && listed.len() < cells.len() => paragraph(&verdicts_in_words(cells), width),
         notes => notes,
@@ -35,9 +36,11 @@ pub fn tables(cells: &[Cell], width: Option<u16>) -> String {
 
 /// One short row for each system instead; `None` unless the run has a saturating load and a common rate.
 pub fn brief(cells: &[Cell], terminal: Option<u16>) -> Option<String> {
+    let origin = &Origin::of(cells);
     let (layout, width) =
-        (side_by_side::layout(cells)?.labelled(cells), terminal.or(Some(side_by_side::COLUMNS)));
-    let used = usage::narrow(cells).into_iter().map(|it| format!("\n{}", render(&it.labelled(cells), width)));
+        (side_by_side::layout(cells)?.labelled(origin), terminal.or(Some(side_by_side::COLUMNS)));
+    let used =
+        usage::narrow(cells).into_iter().map(|it| format!("\n{}", render(&it.labelled(origin), width)));
     Some(
         render(&layout, width)
             + &String::from_iter(used)

@@ -5,7 +5,10 @@ use std::{fs, path::Path};
 use crate::format::{course::Course, run_dir::files_of};
 use crate::internal::*;
 use crate::tables::usage;
-use crate::testing::{cell, cell_of, fault_run, latencies, manifest, sample_run, searched, write_run};
+use crate::testing::{
+    cell, cell_of, fault_run, latencies, manifest, sample_run, searched, tail, write_run,
+    write_run_with_slices,
+};
 use crate::{Cell, Health, Output, Run, RunWriter, Status, book, charts, validate::validate_all};
 
 const LABEL: &str = "redicted on cluster lan";
@@ -22,8 +25,9 @@ fn predicted(mut cell: Cell, cluster: &str, share: f64) -> Cell {
         is_saturated: share > 0.9,
         sentence,
     });
-    Prediction { cluster: cluster.into(), replicas: (1..=7).map(replica).collect(), bottleneck }
-        .store(&mut cell);
+    let prediction =
+        Some(Prediction { cluster: cluster.into(), replicas: (1..=7).map(replica).collect(), bottleneck });
+    Extras { prediction, ..Extras::of(&cell) }.store(&mut cell);
     cell
 }
 
@@ -34,8 +38,8 @@ fn all_predicted(cells: Vec<Cell>, cluster: &str) -> Vec<Cell> {
 fn write(results: &Path) -> Run {
     let (cells, slices) = fault_run();
     let cells = all_predicted(cells, "lan");
-    let mut writer = RunWriter::create(results, manifest("faults"), "", &[], &[]).unwrap();
-    writer.note_prediction("lan");
+    let origin = Origin::Predicted("lan".into());
+    let mut writer = RunWriter::with_origin(&origin, results, manifest("faults"), "", &[], &[]).unwrap();
     cells.iter().for_each(|cell| writer.append(cell, &latencies(cell)).unwrap());
     writer.append_slices(&slices).unwrap();
     let course = Course { system: "raft".into(), cell: "faults".into(), round: 1, ..Course::default() };
@@ -52,7 +56,7 @@ fn write(results: &Path) -> Run {
 #[test]
 fn only_predicted_rows_have_four_more_keys_in_json() {
     let mut output = Output { run_dir: None, cells: vec![cell(), predicted(cell(), "lan", 0.5), cell()] };
-    Prediction::default().store(&mut output.cells[2]);
+    Extras { prediction: Some(Prediction::default()), ..Extras::default() }.store(&mut output.cells[2]);
     let mut json = serde_json::to_value(&output).unwrap();
     assert_eq!(serde_json::from_value::<Output>(json.clone()).unwrap(), output);
     let row = json["cells"][1].as_object_mut().unwrap();
@@ -122,6 +126,34 @@ fn every_file_table_and_chart_of_a_prediction_names_its_cluster() {
 }
 
 #[test]
+fn a_predicted_cell_keeps_its_name_in_every_output() {
+    // The names are equally long, so that texts are broken at the same places.
+    let [named, neutral] = ["measurement-a", "mxxxxxxxxxx-a"].map(|name| {
+        let root = tempfile::tempdir().unwrap();
+        let (mut cells, mut slices) = fault_run();
+        cells.iter_mut().for_each(|it| (it.cell, it.tail) = (name.into(), Some(tail())));
+        slices.iter_mut().for_each(|it| it.cell = name.into());
+        // The answers name a cell only for a reason.
+        cells[0].faults[0].at_ns = None;
+        let (results, readme) = (root.path().join("results"), root.path().join("README.md"));
+        let run =
+            Run::read(&write_run_with_slices(&results, "a", &all_predicted(cells, "lan"), &slices)).unwrap();
+        fs::write(&readme, "<!-- qlab:begin rows a -->\n<!-- qlab:end rows a -->\n").unwrap();
+        book::refresh(root.path(), book::Mode::Write, |_| String::new()).unwrap();
+        let mut files = export(&select(run.clone(), &[]).unwrap(), &root.path().join("out")).unwrap();
+        files.extend([readme, write_page(&run).unwrap()]);
+        let compared = within(&run, &run, None).unwrap();
+        let stored = [Stored { commit: String::new(), is_cut_off: false, run: run.clone() }];
+        let trend = Trend::of("a", &stored, false).text(None);
+        let texts = [tables(&run.cells, None), text(&compared, None), json(&compared).to_string(), trend];
+        let all = files.iter().map(|path| fs::read_to_string(path).unwrap()).chain(texts);
+        Vec::from_iter(all.map(|text| text.matches(name).count()))
+    });
+    assert_eq!(named, neutral);
+    assert!(named.iter().filter(|count| **count > 0).count() >= 10, "{named:?}");
+}
+
+#[test]
 fn the_book_shows_a_prediction_only_where_a_block_names_it() {
     let root = tempfile::tempdir().unwrap();
     let (results, readme) = (root.path().join("results"), root.path().join("README.md"));
@@ -168,7 +200,10 @@ fn a_comparison_pairs_the_rows_and_says_which_side_is_predicted() {
         let unpaired = if words == "measured" { 4 } else { 0 };
         assert_eq!(compared.figures.len() + unpaired, within(&after, &after, None).unwrap().figures.len());
         let json = json(&compared);
-        assert!(json["after"]["cluster"] == "lan" && json["before"]["predicted"] == (words != "measured"));
+        assert!(
+            json["origins"]["after"]["cluster"] == "lan"
+                && json["origins"]["before"]["predicted"] == (words != "measured")
+        );
         for text in [text(&compared, None), markdown(&compared), json.to_string()] {
             assert!(text.contains(&format!("Before: {words}; after: predicted on cluster lan")), "{text}");
             assert!(!text.contains("host machine"), "{text}");

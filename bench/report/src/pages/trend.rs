@@ -11,7 +11,7 @@ use crate::analysis::{
     rows::order,
     trend::{Courses, Key, Move, Point},
 };
-use crate::format::run_dir::at;
+use crate::format::{origin::Origin, run_dir::at};
 use crate::pages::page::{self, PageError};
 use crate::tables::{
     comparison::change,
@@ -20,7 +20,7 @@ use crate::tables::{
     table::render,
 };
 use crate::{
-    Cell, Run,
+    Run,
     charts::{
         COLOURS,
         axis::Axis,
@@ -134,7 +134,7 @@ impl<'a> Trend<'a> {
     pub fn text(&self, width: Option<u16>) -> String {
         let courses = self.shown();
         let table = |of_cell: &[Course<'_>]| {
-            format!("{}\n{}\n", of_cell[0].0.0, render(&self.layout(of_cell).labelled(self.cells()), width))
+            format!("{}\n{}\n", of_cell[0].0.0, render(&self.layout(of_cell).labelled(&self.origin()), width))
         };
         let key = format!(
             "The course has the medians of the last {SHOWN_RUNS_MAX} runs, from 0, with a gap where parameters changed. Changes are the \
@@ -225,11 +225,11 @@ impl<'a> Trend<'a> {
             let figures =
                 of_cell.iter().map(|((_, system, quantity), course)| self.figure(system, quantity, course));
             let key = "large and hollow: a change, or the end of a drift; large and filled: one beyond the floor's; a gap: other parameters";
-            let svg = Chart { figures: figures.collect(), key: key.to_owned() }.draw(Sheet::PAGE)?;
-            let svg = svg.map(|svg| Sheet::PAGE.labelled(svg, self.cells())).transpose()?;
+            let svg = Chart { figures: figures.collect(), key: key.to_owned() }
+                .draw(Sheet::PAGE.of(&self.origin()))?;
             text += &page::part(
                 &of_cell[0].0.0,
-                &(svg.unwrap_or_default() + &page::table(&self.layout(of_cell), self.cells())),
+                &(svg.unwrap_or_default() + &page::table(&self.layout(of_cell), &self.origin())),
             );
         }
         Ok(page::replace(path, &title, &text).map_err(at(path))?)
@@ -268,9 +268,9 @@ impl<'a> Trend<'a> {
         )
     }
 
-    /// The rows of the newest run. Predictions have a plan name for each cluster, so all runs have the label of these rows.
-    fn cells(&self) -> &[Cell] {
-        self.stored.last().map_or(&[], |stored| &stored.run.cells)
+    /// Predictions have a plan name for each cluster, so all runs have the origin of the newest.
+    fn origin(&self) -> Origin {
+        self.stored.last().map(|stored| Origin::of(&stored.run.cells)).unwrap_or_default()
     }
 
     fn ordered(&self) -> Vec<Course<'_>> {
@@ -311,8 +311,8 @@ fn line(points: &[&Point]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::ratios::FLOOR;
     use crate::testing::{cell_of, manifest};
+    use crate::{Cell, analysis::ratios::FLOOR};
 
     /// Runs of four rounds, each with its host machine, and the throughputs of the floor and of raft.
     fn stored(runs: &[(&str, f64, f64)]) -> Vec<Stored> {

@@ -11,11 +11,11 @@ use crate::analysis::{
     sites::Sited,
 };
 use crate::format::{
-    by_site::AtSite,
+    extras::Extras,
     faults::has_struck,
     numbers::{count, nanoseconds, or_absent},
+    origin::Origin,
     place::LOAD,
-    prediction::labelled,
 };
 use crate::tables::{layout::Entry, sites};
 use crate::{Cell, Validity, spread::Spread};
@@ -30,7 +30,8 @@ pub fn sentence(cells: &[Cell]) -> String {
         .or_else(|| of_faults(cells))
         .or_else(|| of_sites(cells))
         .or_else(|| of_loads(cells));
-    labelled(said.unwrap_or_else(|| verdicts_in_words(cells)) + "." + &sites::best_leaders(cells), cells)
+    Origin::of(cells)
+        .labelled(said.unwrap_or_else(|| verdicts_in_words(cells)) + "." + &sites::best_leaders(cells))
 }
 
 /// The `INVALID` rows in a sentence; `None` if there are none. The steps of a search may overload a system on purpose, and do not count.
@@ -51,7 +52,7 @@ fn of_verdicts(cells: &[Cell]) -> Option<String> {
     let Cell { system, cell, verdict, expected, .. } = unexpected.clone().max_by_key(|cell| cell.verdict)?;
     let others = match unexpected.count() {
         1 => String::new(),
-        count => format!("; {count} measurements have no verdict that holds"),
+        count => format!("; {count} {}s have no verdict that holds", Origin::of(cells).noun()),
     };
     let consequence =
         expected.map_or("so its figures are no result".to_owned(), |it| format!("but must be {}", it.name()));
@@ -93,7 +94,7 @@ fn of_faults(cells: &[Cell]) -> Option<String> {
     let outages = struck.flat_map(|cell| {
         let of_all = cell.faults.iter().map(|it| (it.unavailable_ns, it.kind.clone()));
         // One site may wait while the others are answered.
-        let losses = AtSite::of(cell).into_iter().flat_map(|site| site.losses);
+        let losses = Extras::of(cell).by_site.into_iter().flat_map(|site| site.losses);
         let of_sites = losses.map(|it| (it.unavailable_ns, format!("lose-site:{}", it.lost_site)));
         of_all.chain(of_sites).filter_map(move |(ns, kind)| Some((ns?, cell, kind)))
     });

@@ -8,13 +8,10 @@ use crate::analysis::{
 use crate::format::{
     metrics::{CAPACITY, CELL, CPU, DRAINED, Metric, OBSTACLE, OVERLOAD, P99, SYSTEM, VISIBLE_P99, headings},
     numbers::{ABSENT, count, nanoseconds, or_absent, ratio},
+    origin::Origin,
 };
 use crate::tables::layout::{Entry, Layout, number, word};
 use crate::{Cell, FaultEffect, Reason};
-
-/// Explains `sent late`.
-const HOST_LATE: &str = ". sent late: the host machine delayed the load generator too, so it cannot show whether the system keeps this \
-                         objective at higher rates (≥)";
 
 /// The columns in order. The cell and visibility appear only where they say something.
 const COLUMNS: [Metric; 9] = [CELL, SYSTEM, CAPACITY, P99, VISIBLE_P99, CPU, OBSTACLE, OVERLOAD, DRAINED];
@@ -31,6 +28,10 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     };
     let obstacles = capacities.iter().flat_map(|capacity| &capacity.searches).map(|search| search.obstacle);
     let is_host_late = obstacles.into_iter().any(|obstacle| obstacle == Some(Obstacle::HostMachine));
+    let late = format!(
+        ". sent late: the {} delayed the load generator too, so it cannot show whether the system keeps this objective at higher rates (≥)",
+        Origin::of(cells).hardware()
+    );
     let layout = Layout {
         headings: headings(COLUMNS.into_iter().filter(is_shown)),
         rows: capacities.iter().map(row).collect(),
@@ -40,7 +41,7 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
              was answered or given up. Load: {}{}",
             definition(&capacities),
             shared_parameters(cells),
-            if is_host_late { HOST_LATE } else { "" }
+            if is_host_late { &late } else { "" }
         ),
     };
     Some(layout.with_failures(capacities.iter().map(Capacity::failed)))

@@ -4,18 +4,14 @@ use serde_json::{Value, json};
 
 use crate::analysis::{
     comparison::{
-        Change, Comparison, Figure, PREDICTED, ROUNDS_MIN,
+        Change, Comparison, Figure, ROUNDS_MIN,
         shift::{Finding, Shift},
     },
     quantity::{Better, Nature},
     ratios::floor_of,
     rows::order,
 };
-use crate::format::{
-    metrics::CELL,
-    numbers::ratio,
-    prediction::{Label, reworded},
-};
+use crate::format::{metrics::CELL, numbers::ratio, origin::Origin};
 use crate::statistics::percent;
 use crate::tables::{
     layout::{Entry, Layout, number, word},
@@ -103,7 +99,10 @@ pub fn json(comparison: &Comparison) -> Value {
             "relative": it.relative.as_ref().map(|(_, relative)| shift(relative, it.quantity.better())),
         })
     };
-    let mut json = json!({
+    let origin = |it: &Origin| json!({ "predicted": it.cluster().is_some(), "cluster": it.cluster() });
+    let [before, after] = comparison.scope().origins.each_ref().map(origin);
+    json!({
+        "origins": { "before": before, "after": after },
         "answer": comparison.answer(),
         "worse": comparison.count(Change::Worse),
         "better": comparison.count(Change::Better),
@@ -111,13 +110,7 @@ pub fn json(comparison: &Comparison) -> Value {
         "not_compared": comparison.left_out,
         "not_tested": comparison.gaps(),
         "figures": Vec::from_iter(comparison.figures.iter().map(figure)),
-    });
-    if comparison.origins().is_some() {
-        for (side, cluster) in ["before", "after"].into_iter().zip(comparison.clusters()) {
-            json[side] = json!({ "predicted": cluster.is_some(), "cluster": cluster });
-        }
-    }
-    json
+    })
 }
 
 impl Comparison {
@@ -129,20 +122,20 @@ impl Comparison {
     /// The result in one sentence.
     pub fn answer(&self) -> String {
         let result = self.result();
-        self.origins().map(|origins| format!("{} {origins}.", reworded(&result))).unwrap_or(result)
+        self.origins().map(|origins| format!("{result} {origins}.")).unwrap_or(result)
     }
 
-    /// The cluster of each run; `None` for a measured run.
-    fn clusters(&self) -> [Option<&str>; 2] {
-        PREDICTED.map(|words| self.controls.iter().find_map(|control| control.strip_prefix(words)))
+    /// What the systems ran on, which may have changed instead of them.
+    fn hardware(&self) -> &'static str {
+        let [before, after] = &self.scope().origins;
+        if *before == Origin::Measured { after.hardware() } else { before.hardware() }
     }
 
     /// Which run is predicted, in words; `None` if both were measured.
     fn origins(&self) -> Option<String> {
-        let clusters = Some(self.clusters()).filter(|clusters| *clusters != [None; 2])?;
-        let [before, after] =
-            clusters.map(|it| it.map_or("measured".to_owned(), |it| Label::new(it).words()));
-        Some(format!("Before: {before}; after: {after}"))
+        let [before, after] = &self.scope().origins;
+        before.cluster().or(after.cluster())?;
+        Some(format!("Before: {}; after: {}", before.words(), after.words()))
     }
 
     /// The same as the caption of a table; empty if both were measured.
@@ -174,7 +167,7 @@ impl Comparison {
         let unexplained =
             Vec::from_iter(self.figures.iter().filter(|it| it.is_unexplained).map(|it| (it, &it.absolute)));
         let of_systems = if own.iter().any(|(it, _)| it.relative.is_none()) {
-            format!("independently of the host machine, {}", tally(own))
+            format!("independently of the {}, {}", self.hardware(), tally(own))
         } else if !own.is_empty() {
             format!("relative to their bases, {}", tally(own))
         } else if absolute.is_empty() && unexplained.is_empty() {
@@ -182,7 +175,7 @@ impl Comparison {
         } else if self.has_bases() {
             "none is shown to have changed relative to its base".to_owned()
         } else {
-            "the host machine may be the cause".to_owned()
+            format!("the {} may be the cause", self.hardware())
         };
         // Without any floor, the first part has already named the times.
         let is_named = !self.has_bases() && unexplained.iter().all(|(it, _)| it.quantity.is_tested());
@@ -278,6 +271,7 @@ impl Comparison {
 
     /// What the reader must know besides the table.
     fn notes(&self) -> Vec<String> {
+        let hardware = self.hardware();
         let of_floor = || self.times().filter(|it| it.is_of_floor() && it.quantity.nature() == Nature::Speed);
         let lacks_floor = !self.has_bases()
             || self.times().any(|figure| {
@@ -285,39 +279,40 @@ impl Comparison {
                     && figure.relative.is_none()
                     && figure.quantity.nature() == Nature::Speed
             });
-        let without_floor = "Without a floor beside a system in both runs, a change of its times may be that of the host machine.";
+        let without_floor = format!(
+            "Without a floor beside a system in both runs, a change of its times may be that of the {hardware}."
+        );
         let on_floor = if !self.has_bases() {
             None
         } else if of_floor().any(|figure| figure.absolute.finding.change() != Change::None) {
-            Some(
-                "The floor moved as well: either the host machine or the code that all systems share has changed.",
-            )
+            Some(format!(
+                "The floor moved as well: either the {hardware} or the code that all systems share has changed."
+            ))
         } else if of_floor().any(|figure| figure.absolute.value.abs() > figure.threshold) {
-            Some(
-                "The floor may have moved as well, by the host machine or by the code that all systems share.",
-            )
+            Some(format!(
+                "The floor may have moved as well, by the {hardware} or by the code that all systems share."
+            ))
         } else {
             None
         };
         let is_batched = |it: &Figure| {
             it.quantity.nature() == Nature::Cost && !it.is_exact && it.absolute.finding != Finding::NoChange
         };
-        let on_counts = "Where operations share messages and syncs, their counts follow the speed of the host machine. Those of closed:1 do not.";
+        let on_counts = format!(
+            "Where operations share messages and syncs, their counts follow the speed of the {hardware}. Those of closed:1 do not."
+        );
         let titled = |title: &str, lines: &[String]| {
             (!lines.is_empty()).then(|| format!("{title}: {}.", lines.join("; ")))
         };
-        let mut controls = self.controls.clone();
-        controls.retain(|control| !PREDICTED.iter().any(|words| control.starts_with(words)));
         let notes = [
-            on_floor.map(String::from),
-            lacks_floor.then(|| without_floor.to_owned()),
-            titled("Conditions of the second run", &controls),
-            self.figures.iter().any(is_batched).then(|| on_counts.to_owned()),
+            on_floor,
+            lacks_floor.then_some(without_floor),
+            titled("Conditions of the second run", &self.scope().conditions),
+            self.figures.iter().any(is_batched).then_some(on_counts),
             titled("Thresholds", &self.noise),
             titled("Not compared", &self.left_out),
         ];
-        let is_predicted = self.origins().is_some();
-        notes.into_iter().flatten().map(|note| if is_predicted { reworded(&note) } else { note }).collect()
+        notes.into_iter().flatten().collect()
     }
 }
 

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use crate::Cell;
 use crate::analysis::rows::{Row, rows};
 use crate::format::{
-    added::is_counter,
     metrics::{CELL, SYSTEM, headings},
     numbers::{count, nanoseconds, or_absent, percent},
 };
@@ -16,7 +15,7 @@ use crate::tables::layout::{Entry, Layout, number, word};
 /// A table for each system whose rows have counters.
 pub fn layouts(cells: &[Cell]) -> Vec<Layout> {
     let rows = rows(cells);
-    let counted = cells.iter().filter(|cell| cell.counters.keys().any(|key| is_counter(key)));
+    let counted = cells.iter().filter(|cell| cell.own_counters().next().is_some());
     let systems: BTreeSet<&str> = counted.map(|cell| &cell.system[..]).collect();
     let of = |system| layout(&rows.iter().filter(|row| row.first.system == system).collect::<Vec<_>>());
     systems.into_iter().map(of).collect()
@@ -24,8 +23,7 @@ pub fn layouts(cells: &[Cell]) -> Vec<Layout> {
 
 fn layout(rows: &[&Row<'_>]) -> Layout {
     let cells = rows.iter().flat_map(|row| &row.cells);
-    let names: BTreeSet<&String> =
-        cells.flat_map(|cell| cell.counters.keys()).filter(|key| is_counter(key)).collect();
+    let names: BTreeSet<&String> = cells.flat_map(|cell| cell.own_counters()).map(|(name, _)| name).collect();
     let columns: Vec<Column<'_>> = names.iter().map(|name| Column::of(name, &names)).collect();
     let entries = |row: &&Row<'_>| {
         let labels = [word(&row.first.cell), word(&row.first.system)];

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::analysis::objective::Objective;
 use crate::format::{
+    extras::Extras,
     metrics::{
         CAUGHT_UP, CELL, CLIENT_PART, DEGRADED, FAULT, MEANWHILE, Metric, P99_BEFORE, P99_MEANWHILE,
         PROTOCOL_PART, RECOVERED, STRUCK_AT, SYSTEM, UNAVAILABLE, VICTIM,
@@ -39,8 +40,11 @@ pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
     let of_repeats =
         if repeats == 1 { String::new() } else { format!(", median and min–max of {repeats} repeats") };
     let mut metrics = vec![CELL, SYSTEM, FAULT, STRUCK_AT, VICTIM, UNAVAILABLE];
-    let is_divided =
-        faults.values().flatten().flat_map(|(_, row)| Outage::all(row)).any(|it| it.client_ns.is_some());
+    let is_divided = faults
+        .values()
+        .flatten()
+        .flat_map(|(_, row)| Extras::of(row).outages)
+        .any(|it| it.client_ns.is_some());
     metrics.extend([PROTOCOL_PART, CLIENT_PART].into_iter().filter(|_| is_divided));
     metrics.extend([DEGRADED, RECOVERED]);
     let parts = if is_divided {
@@ -78,7 +82,12 @@ fn entries((cell, system, place): Key<'_>, repeats: &[Repeat<'_>], metrics: &[Me
     let nodes: Vec<String> = repeats.iter().map(|(fault, _)| replica(fault)).collect();
     let unrecovered = if repeats.iter().any(|(fault, _)| fault.can_recover()) { "not" } else { ABSENT };
     let part = |of: fn(Outage) -> Option<u64>| {
-        spread(repeats, |(_, row)| of(Outage::of(row, place)).map(|ns| ns as f64), nanoseconds, ABSENT)
+        spread(
+            repeats,
+            |(_, row)| of(Extras::of(row).outages[place]).map(|ns| ns as f64),
+            nanoseconds,
+            ABSENT,
+        )
     };
     let all = [
         (CELL, word(cell)),

@@ -14,7 +14,6 @@ use crate::format::{
     metrics::{self, Metric},
     numbers::{count, nanoseconds, or_absent},
     place::{LOAD, SEARCH_PREFIX},
-    prediction::Prediction,
     quantiles::samples,
 };
 use crate::tables::{
@@ -123,9 +122,7 @@ fn caption(all: &[Joined<'_>]) -> String {
         Some(rounds),
         Some(Vec::from_iter(parameters.into_iter().flatten()).join(", ")).filter(|text| !text.is_empty()),
         firsts().any(Cell::is_closed_loop).then(|| closed.to_owned()),
-        all.iter()
-            .any(|it| it.row.validity == Validity::Suspect)
-            .then(|| "?: a measurement is suspect".to_owned()),
+        all.iter().any(|it| it.row.validity == Validity::Suspect).then(|| "?: a round is suspect".to_owned()),
     ];
     Vec::from_iter(parts.into_iter().flatten()).join("; ") + "."
 }
@@ -209,7 +206,8 @@ impl Joined<'_> {
         let varied = varied.iter().map(|key| {
             (heading(format!("varied.{key}")), place.varied.get(key).map(|it| text(it)).unwrap_or_default())
         });
-        let predicted = Prediction::of(first)
+        let predicted = first
+            .prediction()
             .map(|it| [("predicted", true.to_string()), ("cluster", text(&it.cluster))].map(named));
         names
             .into_iter()

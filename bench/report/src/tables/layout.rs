@@ -1,9 +1,8 @@
 //! Table rows as text, shared by terminal, Markdown and page: the same headings, the same numbers.
 
-use crate::Cell;
 use crate::format::metrics::FAILED;
 use crate::format::numbers::count;
-use crate::format::prediction::{Label, reworded};
+use crate::format::origin::Origin;
 
 /// A table as text: headings, entries, and the parameters that all rows share.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,13 +27,9 @@ pub struct Entry {
 }
 
 impl Layout {
-    /// The same table of these rows. If they are predicted, its caption begins with that.
-    pub(crate) fn labelled(mut self, cells: &[Cell]) -> Self {
-        if let Some(label) = Label::of(cells) {
-            let label = label.sentence(&(self.headings.join(" ") + &self.caption));
-            self.caption = format!("{label} {}", reworded(&self.caption)).trim_end().to_owned();
-        }
-        self
+    /// The same table. If its rows are predicted, its caption begins with that.
+    pub(crate) fn labelled(self, origin: &Origin) -> Self {
+        Self { caption: origin.labelled(self.caption), ..self }
     }
 
     /// The same table with the main value of each entry alone.
@@ -51,7 +46,7 @@ impl Layout {
             self.rows.iter_mut().zip(counts).for_each(|(row, failed)| row.push(number(count(failed as f64))));
             let separator = if self.caption.is_empty() { "" } else { "; " };
             self.caption = format!(
-                "{}{separator}{}: operations that were refused, never sent or given up, in all measurements of the row",
+                "{}{separator}{}: operations that were refused, never sent or given up, in all rounds of the row",
                 self.caption.trim_end_matches('.'),
                 FAILED.heading
             );

@@ -26,7 +26,7 @@ pub(crate) fn layout(cells: &[Cell]) -> Layout {
     };
     let (rows, failed): (Vec<_>, Vec<u64>) = capacities(cells).iter().filter_map(row).unzip();
     let caption = "Clients offer 1.5 times the capacity that the first round found, for two seconds. overload: the throughput meanwhile, \
-                   relative to that capacity. One measurement.";
+                   relative to that capacity. One round.";
     let metrics = vec![SYSTEM, FIRST_CAPACITY, MEANWHILE, OVERLOAD, DRAINED];
     MetricTable::new(metrics, rows, caption.to_owned(), failed.into_iter()).layout
 }

@@ -196,7 +196,7 @@ fn caption<'a>(ratios: impl Iterator<Item = &'a Ratio> + Clone, rounds: usize) -
     } else {
         "Median and min–max of the ratios of each round."
     };
-    let doubts = known().any(|ratio| !ratio.usable).then_some("A question mark: a measurement is suspect.");
+    let doubts = known().any(|ratio| !ratio.usable).then_some("A question mark: a round is suspect.");
     let gaps = known().any(|ratio| ratio.pairs < rounds).then_some(
         "In parentheses: only these rounds have both figures; fewer than six give a median and min–max.",
     );

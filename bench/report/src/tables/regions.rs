@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::Cell;
 use crate::analysis::rows::{Row, rows};
 use crate::format::{
-    by_site::AtSite,
+    extras::Extras,
     metrics::{CLIENT_SITE, EXPECTED_P50, LEADER_SITE, P50, P99, SYSTEM},
     numbers::{nanoseconds, or_absent},
 };
@@ -17,7 +17,7 @@ pub(crate) fn by_site(cells: &[Cell]) -> BTreeMap<&str, Vec<Row<'_>>> {
     let mut sites: BTreeMap<&str, Vec<Row<'_>>> = BTreeMap::new();
     for row in rows(cells) {
         if let Some(site) = row.first.switches.get(CLIENT_SITE.id)
-            && AtSite::of(row.first).len() <= 1
+            && Extras::of(row.first).by_site.len() <= 1
         {
             sites.entry(site).or_default().push(row);
         }

@@ -6,7 +6,7 @@ use crate::analysis::{
     rows::{Row, rows},
 };
 use crate::format::{
-    added::{Added, Server},
+    extras::{Extras, Server},
     metrics::{
         CELL, COMMIT_MEAN, COMMIT_P99, LEADER_CHANGES, OPERATIONS, SERVER_CORES, SYNC_MEAN, SYNC_P99,
         SYNCING_SHARE, headings,
@@ -28,7 +28,7 @@ pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
     let first_failed = |it: &Capacity<'_>| it.first_failed()?.offered_per_s;
     let limit_per_s =
         capacities(cells).iter().filter_map(first_failed).reduce(f64::max).unwrap_or(f64::INFINITY);
-    let with_figures = cells.iter().filter(|cell| Added::of(cell).server.is_some());
+    let with_figures = cells.iter().filter(|cell| Extras::of(cell).server.is_some());
     let by_rate = |cell: &Cell| match Objective::of(cell) {
         Some(_) if cell.fault_schedule.is_some() => None,
         Some(_) => Some(Cell { cell: format!("{}/{}", cell.series()?, cell.load), ..cell.clone() }),
@@ -44,7 +44,7 @@ pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
         .or(rows.first())?;
     let entries = |row: &Row<'_>| {
         let time = |of: fn(Server) -> Option<u64>| number(or_absent(median(row, of), nanoseconds));
-        let changes: u64 = row.cells.iter().filter_map(|cell| Added::of(cell).server?.leader_changes).sum();
+        let changes: u64 = row.cells.iter().filter_map(|cell| Extras::of(cell).server?.leader_changes).sum();
         vec![
             word(format!("{}{}", row.first.cell, doubt(row))),
             number(or_absent(row.throughput_per_s.map(|spread| spread.median), count)),
@@ -121,12 +121,12 @@ fn doubt(row: &Row<'_>) -> &'static str {
 }
 
 fn median(row: &Row<'_>, of: fn(Server) -> Option<u64>) -> Option<f64> {
-    Some(row.spread(|cell| Some(of(Added::of(cell).server?)? as f64))?.median)
+    Some(row.spread(|cell| Some(of(Extras::of(cell).server?)? as f64))?.median)
 }
 
 /// A time relative to the window. A rate that was confirmed has windows of two lengths.
 fn share(row: &Row<'_>, of: fn(Server) -> Option<u64>) -> Option<f64> {
-    let share = |cell: &Cell| Some(of(Added::of(cell).server?)? as f64 / (1e6 * cell.measure_ms as f64));
+    let share = |cell: &Cell| Some(of(Extras::of(cell).server?)? as f64 / (1e6 * cell.measure_ms as f64));
     Some(row.spread(share)?.median)
 }
 
@@ -146,7 +146,7 @@ mod tests {
             let [sync_p99_ns, commit_p99_ns, syncing_ns, cpu_ns] =
                 [sync_p99_ms, commit_p99_ms, syncing_ms, 1500].map(|ms| Some(ms * 1_000_000));
             let server = Some(Server { sync_p99_ns, commit_p99_ns, syncing_ns, cpu_ns, ..Server::default() });
-            Added { server, ..Added::default() }.store(&mut cell);
+            Extras { server, ..Extras::default() }.store(&mut cell);
             layout(&[cell, cell_of("raft", 1, 900.0)]).unwrap().caption
         };
         assert!(
@@ -172,7 +172,7 @@ mod tests {
             let mut cell = Cell { measure_ms, ..searched(1_000.0, 1) };
             let half = Some(measure_ms * 500_000);
             let server = Some(Server { syncing_ns: half, cpu_ns: half, ..Server::default() });
-            Added { server, ..Added::default() }.store(&mut cell);
+            Extras { server, ..Extras::default() }.store(&mut cell);
             cell
         });
         let row = layout(&cells).unwrap().rows.remove(0);
@@ -183,7 +183,7 @@ mod tests {
     fn a_search_is_read_at_the_first_rate_that_failed() {
         let mut cells = [searched(1_000.0, 1), searched(2_000.0, 90), searched(8_000.0, 900)];
         for cell in &mut cells {
-            Added { server: Some(Server { cpu_ns: Some(1), ..Server::default() }), ..Added::default() }
+            Extras { server: Some(Server { cpu_ns: Some(1), ..Server::default() }), ..Extras::default() }
                 .store(cell);
         }
         let caption = layout(&cells).unwrap().caption;

@@ -179,7 +179,7 @@ mod tests {
     use super::*;
     use crate::format::columns::{CellsWriter, read_cells};
     use crate::testing::{cell_of, switch_names};
-    use crate::{Output, Quantiles};
+    use crate::{Output, Quantiles, format::extras::Extras};
 
     /// Nine of ten operations come from the first site.
     fn led_from(leader: &str, [first_ms, second_ms]: [u64; 2]) -> Cell {
@@ -191,7 +191,8 @@ mod tests {
         };
         let mut cell =
             Cell { cell: leader.into(), leader_site: Some(leader.into()), ..cell_of("raft", 1, 250.0) };
-        AtSite::store(&[("a", 900, first_ms), ("b", 100, second_ms)].map(site), &mut cell);
+        let by_site = [("a", 900, first_ms), ("b", 100, second_ms)].map(site).into();
+        Extras { by_site, ..Extras::default() }.store(&mut cell);
         cell
     }
 
@@ -214,7 +215,7 @@ mod tests {
     fn figures_by_site_survive_both_formats_and_are_no_switch() {
         let (cell, mut csv) = (led_from("a", [1, 2]), Vec::new());
         CellsWriter::new(&mut csv, &[], &switch_names()).unwrap().write(&cell).unwrap();
-        assert_eq!(AtSite::of(&read_cells(&csv[..]).unwrap()[0]), AtSite::of(&cell));
+        assert_eq!(Extras::of(&read_cells(&csv[..]).unwrap()[0]), Extras::of(&cell));
         let output = Output { run_dir: None, cells: vec![cell] };
         let json = serde_json::to_value(&output).unwrap();
         assert!(

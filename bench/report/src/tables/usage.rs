@@ -53,7 +53,7 @@ fn take_last<T: Clone>(row: &mut Vec<T>, names: usize) -> Vec<T> {
 }
 
 fn table(cells: &[Cell], listed_max: usize) -> Option<Layout> {
-    Prediction::of(cells.first()?)?;
+    cells.first()?.prediction()?;
     let fixed = rows(cells).into_iter().filter(|row| Objective::of(row.first).is_none());
     let mut all = Vec::from_iter(fixed.filter_map(Usage::of_row));
     all.extend(capacities(cells).iter().filter_map(Usage::of_capacity));
@@ -77,7 +77,7 @@ struct Usage {
 
 impl Usage {
     fn of(cell: &Cell) -> Option<Self> {
-        let Prediction { replicas, bottleneck, .. } = Prediction::of(cell)?;
+        let Prediction { replicas, bottleneck, .. } = cell.prediction()?;
         let (is_saturated, sentence) =
             bottleneck.map_or((false, ABSENT.to_owned()), |it| (it.is_saturated, it.sentence));
         Some(Self { cell: cell.cell.clone(), system: cell.system.clone(), replicas, is_saturated, sentence })

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use indicatif::ProgressBar;
 use qlab_loadgen::run::Spec;
-use qlab_report::internal::Prediction;
+use qlab_report::internal::Extras;
 use qlab_report::study::{FORMAT, Findings};
 use qlab_report::{Cell, Reason, Study, Verdict, utc};
 
@@ -194,7 +194,7 @@ impl Bench<'_> {
         for (side, model) in [None, Some(&model)].into_iter().enumerate() {
             let cell = self.row(case, point, round, model)?;
             compared.throughput_per_s.0[side].extend(cell.throughput_per_s);
-            match Prediction::of(&cell) {
+            match Extras::of(&cell).prediction {
                 Some(it) => {
                     compared.bottleneck = serde_json::to_value(
                         it.bottleneck.filter(|it| it.is_saturated).map(|it| it.resource),

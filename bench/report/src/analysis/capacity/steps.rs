@@ -4,19 +4,11 @@ use std::ptr;
 
 use super::capacities;
 use crate::Cell;
-use crate::format::{
-    manifest::Summary,
-    prediction::{Label, reworded},
-};
+use crate::format::{manifest::Summary, origin::Origin};
 
 /// The verdicts and the validity of these rows in words. A step beyond the capacity that its round found is meant to fail, so its
 /// doubts are not counted. Its verdict is.
 pub fn verdicts_in_words(cells: &[Cell]) -> String {
-    let words = of_measurements(cells);
-    if Label::of(cells).is_some() { reworded(&words) } else { words }
-}
-
-fn of_measurements(cells: &[Cell]) -> String {
     let capacities = capacities(cells);
     let beyond: Vec<&Cell> = capacities
         .iter()
@@ -26,12 +18,12 @@ fn of_measurements(cells: &[Cell]) -> String {
     let others: Vec<Cell> =
         cells.iter().filter(|cell| !beyond.iter().any(|step| ptr::eq(*step, *cell))).cloned().collect();
     let all = Summary::of(cells);
+    let verdicts = all.verdicts_in_words(&Origin::of(cells));
     if beyond.is_empty() || others.is_empty() {
-        return all.in_words();
+        return format!("{verdicts}; {}", all.validity_in_words());
     }
     format!(
-        "{}; {} above the capacity; the others: {}",
-        all.verdicts_in_words(),
+        "{verdicts}; {} above the capacity; the others: {}",
         beyond.len(),
         Summary::of(&others).validity_in_words()
     )

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Measured, Quantity, ROUNDS_MIN};
+use super::{Measured, Quantity, ROUNDS_MIN, omission::Omission};
 use crate::Cell;
 use crate::analysis::{
     bases::with_setting,
@@ -51,21 +51,19 @@ pub(super) fn base<'a>(
 }
 
 /// Why the runs have not both measured this system in this cell with the same parameters; `None` if they have.
-pub(super) fn difference(side: Side<'_>, runs: [&Measured<'_>; 2]) -> Option<String> {
+pub(super) fn difference(side: Side<'_>, runs: [&Measured<'_>; 2]) -> Option<Omission> {
     match runs.map(|run| run.rounds_of(side).next()) {
         [Some(before), Some(after)] => changed_parameter(before, after),
-        [before, _] => {
-            Some(format!("only the {} run has it", if before.is_some() { "first" } else { "second" }))
-        }
+        [before, _] => Some(Omission::OnlyIn { run: usize::from(before.is_none()) }),
     }
 }
 
-pub(super) fn changed_parameter(before: &Cell, after: &Cell) -> Option<String> {
+pub(super) fn changed_parameter(before: &Cell, after: &Cell) -> Option<Omission> {
     let differ = |((_, before), (_, after)): &((&str, Value), (&str, Value))| {
         before != after && ![before, after].contains(&&Value::from(UNKNOWN_DURABILITY.1))
     };
     let ((name, before), (_, after)) = parameters(before).into_iter().zip(parameters(after)).find(differ)?;
-    Some(format!("{name} changed from {before} to {after}"))
+    Some(Omission::Parameter { name, before: before.to_string(), after: after.to_string() })
 }
 
 /// The names and values of the row's parameters. One that is unknown is taken to be unchanged.
@@ -103,8 +101,9 @@ mod tests {
         after.set_durability(None);
         assert_eq!(changed_parameter(&before, &after), None);
         after.set_durability(Some(Durability::Memory));
-        assert!(
-            changed_parameter(&before, &after).is_some_and(|reason| reason.starts_with("durability changed"))
-        );
+        assert!(matches!(
+            changed_parameter(&before, &after),
+            Some(Omission::Parameter { name: "durability", .. })
+        ));
     }
 }

@@ -1,8 +1,9 @@
 //! What a comparison should have tested and did not. With any such gap, it does not say that nothing is worse.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::{Figure, Measured, ROUNDS_MIN, base::difference, by_reason, name, side};
+use super::omission::{Omission, Omissions};
+use super::{Figure, Measured, ROUNDS_MIN, base::difference, side};
 use crate::analysis::{
     quantity::Nature,
     ratios::{Side, floor_of},
@@ -21,13 +22,13 @@ pub(super) fn flaw(cell: &Cell) -> Option<&'static str> {
     }
 }
 
-/// The gaps in words, each with its rows. A row that only one plan has is none, unless the second run has no result for it.
-pub(super) fn all(runs: [&Measured<'_>; 2], figures: &[Figure]) -> Vec<String> {
-    let mut gaps = BTreeMap::<String, Vec<String>>::new();
+/// The gaps, each with its rows. A row that only one plan has is none, unless the second run has no result for it.
+pub(super) fn all(runs: [&Measured<'_>; 2], figures: &[Figure]) -> Omissions {
+    let mut gaps = Omissions::default();
     let is_control = |cell: &Cell| !cell.verdict.holds() && cell.is_as_expected();
     for side in runs[1].firsts().into_iter().map(side).filter(|it| !runs[1].rounds_of(*it).all(is_control)) {
         if let Some(gap) = lost_rounds(side, runs).or_else(|| untested(side, runs, figures)) {
-            gaps.entry(gap).or_default().push(name(side));
+            gaps.add(gap, side);
         }
     }
     // A table without a folder has no name, and no status.
@@ -35,25 +36,28 @@ pub(super) fn all(runs: [&Measured<'_>; 2], figures: &[Figure]) -> Vec<String> {
         for side in
             runs[0].firsts().into_iter().map(side).filter(|it| runs[1].rounds_of(*it).next().is_none())
         {
-            gaps.entry("the second run ended early".to_owned()).or_default().push(name(side));
+            gaps.add(Omission::EndedEarly, side);
         }
     }
-    by_reason(gaps)
+    gaps
 }
 
 /// Leaving out the rounds that are no result would pass a system that fails in every second one.
-fn lost_rounds(side: Side<'_>, runs: [&Measured<'_>; 2]) -> Option<String> {
+fn lost_rounds(side: Side<'_>, runs: [&Measured<'_>; 2]) -> Option<Omission> {
     let [(lost_before, before), (lost, all)] =
         runs.map(|run| (run.rounds_of(side).filter_map(flaw).count(), run.rounds_of(side).count()));
     if lost == all {
         return Some(without_figures(side, runs));
     }
     let is_wrong = runs[1].rounds_of(side).any(|cell| !cell.verdict.holds());
-    (is_wrong || lost * before > lost_before * all)
-        .then(|| format!("the second run is {} in {lost} of {all} rounds", flaws(side, runs[1])))
+    (is_wrong || lost * before > lost_before * all).then(|| Omission::LostRounds {
+        flaws: flaws(side, runs[1]),
+        lost,
+        all,
+    })
 }
 
-fn untested(side: Side<'_>, runs: [&Measured<'_>; 2], figures: &[Figure]) -> Option<String> {
+fn untested(side: Side<'_>, runs: [&Measured<'_>; 2], figures: &[Figure]) -> Option<Omission> {
     let is_only_base = side.system == floor_of(side.system) && !runs[1].has_only_floors();
     if is_only_base || difference(side, runs).is_some() {
         return None;
@@ -63,34 +67,30 @@ fn untested(side: Side<'_>, runs: [&Measured<'_>; 2], figures: &[Figure]) -> Opt
     if own.peek().is_none() {
         Some(without_figures(side, runs))
     } else if runs.iter().any(|run| run.rounds_of(side).any(lacks_faults)) {
-        Some("the effects of faults are in faults.csv, so name the folders of both runs".to_owned())
+        Some(Omission::NoFileOfFaults)
     } else if !own.any(Figure::is_tested) {
-        Some(format!("a test needs {ROUNDS_MIN} rounds with a result in each run"))
+        Some(Omission::FewRounds)
     } else {
         lost_figures(side, runs)
     }
 }
 
 /// The figures that could decide, and that most rounds of the second run no longer have.
-fn lost_figures(side: Side<'_>, runs: [&Measured<'_>; 2]) -> Option<String> {
+fn lost_figures(side: Side<'_>, runs: [&Measured<'_>; 2]) -> Option<Omission> {
     let deciding = runs[0].quantities(side).into_iter().filter(|it| it.nature() <= Nature::Cost);
     let lost = deciding.filter(|quantity| {
         let [before, after] = runs.map(|run| run.values(side, quantity).iter().flatten().count());
         before >= ROUNDS_MIN && after < ROUNDS_MIN && 2 * after <= runs[1].rounds_of(side).count()
     });
-    let names = lost.map(|it| format!("\"{}\"", it.name())).reduce(|all, name| format!("{all}, {name}"))?;
-    Some(format!("the second run lacks {names}"))
+    Some(Vec::from_iter(lost)).filter(|lost| !lost.is_empty()).map(Omission::LostFigures)
 }
 
 /// Why a row that both runs have has no figures.
-pub(super) fn without_figures(side: Side<'_>, runs: [&Measured<'_>; 2]) -> String {
-    let is_lost = |(run, _): &(&Measured<'_>, &str)| run.rounds_of(side).all(|cell| flaw(cell).is_some());
-    match [(runs[1], "second"), (runs[0], "first")].into_iter().find(is_lost) {
-        Some((run, which)) => format!("every round of the {which} run is {}", flaws(side, run)),
-        None => "a run has no figure of it, or only a bound".to_owned(),
-    }
+pub(super) fn without_figures(side: Side<'_>, runs: [&Measured<'_>; 2]) -> Omission {
+    let lost = (0..2).rfind(|run| runs[*run].rounds_of(side).all(|cell| flaw(cell).is_some()));
+    lost.map_or(Omission::NoFigure, |run| Omission::NoResult { run, flaws: flaws(side, runs[run]) })
 }
 
-fn flaws(side: Side<'_>, run: &Measured<'_>) -> String {
-    Vec::from_iter(BTreeSet::from_iter(run.rounds_of(side).filter_map(flaw))).join(" or ")
+fn flaws(side: Side<'_>, run: &Measured<'_>) -> Vec<&'static str> {
+    Vec::from_iter(BTreeSet::from_iter(run.rounds_of(side).filter_map(flaw)))
 }

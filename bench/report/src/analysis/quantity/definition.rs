@@ -1,11 +1,11 @@
 //! What one line of the list states, and from what it reads its figure.
 
 use crate::format::{
-    added::Added,
     by_site::{AtSite, SiteLoss},
+    extras::Extras,
     faults::has_struck,
     metrics::Metric,
-    prediction::{Prediction, ReplicaUse},
+    prediction::ReplicaUse,
 };
 use crate::{Cell, FaultEffect, OUTAGE, Quantiles};
 
@@ -118,16 +118,13 @@ impl Nature {
 #[derive(Debug)]
 pub struct Round<'a> {
     pub(super) cell: &'a Cell,
-    pub(super) added: Added,
-    sites: Vec<AtSite>,
-    replicas: Vec<ReplicaUse>,
+    pub(super) extras: Extras,
 }
 
 impl<'a> Round<'a> {
     /// Unpacks a row.
     pub fn of(cell: &'a Cell) -> Self {
-        let replicas = Prediction::of(cell).map(|it| it.replicas).unwrap_or_default();
-        Self { cell, added: Added::of(cell), sites: AtSite::of(cell), replicas }
+        Self { cell, extras: Extras::of(cell) }
     }
 
     /// The operations without a result, and all operations; `None` if there were none at all.
@@ -173,22 +170,22 @@ impl<'a> Round<'a> {
     }
 
     pub(super) fn mean_of_sites_ns(&self) -> Option<f64> {
-        crate::analysis::sites::mean_ns(&self.sites)
+        crate::analysis::sites::mean_ns(&self.extras.by_site)
     }
 
     /// The site with the highest mean response time.
     pub(super) fn worst_site(&self) -> Option<&AtSite> {
-        self.sites.iter().max_by_key(|site| site.mean_ns)
+        self.extras.by_site.iter().max_by_key(|site| site.mean_ns)
     }
 
     /// The highest value among the sites that a loss has left; `None` if one has none.
     pub(super) fn worst_loss(&self, read: fn(&SiteLoss) -> Option<u64>) -> Option<u64> {
-        let losses = self.sites.iter().flat_map(|site| &site.losses).filter(|loss| !loss.is_lost);
+        let losses = self.extras.by_site.iter().flat_map(|site| &site.losses).filter(|loss| !loss.is_lost);
         losses.map(read).collect::<Option<Vec<u64>>>()?.into_iter().max()
     }
 
     /// The highest value among the replicas of a prediction.
     pub(super) fn busiest(&self, read: fn(&ReplicaUse) -> f64) -> Option<f64> {
-        self.replicas.iter().map(read).reduce(f64::max)
+        self.extras.prediction.as_ref()?.replicas.iter().map(read).reduce(f64::max)
     }
 }

@@ -4,7 +4,7 @@ use super::definition::Better::{More, Neither};
 use super::definition::Nature::{Context, Cost, Detail, Failure, Speed, Wait};
 use super::definition::Source::{Capacity, Fault, Quantile, Real, Share, Total, Whole};
 use super::definition::{Definition, figure};
-use crate::format::{metrics::*, outage::Outage};
+use crate::format::{extras::Extras, metrics::*};
 use crate::{Cell, FaultEffect, Verdict};
 
 /// Small virtual machines often pause for so long.
@@ -27,10 +27,10 @@ pub(super) static LIST: &[Definition] = &[
     figure("p99", "response_p99_ns", P99, Speed, Quantile(|it| it.cell.response_ns, 990)),
     figure("p99.9", "response_p999_ns", P999, Detail, Quantile(|it| it.cell.response_ns, 999)).slack(PAUSE_NS),
     figure("max", "response_max_ns", RESPONSE, Detail, Quantile(|it| it.cell.response_ns, 1_000)).slack(PAUSE_NS),
-    figure("read p50", "read_p50_ns", READ_P50, Detail, Quantile(|it| it.added.read_ns, 500)).compared_if(is_mixed),
-    figure("read p99", "read_p99_ns", READ_P99, Detail, Quantile(|it| it.added.read_ns, 990)).compared_if(is_mixed),
-    figure("write p50", "write_p50_ns", WRITE_P50, Detail, Quantile(|it| it.added.write_ns, 500)).compared_if(is_mixed),
-    figure("write p99", "write_p99_ns", WRITE_P99, Detail, Quantile(|it| it.added.write_ns, 990)).compared_if(is_mixed),
+    figure("read p50", "read_p50_ns", READ_P50, Detail, Quantile(|it| it.extras.read_ns, 500)).compared_if(is_mixed),
+    figure("read p99", "read_p99_ns", READ_P99, Detail, Quantile(|it| it.extras.read_ns, 990)).compared_if(is_mixed),
+    figure("write p50", "write_p50_ns", WRITE_P50, Detail, Quantile(|it| it.extras.write_ns, 500)).compared_if(is_mixed),
+    figure("write p99", "write_p99_ns", WRITE_P99, Detail, Quantile(|it| it.extras.write_ns, 990)).compared_if(is_mixed),
     // Costs.
     figure("CPU/op", "cpu_us_per_op", CPU, Speed, Real(|it| it.cell.cpu_us_per_op)),
     figure("leader CPU/op", "leader_cpu_us_per_op", LEADER_CPU, Detail, Real(|it| it.cell.cpu_us_per_op_by_role.leader)),
@@ -49,8 +49,8 @@ pub(super) static LIST: &[Definition] = &[
     figure("redirects", "redirects", REDIRECTS, Context, Whole(|it| it.cell.redirects)),
     // Faults.
     figure("unavailable", "unavailable_ns", UNAVAILABLE, Wait, Fault(every, |row, at| row.faults[at].unavailable_ns)).slack(PAUSE_NS),
-    figure("unavailable protocol", "unavailable_protocol_ns", PROTOCOL_PART, Context, Fault(every, |row, at| Outage::of(row, at).protocol_ns)).slack(PAUSE_NS),
-    figure("unavailable client", "unavailable_client_ns", CLIENT_PART, Context, Fault(every, |row, at| Outage::of(row, at).client_ns)).slack(PAUSE_NS),
+    figure("unavailable protocol", "unavailable_protocol_ns", PROTOCOL_PART, Context, Fault(every, |row, at| Extras::of(row).outages[at].protocol_ns)).slack(PAUSE_NS),
+    figure("unavailable client", "unavailable_client_ns", CLIENT_PART, Context, Fault(every, |row, at| Extras::of(row).outages[at].client_ns)).slack(PAUSE_NS),
     figure("below half", "degraded_ns", DEGRADED, Wait, Fault(every, |row, at| row.faults[at].degraded_ns)).slack(SLICE_NS),
     figure("recovered", "recovered_ns", RECOVERED, Wait, Fault(every, |row, at| row.faults[at].recovered_ns)).slack(SLICE_NS),
     figure("unrecovered", "unrecovered", UNRECOVERED, Failure, Total(|it| it.unrecovered())).compared_if(|it| it.fault_schedule.is_some()),
@@ -107,13 +107,13 @@ pub(super) static LIST: &[Definition] = &[
     figure("p50 after", "p50_after_ns", P50_AFTER, Detail, Whole(|it| it.worst_loss(|it| it.after_ns.p50))).latency(),
     figure("p99 after", "p99_after_ns", P99_AFTER, Detail, Whole(|it| it.worst_loss(|it| it.after_ns.p99))).latency(),
     // What the members of a product report.
-    figure("sync mean", "server_sync_mean_ns", SYNC_MEAN, Context, Whole(|it| it.added.server?.sync_mean_ns)),
-    figure("sync p99", "server_sync_p99_ns", SYNC_P99, Context, Whole(|it| it.added.server?.sync_p99_ns)),
-    figure("syncing", "server_syncing_share", SYNCING_SHARE, Context, Real(|it| it.of_window(it.added.server?.syncing_ns))),
-    figure("commit mean", "server_commit_mean_ns", COMMIT_MEAN, Context, Whole(|it| it.added.server?.commit_mean_ns)),
-    figure("commit p99", "server_commit_p99_ns", COMMIT_P99, Context, Whole(|it| it.added.server?.commit_p99_ns)),
-    figure("CPU cores", "server_cores", SERVER_CORES, Context, Real(|it| it.of_window(it.added.server?.cpu_ns))),
-    figure("leader changes", "server_leader_changes", LEADER_CHANGES, Context, Total(|it| it.added.server?.leader_changes)),
+    figure("sync mean", "server_sync_mean_ns", SYNC_MEAN, Context, Whole(|it| it.extras.server?.sync_mean_ns)),
+    figure("sync p99", "server_sync_p99_ns", SYNC_P99, Context, Whole(|it| it.extras.server?.sync_p99_ns)),
+    figure("syncing", "server_syncing_share", SYNCING_SHARE, Context, Real(|it| it.of_window(it.extras.server?.syncing_ns))),
+    figure("commit mean", "server_commit_mean_ns", COMMIT_MEAN, Context, Whole(|it| it.extras.server?.commit_mean_ns)),
+    figure("commit p99", "server_commit_p99_ns", COMMIT_P99, Context, Whole(|it| it.extras.server?.commit_p99_ns)),
+    figure("CPU cores", "server_cores", SERVER_CORES, Context, Real(|it| it.of_window(it.extras.server?.cpu_ns))),
+    figure("leader changes", "server_leader_changes", LEADER_CHANGES, Context, Total(|it| it.extras.server?.leader_changes)),
     // Predictions.
     figure("loop use", "loop_use", LOOP_USE, Context, Real(|it| it.busiest(|it| it.main_loop))),
     figure("journal use", "journal_use", JOURNAL_USE, Context, Real(|it| it.busiest(|it| it.journal))),

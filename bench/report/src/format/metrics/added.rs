@@ -1,4 +1,4 @@
-//! The metrics of the [added figures](crate::format::added).
+//! The metrics of the [extras](crate::format::extras).
 
 use super::{Count, Metric, Nanoseconds, Number, QUANTILES, Share, Text, derived, stored};
 

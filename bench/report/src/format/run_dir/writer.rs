@@ -1,7 +1,5 @@
 //! Writes a run's folder row by row, and gives it its final name.
 
-mod predicted;
-
 use std::{
     fs::{self, File},
     hash::{BuildHasher, Hasher, RandomState},
@@ -19,13 +17,13 @@ use super::{
 use crate::format::{
     columns::CellsWriter,
     course::Course,
+    extras::Extras,
     faults::FaultRow,
     hlog::HlogWriter,
     manifest::{Summary, to_sorted_json},
     memory::MemoryReading,
     operations::Sample,
-    outage::Outage,
-    prediction::Label,
+    origin::Origin,
     utc,
 };
 use crate::{Cell, Health, LatencyRecord, Manifest, Slice, Status};
@@ -42,17 +40,25 @@ pub struct RunWriter {
     hlog: HlogWriter<File>,
     slices: Option<csv::Writer<File>>,
     faults: Option<csv::Writer<File>>,
-    /// How many of the folders of the host machine and of the plan were created for this run.
-    created_parents: usize,
     /// `None` if the run is measured.
     label: Option<Label>,
-    /// Why the folder could not become that of a prediction.
-    failure: Option<RunError>,
 }
 
-// Releases promise both. Only the stored error lacks them, and it is never changed in place.
-impl std::panic::UnwindSafe for RunWriter {}
-impl std::panic::RefUnwindSafe for RunWriter {}
+/// The fields that follow those of each record of a predicted run.
+#[derive(Serialize)]
+struct Label {
+    predicted: bool,
+    cluster: String,
+}
+
+/// A JSON object, with the fields of the label if it has one.
+#[derive(Serialize)]
+struct Labelled<'a, T> {
+    #[serde(flatten)]
+    record: &'a T,
+    #[serde(flatten)]
+    label: Option<&'a Label>,
+}
 
 impl RunWriter {
     /// Creates the run's folder under `results`. This function and [`finish`](Self::finish) fill in `run`, `machine_key`,
@@ -60,47 +66,66 @@ impl RunWriter {
     /// `switch_names` are those of all its cells.
     pub fn create(
         results: &Path,
+        manifest: Manifest,
+        plan_toml: &str,
+        systems: &[&str],
+        switch_names: &[String],
+    ) -> Result<Self, RunError> {
+        Self::with_origin(&Origin::Measured, results, manifest, plan_toml, systems, switch_names)
+    }
+
+    /// The same for any origin. A prediction has the plan `PLAN-predicted-CLUSTER`. For the crates of the laboratory only.
+    #[doc(hidden)]
+    pub fn with_origin(
+        origin: &Origin,
+        results: &Path,
         mut manifest: Manifest,
         plan_toml: &str,
         systems: &[&str],
         switch_names: &[String],
     ) -> Result<Self, RunError> {
+        let label = origin.cluster().map(|it| Label { predicted: true, cluster: it.to_owned() });
+        manifest.plan += &origin.plan_suffix();
         manifest.machine_key = manifest.machine.key();
         manifest.run = run_name(&manifest);
         let parent = results.join("runs").join(&manifest.plan).join(&manifest.machine_key);
         let (complete, partial) =
             (parent.join(&manifest.run), parent.join(manifest.run.clone() + PARTIAL_SUFFIX));
-        let created_parents = parent.ancestors().take(2).filter(|dir| !dir.exists()).count();
         fs::create_dir_all(&parent).map_err(at(&parent))?;
         fs::create_dir(&partial).map_err(at(&partial))?;
         write_file(&partial.join(PLAN_FILE), plan_toml.as_bytes())?;
-        write_json(&partial.join(BEGUN_FILE), &Manifest { status: Status::Interrupted, ..manifest.clone() })?;
+        let record = &Manifest { status: Status::Interrupted, ..manifest.clone() };
+        write_json(&partial.join(BEGUN_FILE), &Labelled { record, label: label.as_ref() })?;
         let cells =
             CellsWriter::of_run(new_file(&partial.join(CELLS_FILE))?, systems, switch_names, &manifest)
                 .map_err(columns(&partial))?;
-        let hlog = HlogWriter::new(new_file(&partial.join(HLOG_FILE))?).map_err(hlog(&partial))?;
+        let mut log = HlogWriter::new(new_file(&partial.join(HLOG_FILE))?).map_err(hlog(&partial))?;
+        if label.is_some() {
+            log.comment(&origin.words()).map_err(hlog(&partial))?;
+        }
         Ok(Self {
             partial,
             complete,
             manifest,
             rows: Vec::new(),
             cells,
-            hlog,
+            hlog: log,
             slices: None,
             faults: None,
-            created_parents,
-            label: None,
-            failure: None,
+            label,
         })
+    }
+
+    fn labelled<'a, T>(&'a self, record: &'a T) -> Labelled<'a, T> {
+        Labelled { record, label: self.label.as_ref() }
     }
 
     /// Appends one row, its histograms and the effects of its faults, and flushes them to the kernel.
     pub fn append(&mut self, cell: &Cell, latencies: &[LatencyRecord]) -> Result<(), RunError> {
-        self.failure.take().map_or(Ok(()), Err)?;
         self.cells.write(cell).map_err(columns(&self.partial))?;
         latencies.iter().try_for_each(|record| self.hlog.write(record)).map_err(hlog(&self.partial))?;
         // The columns of a prediction are older than those of an outage, and keep their places.
-        let faults = FaultRow::of(cell).into_iter().zip(Outage::all(cell));
+        let faults = FaultRow::of(cell).into_iter().zip(Extras::of(cell).outages);
         let lines = faults.map(|(row, outage)| (row, self.label.as_slice(), outage));
         append_rows(&mut self.faults, &self.partial.join(FAULTS_FILE), lines)?;
         self.rows.push(cell.clone());
@@ -157,7 +182,6 @@ impl RunWriter {
 
     /// Writes the manifest, syncs all files and gives the folder its final name. Returns the folder.
     pub fn finish(mut self, status: Status, health_after: Health) -> Result<PathBuf, RunError> {
-        self.failure.take().map_or(Ok(()), Err)?;
         self.manifest.status = status;
         self.manifest.finished = utc::now();
         self.manifest.health_after = health_after;

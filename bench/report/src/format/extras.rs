@@ -1,0 +1,199 @@
+//! What a row has beyond the fields of [`Cell`], and the one conversion between the two.
+//!
+//! Programs build cells, so that struct cannot grow. Only this file knows where in a cell the extras are kept: numbers in
+//! [`Cell::counters`] as `GROUP.NAME`, and the rest in [`Cell::switches`]. In `--json` and in the CSV files they have keys and columns of their own.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::cell::{ROTATING_ROLES, UNKNOWN_DURABILITY};
+use super::{by_site::AtSite, outage::Outage, prediction::Prediction};
+use crate::{Cell, Durability, Quantiles};
+
+/// The groups of keys among the counters.
+const GROUPS: [&str; 4] = ["read_ns", "write_ns", "server", "outage"];
+/// The switches that hold JSON.
+const BY_SITE: &str = "by_site";
+const PREDICTED: &str = "predicted";
+
+/// What rows have gained since format 7.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Extras {
+    /// The response times of reads.
+    pub read_ns: Quantiles,
+    /// The response times of writes and read-modify-writes.
+    pub write_ns: Quantiles,
+    /// `None` unless the members of a product have reported these.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server: Option<Server>,
+    /// Empty if the clients have no sites.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub by_site: Vec<AtSite>,
+    /// One for each of [`Cell::faults`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub outages: Vec<Outage>,
+    /// `None` if the row was measured.
+    #[serde(skip)]
+    pub prediction: Option<Prediction>,
+}
+
+/// What the members of a product report about the window. Each figure is the highest of any member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the metrics state the meanings")]
+pub struct Server {
+    pub sync_mean_ns: Option<u64>,
+    pub sync_p99_ns: Option<u64>,
+    pub syncing_ns: Option<u64>,
+    pub commit_mean_ns: Option<u64>,
+    pub commit_p99_ns: Option<u64>,
+    pub cpu_ns: Option<u64>,
+    pub leader_changes: Option<u64>,
+}
+
+impl Extras {
+    /// Those of a row.
+    pub fn of(cell: &Cell) -> Self {
+        let mut groups = Map::new();
+        for (key, value) in &cell.counters {
+            if let Some((group, name)) = split(key) {
+                groups.entry(group).or_insert_with(|| Map::new().into())[name] = (*value).into();
+            }
+        }
+        let outage = |at: usize| {
+            Outage::new(cell.faults[at].unavailable_ns, cell.counters.get(&outage_key(at)).copied())
+        };
+        Self {
+            by_site: cell
+                .switches
+                .get(BY_SITE)
+                .and_then(|it| serde_json::from_str(it).ok())
+                .unwrap_or_default(),
+            outages: (0..cell.faults.len()).map(outage).collect(),
+            prediction: cell.prediction(),
+            ..serde_json::from_value(groups.into()).unwrap_or_default()
+        }
+    }
+
+    /// Gives them to a row, in place of those that it had.
+    pub fn store(self, cell: &mut Cell) {
+        cell.counters.retain(|key, _| split(key).is_none());
+        let numbers = GROUPS.iter().zip([json!(self.read_ns), json!(self.write_ns), json!(self.server)]);
+        for (group, figures) in numbers.filter(|(_, figures)| figures["count"] != 0) {
+            let known = figures.as_object().into_iter().flatten();
+            cell.counters
+                .extend(known.filter_map(|(name, value)| Some((format!("{group}.{name}"), value.as_u64()?))));
+        }
+        cell.counters.extend(
+            self.outages.iter().enumerate().filter_map(|(at, it)| Some((outage_key(at), it.client_ns?))),
+        );
+        for (key, text) in [
+            (BY_SITE, (!self.by_site.is_empty()).then(|| serde_json::to_string(&self.by_site))),
+            (PREDICTED, self.prediction.map(|it| serde_json::to_string(&it.rounded()))),
+        ] {
+            match text {
+                Some(text) => cell.switches.insert(key.to_owned(), text.expect("names and numbers are JSON")),
+                None => cell.switches.remove(key),
+            };
+        }
+    }
+
+    /// Takes them out of the fields of a line of `cells.csv`, in which lists are JSON in a text.
+    pub(super) fn take(fields: &mut Map<String, Value>) -> Result<Self, serde_json::Error> {
+        let numbers = Map::from_iter(GROUPS.iter().filter_map(|group| fields.remove_entry(*group)));
+        let text = |name: &str| fields.get(name).and_then(Value::as_str);
+        let prediction = Prediction {
+            cluster: text("cluster").unwrap_or_default().to_owned(),
+            replicas: serde_json::from_str(text("use").unwrap_or("[]"))?,
+            bottleneck: text("bottleneck").map(serde_json::from_str).transpose()?,
+        };
+        Ok(Self {
+            by_site: serde_json::from_str(text(BY_SITE).unwrap_or("[]"))?,
+            prediction: text(PREDICTED).and(Some(prediction)),
+            ..serde_json::from_value(numbers.into())?
+        })
+    }
+}
+
+impl Cell {
+    /// A row whose prediction cannot be read is still no measurement.
+    pub(crate) fn prediction(&self) -> Option<Prediction> {
+        self.switches.get(PREDICTED).map(|json| serde_json::from_str(json).unwrap_or_default())
+    }
+
+    /// The switches that are parameters of the row.
+    pub(crate) fn plain_switches(&self) -> BTreeMap<String, String> {
+        let plain = self.switches.iter().filter(|(key, _)| ![PREDICTED, BY_SITE].contains(&&key[..]));
+        plain.map(|(key, value)| (key.clone(), value.clone())).collect()
+    }
+
+    /// The counters that its protocol declares.
+    pub(crate) fn own_counters(&self) -> impl Iterator<Item = (&String, &u64)> {
+        self.counters.iter().filter(|(key, _)| split(key).is_none())
+    }
+
+    /// Whether its replicas lead in turn.
+    pub(crate) fn rotates_leader(&self) -> bool {
+        self.switches.get(ROTATING_ROLES.0).is_some_and(|roles| roles == ROTATING_ROLES.1)
+    }
+
+    pub(crate) fn knows_durability(&self) -> bool {
+        !self.switches.contains_key(UNKNOWN_DURABILITY.0)
+    }
+
+    /// Sets what a write survives; `None` if that is unknown.
+    #[doc(hidden)]
+    pub fn set_durability(&mut self, durability: Option<Durability>) {
+        let (name, value) = UNKNOWN_DURABILITY;
+        self.durability = durability.unwrap_or(Durability::Memory);
+        match durability {
+            Some(_) => self.switches.remove(name),
+            None => self.switches.insert(name.to_owned(), value.to_owned()),
+        };
+    }
+}
+
+fn split(key: &str) -> Option<(&str, &str)> {
+    key.split_once('.').filter(|(group, _)| GROUPS.contains(group))
+}
+
+fn outage_key(fault: usize) -> String {
+    format!("outage.{fault}.client_ns")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::columns::{CellsWriter, read_cells};
+    use crate::tables::counters;
+    use crate::{
+        Output,
+        testing::{cell, switch_names},
+    };
+
+    #[test]
+    fn added_figures_have_columns_and_keys_of_their_own_and_are_no_counters() {
+        let (mut row, mut csv) = (cell(), Vec::new());
+        let server = Some(Server { leader_changes: Some(0), ..Server::default() });
+        let added = Extras { read_ns: row.response_ns, server, ..Extras::default() };
+        added.clone().store(&mut row);
+        CellsWriter::new(&mut csv, &[], &switch_names()).unwrap().write(&row).unwrap();
+        assert!(str::from_utf8(&csv).unwrap().contains(",read_p99_ns,"));
+        assert_eq!(Extras::of(&read_cells(&csv[..]).unwrap()[0]), added);
+
+        assert_eq!(counters::layouts(&[row.clone()]), []);
+        let json = serde_json::to_value(Output { run_dir: None, cells: vec![row] }).unwrap();
+        assert_eq!(Extras::of(&Output::deserialize(&json).unwrap().cells[0]), added);
+        let printed = &json["cells"][0];
+        assert_eq!(
+            (&printed["read_ns"], &printed["write_ns"]["count"]),
+            (&printed["response_ns"], &0.into())
+        );
+        assert_eq!(
+            (&printed["server"]["leader_changes"], &printed["counters"]),
+            (&0.into(), &Map::new().into())
+        );
+    }
+}
