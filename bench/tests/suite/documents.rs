@@ -120,6 +120,23 @@ fn the_commands_in_the_documents_work() {
     assert!(tried > 50, "only {tried} commands were found");
 }
 
+#[test]
+#[ignore = "needs Python with pandas and matplotlib"]
+fn the_example_for_pandas_draws_the_export_of_its_page() {
+    let (dir, page) =
+        (repository(), fs::read_to_string(in_repository("docs/how-to/make-a-figure.md")).unwrap());
+    let export = page.lines().find_map(|line| line.strip_prefix("qlab report ")).unwrap();
+    crate::printed_in(dir.path(), &format!("report {export}"));
+    let example = page.split("```").find_map(|block| block.strip_prefix("python")).unwrap();
+    let script = format!("{example}assert rates.shape == (2, 3) and (rates > 0).all(axis=None), rates");
+    let output = Command::new("python3").args(["-c", &script]).current_dir(dir.path()).output().unwrap();
+    assert!(
+        output.status.success() && dir.path().join("throughput.pdf").exists(),
+        "{}",
+        text(&output.stderr)
+    );
+}
+
 /// The name by which a link refers to a heading.
 fn anchor(heading: &str) -> String {
     let is_kept = |character: &char| character.is_alphanumeric() || " -_".contains(*character);
