@@ -4,6 +4,7 @@ use std::process::Command;
 
 use qlab_report::{Cell, Verdict};
 
+use crate::predict::{FAST, predict};
 use crate::{ClusterDir, run, text};
 
 const LOAD: &str = "--read-fraction 0.5 --keys 100 --warmup 300ms";
@@ -43,11 +44,8 @@ fn writes_that_clients_overwrite_everywhere_are_not_visible_before_they_are_repl
 
 #[test]
 fn clients_of_gossip_are_answered_on_both_sides_of_a_partition() {
-    // In memory: a sync that another test delays by 250 ms would make clients leave their replica, too.
-    let [gossip] = rows(
-        "--system gossip --replicas 3 --durability memory --load open:1000/constant --measure 3s \
-         --faults partition-follower@500ms/2s",
-    );
+    let flags = "--system gossip --replicas 3 --load open:1000/constant --measure 3s --faults partition-follower@500ms/2s";
+    let gossip: Cell = serde_json::from_value(predict(FAST, &format!("{flags} {LOAD}")).remove(0)).unwrap();
     assert_eq!((gossip.verdict, gossip.errors, gossip.unknown), (Verdict::Converged, 0, 0));
     // A third of the clients would wait 250 ms if their replica did not answer.
     assert!(gossip.response_ns.p90 < Some(250 * MILLISECOND), "{gossip:?}");

@@ -2,6 +2,7 @@
 
 use qlab_report::{Cell, Run, Verdict};
 
+use crate::predict::{FAST, predict};
 use crate::{ClusterDir, run};
 
 /// Runs a plan that must succeed, and returns its rows.
@@ -41,11 +42,18 @@ fn clock_errors_stay_within_their_bound_unless_the_only_reference_is_false() {
     let clock = correct.clock.unwrap();
     assert_eq!((correct.verdict, clock.outside, clock.steps), (Verdict::Sound, 0, 0), "{correct:?}");
     assert!(clock.claims() > 20 && clock.out_voted_max == 1, "{correct:?}");
-    assert!(clock.error_ns.p50 <= clock.bound_ns.p50 && clock.bound_ns.max < Some(40_000_000), "{correct:?}");
+    assert!(clock.error_ns.p50 <= clock.bound_ns.p50, "{correct:?}");
     assert_eq!(
         (control.verdict, control.expected),
         (Verdict::Violated, Some(Verdict::Violated)),
         "{control:?}"
     );
     assert_eq!(control.clock.unwrap().outside, control.clock.unwrap().claims());
+}
+
+#[test]
+fn a_false_reference_in_the_minority_does_not_widen_the_bound() {
+    let rows = predict(FAST, "clock-quick");
+    let correct = rows.iter().find(|row| row["verdict"] == "sound").unwrap();
+    assert!(correct["clock"]["bound_ns"]["max"].as_u64().unwrap() < 40_000_000, "{correct}");
 }

@@ -26,11 +26,12 @@ pub(crate) fn on_one_processor<T: Send>(predict: impl FnOnce() -> T + Send) -> T
 }
 
 /// The rows of a prediction, after a check of its folder.
-fn predict(cluster: &str, flags: &str) -> Vec<Value> {
+pub(crate) fn predict(cluster: &str, flags: &str) -> Vec<Value> {
     let dir = ClusterDir::new();
     fs::write(dir.path().join("mine.toml"), cluster).unwrap();
-    let command =
-        format!("predict --cluster mine.toml --keys 20 --json --out {} {flags}", dir.path().display());
+    // A plan, which comes first, has its own keys.
+    let keys = if flags.contains("--keys") || !flags.starts_with("--") { "" } else { "--keys 20" };
+    let command = format!("predict --cluster mine.toml {keys} --json --out {} {flags}", dir.path().display());
     let output = on_one_processor(|| qlab_in(dir.path(), &command));
     let printed: Value =
         serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));

@@ -142,8 +142,8 @@ fn nodes_may_count_on_the_name_n0_send_any_body_and_take_their_time_for_init() {
 fn sites_delay_the_messages_of_clients() {
     let out = ClusterDir::new();
     let flags = "--system maelstrom-floor --sites virginia --client-site ireland --read-fraction 1 --load open:200 --measure 500ms";
-    let cell = &run(&format!("{flags} --warmup 0s"), out.path())["cells"][0];
-    assert!((60_000_000..150_000_000).contains(&cell["response_ns"]["p50"].as_u64().unwrap()), "{cell}");
+    let fastest_ns = crate::run::fastest_ns(&run(&format!("{flags} --warmup 0s"), out.path()));
+    assert!((60_000_000..140_000_000).contains(&fastest_ns), "{fastest_ns}");
 }
 
 #[test]

@@ -10,6 +10,8 @@ use qlab_report::{LatencyKind, Run, Status};
 use qlab_transport::Identity;
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::predict::{FAST, on_one_processor, predict};
+use crate::sites::ms;
 use crate::{ClusterDir, processes_of, qlab, run, stored, text, wait_until};
 
 /// A program inherits ignored signals, and the tests may run under `nohup` or in the background of a shell.
@@ -86,7 +88,16 @@ fn a_run_in_another_repository_records_the_commit_of_its_build() {
 }
 
 #[test]
-fn faults_strike_on_time_and_their_effects_are_recorded() {
+fn faults_strike_and_end_on_time() {
+    let flags = "--system raft --load open:100 --faults pause-leader@500ms/1s,partition-follower@2s/1s";
+    let cell = &predict(FAST, flags)[0];
+    for (fault, due_ms) in [(&cell["faults"][0], 500), (&cell["faults"][1], 2000)] {
+        assert!(ms(&fault["at_ns"]) - due_ms < 20 && ms(&fault["until_ns"]) - due_ms - 1000 < 20, "{fault}");
+    }
+}
+
+#[test]
+fn faults_of_real_processes_and_their_effects_are_recorded() {
     let out = ClusterDir::new();
     // Without syncs: while the leader waits for a disk that stalls, the election timeouts already run.
     let arguments = "--load open:2000/constant --read-fraction 0.5 --keys 100 --warmup 300ms --measure 4500ms \
@@ -103,8 +114,7 @@ fn faults_strike_on_time_and_their_effects_are_recorded() {
     };
     for (fault, kind, due_ms) in [(killed, "kill-leader", 1000), (paused, "pause-follower", 2500)] {
         assert_eq!(fault["kind"], kind);
-        let late_ms = ns(fault, "at_ns") / 1_000_000 - due_ms;
-        assert!(late_ms < 500, "{kind} struck {late_ms} ms late");
+        assert!(ms(&fault["at_ns"]) >= due_ms, "{fault}");
         assert!(ns(fault, "until_ns") > ns(fault, "at_ns") && ns(fault, "node") < 3, "{fault}");
     }
     // No replica is elected before the shortest election timeout has passed.
@@ -121,9 +131,10 @@ fn faults_strike_on_time_and_their_effects_are_recorded() {
 #[test]
 fn a_live_run_prints_every_second_with_the_load_of_all_generators_and_short_faults() {
     let out = ClusterDir::new();
-    let arguments = "run --live --generators 2 --load open:2000/constant --keys 100 --warmup 300ms --measure 2500ms \
+    let arguments = "predict --cluster fast.toml --system raft --live --generators 2 --load open:2000/constant --keys 100 --warmup 300ms --measure 2500ms \
                      --faults pause-follower@1300ms/100ms";
-    let output = qlab(arguments, out.path()).output().unwrap();
+    std::fs::write(out.path().join("fast.toml"), FAST).unwrap();
+    let output = on_one_processor(|| crate::qlab_in(out.path(), arguments));
     let errors = text(&output.stderr);
     let lines: Vec<&str> = errors.lines().filter(|line| line.contains("/s, p50 ")).collect();
     assert_eq!(lines.len(), 3, "{errors}");
@@ -144,12 +155,13 @@ fn the_latency_between_sites_follows_from_their_distances() {
     assert_eq!((&cell["verdict"], &cell["leader_site"]), (&"linearizable".into(), &"virginia".into()));
     // From tokyo to virginia and back, and from there to california and back.
     assert_eq!(cell["expected_p50_ns"], 245_000_000);
-    // A busy machine only adds time, so the fastest answers show the distances. The median does if the generator shows no stalls.
-    let records = qlab_report::hlog::read_hlog(stored(&printed, "latency.hlog").as_bytes()).unwrap();
-    let responses = &records.iter().find(|record| record.kind == LatencyKind::Response).unwrap().histogram;
-    assert!((244_000_000..257_000_000).contains(&responses.min()), "{} {cell}", responses.min());
-    let has_stalled = cell["lag_ns"]["p90"].as_u64().unwrap() > 3_000_000;
-    assert!(has_stalled || responses.value_at_quantile(0.5) < 270_000_000, "{cell}");
+    assert!((244_000_000..257_000_000).contains(&fastest_ns(&printed)), "{} {cell}", fastest_ns(&printed));
+}
+
+/// The shortest response time of a run. A busy machine only adds time, so it shows the distances. Predictions check the median.
+pub(crate) fn fastest_ns(printed: &serde_json::Value) -> u64 {
+    let records = qlab_report::hlog::read_hlog(stored(printed, "latency.hlog").as_bytes()).unwrap();
+    records.iter().find(|record| record.kind == LatencyKind::Response).unwrap().histogram.min()
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::predict::{FAST, predict};
 use crate::{ClusterDir, qlab, run, text};
 
 const LOAD: &str = "--load open:300 --keys 50 --read-fraction 0.5 --connections 4 --warmup 0s";
@@ -11,10 +12,10 @@ fn cells(printed: &Value) -> &Vec<Value> {
 }
 
 /// Expects a verdict that holds, and returns the effects of the faults, all of which must have struck and ended.
-fn faults_of(cell: &Value) -> &Vec<Value> {
+pub(crate) fn faults_of(cell: &Value) -> &Vec<Value> {
     assert!(cell["verdict"] == "linearizable" || cell["verdict"] == "converged", "{cell}");
     let faults = cell["faults"].as_array().unwrap();
-    assert!(faults.iter().all(|fault| fault["until_ns"].is_u64()), "{cell}");
+    assert!(faults.iter().all(|fault| fault["at_ns"].is_u64() && fault["until_ns"].is_u64()), "{cell}");
     faults
 }
 
@@ -61,23 +62,19 @@ fn writes_without_syncs_survive_a_kill_of_all_replicas() {
 
 #[test]
 fn raft_replaces_a_leader_whose_messages_reach_only_one_of_three_followers() {
-    let out = ClusterDir::new();
-    let flags = "--replicas 4 --faults cut-one-way:leader-others@500ms/4s --measure 4600ms";
-    let printed = run(&format!("{LOAD} {flags}"), out.path());
-    let fault = &faults_of(&cells(&printed)[0])[0];
-    // Half a second is usual. Other tests may delay an election.
-    assert!(fault["unavailable_ns"].as_u64() < Some(2_000_000_000), "{fault}");
+    let flags = "--system raft --replicas 4 --faults cut-one-way:leader-others@500ms/4s --measure 4600ms";
+    let cell = &predict(FAST, &format!("{LOAD} {flags}"))[0];
+    assert!(faults_of(cell)[0]["unavailable_ns"].as_u64().unwrap() < 1_500_000_000, "{cell}");
 }
 
 #[test]
 fn a_fault_that_ends_does_not_undo_one_that_lasts() {
-    let out = ClusterDir::new();
     // Replica 0 is cut off, also after its restart, and replica 1 is down until the later of its kills ends. So there is no majority.
     let faults = "partition:0@500ms/2500ms,kill:0@600ms/100ms,kill:1@700ms/300ms,pause:1@800ms/100ms,kill:1@900ms/2100ms";
-    let printed = run(&format!("--system abd {LOAD} --faults {faults} --measure 3500ms"), out.path());
-    let faults = faults_of(&cells(&printed)[0]);
+    let cells = predict(FAST, &format!("--system abd {LOAD} --faults {faults} --measure 3500ms"));
+    let faults = faults_of(&cells[0]);
     assert!(faults[0]["unavailable_ns"].as_u64() > Some(2_000_000_000), "{faults:?}");
-    assert!(faults[2]["until_ns"].as_u64() > Some(3_000_000_000), "{faults:?}");
+    assert!(faults[2]["until_ns"].as_u64() >= Some(3_000_000_000), "{faults:?}");
 }
 
 #[test]
@@ -120,12 +117,10 @@ fn omni_paxos_elects_the_one_connected_replica_whose_log_is_behind_and_raft_does
     for (system, first_ms, must_be_stuck) in
         [("raft", 500, true), ("multi-paxos --option multi-paxos.election=omni", 1400, false)]
     {
-        let out = ClusterDir::new();
         let first = format!("cut:leader-follower@{first_ms}ms/{}ms", 4500 - first_ms);
         let faults = format!("{first},cut:leader-others@1500ms/3s,cut:others-others@1500ms/3s");
         let flags = format!("--system {system} --replicas 5 {LOAD} --faults {faults} --measure 4600ms");
-        let printed = run(&flags, out.path());
-        let cell = &cells(&printed)[0];
+        let cell = &predict(FAST, &flags)[0];
         let is_stuck = faults_of(cell)[2]["unavailable_ns"].as_u64() > Some(2_800_000_000);
         assert_eq!(is_stuck, must_be_stuck, "{cell}");
     }
