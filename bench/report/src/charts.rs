@@ -19,7 +19,7 @@
 //! | `totals` | one bar for each row of a table |
 //!
 //! `catalogue` lists the charts of a run. They are made of `lines`, `plot` and `bars`, which lay them out for a `sheet`: a page, or one
-//! column of a paper.
+//! column of a paper. `names` has the words of their legends.
 
 pub(crate) mod axis;
 pub(crate) mod bars;
@@ -31,6 +31,7 @@ pub mod effects;
 mod lines;
 pub mod load;
 pub(crate) mod memory;
+mod names;
 mod operations;
 pub(crate) mod plot;
 pub mod recovery;

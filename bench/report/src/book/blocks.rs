@@ -170,7 +170,7 @@ impl Document<'_> {
             [kind @ ("sites" | "site-means")] => {
                 let [latencies, _, means] = sites::layouts(cells, false);
                 (
-                    None,
+                    (kind == "site-means").then_some("regions"),
                     if kind == "sites" { latencies } else { means }
                         .ok_or("the run has no clients at several sites")?,
                 )

@@ -22,7 +22,7 @@ pub(super) const KINDS: [(&str, &str); 14] = [
     ("sweep", "effect of a parameter"),
     ("recovery", "throughput and latency over time, faults shaded"),
     ("spread", "rounds over the number of nodes"),
-    ("regions", "median latency by site of the clients"),
+    ("regions", "latency by site of the clients"),
     ("effects", "effect of each setting"),
     ("staleness", "stale reads over the time since the last write"),
     ("load", "latency over offered load"),

@@ -50,6 +50,15 @@ impl Axis {
         self.labelled(labels)
     }
 
+    /// The direction in which a value has left the range: 1 beyond its end, and -1 before its start.
+    pub(super) fn exit(&self, value: f64) -> Option<i32> {
+        (value > self.range.end).then_some(1).or((value < self.range.start).then_some(-1))
+    }
+
+    pub(super) fn written(&self, value: f64) -> String {
+        (self.form)(value)
+    }
+
     /// The place of a value on an axis of this length. One outside the range is at its edge.
     pub(super) fn place(&self, value: f64, length: i32) -> i32 {
         let scaled = |value: f64| if self.is_logarithmic { value.ln() } else { value };

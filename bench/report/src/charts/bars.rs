@@ -6,6 +6,7 @@ use super::{
     ChartError, Failure,
     sheet::{Canvas, Look, Pixel, Sheet},
 };
+use crate::format::numbers::or_absent;
 
 const MARGIN: i32 = 8;
 const BAR_HEIGHT: i32 = 18;
@@ -24,7 +25,7 @@ pub(crate) struct Bars<'a> {
     pub(crate) title: String,
     /// The names of the parts.
     pub(crate) parts: &'a [&'a str],
-    /// Each bar's name, and the lengths of its parts.
+    /// Each bar's name, and the lengths of its parts; none if its figure is unknown.
     pub(crate) bars: Vec<(String, Vec<f64>)>,
     /// How the length of a bar is written.
     pub(crate) form: fn(f64) -> String,
@@ -48,7 +49,10 @@ pub(crate) fn draw(figures: &[Bars<'_>], sheet: Sheet<'_>) -> Result<Option<Stri
         return Ok(None);
     }
     let mut items = Vec::new();
-    let height = figures.iter().fold(MARGIN, |top, figure| figure.lay_out(sheet, top, &mut items));
+    let names_width =
+        figures.iter().flat_map(|it| &it.bars).map(|(name, _)| sheet.width_of(name)).max().unwrap_or(0);
+    let height =
+        figures.iter().fold(MARGIN, |top, figure| figure.lay_out(sheet, names_width, top, &mut items));
     sheet.draw(height, |canvas| items.iter().try_for_each(|item| item.draw(canvas))).map(Some)
 }
 
@@ -69,7 +73,7 @@ impl<'a> Bars<'a> {
     }
 
     /// Adds the items of this figure, and returns where it ends.
-    fn lay_out(&self, sheet: Sheet<'_>, mut y: i32, items: &mut Vec<Item>) -> i32 {
+    fn lay_out(&self, sheet: Sheet<'_>, names_width: i32, mut y: i32, items: &mut Vec<Item>) -> i32 {
         let (line, full) = (sheet.line(), sheet.width - 2 * MARGIN);
         let paragraph = |text: &str, y: i32, items: &mut Vec<Item>| {
             let lines = sheet.fold(text, full);
@@ -79,7 +83,6 @@ impl<'a> Bars<'a> {
         };
         y = paragraph(&self.title, y, items) + MARGIN;
         // Long names stand above their bars.
-        let names_width = self.bars.iter().map(|(name, _)| sheet.width_of(name)).max().unwrap_or(0);
         let are_above = 5 * names_width > 2 * sheet.width;
         let left = if are_above { MARGIN } else { names_width + 2 * MARGIN };
         let totals = self.bars.iter().map(|(_, parts)| parts.iter().sum::<f64>());
@@ -98,7 +101,7 @@ impl<'a> Bars<'a> {
             let crossed = self.crossed_at.get(row).copied().flatten();
             items.extend(crossed.map(|length| Item::Crossing((at(length), y))));
             let behind = at(end.max(crossed.unwrap_or(0.0))) + MARGIN;
-            items.push(Item::Text(vec![(self.form)(end)], (behind, y + 4)));
+            items.push(Item::Text(vec![or_absent(parts.first().map(|_| end), self.form)], (behind, y + 4)));
             y += BAR_HEIGHT + MARGIN;
         }
         let mut x = MARGIN;

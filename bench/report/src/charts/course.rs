@@ -55,7 +55,7 @@ fn figure(rounds: &Rounds<'_>) -> Figure {
     let starts = courses().map(|(start_s, _)| vec![(start_s, 0.0), (start_s, f64::MAX)]).collect();
     let look = Look::thin(colours([&system[..]].into_iter())[0]);
     let mut series = vec![
-        Series { lines: starts, ..Series::new("", Look::thin(BETWEEN_ROUNDS)) },
+        Series::guide(BETWEEN_ROUNDS, starts),
         Series { lines: courses().map(line).collect(), ..Series::new("", look) },
     ];
     for (shape, (kind, name, colour)) in MARKS.into_iter().enumerate() {

@@ -14,7 +14,7 @@ use crate::tables::ratio_table::RatioTable;
 const MARGIN: i32 = 8;
 /// Room beside each panel.
 const GAP: i32 = 14;
-const KEY: &str = "dark: the interval of 95 % excludes 1; hollow: a round is suspect";
+const KEY: &str = "dark: the interval of 95 % excludes 1; hollow: a round is not VALID, or its verdict does not hold; arrow: the interval is cut";
 const UNCERTAIN: RGBColor = RGBColor(185, 185, 185);
 
 /// The chart of a comparison, as SVG; `None` if no ratio has an interval.
@@ -82,6 +82,11 @@ fn draw_ratio(canvas: &Canvas<'_>, ratio: &Ratio, y: i32, x: impl Fn(f64) -> i32
     let Some(change @ Estimate { value, interval }) = &ratio.change else { return Ok(()) };
     let look = Look::of(if change.is_significant() { COLOURS[0] } else { UNCERTAIN }, 0);
     canvas.path([interval.start(), interval.end()].map(|end| (x(end.exp()), y)), look)?;
+    for (end, edge, direction) in [(interval.start(), 0.0, -1), (interval.end(), f64::INFINITY, 1)] {
+        if x(end.exp()) == x(edge) {
+            canvas.arrow((x(edge), y), (direction, 0), look.colour)?;
+        }
+    }
     canvas.mark((x(value.exp()), y), 4, !ratio.usable, look)
 }
 

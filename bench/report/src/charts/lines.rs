@@ -7,11 +7,11 @@ use plotters::style::{BLACK, RGBColor};
 use super::{
     COLOURS,
     axis::Axis,
-    colours,
+    colours, names,
     plot::{Chart, Figure, Mark, SERIES_MAX, Series},
     sheet::Look,
 };
-use crate::{Cell, spread::Spread};
+use crate::{Cell, Validity, format::place::Place, spread::Spread};
 
 /// The colour of the lines of other figures.
 const OTHERS: RGBColor = RGBColor(200, 200, 200);
@@ -25,11 +25,18 @@ pub(super) struct Point {
     pub x: f64,
     /// The figure over all rounds.
     pub y: Spread,
-    /// Whether every measurement is valid, with a verdict that holds.
-    pub is_usable: bool,
+    /// That of its worst measurement. One whose verdict does not hold counts as invalid.
+    pub validity: Validity,
 }
 
 impl Point {
+    /// The point of these measurements; `None` if none has the figure.
+    pub(super) fn of(x: f64, cells: &[&Cell], figure: impl Fn(&Cell) -> Option<f64>) -> Option<Self> {
+        let validity =
+            cells.iter().map(|it| if it.verdict.holds() { it.validity } else { Validity::Invalid }).max()?;
+        Some(Self { x, y: Spread::of(cells.iter().filter_map(|cell| figure(cell)))?, validity })
+    }
+
     const fn place(&self) -> (f64, f64) {
         (self.x, self.y.median)
     }
@@ -41,6 +48,8 @@ pub(super) struct Line<'a> {
     pub system: &'a str,
     /// The cell's name, without the parameter.
     pub cell: String,
+    /// What all its measurements have in common.
+    pub place: Place,
     /// In the order of the parameter.
     pub points: Vec<Point>,
     /// The measurement that shows the capacity, at which a larger dot is drawn.
@@ -62,15 +71,15 @@ pub(super) fn lines(
             groups.entry((name, &cell.system)).or_default().entry(x.to_bits()).or_default().push(cell);
         }
     }
-    let point = |(x, cells): (&u64, &Vec<&Cell>)| {
-        let y = Spread::of(cells.iter().filter_map(|cell| figure(cell)))?;
-        Some(Point { x: f64::from_bits(*x), y, is_usable: cells.iter().all(|cell| cell.is_usable()) })
-    };
-    let lines = groups.into_iter().map(|((cell, system), by_x)| Line {
-        system,
-        cell,
-        points: by_x.iter().filter_map(point).collect(),
-        ..Line::default()
+    let lines = groups.into_iter().map(|((cell, system), by_x)| {
+        let shared =
+            by_x.values().flatten().map(|cell| cell.place().into_owned()).reduce(|mut shared, other| {
+                shared.varied.retain(|key, value| other.varied.get(key) == Some(value));
+                shared
+            });
+        let points =
+            by_x.iter().filter_map(|(x, cells)| Point::of(f64::from_bits(*x), cells, &figure)).collect();
+        Line { system, cell, place: shared.unwrap_or_default(), points, ..Line::default() }
     });
     lines.filter(|line| line.points.len() >= POINTS_MIN).collect()
 }
@@ -90,15 +99,18 @@ pub(super) fn chart(plots: &[(Vec<Line<'_>>, Axis)], x: &Axis, limit: Option<f64
     let first = &plots[0].0;
     let is_divided = first.len() > SERIES_MAX;
     let is_by_system = first.iter().any(|line| line.system != first[0].system);
-    let (names, has_cells) = (names(first), first.iter().any(|line| line.cell != first[0].cell));
+    let places = Vec::from_iter(first.iter().map(|line| (line.system, line.place.clone())));
+    let (mut names, mut settings) = (names::with_systems(&places), names::settings(&places));
+    if distinct(names.clone()).len() < names.len() {
+        // The lines differ in the spacing of their arrivals.
+        (names, settings) = (self::names(first), first.iter().map(|line| line.cell.clone()).collect());
+    }
     // The title of a line's figure, and its name there.
     let place = |line: &Line<'_>| {
         let number = first.iter().position(|it| (it.system, &it.cell) == (line.system, &line.cell))?;
         Some(match (is_divided, is_by_system) {
             (false, _) => (String::new(), names[number].clone()),
-            (true, true) => {
-                (line.system.to_owned(), if has_cells { line.cell.clone() } else { String::new() })
-            }
+            (true, true) => (line.system.to_owned(), settings[number].clone()),
             (true, false) => (names[number].clone(), String::new()),
         })
     };
@@ -119,7 +131,7 @@ pub(super) fn chart(plots: &[(Vec<Line<'_>>, Axis)], x: &Axis, limit: Option<f64
             let placed = lines.iter().filter_map(|line| Some((line, place(line)?)));
             let (own, others): (Vec<_>, Vec<_>) = placed.partition(|(_, (own, _))| own == title);
             let others = others.iter().map(|(line, _)| line.points.iter().map(Point::place).collect());
-            let mut series = vec![Series { lines: others.collect(), ..Series::new("", Look::thin(OTHERS)) }];
+            let mut series = vec![Series::guide(OTHERS, others.collect())];
             series.extend(limit.filter(|_| number == 0).map(|limit| {
                 Series::line("objective", Look::thin(BLACK), vec![(0.0, limit), (f64::MAX, limit)])
             }));
@@ -149,13 +161,14 @@ pub(super) fn ys(lines: &[Line<'_>]) -> impl Iterator<Item = f64> {
 
 /// The meaning of the marks that the chart has.
 fn key(lines: &[Line<'_>], is_divided: bool) -> String {
-    let mut points = lines.iter().flat_map(|line| &line.points);
+    let has = |validity| lines.iter().flat_map(|line| &line.points).any(|point| point.validity == validity);
     let marks = [
         Some(match lines.iter().any(|line| line.is_merged) {
             true => "mark: all rounds merged; bar: range of the rounds",
             false => "mark and bar: median and range",
         }),
-        points.any(|point| !point.is_usable).then_some("hollow: one is suspect"),
+        has(Validity::Suspect).then_some("hollow: a round is suspect"),
+        has(Validity::Invalid).then_some("cross: a round is INVALID, or its verdict does not hold"),
         lines.iter().any(|line| line.marked.is_some()).then_some("large mark: capacity"),
         is_divided.then_some("grey: the other lines"),
     ];
@@ -167,12 +180,19 @@ impl Line<'_> {
     fn series(&self, name: &str, look: Look) -> [Series; 2] {
         let ranges = self.points.iter().filter(|point| point.y.min < point.y.max);
         let ranges = ranges.map(|Point { x, y, .. }| vec![(*x, y.min), (*x, y.max)]).collect();
-        let mark = |point: &Point| Mark { at: point.place(), radius: 4, is_hollow: !point.is_usable };
+        let mark = |point: &Point| Mark {
+            at: point.place(),
+            radius: 4,
+            is_hollow: point.validity == Validity::Suspect,
+        };
+        let (invalid, others): (Vec<Point>, Vec<Point>) =
+            self.points.iter().partition(|it| it.validity == Validity::Invalid);
+        let crosses = invalid.iter().map(Point::place).collect();
         let large = self.marked.map(|at| Mark { at, radius: 7, is_hollow: false });
         let line = Series::line(name, look, self.points.iter().map(Point::place).collect());
         [
             Series { lines: ranges, ..Series::new("", Look::thin(look.colour)) },
-            Series { marks: self.points.iter().map(mark).chain(large).collect(), ..line },
+            Series { marks: others.iter().map(mark).chain(large).collect(), crosses, ..line },
         ]
     }
 }

@@ -21,9 +21,9 @@ use crate::format::{
     origin::Origin,
 };
 use crate::tables::layout::{Entry, Layout, number};
-use crate::{Cell, LatencyRecord, Quantiles};
+use crate::{Cell, LatencyRecord, Quantiles, Validity};
 
-/// Longer latencies are shown as this one: the system did not keep up, so they depend on the duration of the measurement.
+/// Tables and axes end at this latency: the system did not keep up, so they depend on the duration of the measurement.
 const LATENCY_NS_MAX: f64 = 1e9;
 
 /// The 99th percentiles of the systems whose rates vary, with a row for each rate. `None` if there are none.
@@ -31,9 +31,14 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     let lines = lines(cells, Metric::P99);
     let points = lines.iter().flat_map(|line| &line.points);
     let rates: BTreeSet<u64> = points.clone().map(|point| point.x as u64).collect();
-    let latency = |Point { y, is_usable, .. }: &Point| {
+    let latency = |Point { y, validity, .. }: &Point| {
         let bound = if y.median >= LATENCY_NS_MAX { "≥ " } else { "" };
-        format!("{bound}{}{}", nanoseconds(y.median), if *is_usable { "" } else { "?" })
+        let doubt = match validity {
+            Validity::Valid => "",
+            Validity::Suspect => "?",
+            Validity::Invalid => " INVALID",
+        };
+        format!("{bound}{}{doubt}", nanoseconds(y.median.min(LATENCY_NS_MAX)))
     };
     let capacities = capacities(cells);
     let pass = |line: &Line<'_>, rate| pass_despite_median(&capacities, line, rate);
@@ -46,7 +51,11 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
         });
         iter::once(number(count(rate as f64))).chain(entries).collect()
     };
-    let doubts = if points.clone().all(|point| point.is_usable) { "" } else { "; ?: a round is suspect" };
+    let doubts = if points.clone().all(|point| point.validity != Validity::Suspect) {
+        ""
+    } else {
+        "; ?: a round is suspect"
+    };
     let has_pass = lines.iter().any(|line| rates.iter().any(|rate| pass(line, *rate).is_some()));
     let noun = Origin::of(cells).noun();
     let rule = if has_pass {
@@ -107,7 +116,7 @@ fn curves<'a>(cells: &'a [Cell], records: &[LatencyRecord], quantile: Metric) ->
             let rows = behind(cells, line, point.x as u64);
             let merged =
                 Quantiles::merged(records, &rows).map(|response_ns| Cell { response_ns, ..rows[0].clone() });
-            if let Some(ns) = merged.and_then(|merged| shown_ns(&merged, quantile)) {
+            if let Some(ns) = merged.and_then(|merged| quantile.of(&merged)) {
                 (point.y.median, line.is_merged) = (ns, true);
             }
             if !has_rounds || rows.iter().any(|cell| cell.round != rows[0].round) {
@@ -151,17 +160,17 @@ pub(super) fn chart(cells: &[Cell], records: &[LatencyRecord], quantile: Metric)
     let limit_ns = objective.map(|objective| objective.limit_ns() as f64);
     let x = Axis::logarithmic("operations offered per second", count, lines::xs(&lines));
     let title = format!("{} response time", quantile.name());
-    let y = Axis::logarithmic(title, nanoseconds, lines::ys(&lines).chain(limit_ns));
+    let y = Axis::logarithmic(
+        title,
+        nanoseconds,
+        lines::ys(&lines).map(|ns| ns.min(LATENCY_NS_MAX)).chain(limit_ns),
+    );
     lines::chart(&[(lines, y)], &x, limit_ns)
 }
 
 /// The line of each system and cell whose rates vary.
 fn lines(cells: &[Cell], quantile: Metric) -> Vec<Line<'_>> {
-    lines::lines(cells, |cell| cell.series().zip(cell.offered_per_s), |cell| shown_ns(cell, quantile))
-}
-
-fn shown_ns(cell: &Cell, quantile: Metric) -> Option<f64> {
-    quantile.of(cell).map(|ns| ns.min(LATENCY_NS_MAX))
+    lines::lines(cells, |cell| cell.series().zip(cell.offered_per_s), |cell| quantile.of(cell))
 }
 
 #[cfg(test)]
@@ -204,6 +213,20 @@ mod tests {
         assert_eq!(points.len(), 2, "the rate of a single round is left out");
         let y = points[0].y;
         assert_eq!([y.min, y.median, y.max].map(|ns| (ns / 1e6).round()), [1.0, 40.0, 40.0]);
+    }
+
+    #[test]
+    fn a_cut_value_has_an_arrow_and_an_invalid_point_a_cross() {
+        let mut cells = [at("raft", 1_000.0), at("raft", 2_000.0)];
+        let plain = draw(&cells, Metric::P99).unwrap().unwrap();
+        (cells[1].response_ns.p99, cells[1].validity) = (Some(6_030_000_000), Validity::Invalid);
+        let svg = draw(&cells, Metric::P99).unwrap().unwrap();
+        assert!(
+            ["6.03 s", "arrow", "INVALID"].iter().all(|it| svg.contains(it) && !plain.contains(it)),
+            "{svg}"
+        );
+        let strokes = |svg: &str| svg.matches("stroke-width=\"2\"").count();
+        assert!(strokes(&svg) == strokes(&plain) + 3 && !svg.contains("suspect"), "{svg}");
     }
 
     #[test]

@@ -6,7 +6,7 @@ use super::{
     COLOURS,
     axis::{Axis, plain},
     plot::{Chart, Figure, Mark, Series},
-    recovery::{shading, spans},
+    recovery::spans,
     sheet::Look,
 };
 use crate::Cell;
@@ -31,9 +31,9 @@ pub(super) fn chart(cells: &[Cell], samples: &[Sample]) -> Chart {
 }
 
 fn figure(cell: &Cell, sample: &Sample, names_cell: bool) -> Figure {
-    let (shaded, kinds) = shading(&spans([cell].into_iter()));
+    let shaded = spans([cell].into_iter());
     let name = if names_cell { format!(" {}", cell.cell) } else { String::new() };
-    let title = format!("{}{name}, round {}{kinds}", cell.system, cell.round);
+    let title = format!("{}{name}, round {}", cell.system, cell.round);
     let known =
         sample.operations.iter().flat_map(|it| it.took_us.iter().flatten()).map(|us| *us as f64 * 1e3);
     let y = Axis::logarithmic("from send to answer", nanoseconds, known);

@@ -1,5 +1,7 @@
 //! Lays out series over two axes: figures side by side, and below them the legend, where it covers nothing.
 
+use std::collections::BTreeSet;
+
 use plotters::{prelude::*, style::text_anchor::HPos};
 
 use super::{
@@ -16,7 +18,7 @@ const RIGHT_MARGIN: i32 = 16;
 /// Length of a line in the legend.
 const SAMPLE_WIDTH: i32 = 30;
 const GRID: RGBColor = RGBColor(225, 225, 225);
-const SHADE: RGBColor = RGBColor(200, 30, 30);
+const SHADE: RGBColor = RGBColor(90, 90, 90);
 
 /// A value on each axis.
 pub(crate) type Value = (f64, f64);
@@ -34,9 +36,16 @@ pub(crate) struct Chart {
 pub(crate) struct Figure {
     pub(crate) title: String,
     pub(crate) x: Axis,
-    /// The times of faults.
-    pub(crate) shaded: Vec<(f64, f64)>,
+    pub(crate) shaded: Vec<Span>,
     pub(crate) plots: Vec<(Axis, Vec<Series>)>,
+}
+
+/// A fault, from its earliest start to its latest end over all repeats.
+#[derive(Debug)]
+pub(crate) struct Span {
+    pub(super) kind: String,
+    pub(super) from_s: f64,
+    pub(super) to_s: f64,
 }
 
 /// What is drawn in one look.
@@ -49,6 +58,10 @@ pub(crate) struct Series {
     /// The edge of a light area.
     pub(crate) band: Vec<Value>,
     pub(crate) marks: Vec<Mark>,
+    /// Points that are no result.
+    pub(crate) crosses: Vec<Value>,
+    /// Whether it only guides the eye. Other lines and bands get an arrow where they leave the vertical axis.
+    pub(crate) is_guide: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +73,19 @@ pub(crate) struct Mark {
 
 impl Series {
     pub(crate) fn new(name: impl Into<String>, look: Look) -> Self {
-        Self { name: name.into(), look, lines: Vec::new(), band: Vec::new(), marks: Vec::new() }
+        Self {
+            name: name.into(),
+            look,
+            lines: Vec::new(),
+            band: Vec::new(),
+            marks: Vec::new(),
+            crosses: Vec::new(),
+            is_guide: false,
+        }
+    }
+
+    pub(super) fn guide(colour: RGBColor, lines: Vec<Vec<Value>>) -> Self {
+        Self { lines, is_guide: true, ..Self::new("", Look::thin(colour)) }
     }
 
     pub(crate) fn line(name: impl Into<String>, look: Look, line: Vec<Value>) -> Self {
@@ -83,6 +108,8 @@ struct Grid {
     columns: i32,
     width: i32,
     title_height: i32,
+    /// The height of the names of faults, with room for arrows below them.
+    names_height: i32,
     /// The height of the area of the first plot, and of later ones.
     plot_heights: [i32; 2],
     height: i32,
@@ -94,7 +121,8 @@ impl Chart {
         let Some(first) = self.figures.first() else { return Ok(None) };
         let (grid, line, text_width) = (self.grid(sheet), sheet.line(), sheet.width - 2 * MARGIN);
         let axis_top = grid.height * (1 + (self.figures.len() as i32 - 1) / grid.columns);
-        let (x_title, key) = (sheet.fold(&first.x.title, text_width), sheet.fold(&self.key, text_width));
+        let (x_title, key) =
+            (sheet.fold(&first.x.title, text_width), sheet.fold(&self.whole_key(), text_width));
         let (legend, key_top) = self.legend(sheet, axis_top + line * x_title.len() as i32 + MARGIN);
         let drawn = sheet.draw(key_top + line * key.len() as i32 + MARGIN, |canvas| {
             for (figure, number) in self.figures.iter().zip(0..) {
@@ -113,6 +141,21 @@ impl Chart {
         drawn.map(Some)
     }
 
+    /// The key, with the furthest values that are cut.
+    fn whole_key(&self) -> String {
+        let furthest = |(direction, words): (i32, &str)| {
+            let plots = self.figures.iter().flat_map(|figure| &figure.plots);
+            let cut = plots
+                .flat_map(|(axis, all)| all.iter().flat_map(|it| it.cut(axis)).map(move |it| (axis, it)));
+            let cut = cut.filter(|(_, (_, own))| *own == direction).map(|(axis, (value, _))| (axis, value.1));
+            let (axis, value) =
+                cut.reduce(|a, b| if (b.1 - a.1) * f64::from(direction) > 0.0 { b } else { a })?;
+            Some(format!("; arrow: cut at the {words} to {}", axis.written(value)))
+        };
+        self.key.clone()
+            + &String::from_iter([(1, "top, up"), (-1, "bottom, down")].into_iter().filter_map(furthest))
+    }
+
     fn grid(&self, sheet: Sheet<'_>) -> Grid {
         let columns = match (self.figures.len(), sheet.width == Sheet::PAGE.width) {
             (1, _) | (2, false) => 1,
@@ -125,8 +168,12 @@ impl Chart {
         let first = (width / 2).clamp(110, 340);
         let plots = self.figures.iter().map(|figure| figure.plots.len()).max().unwrap_or(1) as i32;
         let areas = first + (plots - 1) * (first * 2 / 3);
-        let height = title_height + areas + plots * 2 * (sheet.line() + MARGIN);
-        Grid { columns, width, title_height, plot_heights: [first, first * 2 / 3], height }
+        let plot_heights = [first, first * 2 / 3];
+        let names =
+            self.figures.iter().flat_map(|it| it.fault_names(sheet, it.left(sheet, plot_heights), width));
+        let names_height = names.map(|(_, y)| y + sheet.line() + MARGIN).max().unwrap_or(0);
+        let height = title_height + names_height + areas + plots * 2 * (sheet.line() + MARGIN);
+        Grid { columns, width, title_height, names_height, plot_heights, height }
     }
 
     /// An entry for each name of a series, and the end of the legend.
@@ -156,31 +203,54 @@ impl Figure {
         sheet.fold(&self.title, (width - 2 * MARGIN) * 9 / 10)
     }
 
+    /// Where the plots begin, after the labels of their vertical axes.
+    fn left(&self, sheet: Sheet<'_>, heights: [i32; 2]) -> i32 {
+        let labels = self
+            .plots
+            .iter()
+            .zip(0..)
+            .flat_map(|((axis, _), it)| axis.labels(heights[it.min(1)], |_| sheet.line() + 2));
+        2 * MARGIN + labels.map(|(_, text)| sheet.width_of(&text)).max().unwrap_or(0)
+    }
+
+    /// The place of each fault's name: as near to its start as the figure allows, in the first line that has room.
+    fn fault_names(&self, sheet: Sheet<'_>, left: i32, width: i32) -> Vec<Pixel> {
+        let mut ends = vec![0; self.shaded.len()];
+        let place = |span: &Span| {
+            let [from, to] =
+                [span.from_s, span.to_s].map(|it| left + self.x.place(it, width - RIGHT_MARGIN - left));
+            let x = from.min(width - sheet.width_of(&span.kind)).max(0);
+            let row = ends.iter().position(|end| *end <= x).expect("there is a line for each name");
+            ends[row] = to.max(x + sheet.width_of(&span.kind) + MARGIN);
+            (x, row as i32 * sheet.line())
+        };
+        self.shaded.iter().map(place).collect()
+    }
+
     fn draw(&self, canvas: &Canvas<'_>, (x, y): Pixel, grid: &Grid) -> Result<(), Failure> {
         let (sheet, line) = (canvas.sheet, canvas.sheet.line());
         canvas.title(&self.title_lines(sheet, grid.width), (x + MARGIN, y + MARGIN))?;
-        let height = |number: usize| grid.plot_heights[number.min(1)];
-        let y_labels = Vec::from_iter(
-            self.plots
-                .iter()
-                .enumerate()
-                .map(|(number, (axis, _))| axis.labels(height(number), |_| line + 2)),
-        );
-        let widest = y_labels.iter().flatten().map(|(_, text)| sheet.width_of(text)).max().unwrap_or(0);
-        let left = x + 2 * MARGIN + widest;
+        let left = x + self.left(sheet, grid.plot_heights);
+        let names = self.fault_names(sheet, left - x, grid.width);
         let width = x + grid.width - RIGHT_MARGIN - left;
         let x_labels = self.x.labels(width, |text| sheet.width_of(text) + MARGIN);
         let mut top = y + grid.title_height;
-        for (number, ((axis, series), y_labels)) in self.plots.iter().zip(y_labels).enumerate() {
+        for (number, (axis, series)) in self.plots.iter().enumerate() {
             canvas.text(&axis.title, (x + MARGIN, top))?;
-            top += line + MARGIN;
-            let (height, right) = (height(number), left + width);
+            let names_top = top + line;
+            top += line + MARGIN + if number == 0 { grid.names_height } else { 0 };
+            let (height, right) = (grid.plot_heights[number.min(1)], left + width);
             let bottom = top + height;
-            for (from, to) in &self.shaded {
-                let [from, to] = [from, to].map(|time| left + self.x.place(*time, width));
+            for (span, name) in self.shaded.iter().zip(&names) {
+                let [from, to] = [span.from_s, span.to_s].map(|time| left + self.x.place(time, width));
+                // In the first plot, a band reaches up to its name.
+                let top = if number == 0 { names_top + name.1 } else { top };
                 canvas.rectangle([(from, top), (to.max(from + 2), bottom)], SHADE.mix(0.15))?;
+                if number == 0 {
+                    canvas.text(&span.kind, (x + name.0 + 2, top + 3))?;
+                }
             }
-            for (place, text) in y_labels {
+            for (place, text) in axis.labels(height, |_| line + 2) {
                 canvas.path([(left, bottom - place), (right, bottom - place)], Look::thin(GRID))?;
                 canvas.aligned(&text, (left - MARGIN, bottom - place - line / 3), HPos::Right)?;
             }
@@ -194,7 +264,15 @@ impl Figure {
                 canvas.aligned(text, (middle, bottom + MARGIN), HPos::Center)?;
             }
             let pixel = |(x, y): &Value| (left + self.x.place(*x, width), bottom - axis.place(*y, height));
-            series.iter().try_for_each(|series| series.draw(canvas, pixel))?;
+            for series in series {
+                series.draw(canvas, pixel)?;
+                for ((x, y), direction) in
+                    BTreeSet::from_iter(series.cut(axis).map(|(it, to)| (pixel(it), to)))
+                {
+                    // Both arrows stand above their points: below the plot are its labels.
+                    canvas.arrow((x, y - 8 - 2 * direction), (0, -direction), series.look.colour)?;
+                }
+            }
             top = bottom + line + MARGIN;
         }
         Ok(())
@@ -202,12 +280,23 @@ impl Figure {
 }
 
 impl Series {
+    /// The values outside this vertical axis, each with [its direction](Axis::exit).
+    fn cut(&self, axis: &Axis) -> impl Iterator<Item = (&Value, i32)> {
+        let values = self.lines.iter().flatten().chain(&self.band).filter(|_| !self.is_guide);
+        values.filter_map(|value| Some((value, axis.exit(value.1)?)))
+    }
+
     fn draw(&self, canvas: &Canvas<'_>, pixel: impl Fn(&Value) -> Pixel + Copy) -> Result<(), Failure> {
         if !self.band.is_empty() {
             canvas.area(self.band.iter().map(pixel), self.look.colour.mix(0.25))?;
         }
         for line in self.lines.iter().filter(|line| line.len() > 1) {
             canvas.path(line.iter().map(pixel), self.look)?;
+        }
+        for (x, y) in self.crosses.iter().map(pixel) {
+            let stroke =
+                |dy: i32| canvas.path([(x - 4, y - dy), (x + 4, y + dy)], Look::of(self.look.colour, 0));
+            stroke(4).and(stroke(-4))?;
         }
         self.marks.iter().try_for_each(|it| canvas.mark(pixel(&it.at), it.radius, it.is_hollow, self.look))
     }

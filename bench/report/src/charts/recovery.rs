@@ -9,7 +9,7 @@ use super::{
     ChartError,
     axis::{Axis, plain},
     colours,
-    plot::{self, Chart, Series},
+    plot::{self, Chart, Series, Span},
     sheet::{Look, Sheet},
 };
 use crate::analysis::rows::order;
@@ -73,13 +73,6 @@ impl Figure<'_> {
     }
 }
 
-/// A fault, from its earliest start to its latest end over all repeats.
-pub(super) struct Span<'a> {
-    kind: &'a str,
-    from_s: f64,
-    to_s: f64,
-}
-
 fn figures<'a>(cells: &'a [Cell], slices: &'a [Slice]) -> Vec<Figure<'a>> {
     let mut by_cell: BTreeMap<&str, BTreeMap<&str, Vec<&Slice>>> = BTreeMap::new();
     for slice in slices {
@@ -123,22 +116,19 @@ fn points(slices: &[&Slice]) -> Vec<Point> {
 }
 
 /// The faults of rows that have one schedule.
-pub(super) fn spans<'a>(rows: impl Iterator<Item = &'a Cell>) -> Vec<Span<'a>> {
-    let mut spans: BTreeMap<usize, Span<'a>> = BTreeMap::new();
-    for (number, fault) in rows.flat_map(|row| row.faults.iter().enumerate()) {
+pub(super) fn spans<'a>(rows: impl Iterator<Item = &'a Cell>) -> Vec<Span> {
+    let mut spans: BTreeMap<usize, Span> = BTreeMap::new();
+    for (row, (number, fault)) in
+        rows.flat_map(|row| std::iter::repeat(row).zip(row.faults.iter().enumerate()))
+    {
         let Some(at_ns) = fault.at_ns else { continue };
-        let (from_s, to_s) = (at_ns as f64 / 1e9, fault.until_ns.unwrap_or(at_ns) as f64 / 1e9);
-        let span = spans.entry(number).or_insert(Span { kind: &fault.kind, from_s, to_s });
+        // A site may be lost for good.
+        let (from_s, to_s) =
+            (at_ns as f64 / 1e9, fault.until_ns.map_or(row.measure_ms as f64 / 1e3, |ns| ns as f64 / 1e9));
+        let span = spans.entry(number).or_insert(Span { kind: fault.kind.clone(), from_s, to_s });
         (span.from_s, span.to_s) = (span.from_s.min(from_s), span.to_s.max(to_s));
     }
     spans.into_values().collect()
-}
-
-/// The times of these faults, and their kinds in words; the words are empty without faults.
-pub(super) fn shading(spans: &[Span<'_>]) -> (Vec<(f64, f64)>, String) {
-    let kinds = Vec::from_iter(spans.iter().map(|span| span.kind)).join(", ");
-    let words = if spans.is_empty() { kinds } else { format!("; shaded: {kinds}") };
-    (spans.iter().map(|span| (span.from_s, span.to_s)).collect(), words)
 }
 
 fn chart(cells: &[Figure<'_>]) -> Chart {
@@ -149,8 +139,6 @@ fn chart(cells: &[Figure<'_>]) -> Chart {
     let (mut figures, mut key) = (Vec::new(), "line and band: median and range of the rounds".to_owned());
     let is_divided = cells.iter().any(|cell| cell.series.len() > SYSTEMS_MAX);
     for cell in cells {
-        let (_, kinds) = shading(&spans(cell.rows.iter().copied()));
-        let of_cell = format!("{}{kinds}", cell.cell);
         for shown in
             Vec::from_iter(cell.series.keys().copied()).chunks(if is_divided { 1 } else { SYSTEMS_MAX })
         {
@@ -159,23 +147,19 @@ fn chart(cells: &[Figure<'_>]) -> Chart {
                 let (name, dashes) = if is_divided { ("", 0) } else { (*system, number) };
                 (&cell.series[system][..], Series::new(name, Look::of(colours[number], dashes)))
             });
-            let title = match (is_divided, cells.len()) {
-                (true, 1) => shown[0].to_owned(),
-                (true, _) => format!("{} {of_cell}", shown[0]),
-                (false, _) => of_cell.clone(),
+            let title = match shown {
+                [system] if is_divided && cells.len() == 1 => (*system).to_owned(),
+                [system] => format!("{system} {}", cell.cell),
+                _ => cell.cell.to_owned(),
             };
             let x = Axis::linear("seconds", plain, 0.0..cell.end_s);
             let plots = vec![cell.throughput(named.clone()), cell.latency(named)];
-            let (shaded, _) =
-                shading(&spans(cell.rows.iter().copied().filter(|row| shown.contains(&&row.system[..]))));
+            let shaded = spans(cell.rows.iter().copied().filter(|row| shown.contains(&&row.system[..])));
             figures.push(plot::Figure { title, x, shaded, plots });
         }
         if is_divided && cells.len() == 1 {
-            key = format!("{of_cell}; {key}");
+            key = format!("{}; {key}", cell.cell);
         }
-    }
-    if cells.iter().any(|cell| cell.top_per_s() < cell.highest_per_s()) {
-        key += "; bursts of late answers are cut at the top";
     }
     Chart { figures, key }
 }
@@ -248,6 +232,14 @@ mod tests {
         slices[9].operations *= 30;
         let top_per_s = figures(&cells, &slices)[0].top_per_s();
         assert!((20_000.0..23_000.0).contains(&top_per_s), "{top_per_s}");
+        assert!(draw(&cells, &slices).unwrap().unwrap().contains("arrow: cut at the top"));
+    }
+
+    #[test]
+    fn a_fault_without_an_end_is_shaded_until_that_of_the_window() {
+        let mut cell = Cell { measure_ms: 3_000, ..fault_run().0.remove(0) };
+        cell.faults[0].until_ns = None;
+        assert_eq!(spans([&cell].into_iter())[0].to_s, 3.0);
     }
 
     #[test]
@@ -271,7 +263,7 @@ mod tests {
         let mut cells = systems.map(|it| Cell { system: it.into(), ..cells[0].clone() });
         let slices = systems.map(|it| Slice { system: it.into(), ..slices[0].clone() });
         cells[3].faults[0].until_ns = Some(1_000_000_000);
-        let ends = chart(&figures(&cells, &slices)).figures.into_iter().map(|it| it.shaded[0].1);
+        let ends = chart(&figures(&cells, &slices)).figures.into_iter().map(|it| it.shaded[0].to_s);
         assert_eq!(Vec::from_iter(ends), [0.75, 0.75, 0.75, 1.0]);
     }
 
@@ -300,6 +292,6 @@ mod tests {
             (0.0, Some(300.0), None)
         );
         let span = &spans(figures[0].rows.iter().copied())[0];
-        assert_eq!((span.kind, span.from_s, span.to_s), ("kill-leader", 0.402, 0.75));
+        assert_eq!((&span.kind[..], span.from_s, span.to_s), ("kill-leader", 0.402, 0.75));
     }
 }

@@ -211,6 +211,12 @@ impl Canvas<'_> {
         self.root.draw(&Rectangle::new(corners, colour.filled()))
     }
 
+    /// Draws the head of an arrow that points in this direction, whose length is 1.
+    pub(crate) fn arrow(&self, (x, y): Pixel, (dx, dy): Pixel, colour: RGBColor) -> Result<(), Failure> {
+        let wing = |side: i32| (x - 4 * dx + side * dy, y - 4 * dy + side * dx);
+        self.path([wing(-4), (x, y), wing(4)], Look::of(colour, 0))
+    }
+
     /// Draws a mark with this radius.
     pub(crate) fn mark(
         &self,

@@ -13,9 +13,9 @@ use crate::analysis::{
 };
 use crate::format::numbers::percent;
 use crate::format::origin::Origin;
-use crate::{Cell, Freshness, Validity};
+use crate::{Cell, Freshness};
 
-/// Smaller shares are drawn as this one: a logarithmic scale has no zero.
+/// Where the axis ends at the latest: a logarithmic scale has no zero.
 const SHARE_MIN: f64 = 1e-5;
 /// Reads the share of fresh reads of an age.
 type FreshShare = fn(&Freshness) -> Option<f64>;
@@ -45,17 +45,22 @@ pub(super) fn chart(cells: &[Cell]) -> Chart {
     let time = |ms: f64| if ms > 50.0 { "later".to_owned() } else { format!("{ms:.0} ms") };
     let title = "time since the last write of the key was answered, at most";
     let x = Axis::logarithmic(title, time, lines::xs(&lines)).labelled_at(FRESH.iter().map(|(ms, _)| *ms));
-    let y = Axis::logarithmic("stale reads", percent, lines::ys(&lines));
+    let y = Axis::logarithmic("stale reads", percent, lines::ys(&lines).map(|share| share.max(SHARE_MIN)));
     lines::chart(&[(lines, y)], &x, None)
 }
 
 fn line<'a>(row: &Row<'a>) -> Line<'a> {
     let point = |(ms, fresh): &(f64, FreshShare)| {
-        let stale = row.spread(|cell| fresh(&cell.freshness).map(|share| (1.0 - share).max(SHARE_MIN)))?;
-        Some(Point { x: *ms, y: stale, is_usable: row.validity == Validity::Valid && row.verdict.holds() })
+        Point::of(*ms, &row.cells, |cell| Some(1.0 - fresh(&cell.freshness)?))
     };
     let points = FRESH.iter().filter_map(point).collect();
-    Line { system: &row.first.system, cell: row.first.cell.clone(), points, ..Line::default() }
+    Line {
+        system: &row.first.system,
+        cell: row.first.cell.clone(),
+        place: row.first.place().into_owned(),
+        points,
+        ..Line::default()
+    }
 }
 
 #[cfg(test)]

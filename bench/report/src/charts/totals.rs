@@ -1,6 +1,6 @@
 //! One bar for each row of a table.
 
-use super::{ChartError, bars::Bars, sheet::Sheet};
+use super::{ChartError, bars::Bars, names, sheet::Sheet};
 use crate::analysis::rows::{Row, rows};
 use crate::format::numbers::{count, nanoseconds};
 use crate::format::origin::Origin;
@@ -8,11 +8,13 @@ use crate::{Campaign, Cell};
 
 /// The median throughput of each system in each cell.
 pub(crate) fn throughput(sheet: Sheet<'_>, cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    let bar = |row: &Row<'_>| {
-        Some((format!("{}: {}", row.first.cell, row.first.system), vec![row.throughput_per_s?.median]))
-    };
-    let bars = rows(cells).iter().filter_map(bar).collect();
-    Bars::new("operations per second", &[], bars, count).draw(sheet)
+    let rows = rows(cells);
+    let named = names::of_rows(&Vec::from_iter(&rows)).into_iter().zip(&rows);
+    let bars = named.filter_map(|(name, row)| Some((name, vec![row.throughput_per_s?.median]))).collect();
+    let load = cells.first().map(|cell| &cell.load).filter(|load| cells.iter().all(|it| it.load == **load));
+    let title =
+        format!("operations per second{}", load.map(|load| format!(" with {load}")).unwrap_or_default());
+    Bars::new(&title, &[], bars, count).draw(sheet)
 }
 
 /// The error of clocks within the bound that they claim.
