@@ -39,7 +39,7 @@ fn declaration(system: &str) -> (&'static str, Vec<String>) {
         "paxos" => ("Config", config("paxos/src/single")),
         "caspaxos" => ("Config", config("paxos/src/cas")),
         "etcd" | "zookeeper" | "valkey" => {
-            ("Config", ["lib", system].map(|file| format!("loadgen/products/src/{file}.rs")).into())
+            ("Config", ["outsider", system].map(|file| format!("loadgen/products/src/{file}.rs")).into())
         }
         "maelstrom" => ("Config", vec!["loadgen/products/src/maelstrom/names.rs".into()]),
         "abd" | "dynamo" => ("Config", config(&format!("quorum/src/{system}"))),
