@@ -82,19 +82,6 @@ impl Generators {
         }
     }
 
-    /// One generator on this host machine, without an audit.
-    pub fn one(connections: u32) -> Self {
-        Self {
-            connections,
-            count: 1,
-            hosts: Vec::new(),
-            audit: Audit::default(),
-            placement: None,
-            faults: Schedule::default(),
-            failover: Failover::default(),
-        }
-    }
-
     /// Whether all generators run here. Then the history can be judged while the load continues.
     pub const fn are_here(&self) -> bool {
         self.hosts.is_empty()
