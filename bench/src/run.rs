@@ -189,6 +189,12 @@ impl<'a> Runner<'a> {
                 self.search(&Trial { point: &repeated, ..trial }, &mut search)?;
             }
         }
+        let found = qlab_report::capacity::capacities(self.writer.cells());
+        for Point { cell, system, slo, .. } in &self.plan.points {
+            let own = found.iter().find(|it| it.cell == *cell && it.system == system.to_string());
+            self.misses
+                .extend(slo.misses_of_search(own).iter().map(|miss| format!("{cell} {system}: {miss}")));
+        }
         Ok(())
     }
 

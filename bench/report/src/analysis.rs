@@ -13,3 +13,4 @@ pub mod rows;
 pub(crate) mod selection;
 pub(crate) mod sites;
 pub(crate) mod trend;
+pub(crate) mod view;

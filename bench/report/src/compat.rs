@@ -19,7 +19,14 @@ impl Layout {
         // A layout has only its headings. A column with an unknown one is not important.
         let metric =
             |heading: &String| *metrics::all().find(|it| it.heading == heading).unwrap_or(&metrics::SEED);
-        MetricTable { metrics: self.headings.iter().map(metric).collect(), layout: self.clone() }.brief(None)
+        // Nor has it more of its caption than the text. The program itself does not call this.
+        let brief_caption = self.caption.replace("median and min–max", "median");
+        MetricTable {
+            brief_caption,
+            metrics: self.headings.iter().map(metric).collect(),
+            layout: self.clone(),
+        }
+        .brief(None)
     }
 }
 

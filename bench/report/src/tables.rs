@@ -1,6 +1,7 @@
 //! Tables and sentences, and their forms for the terminal, Markdown and LaTeX.
 
 pub(crate) mod answer;
+pub(crate) mod builder;
 pub(crate) mod campaign;
 pub(crate) mod capacity;
 pub(crate) mod comparison;
@@ -13,7 +14,6 @@ pub mod layout;
 pub mod markdown;
 pub(crate) mod metric_table;
 pub(crate) mod notes;
-pub(crate) mod overload;
 pub mod ratio_table;
 pub(crate) mod regions;
 pub(crate) mod server;
@@ -22,4 +22,5 @@ pub(crate) mod sites;
 pub(crate) mod study;
 pub(crate) mod summary;
 pub mod table;
+pub(crate) mod table_csv;
 pub(crate) mod usage;

@@ -173,9 +173,9 @@ pub struct CapacityArgs {
     #[arg(value_name = "SYSTEM", value_delimiter = ',', value_parser = names(System::names()))]
     pub systems: Vec<String>,
     /// The latency objective: a quantile, such as p50, p95 or p99.9, and its longest time. Append +visible=TIME to change the bound
-    /// of the p99 of visibility, which is 1s.
-    #[arg(long, value_name = "QUANTILE=TIME", default_value_t = Objective::default())]
-    pub slo: Objective,
+    /// of the p99 of visibility, which is 1s. Bounds of the result may follow after commas, such as capacity=20k,overload=0.8,drained=1s.
+    #[arg(long, value_name = "QUANTILE=TIME", default_value = "p99=50ms", value_parser = objective_and_bounds)]
+    pub slo: (Objective, Option<String>),
     /// The other parameters of the cell.
     #[command(flatten)]
     pub cell: CellArgs,
@@ -187,6 +187,14 @@ pub struct CapacityArgs {
     pub running: RunningArgs,
 }
 
+fn objective_and_bounds(text: &str) -> Result<(Objective, Option<String>), String> {
+    // A comma before a digit is part of a number.
+    let comma =
+        text.match_indices(',').find(|(at, _)| text[at + 1..].trim_start().starts_with(char::is_alphabetic));
+    let Some((at, _)) = comma else { return Ok((text.parse()?, None)) };
+    Ok((text[..at].parse()?, Some(text[at + 1..].to_owned())))
+}
+
 impl CapacityArgs {
     /// The run that searches the capacities.
     pub fn into_run(self) -> RunArgs {
@@ -194,8 +202,9 @@ impl CapacityArgs {
         measurement.warmup.get_or_insert_with(|| SEARCH_WARMUP.to_owned());
         measurement.measure.get_or_insert_with(|| SEARCH_MEASURE.to_owned());
         measurement.repeats.get_or_insert_with(|| SEARCH_ROUNDS.to_owned());
-        let load = vec![format!("capacity:{}", self.slo)];
+        let load = vec![format!("capacity:{}", self.slo.0)];
         RunArgs {
+            slo: Vec::from_iter(self.slo.1),
             system: self.systems,
             load,
             cell: self.cell,

@@ -33,12 +33,7 @@ impl Point {
         if self.objective.is_some() && !self.faults.is_empty() {
             return Err(format!("faults have no meaning with load {}: choose one rate", self.load));
         }
-        if self.objective.is_some() && !self.slo.is_empty() {
-            return Err(format!(
-                "slo has no meaning with load {}, which has an objective of its own: choose one rate",
-                self.load
-            ));
-        }
+        self.slo.check_load(self.objective.is_some())?;
         if !self.has("slo") {
             self.slo = Slo::default();
         }

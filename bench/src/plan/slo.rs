@@ -1,7 +1,8 @@
 //! What every measurement of a cell must keep: `p99=10ms,failed=0,throughput=20k`.
 //!
 //! A term bounds any [figure](Quantity) of a row, or any quantile of its response times. A figure that was not measured keeps no bound. An
-//! operation that was refused, never sent or given up keeps no bound of latency.
+//! operation that was refused, never sent or given up keeps no bound of latency. The figures of a search for a capacity are bounded once, as its
+//! table shows them.
 
 use std::{fmt, str::FromStr, time::Duration};
 
@@ -9,12 +10,12 @@ use hdrhistogram::Histogram;
 use qlab_input::{ValueError, count, duration, rate, share, size, written_duration, written_number};
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::{ClassRecord, LATENCY_NS_MAX, Recorder};
-use qlab_report::Cell;
 use qlab_report::internal::{Better, Quantity, Round};
 use qlab_report::metrics::Unit;
 use qlab_report::numbers::nanoseconds;
 use qlab_report::objective::Objective;
 use qlab_report::quantiles::samples;
+use qlab_report::{Cell, capacity::Capacity};
 
 /// Where an operation without an answer sorts among response times: after the longest that can be recorded.
 const UNANSWERED_NS: u64 = 2 * LATENCY_NS_MAX;
@@ -53,17 +54,64 @@ impl Slo {
         self.0.iter().filter_map(bound).max()
     }
 
+    /// Why a term does not suit a cell, which `is_search` or has a fixed load.
+    pub(crate) fn check_load(&self, is_search: bool) -> Result<(), String> {
+        match self.0.iter().find(|term| term.of_search().is_some() != is_search) {
+            None => Ok(()),
+            Some(term) if is_search => {
+                let names =
+                    Vec::from_iter(Quantity::listed().filter(Quantity::is_of_search).map(|it| it.typed()));
+                Err(format!(
+                    "slo {term} has no meaning in a search, which has an objective of its own: choose one rate, or bound {}",
+                    names.join(", ")
+                ))
+            }
+            Some(term) => Err(format!(
+                "slo {term} needs a search: use qlab capacity, or a load such as capacity:p99=50ms"
+            )),
+        }
+    }
+
     /// Each way in which a row misses them, in words. `recorder` has its operations.
     pub fn misses(&self, cell: &Cell, recorder: &Recorder) -> Vec<String> {
-        let round = Round::of(cell);
-        let miss = |term: &Term| match term {
+        self.missed(|term| match term {
+            _ if term.of_search().is_some() => None,
             Term::Latency((_, classes), objective) => {
                 latency_miss(*objective, &merged(recorder, classes), cell)
             }
-            Term::Most(quantity, most) => figure_miss(quantity, &round, |value| value <= *most),
-            Term::Least(quantity, least) => figure_miss(quantity, &round, |value| value >= *least),
-        };
+            Term::Most(quantity, _) | Term::Least(quantity, _) => figure_miss(quantity, cell, term),
+        })
+    }
+
+    /// The same for a search, with the capacity that it has found.
+    pub(crate) fn misses_of_search(&self, capacity: Option<&Capacity<'_>>) -> Vec<String> {
+        let rounds = capacity.map(Round::of_capacity).unwrap_or_default();
+        self.missed(|term| {
+            let quantity = term.of_search()?;
+            let Some(value) = quantity.joined(&rounds) else { return Some(quantity.absence(&rounds)) };
+            term.beyond(value).map(|value| format!("it is {value}"))
+        })
+    }
+
+    fn missed(&self, miss: impl Fn(&Term) -> Option<String>) -> Vec<String> {
         self.0.iter().filter_map(|term| Some(format!("{term} is missed: {}", miss(term)?))).collect()
+    }
+}
+
+impl Term {
+    /// Its figure, if that is one of a search.
+    fn of_search(&self) -> Option<&Quantity> {
+        let (Self::Most(quantity, _) | Self::Least(quantity, _)) = self else { return None };
+        quantity.is_of_search().then_some(quantity)
+    }
+
+    /// A value of its figure in words, if it misses the bound.
+    fn beyond(&self, value: f64) -> Option<String> {
+        match self {
+            Self::Most(quantity, most) if value > *most => Some(quantity.form()(value)),
+            Self::Least(quantity, least) if value < *least => Some(quantity.form()(value)),
+            _ => None,
+        }
     }
 }
 
@@ -121,17 +169,17 @@ fn latency_miss(objective: Objective, record: &ClassRecord, cell: &Cell) -> Opti
 }
 
 /// What was measured instead; `None` if the row keeps the bound. If the samples are too few for a quantile, the longest one must keep it.
-fn figure_miss(quantity: &Quantity, round: &Round<'_>, is_kept: impl Fn(f64) -> bool) -> Option<String> {
-    if quantity.failed_share_max().is_some_and(|most| round.failed_share() > most) {
-        return round.failures().map(|(failed, all)| unanswered(failed, all));
+fn figure_miss(quantity: &Quantity, cell: &Cell, term: &Term) -> Option<String> {
+    if quantity.failed_share_max().is_some_and(|most| cell.failed_share() > most) {
+        return cell.failures().map(|(failed, all)| unanswered(failed, all));
     }
-    let beyond = |value: f64| (!is_kept(value)).then(|| quantity.form()(value));
+    let round = &Round::of(cell);
     match (quantity.of(round), quantity.longest(round)) {
-        (Some(value), _) => beyond(value).map(|value| format!("it is {value}")),
-        (None, Some(longest)) => beyond(longest).map(|longest| too_few(&longest)),
+        (Some(value), _) => term.beyond(value).map(|value| format!("it is {value}")),
+        (None, Some(longest)) => term.beyond(longest).map(|longest| too_few(&longest)),
         // That is not the system's miss. The run reports the fault as not tested.
         (None, None) if quantity.is_of_faults() && round.missed_faults() > 0 => None,
-        (None, None) => Some(quantity.absence(round).to_owned()),
+        (None, None) => Some(quantity.absence(std::slice::from_ref(round))),
     }
 }
 
@@ -170,14 +218,11 @@ impl FromStr for Term {
             "visible" => "visible p99",
             _ => name.trim(),
         });
-        let name = quantity.as_ref().map_or(name.trim().to_lowercase(), typed);
+        let name = quantity.as_ref().map_or(name.trim().to_lowercase(), Quantity::typed);
         if let Some((scope, quantile)) = quantile_of_responses(&name) {
             return Ok(Self::Latency(scope, format!("{quantile}{rest}").parse()?));
         }
         let quantity = quantity.ok_or_else(|| unknown(&name))?;
-        if quantity.is_capacity() {
-            return Err("a capacity is no figure of one measurement: offer that rate with --load, and bound the latency".to_owned());
-        }
         let bound = value(quantity.unit(), bound.trim())?;
         // Only a count is likely to equal its bound.
         let step = f64::from(quantity.unit() == Unit::Count && ["<", ">"].contains(&relation));
@@ -201,14 +246,11 @@ fn quantile_of_responses(name: &str) -> Option<(Scope, &str)> {
     })
 }
 
-/// The name of a figure as one word.
-fn typed(quantity: &Quantity) -> String {
-    quantity.name().replace(' ', "-")
-}
-
 /// Names the figures that begin alike, or else all.
 fn unknown(name: &str) -> String {
-    let all = Vec::from_iter(Quantity::listed().filter(|it| !it.is_capacity()).map(|it| typed(&it)));
+    let all = Vec::from_iter(
+        Quantity::listed().map(|it| it.typed() + if it.is_of_counters() { ".NAME" } else { "" }),
+    );
     let beginning = String::from_iter(name.chars().take(4));
     let alike = Vec::from_iter(all.iter().filter(|it| it.to_lowercase().contains(&beginning)).cloned());
     format!("{name:?} is no figure: choose from {}", if alike.is_empty() { all } else { alike }.join(", "))
@@ -222,7 +264,7 @@ fn value(unit: Unit, text: &str) -> Result<f64, ValueError> {
         Unit::Bytes => size(text)? as f64,
         Unit::Share => share(text)?,
         // Earlier releases read `/S` too.
-        _ => rate(text.strip_suffix("/S").unwrap_or(text))?,
+        _ => rate(text.strip_suffix("/S").unwrap_or(text).trim_end_matches('×'))?,
     })
 }
 
@@ -244,7 +286,7 @@ impl fmt::Display for Term {
             Self::Least(quantity, bound) if quantity.better() == Better::Neither => (quantity, ">=", bound),
             Self::Most(quantity, bound) | Self::Least(quantity, bound) => (quantity, "=", bound),
         };
-        write!(f, "{}{relation}{}", typed(quantity), written(quantity.unit(), *bound))
+        write!(f, "{}{relation}{}", quantity.typed(), written(quantity.unit(), *bound))
     }
 }
 

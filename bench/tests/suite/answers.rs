@@ -95,7 +95,7 @@ fn rows_of(plan: &str) -> Vec<Cell> {
 #[test]
 fn the_headline() {
     for page in ["speed", "../README"].map(Page::read) {
-        let p50 = |system| page.figure(&[system], "p50");
+        let p50 = |system| page.figure(&[system], "merged p50");
         for log in LOGS {
             let of_log = page.figure(&[log], MEASURED);
             let shares = |system| page.figures(&[system], MEASURED).into_iter().map(|it| it / of_log);
@@ -104,7 +104,7 @@ fn the_headline() {
             within(0.18..0.22, shares("pbft"));
             within(..p50(log), ["gossip", "dynamo"].map(p50));
         }
-        ascending([p50("raft"), page.figures(&["dynamo"], "p50")[1]]);
+        ascending([p50("raft"), page.figures(&["dynamo"], "merged p50")[1]]);
     }
     assert!(!Page::read("../README").0.contains('≥'), "a lower bound is no headline");
 }
@@ -193,7 +193,9 @@ fn connections() {
 #[test]
 fn endurance() {
     let page = Page::read("endurance");
-    for (heading, range) in [("throughput/s", 0.99..1.01), ("p99", 0.9..1.1), ("peak memory", 1.01..1.34)] {
+    for (heading, range) in
+        [("slice's throughput/s", 0.99..1.01), ("slice's p99", 0.9..1.1), ("peak memory", 1.01..1.34)]
+    {
         let pairs = page.entries(&["steady"], heading).into_iter().map(|it| it.split_once(" → ").expect(it));
         within(range, pairs.map(|(first, last)| number(last).expect(last) / number(first).expect(first)));
     }

@@ -157,7 +157,11 @@ fn faults() -> String {
 /// Headings with one meaning share a row.
 fn headings() -> String {
     let mut rows: Vec<(Vec<String>, &str)> = Vec::new();
-    for metric in metrics::all().filter(|metric| !metric.heading.is_empty()) {
+    for metric in metrics::all()
+        .copied()
+        .chain(Quantity::listed().map(|it| it.metric()))
+        .filter(|metric| !metric.heading.is_empty())
+    {
         let heading = on_one_line(metric.heading);
         match rows.iter_mut().find(|(_, meaning)| *meaning == metric.meaning) {
             Some((headings, _)) if headings.contains(&heading) => {}
@@ -173,17 +177,18 @@ fn headings() -> String {
 
 fn figures() -> String {
     let row = |it: Quantity| {
-        let (name, better) = (it.name().replace(' ', "-"), format!("{:?}", it.better()).to_lowercase());
+        let (name, better) = (it.typed(), format!("{:?}", it.better()).to_lowercase());
         [
             code([name]),
             code([it.id()]),
             it.unit().name().into(),
             better,
+            it.statistic().into(),
             it.rule().into(),
-            it.meaning().into(),
+            it.metric().meaning.into(),
         ]
     };
-    table(&["name", "id", "unit", "better", "rule", "meaning"], Quantity::listed().map(row))
+    table(&["name", "id", "unit", "better", "rounds", "rule", "meaning"], Quantity::listed().map(row))
 }
 
 fn counters() -> String {

@@ -8,7 +8,7 @@ mod steps;
 use std::collections::BTreeMap;
 
 pub use self::steps::verdicts_in_words;
-use crate::analysis::{objective::Objective, quantity::Round};
+use crate::analysis::objective::Objective;
 use crate::format::{
     numbers::{ABSENT, count},
     place::{CONFIRM, SEARCH_PREFIX, Step},
@@ -53,8 +53,7 @@ impl Obstacle {
             (!cell.verdict.holds(), Self::Unchecked),
             (has(Reason::GeneratorBound), Self::Generator),
             (
-                has(Reason::Errors)
-                    || cell.failed() > 0 && !objective.tolerates(Round::of(cell).failed_share()),
+                has(Reason::Errors) || cell.failed() > 0 && !objective.tolerates(cell.failed_share()),
                 Self::Errors,
             ),
             (has(Reason::NotSteady) || has(Reason::Stopped), Self::Goodput),
@@ -137,10 +136,9 @@ impl<'a> Search<'a> {
         self.fail.filter(|_| self.obstacle.is_some_and(Obstacle::is_of_system))?.offered_per_s
     }
 
-    /// The throughput during the overload, relative to the capacity that was known then.
-    pub(crate) fn under_overload(&self) -> Option<f64> {
-        let (cell, overload) = self.overload?;
-        Some(overload.answered_per_s(cell.measure_ms)? / self.before_repeat_per_s.or(self.passed_per_s())?)
+    /// The capacity that was known when the overload was measured.
+    pub(crate) fn first_per_s(&self) -> Option<f64> {
+        self.before_repeat_per_s.or(self.passed_per_s())
     }
 }
 
@@ -206,7 +204,7 @@ impl Capacity<'_> {
     }
 
     /// A search as one row; see [`summarised`].
-    fn summary(&self, search: &Search<'_>) -> Option<Cell> {
+    pub(crate) fn summary(&self, search: &Search<'_>) -> Option<Cell> {
         let row = search.pass.or(search.fail)?;
         Some(Cell {
             cell: self.cell.clone(),

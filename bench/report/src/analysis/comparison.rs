@@ -31,7 +31,8 @@ use self::{
 };
 use crate::analysis::{
     bases::base_setting,
-    capacity::summarised,
+    capacity::capacities,
+    objective::Objective,
     quantity::{Nature, Quantity, Round},
     ratios::{FLOOR, Side, floor_of},
     rows::order,
@@ -132,15 +133,22 @@ pub(crate) struct Measured<'a> {
 
 impl<'a> Measured<'a> {
     pub(crate) fn of(run: &'a Run) -> Self {
-        Self::with(&run.manifest, summarised(&run.cells))
+        let capacities = capacities(&run.cells);
+        let searches = capacities.iter().flat_map(|capacity| {
+            capacity.searches.iter().filter_map(|it| capacity.summary(it).zip(Round::of_search(it)))
+        });
+        let fixed =
+            run.cells.iter().filter(|it| Objective::of(it).is_none()).map(|it| (it.clone(), Round::of(it)));
+        let (figures, cells) =
+            searches.chain(fixed).map(|(cell, round)| (figures_of(&cell, &round), cell)).unzip();
+        Self::with(&run.manifest, cells, figures)
     }
 
-    fn with(manifest: &'a Manifest, cells: Vec<Cell>) -> Self {
+    fn with(manifest: &'a Manifest, cells: Vec<Cell>, figures: Vec<BTreeMap<Quantity, f64>>) -> Self {
         let mut rows = BTreeMap::<_, Vec<_>>::new();
         for (place, cell) in cells.iter().enumerate() {
             rows.entry((cell.cell.clone(), cell.system.clone())).or_default().push(place);
         }
-        let figures = cells.iter().map(figures_of).collect();
         Self { manifest, rounds: cells.iter().map(|cell| cell.round).collect(), cells, figures, rows }
     }
 
@@ -163,7 +171,7 @@ impl<'a> Measured<'a> {
                 (cells[*place].cell, cells[*place].place) = (other.cell.clone(), other.place.clone());
             }
         }
-        Some(Self::with(self.manifest, cells?))
+        Some(Self::with(self.manifest, cells?, self.figures.clone()))
     }
 
     /// The first round of each cell and system, in the order of tables.
@@ -207,12 +215,13 @@ impl<'a> Measured<'a> {
     }
 }
 
-fn figures_of(cell: &Cell) -> BTreeMap<Quantity, f64> {
+fn figures_of(cell: &Cell, round: &Round<'_>) -> BTreeMap<Quantity, f64> {
     if gaps::flaw(cell).is_some() {
         return BTreeMap::new();
     }
-    let round = Round::of(cell);
-    let all = Quantity::compared(cell).into_iter().filter_map(|it| it.of(&round).map(|value| (it, value)));
+    // A capacity with only one known end may be any higher rate.
+    let known = Quantity::compared(round).filter(|it| !it.is_capacity() || cell.offered_per_s.is_some());
+    let all = known.filter_map(|it| it.of(round).map(|value| (it, value)));
     all.filter(|(quantity, value)| *value > 0.0 || quantity.nature() != Nature::Speed).collect()
 }
 
@@ -361,7 +370,11 @@ fn decide(figures: &mut [Figure], products: &[&str], given: Option<f64>) -> Vec<
     let mut noise = vec![format!("{}{reason}", range(usual))];
     for figure in figures.iter_mut().filter(|it| !it.quantity.is_tested()) {
         figure.threshold = usual;
-        figure.absolute.decide_by_ranges(&figure.quantity, usual, figure.is_exact);
+        figure.absolute.decide_by_ranges(
+            &figure.quantity,
+            usual,
+            figure.is_exact || figure.quantity.is_single(),
+        );
         figure.change = if figure.is_exact { figure.absolute.finding.change() } else { Change::None };
     }
     for quantity in

@@ -1,168 +1,239 @@
-//! The figures of a row that `--slo` bounds, `compare` and `trend` compare, and `table.csv` exports. Each is one line of the [`list`].
+//! The figures of a row. Each is one line of the [`list`], from which tables, exports, `--slo`, `compare` and `trend` take it.
 
 mod definition;
 #[rustfmt::skip]
 mod list;
+mod round;
+mod source;
 
-pub(crate) use self::definition::Nature;
-pub use self::definition::{Better, Round};
-use self::definition::{Definition, Source};
-use self::list::{COUNTER, LIST};
-use crate::analysis::objective::Objective;
+pub(crate) use self::definition::{Join, Nature, Section};
+pub(crate) use self::list::divided;
+pub(crate) use self::source::{Part, Times};
+pub use self::{definition::Better, round::Round};
+use self::{definition::Definition, list::LIST, source::Source};
 use crate::format::{
-    metrics::{Unit, VISIBLE, VISIBLE_P99},
-    numbers::nanoseconds,
+    metrics::{CAPACITY, Metric, Unit},
+    numbers::{Z_95, nanoseconds, wilson},
 };
 use crate::{Cell, Quantiles, spread::Spread};
 
 /// A figure of a row. Figures are ordered as in the list.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Quantity(Key);
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Key {
-    /// A place in the list. A figure of faults is that of the worst fault, unless the place of one is given.
-    Listed { place: usize, fault: Option<usize> },
-    /// A counter that a protocol declares.
-    Counter(String),
+pub struct Quantity {
+    place: usize,
+    /// Without one, a figure that has parts is that of the worst.
+    part: Option<Part>,
 }
 
 impl Quantity {
-    /// All but the counters of protocols.
+    /// All, without parts.
     pub fn listed() -> impl Iterator<Item = Self> {
-        (0..LIST.len()).map(|place| Self(Key::Listed { place, fault: None }))
+        (0..LIST.len()).map(|place| Self { place, part: None })
     }
 
-    /// The figure with this name or this id.
+    /// The figure with this name or this id, which a dot and a part may follow.
     pub fn named(text: &str) -> Option<Self> {
-        let by = |name_of: fn(&Self) -> String| qlab_input::name(text, Self::listed(), name_of);
-        let counter = text.strip_prefix(COUNTER.id).filter(|name| !name.is_empty());
-        counter
-            .map(|name| Self(Key::Counter(name.to_owned())))
-            .or_else(|| by(Self::name))
-            .or_else(|| by(Self::id))
+        let whole = |text| {
+            let by = |name_of: fn(&Self) -> String| qlab_input::name(text, Self::listed(), name_of);
+            by(Self::name).or_else(|| by(Self::id))
+        };
+        whole(text).filter(|it| !it.is_of_counters()).or_else(|| {
+            let (name, part) = text.split_once('.')?;
+            whole(name).and_then(|it| Some(it.at(it.source().part(part)?)))
+        })
     }
 
-    pub(crate) fn counters(cell: &Cell) -> impl Iterator<Item = Self> {
-        cell.own_counters().map(|(key, _)| Self(Key::Counter(key.clone())))
+    /// The first figure of a metric, under any of its headings. Panics if there is none.
+    pub(crate) fn of_metric(metric: Metric) -> Self {
+        let place =
+            LIST.iter().position(|it| it.metric.id == metric.id && it.metric.path().eq(metric.path()));
+        Self { place: place.expect("tables show only listed figures"), part: None }
     }
 
-    /// The figures by which this row is compared with another run. Each of several faults has its own, so that the worst hides no other.
-    pub(crate) fn compared(cell: &Cell) -> Vec<Self> {
-        if Objective::of(cell).is_some() {
-            return Self::listed().filter(Self::is_capacity).collect();
+    /// The figures of a table of these rows.
+    pub(crate) fn columns(section: Section, cells: &[Cell]) -> impl Iterator<Item = Self> {
+        let is_wanted =
+            move |it: &Definition| it.tables.contains(&section) && cells.iter().any(it.has_column);
+        Self::listed().filter(move |it| is_wanted(it.definition()))
+    }
+
+    /// The same figure of one part.
+    pub(crate) const fn at(&self, part: Part) -> Self {
+        Self { place: self.place, part: Some(part) }
+    }
+
+    /// The figure of each part if there are several, so that the worst hides no other. Otherwise the figure itself.
+    pub(crate) fn each(&self, round: &Round<'_>) -> Vec<Self> {
+        match self.source().parts(round) {
+            parts if parts.len() < 2 && !self.is_of_counters() => vec![self.clone()],
+            parts => parts.into_iter().map(|(part, _)| self.at(part)).collect(),
         }
-        let mut all = Vec::new();
-        for (place, definition) in LIST.iter().enumerate().filter(|(_, it)| (it.is_compared)(cell)) {
-            let of = |fault| Self(Key::Listed { place, fault });
-            match (definition.source, cell.faults.len()) {
-                (Source::Fault(..), _) if cell.fault_schedule.is_none() => {}
-                (Source::Fault(..), faults @ 2..) => all.extend((0..faults).map(Some).map(of)),
-                _ => all.push(of(None)),
-            }
-        }
-        all.into_iter().chain(Self::counters(cell)).collect()
+    }
+
+    /// The figures by which a row is compared with another run. Searches end at different rates, and have figures of their own.
+    pub(crate) fn compared(round: &Round<'_>) -> impl Iterator<Item = Self> {
+        let applies = |it: &Self| {
+            (it.definition().is_compared)(round.cell)
+                && it.is_of_search() == round.search.is_some()
+                && (round.cell.fault_schedule.is_some() || !it.is_of_faults())
+        };
+        Self::listed().filter(applies).flat_map(|it| it.each(round))
     }
 
     /// Its value in one round; `None` if it was not measured.
     pub fn of(&self, round: &Round<'_>) -> Option<f64> {
-        let cell = round.cell;
-        let chosen = match &self.0 {
-            Key::Counter(name) => return cell.counters.get(name).map(|count| *count as f64),
-            Key::Listed { fault, .. } => *fault,
+        let worst = || {
+            let parts = self.source().parts(round).into_iter();
+            let chosen = parts.filter(|(part, _)| self.part.as_ref().is_none_or(|own| own == part));
+            let values = chosen.map(|(_, value)| value).collect::<Option<Vec<f64>>>()?;
+            values.into_iter().reduce(if self.better() == Better::More { f64::min } else { f64::max })
         };
-        let value = match self.definition().source {
-            Source::Capacity => Objective::of(cell).and(cell.offered_per_s),
-            Source::Real(read) => read(round),
-            Source::Whole(read) | Source::Total(read) => read(round).map(|value| value as f64),
-            Source::Share(read) => read(round).map(|(part, whole)| part as f64 / whole as f64),
-            Source::Quantile(read, per_mille) => quantile(&read(round), per_mille).map(|ns| ns as f64),
-            Source::Fault(applies, read) => {
-                let faults = cell
-                    .faults
-                    .iter()
-                    .enumerate()
-                    .filter(|(at, it)| chosen.is_none_or(|place| place == *at) && applies(it));
-                let values = faults.map(|(at, it)| it.at_ns.and(read(cell, at)));
-                let worst = if self.better() == Better::More { f64::min } else { f64::max };
-                values.collect::<Option<Vec<u64>>>()?.into_iter().map(|value| value as f64).reduce(worst)
-            }
-        };
-        value.filter(|value| value.is_finite())
+        self.source().value(round).or_else(worst).filter(|value| value.is_finite())
     }
 
-    /// Its value in all rounds that have it: the sum of a total, the share of all events, and otherwise the median.
-    pub(crate) fn joined(&self, rounds: &[Round<'_>]) -> Option<f64> {
+    /// Its value in all rounds that have it, as tables show it.
+    pub fn joined(&self, rounds: &[Round<'_>]) -> Option<f64> {
         let values = rounds.iter().filter_map(|round| self.of(round));
-        match self.definition().source {
-            Source::Total(_) => values.reduce(|sum, value| sum + value),
-            Source::Share(read) => {
-                let add = |sums: (f64, f64), (part, whole)| (sums.0 + part as f64, sums.1 + whole as f64);
-                let (part, whole) = rounds.iter().filter_map(read).fold((0.0, 0.0), add);
-                (whole > 0.0).then(|| part / whole)
-            }
-            _ => Spread::of(values).map(|spread| spread.median),
+        match (self.join(), self.events(rounds)) {
+            (_, Some((events, trials))) => Some(events as f64 / trials as f64),
+            (Join::Total, _) => values.reduce(|sum, value| sum + value),
+            (Join::Middle, _) => self.of(Round::middle(rounds)?),
+            (Join::Median, _) => Some(Spread::of(values)?.median),
         }
+    }
+
+    /// The interval around that value: the range of the rounds for a median, and Wilson's of 95 % for a share. For the updates of a study, it
+    /// reaches from the lowest 5th to the highest 95th percentile.
+    pub(crate) fn interval(&self, rounds: &[Round<'_>]) -> Option<(f64, f64)> {
+        let ends = |round: &Round<'_>| match self.source() {
+            Source::Updates(read) => read(round.cell.gossip.as_ref()?).map(|it| (it.p05, it.p95)),
+            _ => self.of(round).map(|value| (value, value)),
+        };
+        match self.join() {
+            Join::Median => rounds.iter().filter_map(ends).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))),
+            _ => self.events(rounds).map(|(events, trials)| wilson(events, trials, Z_95)),
+        }
+    }
+
+    /// The events and the trials of a share in all rounds.
+    fn events(&self, rounds: &[Round<'_>]) -> Option<(u64, u64)> {
+        let Source::Share(read) = self.source() else { return None };
+        let add = |a: (u64, u64), b: (u64, u64)| (a.0.saturating_add(b.0), a.1.saturating_add(b.1));
+        rounds.iter().filter_map(read).reduce(add).filter(|(_, trials)| *trials > 0)
+    }
+
+    /// The stored histograms of which it is a quantile.
+    pub(crate) fn times(&self) -> Option<Times> {
+        if let Source::Latency(times, _) = self.source() { Some(times) } else { None }
+    }
+
+    /// Its value among the quantiles of such a histogram.
+    pub(crate) fn among(&self, quantiles: &Quantiles) -> Option<f64> {
+        self.source().among(quantiles)
     }
 
     /// The largest sample, if it is a quantile.
     pub fn longest(&self, round: &Round<'_>) -> Option<f64> {
-        let Source::Quantile(read, _) = self.definition().source else { return None };
-        read(round).max.map(|ns| ns as f64)
+        source::real(self.source().quantiles(round)?.max)
     }
 
     /// If it is a latency, the share of a row's operations that may fail without making it endless.
     pub fn failed_share_max(&self) -> Option<f64> {
-        match self.definition().source {
-            Source::Quantile(_, per_mille) => Some((1_000 - per_mille) as f64 / 1_000.0),
-            _ => self.definition().is_latency.then_some(0.0),
-        }
+        let beyond = self.source().per_mille().map(|per_mille| (1_000 - per_mille) as f64 / 1_000.0);
+        beyond.or(self.definition().is_latency.then_some(0.0))
+    }
+
+    /// Whether it needs the name of a counter as its part.
+    pub fn is_of_counters(&self) -> bool {
+        matches!(self.source(), Source::Counter(_))
+    }
+
+    /// Whether only a search for a capacity has it.
+    pub fn is_of_search(&self) -> bool {
+        matches!(self.source(), Source::Searched(_) | Source::Overload(_))
+    }
+
+    /// Whether a run measures it once, however many rounds it has.
+    pub(crate) fn is_single(&self) -> bool {
+        matches!(self.source(), Source::Overload(_))
     }
 
     /// Whether it is an effect of faults.
     pub fn is_of_faults(&self) -> bool {
-        matches!(self.definition().source, Source::Fault(..))
+        matches!(self.source(), Source::Fault(..))
     }
 
-    /// Why a round has no value, in words.
-    pub fn absence(&self, round: &Round<'_>) -> &'static str {
-        match self.definition().source {
-            Source::Fault(..) if round.cell.faults.is_empty() => {
+    /// Why these rounds have no value, in words.
+    pub fn absence(&self, rounds: &[Round<'_>]) -> String {
+        let parts = rounds.first().map(|it| self.source().parts(it)).unwrap_or_default();
+        if !parts.is_empty() && self.part.as_ref().is_some_and(|own| parts.iter().all(|it| it.0 != *own)) {
+            let names = Vec::from_iter(parts.into_iter().map(|(part, _)| self.at(part).typed()));
+            return format!("the row has only {}", names.join(", "));
+        }
+        let any = |is: fn(&Round<'_>) -> bool| rounds.iter().any(is);
+        String::from(match self.source() {
+            Source::Fault(..) if any(|it| it.cell.faults.is_empty()) => {
                 "nothing was measured, because the row has no fault"
             }
-            Source::Fault(..) if round.unrecovered_faults() > 0 => "the system did not recover from a fault",
+            Source::Fault(..) if any(|it| it.unrecovered_faults() > 0) => {
+                "the system did not recover from a fault"
+            }
+            Source::Overload(_) if any(|it| it.search.is_some_and(|it| it.overload.is_some())) => {
+                "the system did not recover from the overload"
+            }
             _ => "nothing was measured",
+        })
+    }
+
+    /// Its name in sentences.
+    pub fn name(&self) -> String {
+        match &self.part {
+            Some(Part::Fault(at)) => format!("{} (fault {})", self.definition().name, at + 1),
+            _ => self.with_part(self.definition().name),
         }
     }
 
-    /// Its name in comparisons and in `--slo`.
-    pub fn name(&self) -> String {
-        let name = self.definition().name;
-        match &self.0 {
-            Key::Listed { fault: None, .. } => name.to_owned(),
-            Key::Listed { fault: Some(place), .. } => format!("{name} (fault {})", place + 1),
-            Key::Counter(counter) => format!("{name}{counter}"),
-        }
+    /// Its name beside the median of its rounds, which says so if the tables of a run show another statistic.
+    pub(crate) fn name_of_median(&self) -> String {
+        if self.join() == Join::Median { self.name() } else { format!("median {}", self.name()) }
+    }
+
+    /// Its name as one word, for `--slo`.
+    pub fn typed(&self) -> String {
+        self.with_part(&self.definition().name.replace(' ', "-"))
     }
 
     /// Its name in JSON and CSV, with its unit.
     pub fn id(&self) -> String {
-        let id = self.definition().id;
-        match &self.0 {
-            Key::Listed { fault: None, .. } => id.to_owned(),
-            Key::Listed { fault: Some(place), .. } => format!("{id}.{}", place + 1),
-            Key::Counter(counter) => format!("{id}{counter}"),
-        }
+        self.with_part(self.definition().id)
+    }
+
+    fn with_part(&self, name: &str) -> String {
+        self.part.as_ref().map_or(name.to_owned(), |part| format!("{name}{part}"))
+    }
+
+    /// Its unit, its meaning and its heading.
+    pub fn metric(&self) -> Metric {
+        self.definition().metric
+    }
+
+    /// How its rounds are joined, in a word.
+    pub fn statistic(&self) -> &'static str {
+        ["median", "total", "middle"][self.join() as usize]
+    }
+
+    pub(crate) fn join(&self) -> Join {
+        self.definition().join
+    }
+
+    /// Whether the table of all figures shows it for this row.
+    pub(crate) fn is_shown(&self, cell: &Cell) -> bool {
+        (self.definition().is_shown)(cell)
     }
 
     /// The unit of its values.
     pub fn unit(&self) -> Unit {
         self.definition().metric.unit
-    }
-
-    /// What it is, in words.
-    pub fn meaning(&self) -> &'static str {
-        self.definition().metric.meaning
     }
 
     /// Which values are the better ones.
@@ -172,20 +243,21 @@ impl Quantity {
 
     /// Writes a value in short form.
     pub fn form(&self) -> fn(f64) -> String {
-        match self.unit() {
-            Unit::Microseconds => |us| nanoseconds(1e3 * us),
-            unit => unit.form(),
-        }
+        if self.unit() == Unit::Microseconds { |us| nanoseconds(1e3 * us) } else { self.unit().form() }
+    }
+
+    /// The same below its heading, which may have the unit.
+    pub(crate) fn form_in_column(&self) -> fn(f64) -> String {
+        self.definition().form.unwrap_or(self.unit().form())
     }
 
     /// Whether it is a time until writes are visible.
     pub fn is_visibility(&self) -> bool {
-        [VISIBLE, VISIBLE_P99].contains(&self.definition().metric)
+        self.times() == Some(Times::Visibility)
     }
 
-    /// Whether it is the result of a search.
-    pub fn is_capacity(&self) -> bool {
-        matches!(self.definition().source, Source::Capacity)
+    pub(crate) fn is_capacity(&self) -> bool {
+        self.metric() == CAPACITY
     }
 
     /// The name of the rule by which it is compared.
@@ -209,7 +281,7 @@ impl Quantity {
 
     /// Whether this figure of a floor shows the speed of the host machine, and not its stalls.
     pub(crate) fn is_typical(&self) -> bool {
-        self.nature() == Nature::Speed && !matches!(self.definition().source, Source::Quantile(_, 501..))
+        self.nature() == Nature::Speed && self.source().per_mille() <= Some(500)
     }
 
     /// A change, with the sign that makes it positive if it is for the worse.
@@ -217,17 +289,13 @@ impl Quantity {
         if self.better() == Better::More { -change } else { change }
     }
 
-    fn definition(&self) -> &'static Definition {
-        match self.0 {
-            Key::Listed { place, .. } => &LIST[place],
-            Key::Counter(_) => &COUNTER,
-        }
+    fn source(&self) -> Source {
+        self.definition().source
     }
-}
 
-fn quantile(quantiles: &Quantiles, per_mille: u64) -> Option<u64> {
-    let mut all = quantiles.with_shares().into_iter().chain([(1_000, quantiles.max)]);
-    all.find(|(share, _)| *share == per_mille)?.1
+    fn definition(&self) -> &'static Definition {
+        &LIST[self.place]
+    }
 }
 
 #[cfg(test)]
@@ -241,8 +309,11 @@ mod tests {
 
     #[test]
     fn a_name_and_an_id_belong_to_one_figure() {
-        for quantity in Quantity::listed() {
-            for name in [quantity.name(), quantity.id()] {
+        let with_parts = ["2", "oslo", "oslo.2"]
+            .into_iter()
+            .flat_map(|part| Quantity::listed().filter_map(move |it| Some(it.at(it.source().part(part)?))));
+        for quantity in Quantity::listed().filter(|it| !it.is_of_counters()).chain(with_parts) {
+            for name in [quantity.typed(), quantity.id()] {
                 assert_eq!(Quantity::named(&name).as_ref(), Some(&quantity), "{name}");
             }
         }
@@ -250,14 +321,12 @@ mod tests {
 
     #[test]
     fn every_measured_number_that_a_table_shows_of_a_row_is_listed() {
-        let parameters = "replicas value_bytes read_fraction keys connections offered_per_s struck_at";
-        let of_several_rows = "rank first_capacity overload drained change noise";
+        let parameters = "replicas value_bytes read_fraction keys connections";
+        let of_several_rows = "rank change noise";
         let of_campaigns = "simulations faults_effective simulated_hours operations_judged broken";
         let others = [parameters, of_several_rows, of_campaigns].join(" ");
         let shown = metrics::all().filter(|it| !it.heading.is_empty() && it.unit != Unit::Text);
-        for metric in
-            shown.filter(|it| !it.id.contains("expected") && !others.split(' ').any(|id| id == it.id))
-        {
+        for metric in shown.filter(|it| !others.split(' ').any(|id| id == it.id)) {
             assert!(LIST.iter().any(|it| it.metric.path().eq(metric.path())), "{metric:?}");
         }
     }
@@ -266,6 +335,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(16))]
         #[test]
         fn a_figure_with_the_name_of_a_stored_column_has_its_value(cell in any_cell()) {
+            let cell = Cell { tail: Some(crate::testing::tail()), ..cell };
             let (json, round) = (cell.to_json(), Round::of(&cell));
             for column in columns::fixed() {
                 let Some(quantity) = Quantity::listed().find(|it| it.definition().id == column.name) else { continue };

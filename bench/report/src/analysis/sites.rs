@@ -4,25 +4,26 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::{
     objective::Objective,
-    rows::{Row, rows},
+    view::{Line, View},
 };
-use crate::format::{by_site::AtSite, extras::Extras, metrics::LEADER_SITE};
+use crate::format::{
+    by_site::AtSite,
+    metrics::{LEADER_SITE, SITES_MEAN, WORST_MEAN},
+};
 use crate::{Cell, Validity, spread::Spread};
 
 /// A row with figures by site. Each figure is the median of the rounds.
 pub(crate) struct Sited<'a> {
-    pub(crate) row: Row<'a>,
+    pub(crate) row: Line<'a>,
     /// The system, and what distinguishes the row from others, except for the leader's site.
     pub(crate) name: String,
-    /// The sites of each round; the first has at least one.
-    pub(crate) rounds: Vec<Vec<AtSite>>,
 }
 
 impl<'a> Sited<'a> {
     /// Those of a run by name, without the steps of searches.
     pub(crate) fn all(cells: &'a [Cell]) -> Vec<Self> {
         let has_one_cell = cells.iter().all(|cell| cell.place.cell == cells[0].place.cell);
-        let sited = |row: Row<'a>| {
+        let sited = |row: Line<'a>| {
             let Cell { system, place, .. } = row.first;
             let varied = place.varied.iter().filter(|(key, _)| *key != LEADER_SITE.id);
             let varied =
@@ -30,27 +31,27 @@ impl<'a> Sited<'a> {
                     format!(" {}={value}", key.split_once('.').map_or(&key[..], |it| it.1))
                 }));
             let cell = if has_one_cell { String::new() } else { format!(" in {}", place.cell) };
-            let rounds = row.cells.iter().map(|cell| Extras::of(cell).by_site).collect();
-            Self { name: format!("{system}{varied}{cell}"), rounds, row }
+            Self { name: format!("{system}{varied}{cell}"), row }
         };
-        let fixed = rows(cells).into_iter().filter(|row| Objective::of(row.first).is_none());
+        let fixed = View::of(cells, &[]).lines.into_iter().filter(|row| Objective::of(row.first).is_none());
         let mut all = Vec::from_iter(fixed.map(sited).filter(|it| !it.sites().is_empty()));
         all.sort_by(|a, b| a.name.cmp(&b.name));
         all
     }
 
     pub(crate) fn sites(&self) -> &[AtSite] {
-        &self.rounds[0]
+        &self.row.rounds[0].extras.by_site
     }
 
     pub(crate) fn at(&self, site: usize, figure: impl Fn(&AtSite) -> Option<u64>) -> Option<f64> {
-        let figures = self.rounds.iter().filter_map(|sites| Some(figure(sites.get(site)?)? as f64));
+        let figures =
+            self.row.rounds.iter().filter_map(|it| Some(figure(it.extras.by_site.get(site)?)? as f64));
         Some(Spread::of(figures)?.median)
     }
 
     /// The mean response time of the operations of all sites.
     pub(crate) fn mean_ns(&self) -> Option<f64> {
-        Some(Spread::of(self.rounds.iter().filter_map(|sites| mean_ns(sites)))?.median)
+        self.row.value(SITES_MEAN)
     }
 
     /// The site with the highest mean response time.
@@ -61,7 +62,7 @@ impl<'a> Sited<'a> {
     }
 
     pub(crate) fn worst_ns(&self) -> Option<f64> {
-        self.at(self.worst_site(), |site| site.mean_ns)
+        self.row.value(WORST_MEAN)
     }
 
     /// The sites at which the leader was found, or else the planned one.
@@ -79,13 +80,6 @@ impl<'a> Sited<'a> {
             place.varied.iter().filter(|(key, _)| *key != LEADER_SITE.id && !key.contains('.')).collect(),
         )
     }
-}
-
-/// The mean response time of the operations of all sites in one round.
-pub(crate) fn mean_ns(sites: &[AtSite]) -> Option<f64> {
-    let count = |site: &AtSite| site.response_ns.count as f64;
-    let sum: f64 = sites.iter().map(|site| count(site) * site.mean_ns.unwrap_or(0) as f64).sum();
-    Some(sum / sites.iter().map(count).sum::<f64>()).filter(|mean| mean.is_finite())
 }
 
 /// The rows that differ only in the site of their leader.

@@ -51,7 +51,7 @@ use crate::tables::{
     layout::{Layout, word},
     markdown,
     metric_table::MetricTable,
-    overload, ratio_table, regions, sites,
+    ratio_table, regions, sites,
     summary::{self, Overview},
 };
 use crate::{
@@ -138,14 +138,11 @@ impl Document<'_> {
         let name = |kind| drawings::name(&run.manifest.plan, kind);
         let origin = &Origin::of(cells);
         let tolerates = self.found.tolerates;
-        let overview = || {
-            Overview::of(
-                cells,
-                run.latencies().map_err(|error| error.to_string())?,
-                tolerates,
-                samples::applies_to(run),
-            )
+        let records = match words {
+            ["headline" | "summary"] => run.latencies().map_err(|error| error.to_string())?,
+            _ => Vec::new(),
         };
+        let overview = || Overview::of(cells, &records, tolerates, samples::applies_to(run));
         let brief = |all: MetricTable| with_doubts(all.brief(None), &all, cells);
         let memory = || run.memory().map_err(|error| error.to_string());
         let (chart, table) = match *words {
@@ -178,7 +175,7 @@ impl Document<'_> {
             ["summary"] => (Some("load"), overview()?.table()),
             ["capacity"] => (Some("load"), capacity::layout(cells).ok_or("the run has no capacities")?),
             ["confirmation"] => (None, confirmation::layout(cells)?),
-            ["overload"] => (None, overload::layout(cells)),
+            ["overload"] => (None, capacity::overloads(cells)),
             ["ladder", cell] => (None, ladder::layout(&run.manifest, cells, cell)?),
             ["table"] => (Some("spread"), brief(figures::all(cells))),
             ["rows"] => (None, Layout::of(cells)),
@@ -259,9 +256,7 @@ impl Document<'_> {
 /// The table without the columns in which no row has a value, such as a quantile with too few samples.
 fn without_empty_columns(mut table: Layout) -> Layout {
     for column in (0..table.headings.len()).rev() {
-        if !table.rows.is_empty()
-            && table.rows.iter().all(|row| row[column].value.trim_end_matches('?') == ABSENT)
-        {
+        if !table.rows.is_empty() && table.rows.iter().all(|row| row[column].value == ABSENT) {
             table.headings.remove(column);
             table.rows.iter_mut().for_each(|row| _ = row.remove(column));
         }
@@ -297,9 +292,7 @@ fn with_doubts(mut brief: Layout, all: &MetricTable, cells: &[Cell]) -> Layout {
 /// The brief table of faults. It has no names of cells if system and fault identify each row.
 fn faults(all: &MetricTable) -> Layout {
     let names: BTreeSet<_> = all.values([SYSTEM, FAULT]).collect();
-    let brief = all.brief((names.len() == all.layout.rows.len()).then_some(CELL));
-    let caption = brief.caption.find("unavailable:").map_or("", |at| &brief.caption[at..]).to_owned();
-    Layout { caption, ..brief }
+    all.brief((names.len() == all.layout.rows.len()).then_some(CELL))
 }
 
 fn list(runs: &[Run]) -> Layout {

@@ -1,12 +1,12 @@
 //! The beginning of the window beside its end: whether the warm-up was long enough, and whether a long run holds.
 
-use super::grid::{legend, mark};
 use crate::analysis::rows::{Row, rows};
 use crate::format::{
     memory::MemoryReading,
-    metrics::{CELL, P50, P99, SYSTEM, THROUGHPUT, headings},
+    metrics::{CELL, MEMORY_PEAK, P50, P99, SYSTEM, THROUGHPUT},
     numbers::{bytes, count, nanoseconds, or_absent},
 };
+use crate::tables::builder::{Table, legend};
 use crate::tables::layout::{Entry, Layout, number, word};
 use crate::{Cell, Slice, spread::Spread};
 
@@ -15,28 +15,24 @@ const PARTS: u64 = 10;
 
 pub(super) fn layout(cells: &[Cell], slices: &[Slice], memory: &[MemoryReading]) -> Layout {
     let all = rows(cells);
-    let line = |row: &Row<'_>| {
-        let of_slices = |of: fn(&Slice) -> Option<f64>| {
-            ends(row.first, slices).map(|part| Spread::of(part.into_iter().filter_map(of)))
-        };
-        let mut line = vec![
-            word(&row.first.cell),
-            word(format!("`{}`{}", row.first.system, mark(row))),
-            entry(of_slices(|it| Some(it.throughput_per_s())), count),
-            entry(of_slices(|it| Some(it.response_p50_ns? as f64)), nanoseconds),
-            entry(of_slices(|it| Some(it.response_p99_ns? as f64)), nanoseconds),
-        ];
-        line.extend((!memory.is_empty()).then(|| entry(peaks(row, memory), bytes)));
-        line
+    let of_slices = |row: &Row<'_>, of: fn(&Slice) -> Option<f64>, form: fn(f64) -> String| {
+        entry(ends(row.first, slices).map(|part| Spread::of(part.into_iter().filter_map(of))), form)
     };
-    let mut headings = headings([CELL, SYSTEM, THROUGHPUT, P50, P99]);
-    headings.extend((!memory.is_empty()).then(|| "peak memory".to_owned()));
+    let table = Table::of(&all)
+        .column(CELL, |it| word(&it.first.cell))
+        .column(SYSTEM, |it| it.marked(word(format!("`{}`", it.first.system))))
+        .titled(THROUGHPUT, "slice's throughput/s", &|it| {
+            of_slices(it, |it| Some(it.throughput_per_s()), count)
+        })
+        .titled(P50, "slice's p50", &|it| of_slices(it, |it| Some(it.response_p50_ns? as f64), nanoseconds))
+        .titled(P99, "slice's p99", &|it| of_slices(it, |it| Some(it.response_p99_ns? as f64), nanoseconds))
+        .titled(MEMORY_PEAK, "peak memory", &|it| entry(peaks(it, memory), bytes))
+        .only_if(!memory.is_empty());
     let caption = format!(
         "First tenth of the window → last tenth: the median of their slices in all rounds, and the memory at their end.{}",
         legend(cells)
     );
-    Layout { headings, rows: all.iter().map(line).collect(), caption }
-        .with_failures(all.iter().map(Row::failed))
+    table.failures(Row::failed).layout(caption)
 }
 
 /// The slices of all rounds that overlap the first part, and those that overlap the last.

@@ -1,21 +1,22 @@
 //! The table of the front page. It joins four runs by system and options, and groups the rows by guarantee.
 
-use super::grid::{legend, mark};
 use crate::analysis::{
     capacity::{Capacity, capacities},
     parameters::{replicas_and_durability, shared_parameters},
-    rows::{Row, rows},
+    rows::Row,
+    view::{Line, View},
 };
 use crate::format::{
-    metrics::{GUARANTEE, P50, P99, SYSTEM, TOLERATES},
-    numbers::{ABSENT, count, nanoseconds, or_absent, range},
+    metrics::{CAPACITY, COPIES, GUARANTEE, P50, P99, SYSTEM, TOLERATES, VERDICT},
+    numbers::{ABSENT, count},
     origin::Origin,
 };
 use crate::tables::{
-    capacity::{demands, median_in_words},
+    builder::{Table, legend},
+    capacity::{demands, failures, median_in_words},
     layout::{Entry, Layout, number, word},
 };
-use crate::{Cell, LatencyRecord, Quantiles, Reason, Verdict};
+use crate::{Cell, LatencyRecord, Reason, Verdict};
 
 /// The rows of the four runs.
 pub(super) struct Headline<'a> {
@@ -45,22 +46,12 @@ impl Headline<'_> {
         let at_rate =
             Vec::from_iter(self.rates.iter().filter(|cell| cell.offered_per_s == Some(lowest)).cloned());
         let (measured, predicted) = (capacities(self.measured), capacities(self.predicted));
-        let mut all = rows(&at_rate);
+        let mut all = View::of(&at_rate, self.records).lines;
         let per_s =
             |row: &Row<'_>| capacity_of(row, &measured).and_then(Capacity::passed_per_s).unwrap_or(0.0);
         all.sort_by(|a, b| {
             a.first.freshness.promise.cmp(&b.first.freshness.promise).then(per_s(b).total_cmp(&per_s(a)))
         });
-        let headings = [
-            GUARANTEE.heading,
-            SYSTEM.heading,
-            TOLERATES.heading,
-            "verdict under faults",
-            "capacity /s, measured",
-            "capacity /s, predicted",
-            P50.heading,
-            P99.heading,
-        ];
         let passes = predicted.iter().flat_map(|it| &it.searches).filter_map(|search| search.pass);
         let window_ms = passes.map(|cell| cell.measure_ms).min().ok_or("no rate of the prediction passed")?;
         let caption = format!(
@@ -77,41 +68,32 @@ impl Headline<'_> {
             replicas_and_durability(&Vec::from_iter(all.iter().map(|row| row.first))),
             shared_parameters(&at_rate)
         );
-        let rows = all
-            .iter()
-            .map(|row| self.line(row, capacity_of(row, &measured), capacity_of(row, &predicted)))
-            .collect();
-        Ok(Layout { headings: headings.map(String::from).into(), rows, caption })
-    }
-
-    fn line(
-        &self,
-        row: &Row<'_>,
-        measured: Option<&Capacity<'_>>,
-        predicted: Option<&Capacity<'_>>,
-    ) -> Vec<Entry> {
-        let merged = Quantiles::merged(self.records, &row.cells).unwrap_or_default();
-        let merged = merged.published(merged.count);
-        let time = |ns: Option<u64>| number(or_absent(ns.map(|ns| ns as f64), nanoseconds) + &mark(row));
-        // One stall can set the p99 of all rounds together. Their range shows whether it did.
-        let tails = row.spread(|cell| merged.p99.and(cell.response_ns.p99).map(|ns| ns as f64));
-        let below_p99 = match row.failed() {
-            0 => tails.map(|it| range(it.min, it.max, nanoseconds)).unwrap_or_default(),
-            failed => failures(failed),
+        let loss = |it: &Line<'_>| {
+            it.value(COPIES)
+                .filter(|it| it.round() < 2.0)
+                .map_or("", |_| "; can lose writes if one stays down")
         };
-        let copies = row.spread(|cell| cell.convergence.copies_at_acknowledgement);
-        let loss =
-            copies.filter(|it| it.median.round() < 2.0).map_or("", |_| "; can lose writes if one stays down");
-        vec![
-            word(row.first.freshness.promise.as_deref().unwrap_or(row.verdict.name())),
-            Entry { detail: options(row.first), ..word(format!("`{}`", row.first.system)) },
-            word((self.tolerates)(&row.first.system) + loss),
-            self.under_faults(row),
-            capacity(measured),
-            Entry { detail: predicted.and_then(bottleneck).unwrap_or_default(), ..capacity(predicted) },
-            time(merged.p50),
-            Entry { detail: below_p99, ..time(merged.p99) },
-        ]
+        let time = |it: &Line<'_>, metric| it.marked(it.merged_entry(metric, true));
+        let table = Table::of(&all)
+            .column(GUARANTEE, |it| word(it.first.freshness.promise.as_deref().unwrap_or(it.verdict.name())))
+            .column(SYSTEM, |it| word(format!("`{}`", it.first.system)).above(options(it.first)))
+            .column(TOLERATES, |it| word((self.tolerates)(&it.first.system) + loss(it)))
+            .titled(VERDICT, "verdict under faults", &|it| self.under_faults(it))
+            .titled(CAPACITY, "capacity /s, measured", &|it| capacity(capacity_of(it, &measured)))
+            .titled(CAPACITY, "capacity /s, predicted", &|it| {
+                let found = capacity_of(it, &predicted);
+                capacity(found).above(found.and_then(bottleneck).unwrap_or_default())
+            })
+            .merged(P50, time)
+            // One stall can set the p99 of all rounds together. Their range shows whether it did.
+            .merged(P99, |it, metric| {
+                time(it, metric).above(if it.failed() == 0 {
+                    it.ranged(metric).detail
+                } else {
+                    failures(it.failed())
+                })
+            });
+        Ok(table.layout(caption))
     }
 
     /// The worst verdict.
@@ -158,10 +140,6 @@ fn capacity(found: Option<&Capacity<'_>>) -> Entry {
 /// What limits the first rate that failed, without its share.
 fn bottleneck(found: &Capacity<'_>) -> Option<String> {
     found.first_failed()?.prediction()?.limit()
-}
-
-fn failures(failed: u64) -> String {
-    if failed == 0 { String::new() } else { format!("{} failed", count(failed as f64)) }
 }
 
 #[cfg(test)]

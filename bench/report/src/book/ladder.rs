@@ -1,8 +1,8 @@
 //! The ladder of costs: what each layer adds to the processor time of an operation.
 
-use super::grid::{entry, legend};
-use crate::analysis::{ratios::FLOOR, rows::rows};
+use crate::analysis::{ratios::FLOOR, view::View};
 use crate::format::{metrics::CPU, numbers::count};
+use crate::tables::builder::legend;
 use crate::tables::layout::{Layout, number, word};
 use crate::{Cell, Manifest, Validity};
 
@@ -24,15 +24,15 @@ pub(super) fn layout(manifest: &Manifest, cells: &[Cell], cell: &str) -> Result<
     ];
     let is_result = |cell: &&Cell| cell.validity != Validity::Invalid && cell.verdict.holds();
     let results = Vec::from_iter(cells.iter().filter(is_result).cloned());
-    let all = rows(&results);
+    let all = View::of(&results, &[]).lines;
     for (layer, system, ending) in LAYERS {
         let name = format!("{cell}{ending}");
         let is_own = |cell: &&Cell| cell.system == system && cell.cell == name;
         let failed = cells.iter().filter(is_own).map(Cell::failed).sum();
         let row = all.iter().find(|row| is_own(&row.first));
-        let (row, cost) = (row.and_then(|row| Some((row, row.cpu_us_per_op?.median))))
+        let (row, cost) = (row.and_then(|row| Some((row, row.value(CPU)?))))
             .ok_or_else(|| format!("the run has no costs of {system} in the cell {name:?}"))?;
-        rungs.push(([word(layer), word(format!("`{system}`")), entry(row, &CPU)], cost, failed));
+        rungs.push(([word(layer), word(format!("`{system}`")), row.marked(row.ranged(CPU))], cost, failed));
     }
     let failed = Vec::from_iter(rungs.iter().map(|(.., failed)| *failed));
     let mut below = 0.0;

@@ -29,7 +29,7 @@ pub(crate) fn draw(sheet: Sheet<'_>, cells: &[Cell]) -> Result<Option<String>, C
     for sited in several.iter().filter(|it| it.sites().len() > 1) {
         for (number, at) in sited.sites().iter().enumerate() {
             let until = if at.losses.iter().any(|loss| loss.is_lost) { ", while it is not lost" } else { "" };
-            let bar = (&sited.row, sited.at(number, |it| it.mean_ns), None);
+            let bar = (&*sited.row, sited.at(number, |it| it.mean_ns), None);
             parts
                 .entry(format!("mean response time of clients in {}{until}", at.site))
                 .or_default()

@@ -220,6 +220,20 @@ impl Cell {
         self.errors.saturating_add(self.unknown)
     }
 
+    /// The operations without a result, and all operations; `None` if there were none at all.
+    #[doc(hidden)]
+    pub fn failures(&self) -> Option<(u64, u64)> {
+        let answered = self.service_ns.count as f64 * self.operations_per_request.unwrap_or(1.0);
+        let all = self.failed().saturating_add(answered as u64);
+        (all > 0).then_some((self.failed(), all))
+    }
+
+    /// The share of the operations without a result; 0 without operations.
+    #[doc(hidden)]
+    pub fn failed_share(&self) -> f64 {
+        self.failures().map_or(0.0, |(failed, all)| failed as f64 / all as f64)
+    }
+
     /// Where in its plan this row stands. A row that has not stored this has only its name.
     pub fn place(&self) -> Cow<'_, Place> {
         if self.place.name(&self.load) != self.cell {

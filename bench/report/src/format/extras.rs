@@ -143,6 +143,10 @@ impl Cell {
         !self.switches.contains_key(UNKNOWN_DURABILITY.0)
     }
 
+    pub(crate) fn durability_name(&self) -> &'static str {
+        if self.knows_durability() { self.durability.name() } else { UNKNOWN_DURABILITY.1 }
+    }
+
     /// Sets what a write survives; `None` if that is unknown.
     #[doc(hidden)]
     pub fn set_durability(&mut self, durability: Option<Durability>) {

@@ -9,8 +9,9 @@ mod added;
 mod metric;
 
 pub(crate) use self::added::*;
+pub(crate) use self::metric::derived;
 pub use self::metric::{Metric, Unit, headings};
-use self::metric::{Names, derived, stored};
+use self::metric::{Names, stored};
 use Unit::{Bytes, Count, Microseconds, Milliseconds, Nanoseconds, Number, PerSecond, Share, Text, Words};
 
 /// The quantiles of a histogram.
@@ -236,7 +237,11 @@ mod tests {
     #[test]
     fn a_heading_has_one_meaning() {
         let mut meanings = BTreeMap::new();
-        for metric in all().filter(|metric| !metric.heading.is_empty()) {
+        for metric in all()
+            .copied()
+            .chain(crate::internal::Quantity::listed().map(|it| it.metric()))
+            .filter(|metric| !metric.heading.is_empty())
+        {
             assert_eq!(
                 *meanings.entry(on_one_line(metric.heading)).or_insert(metric.meaning),
                 metric.meaning
@@ -255,7 +260,8 @@ mod tests {
         ];
         let ratios = ratio_table::of_run(&cells).into_iter().map(|table| table.layout());
         for heading in tables.into_iter().flatten().chain(ratios).flat_map(|table| table.headings) {
-            assert!(all().any(|metric| on_one_line(metric.heading) == on_one_line(&heading)), "{heading}");
+            let mut known = all().copied().chain(crate::internal::Quantity::listed().map(|it| it.metric()));
+            assert!(known.any(|metric| on_one_line(metric.heading) == on_one_line(&heading)), "{heading}");
         }
     }
 }

@@ -7,15 +7,16 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::analysis::selection::Selection;
+use crate::analysis::{selection::Selection, view::View};
 use crate::charts::{self, catalogue, sheet::Sheet};
 use crate::format::{
     files,
-    origin::Origin,
     run_dir::{at, compressed, entries_of, file_name},
 };
 use crate::pages::page::PageError;
-use crate::tables::{capacity, fault_table, joined, latex, markdown, server, sites, usage};
+use crate::tables::{
+    capacity, fault_table, joined, latex, markdown, ratio_table, server, sites, table_csv, usage,
+};
 use crate::{Run, RunError};
 
 /// The first lines, by which a later export recognises its files.
@@ -71,17 +72,16 @@ pub fn others(dir: &Path, written: &[PathBuf]) -> Vec<PathBuf> {
 
 fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
     let (cells, records) = (&selection.run.cells, selection.records()?);
-    let origin = &Origin::of(cells);
-    let rows = joined::of(cells, &records.latencies);
-    let text = joined::csv(&rows, cells, &records.latencies);
+    let view = View::of(cells, &records.latencies);
+    let origin = &view.origin;
     let mut files = vec![File {
         name: "table.csv".to_owned(),
-        bytes: text.into(),
-        is_own: |it| it.starts_with(joined::CSV_BEGINNING),
+        bytes: table_csv::write(&view),
+        is_own: |it| it.starts_with(table_csv::BEGINNING),
     }];
     let [by_site, lost_sites, site_means] = sites::layouts(cells, false);
     let tables = [
-        ("table", joined::layout(&rows)),
+        ("table", joined::layout(&view)),
         ("capacity", capacity::layout(cells)),
         ("faults", fault_table::layout(cells)),
         ("server", server::layout(cells)),
@@ -89,10 +89,13 @@ fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
         ("sites", by_site),
         ("lost-sites", lost_sites),
         ("site-means", site_means),
+        ("rates", charts::load::layout(cells)),
     ];
-    for (stem, layout) in
-        tables.into_iter().filter_map(|(stem, layout)| Some((stem, layout?.labelled(origin))))
-    {
+    let mut tables = Vec::from_iter(tables.into_iter().filter_map(|(stem, it)| Some((stem.to_owned(), it?))));
+    tables
+        .extend((1..).zip(ratio_table::of_run(cells)).map(|(at, it)| (format!("ratios-{at}"), it.layout())));
+    for (stem, layout) in tables {
+        let layout = layout.labelled(origin);
         let text = format!("{MARKDOWN_BEGINNING}{}", markdown::table_of_text(&layout));
         files.push(File {
             name: format!("{stem}.md"),
@@ -165,7 +168,7 @@ mod tests {
         let dir = results.path().join("paper");
         assert!(write(&run(results.path()), &dir).unwrap().iter().all(|path| path.parent() == Some(&dir)));
         for (file, name) in [
-            ("table.csv", "\"'=../<b>*\\x{$\""),
+            ("table.csv", ",'=../<b>*\\x{$,"),
             ("table.md", "=../\\<b\\>\\*\\\\x{\\$"),
             ("faults.tex", "=../$<$b$>${*}\\textbackslash{}x\\{\\$"),
             ("over-time-b-x.svg", "=../&lt;b&gt;*\\x{$"),

@@ -8,7 +8,7 @@ use std::{
 
 use qlab_input::text::Escaped;
 
-use crate::analysis::{capacity::verdicts_in_words, causes};
+use crate::analysis::{capacity::verdicts_in_words, causes, view::View};
 use crate::format::{
     cell::doubts,
     files,
@@ -112,9 +112,10 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         Escaped(&title(run)),
         Escaped(&answer::sentence(cells))
     );
-    let origin = &Origin::of(cells);
+    let view = View::of(cells, &records.latencies);
+    let origin = &view.origin;
     let table = |layout: &Layout| table(layout, origin);
-    let joined = joined::layout(&joined::of(cells, &records.latencies));
+    let joined = joined::layout(&view);
     for layout in [capacity::layout(cells), joined].iter().flatten() {
         text += &wide(&table(layout));
     }
@@ -190,7 +191,7 @@ fn own_counters(run: &Run, origin: &Origin) -> Option<String> {
 }
 
 /// A table, and the meaning of each column on request.
-fn with_meanings(MetricTable { metrics, layout }: &MetricTable, origin: &Origin) -> String {
+fn with_meanings(MetricTable { metrics, layout, .. }: &MetricTable, origin: &Origin) -> String {
     let meanings: String =
         metrics.iter().map(|metric| meaning_line(&on_one_line(metric.heading), metric.meaning)).collect();
     format!(

@@ -1,5 +1,7 @@
 //! A predicted run in every file, table and chart.
 
+mod equal;
+
 use std::{fs, path::Path};
 
 use crate::format::{course::Course, run_dir::files_of};
@@ -196,8 +198,8 @@ fn a_comparison_pairs_the_rows_and_says_which_side_is_predicted() {
         [(sample_run(), "measured"), (all_predicted(sample_run(), "cloud"), "predicted on cluster cloud")]
     {
         let compared = within(&run(before), &after, None).unwrap();
-        // Only predictions have the use of the main loop, one figure for each of the four systems.
-        let unpaired = if words == "measured" { 4 } else { 0 };
+        // Only predictions have the use of the main loop, one figure for each replica of the four systems.
+        let unpaired = if words == "measured" { 4 * 7 } else { 0 };
         assert_eq!(compared.figures.len() + unpaired, within(&after, &after, None).unwrap().figures.len());
         let json = json(&compared);
         assert!(

@@ -156,7 +156,7 @@ impl<'a> Trend<'a> {
                 let changes = Vec::from_iter(points.iter().flat_map(|point| self.changes(point)));
                 let mut row = vec![
                     word(system),
-                    word(quantity.name()),
+                    word(quantity.name_of_median()),
                     number(quantity.form()(first.median)),
                     number(quantity.form()(last.median)),
                     word(line(&points[points.len().saturating_sub(SHOWN_RUNS_MAX)..])),
@@ -259,7 +259,11 @@ impl<'a> Trend<'a> {
             |_| String::new(),
             -0.5..self.stored.len() as f64 - 0.5,
         );
-        let y = Axis::from_zero(quantity.name(), quantity.form(), course.iter().map(|point| point.median));
+        let y = Axis::from_zero(
+            quantity.name_of_median(),
+            quantity.form(),
+            course.iter().map(|point| point.median),
+        );
         Figure::new(
             system,
             x.labelled(labels),
@@ -283,7 +287,10 @@ impl<'a> Trend<'a> {
     fn shown(&self) -> Vec<Course<'_>> {
         let mut courses = self.ordered();
         courses.retain(|((.., quantity), course)| {
-            course.iter().any(|it| quantity.is_tested() && it.median > 0.0 || it.step.or(it.drift).is_some())
+            course.iter().any(|it| {
+                (quantity.is_tested() || quantity.is_single()) && it.median > 0.0
+                    || it.step.or(it.drift).is_some()
+            })
         });
         courses
     }

@@ -4,47 +4,66 @@ use crate::analysis::{
     capacity::{Capacity, GOODPUT_MIN, Obstacle, Search, capacities, is_confirmation, visible_p99_ns},
     objective::Objective,
     parameters::shared_parameters,
+    quantity::{Quantity, Round, Section},
 };
 use crate::format::{
-    metrics::{CAPACITY, CELL, CPU, DRAINED, Metric, OBSTACLE, OVERLOAD, P99, SYSTEM, VISIBLE_P99, headings},
-    numbers::{ABSENT, count, nanoseconds, or_absent, ratio},
+    metrics::{CAPACITY, CELL, DRAINED, OBSTACLE, OVERLOAD, SYSTEM},
+    numbers::{ABSENT, count, nanoseconds, or_absent},
     origin::Origin,
 };
-use crate::tables::layout::{Entry, Layout, number, word};
+use crate::tables::{
+    builder::{Table, bare},
+    layout::{Entry, Layout, number, word},
+};
 use crate::{Cell, FaultEffect, Reason};
-
-/// The columns in order. The cell and visibility appear only where they say something.
-const COLUMNS: [Metric; 9] = [CELL, SYSTEM, CAPACITY, P99, VISIBLE_P99, CPU, OBSTACLE, OVERLOAD, DRAINED];
 
 /// The capacities as a table; `None` if the rows show none.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
     let capacities = capacities(cells);
     let first = capacities.first()?;
-    let has_cells = capacities.iter().any(|capacity| capacity.cell != first.cell);
-    let has_visibility = capacities.iter().any(Capacity::has_visibility);
-    let is_shown = |it: &Metric| (has_cells || *it != CELL) && (has_visibility || *it != VISIBLE_P99);
-    let row = |capacity: &Capacity<'_>| {
-        COLUMNS.iter().zip(capacity.row()).filter(|(it, _)| is_shown(it)).map(|(_, entry)| entry).collect()
-    };
+    let table = Table::of(&capacities)
+        .column(CELL, |it| word(&it.cell))
+        .only_if(capacities.iter().any(|it| it.cell != first.cell))
+        .column(SYSTEM, |it| word(it.system))
+        .column(CAPACITY, Capacity::entry)
+        .figures(Quantity::columns(Section::Capacities, cells), Capacity::figure)
+        .column(OBSTACLE, |it| word(it.beyond().unwrap_or_default()))
+        .column(OVERLOAD, |it| it.figure(&Quantity::of_metric(OVERLOAD)))
+        .column(DRAINED, |it| it.drained().above(failures(it.failed_in_overload())));
     let obstacles = capacities.iter().flat_map(|capacity| &capacity.searches).map(|search| search.obstacle);
     let is_host_late = obstacles.into_iter().any(|obstacle| obstacle == Some(Obstacle::HostMachine));
     let late = format!(
         ". sent late: the {} delayed the load generator too, so it cannot show whether the system keeps this objective at higher rates (≥)",
         Origin::of(cells).hardware()
     );
-    let layout = Layout {
-        headings: headings(COLUMNS.into_iter().filter(is_shown)),
-        rows: capacities.iter().map(row).collect(),
-        caption: format!(
-            "{}. p99, CPU: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
+    let caption = format!(
+        "{}. at it: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
              1.5 times its capacity for two seconds; the throughput meanwhile relative to that capacity, and the time until the backlog \
              was answered or given up. Load: {}{}",
-            definition(&capacities),
-            shared_parameters(cells),
-            if is_host_late { &late } else { "" }
-        ),
-    };
-    Some(layout.with_failures(capacities.iter().map(Capacity::failed)))
+        definition(&capacities),
+        shared_parameters(cells),
+        if is_host_late { &late } else { "" }
+    );
+    Some(table.failures(Capacity::failed).layout(caption))
+}
+
+/// What systems did under more than their capacity.
+pub(crate) fn overloads(cells: &[Cell]) -> Layout {
+    let mut capacities = capacities(cells);
+    capacities.retain(|it| it.overload().is_some());
+    let caption = "Clients offer 1.5 times the capacity that the first round found, for two seconds. overload: the throughput meanwhile, \
+                   relative to that capacity. One round.";
+    Table::of(&capacities)
+        .column(SYSTEM, |it| word(it.system))
+        .figures(Quantity::columns(Section::Overloads, cells), Capacity::figure)
+        .column(DRAINED, Capacity::drained)
+        .failures(Capacity::failed_in_overload)
+        .layout(caption.to_owned())
+}
+
+/// Operations without a result, as the detail of an entry.
+pub(crate) fn failures(failed: u64) -> String {
+    if failed == 0 { String::new() } else { format!("{} failed", count(failed as f64)) }
 }
 
 /// What the column `capacity` shows.
@@ -105,25 +124,32 @@ impl Capacity<'_> {
         pass.or(*fail).is_some_and(|cell| cell.freshness.promise.is_some() && cell.visible_ns.count > 0)
     }
 
-    fn row(&self) -> [Entry; COLUMNS.len()] {
-        let Search { pass, fail, obstacle, .. } = self.median();
-        let time = |ns: Option<u64>| number(or_absent(ns.map(|ns| ns as f64), nanoseconds));
-        let beyond = fail.zip(*obstacle).map(|(cell, obstacle)| obstacle.in_words(cell, self.objective));
-        let drained = self.searches.iter().find_map(|search| search.overload).map(|(cell, fault)| {
-            let failed = (cell.failed() > 0).then(|| format!("{} failed", count(cell.failed() as f64)));
-            Entry { detail: failed.unwrap_or_default(), ..number(drained_after(cell, fault)) }
-        });
-        [
-            word(&self.cell),
-            word(self.system),
-            self.entry(),
-            time(pass.and_then(|cell| cell.response_ns.p99)),
-            time(pass.and_then(visible_p99_ns)),
-            number(or_absent(pass.and_then(|cell| cell.cpu_us_per_op), count)),
-            word(beyond.unwrap_or_default()),
-            number(or_absent(self.searches.iter().find_map(Search::under_overload), ratio)),
-            drained.unwrap_or_else(|| number(ABSENT)),
-        ]
+    fn figure(&self, quantity: &Quantity) -> Entry {
+        bare(quantity, &Round::of_capacity(self))
+    }
+
+    fn beyond(&self) -> Option<String> {
+        Some(self.median().obstacle?.in_words(self.first_failed()?, self.objective))
+    }
+
+    fn overload(&self) -> Option<(&Cell, &FaultEffect)> {
+        self.searches.iter().find_map(|search| search.overload)
+    }
+
+    fn failed_in_overload(&self) -> u64 {
+        self.overload().map_or(0, |(cell, _)| cell.failed())
+    }
+
+    /// The time from the end of the overload until its backlog was answered: `1.20 s`, or `> 5.50 s` if the measurement ended before.
+    fn drained(&self) -> Entry {
+        let rest_ns = self
+            .overload()
+            .and_then(|(cell, it)| Some((cell.measure_ms * 1_000_000).saturating_sub(it.until_ns?)));
+        number(match Quantity::of_metric(DRAINED).joined(&Round::of_capacity(self)) {
+            Some(0.0) => "at once".to_owned(),
+            Some(ns) => nanoseconds(ns),
+            None => rest_ns.map_or(ABSENT.to_owned(), |ns| format!("> {}", nanoseconds(ns as f64))),
+        })
     }
 }
 
@@ -154,17 +180,5 @@ impl Obstacle {
                 format!("{} {measured}{remark}", objective.quantile())
             }
         }
-    }
-}
-
-/// The time from the end of an overload until its backlog was answered: `1.20 s`, or `> 5.50 s` if the measurement ended before.
-pub(super) fn drained_after(cell: &Cell, overload: &FaultEffect) -> String {
-    let (Some(began_ns), Some(ended_ns)) = (overload.at_ns, overload.until_ns) else {
-        return ABSENT.to_owned();
-    };
-    match overload.recovered_ns.map(|ns| (began_ns + ns).saturating_sub(ended_ns)) {
-        Some(0) => "at once".to_owned(),
-        Some(ns) => nanoseconds(ns as f64),
-        None => format!("> {}", nanoseconds((cell.measure_ms * 1_000_000).saturating_sub(ended_ns) as f64)),
     }
 }

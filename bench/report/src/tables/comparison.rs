@@ -330,7 +330,7 @@ impl Figure {
         let relative = self.relative.as_ref().map(|(base, shift)| {
             row(["", &format!("÷ {}", if base == floor_of(base) { "floor" } else { base })], shift, ratio)
         });
-        [row([&self.system, &self.quantity.name()], &self.absolute, self.quantity.form())]
+        [row([&self.system, &self.quantity.name_of_median()], &self.absolute, self.quantity.form())]
             .into_iter()
             .chain(relative)
     }

@@ -5,94 +5,52 @@
 use std::collections::BTreeSet;
 
 use crate::Cell;
-use crate::analysis::rows::{Row, rows};
-use crate::format::{
-    metrics::{CELL, SYSTEM, headings},
-    numbers::{count, nanoseconds, or_absent, percent},
+use crate::analysis::{
+    quantity::{Quantity, divided},
+    view::{Line, View},
 };
-use crate::tables::layout::{Entry, Layout, number, word};
+use crate::format::{
+    metrics::{CELL, SYSTEM},
+    numbers::count,
+};
+use crate::tables::{
+    builder::{Table, bare},
+    layout::{Layout, word},
+};
+
+const CAPTION: &str = "the protocol's own counters: all replicas together during the window, and per operation; median of the repeats";
 
 /// A table for each system whose rows have counters.
 pub fn layouts(cells: &[Cell]) -> Vec<Layout> {
-    let rows = rows(cells);
-    let counted = cells.iter().filter(|cell| cell.own_counters().next().is_some());
-    let systems: BTreeSet<&str> = counted.map(|cell| &cell.system[..]).collect();
-    let of = |system| layout(&rows.iter().filter(|row| row.first.system == system).collect::<Vec<_>>());
-    systems.into_iter().map(of).collect()
+    let mut lines = View::of(cells, &[]).lines;
+    lines.sort_by_key(|it| &it.first.system);
+    lines.chunk_by(|a, b| a.first.system == b.first.system).filter_map(layout).collect()
 }
 
-fn layout(rows: &[&Row<'_>]) -> Layout {
-    let cells = rows.iter().flat_map(|row| &row.cells);
-    let names: BTreeSet<&String> = cells.flat_map(|cell| cell.own_counters()).map(|(name, _)| name).collect();
-    let columns: Vec<Column<'_>> = names.iter().map(|name| Column::of(name, &names)).collect();
-    let entries = |row: &&Row<'_>| {
-        let labels = [word(&row.first.cell), word(&row.first.system)];
-        labels.into_iter().chain(columns.iter().map(|column| column.entry(row))).collect()
-    };
-    Layout {
-        headings: headings([CELL, SYSTEM]).into_iter().chain(columns.iter().map(Column::heading)).collect(),
-        rows: rows.iter().map(entries).collect(),
-        caption: "the protocol's own counters: all replicas together during the window, and per operation; median of the repeats".to_owned(),
+fn layout(lines: &[Line<'_>]) -> Option<Layout> {
+    let cells = || lines.iter().flat_map(|line| &line.cells);
+    let names = BTreeSet::from_iter(cells().flat_map(|cell| cell.own_counters()).map(|(name, _)| name));
+    let mut table =
+        Table::of(lines).column(CELL, |it| word(&it.first.cell)).column(SYSTEM, |it| word(&it.first.system));
+    for name in &names {
+        let figure = |id: &str| Quantity::named(&format!("{id}.{name}"));
+        let (heading, shown, per_op) = match cells().find_map(|cell| divided(cell, name)) {
+            Some((Some(time), _)) => (&format!("mean {time}"), figure("counter mean")?, None),
+            Some(_) => (*name, figure("counter share")?, None),
+            None => (*name, figure("counter")?, figure("counter/op")),
+        };
+        table = table.titled(shown.metric(), &heading.replace('_', " "), &|line| {
+            let per_op = per_op.as_ref().and_then(|it| it.joined(&line.rounds));
+            bare(&shown, &line.rounds).above(per_op.map(|it| format!("{}/op", count(it))).unwrap_or_default())
+        });
     }
-}
-
-/// How a counter is shown.
-enum Column<'a> {
-    Total { name: &'a str },
-    Share { name: &'a str, whole: &'a str },
-    MeanTime { name: &'a str, whole: &'a str, time: &'a str },
-}
-
-impl<'a> Column<'a> {
-    fn of(name: &'a str, names: &BTreeSet<&String>) -> Self {
-        match name.rsplit_once("_of_") {
-            Some((part, whole)) if names.iter().any(|other| other.as_str() == whole) => part
-                .strip_suffix("_us")
-                .map_or(Self::Share { name, whole }, |time| Self::MeanTime { name, whole, time }),
-            _ => Self::Total { name },
-        }
-    }
-
-    fn heading(&self) -> String {
-        match self {
-            Self::Total { name } | Self::Share { name, .. } => name.replace('_', " "),
-            Self::MeanTime { time, .. } => format!("mean {}", time.replace('_', " ")),
-        }
-    }
-
-    fn entry(&self, row: &Row<'_>) -> Entry {
-        match self {
-            Self::Total { name } => total(row, name),
-            Self::Share { name, whole } => number(or_absent(quotient(row, name, whole), percent)),
-            Self::MeanTime { name, whole, .. } => {
-                number(or_absent(quotient(row, name, whole).map(|us| us * 1_000.0), nanoseconds))
-            }
-        }
-    }
-}
-
-/// The median of the repeats in which `whole` has counted anything.
-fn quotient(row: &Row<'_>, name: &str, whole: &str) -> Option<f64> {
-    let spread = row.spread(|cell| {
-        let whole = cell.counters.get(whole).filter(|whole| **whole > 0)?;
-        Some(*cell.counters.get(name)? as f64 / *whole as f64)
-    });
-    spread.map(|spread| spread.median)
-}
-
-fn total(row: &Row<'_>, name: &str) -> Entry {
-    let total = |cell: &Cell| Some(*cell.counters.get(name)? as f64);
-    let per_op =
-        row.spread(|cell| Some(total(cell)? * 1_000.0 / (cell.throughput_per_s? * cell.measure_ms as f64)));
-    Entry {
-        detail: per_op.map(|per_op| format!("{}/op", count(per_op.median))).unwrap_or_default(),
-        ..number(or_absent(row.spread(total).map(|total| total.median), count))
-    }
+    (!names.is_empty()).then(|| table.layout(CAPTION.to_owned()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::numbers::{nanoseconds, or_absent, percent};
     use crate::testing::cell_of;
 
     #[test]

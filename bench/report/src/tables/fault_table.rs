@@ -1,27 +1,26 @@
 //! The effects of faults as a table: one row per cell, system and fault, over all repeats.
 
-use std::collections::BTreeMap;
-
-use crate::analysis::objective::Objective;
+use crate::analysis::{
+    quantity::{Part, Quantity, Section},
+    view::{Line, View},
+};
 use crate::format::{
-    extras::Extras,
-    metrics::{
-        CAUGHT_UP, CELL, CLIENT_PART, DEGRADED, FAULT, MEANWHILE, Metric, P99_BEFORE, P99_MEANWHILE,
-        PROTOCOL_PART, RECOVERED, STRUCK_AT, SYSTEM, UNAVAILABLE, VICTIM,
-    },
-    numbers::{ABSENT, count, nanoseconds, range},
-    outage::Outage,
+    metrics::{CELL, FAULT, RECOVERED, STRUCK_AT, SYSTEM, VICTIM},
+    numbers::ABSENT,
 };
 use crate::tables::{
+    builder::{Table, median_of, ranged},
     layout::{Entry, Layout, number, word},
     metric_table::MetricTable,
 };
-use crate::{Cell, FaultEffect, TRANSFER_LEADER, spread::Spread};
+use crate::{Cell, FaultEffect, TRANSFER_LEADER};
 
-/// Identifies a fault over all repeats: the cell, the system, and the fault's index.
-type Key<'a> = (&'a str, &'a str, usize);
-/// A fault, and the row that has it.
-type Repeat<'a> = (&'a FaultEffect, &'a Cell);
+/// The fault at one place of a line, in the repeats that have it.
+struct Fault<'a> {
+    line: &'a Line<'a>,
+    place: usize,
+    repeats: Vec<&'a FaultEffect>,
+}
 
 /// The table of the faults of a run's cells; `None` if there were none.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
@@ -29,83 +28,69 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
 }
 
 pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
-    let mut faults: BTreeMap<Key<'_>, Vec<Repeat<'_>>> = BTreeMap::new();
+    let (view, mut faults) = (View::of(cells, &[]), Vec::new());
     // The overloads of a search for a capacity are in its own table.
-    for cell in cells.iter().filter(|cell| Objective::of(cell).is_none()) {
-        for (number, fault) in cell.faults.iter().enumerate() {
-            faults.entry((&cell.cell, &cell.system, number)).or_default().push((fault, cell));
-        }
+    for line in view.fixed() {
+        let at = |place: usize| Fault {
+            line,
+            place,
+            repeats: line.cells.iter().filter_map(|it| it.faults.get(place)).collect(),
+        };
+        faults.extend((0..).map(at).take_while(|it| !it.repeats.is_empty()));
     }
-    let repeats = faults.values().map(Vec::len).max()?;
-    let of_repeats =
-        if repeats == 1 { String::new() } else { format!(", median and min–max of {repeats} repeats") };
-    let mut metrics = vec![CELL, SYSTEM, FAULT, STRUCK_AT, VICTIM, UNAVAILABLE];
-    let is_divided = faults
-        .values()
-        .flatten()
-        .flat_map(|(_, row)| Extras::of(row).outages)
-        .any(|it| it.client_ns.is_some());
-    metrics.extend([PROTOCOL_PART, CLIENT_PART].into_iter().filter(|_| is_divided));
-    metrics.extend([DEGRADED, RECOVERED]);
-    let parts = if is_divided {
-        "clients' part: until a request reached a replica that could serve it; "
-    } else {
-        ""
-    };
-    // Runs of format 1 may lack this.
-    let has_rate = faults.values().flatten().any(|(fault, _)| fault.answered.is_some());
-    metrics.extend(has_rate.then_some(MEANWHILE));
-    let has_changes = faults.values().flatten().any(|(fault, _)| fault.is_change());
-    metrics.extend([CAUGHT_UP, P99_BEFORE, P99_MEANWHILE].into_iter().filter(|_| has_changes));
-    let changes = if has_changes {
-        "; caught up: until the new replica voted; p99: of the operations due before the first fault, and until this one was over"
-    } else {
-        ""
-    };
-    let transfers = if faults.values().flatten().any(|(fault, _)| fault.kind == TRANSFER_LEADER) {
-        "replica: 0→1 if 0 handed leadership over to 1, 0→failed if the first election chose no successor; "
-    } else {
-        ""
-    };
-    let meanwhile =
-        if has_rate { "; meanwhile: throughput from when it struck until it was over" } else { "" };
-    let rows = faults.iter().map(|(key, repeats)| entries(*key, repeats, &metrics)).collect();
-    let caption = format!(
-        "{transfers}unavailable: longest time without an answer; {parts}below half, recovered: against the throughput before the first \
-         fault{meanwhile}{changes}{of_repeats}"
-    );
-    let failed = faults.values().map(|repeats| repeats.iter().map(|(fault, _)| fault.failed).sum());
-    Some(MetricTable::new(metrics, rows, caption, failed))
+    faults.sort_by_key(|it| (&it.line.first.cell, &it.line.first.system));
+    let repeats = faults.iter().map(|it| it.repeats.len()).max()?;
+    let table = Table::of(&faults)
+        .column(CELL, |it| word(&it.line.first.cell))
+        .column(SYSTEM, |it| word(&it.line.first.system))
+        .column(FAULT, |it| word(&it.repeats[0].kind))
+        .figures([Quantity::of_metric(STRUCK_AT)], Fault::entry)
+        .column(VICTIM, |it| number(Vec::from_iter(it.repeats.iter().copied().map(replica)).join(" ")))
+        .figures(Quantity::columns(Section::Faults, cells), Fault::entry)
+        .failures(|it| it.repeats.iter().map(|it| it.failed).sum());
+    Some(table.choosable(|is_whole| caption(&faults, repeats, is_whole)))
 }
 
-fn entries((cell, system, place): Key<'_>, repeats: &[Repeat<'_>], metrics: &[Metric]) -> Vec<Entry> {
-    let nodes: Vec<String> = repeats.iter().map(|(fault, _)| replica(fault)).collect();
-    let unrecovered = if repeats.iter().any(|(fault, _)| fault.can_recover()) { "not" } else { ABSENT };
-    let part = |of: fn(Outage) -> Option<u64>| {
-        spread(
-            repeats,
-            |(_, row)| of(Extras::of(row).outages[place]).map(|ns| ns as f64),
-            nanoseconds,
-            ABSENT,
-        )
-    };
-    let all = [
-        (CELL, word(cell)),
-        (SYSTEM, word(system)),
-        (FAULT, word(&repeats[0].0.kind)),
-        (STRUCK_AT, time(repeats, |fault| fault.at_ns, "missed")),
-        (VICTIM, number(nodes.join(" "))),
-        (UNAVAILABLE, time(repeats, |fault| fault.unavailable_ns, ABSENT)),
-        (PROTOCOL_PART, part(|outage| outage.protocol_ns)),
-        (CLIENT_PART, part(|outage| outage.client_ns)),
-        (DEGRADED, time(repeats, |fault| fault.degraded_ns, ABSENT)),
-        (RECOVERED, time(repeats, |fault| fault.recovered_ns, unrecovered)),
-        (MEANWHILE, spread(repeats, |(fault, row)| fault.answered_per_s(row.measure_ms), count, ABSENT)),
-        (CAUGHT_UP, time(repeats, |fault| fault.caught_up_ns, ABSENT)),
-        (P99_BEFORE, time(repeats, |fault| fault.p99_before_ns, ABSENT)),
-        (P99_MEANWHILE, time(repeats, |fault| fault.p99_meanwhile_ns, ABSENT)),
+fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
+    let any = |is: fn(&FaultEffect) -> bool| faults.iter().flat_map(|it| &it.repeats).any(|it| is(it));
+    let mut outages = faults.iter().flat_map(|it| &it.line.rounds).flat_map(|it| &it.extras.outages);
+    let parts = [
+        (
+            is_whole && any(|it| it.kind == TRANSFER_LEADER),
+            "replica: 0→1 if 0 handed leadership over to 1, 0→failed if the first election chose no successor",
+        ),
+        (true, "unavailable: longest time without an answer"),
+        (
+            is_whole && outages.any(|it| it.client_ns.is_some()),
+            "clients' part: until a request reached a replica that could serve it",
+        ),
+        (true, "below half, recovered: against the throughput before the first fault"),
+        (any(|it| it.answered.is_some()), "meanwhile: throughput from when it struck until it was over"),
+        (
+            any(FaultEffect::is_change),
+            "caught up: until the new replica voted; p99: of the operations due before the first fault, and until this one was over",
+        ),
     ];
-    all.into_iter().filter(|(metric, _)| metrics.contains(metric)).map(|(_, entry)| entry).collect()
+    let text = Vec::from_iter(parts.iter().filter(|it| it.0).map(|it| it.1)).join("; ");
+    if repeats == 1 { text } else { format!("{text}, {}", median_of(repeats, is_whole)) }
+}
+
+impl Fault<'_> {
+    /// The number of repeats without a value stands beside the median, which leaves them out.
+    fn entry(&self, quantity: &Quantity) -> Entry {
+        let none = match quantity.metric() {
+            STRUCK_AT => "missed",
+            RECOVERED if self.repeats.iter().any(|it| it.can_recover()) => "not",
+            _ => ABSENT,
+        };
+        let (own, rounds, all) =
+            (quantity.at(Part::Fault(self.place)), &self.line.rounds, self.repeats.len());
+        match rounds.iter().filter_map(|round| own.of(round)).count() {
+            0 => number(none),
+            known if known == all => ranged(&own, rounds),
+            known => ranged(&own, rounds).followed_by(&format!(" ({none} {}/{all})", all - known)),
+        }
+    }
 }
 
 /// The replica that the fault affected. For a leadership transfer, the old leader and the new one; for a change, the replicas that went and came.
@@ -119,27 +104,10 @@ fn replica(fault: &FaultEffect) -> String {
     }
 }
 
-fn time(repeats: &[Repeat<'_>], of: fn(&FaultEffect) -> Option<u64>, none: &str) -> Entry {
-    spread(repeats, |(fault, _)| of(fault).map(|ns| ns as f64), nanoseconds, none)
-}
-
-/// Median and range of a value. `none` labels the repeats without one. Their number stands beside the median, which leaves them out.
-fn spread(
-    repeats: &[Repeat<'_>],
-    of: impl Fn(&Repeat<'_>) -> Option<f64>,
-    form: fn(f64) -> String,
-    none: &str,
-) -> Entry {
-    let figures: Vec<f64> = repeats.iter().filter_map(of).collect();
-    let absent = repeats.len() - figures.len();
-    let Some(spread) = Spread::of(figures.into_iter()) else { return number(none.to_owned()) };
-    let left_out = if absent > 0 { format!(" ({none} {absent}/{})", repeats.len()) } else { String::new() };
-    Entry { detail: range(spread.min, spread.max, form), ..number(form(spread.median) + &left_out) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metrics::MEANWHILE;
     use crate::tables::{latex, markdown};
     use crate::testing::{assert_golden, cell, fault, fault_run};
 
@@ -183,7 +151,7 @@ mod tests {
     #[test]
     fn a_system_has_not_recovered_only_if_its_throughput_before_is_known() {
         let recovered = |degraded_ns| {
-            let faults = vec![FaultEffect { degraded_ns, recovered_ns: None, ..fault() }];
+            let faults = vec![FaultEffect { degraded_ns, recovered_ns: None, ..fault() }, fault()];
             layout(&[Cell { faults, ..cell() }]).unwrap().rows[0][7].value.clone()
         };
         assert_eq!([recovered(Some(1)), recovered(None)], ["not", ABSENT]);

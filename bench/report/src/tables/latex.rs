@@ -35,7 +35,7 @@ pub(crate) fn table(layout: &Layout) -> String {
 }
 
 /// A text that pdflatex prints as it is, without further packages. A character that its fonts may lack becomes its code point.
-fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     let of_character = |character: char| match character {
         '#' | '$' | '%' | '&' | '_' | '{' | '}' => format!("\\{character}"),
         // These would continue a `\\`, or join their neighbours.

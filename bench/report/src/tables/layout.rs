@@ -35,7 +35,7 @@ impl Layout {
     /// The same table with the main value of each entry alone.
     pub(crate) fn without_details(mut self) -> Self {
         self.rows.iter_mut().flatten().for_each(|entry| entry.detail.clear());
-        Self { caption: self.caption.replace("median and min–max", "median"), ..self }
+        self
     }
 
     /// Adds the number of operations without a result to each row, unless all are 0.
@@ -52,6 +52,16 @@ impl Layout {
             );
         }
         self
+    }
+}
+
+impl Entry {
+    pub(crate) fn followed_by(self, text: &str) -> Self {
+        Self { value: self.value + text, ..self }
+    }
+
+    pub(crate) fn above(self, detail: String) -> Self {
+        Self { detail, ..self }
     }
 }
 

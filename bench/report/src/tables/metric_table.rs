@@ -1,8 +1,8 @@
 //! A table that knows the metric of each column, so that columns can be chosen.
 
 use crate::Verdict;
-use crate::format::metrics::{self, Metric, headings};
-use crate::tables::layout::{Entry, Layout};
+use crate::format::metrics::{self, Metric};
+use crate::tables::layout::Layout;
 
 /// The columns of brief tables, the most important ones first.
 const BRIEF: &[Metric] = {
@@ -47,22 +47,11 @@ const BRIEF_COLUMNS_MAX: usize = 7;
 pub(crate) struct MetricTable {
     pub(crate) metrics: Vec<Metric>,
     pub(crate) layout: Layout,
+    /// The caption without ranges.
+    pub(crate) brief_caption: String,
 }
 
 impl MetricTable {
-    /// A table with these columns, and with one for the operations without a result if a row has any.
-    pub(crate) fn new(
-        mut metrics: Vec<Metric>,
-        rows: Vec<Vec<Entry>>,
-        caption: String,
-        failed: impl Iterator<Item = u64>,
-    ) -> Self {
-        let layout =
-            Layout { headings: headings(metrics.iter().copied()), rows, caption }.with_failures(failed);
-        metrics.resize(layout.headings.len(), metrics::FAILED);
-        Self { metrics, layout }
-    }
-
     /// The main values of these metrics, for each row. Panics if the table lacks one.
     pub(crate) fn values<const N: usize>(&self, metrics: [Metric; N]) -> impl Iterator<Item = [&str; N]> {
         let places = metrics.map(|metric| self.place(&metric).expect("the table has this column"));
@@ -72,7 +61,7 @@ impl MetricTable {
     /// The most important columns except for `left_out`, without ranges and details. A column in which all rows are equal is left out, too,
     /// unless another one is compared with it, or it reports a violation.
     pub(crate) fn brief(&self, left_out: Option<Metric>) -> Layout {
-        let Layout { headings, rows, caption } = &self.layout;
+        let Layout { headings, rows, .. } = &self.layout;
         let varies = |column: &usize| {
             rows.len() == 1
                 || self.metrics[*column] == metrics::P99_BEFORE
@@ -90,7 +79,7 @@ impl MetricTable {
                 .iter()
                 .map(|row| columns.iter().map(|column| row[*column].clone()).collect())
                 .collect(),
-            caption: caption.clone(),
+            caption: self.brief_caption.clone(),
         };
         layout.without_details()
     }

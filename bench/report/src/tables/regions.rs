@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 
 use crate::Cell;
-use crate::analysis::rows::{Row, rows};
+use crate::analysis::{
+    rows::{Row, rows},
+    view::View,
+};
 use crate::format::{
     extras::Extras,
     metrics::{CLIENT_SITE, EXPECTED_P50, LEADER_SITE, P50, P99, SYSTEM},
-    numbers::{nanoseconds, or_absent},
+    numbers::ABSENT,
 };
-use crate::tables::layout::{Entry, Layout, number, word};
-use crate::tables::metric_table::MetricTable;
+use crate::tables::builder::Table;
+use crate::tables::layout::{Layout, word};
 
 /// The rows whose clients have one site, by that site, the fastest systems first.
 pub(crate) fn by_site(cells: &[Cell]) -> BTreeMap<&str, Vec<Row<'_>>> {
@@ -29,22 +32,17 @@ pub(crate) fn by_site(cells: &[Cell]) -> BTreeMap<&str, Vec<Row<'_>>> {
 
 /// One row for each site of clients and each system.
 pub(crate) fn table(cells: &[Cell]) -> Layout {
-    let time = |ns: Option<f64>| number(or_absent(ns, nanoseconds));
-    let entries = |site: &str, row: &Row<'_>| -> Vec<Entry> {
-        let leader = row.first.leader_site.as_deref().unwrap_or("–");
-        vec![
-            word(site),
-            word(format!("`{}`", row.first.system)),
-            word(leader),
-            time(row.first.expected_p50_ns.map(|ns| ns as f64)),
-            time(row.p50_ns.map(|spread| spread.median)),
-            time(row.p99_ns.map(|spread| spread.median)),
-        ]
-    };
-    let sites = by_site(cells);
-    let metrics = vec![CLIENT_SITE, SYSTEM, LEADER_SITE, EXPECTED_P50, P50, P99];
-    let rows = sites.iter().flat_map(|(site, rows)| rows.iter().map(move |row| entries(site, row))).collect();
-    MetricTable::new(metrics, rows, String::new(), sites.values().flatten().map(Row::failed)).layout
+    let view = View::of(cells, &[]);
+    let line = |row: Row<'_>| view.lines.iter().find(|it| std::ptr::eq(it.first, row.first));
+    let lines = Vec::from_iter(by_site(cells).into_values().flatten().filter_map(line));
+    let mut table = Table::of(&lines)
+        .column(CLIENT_SITE, |it| word(&it.first.switches[CLIENT_SITE.id]))
+        .column(SYSTEM, |it| word(format!("`{}`", it.first.system)))
+        .column(LEADER_SITE, |it| word(it.first.leader_site.as_deref().unwrap_or(ABSENT)));
+    for metric in [EXPECTED_P50, P50, P99] {
+        table = table.column(metric, |it| it.bare(metric));
+    }
+    table.failures(|it| it.failed()).layout(String::new())
 }
 
 #[cfg(test)]

@@ -1,20 +1,21 @@
 //! What the members of a product reported about themselves, as a table.
 
+use crate::Cell;
 use crate::analysis::{
     capacity::{Capacity, capacities},
     objective::Objective,
-    rows::{Row, rows},
+    quantity::{Quantity, Section},
+    view::{Line, View},
 };
 use crate::format::{
-    extras::{Extras, Server},
-    metrics::{
-        CELL, COMMIT_MEAN, COMMIT_P99, LEADER_CHANGES, OPERATIONS, SERVER_CORES, SYNC_MEAN, SYNC_P99,
-        SYNCING_SHARE, headings,
-    },
-    numbers::{count, nanoseconds, or_absent},
+    extras::Extras,
+    metrics::{CELL, COMMIT_P99, OPERATIONS, SERVER_CORES, SYNC_P99, SYNCING_SHARE},
+    numbers::nanoseconds,
 };
-use crate::tables::layout::{Layout, number, word};
-use crate::{Cell, Validity};
+use crate::tables::{
+    builder::{Table, bare, doubt, legend},
+    layout::{Layout, word},
+};
 
 /// The highest 99th percentiles of a sync and of a commit that etcd's FAQ accepts from a disk.
 const SYNC_P99_NS_MAX: f64 = 10e6;
@@ -35,63 +36,34 @@ pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
         None => Some(cell.clone()),
     };
     let cells: Vec<Cell> = with_figures.filter_map(by_rate).collect();
-    let rows = rows(&cells);
-    let load = |row: &&Row<'_>| row.first.offered_per_s.or(row.first.throughput_per_s).unwrap_or(0.0);
+    let rows = View::of(&cells, &[]).lines;
+    let load = |row: &&Line<'_>| row.first.offered_per_s.or(row.first.throughput_per_s).unwrap_or(0.0);
     let highest = rows
         .iter()
         .filter(|row| load(row) <= limit_per_s)
         .max_by(|a, b| load(a).total_cmp(&load(b)))
         .or(rows.first())?;
-    let entries = |row: &Row<'_>| {
-        let time = |of: fn(Server) -> Option<u64>| number(or_absent(median(row, of), nanoseconds));
-        let changes: u64 = row.cells.iter().filter_map(|cell| Extras::of(cell).server?.leader_changes).sum();
-        vec![
-            word(format!("{}{}", row.first.cell, doubt(row))),
-            number(or_absent(row.throughput_per_s.map(|spread| spread.median), count)),
-            time(|it| it.sync_mean_ns),
-            time(|it| it.sync_p99_ns),
-            number(or_absent(share(row, |it| it.syncing_ns), percent)),
-            time(|it| it.commit_mean_ns),
-            time(|it| it.commit_p99_ns),
-            number(or_absent(share(row, |it| it.cpu_ns), |cores| format!("{cores:.2}"))),
-            number(changes.to_string()),
-        ]
-    };
-    Some(Layout {
-        headings: headings([
-            CELL,
-            OPERATIONS,
-            SYNC_MEAN,
-            SYNC_P99,
-            SYNCING_SHARE,
-            COMMIT_MEAN,
-            COMMIT_P99,
-            SERVER_CORES,
-            LEADER_CHANGES,
-        ]),
-        rows: rows.iter().map(entries).collect(),
-        caption: format!(
-            "From the /metrics of {}, the highest of any member. {}",
-            highest.first.system,
-            reading(highest)
-        ),
-    })
+    let table = Table::of(&rows)
+        .column(CELL, |it| word(&it.first.cell).followed_by(doubt(it.validity)))
+        .column(OPERATIONS, |it| it.bare(OPERATIONS))
+        .figures(Quantity::columns(Section::Server, &cells), |it, figure| bare(figure, &it.rounds));
+    let (system, reading, marks) = (&highest.first.system, reading(highest), legend(&cells));
+    Some(table.layout(format!("From the /metrics of {system}, the highest of any member. {reading}{marks}")))
 }
 
 /// What the figures of a row say about the limit of its cluster.
-fn reading(row: &Row<'_>) -> String {
+fn reading(row: &Line<'_>) -> String {
     let disk = of_disk(row);
-    let cores = share(row, |it| it.cpu_ns).map(|cores| format!("; the busiest member uses {cores:.2} cores"));
-    let suspect = if row.validity == Validity::Valid { "" } else { " A row with ? is not VALID." };
-    format!("With {}{}, {disk}{}.{suspect}", row.first.load, doubt(row), cores.unwrap_or_default())
+    let cores = row.value(SERVER_CORES).map(|cores| format!("; the busiest member uses {cores:.2} cores"));
+    format!("With {}{}, {disk}{}.", row.first.load, doubt(row.validity), cores.unwrap_or_default())
 }
 
 /// The disk has room only if both percentiles are known to keep their limits.
-fn of_disk(row: &Row<'_>) -> String {
+fn of_disk(row: &Line<'_>) -> String {
     const ASKED: &str = "slower than etcd asks for, which is a p99 of 10 ms for syncs and 25 ms for commits";
     let bounds = [
-        ("syncs", median(row, |it| it.sync_p99_ns), SYNC_P99_NS_MAX),
-        ("commits", median(row, |it| it.commit_p99_ns), COMMIT_P99_NS_MAX),
+        ("syncs", row.value(SYNC_P99), SYNC_P99_NS_MAX),
+        ("commits", row.value(COMMIT_P99), COMMIT_P99_NS_MAX),
     ];
     // A p99 lies above half of the end of its bucket.
     if bounds.iter().any(|(_, end, max)| end.is_some_and(|end| end / 2.0 >= *max)) {
@@ -104,7 +76,7 @@ fn of_disk(row: &Row<'_>) -> String {
         }
     }));
     let open = (!open.is_empty()).then(|| format!("may be {ASKED} ({})", open.join(", ")));
-    let syncing = share(row, |it| it.syncing_ns).unwrap_or(0.0);
+    let syncing = row.value(SYNCING_SHARE).unwrap_or(0.0);
     let queue = format!("a member syncs {} of the time, so writes queue for the disk", percent(syncing));
     match (syncing >= SYNCING_SHARE_HIGH, open) {
         (true, None) => queue,
@@ -116,20 +88,6 @@ fn of_disk(row: &Row<'_>) -> String {
     }
 }
 
-fn doubt(row: &Row<'_>) -> &'static str {
-    if row.validity == Validity::Valid { "" } else { "?" }
-}
-
-fn median(row: &Row<'_>, of: fn(Server) -> Option<u64>) -> Option<f64> {
-    Some(row.spread(|cell| Some(of(Extras::of(cell).server?)? as f64))?.median)
-}
-
-/// A time relative to the window. A rate that was confirmed has windows of two lengths.
-fn share(row: &Row<'_>, of: fn(Server) -> Option<u64>) -> Option<f64> {
-    let share = |cell: &Cell| Some(of(Extras::of(cell).server?)? as f64 / (1e6 * cell.measure_ms as f64));
-    Some(row.spread(share)?.median)
-}
-
 fn percent(share: f64) -> String {
     format!("{:.0} %", 100.0 * share)
 }
@@ -137,6 +95,7 @@ fn percent(share: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::internal::Server;
     use crate::testing::{cell_of, searched};
 
     #[test]
@@ -176,7 +135,7 @@ mod tests {
             cell
         });
         let row = layout(&cells).unwrap().rows.remove(0);
-        assert_eq!([&row[4].value, &row[7].value], ["50 %", "0.50"]);
+        assert_eq!([&row[2].value, &row[3].value], ["50 %", "0.50"]);
     }
 
     #[test]

@@ -2,16 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use crate::analysis::{parameters::shared_parameters, ratios::FLOOR};
+use crate::analysis::{
+    parameters::shared_parameters,
+    ratios::FLOOR,
+    view::{Line, View},
+};
 use crate::format::{
-    metrics::{FAILED, GUARANTEE, OPERATIONS, P50, P99, SYSTEM, VERDICT, VISIBLE_BRIEF, headings},
-    numbers::{count, nanoseconds, or_absent},
+    metrics::{FAILED, GUARANTEE, Metric, OPERATIONS, P50, P99, SYSTEM, VERDICT, VISIBLE_BRIEF},
+    numbers::{ABSENT, count},
 };
 use crate::tables::{
-    layout::{Entry, Layout, number, word},
+    builder::{Table, doubt},
+    layout::{Layout, number, word},
     notes::notes,
 };
-use crate::{Cell, Validity, Verdict, spread::Spread};
+use crate::{Cell, Validity};
 
 /// Width of the table, in characters.
 pub const COLUMNS: u16 = 80;
@@ -25,25 +30,35 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     if names.len() != 2 || cells.iter().any(|cell| cell.fault_schedule.is_some()) {
         return None;
     }
-    let names: BTreeSet<&str> = cells.iter().map(|cell| &cell.system[..]).collect();
-    let mut systems: Vec<System<'_>> =
-        names.iter().map(|name| System(cells.iter().filter(|cell| cell.system == *name).collect())).collect();
+    let mut lines = View::of(cells, &[]).lines;
+    lines.sort_by_key(|it| &it.first.system);
+    let mut systems = Vec::from_iter(lines.chunk_by(|a, b| a.first.system == b.first.system));
     systems.sort_by_key(|it| {
-        (it.is_eventual(), it.0[0].system != FLOOR, -it.throughput().unwrap_or(0.0) as i64)
+        let per_s = line(it, OPERATIONS).and_then(|it| it.value(OPERATIONS));
+        (it[0].is_eventual(), it[0].first.system != FLOOR, -per_s.unwrap_or(0.0) as i64)
     });
-    let has_doubts = cells.iter().any(|cell| cell.validity != Validity::Valid);
+    let mark = |lines: &[Line<'_>]| doubt(lines.iter().map(|it| it.validity).max().unwrap_or_default());
+    let mut table = Table::of(&systems)
+        .column(SYSTEM, |it| word(&it[0].first.system).followed_by(mark(it)))
+        .column(GUARANTEE, |it| word(if it[0].is_eventual() { "eventual" } else { "strong" }))
+        .column(VERDICT, |it| word(it.iter().map(|it| it.verdict).max().unwrap_or_default().name()));
+    for metric in [OPERATIONS, P50, P99, VISIBLE_BRIEF] {
+        table = table.column(metric, |it| line(it, metric).map_or(number(ABSENT), |it| it.bare(metric)));
+    }
+    let has_doubts = cells.iter().any(|cell| cell.validity == Validity::Suspect);
     let doubts = if has_doubts { " ?: suspect, see below." } else { "" };
-    Some(Layout {
-        headings: headings([SYSTEM, GUARANTEE, VERDICT, OPERATIONS, P50, P99, VISIBLE_BRIEF, FAILED]),
-        rows: systems.iter().map(System::row).collect(),
-        caption: format!(
-            "ops/s with the load {}; p50, p99 and visible with {}. visible: p99 of the time until a read at any replica returns a \
+    let caption = format!(
+        "ops/s with the load {}; p50, p99 and visible with {}. visible: p99 of the time until a read at any replica returns a \
              write or a later one. failed: operations that were refused or given up.{doubts} {}.",
-            saturating.load,
-            common.load,
-            capitalised(&shared_parameters(cells))
-        ),
-    })
+        saturating.load,
+        common.load,
+        capitalised(&shared_parameters(cells))
+    );
+    Some(
+        table
+            .column(FAILED, |it| number(count(it.iter().map(|it| it.failed() as f64).sum())))
+            .layout(caption),
+    )
 }
 
 /// The reasons for which the table marks systems with `?`, and the causes of long tails.
@@ -51,42 +66,9 @@ pub fn doubts(cells: &[Cell]) -> String {
     notes(cells, usize::MAX, Some(COLUMNS))
 }
 
-/// The rows of one system.
-struct System<'a>(Vec<&'a Cell>);
-
-impl System<'_> {
-    fn row(&self) -> Vec<Entry> {
-        let mark = if self.0.iter().all(|cell| cell.validity == Validity::Valid) { "" } else { "?" };
-        let verdict = self.0.iter().map(|cell| cell.verdict).max().unwrap_or(Verdict::Unchecked);
-        let failed: u64 = self.0.iter().map(|cell| cell.failed()).sum();
-        let time = |of: fn(&Cell) -> Option<u64>| {
-            number(or_absent(self.median(false, |cell| of(cell).map(|ns| ns as f64)), nanoseconds))
-        };
-        vec![
-            word(format!("{}{mark}", self.0[0].system)),
-            word(if self.is_eventual() { "eventual" } else { "strong" }),
-            word(verdict.name()),
-            number(or_absent(self.throughput(), count)),
-            time(|cell| cell.response_ns.p50),
-            time(|cell| cell.response_ns.p99),
-            time(|cell| cell.visible_ns.p99),
-            number(count(failed as f64)),
-        ]
-    }
-
-    fn is_eventual(&self) -> bool {
-        self.0[0].freshness.promise.is_some()
-    }
-
-    fn throughput(&self) -> Option<f64> {
-        self.median(true, |cell| cell.throughput_per_s)
-    }
-
-    /// The median over the rounds of a closed loop, or of an open one.
-    fn median(&self, is_closed_loop: bool, of: impl Fn(&Cell) -> Option<f64>) -> Option<f64> {
-        let cells = self.0.iter().filter(|cell| cell.is_closed_loop() == is_closed_loop);
-        Spread::of(cells.filter_map(|cell| of(cell))).map(|spread| spread.median)
-    }
+/// The line of a system that has this figure: the closed loop for the throughput, and otherwise the open one.
+fn line<'a>(system: &'a [Line<'a>], metric: Metric) -> Option<&'a Line<'a>> {
+    system.iter().find(|it| it.first.is_closed_loop() == (metric == OPERATIONS))
 }
 
 fn capitalised(text: &str) -> String {
@@ -99,7 +81,7 @@ mod tests {
     use super::*;
     use crate::pages::terminal::brief as text;
     use crate::tables::table::render;
-    use crate::{Reason, testing::cell_of};
+    use crate::{Reason, Verdict, testing::cell_of};
 
     fn measured(system: &str, throughput_per_s: f64) -> [Cell; 2] {
         let saturated = cell_of(system, 1, throughput_per_s);
@@ -156,6 +138,8 @@ mod tests {
             ]
         );
         assert!(doubts(&cells).starts_with("LATE_SEND (raft): requests were sent later"));
+        cells[5].validity = Validity::Invalid;
+        assert_eq!(layout(&cells).unwrap().rows[0][0].value, "raft (INVALID)");
         assert!(layout(&cells[..1]).is_none(), "there is no common rate");
     }
 }

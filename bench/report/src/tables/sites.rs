@@ -2,52 +2,30 @@
 
 use std::collections::BTreeSet;
 
-use crate::analysis::sites::{Sited, best, by_system};
-use crate::format::{
-    by_site::{AtSite, SiteLoss},
-    metrics::{self, CLIENT_SITE, LEADER_SITE, Metric, SYSTEM, headings},
-    numbers::{ABSENT, nanoseconds, or_absent},
-    outage::Outage,
+use crate::analysis::{
+    quantity::{Part, Quantity, Section},
+    sites::{Sited, best, by_system},
 };
-use crate::tables::layout::{Entry, Layout, number, word};
+use crate::format::{by_site::SiteLoss, metrics::*, numbers::ABSENT};
+use crate::tables::{
+    builder::{Table, bare},
+    layout::{Entry, Layout, number, word},
+};
 use crate::{Cell, Validity};
-
-type Figure<T> = (Metric, fn(&T) -> Option<u64>);
-
-const LATENCIES: [Figure<AtSite>; 6] = [
-    (metrics::READ_EXPECTED, |it| it.expected_read_ns.filter(|_| it.read_ns.count > 0)),
-    (metrics::READ_P50, |it| it.read_ns.p50),
-    (metrics::READ_P99, |it| it.read_ns.p99),
-    (metrics::WRITE_EXPECTED, |it| it.expected_write_ns.filter(|_| it.write_ns.count > 0)),
-    (metrics::WRITE_P50, |it| it.write_ns.p50),
-    (metrics::WRITE_P99, |it| it.write_ns.p99),
-];
-const EFFECTS: [Figure<SiteLoss>; 5] = [
-    (metrics::UNAVAILABLE, |it| it.unavailable_ns),
-    (metrics::PROTOCOL_PART, |it| Outage::new(it.unavailable_ns, it.client_ns).protocol_ns),
-    (metrics::CLIENT_PART, |it| it.client_ns),
-    (metrics::P50_AFTER, |it| it.after_ns.p50),
-    (metrics::P99_AFTER, |it| it.after_ns.p99),
-];
 
 /// The latencies at each site, the effects of lost sites, and the means. With `is_brief`, the first has only the best sites of each leader.
 pub(crate) fn layouts(cells: &[Cell], is_brief: bool) -> [Option<Layout>; 3] {
     let all = Sited::all(cells);
-    [latencies(&all, is_brief), losses(&all), means(&all)]
+    [latencies(&all, cells, is_brief), losses(&all, cells), means(&all)]
+        .map(|it| (!it.rows.is_empty()).then_some(it))
 }
 
-fn latencies(all: &[Sited<'_>], is_brief: bool) -> Option<Layout> {
+fn latencies(all: &[Sited<'_>], cells: &[Cell], is_brief: bool) -> Layout {
     let shown = Vec::from_iter(by_system(all).flat_map(|rows| {
         let best = best(rows).filter(|_| is_brief);
         rows.iter().filter(move |row| best.is_none_or(|best| best.iter().any(|it| std::ptr::eq(*it, *row))))
     }));
-    let mut lines = Vec::new();
-    for row in &shown {
-        for (site, at) in row.sites().iter().enumerate() {
-            let times = LATENCIES.map(|(_, figure)| time(row.at(site, figure)));
-            lines.push([&names(row)[..], &[word(&at.site)], &times].concat());
-        }
-    }
+    let lines = Vec::from_iter(shown.iter().flat_map(|row| row.sites().iter().map(|at| (*row, &at.site))));
     let mut caption =
         "Latency by site. expected: from the distances alone, without queues and conflicts".to_owned();
     if shown.len() < all.len() {
@@ -56,80 +34,80 @@ fn latencies(all: &[Sited<'_>], is_brief: bool) -> Option<Layout> {
     if all.iter().any(|it| it.row.first.is_closed_loop()) {
         caption += ". A closed loop hides stalls, and its near clients send more";
     }
-    table(&[&[CLIENT_SITE][..], &LATENCIES.map(|it| it.0)].concat(), lines, &caption)
+    names(&lines)
+        .column(CLIENT_SITE, |(_, site)| word(*site))
+        .figures(Quantity::columns(Section::Sites, cells), |(it, site), figure| {
+            bare(&figure.at(Part::Site((*site).clone())), &it.row.rounds)
+        })
+        .layout(caption)
 }
 
-fn losses(all: &[Sited<'_>]) -> Option<Layout> {
+/// What the clients at a site saw of the loss at one place, in each round.
+struct Loss<'a> {
+    site: &'a str,
+    place: usize,
+    rounds: Vec<&'a SiteLoss>,
+}
+
+fn losses(all: &[Sited<'_>], cells: &[Cell]) -> Layout {
     let mut lines = Vec::new();
     for row in all {
-        for (place, loss) in row.sites()[0].losses.iter().enumerate() {
-            let rounds = row.rounds.iter().filter_map(|sites| sites.first()?.losses.get(place));
-            let none = if row.leader().is_some() { "none" } else { ABSENT };
-            let leaders = BTreeSet::from_iter(rounds.map(|it| it.leader_site.as_deref().unwrap_or(none)));
-            let leaders = Vec::from_iter(leaders).join(" or ");
-            let is_left = |at: &AtSite| at.losses.get(place).is_some_and(|it| !it.is_lost);
-            for (site, at) in row.sites().iter().enumerate().filter(|(_, at)| is_left(at)) {
-                let mut times =
-                    EFFECTS.map(|(_, figure)| time(row.at(site, |it| figure(it.losses.get(place)?))));
-                let [.., p50, _] = &mut times;
-                let losses = row.rounds.iter().filter_map(|sites| sites.get(site)?.losses.get(place));
-                match (losses.filter(|it| it.after_ns.max.is_none()).count(), row.rounds.len()) {
-                    (0, _) => {}
-                    (outages, rounds) if outages == rounds => *p50 = number("outage"),
-                    (outages, rounds) => *p50 = number(format!("outage in {outages} of {rounds}")),
-                }
-                lines.push(
-                    [&names(row)[..], &[&loss.lost_site, &leaders, &at.site].map(word), &times].concat(),
-                );
-            }
+        for place in 0..row.sites()[0].losses.len() {
+            lines.extend(row.sites().iter().enumerate().map(|(at, own)| {
+                let rounds =
+                    row.row.rounds.iter().filter_map(|it| it.extras.by_site.get(at)?.losses.get(place));
+                (row, Loss { site: &own.site, place, rounds: rounds.collect() })
+            }));
         }
     }
-    let columns =
-        [&[metrics::LOST_SITE, metrics::LEADER_AFTER, CLIENT_SITE][..], &EFFECTS.map(|it| it.0)].concat();
-    table(
-        &columns,
-        lines,
-        "While a site is lost. after: in the last third of that time; outage: nothing was answered then",
-    )
+    lines.retain(|(_, loss)| loss.rounds.first().is_some_and(|it| !it.is_lost));
+    names(&lines)
+        .column(LOST_SITE, |(_, loss)| word(&loss.rounds[0].lost_site))
+        .column(LEADER_AFTER, |(row, loss)| loss.leaders(row.leader().map_or(ABSENT, |_| "none")))
+        .if_known()
+        .column(CLIENT_SITE, |(_, loss)| word(loss.site))
+        .figures(Quantity::columns(Section::Losses, cells), |(row, loss), figure| loss.entry(row, figure))
+        .layout(
+            "While a site is lost. after: in the last third of that time; outage: nothing was answered then"
+                .to_owned(),
+        )
 }
 
-fn means(all: &[Sited<'_>]) -> Option<Layout> {
-    let line = |row: &Sited<'_>| {
-        let worst = row.worst_site();
-        let p99_ns = row.at(worst, |it| it.response_ns.p99);
-        [
-            &names(row)[..],
-            &[time(row.mean_ns()), word(&row.sites()[worst].site), time(row.worst_ns()), time(p99_ns)],
-        ]
-        .concat()
-    };
+impl Loss<'_> {
+    fn leaders(&self, none: &str) -> Entry {
+        let sites =
+            BTreeSet::from_iter(self.rounds.iter().map(|it| it.leader_site.as_deref().unwrap_or(none)));
+        word(Vec::from_iter(sites).join(" or "))
+    }
+
+    fn entry(&self, Sited { row, .. }: &Sited<'_>, figure: &Quantity) -> Entry {
+        match self
+            .rounds
+            .iter()
+            .filter(|it| figure.metric() == P50_AFTER && it.after_ns.max.is_none())
+            .count()
+        {
+            0 => bare(&figure.at(Part::Loss(self.site.to_owned(), self.place)), &row.rounds),
+            outages if outages == row.repeats => number("outage"),
+            outages => number(format!("outage in {outages} of {}", row.repeats)),
+        }
+    }
+}
+
+fn means(all: &[Sited<'_>]) -> Layout {
     let compared = by_system(all).filter(|rows| rows.len() > 1 || rows[0].sites().len() > 1);
-    let columns = [metrics::SITES_MEAN, metrics::WORST_SITE, metrics::WORST_MEAN, metrics::WORST_P99];
-    table(
-        &columns,
-        compared.flatten().map(line).collect(),
-        "Reads and writes together. The worst site has the highest mean",
-    )
+    names(&Vec::from_iter(compared.flatten().map(|row| (row, &row.sites()[row.worst_site()].site))))
+        .column(SITES_MEAN, |(it, _)| it.row.bare(SITES_MEAN))
+        .column(WORST_SITE, |(_, site)| word(*site))
+        .figures([WORST_MEAN, WORST_P99].map(Quantity::of_metric), |(it, _), figure| {
+            bare(figure, &it.row.rounds)
+        })
+        .layout("Reads and writes together. The worst site has the highest mean".to_owned())
 }
 
-/// `columns` follow those of [`names`]. A column without any value is left out.
-fn table(columns: &[Metric], lines: Vec<Vec<Entry>>, caption: &str) -> Option<Layout> {
-    let columns = [&[SYSTEM, LEADER_SITE], columns].concat();
-    let kept =
-        Vec::from_iter((0..columns.len()).filter(|at| lines.iter().any(|line| line[*at].value != ABSENT)));
-    (!lines.is_empty()).then(|| Layout {
-        headings: headings(kept.iter().map(|at| columns[*at])),
-        rows: lines.iter().map(|line| kept.iter().map(|at| line[*at].clone()).collect()).collect(),
-        caption: caption.to_owned(),
-    })
-}
-
-fn names(row: &Sited<'_>) -> [Entry; 2] {
-    [word(&row.name), word(row.leader().as_deref().unwrap_or(ABSENT))]
-}
-
-fn time(ns: Option<f64>) -> Entry {
-    number(or_absent(ns, nanoseconds))
+fn names<'a, T>(lines: &'a [(&'a Sited<'a>, T)]) -> Table<'a, (&'a Sited<'a>, T)> {
+    let table = Table::of(lines).column(SYSTEM, |(row, _)| word(&row.name));
+    table.column(LEADER_SITE, |(row, _)| word(row.leader().as_deref().unwrap_or(ABSENT))).if_known()
 }
 
 /// The best of these rows for the mean and for the worst site.
@@ -169,8 +147,8 @@ fn figures(for_mean: &Sited<'_>, for_worst: &Sited<'_>) -> (String, String) {
     let doubt = |it: &Sited<'_>| if it.row.validity == Validity::Valid { "" } else { ", suspect" };
     let site = &for_worst.sites()[for_worst.worst_site()].site;
     (
-        time(for_mean.mean_ns()).value + doubt(for_mean),
-        format!("{} in {site}{}", time(for_worst.worst_ns()).value, doubt(for_worst)),
+        for_mean.row.bare(SITES_MEAN).value + doubt(for_mean),
+        format!("{} in {site}{}", for_worst.row.bare(WORST_MEAN).value, doubt(for_worst)),
     )
 }
 
@@ -178,6 +156,7 @@ fn figures(for_mean: &Sited<'_>, for_worst: &Sited<'_>) -> (String, String) {
 mod tests {
     use super::*;
     use crate::format::columns::{CellsWriter, read_cells};
+    use crate::internal::AtSite;
     use crate::testing::{cell_of, switch_names};
     use crate::{Output, Quantiles, format::extras::Extras};
 

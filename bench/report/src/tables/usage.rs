@@ -3,128 +3,109 @@
 use crate::Cell;
 use crate::analysis::{
     capacity::{Capacity, capacities},
-    objective::Objective,
-    rows::{Row, rows},
+    quantity::{Part, Quantity, Round, Section},
+    view::View,
 };
 use crate::format::{
-    metrics::{
-        BOTTLENECK, CELL, DISK_USE, JOURNAL_USE, LINK_USE, LOOP_USE, Metric, SYNC_WAIT, SYSTEM, USED_BY,
-        headings,
-    },
+    metrics::{BOTTLENECK, CELL, SYSTEM, USED_BY},
     numbers::{ABSENT, count, or_absent},
-    prediction::{Prediction, ReplicaUse},
 };
 use crate::spread::Spread;
-use crate::tables::layout::{Entry, Layout, number, word};
+use crate::tables::{
+    builder::Table,
+    layout::{Layout, number, word},
+};
 
 /// Most replicas that the terminal lists one by one.
 const LISTED_MAX: usize = 5;
-const COLUMNS: [Metric; 9] =
-    [CELL, SYSTEM, USED_BY, LOOP_USE, JOURNAL_USE, DISK_USE, SYNC_WAIT, LINK_USE, BOTTLENECK];
-/// The values of the columns from the loop to the link.
-const SHARES: [fn(&ReplicaUse) -> f64; 5] =
-    [|it| it.main_loop, |it| it.journal, |it| it.disk, |it| it.syncing, |it| it.link];
 const CAPTION: &str = "Use in the round with the median throughput, or at the capacity. loop, journal: of one core. disk: of its \
                        bandwidth or its syncs per second. syncing: of the time. link: of the busier direction";
 
 /// A row for each replica; `None` if nothing is predicted.
 pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
-    table(cells, usize::MAX)
+    tables(cells, false).pop()
 }
 
 /// The same for the terminal, where the sentences do not fit beside the shares: a table of each, or none.
 pub(crate) fn narrow(cells: &[Cell]) -> Vec<Layout> {
-    let Some(mut shares) = table(cells, LISTED_MAX) else { return Vec::new() };
-    let names = shares.headings.iter().take_while(|heading| *heading != USED_BY.heading).count();
-    let rows = shares
-        .rows
-        .iter_mut()
-        .map(|row| take_last(row, names))
-        .filter(|row| !row[0].value.is_empty())
-        .collect();
-    let sentences = Layout { headings: take_last(&mut shares.headings, names), rows, caption: String::new() };
-    vec![shares, sentences]
+    tables(cells, true)
 }
 
-/// Removes the last entry of a row, and returns it after copies of the first `names` entries.
-fn take_last<T: Clone>(row: &mut Vec<T>, names: usize) -> Vec<T> {
-    let last = row.pop();
-    row[..names].iter().cloned().chain(last).collect()
-}
-
-fn table(cells: &[Cell], listed_max: usize) -> Option<Layout> {
-    cells.first()?.prediction()?;
-    let fixed = rows(cells).into_iter().filter(|row| Objective::of(row.first).is_none());
-    let mut all = Vec::from_iter(fixed.filter_map(Usage::of_row));
-    all.extend(capacities(cells).iter().filter_map(Usage::of_capacity));
-    let first = all.first()?;
-    let skipped = usize::from(all.iter().all(|it| it.cell == first.cell));
-    Some(Layout {
-        headings: headings(COLUMNS).split_off(skipped),
-        rows: all.iter().flat_map(|it| it.lines(listed_max)).map(|mut row| row.split_off(skipped)).collect(),
-        caption: CAPTION.to_owned(),
-    })
+fn tables(cells: &[Cell], is_narrow: bool) -> Vec<Layout> {
+    let (view, capacities) = (View::of(cells, &[]), capacities(cells));
+    let fixed = view.fixed().into_iter().filter_map(|it| Usage::of(Round::middle(&it.rounds)?.cell));
+    let all = Vec::from_iter(fixed.chain(capacities.iter().filter_map(Usage::of_capacity)));
+    let Some(first) = all.first() else { return Vec::new() };
+    let has_cells = all.iter().any(|it| it.cell != first.cell);
+    let listed_max = if is_narrow { LISTED_MAX } else { usize::MAX };
+    // Only the first group of a row has its names and its sentence.
+    let groups = Vec::from_iter(all.iter().flat_map(|it| {
+        (0..)
+            .zip(it.groups(listed_max))
+            .map(move |(place, group)| ((place == 0).then_some(it), &it.round, group))
+    }));
+    let shares = Table::of(&groups)
+        .column(CELL, |(first, ..)| word(first.map_or("", |it| it.cell)))
+        .only_if(has_cells)
+        .column(SYSTEM, |(first, ..)| word(first.map_or("", |it| &it.round.cell.system)))
+        .column(USED_BY, |(.., (name, _))| number(name))
+        .figures(Quantity::columns(Section::Usage, cells), |(_, round, (_, ids)), figure| {
+            number(range(ids.iter().filter_map(|id| figure.at(Part::Replica(*id)).of(round))))
+        })
+        .column(BOTTLENECK, |(first, ..)| word(first.map_or("", |it| &it.sentence)))
+        .only_if(!is_narrow);
+    let sentences = Table::of(&all)
+        .column(CELL, |it| word(it.cell))
+        .only_if(has_cells)
+        .column(SYSTEM, |it| word(&it.round.cell.system))
+        .column(BOTTLENECK, |it| word(&it.sentence));
+    [shares.layout(CAPTION.to_owned())]
+        .into_iter()
+        .chain(is_narrow.then(|| sentences.layout(String::new())))
+        .collect()
 }
 
 /// What the table shows of one cell and system.
-struct Usage {
-    cell: String,
-    system: String,
-    replicas: Vec<ReplicaUse>,
+struct Usage<'a> {
+    cell: &'a str,
+    round: Round<'a>,
     is_saturated: bool,
     sentence: String,
 }
 
-impl Usage {
-    fn of(cell: &Cell) -> Option<Self> {
-        let Prediction { replicas, bottleneck, .. } = cell.prediction()?;
-        let (is_saturated, sentence) =
-            bottleneck.map_or((false, ABSENT.to_owned()), |it| (it.is_saturated, it.sentence));
-        Some(Self { cell: cell.cell.clone(), system: cell.system.clone(), replicas, is_saturated, sentence })
-    }
-
-    /// Of an even number of rounds, the median is the lower one of the two in the middle.
-    fn of_row(row: Row<'_>) -> Option<Self> {
-        let mut rounds =
-            Vec::from_iter(row.cells.iter().filter_map(|cell| Some((cell.throughput_per_s?, *cell))));
-        rounds.sort_by(|a, b| a.0.total_cmp(&b.0));
-        Self::of(rounds.get(rounds.len().saturating_sub(1) / 2).map_or(row.first, |(_, cell)| cell))
+impl<'a> Usage<'a> {
+    fn of(cell: &'a Cell) -> Option<Self> {
+        let (is_saturated, sentence) = cell
+            .prediction()?
+            .bottleneck
+            .map_or((false, ABSENT.to_owned()), |it| (it.is_saturated, it.sentence));
+        Some(Self { cell: &cell.cell, round: Round::of(cell), is_saturated, sentence })
     }
 
     /// A resource often saturates only at the next rate. Without a rate that passed, the shares are those of the lowest rate.
-    fn of_capacity(capacity: &Capacity<'_>) -> Option<Self> {
+    fn of_capacity(capacity: &'a Capacity<'_>) -> Option<Self> {
         let failed = capacity.first_failed().and_then(|cell| {
             let (usage, rate) = (Self::of(cell)?, or_absent(cell.offered_per_s, count));
             Some(Self { sentence: format!("at {rate}, which failed: {}", usage.sentence), ..usage })
         });
         let usage = match (capacity.passed().and_then(Self::of), failed) {
             (Some(passed), Some(failed)) if failed.is_saturated && !passed.is_saturated => {
-                Self { replicas: passed.replicas, ..failed }
+                Self { round: passed.round, ..failed }
             }
             (passed, failed) => passed.or(failed)?,
         };
-        Some(Self { cell: capacity.cell.clone(), ..usage })
-    }
-
-    /// A line for each group of replicas. The first has the names and the sentence.
-    fn lines(&self, listed_max: usize) -> Vec<Vec<Entry>> {
-        let line = |(place, (name, replicas)): (usize, (String, Vec<ReplicaUse>))| {
-            let once = |text: &str| word(if place == 0 { text } else { "" });
-            let shares = SHARES.map(|share| number(range(replicas.iter().map(share))));
-            let names = [once(&self.cell), once(&self.system), number(name)];
-            names.into_iter().chain(shares).chain([once(&self.sentence)]).collect()
-        };
-        self.groups(listed_max).into_iter().enumerate().map(line).collect()
+        Some(Self { cell: &capacity.cell, ..usage })
     }
 
     /// Each replica with its name; of more than `listed_max`, the leader and all others together.
-    fn groups(&self, listed_max: usize) -> Vec<(String, Vec<ReplicaUse>)> {
+    fn groups(&self, listed_max: usize) -> Vec<(String, Vec<usize>)> {
         let (mut groups, mut others) = (Vec::new(), Vec::new());
-        for (id, replica) in self.replicas.iter().enumerate() {
+        let replicas = self.round.extras.prediction.as_ref().map_or(&[][..], |it| &it.replicas);
+        for (id, replica) in replicas.iter().enumerate() {
             match replica.leads {
-                true => groups.push((format!("leader {id}"), vec![*replica])),
-                false if self.replicas.len() <= listed_max => groups.push((id.to_string(), vec![*replica])),
-                false => others.push(*replica),
+                true => groups.push((format!("leader {id}"), vec![id])),
+                false if replicas.len() <= listed_max => groups.push((id.to_string(), vec![id])),
+                false => others.push(id),
             }
         }
         if groups.is_empty() {

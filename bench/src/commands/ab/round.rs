@@ -4,7 +4,7 @@
 //! its load. Failures after a fault are no reason for doubt, so a row has not kept up either if far more of its operations fail than in the
 //! other rows of its round.
 
-use qlab_report::{Cell, Reason, internal};
+use qlab_report::{Cell, Reason};
 use serde::Serialize;
 
 /// Share of the offered rate that a version must answer.
@@ -60,7 +60,7 @@ impl Round {
 
     /// Whether far more operations failed in this row than in both others. A refusal costs less than an answer.
     fn fails_alone(&self, row: &Cell) -> bool {
-        let share = |row: &Cell| internal::Round::of(row).failed_share();
+        let share = Cell::failed_share;
         let mut shares = self.versions().map(share);
         shares.sort_by(f64::total_cmp);
         share(row) > 2.0 * shares[1] + FAILED_SHARE_SLACK

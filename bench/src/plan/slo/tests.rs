@@ -1,4 +1,5 @@
 use qlab_loadgen::{recorder::Times, window::Window};
+use qlab_report::internal::{AtSite, Extras};
 use qlab_report::{Clock, FaultEffect, Quantiles};
 
 use super::*;
@@ -106,9 +107,14 @@ fn with_few_samples_the_longest_must_keep_the_bound() {
 #[test]
 fn every_figure_can_be_bounded_and_none_is_kept_without_a_measurement() {
     let recorder = recorded(0, 0, |_| ());
-    for quantity in Quantity::listed().filter(|it| !it.is_capacity()) {
-        let term = format!("{}={}", typed(&quantity), written(quantity.unit(), 1.0));
-        let miss = term.parse::<Slo>().unwrap().misses(&Cell::default(), &recorder).concat();
+    for quantity in Quantity::listed().filter(|it| !it.is_of_counters()) {
+        let term = format!("{}={}", quantity.typed(), written(quantity.unit(), 1.0));
+        let slo = term.parse::<Slo>().unwrap();
+        assert!(
+            slo.check_load(quantity.is_of_search()).is_ok()
+                && slo.check_load(!quantity.is_of_search()).is_err()
+        );
+        let miss = slo.misses(&Cell::default(), &recorder).concat() + &slo.misses_of_search(None).concat();
         assert!(miss.starts_with(&format!("{term} is missed: nothing was measured")), "{term}: {miss}");
     }
     let struck = FaultEffect { at_ns: Some(0), degraded_ns: Some(MS), ..FaultEffect::default() };
@@ -120,10 +126,45 @@ fn every_figure_can_be_bounded_and_none_is_kept_without_a_measurement() {
 }
 
 #[test]
+fn a_bound_holds_for_every_site_unless_it_names_one() {
+    let site =
+        |(site, ms): (&str, u64)| AtSite { site: site.into(), mean_ns: Some(ms * MS), ..AtSite::default() };
+    let mut row = Cell::default();
+    Extras { by_site: [("oslo", 5), ("lima", 90)].map(site).into(), ..Extras::default() }.store(&mut row);
+    let misses = |slo| misses(slo, &recorded(9, 0, |_| ()), &row);
+    assert_eq!(misses("site-mean.oslo=5ms,site_mean_ns.lima=90ms,site-mean=90ms"), "");
+    assert_eq!(misses("site-mean=5ms"), "site-mean=5ms is missed: it is 90 ms");
+    assert!(misses("site-mean.rome=1s").ends_with("the row has only site-mean.oslo, site-mean.lima"));
+}
+
+#[test]
+fn a_search_is_bounded_by_the_figures_of_its_table() {
+    let step = Cell {
+        cell: "a/load=open:1000".into(),
+        switches: [("objective".into(), "p99=10ms".into())].into(),
+        offered_per_s: Some(1e3),
+        response_ns: Quantiles { p99: Some(MS), ..Quantiles::default() },
+        verdict: qlab_report::Verdict::Linearizable,
+        measure_ms: 8_000,
+        ..Cell::default()
+    };
+    let misses = |slo: &str, recovered_ns| {
+        let (kind, at_ns, until_ns, answered) = ("overload".into(), Some(0), Some(2_000 * MS), Some(1_600));
+        let faults =
+            vec![FaultEffect { kind, at_ns, until_ns, answered, recovered_ns, ..Default::default() }];
+        let cells = [step.clone(), Cell { fault_schedule: Some("overload".into()), faults, ..step.clone() }];
+        slo.parse::<Slo>().unwrap().misses_of_search(qlab_report::capacity::capacities(&cells).first())
+    };
+    assert!(misses("capacity=1k,overload=0.80×,drained=1s,undrained=0", Some(3_000 * MS)).is_empty());
+    assert_eq!(misses("capacity=1001,overload=0.81,drained=999ms", Some(3_000 * MS)).len(), 3);
+    assert!(misses("drained=1h", None)[0].ends_with("did not recover from the overload"));
+}
+
+#[test]
 fn a_wrong_objective_is_refused_with_examples() {
-    let wrong = "|p99|latency=1ms|throughput<20k|throughput=1m|failed>0|failed<0|failed=few|p99=10ms,|p99>1ms|max=5|capacity=1k|counter.=1";
+    let wrong = "|p99|latency=1ms|throughput<20k|throughput=1m|failed>0|failed<0|failed=few|p99=10ms,|p99>1ms|max=5|capacity<1k|unavailable.0=1s|max.oslo=1s|counter=1|counter.=1";
     for text in wrong.split('|') {
         assert!(text.parse::<Slo>().unwrap_err().contains("p99=10ms,failed=0"), "{text}");
     }
-    assert!("messages=30".parse::<Slo>().unwrap_err().contains("choose from messages/op;"));
+    assert!("messages=30".parse::<Slo>().unwrap_err().contains("choose from messages/op,"));
 }

@@ -73,7 +73,7 @@ fn parameters(cell: &Cell) -> [(&'static str, Value); 10] {
     [
         ("load", json!(cell.load)),
         ("replicas", if cell.replicas == 0 { unknown() } else { json!(cell.replicas) }),
-        ("durability", if cell.knows_durability() { json!(cell.durability) } else { unknown() }),
+        ("durability", json!(cell.durability_name())),
         ("value_bytes", json!(cell.value_bytes)),
         ("read_fraction", json!(cell.read_fraction)),
         ("keys", json!(cell.keys)),

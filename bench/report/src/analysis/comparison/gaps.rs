@@ -62,9 +62,9 @@ fn untested(side: Side<'_>, runs: [&Measured<'_>; 2], figures: &[Figure]) -> Opt
     if is_only_base || difference(side, runs).is_some() {
         return None;
     }
-    let mut own = figures.iter().filter(|it| it.cell == side.cell && it.system == side.system).peekable();
+    let mut own = figures.iter().filter(|it| it.cell == side.cell && it.system == side.system);
     let lacks_faults = |cell: &Cell| cell.fault_schedule.is_some() && cell.faults.is_empty();
-    if own.peek().is_none() {
+    if own.clone().all(|it| it.quantity.is_of_search() && !it.quantity.is_capacity()) {
         Some(without_figures(side, runs))
     } else if runs.iter().any(|run| run.rounds_of(side).any(lacks_faults)) {
         Some(Omission::NoFileOfFaults)

@@ -63,7 +63,8 @@ impl Figure {
                 self.is_unexplained = is_open && beyond_host == Change::Worse;
             }
             Nature::Detail => {
-                self.is_unexplained = beyond_host == Change::Worse && shift.distance() > most + LN_2
+                self.is_unexplained =
+                    beyond_host == Change::Worse && shift.has_rounds() && shift.distance() > most + LN_2
             }
             Nature::Cost | Nature::Context => {}
         }

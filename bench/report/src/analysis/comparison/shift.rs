@@ -145,11 +145,11 @@ impl Shift {
         };
     }
 
-    /// Decides by the values alone. One round is enough for a count that `is_exact`, and otherwise all rounds must agree.
-    pub(super) fn decide_by_ranges(&mut self, quantity: &Quantity, threshold: f64, is_exact: bool) {
+    /// Decides by the values alone. All rounds must agree, unless one `is_enough`.
+    pub(super) fn decide_by_ranges(&mut self, quantity: &Quantity, threshold: f64, is_enough: bool) {
         let threshold = if quantity.nature() == Nature::Cost { COUNT_TOLERANCE.ln_1p() } else { threshold };
-        let (has_rounds, exceeds) = (is_exact || self.has_rounds(), self.exceeds(quantity, threshold));
-        self.finding = if self.is_tight(quantity, threshold) || is_exact && !exceeds {
+        let (has_rounds, exceeds) = (is_enough || self.has_rounds(), self.exceeds(quantity, threshold));
+        self.finding = if self.is_tight(quantity, threshold) || is_enough && !exceeds {
             Finding::NoChange
         } else if has_rounds && !self.spreads[0].overlaps(&self.spreads[1]) && exceeds {
             self.direction(quantity)

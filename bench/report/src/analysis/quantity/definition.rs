@@ -1,19 +1,13 @@
-//! What one line of the list states, and from what it reads its figure.
+//! What one line of the list states.
 
-use crate::format::{
-    by_site::{AtSite, SiteLoss},
-    extras::Extras,
-    faults::has_struck,
-    metrics::Metric,
-    prediction::ReplicaUse,
-};
-use crate::{Cell, FaultEffect, OUTAGE, Quantiles};
+use super::source::Source;
+use crate::{Cell, format::metrics::Metric};
 
 #[derive(Clone, Copy)]
 pub(super) struct Definition {
     pub(super) name: &'static str,
     pub(super) id: &'static str,
-    /// Has its unit and its meaning.
+    /// Has its unit, its meaning and its heading.
     pub(super) metric: Metric,
     pub(super) nature: Nature,
     pub(super) source: Source,
@@ -24,6 +18,15 @@ pub(super) struct Definition {
     pub(super) is_compared: fn(&Cell) -> bool,
     /// Whether it is a latency of some operations, of which the row does not say how many failed.
     pub(super) is_latency: bool,
+    pub(super) join: Join,
+    /// The tables that have a column for it, if a row has a value.
+    pub(super) tables: &'static [Section],
+    /// One row of a table must also meet this.
+    pub(super) has_column: fn(&Cell) -> bool,
+    /// False for a row whose entry in the table of all figures stays empty.
+    pub(super) is_shown: fn(&Cell) -> bool,
+    /// `None` for the usual form of its unit.
+    pub(super) form: Option<fn(f64) -> String>,
 }
 
 /// Which values of a figure are the better ones.
@@ -52,21 +55,28 @@ pub(crate) enum Nature {
     Context,
 }
 
-/// How a figure is read.
-#[derive(Clone, Copy)]
-pub(super) enum Source {
-    /// The rate of a row that summarises a search.
-    Capacity,
-    Real(fn(&Round<'_>) -> Option<f64>),
-    Whole(fn(&Round<'_>) -> Option<u64>),
-    /// A count that tables add up over the rounds.
-    Total(fn(&Round<'_>) -> Option<u64>),
-    /// Events, and the trials among which they occurred.
-    Share(fn(&Round<'_>) -> Option<(u64, u64)>),
-    /// In thousandths, so that 1,000 is the maximum.
-    Quantile(fn(&Round<'_>) -> Quantiles, u64),
-    /// The faults that must have the figure, and that of the one at a place of the row.
-    Fault(fn(&FaultEffect) -> bool, fn(&Cell, usize) -> Option<u64>),
+/// How the rounds of a row give one value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Join {
+    Median,
+    /// The sum of a count, or the share among the trials of all rounds.
+    Total,
+    /// The value of the [middle round](super::Round::middle), so that figures which explain each other are of one measurement.
+    Middle,
+}
+
+/// A table that takes its columns from the list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Section {
+    Main,
+    Freshness,
+    Faults,
+    Capacities,
+    Overloads,
+    Sites,
+    Losses,
+    Server,
+    Usage,
 }
 
 /// A figure of which less is better, and which is compared in every row that has it.
@@ -87,10 +97,49 @@ pub(super) const fn figure(
         slack: 0.0,
         is_compared: |_| true,
         is_latency: false,
+        join: if matches!(source, Source::Share(_)) { Join::Total } else { Join::Median },
+        tables: &[],
+        has_column: |_| true,
+        is_shown: |_| true,
+        form: None,
     }
 }
 
+/// A value that follows from a formula or from the plan, and stands beside a measured one.
+pub(super) const fn expected(
+    name: &'static str,
+    id: &'static str,
+    metric: Metric,
+    source: Source,
+) -> Definition {
+    figure(name, id, metric, Nature::Context, source).better(Better::Neither).compared_if(|_| false)
+}
+
 impl Definition {
+    pub(super) const fn join(self, join: Join) -> Self {
+        Self { join, ..self }
+    }
+
+    pub(super) const fn on(self, tables: &'static [Section]) -> Self {
+        Self { tables, ..self }
+    }
+
+    pub(super) const fn if_any(self, has_column: fn(&Cell) -> bool) -> Self {
+        Self { has_column, ..self }
+    }
+
+    pub(super) const fn shown_if(self, is_shown: fn(&Cell) -> bool) -> Self {
+        Self { is_shown, ..self }
+    }
+
+    pub(super) const fn only(self, applies: fn(&Cell) -> bool) -> Self {
+        self.shown_if(applies).compared_if(applies)
+    }
+
+    pub(super) const fn form(self, form: fn(f64) -> String) -> Self {
+        Self { form: Some(form), ..self }
+    }
+
     pub(super) const fn better(self, better: Better) -> Self {
         Self { better, ..self }
     }
@@ -111,81 +160,5 @@ impl Definition {
 impl Nature {
     pub(super) const fn name(self) -> &'static str {
         ["failure", "wait", "speed", "cost", "detail", "context"][self as usize]
-    }
-}
-
-/// One measurement, with the figures for which [`Cell`] has no field.
-#[derive(Debug)]
-pub struct Round<'a> {
-    pub(super) cell: &'a Cell,
-    pub(super) extras: Extras,
-}
-
-impl<'a> Round<'a> {
-    /// Unpacks a row.
-    pub fn of(cell: &'a Cell) -> Self {
-        Self { cell, extras: Extras::of(cell) }
-    }
-
-    /// The operations without a result, and all operations; `None` if there were none at all.
-    pub fn failures(&self) -> Option<(u64, u64)> {
-        let answered = self.cell.service_ns.count as f64 * self.cell.operations_per_request.unwrap_or(1.0);
-        let all = self.cell.failed().saturating_add(answered as u64);
-        (all > 0).then_some((self.cell.failed(), all))
-    }
-
-    /// The share of the operations without a result; 0 without operations.
-    pub fn failed_share(&self) -> f64 {
-        self.failures().map_or(0.0, |(failed, all)| failed as f64 / all as f64)
-    }
-
-    /// The planned faults that never struck.
-    pub fn missed_faults(&self) -> u64 {
-        self.faults(|it| !has_struck(it, self.cell))
-    }
-
-    pub(super) fn unrecovered_faults(&self) -> u64 {
-        self.faults(|it| it.can_recover() && it.recovered_ns.is_none())
-    }
-
-    /// The same; `None` unless it is known of every fault.
-    pub(super) fn unrecovered(&self) -> Option<u64> {
-        let faults = &self.cell.faults;
-        (!faults.is_empty() && faults.iter().all(FaultEffect::can_recover)).then(|| self.unrecovered_faults())
-    }
-
-    /// Only rows without planned faults are searched for an outage.
-    pub(super) fn outages(&self) -> Option<u64> {
-        (self.cell.fault_schedule.is_none() && self.cell.is_service())
-            .then(|| self.faults(|it| it.kind == OUTAGE))
-    }
-
-    fn faults(&self, is_counted: impl Fn(&FaultEffect) -> bool) -> u64 {
-        self.cell.faults.iter().filter(|it| is_counted(it)).count() as u64
-    }
-
-    /// A time as a share of the window.
-    pub(super) fn of_window(&self, ns: Option<u64>) -> Option<f64> {
-        Some(ns? as f64 / (1e6 * self.cell.measure_ms as f64))
-    }
-
-    pub(super) fn mean_of_sites_ns(&self) -> Option<f64> {
-        crate::analysis::sites::mean_ns(&self.extras.by_site)
-    }
-
-    /// The site with the highest mean response time.
-    pub(super) fn worst_site(&self) -> Option<&AtSite> {
-        self.extras.by_site.iter().max_by_key(|site| site.mean_ns)
-    }
-
-    /// The highest value among the sites that a loss has left; `None` if one has none.
-    pub(super) fn worst_loss(&self, read: fn(&SiteLoss) -> Option<u64>) -> Option<u64> {
-        let losses = self.extras.by_site.iter().flat_map(|site| &site.losses).filter(|loss| !loss.is_lost);
-        losses.map(read).collect::<Option<Vec<u64>>>()?.into_iter().max()
-    }
-
-    /// The highest value among the replicas of a prediction.
-    pub(super) fn busiest(&self, read: fn(&ReplicaUse) -> f64) -> Option<f64> {
-        self.extras.prediction.as_ref()?.replicas.iter().map(read).reduce(f64::max)
     }
 }

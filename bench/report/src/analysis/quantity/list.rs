@@ -1,11 +1,15 @@
-//! The list of figures: name, id, metric, nature and source of each. `table.csv` has its columns in this order, so a new one goes to the end.
+//! The list of figures: name, id, metric, nature and source of each, and the tables that show it. Tables and `table.csv` have their columns
+//! in this order, so a new one goes to the end.
 
 use super::definition::Better::{More, Neither};
+use super::definition::Join::{Middle, Total};
 use super::definition::Nature::{Context, Cost, Detail, Failure, Speed, Wait};
-use super::definition::Source::{Capacity, Fault, Quantile, Real, Share, Total, Whole};
-use super::definition::{Definition, figure};
-use crate::format::{extras::Extras, metrics::*};
-use crate::{Cell, FaultEffect, Verdict};
+use super::definition::{Definition, Section::*, expected, figure};
+use super::source::{Source::*, Times::*, real};
+use crate::analysis::capacity::visible_p99_ns;
+use crate::format::metrics::Unit::{Count, Microseconds, Nanoseconds, Number};
+use crate::format::{metrics::*, numbers::ratio, outage::Outage};
+use crate::{Cell, FaultEffect, Gossip, Verdict};
 
 /// Small virtual machines often pause for so long.
 const PAUSE_NS: f64 = 20e6;
@@ -16,111 +20,204 @@ const TIMER_NS: f64 = 1e6;
 /// The share of failures up to which a row is valid.
 const RARE: f64 = 0.001;
 
-/// Stands for every counter of a protocol, which is read by its name.
-pub(super) static COUNTER: Definition = figure("counter.", "counter.", OWN_COUNTER, Context, Whole(|_| None)).better(Neither);
-
 pub(super) static LIST: &[Definition] = &[
-    figure("capacity", "capacity_per_s", CAPACITY, Speed, Capacity).better(More),
-    figure("throughput", "throughput_per_s", THROUGHPUT, Speed, Real(|it| it.cell.throughput_per_s)).better(More).compared_if(Cell::is_closed_loop),
-    figure("p50", "response_p50_ns", P50, Speed, Quantile(|it| it.cell.response_ns, 500)).compared_if(is_open),
-    figure("p90", "response_p90_ns", RESPONSE, Detail, Quantile(|it| it.cell.response_ns, 900)),
-    figure("p99", "response_p99_ns", P99, Speed, Quantile(|it| it.cell.response_ns, 990)),
-    figure("p99.9", "response_p999_ns", P999, Detail, Quantile(|it| it.cell.response_ns, 999)).slack(PAUSE_NS),
-    figure("max", "response_max_ns", RESPONSE, Detail, Quantile(|it| it.cell.response_ns, 1_000)).slack(PAUSE_NS),
-    figure("read p50", "read_p50_ns", READ_P50, Detail, Quantile(|it| it.extras.read_ns, 500)).compared_if(is_mixed),
-    figure("read p99", "read_p99_ns", READ_P99, Detail, Quantile(|it| it.extras.read_ns, 990)).compared_if(is_mixed),
-    figure("write p50", "write_p50_ns", WRITE_P50, Detail, Quantile(|it| it.extras.write_ns, 500)).compared_if(is_mixed),
-    figure("write p99", "write_p99_ns", WRITE_P99, Detail, Quantile(|it| it.extras.write_ns, 990)).compared_if(is_mixed),
+    figure("capacity", "capacity_per_s", CAPACITY, Speed, Searched(|it| it.passed_per_s())).better(More).join(Middle),
+    expected("offered", "offered_per_s", OFFERED, Real(|it| it.cell.offered_per_s)),
+    figure("throughput", "throughput_per_s", THROUGHPUT, Speed, Real(|it| it.cell.throughput_per_s)).better(More).compared_if(Cell::is_closed_loop).on(&[Main]),
+    expected("p50 expected", "expected_p50_ns", EXPECTED_P50, Whole(|it| it.cell.expected_p50_ns)).on(&[Main]),
+    // In a closed loop, latency follows from the throughput: a table would show the same fact a second time.
+    figure("p50", "response_p50_ns", P50, Speed, Latency(Responses, 500)).only(is_open).on(&[Main]),
+    figure("p90", "response_p90_ns", RESPONSE, Detail, Latency(Responses, 900)),
+    figure("p99", "response_p99_ns", P99, Speed, Latency(Responses, 990)).shown_if(is_open).on(&[Main]),
+    figure("p99.9", "response_p999_ns", P999, Detail, Latency(Responses, 999)).slack(PAUSE_NS).shown_if(is_open).on(&[Main]),
+    figure("max", "response_max_ns", RESPONSE, Detail, Latency(Responses, 1_000)).slack(PAUSE_NS),
+    figure("read p50", "read_p50_ns", READ_P50, Detail, Latency(Reads, 500)).only(is_mixed).on(&[Main]),
+    figure("read p90", "read_p90_ns", READ, Context, Latency(Reads, 900)).only(is_mixed),
+    figure("read p99", "read_p99_ns", READ_P99, Detail, Latency(Reads, 990)).only(is_mixed).on(&[Main]),
+    figure("read p99.9", "read_p999_ns", READ, Context, Latency(Reads, 999)).only(is_mixed),
+    figure("read max", "read_max_ns", READ, Context, Latency(Reads, 1_000)).only(is_mixed),
+    figure("write p50", "write_p50_ns", WRITE_P50, Detail, Latency(Writes, 500)).only(is_mixed).on(&[Main]),
+    figure("write p90", "write_p90_ns", WRITE, Context, Latency(Writes, 900)).only(is_mixed),
+    figure("write p99", "write_p99_ns", WRITE_P99, Detail, Latency(Writes, 990)).only(is_mixed).on(&[Main]),
+    figure("write p99.9", "write_p999_ns", WRITE, Context, Latency(Writes, 999)).only(is_mixed),
+    figure("write max", "write_max_ns", WRITE, Context, Latency(Writes, 1_000)).only(is_mixed),
+    figure("visible p50", "visible_p50_ns", VISIBLE, Wait, Latency(Visibility, 500)).slack(TIMER_NS).compared_if(is_weak),
+    figure("visible p99", "visible_p99_ns", VISIBLE_P99, Wait, Latency(Visibility, 990)).slack(PAUSE_NS).compared_if(is_weak).on(&[Main]).if_any(is_eventual),
+    figure("visible max", "visible_max_ns", VISIBLE, Detail, Latency(Visibility, 1_000)).slack(PAUSE_NS).compared_if(is_weak),
     // Costs.
-    figure("CPU/op", "cpu_us_per_op", CPU, Speed, Real(|it| it.cell.cpu_us_per_op)),
-    figure("leader CPU/op", "leader_cpu_us_per_op", LEADER_CPU, Detail, Real(|it| it.cell.cpu_us_per_op_by_role.leader)),
-    figure("messages/op", "messages_per_op", MESSAGES, Cost, Real(|it| it.cell.messages_per_op)),
-    figure("bytes/op", "bytes_per_op", MESSAGE_BYTES, Cost, Real(|it| it.cell.bytes_per_op)),
-    figure("fsyncs/op", "fsyncs_per_op", FSYNCS, Cost, Real(|it| it.cell.fsyncs_per_op)),
-    figure("signatures/op", "signatures_per_op", SIGNATURES, Cost, Real(|it| it.cell.signatures_per_op)),
-    figure("round trips/decision", "round_trips_per_decision", ROUND_TRIPS, Cost, Real(|it| it.cell.round_trips_per_decision)),
-    figure("memory", "memory_peak_bytes", MEMORY_PEAK, Context, Whole(|it| it.cell.memory_peak_bytes)),
+    figure("CPU/op", "cpu_us_per_op", CPU, Speed, Real(|it| it.cell.cpu_us_per_op)).on(&[Main]),
+    figure("leader CPU/op", "leader_cpu_us_per_op", BUSIEST_CPU, Detail, Real(|it| it.cell.cpu_us_per_op_by_role.leader)).on(&[Main]).if_any(Cell::rotates_leader),
+    figure("follower CPU/op", "follower_cpu_us_per_op", FOLLOWER_CPU, Context, Real(|it| it.cell.cpu_us_per_op_by_role.follower)),
+    figure("client CPU/op", "client_cpu_us_per_op", CLIENT_CPU, Context, Real(|it| it.cell.cpu_us_per_op_by_role.client)),
+    figure("fsyncs/op", "fsyncs_per_op", FSYNCS, Cost, Real(|it| it.cell.fsyncs_per_op)).on(&[Main]),
+    expected("fsyncs expected", "expected_fsyncs_per_op", EXPECTED_FSYNCS, Real(|it| it.cell.expected_fsyncs_per_op)).on(&[Main]),
+    figure("messages/op", "messages_per_op", MESSAGES, Cost, Real(|it| it.cell.messages_per_op)).on(&[Main]),
+    expected("messages expected", "expected_messages_per_op", EXPECTED_MESSAGES, Real(|it| it.cell.expected_messages_per_op)).on(&[Main]),
+    figure("signatures/op", "signatures_per_op", SIGNATURES, Cost, Real(|it| it.cell.signatures_per_op)).on(&[Main]),
+    expected("signatures expected", "expected_signatures_per_op", EXPECTED_SIGNATURES, Real(|it| it.cell.expected_signatures_per_op)).on(&[Main]),
+    figure("bytes/op", "bytes_per_op", MESSAGE_BYTES, Cost, Real(|it| it.cell.bytes_per_op)).on(&[Main]),
+    figure("memory", "memory_peak_bytes", MEMORY_PEAK.shown("peak memory of\nthe largest replica"), Context, Whole(|it| it.cell.memory_peak_bytes)),
     // Failures.
-    figure("failed", "failed", FAILED, Context, Total(|it| Some(it.failures()?.0))),
-    figure("failed share", "failed_share", FAILED_SHARE, Failure, Share(|it| it.failures())).slack(RARE),
-    figure("outages", "outages", OUTAGES, Failure, Total(|it| it.outages())),
-    figure("retries", "retries", RETRIES, Context, Whole(|it| it.cell.retries)),
-    figure("refusals", "refusals", REFUSALS, Context, Whole(|it| it.cell.refusals)),
-    figure("redirects", "redirects", REDIRECTS, Context, Whole(|it| it.cell.redirects)),
+    figure("failed", "failed", FAILED, Context, Whole(|it| Some(it.cell.failures()?.0))).join(Total),
+    figure("failed share", "failed_share", own(Unit::Share, "operations that were refused, never sent or given up, among all"), Failure, Share(|it| it.cell.failures())).slack(RARE),
+    figure("outages", "outages", own(Count, "measurements without planned faults in which nothing was answered for half a second"), Failure, Whole(|it| it.outages())).join(Total),
+    figure("checked", "judged_ops", JUDGED, Context, Whole(|it| Some(it.cell.judged_ops).filter(|ops| *ops > 0))).better(More).join(Total),
+    figure("retries", "retries", RETRIES, Context, Whole(|it| it.cell.retries)).on(&[Main]).if_any(|it| it.retries > Some(0)),
+    figure("refusals", "refusals", REFUSALS, Context, Whole(|it| it.cell.refusals)).on(&[Main]).if_any(|it| it.refusals > Some(0)),
+    figure("redirects", "redirects", REDIRECTS, Context, Whole(|it| it.cell.redirects)).on(&[Main]).if_any(|it| it.redirects > Some(0)),
     // Faults.
-    figure("unavailable", "unavailable_ns", UNAVAILABLE, Wait, Fault(every, |row, at| row.faults[at].unavailable_ns)).slack(PAUSE_NS),
-    figure("unavailable protocol", "unavailable_protocol_ns", PROTOCOL_PART, Context, Fault(every, |row, at| Extras::of(row).outages[at].protocol_ns)).slack(PAUSE_NS),
-    figure("unavailable client", "unavailable_client_ns", CLIENT_PART, Context, Fault(every, |row, at| Extras::of(row).outages[at].client_ns)).slack(PAUSE_NS),
-    figure("below half", "degraded_ns", DEGRADED, Wait, Fault(every, |row, at| row.faults[at].degraded_ns)).slack(SLICE_NS),
-    figure("recovered", "recovered_ns", RECOVERED, Wait, Fault(every, |row, at| row.faults[at].recovered_ns)).slack(SLICE_NS),
-    figure("unrecovered", "unrecovered", UNRECOVERED, Failure, Total(|it| it.unrecovered())).compared_if(|it| it.fault_schedule.is_some()),
-    figure("meanwhile", "meanwhile_per_s", MEANWHILE, Detail, Fault(every, |row, at| Some(row.faults[at].answered_per_s(row.measure_ms)?.round() as u64))).better(More),
-    figure("caught up", "caught_up_ns", CAUGHT_UP, Wait, Fault(adds_replica, |row, at| row.faults[at].caught_up_ns)).slack(PAUSE_NS),
-    figure("p99 before", "p99_before_ns", P99_BEFORE, Detail, Whole(|it| it.cell.faults.first()?.p99_before_ns)).slack(PAUSE_NS).latency(),
-    figure("p99 meanwhile", "p99_meanwhile_ns", P99_MEANWHILE, Detail, Fault(every, |row, at| row.faults[at].p99_meanwhile_ns)).slack(PAUSE_NS).latency(),
+    expected("struck at", "struck_at_ns", STRUCK_AT, Fault(every, |it, _, _| real(it.at_ns))),
+    figure("unavailable", "unavailable_ns", UNAVAILABLE, Wait, Fault(every, |it, _, _| real(it.unavailable_ns))).slack(PAUSE_NS).on(&[Faults]),
+    figure("unavailable protocol", "unavailable_protocol_ns", PROTOCOL_PART, Context, Fault(every, |_, it, _| real(it.protocol_ns))).slack(PAUSE_NS).on(&[Faults]),
+    figure("unavailable client", "unavailable_client_ns", CLIENT_PART, Context, Fault(every, |_, it, _| real(it.client_ns))).slack(PAUSE_NS).on(&[Faults]),
+    figure("below half", "degraded_ns", DEGRADED, Wait, Fault(every, |it, _, _| real(it.degraded_ns))).slack(SLICE_NS).on(&[Faults]),
+    figure("recovered", "recovered_ns", RECOVERED, Wait, Fault(every, |it, _, _| real(it.recovered_ns))).slack(SLICE_NS).on(&[Faults]),
+    figure("unrecovered", "unrecovered", own(Count, "faults after which the throughput did not become normal again"), Failure, Whole(|it| it.unrecovered())).compared_if(|it| it.fault_schedule.is_some()).join(Total),
+    figure("meanwhile", "meanwhile_per_s", MEANWHILE, Detail, Fault(every, |it, _, row| it.answered_per_s(row.measure_ms))).better(More).on(&[Faults]),
+    figure("caught up", "caught_up_ns", CAUGHT_UP, Wait, Fault(adds_replica, |it, _, _| real(it.caught_up_ns))).slack(PAUSE_NS).on(&[Faults]),
+    figure("p99 before", "p99_before_ns", P99_BEFORE, Detail, Fault(every, |it, _, _| real(it.p99_before_ns))).slack(PAUSE_NS).latency().on(&[Faults]).if_any(changes_voters),
+    figure("p99 meanwhile", "p99_meanwhile_ns", P99_MEANWHILE, Detail, Fault(every, |it, _, _| real(it.p99_meanwhile_ns))).slack(PAUSE_NS).latency().on(&[Faults]).if_any(changes_voters),
+    figure("failed in fault", "failed_in_fault", own(Count, "operations without a result that are due to one fault"), Context, Fault(every, |it, _, row| attributes_failures(row).then_some(it.failed as f64))).join(Total),
+    // Decisions of single values, and locks.
+    figure("round trips/decision", "round_trips_per_decision", ROUND_TRIPS, Cost, Real(|it| it.cell.round_trips_per_decision)).on(&[Main]),
+    figure("hand-off p50", "hand_off_p50_ns", HAND_OFF_P50, Speed, Quantile(|it| it.cell.hand_off_ns, 500)).on(&[Main]),
+    figure("hand-off p99", "hand_off_p99_ns", HAND_OFF_P99, Detail, Quantile(|it| it.cell.hand_off_ns, 990)).on(&[Main]),
+    figure("freed p50", "freed_p50_ns", FREED_P50, Wait, Quantile(|it| it.cell.freed_ns, 500)).slack(TIMER_NS).on(&[Main]),
     // Stores whose reads may be stale.
-    figure("visible p50", "visible_p50_ns", VISIBLE, Wait, Quantile(|it| it.cell.visible_ns, 500)).slack(TIMER_NS).compared_if(is_weak),
-    figure("visible p99", "visible_p99_ns", VISIBLE_P99, Wait, Quantile(|it| it.cell.visible_ns, 990)).slack(PAUSE_NS).compared_if(is_weak),
-    figure("visible max", "visible_max_ns", VISIBLE, Detail, Quantile(|it| it.cell.visible_ns, 1_000)).slack(PAUSE_NS).compared_if(is_weak),
-    figure("converged after load", "converged_after_load_ns", AFTER_LOAD, Detail, Whole(|it| it.cell.convergence.after_load_ns)).slack(PAUSE_NS),
-    figure("converged after fault", "converged_after_fault_ns", AFTER_FAULT, Wait, Whole(|it| it.cell.convergence.after_fault_ns)).slack(PAUSE_NS),
-    figure("stale reads", "stale_reads", STALE_READS, Detail, Real(|it| it.cell.freshness.stale)).slack(RARE),
-    figure("writes missed", "missed_writes", MISSED_WRITES, Context, Real(|it| it.cell.freshness.missed_writes)),
-    figure("values/read", "values_per_read", VALUES_PER_READ, Context, Real(|it| it.cell.freshness.values_per_read)),
-    figure("repairs/op", "repairs_per_op", REPAIRS, Context, Real(|it| it.cell.freshness.repairs_per_op)),
-    figure("copies at ack", "copies_at_acknowledgement", COPIES, Context, Real(|it| it.cell.convergence.copies_at_acknowledgement)).better(More),
-    figure("overwritten", "overwritten_writes", OVERWRITTEN, Context, Real(|it| it.cell.convergence.overwritten)),
-    figure("fresh below 1ms", "fresh_below_1ms", FRESH_1MS, Context, Real(|it| it.cell.freshness.below_1ms)).better(More),
-    figure("fresh below 2ms", "fresh_below_2ms", FRESH_2MS, Context, Real(|it| it.cell.freshness.below_2ms)).better(More),
-    figure("fresh below 5ms", "fresh_below_5ms", FRESH_5MS, Context, Real(|it| it.cell.freshness.below_5ms)).better(More),
-    figure("fresh below 10ms", "fresh_below_10ms", FRESH_10MS, Context, Real(|it| it.cell.freshness.below_10ms)).better(More),
-    figure("fresh below 50ms", "fresh_below_50ms", FRESH_50MS, Context, Real(|it| it.cell.freshness.below_50ms)).better(More),
-    figure("fresh later", "fresh_later", FRESH_LATER, Context, Real(|it| it.cell.freshness.later)).better(More),
-    // Locks.
-    figure("hand-off p50", "hand_off_p50_ns", HAND_OFF_P50, Speed, Quantile(|it| it.cell.hand_off_ns, 500)),
-    figure("hand-off p99", "hand_off_p99_ns", HAND_OFF_P99, Detail, Quantile(|it| it.cell.hand_off_ns, 990)),
-    figure("freed p50", "freed_p50_ns", FREED_P50, Wait, Quantile(|it| it.cell.freed_ns, 500)).slack(TIMER_NS),
+    figure("stale reads", "stale_reads", STALE_READS, Detail, Real(|it| it.cell.freshness.stale)).slack(RARE).on(&[Main, Freshness]),
+    figure("writes missed", "missed_writes", MISSED_WRITES, Context, Real(|it| it.cell.freshness.missed_writes)).on(&[Freshness]),
+    figure("values/read", "values_per_read", VALUES_PER_READ, Context, Real(|it| it.cell.freshness.values_per_read)).on(&[Freshness]),
+    figure("fresh below 1ms", "fresh_below_1ms", FRESH_1MS, Context, Real(|it| it.cell.freshness.below_1ms)).better(More).form(percent::<2>).on(&[Freshness]),
+    figure("fresh below 2ms", "fresh_below_2ms", FRESH_2MS, Context, Real(|it| it.cell.freshness.below_2ms)).better(More).form(percent::<2>).on(&[Freshness]),
+    figure("fresh below 5ms", "fresh_below_5ms", FRESH_5MS, Context, Real(|it| it.cell.freshness.below_5ms)).better(More).form(percent::<2>).on(&[Freshness]),
+    figure("fresh below 10ms", "fresh_below_10ms", FRESH_10MS, Context, Real(|it| it.cell.freshness.below_10ms)).better(More).form(percent::<2>).on(&[Freshness]),
+    figure("fresh below 50ms", "fresh_below_50ms", FRESH_50MS, Context, Real(|it| it.cell.freshness.below_50ms)).better(More).form(percent::<2>).on(&[Freshness]),
+    figure("fresh later", "fresh_later", FRESH_LATER, Context, Real(|it| it.cell.freshness.later)).better(More).form(percent::<2>).on(&[Freshness]),
+    figure("repairs/op", "repairs_per_op", REPAIRS, Context, Real(|it| it.cell.freshness.repairs_per_op)).on(&[Freshness]),
+    figure("copies at ack", "copies_at_acknowledgement", COPIES, Context, Real(|it| it.cell.convergence.copies_at_acknowledgement)).better(More).form(decimals::<2>).on(&[Main]),
+    figure("overwritten", "overwritten_writes", OVERWRITTEN, Context, Real(|it| it.cell.convergence.overwritten)).shown_if(Cell::is_service).on(&[Main]),
+    figure("converged after load", "converged_after_load_ns", AFTER_LOAD, Detail, Whole(|it| it.cell.convergence.after_load_ns)).slack(PAUSE_NS).on(&[Main]),
+    figure("converged after fault", "converged_after_fault_ns", AFTER_FAULT, Wait, Whole(|it| it.cell.convergence.after_fault_ns)).slack(PAUSE_NS).on(&[Main]),
     // Studies of gossip.
-    figure("half know it", "gossip_half_p50_ns", HALF_KNOW, Detail, Real(|it| Some(it.cell.gossip?.half_ns?.p50))).compared_if(is_study),
-    figure("most know it", "gossip_most_p50_ns", MOST_KNOW, Detail, Real(|it| Some(it.cell.gossip?.most_ns?.p50))).compared_if(is_study),
-    figure("all know it", "gossip_all_p50_ns", ALL_KNOW, Wait, Real(|it| Some(it.cell.gossip?.all_ns?.p50))).slack(TIMER_NS).compared_if(is_study),
-    figure("rounds to all", "gossip_rounds_to_all", ROUNDS_TO_ALL, Context, Real(|it| Some(it.cell.gossip?.rounds_to_all()?.p50))).compared_if(is_study),
-    figure("bytes/node", "gossip_bytes_per_node", BYTES_PER_NODE, Context, Real(|it| Some(it.cell.gossip?.bytes_per_node))).compared_if(is_study),
-    figure("probes unanswered", "gossip_unanswered_share", UNANSWERED_SHARE, Context, Share(|it| Some((it.cell.gossip?.unanswered?, it.cell.gossip?.probes)))).compared_if(is_study),
-    figure("false deaths/probe", "gossip_false_deaths_share", FALSE_DEATHS_SHARE, Failure, Share(|it| it.cell.gossip.map(|it| (it.false_deaths, it.probes)))).slack(RARE).compared_if(is_study),
-    figure("death detected", "gossip_detection_p50_ns", DETECTION, Wait, Real(|it| Some(it.cell.gossip?.detection_ns?.p50))).slack(PAUSE_NS).compared_if(is_study),
+    figure("half know it", "gossip_half_p50_ns", HALF_KNOW, Detail, Updates(|it| it.half_ns)).only(is_study).on(&[Main]),
+    figure("most know it", "gossip_most_p50_ns", MOST_KNOW, Detail, Updates(|it| it.most_ns)).only(is_study).on(&[Main]),
+    figure("all know it", "gossip_all_p50_ns", ALL_KNOW, Wait, Updates(|it| it.all_ns)).slack(TIMER_NS).only(is_study).on(&[Main]),
+    figure("rounds to all", "gossip_rounds_to_all", ROUNDS_TO_ALL, Context, Updates(Gossip::rounds_to_all)).only(is_study).form(decimals::<1>).on(&[Main]),
+    expected("rounds expected", "gossip_expected_rounds", EXPECTED_ROUNDS, Real(|it| Some(it.cell.gossip?.expected_rounds))).shown_if(is_study).form(decimals::<2>).on(&[Main]),
+    figure("bytes/node", "gossip_bytes_per_node", BYTES_PER_NODE, Context, Real(|it| Some(it.cell.gossip?.bytes_per_node))).only(is_study).on(&[Main]),
+    figure("probes unanswered", "gossip_unanswered_share", UNANSWERED_SHARE, Context, Share(|it| Some((it.cell.gossip?.unanswered?, it.cell.gossip?.probes)))).only(is_study).on(&[Main]),
+    expected("unanswered expected", "gossip_unanswered_expected", EXPECTED_UNANSWERED, Real(|it| it.cell.gossip?.unanswered_expected)).shown_if(is_study).on(&[Main]),
+    figure("false deaths/probe", "gossip_false_deaths_share", FALSE_DEATHS_SHARE, Failure, Share(|it| it.cell.gossip.map(|it| (it.false_deaths, it.probes)))).slack(RARE).only(is_study).on(&[Main]),
+    figure("death detected", "gossip_detection_p50_ns", DETECTION, Wait, Updates(|it| it.detection_ns)).slack(PAUSE_NS).only(is_study).on(&[Main]),
     // Clocks.
-    figure("bound p50", "clock_bound_p50_ns", BOUND_P50, Wait, Quantile(|it| it.cell.clock.unwrap_or_default().bound_ns, 500)),
-    figure("bound p99", "clock_bound_p99_ns", BOUND_P99, Wait, Quantile(|it| it.cell.clock.unwrap_or_default().bound_ns, 990)),
-    figure("error p50", "clock_error_p50_ns", ERROR_P50, Wait, Quantile(|it| it.cell.clock.unwrap_or_default().error_ns, 500)),
-    figure("error p99", "clock_error_p99_ns", ERROR_P99, Detail, Quantile(|it| it.cell.clock.unwrap_or_default().error_ns, 990)),
-    figure("error max", "clock_error_max_ns", ERROR_MAX, Detail, Quantile(|it| it.cell.clock.unwrap_or_default().error_ns, 1_000)),
-    figure("claims", "clock_claims", CLAIMS, Context, Whole(|it| Some(it.cell.clock?.claims()))).better(More),
-    figure("outside the bound", "clock_outside_share", OUTSIDE_SHARE, Failure, Share(|it| it.cell.clock.map(|it| (it.outside, it.claims())))),
-    figure("steps", "clock_steps", STEPS, Failure, Whole(|it| Some(it.cell.clock?.steps))),
-    figure("out-voted", "clock_out_voted_max", OUT_VOTED, Context, Whole(|it| Some(it.cell.clock?.out_voted_max))).better(Neither),
+    figure("claims", "clock_claims", CLAIMS, Context, Whole(|it| Some(it.cell.clock?.claims()))).better(More).on(&[Main]),
+    figure("bound p50", "clock_bound_p50_ns", BOUND_P50, Wait, Quantile(|it| it.cell.clock.unwrap_or_default().bound_ns, 500)).on(&[Main]),
+    figure("bound p99", "clock_bound_p99_ns", BOUND_P99, Wait, Quantile(|it| it.cell.clock.unwrap_or_default().bound_ns, 990)).on(&[Main]),
+    figure("error p50", "clock_error_p50_ns", ERROR_P50, Wait, Quantile(|it| it.cell.clock.unwrap_or_default().error_ns, 500)).on(&[Main]),
+    figure("error p99", "clock_error_p99_ns", ERROR_P99, Detail, Quantile(|it| it.cell.clock.unwrap_or_default().error_ns, 990)).on(&[Main]),
+    figure("error max", "clock_error_max_ns", ERROR_MAX, Detail, Quantile(|it| it.cell.clock.unwrap_or_default().error_ns, 1_000)).on(&[Main]),
+    figure("outside the bound", "clock_outside_share", OUTSIDE_SHARE, Failure, Share(|it| it.cell.clock.map(|it| (it.outside, it.claims())))).on(&[Main]),
+    figure("steps", "clock_steps", STEPS, Failure, Whole(|it| Some(it.cell.clock?.steps))).on(&[Main]),
+    figure("out-voted", "clock_out_voted_max", OUT_VOTED, Context, Whole(|it| Some(it.cell.clock?.out_voted_max))).better(Neither).on(&[Main]),
+    // Searches for a capacity.
+    figure("p99 at capacity", "capacity_p99_ns", own(Nanoseconds, "p99 of the response times at the highest rate that passed").shown("p99\nat it"), Context, Searched(|it| real(it.pass?.response_ns.p99))).join(Middle).on(&[Capacities]),
+    figure("visible at capacity", "capacity_visible_p99_ns", own(Nanoseconds, "p99 of the time until a write is visible at the highest rate that passed").shown("visible\np99\nat it"), Context, Searched(|it| real(visible_p99_ns(it.pass?)))).join(Middle).on(&[Capacities]).if_any(|it| is_eventual(it) && it.visible_ns.count > 0),
+    figure("CPU/op at capacity", "capacity_cpu_us_per_op", own(Microseconds, "processor time per operation at the highest rate that passed").shown("CPU\nµs/op\nat it"), Context, Searched(|it| it.pass?.cpu_us_per_op)).join(Middle).on(&[Capacities]),
+    figure("failed at capacity", "capacity_failed", own(Count, "operations without a result at the highest rate that passed"), Context, Searched(|it| Some(it.pass?.failed() as f64))).join(Total),
+    figure("first capacity", "first_capacity_per_s", FIRST_CAPACITY, Context, Overload(|it, _, _| it.first_per_s())).better(More).on(&[Overloads]),
+    figure("overload throughput", "overload_per_s", MEANWHILE, Context, Overload(|_, row, it| it.answered_per_s(row.measure_ms))).better(More).on(&[Overloads]),
+    figure("overload", "overload_ratio", OVERLOAD, Detail, Overload(|search, row, it| Some(it.answered_per_s(row.measure_ms)? / search.first_per_s()?))).better(More).form(ratio).on(&[Overloads]),
+    figure("drained", "drained_ns", DRAINED, Detail, Overload(|_, _, it| Some((it.at_ns? + it.recovered_ns?).saturating_sub(it.until_ns?) as f64))).slack(SLICE_NS),
+    figure("undrained", "undrained", own(Count, "1 if the backlog of the overload remained until the measurement ended, otherwise 0"), Detail, Overload(|_, _, it| it.until_ns.map(|_| it.recovered_ns.is_none().into()))),
+    figure("overload failed", "overload_failed", own(Count, "operations without a result in the measurement of the overload"), Detail, Overload(|_, row, _| Some(row.failed() as f64))),
     // Sites.
     figure("mean of all sites", "sites_mean_ns", SITES_MEAN, Detail, Real(|it| it.mean_of_sites_ns())).latency(),
-    figure("worst site mean", "worst_site_mean_ns", WORST_MEAN, Wait, Whole(|it| it.worst_site()?.mean_ns)).slack(TIMER_NS).latency(),
+    figure("site mean", "site_mean_ns", WORST_MEAN, Wait, Site(|it| it.mean_ns)).slack(TIMER_NS).latency(),
     figure("worst site p99", "worst_site_p99_ns", WORST_P99, Detail, Whole(|it| it.worst_site()?.response_ns.p99)).latency(),
-    figure("worst site unavailable", "worst_site_unavailable_ns", UNAVAILABLE, Wait, Whole(|it| it.worst_loss(|it| it.unavailable_ns))).slack(PAUSE_NS),
-    figure("p50 after", "p50_after_ns", P50_AFTER, Detail, Whole(|it| it.worst_loss(|it| it.after_ns.p50))).latency(),
-    figure("p99 after", "p99_after_ns", P99_AFTER, Detail, Whole(|it| it.worst_loss(|it| it.after_ns.p99))).latency(),
+    expected("site read expected", "site_read_expected_ns", READ_EXPECTED, Site(|it| it.expected_read_ns.filter(|_| it.read_ns.count > 0))).on(&[Sites]),
+    figure("site read p50", "site_read_p50_ns", READ_P50, Detail, Site(|it| it.read_ns.p50)).slack(TIMER_NS).latency().on(&[Sites]),
+    figure("site read p99", "site_read_p99_ns", READ_P99, Detail, Site(|it| it.read_ns.p99)).slack(TIMER_NS).latency().on(&[Sites]),
+    expected("site write expected", "site_write_expected_ns", WRITE_EXPECTED, Site(|it| it.expected_write_ns.filter(|_| it.write_ns.count > 0))).on(&[Sites]),
+    figure("site write p50", "site_write_p50_ns", WRITE_P50, Detail, Site(|it| it.write_ns.p50)).slack(TIMER_NS).latency().on(&[Sites]),
+    figure("site write p99", "site_write_p99_ns", WRITE_P99, Detail, Site(|it| it.write_ns.p99)).slack(TIMER_NS).latency().on(&[Sites]),
+    figure("site unavailable", "site_unavailable_ns", UNAVAILABLE, Wait, Loss(|it| it.unavailable_ns)).slack(PAUSE_NS).on(&[Losses]),
+    figure("site unavailable protocol", "site_unavailable_protocol_ns", PROTOCOL_PART, Context, Loss(|it| Outage::new(it.unavailable_ns, it.client_ns).protocol_ns)).slack(PAUSE_NS).on(&[Losses]),
+    figure("site unavailable client", "site_unavailable_client_ns", CLIENT_PART, Context, Loss(|it| it.client_ns)).slack(PAUSE_NS).on(&[Losses]),
+    figure("p50 after", "p50_after_ns", P50_AFTER, Detail, Loss(|it| it.after_ns.p50)).latency().on(&[Losses]),
+    figure("p99 after", "p99_after_ns", P99_AFTER, Detail, Loss(|it| it.after_ns.p99)).latency().on(&[Losses]),
     // What the members of a product report.
-    figure("sync mean", "server_sync_mean_ns", SYNC_MEAN, Context, Whole(|it| it.extras.server?.sync_mean_ns)),
-    figure("sync p99", "server_sync_p99_ns", SYNC_P99, Context, Whole(|it| it.extras.server?.sync_p99_ns)),
-    figure("syncing", "server_syncing_share", SYNCING_SHARE, Context, Real(|it| it.of_window(it.extras.server?.syncing_ns))),
-    figure("commit mean", "server_commit_mean_ns", COMMIT_MEAN, Context, Whole(|it| it.extras.server?.commit_mean_ns)),
-    figure("commit p99", "server_commit_p99_ns", COMMIT_P99, Context, Whole(|it| it.extras.server?.commit_p99_ns)),
-    figure("CPU cores", "server_cores", SERVER_CORES, Context, Real(|it| it.of_window(it.extras.server?.cpu_ns))),
-    figure("leader changes", "server_leader_changes", LEADER_CHANGES, Context, Total(|it| it.extras.server?.leader_changes)),
+    figure("sync mean", "server_sync_mean_ns", SYNC_MEAN, Context, Whole(|it| it.extras.server?.sync_mean_ns)).on(&[Server]),
+    figure("sync p99", "server_sync_p99_ns", SYNC_P99, Context, Whole(|it| it.extras.server?.sync_p99_ns)).on(&[Server]),
+    figure("syncing", "server_syncing_share", SYNCING_SHARE, Context, Real(|it| it.of_window(it.extras.server?.syncing_ns))).form(percent::<0>).on(&[Server]),
+    figure("commit mean", "server_commit_mean_ns", COMMIT_MEAN, Context, Whole(|it| it.extras.server?.commit_mean_ns)).on(&[Server]),
+    figure("commit p99", "server_commit_p99_ns", COMMIT_P99, Context, Whole(|it| it.extras.server?.commit_p99_ns)).on(&[Server]),
+    figure("CPU cores", "server_cores", SERVER_CORES, Context, Real(|it| it.of_window(it.extras.server?.cpu_ns))).form(decimals::<2>).on(&[Server]),
+    figure("leader changes", "server_leader_changes", LEADER_CHANGES, Context, Whole(|it| it.extras.server?.leader_changes)).join(Total).on(&[Server]),
     // Predictions.
-    figure("loop use", "loop_use", LOOP_USE, Context, Real(|it| it.busiest(|it| it.main_loop))),
-    figure("journal use", "journal_use", JOURNAL_USE, Context, Real(|it| it.busiest(|it| it.journal))),
-    figure("disk use", "disk_use", DISK_USE, Context, Real(|it| it.busiest(|it| it.disk))),
-    figure("sync wait", "sync_wait", SYNC_WAIT, Context, Real(|it| it.busiest(|it| it.syncing))),
-    figure("link use", "link_use", LINK_USE, Context, Real(|it| it.busiest(|it| it.link))),
+    figure("loop use", "loop_use", LOOP_USE, Context, Replica(|it| it.main_loop)).join(Middle).on(&[Usage]),
+    figure("journal use", "journal_use", JOURNAL_USE, Context, Replica(|it| it.journal)).join(Middle).on(&[Usage]),
+    figure("disk use", "disk_use", DISK_USE, Context, Replica(|it| it.disk)).join(Middle).on(&[Usage]),
+    figure("sync wait", "sync_wait", SYNC_WAIT, Context, Replica(|it| it.syncing)).join(Middle).on(&[Usage]),
+    figure("link use", "link_use", LINK_USE, Context, Replica(|it| it.link)).join(Middle).on(&[Usage]),
+    // Where the time went.
+    figure("median generator", "median_generator_ns", MEDIAN_STAGES, Context, Whole(|it| Some(it.cell.tail?.median_ns.generator))).latency(),
+    figure("median network", "median_network_ns", MEDIAN_STAGES, Context, Whole(|it| Some(it.cell.tail?.median_ns.network))).latency(),
+    figure("median batch", "median_batch_ns", MEDIAN_STAGES, Context, Whole(|it| Some(it.cell.tail?.median_ns.batch))).latency(),
+    figure("median journal", "median_journal_ns", MEDIAN_STAGES, Context, Whole(|it| Some(it.cell.tail?.median_ns.journal))).latency(),
+    figure("median quorum", "median_quorum_ns", MEDIAN_STAGES, Context, Whole(|it| Some(it.cell.tail?.median_ns.quorum))).latency(),
+    figure("median execution", "median_execution_ns", MEDIAN_STAGES, Context, Whole(|it| Some(it.cell.tail?.median_ns.execution))).latency(),
+    figure("slowest generator", "slowest_generator_ns", SLOWEST_STAGES, Context, Whole(|it| Some(it.cell.tail?.slowest_ns.generator))).latency(),
+    figure("slowest network", "slowest_network_ns", SLOWEST_STAGES, Context, Whole(|it| Some(it.cell.tail?.slowest_ns.network))).latency(),
+    figure("slowest batch", "slowest_batch_ns", SLOWEST_STAGES, Context, Whole(|it| Some(it.cell.tail?.slowest_ns.batch))).latency(),
+    figure("slowest journal", "slowest_journal_ns", SLOWEST_STAGES, Context, Whole(|it| Some(it.cell.tail?.slowest_ns.journal))).latency(),
+    figure("slowest quorum", "slowest_quorum_ns", SLOWEST_STAGES, Context, Whole(|it| Some(it.cell.tail?.slowest_ns.quorum))).latency(),
+    figure("slowest execution", "slowest_execution_ns", SLOWEST_STAGES, Context, Whole(|it| Some(it.cell.tail?.slowest_ns.execution))).latency(),
+    figure("slowest mean", "slowest_mean_ns", SLOWEST_MEAN, Context, Whole(|it| Some(it.cell.tail?.slowest_mean_ns))).latency(),
+    figure("tail disk", "tail_disk_share", TAIL_SHARES, Context, Real(|it| Some(it.cell.tail?.shares.disk))).better(Neither),
+    figure("tail network", "tail_network_share", TAIL_SHARES, Context, Real(|it| Some(it.cell.tail?.shares.network))).better(Neither),
+    figure("tail processor", "tail_processor_share", TAIL_SHARES, Context, Real(|it| Some(it.cell.tail?.shares.processor))).better(Neither),
+    figure("tail snapshot", "tail_snapshot_share", TAIL_SHARES, Context, Real(|it| Some(it.cell.tail?.shares.snapshot))).better(Neither),
+    figure("tail election", "tail_election_share", TAIL_SHARES, Context, Real(|it| Some(it.cell.tail?.shares.election))).better(Neither),
+    figure("tail retry", "tail_retry_share", TAIL_SHARES, Context, Real(|it| Some(it.cell.tail?.shares.retry))).better(Neither),
+    figure("tail backlog", "tail_backlog_share", TAIL_SHARES, Context, Real(|it| Some(it.cell.tail?.shares.backlog))).better(Neither),
+    // The counters of protocols.
+    figure("counter", "counter", own(Count, "a counter that the protocol declares"), Context, Counter(|_, _, count| Some(count))).better(Neither),
+    figure("counter/op", "counter_per_op", own(Number, "such a counter for each operation"), Context, Counter(|row, _, count| Some(count * 1e3 / (row.throughput_per_s? * row.measure_ms as f64)))).better(Neither),
+    figure("counter share", "counter_share", own(Unit::Share, "a counter `PART_of_WHOLE` relative to the counter `WHOLE`"), Context, Counter(|row, name, count| divided(row, name).filter(|it| it.0.is_none()).map(|it| count / it.1))).better(Neither),
+    figure("counter mean", "counter_mean_ns", own(Nanoseconds, "a counter `TIME_us_of_WHOLE` divided by the counter `WHOLE`"), Context, Counter(|row, name, us| divided(row, name).filter(|it| it.0.is_some()).map(|it| us / it.1 * 1e3))).better(Neither),
 ];
+
+/// The metric of a figure that no file stores.
+const fn own(unit: Unit, meaning: &'static str) -> Metric {
+    derived("", unit, meaning, "")
+}
+
+fn decimals<const DIGITS: usize>(value: f64) -> String {
+    format!("{value:.DIGITS$}")
+}
+
+fn percent<const DIGITS: usize>(share: f64) -> String {
+    decimals::<DIGITS>(100.0 * share) + " %"
+}
+
+/// For a counter `PART_of_WHOLE` or `TIME_us_of_WHOLE`: the name of the time, and the count of the whole.
+pub(crate) fn divided<'a>(cell: &Cell, counter: &'a str) -> Option<(Option<&'a str>, f64)> {
+    let (part, whole) = counter.rsplit_once("_of_")?;
+    Some((part.strip_suffix("_us"), *cell.counters.get(whole)? as f64))
+}
+
+/// A run that was read without its slices does not.
+fn attributes_failures(cell: &Cell) -> bool {
+    cell.failed() == 0 || cell.faults.iter().any(|it| it.failed > 0)
+}
+
+fn changes_voters(cell: &Cell) -> bool {
+    cell.faults.iter().any(FaultEffect::is_change)
+}
+
+fn is_eventual(cell: &Cell) -> bool {
+    cell.freshness.promise.is_some()
+}
 
 fn is_open(cell: &Cell) -> bool {
     !cell.is_closed_loop()

@@ -2,8 +2,8 @@
 
 use super::{Count, Metric, Nanoseconds, Number, QUANTILES, Share, Text, derived, stored};
 
-const READ: Metric = stored("read", Nanoseconds, "quantiles of the response times of reads").at(&["read_ns"]).with(QUANTILES);
-const WRITE: Metric = stored("write", Nanoseconds, "quantiles of the response times of writes and read-modify-writes").at(&["write_ns"]).with(QUANTILES);
+pub(crate) const READ: Metric = stored("read", Nanoseconds, "quantiles of the response times of reads").at(&["read_ns"]).with(QUANTILES);
+pub(crate) const WRITE: Metric = stored("write", Nanoseconds, "quantiles of the response times of writes and read-modify-writes").at(&["write_ns"]).with(QUANTILES);
 pub(crate) const SYNC_MEAN: Metric = stored("server_sync_mean_ns", Nanoseconds, "mean time in which a member of etcd synced its log, by its /metrics; like the following, of the window, and the highest of any member").at(&["server", "sync_mean_ns"]).shown("sync\nmean");
 pub(crate) const SYNC_P99: Metric = stored("server_sync_p99_ns", Nanoseconds, "upper end of the bucket that has the p99 of these syncs; each is twice the one before").at(&["server", "sync_p99_ns"]).shown("sync\np99 ≤");
 const SYNCING: Metric = stored("server_syncing_ns", Nanoseconds, "time of these syncs together").at(&["server", "syncing_ns"]);
@@ -19,12 +19,6 @@ const BY_SITE: Metric = stored("by_site", Text, "a JSON array with an object for
 
 /// The columns of format 7, and from `PREDICTED` on those of format 8.
 pub(crate) const ADDED: &[Metric] = &[READ, WRITE, SYNC_MEAN, SYNC_P99, SYNCING, COMMIT_MEAN, COMMIT_P99, SERVER_CPU, LEADER_CHANGES, PREDICTED, CLUSTER, BOTTLENECK, USE, BY_SITE];
-
-// Figures that no table of a run has a column for.
-pub(crate) const FAILED_SHARE: Metric = derived("failed_share", Share, "operations that were refused, never sent or given up, among all", "");
-pub(crate) const OUTAGES: Metric = derived("outages", Count, "measurements without planned faults in which nothing was answered for half a second", "");
-pub(crate) const UNRECOVERED: Metric = derived("unrecovered", Count, "faults after which the throughput did not become normal again", "");
-pub(crate) const OWN_COUNTER: Metric = derived("counter", Count, "a counter that the protocol declares", "");
 
 pub(crate) const READ_P50: Metric = READ.part("p50", "read\np50");
 pub(crate) const READ_P99: Metric = READ.part("p99", "read\np99");

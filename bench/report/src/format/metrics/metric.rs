@@ -1,7 +1,5 @@
 //! One entry of the table of metrics.
 
-use serde_json::Value;
-
 use crate::format::numbers::{bytes, count, nanoseconds, percent};
 
 /// Names of fields: a path from the outer object to the inner one, or fields of one object.
@@ -79,7 +77,7 @@ pub(super) const fn stored(id: &'static str, unit: Unit, meaning: &'static str) 
 }
 
 /// A metric that a table computes.
-pub(super) const fn derived(
+pub(crate) const fn derived(
     id: &'static str,
     unit: Unit,
     meaning: &'static str,
@@ -105,7 +103,7 @@ impl Metric {
     }
 
     /// With a heading.
-    pub(super) const fn shown(self, heading: &'static str) -> Self {
+    pub(crate) const fn shown(self, heading: &'static str) -> Self {
         Self { heading, ..self }
     }
 
@@ -117,11 +115,6 @@ impl Metric {
     /// Its place in the JSON form of a cell, from the outer object to the inner one.
     pub(crate) fn path(&self) -> impl Iterator<Item = &'static str> {
         self.path.iter().copied().chain(self.path.is_empty().then_some(self.id)).chain(self.part)
-    }
-
-    /// Its value in the JSON form of a cell.
-    pub(crate) fn of<'a>(&self, cell: &'a Value) -> &'a Value {
-        self.path().fold(cell, |at, step| &at[step])
     }
 }
 

@@ -10,26 +10,23 @@ use crate::analysis::{
     capacity::{Capacity, capacities},
     objective::Objective,
     parameters::{replicas_and_durability, shared_parameters, usual_and_exceptions},
+    view::{Line, View},
 };
 use crate::format::{
-    hlog::merged,
-    metrics::{COPIES, CPU, P50, P99, P999, SYSTEM, TOLERATES, VERDICT, VISIBLE_P99},
-    numbers::{ABSENT, count, nanoseconds, or_absent, range},
-    quantiles::samples,
+    metrics::*,
+    numbers::{ABSENT, count},
 };
 use crate::tables::{
+    builder::{Table, legend},
     capacity::{definition, median_in_words},
     layout::{Entry, Layout, number, word},
 };
-use crate::{Cell, Durability, LatencyKind, LatencyRecord, Manifest, Quantiles, Verdict, spread::Spread};
-
-/// The class of writes in the histograms.
-const WRITE: &str = "write";
+use crate::{Cell, Durability, LatencyRecord, Manifest, Verdict};
 
 /// The figures of the table.
 pub(crate) struct Overview<'a> {
     cells: &'a [Cell],
-    records: Vec<LatencyRecord>,
+    is_strict: bool,
     tolerates: fn(&str) -> String,
     capacities: Vec<Capacity<'a>>,
     /// The loosest first.
@@ -42,21 +39,15 @@ struct System<'a> {
     name: &'a str,
     rows: Vec<&'a Cell>,
     /// Its rows at the [`repeated_rate`].
-    at_rate: Vec<&'a Cell>,
-    is_strict: bool,
-}
-
-struct Column {
-    heading: String,
-    entries: Vec<Entry>,
+    at_rate: Option<Line<'a>>,
 }
 
 impl<'a> Overview<'a> {
-    /// `tolerates` describes the faults that a system tolerates. With `is_strict`, only [published](Quantiles::published) quantiles are
+    /// `tolerates` describes the faults that a system tolerates. With `is_strict`, only [published](crate::Quantiles::published) quantiles are
     /// shown. Fails if the rows have no capacities.
     pub(crate) fn of(
         cells: &'a [Cell],
-        records: Vec<LatencyRecord>,
+        records: &'a [LatencyRecord],
         tolerates: fn(&str) -> String,
         is_strict: bool,
     ) -> Result<Self, String> {
@@ -66,20 +57,21 @@ impl<'a> Overview<'a> {
         objectives.dedup();
         let (loosest, rate_cell) =
             (*objectives.first().ok_or("the run has no capacities")?, repeated_rate(cells));
+        let mut lines = View::of(cells, records).lines;
+        lines.retain(|it| Some(&it.first.cell[..]) == rate_cell);
         let system = |capacity: &Capacity<'a>| {
             let rows: Vec<&Cell> = cells.iter().filter(|cell| cell.system == capacity.system).collect();
-            let at_rate = rows.iter().copied().filter(|cell| Some(&cell.cell[..]) == rate_cell).collect();
-            System { name: capacity.system, rows, at_rate, is_strict }
+            let at_rate = lines.iter().find(|it| it.first.system == capacity.system).cloned();
+            System { name: capacity.system, rows, at_rate }
         };
         let mut systems: Vec<System<'a>> =
             capacities.iter().filter(|it| it.objective == loosest).map(system).collect();
         systems.sort_by_key(System::is_eventual);
-        Ok(Self { cells, records, tolerates, capacities, objectives, systems })
+        Ok(Self { cells, is_strict, tolerates, capacities, objectives, systems })
     }
 
     /// The table with all figures and their ranges.
     pub(crate) fn table(&self) -> Layout {
-        let columns = self.promises().into_iter().chain(self.objectives.iter().map(|it| self.capacity(*it)));
         let ranges =
             self.at_rate().next().map_or("", |_| " The second line of each is the range of the rounds.");
         let caption = format!(
@@ -89,14 +81,17 @@ impl<'a> Overview<'a> {
             self.marks_in_words(),
             shared_parameters(self.cells)
         );
-        self.layout(columns.chain(self.costs(true)).collect(), caption)
+        self.columns(&self.objectives, &[P50, P99, P999]).layout(caption)
     }
 
     /// The table for a front page, which must name its conditions itself.
     pub(crate) fn headline(&self, manifest: &Manifest) -> Layout {
-        let is_known = |column: &Column| !column.entries.iter().any(|entry| entry.value.starts_with('≥'));
-        let stricter = self.objectives[1..].iter().map(|it| self.capacity(*it)).filter(is_known);
-        let columns = self.promises().into_iter().chain([self.capacity(self.objectives[0])]).chain(stricter);
+        let is_bound = |it: &Capacity<'_>| it.passed().is_some() && it.median().failed_per_s().is_none();
+        let mut objectives = self.objectives.clone();
+        objectives.retain(|own| {
+            *own == self.objectives[0]
+                || !self.capacities.iter().any(|it| it.objective == *own && is_bound(it))
+        });
         let versions: String = manifest
             .all_versions()
             .iter()
@@ -110,81 +105,42 @@ impl<'a> Overview<'a> {
             self.conditions(),
             shared_parameters(self.cells)
         );
-        let layout = self.layout(columns.chain(self.costs(false)).collect(), caption);
-        Layout { caption: layout.caption.clone(), ..layout.without_details() }
+        self.columns(&objectives, &[P50, P99]).layout(caption).without_details()
     }
 
-    fn layout(&self, columns: Vec<Column>, caption: String) -> Layout {
-        let row = |at: usize| columns.iter().map(|column| column.entries[at].clone()).collect();
-        let failed = |system: &System<'_>| {
-            let searched = self.capacities.iter().filter(|it| it.system == system.name).map(Capacity::failed);
-            searched.chain(system.at_rate.iter().map(|cell| cell.failed())).sum::<u64>()
+    fn columns(&self, objectives: &[Objective], latencies: &[Metric]) -> Table<'_, System<'a>> {
+        let of = |name: &'a str| self.capacities.iter().filter(move |it| it.system == name);
+        let merged = |system: &System<'_>, metric| {
+            system.figure(|it| it.merged_entry(metric, self.is_strict).above(it.ranged(metric).detail))
         };
-        let headings = columns.iter().map(|column| column.heading.clone()).collect();
-        Layout { headings, rows: (0..self.systems.len()).map(row).collect(), caption }
-            .with_failures(self.systems.iter().map(failed))
-    }
-
-    fn column(&self, heading: &str, entry: impl Fn(&System<'a>) -> Entry) -> Column {
-        Column { heading: heading.to_owned(), entries: self.systems.iter().map(entry).collect() }
-    }
-
-    /// What each system is, and what an acknowledgement means where that differs.
-    fn promises(&self) -> Vec<Column> {
-        let tolerates = |system: &System<'_>| {
-            let is_alone = system.copies().is_some_and(|copies| copies.median < 2.0);
-            word(
-                (self.tolerates)(system.name)
-                    + if is_alone { "; can lose writes if one stays down" } else { "" },
-            )
+        let loss = |it: &System<'_>| {
+            it.copies().filter(|copies| *copies < 2.0).map_or("", |_| "; can lose writes if one stays down")
         };
-        let verdict = |system: &System<'_>| {
-            word(system.rows.iter().map(|cell| cell.verdict).max().map_or("", Verdict::name))
-        };
-        let mut columns = vec![
-            self.column(SYSTEM.heading, |system| word(format!("`{}`", system.name))),
-            self.column(TOLERATES.heading, tolerates),
-            self.column(VERDICT.heading, verdict),
-        ];
+        let mut table = Table::of(&self.systems)
+            .column(SYSTEM, |it| word(format!("`{}`", it.name)))
+            .column(TOLERATES, |it| word((self.tolerates)(it.name) + loss(it)))
+            .column(VERDICT, |it| {
+                word(it.rows.iter().map(|cell| cell.verdict).max().map_or("", Verdict::name))
+            });
         if self.has_copies() {
-            columns.push(self.column(COPIES.heading, System::copies_entry));
-            columns.push(self.column(VISIBLE_P99.heading, |system| system.visible(&self.records)));
+            table = table.column(COPIES, System::copies_entry).merged(VISIBLE_P99, merged);
         }
-        columns
-    }
-
-    fn capacity(&self, objective: Objective) -> Column {
-        self.column(&format!("capacity /s, {}", objective.in_words()), |system| {
-            let own = self.capacities.iter().find(|it| it.system == system.name && it.objective == objective);
-            own.map_or_else(Entry::default, Capacity::entry)
+        for objective in objectives {
+            table = table.titled(CAPACITY, &format!("capacity /s, {}", objective.in_words()), &|system| {
+                of(system.name)
+                    .find(|it| it.objective == *objective)
+                    .map_or_else(Entry::default, Capacity::entry)
+            });
+        }
+        table = latencies.iter().fold(table, |table, metric| table.merged(*metric, merged).if_known());
+        table = table.column(CPU, |it| it.figure(|line| line.ranged(CPU))).if_known();
+        table.failures(|it| {
+            of(it.name).map(Capacity::failed).chain(it.at_rate.iter().map(|it| it.failed())).sum()
         })
     }
 
-    /// Latencies and processor time; none without a common rate.
-    fn costs(&self, has_far_tail: bool) -> Vec<Column> {
-        if self.at_rate().next().is_none() {
-            return Vec::new();
-        }
-        let latency = |heading, of: fn(&Quantiles) -> Option<u64>| {
-            self.column(heading, |system| {
-                let merged = Quantiles::merged(&self.records, &system.at_rate).unwrap_or_default();
-                system.time(of(&system.shown(merged)), |cell| of(&cell.response_ns))
-            })
-        };
-        let cpu = self.column(CPU.heading, |system| {
-            let rounds = system.spread(|cell| cell.cpu_us_per_op);
-            system.figure(rounds.map(|it| it.median), rounds, count)
-        });
-        let far_tail = has_far_tail.then(|| latency(P999.heading, |it| it.p999));
-        [latency(P50.heading, |it| it.p50), latency(P99.heading, |it| it.p99)]
-            .into_iter()
-            .chain(far_tail)
-            .chain([cpu])
-            .collect()
-    }
-
     fn at_rate(&self) -> impl Iterator<Item = &'a Cell> {
-        self.systems.iter().flat_map(|system| &system.at_rate).copied()
+        self.systems.iter().flat_map(|system| &system.at_rate).flat_map(|line| &line.cells).copied()
     }
 
     fn has_copies(&self) -> bool {
@@ -203,7 +159,7 @@ impl<'a> Overview<'a> {
     fn marks_in_words(&self) -> String {
         let copies = " copies at ack: replicas that have a write on disk when it is acknowledged; measured for eventually consistent \
                       systems, and the protocol's rule for the others. visible: until a read at any replica returns the write or a later one.";
-        let doubts = if self.at_rate().all(Cell::is_usable) { "" } else { " ?: a round is suspect." };
+        let doubts = legend(self.at_rate());
         format!("{}{doubts}", if self.has_copies() { copies } else { "" })
     }
 
@@ -222,56 +178,22 @@ impl System<'_> {
         self.rows.iter().any(|cell| cell.freshness.promise.is_some())
     }
 
-    fn spread(&self, of: impl Fn(&Cell) -> Option<f64>) -> Option<Spread> {
-        Spread::of(self.at_rate.iter().filter_map(|cell| of(cell)))
-    }
-
     /// The measured copies at the acknowledgement.
-    fn copies(&self) -> Option<Spread> {
-        self.spread(|cell| cell.convergence.copies_at_acknowledgement)
+    fn copies(&self) -> Option<f64> {
+        self.at_rate.as_ref()?.value(COPIES)
     }
 
     fn copies_entry(&self) -> Entry {
-        match (self.copies(), self.at_rate.first().filter(|_| !self.is_eventual())) {
-            (Some(copies), _) => {
-                self.figure(Some(copies.median), Some(copies), |copies| format!("{copies:.2}"))
-            }
-            (None, None) => number(ABSENT),
-            (None, Some(cell)) if cell.durability != Durability::Fdatasync => number("0"),
-            (None, Some(cell)) => number(if cell.replicas == 1 { "1" } else { "a quorum" }),
+        match self.at_rate.as_ref().filter(|_| !self.is_eventual()) {
+            None => self.figure(|line| line.ranged(COPIES)),
+            Some(line) if line.first.durability != Durability::Fdatasync => number("0"),
+            Some(line) => number(if line.first.replicas == 1 { "1" } else { "a quorum" }),
         }
     }
 
-    /// The p99 of visibility. In a linearizable system, a write is visible when it is answered.
-    fn visible(&self, records: &[LatencyRecord]) -> Entry {
-        let is_linearizable = self.at_rate.iter().all(|cell| cell.verdict == Verdict::Linearizable);
-        let kind = if is_linearizable { LatencyKind::Response } else { LatencyKind::Visible };
-        let Some(times) = merged(records, &self.at_rate, |it| it.kind == kind && it.class == WRITE) else {
-            return number(ABSENT);
-        };
-        let count = samples(times.len(), self.at_rate[0].operations_per_request);
-        self.time(self.shown(Quantiles::of_samples(&times, count)).p99, |cell| cell.visible_ns.p99)
-    }
-
-    fn shown(&self, merged: Quantiles) -> Quantiles {
-        if self.is_strict { merged.published(merged.count) } else { merged }
-    }
-
-    fn time(&self, merged_ns: Option<u64>, of_round: impl Fn(&Cell) -> Option<u64>) -> Entry {
-        self.figure(
-            merged_ns.map(|ns| ns as f64),
-            self.spread(|cell| Some(of_round(cell)? as f64)),
-            nanoseconds,
-        )
-    }
-
-    /// A figure at the common rate, with the range of its rounds, and a mark if one of them is suspect.
-    fn figure(&self, figure: Option<f64>, rounds: Option<Spread>, form: fn(f64) -> String) -> Entry {
-        let doubt = if self.at_rate.iter().all(|cell| cell.is_usable()) { "" } else { "?" };
-        Entry {
-            detail: rounds.map(|it| range(it.min, it.max, form)).unwrap_or_default(),
-            ..number(or_absent(figure, form) + doubt)
-        }
+    /// A figure at the common rate, with its mark.
+    fn figure(&self, entry: impl Fn(&Line<'_>) -> Entry) -> Entry {
+        self.at_rate.as_ref().map_or(number(ABSENT), |line| line.marked(entry(line)))
     }
 }
 
@@ -308,7 +230,7 @@ mod tests {
     fn the_headline_has_costs_at_the_common_rate_copies_and_conditions_but_no_lower_bounds() {
         let cells =
             [measured("gossip", 3, Some(1.0)), measured("raft", 3, None), measured("pbft", 4, None)].concat();
-        let overview = Overview::of(&cells, Vec::new(), |_| "crashes".into(), true).unwrap();
+        let overview = Overview::of(&cells, &[], |_| "crashes".into(), true).unwrap();
         let headline = overview.headline(&manifest("overview"));
         let column = |heading: &str| {
             let at = headline.headings.iter().position(|own| own == heading).expect(heading);

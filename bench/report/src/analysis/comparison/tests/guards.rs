@@ -1,6 +1,7 @@
 //! Wrong systems and empty measurements that must not pass. A healthy row stands beside each, so that something is always tested.
 
 use super::*;
+use crate::internal::{AtSite, Extras};
 use crate::testing::{fault, own_figures};
 use crate::{FaultEffect, Validity};
 
@@ -132,6 +133,39 @@ fn a_base_that_says_nothing_about_the_host_machine_passes_no_slower_system() {
         }))
     };
     check_runs(&settings(900.0), &settings(300.0), Conclusion::Unknown, "throughput of raft in default");
+}
+
+#[test]
+fn the_worst_site_hides_no_other() {
+    fn sites(cell: &mut Cell, near_ms: u64) {
+        let site = |(site, ms): (&str, u64)| AtSite {
+            site: site.into(),
+            mean_ns: Some(ms * MS),
+            ..AtSite::default()
+        };
+        Extras { by_site: [("oslo", near_ms), ("lima", 300)].map(site).into(), ..Extras::default() }
+            .store(cell);
+    }
+    let (before, after) = (with_faults(1.0, |it| sites(it, 5)), with_faults(1.0, |it| sites(it, 200)));
+    check_runs(&before, &after, Conclusion::Worse, "site mean.oslo of gossip");
+}
+
+#[test]
+fn the_one_overload_of_a_search_is_shown_and_decides_nothing() {
+    let [before, after] = [(348, Some(400 * MS)), (87, None)].map(|(answered, recovered_ns)| {
+        let faults =
+            vec![FaultEffect { kind: "overload".into(), answered: Some(answered), recovered_ns, ..fault() }];
+        let steps =
+            (1..=4).flat_map(|round| [searched(1e3, 1), searched(2e3, 90)].map(|it| Cell { round, ..it }));
+        run_of(steps.chain([Cell { fault_schedule: Some("overload".into()), faults, ..searched(1e3, 90) }]))
+    });
+    let comparison = compare(&before, &after).unwrap();
+    let text = markdown(&comparison);
+    assert!(
+        text.contains("| overload | 1 | 0.250 | -75 % | differs |") && text.contains("| undrained | 0 | 1 |"),
+        "{text}"
+    );
+    assert_eq!(conclusion(&comparison), Conclusion::NotWorse);
 }
 
 #[test]

@@ -1,0 +1,181 @@
+//! `table.csv`: a line for each cell and system, with its rounds joined, and a column for every figure.
+
+use std::collections::BTreeSet;
+
+use crate::Verdict;
+use crate::analysis::{
+    capacity::{Capacity, capacities},
+    quantity::{Quantity, Round, Times},
+    view::{Line, View},
+};
+use crate::format::{metrics::*, place::SEARCH_PREFIX};
+use crate::tables::joined::varied;
+
+/// How the file begins.
+pub(crate) const BEGINNING: &str = "cell,system,plan_cell,rounds,";
+
+/// A fixed load, or a search with its measurement at the capacity.
+struct Record<'a> {
+    line: &'a Line<'a>,
+    capacity: Option<&'a Capacity<'a>>,
+    searches: Vec<Round<'a>>,
+}
+
+/// The name of a column, and a field.
+type Field = (String, String);
+
+/// The file, with the names and units of `cells.csv`.
+pub(crate) fn write(view: &View<'_>) -> Vec<u8> {
+    let found = capacities(view.cells);
+    let passed = Vec::from_iter(found.iter().filter_map(|it| Some((view.at(it)?, it))));
+    let fixed = view.fixed().into_iter().map(|line| Record { line, capacity: None, searches: Vec::new() });
+    let searched =
+        passed.iter().map(|(line, it)| Record { line, capacity: Some(it), searches: Round::of_capacity(it) });
+    let records = Vec::from_iter(fixed.chain(searched));
+    let keys = varied(records.iter().map(|it| it.line.first));
+    let wholes = BTreeSet::from_iter(Quantity::listed().filter(|it| !it.is_of_counters()));
+    let rounds = records.iter().flat_map(|it| &it.line.rounds);
+    let each = BTreeSet::from_iter(rounds.flat_map(|round| Quantity::listed().flat_map(|it| it.each(round))));
+    let mut csv = csv::Writer::from_writer(Vec::new());
+    for (place, record) in records.iter().enumerate() {
+        let mut fields = record.released(&keys, view.origin.cluster());
+        let taken = BTreeSet::from_iter(fields.iter().map(|(name, _)| name.clone()));
+        let others = wholes.iter().chain(each.difference(&wholes)).map(|it| record.figure(it));
+        fields.extend(others.filter(|(name, _)| !taken.contains(name)));
+        let (names, values): (Vec<_>, Vec<_>) = fields.into_iter().unzip();
+        for line in (place == 0).then_some(names).into_iter().chain([values]) {
+            csv.write_record(line).expect("all lines have the same columns");
+        }
+    }
+    csv.into_inner().expect("memory takes every write")
+}
+
+/// The column of a figure. Release 0.3.0 has given the ids of response times to their merged quantiles.
+pub(crate) fn column(quantity: &Quantity) -> String {
+    response_times(quantity).map_or(quantity.id(), |_| format!("median_{}", quantity.id()))
+}
+
+fn response_times(quantity: &Quantity) -> Option<Times> {
+    quantity.times().filter(|times| *times != Times::Visibility)
+}
+
+impl Record<'_> {
+    fn figure(&self, quantity: &Quantity) -> Field {
+        let rounds = if quantity.is_of_search() { &self.searches } else { &self.line.rounds };
+        (column(quantity), real(quantity.joined(rounds)))
+    }
+
+    /// The columns of release 0.3.0, which keep their places.
+    fn released(&self, varied: &BTreeSet<String>, cluster: Option<&str>) -> Vec<Field> {
+        let Self { line, capacity, .. } = *self;
+        let (first, place) = (line.first, line.first.place());
+        let named = |(name, value): (&str, String)| (name.to_owned(), value);
+        let figure = |metric| self.figure(&Quantity::of_metric(metric));
+        let verdict =
+            if capacity.is_some_and(Capacity::is_violated) { Verdict::Violated } else { line.verdict };
+        let names = [
+            ("cell", text(capacity.map_or(&first.cell, |it| &it.cell))),
+            ("system", text(&first.system)),
+            ("plan_cell", text(&place.cell)),
+            ("rounds", capacity.map_or(line.repeats, Capacity::rounds).to_string()),
+            ("replicas", first.replicas.to_string()),
+            ("durability", text(first.durability_name())),
+            ("load", capacity.map_or(text(&first.load), |it| format!("{SEARCH_PREFIX}{}", it.objective))),
+            ("value_bytes", first.value_bytes.to_string()),
+            ("read_fraction", format!("{:?}", first.read_fraction)),
+            ("keys", first.keys.to_string()),
+            ("connections", first.connections.to_string()),
+            ("verdict", text(verdict.name())),
+            ("validity", text(line.validity.name())),
+            ("failed", line.failed().to_string()),
+        ];
+        let (min, max) = Quantity::of_metric(THROUGHPUT).interval(&line.rounds).unzip();
+        let merged =
+            |it: Quantity| response_times(&it).map(|times| (it.id(), real(it.among(&line.merged(times)))));
+        let value = |key: &String| (format!("varied.{key}"), text(place.varied.get(key).map_or("", |it| it)));
+        let predicted = |cluster| [("predicted", true.to_string()), ("cluster", text(cluster))].map(named);
+        let mut fields = Vec::from(names.map(named));
+        fields.extend([CAPACITY, OFFERED, THROUGHPUT].map(figure));
+        fields.extend([("throughput_min_per_s", real(min)), ("throughput_max_per_s", real(max))].map(named));
+        fields.extend([CPU, FSYNCS, MESSAGES, MESSAGE_BYTES].map(figure));
+        fields.extend(Quantity::listed().filter_map(merged).chain(varied.iter().map(value)));
+        fields.extend(cluster.into_iter().flat_map(predicted));
+        fields
+    }
+}
+
+fn real(value: Option<f64>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
+}
+
+/// A spreadsheet would compute a field that begins like a formula, unless an apostrophe precedes it.
+fn text(value: &str) -> String {
+    if value.starts_with(['=', '+', '-', '@', '\t', '\r']) { format!("'{value}") } else { value.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{fault_run, latencies, measured_cell, own_figures, searched};
+    use crate::{Cell, LatencyRecord, Quantiles};
+
+    #[test]
+    fn merged_and_median_latencies_have_their_own_names_and_a_search_is_one_row() {
+        let round = |round, ms: u64| {
+            let ns = Some(ms * 1_000_000);
+            let response_ns = Quantiles { p50: ns, p90: ns, p99: ns, p999: ns, max: ns, count: 10_000 };
+            Cell { round, response_ns, ..measured_cell() }
+        };
+        let cells = [
+            round(1, 2),
+            round(2, 40),
+            round(3, 1),
+            searched(1_000.0, 1),
+            Cell { verdict: Verdict::Violated, ..searched(2_000.0, 90) },
+        ];
+        let records: Vec<LatencyRecord> = cells[..3].iter().flat_map(latencies).collect();
+        let all = View::of(&cells, &records);
+        let written = String::from_utf8(write(&all)).unwrap();
+        assert!(written.starts_with(BEGINNING), "{written}");
+        let mut reader = ::csv::Reader::from_reader(written.as_bytes());
+        let rows: Vec<std::collections::BTreeMap<String, String>> =
+            reader.deserialize().map(Result::unwrap).collect();
+        let ms = |name: &str| (rows[0][name].parse::<f64>().unwrap() / 1e6).round();
+        assert_eq!((ms("response_p50_ns"), ms("response_p99_ns"), &rows[0]["rounds"][..]), (2.0, 40.0, "3"));
+        assert_eq!((rows.len(), &rows[1]["capacity_per_s"][..]), (2, "1000"));
+        assert_eq!(rows[1]["verdict"], "VIOLATED", "a rate above the capacity counts");
+        assert_eq!(ms("median_response_p99_ns"), 2.0);
+        let table = crate::tables::markdown::table(&crate::tables::joined::layout(&all).unwrap());
+        assert!(
+            table.contains("| p99 | merged p99 |") && table.contains("| 2 ms<br>1–40 ms | 40.0 ms |"),
+            "{table}"
+        );
+    }
+
+    #[test]
+    fn the_csv_has_the_figures_of_clocks_visibility_faults_and_counters() {
+        let (mut cells, _) = fault_run();
+        (cells[0].errors, cells[0].visible_ns.p99) = (61_500, Some(570));
+        cells[0].counters.insert("elections".into(), 2);
+        cells.push(Cell { cell: "time".into(), clock: own_figures().1, ..Cell::default() });
+        let written = String::from_utf8(write(&View::of(&cells, &[]))).unwrap();
+        let rows: Vec<std::collections::BTreeMap<String, String>> =
+            ::csv::Reader::from_reader(written.as_bytes()).deserialize().map(Result::unwrap).collect();
+        for (column, fields) in [
+            ("clock_bound_p50_ns", ["", "184000"]),
+            ("clock_error_max_ns", ["", "9000000"]),
+            ("visible_p99_ns", ["570", ""]),
+            ("unavailable_ns", ["231000000", ""]),
+            ("unrecovered", ["1", ""]),
+            ("failed_share", ["0.25", ""]),
+            ("counter.elections", ["2", ""]),
+        ] {
+            assert_eq!([&rows[0][column], &rows[1][column]], fields, "{column}");
+        }
+        assert_eq!(
+            written.lines().next().unwrap().split(',').count(),
+            rows[0].len(),
+            "no column is there twice"
+        );
+    }
+}
