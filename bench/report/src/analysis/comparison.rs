@@ -350,7 +350,7 @@ impl Figure {
 
     /// Whether it is a time or a rate with enough rounds for the test.
     pub(crate) fn is_tested(&self) -> bool {
-        self.absolute.p.is_some()
+        self.quantity.is_tested() && self.absolute.p.is_some()
     }
 
     /// The relative change if it has one, otherwise the absolute one.
@@ -364,6 +364,9 @@ fn decide(figures: &mut [Figure], products: &[&str], given: Option<f64>) -> Vec<
     let is_product = |figure: &Figure| products.contains(&&figure.system[..]);
     test(figures.iter_mut().filter(|it| it.quantity.is_tested()).map(|it| &mut it.absolute));
     test(figures.iter_mut().filter(|it| !is_product(it)).filter_map(|it| Some(&mut it.relative.as_mut()?.1)));
+    // Four rounds are all worse than four others once in 70 figures. Failures have a test of their own, so that they hide no time.
+    let failures = figures.iter_mut().filter(|it| it.quantity.nature() == Nature::Failure);
+    test(failures.map(|it| &mut it.absolute));
     let range = |threshold: f64| format!("{} to {}", percent(-threshold), percent(threshold));
     let usual = given.unwrap_or(NOISE).ln_1p();
     let reason = if given.is_some() { "" } else { ", by which runs of one program have differed" };

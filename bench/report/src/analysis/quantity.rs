@@ -70,11 +70,12 @@ impl Quantity {
         }
     }
 
-    /// The figures by which a row is compared with another run. Searches end at different rates, and have figures of their own.
+    /// The figures by which a row is compared with another run. Searches end at different rates, so they have only their own figures, and what was used at the capacity.
     pub(crate) fn compared(round: &Round<'_>) -> impl Iterator<Item = Self> {
         let applies = |it: &Self| {
             (it.definition().is_compared)(round.cell)
-                && it.is_of_search() == round.search.is_some()
+                && (it.is_of_search() == round.search.is_some()
+                    || matches!(it.definition().tables, [Section::Server | Section::Usage]))
                 && (round.cell.fault_schedule.is_some() || !it.is_of_faults())
         };
         Self::listed().filter(applies).flat_map(|it| it.each(round))

@@ -147,7 +147,8 @@ fn a_predicted_cell_keeps_its_name_in_every_output() {
         let compared = within(&run, &run, None).unwrap();
         let stored = [Stored { commit: String::new(), is_cut_off: false, run: run.clone() }];
         let trend = Trend::of("a", &stored, false).text(None);
-        let texts = [tables(&run.cells, None), text(&compared, None), json(&compared).to_string(), trend];
+        let texts =
+            [tables(&run.cells, None), text(&compared, None, false), json(&compared).to_string(), trend];
         let all = files.iter().map(|path| fs::read_to_string(path).unwrap()).chain(texts);
         Vec::from_iter(all.map(|text| text.matches(name).count()))
     });
@@ -206,7 +207,7 @@ fn a_comparison_pairs_the_rows_and_says_which_side_is_predicted() {
             json["origins"]["after"]["cluster"] == "lan"
                 && json["origins"]["before"]["predicted"] == (words != "measured")
         );
-        for text in [text(&compared, None), markdown(&compared), json.to_string()] {
+        for text in [text(&compared, None, false), markdown(&compared, false), json.to_string()] {
             assert!(text.contains(&format!("Before: {words}; after: predicted on cluster lan")), "{text}");
             assert!(!text.contains("host machine"), "{text}");
         }

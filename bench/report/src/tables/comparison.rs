@@ -1,5 +1,7 @@
 //! A comparison in words, as a table and as JSON.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use crate::analysis::{
@@ -53,27 +55,20 @@ pub fn conclusion(comparison: &Comparison) -> Conclusion {
     }
 }
 
-/// A table for each cell, the notes and the answer, for a terminal of this width or for a pipe.
-pub fn text(comparison: &Comparison, width: Option<u16>) -> String {
-    let tables = comparison
-        .by_cell()
-        .into_iter()
-        .map(|(cell, layout)| format!("{cell}\n{}\n", render(&layout, width)));
-    let paragraphs =
-        [comparison.caption()].into_iter().chain(comparison.notes()).chain([comparison.answer()]);
-    tables.chain(paragraphs.map(|text| paragraph(&text, width))).collect()
+/// The answer, a table for each cell and the notes, for a terminal of this width or for a pipe. The tables have what changed, unless `has_all`.
+pub fn text(comparison: &Comparison, width: Option<u16>, has_all: bool) -> String {
+    let (tables, notes) = comparison.parts(has_all);
+    let tables = tables.iter().map(|(cell, layout)| format!("{cell}\n{}\n", render(layout, width)));
+    let notes = notes.iter().map(|text| paragraph(text, width));
+    format!("{}\n{}", paragraph(&comparison.answer(), width), tables.chain(notes).collect::<String>())
 }
 
-/// The answer, a table for each cell, and the notes.
-pub fn markdown(comparison: &Comparison) -> String {
-    let tables = comparison
-        .by_cell()
-        .into_iter()
-        .map(|(cell, layout)| format!("### {}\n\n{}\n", plain(cell), table_of_text(&layout)));
-    let notes = [comparison.caption()]
-        .into_iter()
-        .chain(comparison.notes())
-        .map(|note| format!("- {}\n", plain(&note)));
+/// The same as Markdown.
+pub fn markdown(comparison: &Comparison, has_all: bool) -> String {
+    let (tables, notes) = comparison.parts(has_all);
+    let tables =
+        tables.iter().map(|(cell, layout)| format!("### {}\n\n{}\n", plain(cell), table_of_text(layout)));
+    let notes = notes.iter().map(|note| format!("- {}\n", plain(note)));
     format!("**{}**\n\n{}", plain(&comparison.answer()), tables.chain(notes).collect::<String>())
 }
 
@@ -166,6 +161,7 @@ impl Comparison {
         );
         let unexplained =
             Vec::from_iter(self.figures.iter().filter(|it| it.is_unexplained).map(|it| (it, &it.absolute)));
+        let has_own = !own.is_empty();
         let of_systems = if own.iter().any(|(it, _)| it.relative.is_none()) {
             format!("independently of the {}, {}", self.hardware(), tally(own))
         } else if !own.is_empty() {
@@ -179,13 +175,17 @@ impl Comparison {
         };
         // Without any floor, the first part has already named the times.
         let is_named = !self.has_bases() && unexplained.iter().all(|(it, _)| it.quantity.is_tested());
-        let parts = [
+        let mut parts = [
             (!absolute.is_empty())
                 .then(|| format!("of {} times and rates, {}", self.times().count(), tally(absolute))),
             (!is_named && !unexplained.is_empty())
                 .then(|| format!("no floor explains {} worse, {}", unexplained.len(), examples(unexplained))),
             Some(of_systems),
         ];
+        // What decides the exit code comes first.
+        if has_own {
+            parts.reverse();
+        }
         Some(Vec::from_iter(parts.into_iter().flatten()).join("; "))
     }
 
@@ -223,19 +223,24 @@ impl Comparison {
         Layout { headings, rows: self.shown().flat_map(of_figure).collect(), caption }
     }
 
-    /// The table of each cell, with the floor first.
-    fn by_cell(&self) -> Vec<(&str, Layout)> {
-        let mut figures = Vec::from_iter(self.shown());
+    /// The table of each cell with the floor first, and the sentences below them.
+    fn parts(&self, has_all: bool) -> (Vec<(&str, Layout)>, Vec<String>) {
+        let (mut figures, folded): (Vec<_>, Vec<_>) =
+            self.figures.iter().partition(|it| has_all || it.is_news());
         figures.sort_by_cached_key(|it| (order(&it.cell), !it.is_of_floor(), &it.system, &it.quantity));
         let table = |figures: &[&Figure]| Layout {
             headings: HEADINGS.map(String::from).into(),
             rows: figures.iter().flat_map(|figure| figure.rows()).collect(),
             caption: self.label(),
         };
-        figures
-            .chunk_by(|a, b| a.cell == b.cell)
-            .map(|figures| (&figures[0].cell[..], table(figures)))
-            .collect()
+        let mut cells = Vec::from_iter(figures.chunk_by(|a, b| a.cell == b.cell));
+        cells.sort_by_key(|figures| figures.iter().map(|it| (it.change, !it.is_unexplained)).min());
+        let notes = (!cells.is_empty())
+            .then(|| self.caption())
+            .into_iter()
+            .chain(counted(&folded))
+            .chain(self.notes());
+        (cells.into_iter().map(|figures| (&figures[0].cell[..], table(figures))).collect(), notes.collect())
     }
 
     fn caption(&self) -> String {
@@ -245,7 +250,7 @@ impl Comparison {
             ""
         };
         format!(
-            "Before and after are medians of the rounds. Below a change stands its interval of 95 %.{relative} Further figures have a row only if they differ; --json has all."
+            "Before and after are medians of the rounds. Below a change stands its interval of 95 %.{relative}"
         )
     }
 
@@ -316,7 +321,31 @@ impl Comparison {
     }
 }
 
+/// The figures that have no row, by their results.
+fn counted(folded: &[&Figure]) -> Option<String> {
+    let mut counts = BTreeMap::<_, usize>::new();
+    folded.iter().for_each(|it| *counts.entry(it.result(it.deciding())).or_default() += 1);
+    let counts = Vec::from_iter(counts.iter().map(|(result, count)| format!("{count} \"{result}\"")));
+    (!counts.is_empty()).then(|| format!("Further figures, which --all shows: {}.", counts.join(", ")))
+}
+
 impl Figure {
+    /// Whether a change says something about the system. That of a count which follows the speed of the host machine does not.
+    fn judges(&self) -> bool {
+        self.quantity.is_tested() || self.change != Change::None || self.is_unexplained
+    }
+
+    fn result(&self, shift: &Shift) -> &'static str {
+        if !self.judges() && shift.finding.change() != Change::None { DIFFERS } else { shift.finding.name() }
+    }
+
+    /// Whether it has a row without `--all`. No other figure would show a change under overload.
+    fn is_news(&self) -> bool {
+        let has_moved =
+            [&self.absolute, self.deciding()].iter().any(|it| it.finding.change() != Change::None);
+        self.is_unexplained || has_moved && (self.judges() || self.quantity.is_single())
+    }
+
     fn name(&self) -> String {
         format!("{} of {} in {}", self.quantity.name(), self.system, self.cell)
     }
@@ -372,13 +401,9 @@ fn entries(shift: &Shift, figure: &Figure) -> [Entry; 2] {
     // Adding 0 removes the sign of a negative zero.
     let exact = format!("{:+.1} %", (1e3 * shift.value.exp_m1()).round() / 10.0 + 0.0);
     let value = if is_count && shift.value.is_finite() { exact } else { change(shift.value) };
-    // A count that follows the speed of the host machine is no judgement of the system.
-    let judges = figure.quantity.is_tested() || figure.change != Change::None || figure.is_unexplained;
-    let is_only_different = !judges && shift.finding.change() != Change::None;
-    let result = if is_only_different { DIFFERS } else { shift.finding.name() };
     [
         Entry { detail: interval.unwrap_or_default(), ..number(value) },
-        Entry { detail: needed.unwrap_or_default(), ..word(result) },
+        Entry { detail: needed.unwrap_or_default(), ..word(figure.result(shift)) },
     ]
 }
 

@@ -23,9 +23,11 @@ visibility and all other figures that --slo can bound are compared too.
 Exit code: 0 when every common row was tested and none is shown to be worse; 1
 when one is worse relative to the floor, in its failures, or in a count under
 closed:1; 2 when the command line is wrong; 3 when a row or a figure could not
-be tested, or when one is worse and no floor shows why.  Examples:   qlab
-compare old/cells.csv new/cells.csv   qlab compare --plan nightly v1.0 HEAD
---markdown";
+be tested, or when one is worse and no floor shows why.
+
+Examples:
+  qlab compare old/cells.csv new/cells.csv
+  qlab compare --plan nightly v1.0 HEAD --markdown";
 
 /// Flags of `compare`.
 #[derive(Args, Clone, Debug)]
@@ -43,6 +45,9 @@ pub struct CompareArgs {
     /// The largest change of a time or a rate that means nothing [default: 11%].
     #[arg(long, value_name = "SHARE", value_parser = qlab_input::share)]
     threshold: Option<f64>,
+    /// Show every figure, also those that have not changed and those of which the runs cannot tell.
+    #[arg(long)]
+    all: bool,
     /// Print one JSON object instead of the table.
     #[arg(long)]
     json: bool,
@@ -95,9 +100,9 @@ pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
             (json!(before.dir.to_string_lossy()), json!(after.dir.to_string_lossy()));
         format!("{all}\n")
     } else if args.markdown {
-        internal::markdown(&comparison)
+        internal::markdown(&comparison, args.all)
     } else {
-        internal::text(&comparison, console::width())
+        internal::text(&comparison, console::width(), args.all)
     })?;
     Ok(ExitCode::from(match internal::conclusion(&comparison) {
         Conclusion::NotWorse => 0,

@@ -64,7 +64,7 @@ fn untested(side: Side<'_>, runs: [&Measured<'_>; 2], figures: &[Figure]) -> Opt
     }
     let mut own = figures.iter().filter(|it| it.cell == side.cell && it.system == side.system);
     let lacks_faults = |cell: &Cell| cell.fault_schedule.is_some() && cell.faults.is_empty();
-    if own.clone().all(|it| it.quantity.is_of_search() && !it.quantity.is_capacity()) {
+    if own.clone().all(|it| it.quantity.nature() > Nature::Cost) {
         Some(without_figures(side, runs))
     } else if runs.iter().any(|run| run.rounds_of(side).any(lacks_faults)) {
         Some(Omission::NoFileOfFaults)

@@ -50,7 +50,7 @@ impl Figure {
         self.has_floor = of_host.is_some();
         match quantity.nature() {
             Nature::Failure => {
-                // Most rounds fail far more than any did before, but not all.
+                // Most rounds fail far more than any did before, but not all, or chance could do that in so many figures.
                 let ([before, after], factor) = (shift.spreads, (most + LN_2).exp());
                 self.change = beyond_host;
                 self.is_unexplained = beyond_host == Change::None

@@ -74,8 +74,11 @@ impl Shift {
     pub(super) fn of(values: &Samples, quantity: &Quantity) -> Option<Self> {
         let [before, after] = values.each_ref().map(|values| Spread::of(values.iter().flatten().copied()));
         let spreads @ [before, after] = [before?, after?];
-        // 0 has no logarithm. It is tested as a value well within the figure's precision.
-        let positive = |value: f64| [value, quantity.slack() / 2.0].into_iter().find(|it| *it > 0.0);
+        // 0 has no logarithm. It is tested as a value well within the figure's precision, or as half of the least value that occurred.
+        let least = values.iter().flatten().flatten().copied().filter(|it| *it > 0.0).reduce(f64::min);
+        let least = least.filter(|_| quantity.nature() == Nature::Failure).unwrap_or(0.0);
+        let positive =
+            |value: f64| [value, quantity.slack() / 2.0, least / 2.0].into_iter().find(|it| *it > 0.0);
         let logarithm = |value: &Option<f64>| value.and_then(positive).map(f64::ln);
         let samples = values.each_ref().map(|values| Vec::from_iter(values.iter().map(logarithm)));
         let [known_before, known_after] = known(&samples);
@@ -145,13 +148,17 @@ impl Shift {
         };
     }
 
-    /// Decides by the values alone. All rounds must agree, unless one `is_enough`.
+    /// Decides by the values, and by the test if it took part in one. All rounds must agree, unless one `is_enough`.
     pub(super) fn decide_by_ranges(&mut self, quantity: &Quantity, threshold: f64, is_enough: bool) {
         let threshold = if quantity.nature() == Nature::Cost { COUNT_TOLERANCE.ln_1p() } else { threshold };
         let (has_rounds, exceeds) = (is_enough || self.has_rounds(), self.exceeds(quantity, threshold));
         self.finding = if self.is_tight(quantity, threshold) || is_enough && !exceeds {
             Finding::NoChange
-        } else if has_rounds && !self.spreads[0].overlaps(&self.spreads[1]) && exceeds {
+        } else if has_rounds
+            && !self.spreads[0].overlaps(&self.spreads[1])
+            && exceeds
+            && self.p.is_none_or(|p| p <= P_MAX)
+        {
             self.direction(quantity)
         } else if has_rounds {
             Finding::Overlapping

@@ -1,3 +1,4 @@
+mod alarms;
 mod guards;
 
 use super::{shift::Finding, *};
@@ -43,7 +44,7 @@ fn a_change_that_the_floor_shares_is_shown_and_is_not_that_of_the_system() {
         "{:?}",
         comparison.controls
     );
-    let text = text(&comparison, None);
+    let text = text(&comparison, None, false);
     assert!(
         text.contains("The floor moved as well") && text.contains("throughput of raft in saturated (-50 %)"),
         "{text}"
@@ -62,9 +63,9 @@ fn a_slower_system_is_worse_and_the_same_one_has_no_change() {
         "{first}"
     );
     assert!(
-        markdown(&slower).contains("| raft | throughput | 500 | 300 | -40 %<br>"),
+        markdown(&slower, false).contains("| raft | throughput | 500 | 300 | -40 %<br>"),
         "{}",
-        markdown(&slower)
+        markdown(&slower, false)
     );
     assert_eq!(compare(&run(5, 0.3, 1.0), &run(5, 0.5, 1.0)).unwrap().count(Change::Better), 1);
     assert!(compare(&run(5, 0.5, 1.0), &run(5, 0.5, 1.0)).unwrap().answer().starts_with("No change"));
@@ -75,13 +76,29 @@ fn a_slower_system_is_worse_and_the_same_one_has_no_change() {
 }
 
 #[test]
+fn the_text_opens_with_what_changed_and_counts_the_rest() {
+    let mut runs = [run(5, 0.5, 1.0), run(5, 0.3, 1.0)];
+    runs.iter_mut().flat_map(|run| &mut run.cells).for_each(|it| it.cpu_us_per_op = Some(it.round.into()));
+    let comparison = compare(&runs[0], &runs[1]).unwrap();
+    let [brief, all] = [false, true].map(|has_all| text(&comparison, None, has_all));
+    assert!(
+        brief.starts_with("Changed: relative to their bases, 1 worse")
+            && brief.contains(": 1 \"cannot tell\", "),
+        "{brief}"
+    );
+    let rows =
+        |text: &str| text.lines().filter(|it| it.starts_with("raft ") || it.starts_with(FLOOR)).count();
+    assert_eq!([rows(&brief), rows(&all)], [1, comparison.figures.len()]);
+}
+
+#[test]
 fn without_a_floor_a_change_may_be_that_of_the_host_machine() {
     let comparison = compare(&alone([100.0, 101.0, 102.0, 103.0]), &alone([50.0, 51.0, 52.0, 53.0])).unwrap();
     assert_eq!(
         (findings(&comparison), conclusion(&comparison)),
         ((Finding::Worse, None), Conclusion::Unknown)
     );
-    assert!(text(&comparison, None).contains("may be that of the host machine"));
+    assert!(text(&comparison, None, false).contains("may be that of the host machine"));
 }
 
 #[test]

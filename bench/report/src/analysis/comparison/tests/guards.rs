@@ -160,7 +160,7 @@ fn the_one_overload_of_a_search_is_shown_and_decides_nothing() {
         run_of(steps.chain([Cell { fault_schedule: Some("overload".into()), faults, ..searched(1e3, 90) }]))
     });
     let comparison = compare(&before, &after).unwrap();
-    let text = markdown(&comparison);
+    let text = markdown(&comparison, false);
     assert!(
         text.contains("| overload | 1 | 0.250 | -75 % | differs |") && text.contains("| undrained | 0 | 1 |"),
         "{text}"
