@@ -45,6 +45,11 @@ impl MultiPaxos {
         let Role::Leader(leader) = &mut self.role else { return };
         if leader.has_lost_quorum(now, self.quorums.phase_2, self.config.election_timeout_max) {
             self.stop_proposing(now, effects);
+            // This replica may be too far behind with its messages to hear its successor. If two quorums of phase 1 need not meet, no
+            // canvass keeps it from deposing that one, and it falls behind again. So it waits longer. Safety depends on no such wait.
+            if 2 * self.quorums.phase_1 <= self.seat.members.len() {
+                self.election_timer.restart(now + self.config.election_timeout_max);
+            }
         } else {
             leader.tick(now, self.quorums.phase_2, &self.config);
         }

@@ -53,6 +53,12 @@ fn multi_paxos_transfers_leadership_to_an_acceptor_that_still_answers() {
     swarm::<MultiPaxos>(50_005_013..50_005_014);
 }
 
+/// In this world one promise elects a leader, and the messages of two elections take a whole timeout to read.
+#[test]
+fn an_overloaded_leader_of_multi_paxos_does_not_depose_each_successor() {
+    swarm::<MultiPaxos>(77_002_869..77_002_870);
+}
+
 /// In this world both acceptors have a gap, and have ignored a value for lack of room.
 #[test]
 fn multi_paxos_transfers_leadership_in_time_to_a_full_acceptor() {
