@@ -20,8 +20,6 @@ pub(crate) struct Peer {
     pub(crate) node: NodeId,
     /// The follower's log is known to be durable and to match the leader's up to this index.
     pub(crate) matched: Index,
-    /// Where the logs agreed by the answer to the last probe. It decides only what is sent, and counts for no commit.
-    probed: Index,
     /// The next entry to send.
     next: Index,
     /// The last entry that may be streamed. It is below the leader's last one only if sending is thrifty.
@@ -94,7 +92,6 @@ impl Peer {
         Self {
             node,
             matched: mutant!(Index::ZERO, ALL_LOGS_MATCH, next.previous()),
-            probed: Index::ZERO,
             next,
             offered: Index::ZERO,
             phase: Phase::Probe { is_sent: false },
@@ -243,9 +240,7 @@ impl Peer {
         }
     }
 
-    /// The logs can agree only up to `agreement`. If the follower's `hint` is that very entry of this log, they do (Raft §5.3), and a
-    /// probing leader streams at once. That saves a new leader a round trip. The follower checks every `Append` all the same.
-    pub(crate) fn on_conflict(&mut self, previous: Index, hint: Place, agreement: Place) {
+    pub(crate) fn on_conflict(&mut self, previous: Index, agreement: Index) {
         let stale = match self.phase {
             // After a lost entry, every entry sent after it conflicts as well. Going back for each conflict would send the window
             // repeatedly.
@@ -260,11 +255,8 @@ impl Peer {
             return;
         }
         self.window.retain(|_| false);
-        self.next = agreement.index.max(self.matched).next();
-        (self.phase, self.probed) = match self.phase {
-            Phase::Probe { .. } if hint == agreement => (Phase::Stream, hint.index),
-            _ => (Phase::Probe { is_sent: false }, Index::ZERO),
-        };
+        self.next = agreement.max(self.matched).next();
+        self.phase = Phase::Probe { is_sent: false };
         self.conflict_round = self.sent_round;
     }
 
@@ -283,7 +275,7 @@ impl Peer {
                 self.window.retain(|_| false);
             }
             Phase::Stream if stalled && self.window.first().is_some() && received.next() < self.next => {
-                self.next = received.max(self.matched).max(self.probed).next();
+                self.next = received.max(self.matched).next();
                 self.window.retain(|_| false);
             }
             // No entry was lost. Either the acknowledgement was, or the follower has restarted and no longer knows up to which

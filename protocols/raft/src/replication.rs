@@ -205,9 +205,9 @@ impl Raft {
     }
 
     pub(crate) fn on_conflict(&mut self, from: NodeId, previous: Index, hint: Place) {
-        let agreement = self.log.last_up_to_term(hint.index, hint.term);
+        let agreement = self.log.last_up_to_term(hint.index, hint.term).index;
         if let Some(peer) = self.peer_mut(from) {
-            peer.on_conflict(previous, hint, agreement);
+            peer.on_conflict(previous, agreement);
         }
     }
 
