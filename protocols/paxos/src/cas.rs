@@ -101,7 +101,7 @@ pub const fn successor(ballot: Ballot) -> Ballot {
 /// A CASPaxos replica: proposer and acceptor of every register.
 #[derive(Clone, Debug)]
 pub struct CasPaxos {
-    instances: Instances<State, Commands>,
+    pub(crate) instances: Instances<State, Commands>,
     config: Config,
     sessions: OwnSessions,
 }

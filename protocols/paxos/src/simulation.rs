@@ -217,6 +217,9 @@ impl Subject for CasPaxos {
     }
 
     fn check_memory(core: &Self, load: &Load) -> Verdict {
-        load.check_coordinator(core, 2)
+        // A state also holds the outcomes of each replica's last change.
+        let value_bytes =
+            load.value_bytes + core.instances.seat.members.len() * cas::state::APPLIED_BYTES_MAX;
+        Load { value_bytes, ..*load }.check_coordinator(core, 1)
     }
 }

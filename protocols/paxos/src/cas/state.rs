@@ -14,6 +14,8 @@ const REPLICAS_MAX: usize = 64;
 const APPLIED_BYTES: usize = 16;
 /// Bytes of an outcome.
 const OUTCOME_BYTES: usize = 9;
+#[cfg(feature = "simulation")]
+pub(crate) const APPLIED_BYTES_MAX: usize = APPLIED_BYTES + CHANGE_COMMANDS_MAX * OUTCOME_BYTES;
 
 /// What a register holds: the clients' value, and the last change of each replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
