@@ -41,6 +41,8 @@ struct State {
     is_silent: bool,
     /// When the backups replace the primary.
     view_ends_ns: Option<u64>,
+    /// The requests that a silent primary has received. It stays until one is repeated: a late warm-up also reaches the backups.
+    unrepeated: Option<HashSet<(SessionId, u64)>>,
     /// The replica that sends wrong answers.
     byzantine: Option<u16>,
     /// Number of requests that backups received.
@@ -71,7 +73,7 @@ impl Serve for Cluster {
 
     fn tick(&mut self, replicas: &mut Replicas) {
         let mut state = self.0.lock().unwrap();
-        if state.view_ends_ns.is_some_and(|at_ns| at_ns <= monotonic_ns()) {
+        if state.unrepeated.is_none() && state.view_ends_ns.is_some_and(|at_ns| at_ns <= monotonic_ns()) {
             state.change_view(replicas);
         }
         state.stopping.take().into_iter().for_each(|me| replicas.stop(me));
@@ -95,6 +97,9 @@ impl State {
                 self.requests += 1;
                 if me != self.primary {
                     self.relay(me, from, &request, replicas);
+                } else {
+                    self.unrepeated
+                        .take_if(|seen| batch.bursts().any(|it| !seen.insert((it.session, it.first.0))));
                 }
                 if !self.is_silent {
                     self.execute(&request, replicas);
@@ -224,7 +229,7 @@ fn requests_to_a_silent_primary_go_to_all_replicas_and_then_to_the_next_primary(
         &spec("open:2000"),
         |_| {},
         |moment, state| match moment {
-            Moment::MeasureStart => state.is_silent = true,
+            Moment::MeasureStart => (state.is_silent, state.unrepeated) = (true, Some(HashSet::new())),
             Moment::MeasureEnd => assert_eq!(state.primary, 2, "the silent primary was not replaced"),
             _ => {}
         },
