@@ -70,7 +70,7 @@ pub fn serve<P: Protocol>(
     takes: impl FnMut(&str) -> bool + Send + 'static,
 ) -> anyhow::Result<()> {
     let check_journal =
-        |application| Ok(earlier::check_journal::<P>(&config.data, config.seat(), options, application)?);
+        |application| earlier::check_journal::<P>(&config.data, config.seat(), options, application);
     let recover: Recover<'_> = Box::new(|application, records, last| {
         let (records, now) = (decode::<P>(records)?, config.oscillator.read(clock::now()));
         let replica = Replica::recover(config.seat(), options, application, now, records.into_iter(), last);

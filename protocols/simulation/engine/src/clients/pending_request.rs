@@ -91,7 +91,7 @@ impl PendingRequest {
             burst
                 .commands()
                 .filter(|(sequence, _)| *sequence >= first)
-                .for_each(|(_, it)| _ = builder.push_bytes(it));
+                .for_each(|(_, it)| builder.push_bytes(it));
         }
         self.request = Request::Read(builder.finish());
     }
