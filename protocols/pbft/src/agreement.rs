@@ -225,6 +225,7 @@ impl Pbft {
 
     /// **The commit rule**, *committed(m, v, n)* in the paper: an entry is committed once 2f + 1 replicas hold its certificate
     /// durably. At least f + 1 of them are correct, and every quorum that can begin a later view contains one of these.
+    /// Some of the 2f + 1 may instead report that they have executed it: point 8 of the safety argument.
     fn count_commits(&mut self, seq: Index) {
         let needed = self.quorum.certificate();
         mutant!("pbft: 2f commits are enough instead of 2f + 1", needed = needed - 1);

@@ -172,10 +172,11 @@ impl Slot {
         all.filter(move |(_, prepare)| prepare.digest == *digest && prepare.validity != Validity::Invalid)
     }
 
-    /// The digest for which so many replicas have sent commits.
+    /// The digest for which so many replicas have sent commits. A report that it is committed counts as its sender's commit.
     pub(crate) fn committed_by(&self, replicas: usize) -> Option<Digest> {
-        let count = |digest: &Digest| self.commits.values().filter(|other| *other == digest).count();
-        self.commits.values().find(|digest| count(digest) >= replicas).copied()
+        let reports = self.reported.iter().filter(|(node, _)| !self.commits.contains_key(node));
+        let votes = self.commits.iter().chain(reports).map(|(_, digest)| *digest);
+        votes.clone().find(|digest| votes.clone().filter(|other| other == digest).count() >= replicas)
     }
 
     /// Records that a peer reports a digest as committed. Returns how many peers report this digest.

@@ -175,6 +175,7 @@ impl Pbft {
             if seq <= self.slots.base() {
                 continue;
             }
+            self.burst.touched.insert(seq);
             let slot = self.slots.at(seq);
             if slot.add_committed_report(from, digest) >= weak && slot.committed.is_none() {
                 slot.committed = Some(digest);

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use qlab_driver::cluster::reliable;
-use qlab_kernel::{Index, Term};
+use qlab_kernel::{Index, NodeId, Term};
 use qlab_pbft::{Config, Message};
 
 use crate::world::{SECOND, World, config, lose};
@@ -59,4 +59,33 @@ fn a_vote_that_arrives_while_a_replica_is_behind_does_not_make_it_leave_its_view
     world.run_until(5 * SECOND, |world| world.core(3).executed() >= Index(8));
     world.pass(config().status_interval);
     assert_eq!(world.core(3).view(), Term(0), "{}", world.summary());
+}
+
+#[test]
+fn replicas_that_have_executed_an_entry_need_not_certify_it_again_for_the_others() {
+    let mut world = World::of_seven(config());
+    let is_ahead = |node: NodeId| node.0 >= 5;
+    lose(&mut world, move |_, to, message| match message {
+        Message::Commit { view, .. } => *view == Term(0) && !is_ahead(to),
+        Message::Prepare { view, .. } => *view > Term(0) && is_ahead(to),
+        _ => false,
+    });
+    world.write_to(0, 0);
+    world.settle();
+    assert_eq!([4, 5, 6].map(|place| world.commands(place)), [0, 1, 1]);
+    // Two reports are too few, and so are the three commits of view 1.
+    world.disconnected = [0, 2].map(NodeId).into_iter().collect();
+    world.run_until(5 * SECOND, |world| world.have_executed([1, 3, 4].into_iter(), 1));
+    assert_eq!(world.core(1).view(), Term(1));
+}
+
+#[test]
+fn a_report_and_a_commit_of_one_replica_count_once() {
+    let mut world = World::new(config());
+    lose(&mut world, |from, _, message| matches!(message, Message::Commit { .. }) && from.0 != 3);
+    world.write_to(0, 0);
+    world.settle();
+    let digests = vec![world.core(1).accepted_at(Index(1)).unwrap()];
+    world.receive(1, 3, Message::Executed { first: Index(1), digests });
+    assert_eq!(world.core(1).executed(), Index(0));
 }
