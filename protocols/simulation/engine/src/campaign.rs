@@ -151,11 +151,17 @@ pub fn attempt<S: Subject>(schedule: &Schedule, setup: &Setup<S>) -> Outcome {
     })
 }
 
+/// Events after which no smaller world is tried. Hundreds of worlds that never end would take hours.
+const SHRINKING_EVENTS_MAX: u64 = 30_000_000;
+
 /// Reduces a failing world to the smallest one found that breaks the same law. `None` if the world does not fail.
 pub fn cut_down(schedule: &Schedule, world: &dyn Fn(&Schedule) -> Outcome) -> Option<(Schedule, Outcome)> {
     let law = world(schedule).violation?.law;
+    let mut events = 0;
     let smallest = shrink(schedule, |candidate| {
-        world(candidate).violation.is_some_and(|violation| violation.law == law)
+        let outcome = (events < SHRINKING_EVENTS_MAX).then(|| world(candidate));
+        let violation = outcome.inspect(|it| events += it.events).and_then(|it| it.violation);
+        violation.is_some_and(|violation| violation.law == law)
     });
     let outcome = world(&smallest);
     Some((smallest, outcome))
