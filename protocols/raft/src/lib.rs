@@ -174,6 +174,8 @@ pub struct Raft {
     pending_replies: PendingReplies,
     /// This follower's log is known to match its leader's up to this index.
     received: Index,
+    /// As a leader, it streams entries only after an acknowledged probe. Scenarios name each of these messages.
+    probes_stepwise: bool,
 
     images: Images,
 }

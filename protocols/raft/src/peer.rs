@@ -20,6 +20,8 @@ pub(crate) struct Peer {
     pub(crate) node: NodeId,
     /// The follower's log is known to be durable and to match the leader's up to this index.
     pub(crate) matched: Index,
+    /// Where the logs agreed by the answer to the last probe. It decides only what is sent, and counts for no commit.
+    probed: Index,
     /// The next entry to send.
     next: Index,
     /// The last entry that may be streamed. It is below the leader's last one only if sending is thrifty.
@@ -92,6 +94,7 @@ impl Peer {
         Self {
             node,
             matched: mutant!(Index::ZERO, ALL_LOGS_MATCH, next.previous()),
+            probed: Index::ZERO,
             next,
             offered: Index::ZERO,
             phase: Phase::Probe { is_sent: false },
@@ -240,7 +243,9 @@ impl Peer {
         }
     }
 
-    pub(crate) fn on_conflict(&mut self, previous: Index, agreement: Index) {
+    /// The logs can agree only up to `agreement`. If the follower has named that very entry, they do (Raft §5.3), and a
+    /// probing leader streams at once. That saves a new leader a round trip. The follower checks every `Append` all the same.
+    pub(crate) fn on_conflict(&mut self, previous: Index, agreement: Index, is_exact: bool) {
         let stale = match self.phase {
             // After a lost entry, every entry sent after it conflicts as well. Going back for each conflict would send the window
             // repeatedly.
@@ -256,7 +261,10 @@ impl Peer {
         }
         self.window.retain(|_| false);
         self.next = agreement.max(self.matched).next();
-        self.phase = Phase::Probe { is_sent: false };
+        (self.phase, self.probed) = match self.phase {
+            Phase::Probe { .. } if is_exact => (Phase::Stream, agreement),
+            _ => (Phase::Probe { is_sent: false }, Index::ZERO),
+        };
         self.conflict_round = self.sent_round;
     }
 
@@ -275,7 +283,7 @@ impl Peer {
                 self.window.retain(|_| false);
             }
             Phase::Stream if stalled && self.window.first().is_some() && received.next() < self.next => {
-                self.next = received.max(self.matched).next();
+                self.next = received.max(self.matched).max(self.probed).next();
                 self.window.retain(|_| false);
             }
             // No entry was lost. Either the acknowledgement was, or the follower has restarted and no longer knows up to which

@@ -54,6 +54,7 @@ pub(crate) fn recover(
         ),
         ignored_term: Term::ZERO,
         blocks_candidate: false,
+        probes_stepwise: false,
         pending_replies: PendingReplies::default(),
         received: Index::ZERO,
         images,

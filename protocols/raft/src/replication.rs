@@ -205,9 +205,10 @@ impl Raft {
     }
 
     pub(crate) fn on_conflict(&mut self, from: NodeId, previous: Index, hint: Place) {
-        let agreement = self.log.last_up_to_term(hint.index, hint.term).index;
+        let agreement = self.log.last_up_to_term(hint.index, hint.term);
+        let is_exact = hint == agreement && !self.probes_stepwise;
         if let Some(peer) = self.peer_mut(from) {
-            peer.on_conflict(previous, agreement);
+            peer.on_conflict(previous, agreement.index, is_exact);
         }
     }
 

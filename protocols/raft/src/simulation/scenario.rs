@@ -58,6 +58,10 @@ impl ScenarioProtocol for Raft {
         Ok([vote].into_iter().chain(entries).collect())
     }
 
+    fn start_scripted(&mut self) {
+        self.probes_stepwise = true;
+    }
+
     fn state(&self) -> ReplicaState {
         ReplicaState { role: self.role(), term: self.term(), commit: self.commit_index(), log: log(self) }
     }

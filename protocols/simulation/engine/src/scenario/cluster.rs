@@ -125,7 +125,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
         let replica = &mut self.replicas[process];
         replica.starts += 1;
         let seat = Seat { me: node, members, seed: replica.starts };
-        let mut output = Output::default();
+        let mut output = Output::<S>::default();
         let disk = replica.disk.clone();
         let application = Application::new(MachineKind::Kv, HASH_KEY, SESSIONS_MAX);
         match Running::start(
@@ -136,7 +136,8 @@ impl<S: ScenarioProtocol> Cluster<S> {
             replica.clock,
             &mut output,
         ) {
-            Ok(running) => {
+            Ok(mut running) => {
+                running.core_mut().start_scripted();
                 let last = running.durable();
                 replica.running = Some(running);
                 for (lsn, record) in &records {

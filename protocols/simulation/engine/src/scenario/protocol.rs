@@ -21,6 +21,10 @@ pub trait ScenarioProtocol: Subject {
     /// be no such log.
     fn records(given: &GivenLog) -> Result<Vec<Self::Record>, String>;
 
+    /// Turns off what saves messages that the scenarios of a release may name.
+    #[doc(hidden)]
+    fn start_scripted(&mut self) {}
+
     /// The state of a replica.
     fn state(&self) -> ReplicaState;
 
