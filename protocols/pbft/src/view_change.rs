@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use qlab_kernel::knob::Knob;
-use qlab_kernel::{Effects, Event, Index, NodeId, Term, Time, mutant};
+use qlab_kernel::{Effects, Event, Index, NodeId, NodeSet, Term, Time, mutant};
 use qlab_keys::{Digest, SIGNATURE_BYTES, Signature};
 
 use crate::Pbft;
@@ -25,6 +25,8 @@ pub(crate) struct Views {
     pub(crate) votes: BTreeMap<NodeId, Arc<ViewChange>>,
     /// When the vote of each peer arrived.
     arrivals: BTreeMap<NodeId, Time>,
+    /// The peers whose statuses say that they have entered the view that this replica last voted for, or a later one.
+    pub(crate) entered: NodeSet,
     /// The last new-view message that this replica accepted, and the votes that it names.
     pub(crate) begun: Option<(Arc<NewView>, Vec<Arc<ViewChange>>)>,
     /// New-view messages that wait for missing votes: the last one of each sender. If all senders shared one place, a Byzantine
@@ -119,6 +121,7 @@ impl Pbft {
         self.views.forget_pending_below(view);
         self.views.collected = Collected::default();
         self.views.beyond_budget.clear();
+        self.views.entered = NodeSet::EMPTY;
         let vote = Arc::new(self.vote_for(view));
         self.view_lsn = effects.persist(Record::Voted(Arc::clone(&vote)));
         self.views.votes.insert(self.seat.me, vote);
@@ -240,8 +243,10 @@ impl Pbft {
         }
         // Votes for later views count, too: those replicas have left the same view and will not return for this one. If the timer
         // needed 2f + 1 votes for exactly this view, the remaining replicas could wait forever.
-        let left = self.views.votes.values().filter(|vote| vote.view >= self.view).count();
-        if !self.active && left >= self.quorum.certificate() {
+        let votes = self.views.votes.values().filter(|vote| vote.view >= self.view);
+        let voters: NodeSet = votes.map(|vote| vote.voter).collect();
+        let left = voters.union(self.views.entered).len();
+        if !self.active && voters.len() >= self.quorum.weak() && left >= self.quorum.certificate() {
             self.view_timer.expect_view(now, self.config.view_timeout);
         }
         if !self.active && self.views.count(self.view) >= self.quorum.certificate() {

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use qlab_driver::cluster::reliable;
-use qlab_kernel::{Index, Term};
+use qlab_kernel::{Index, NodeId, Term};
 use qlab_pbft::{Config, Message, Record};
 
 use crate::world::{SECOND, World, config, lose};
@@ -107,4 +107,22 @@ fn a_restarted_replica_waits_for_the_entries_of_its_plan() {
     lose(&mut world, |from, to, _| from.0 == 2 || to.0 == 2);
     world.members[0].restart();
     world.run_until(60 * SECOND, |world| world.have_executed([0, 1, 3].into_iter(), 1));
+}
+
+#[test]
+fn a_view_that_only_a_restarted_replica_has_entered_ends_without_a_request() {
+    let mut world = World::new(Config { checkpoint_entries: 1, ..config() });
+    lose(&mut world, |from, to, message| match message {
+        Message::Commit { .. } | Message::NewView(_) | Message::Executed { .. } => to.0 != 3,
+        Message::ViewChange(_) => from.0 % 2 == 1 && to.0 % 2 == 0,
+        Message::Status { .. } => true,
+        _ => false,
+    });
+    write(&mut world, 0, 1);
+    world.run_until(SECOND, |world| world.core(3).view() == Term(1) && world.core(3).is_active());
+    world.disconnected.insert(NodeId(1));
+    world.members[3].restart();
+    world.network = reliable();
+    assert_eq!([0, 2, 3].map(|place| world.core(place).executed().0), [0, 0, 1]);
+    world.run_until(10 * SECOND, |world| world.have_executed([0, 2].into_iter(), 1));
 }
