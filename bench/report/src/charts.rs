@@ -46,25 +46,23 @@ pub(crate) mod totals;
 
 use std::collections::BTreeSet;
 
-use plotters::{drawing::DrawingAreaErrorKind, style::RGBColor};
-
-pub(crate) use self::sheet::is_chart;
+pub(crate) use self::sheet::{Colour, is_chart};
 
 /// The colours of all charts.
-pub(crate) const COLOURS: [RGBColor; 13] = [
-    RGBColor(31, 119, 180),
-    RGBColor(214, 95, 14),
-    RGBColor(44, 140, 60),
-    RGBColor(140, 80, 180),
-    RGBColor(120, 100, 80),
-    RGBColor(200, 30, 90),
-    RGBColor(20, 150, 160),
-    RGBColor(150, 140, 20),
-    RGBColor(90, 90, 100),
-    RGBColor(230, 120, 200),
-    RGBColor(20, 40, 140),
-    RGBColor(240, 175, 0),
-    RGBColor(120, 20, 20),
+pub(crate) const COLOURS: [Colour; 13] = [
+    Colour(31, 119, 180),
+    Colour(214, 95, 14),
+    Colour(44, 140, 60),
+    Colour(140, 80, 180),
+    Colour(120, 100, 80),
+    Colour(200, 30, 90),
+    Colour(20, 150, 160),
+    Colour(150, 140, 20),
+    Colour(90, 90, 100),
+    Colour(230, 120, 200),
+    Colour(20, 40, 140),
+    Colour(240, 175, 0),
+    Colour(120, 20, 20),
 ];
 
 /// The systems that have a colour of their own, in the order of [`COLOURS`].
@@ -85,7 +83,7 @@ const COLOURED: [&str; 12] = [
 
 /// The colours of lines that show these systems. A system's first line has the same colour in every chart. Further lines, and those
 /// of other systems, get the colours that are left.
-pub(crate) fn colours<'a>(systems: impl Iterator<Item = &'a str>) -> Vec<RGBColor> {
+pub(crate) fn colours<'a>(systems: impl Iterator<Item = &'a str>) -> Vec<Colour> {
     let mut taken = BTreeSet::new();
     let own = |system| COLOURED.iter().position(|name| *name == system).filter(|place| taken.insert(*place));
     let own: Vec<Option<usize>> = systems.map(own).collect();
@@ -95,12 +93,10 @@ pub(crate) fn colours<'a>(systems: impl Iterator<Item = &'a str>) -> Vec<RGBColo
         .collect()
 }
 
-pub(crate) type Failure = DrawingAreaErrorKind<std::io::Error>;
-
 /// Why a chart could not be drawn.
 #[derive(Debug, thiserror::Error)]
 #[error("the chart cannot be drawn: {0}")]
-pub struct ChartError(pub(crate) String);
+pub struct ChartError(String);
 
 #[cfg(test)]
 mod tests {

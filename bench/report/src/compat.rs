@@ -5,28 +5,28 @@ use crate::format::{
     metrics,
     place::{Place, Step},
 };
-use crate::tables::{figures, layout::Layout, metric_table::MetricTable};
+use crate::tables::{
+    builder::{Extent, Table},
+    figures,
+    layout::Layout,
+};
 
 impl Layout {
     /// The freshness of reads in a run's cells, for systems whose reads may be stale.
     pub fn freshness(cells: &[Cell]) -> Self {
-        figures::freshness(cells).layout
+        figures::freshness(cells, Extent::Whole).layout
     }
 
-    /// The most important columns, without ranges and details. A column in which all rows are equal is left out.
+    /// The most important columns, without ranges and details. A column in which all rows are equal is left out. The caption stays.
     #[must_use]
     pub fn brief(&self) -> Self {
         // A layout has only its headings. A column with an unknown one is not important.
-        let metric =
-            |heading: &String| *metrics::all().find(|it| it.heading == heading).unwrap_or(&metrics::SEED);
-        // Nor has it more of its caption than the text. The program itself does not call this.
-        let brief_caption = self.caption.replace("median and min–max", "median");
-        MetricTable {
-            brief_caption,
-            metrics: self.headings.iter().map(metric).collect(),
-            layout: self.clone(),
-        }
-        .brief(None)
+        let known = (0..)
+            .zip(&self.headings)
+            .filter_map(|(at, own)| Some((at, *metrics::all().find(|it| it.heading == own)?)));
+        let table =
+            known.fold(Table::of(&self.rows), |table, (at, it)| table.column(it, |row| row[at].clone()));
+        table.brief().layout(self.caption.clone())
     }
 }
 

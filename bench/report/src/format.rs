@@ -13,6 +13,7 @@ pub mod faults;
 pub mod files;
 pub mod gossip;
 pub mod hlog;
+pub(crate) mod latencies;
 pub mod limits;
 pub(crate) mod lines;
 pub mod manifest;

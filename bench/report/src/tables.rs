@@ -12,7 +12,6 @@ pub(crate) mod joined;
 pub(crate) mod latex;
 pub mod layout;
 pub mod markdown;
-pub(crate) mod metric_table;
 pub(crate) mod notes;
 pub mod ratio_table;
 pub(crate) mod regions;

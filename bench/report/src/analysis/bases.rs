@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Cell;
-use crate::analysis::{objective::Objective, rows::rows};
+use crate::analysis::{objective::Objective, rows::order};
 
 /// The cell with which others are compared if it exists.
 pub(crate) const DEFAULT: &str = "default";
@@ -23,10 +23,9 @@ pub(crate) fn common_rate(cells: &[Cell]) -> Option<&str> {
 
 /// The cell `default`, or the first one in which an option varies; without its load.
 pub(crate) fn base_setting(cells: &[Cell]) -> Option<String> {
-    let firsts: Vec<&Cell> = rows(cells).iter().map(|row| row.first).collect();
-    let default = firsts.iter().find(|cell| setting(cell) == DEFAULT);
-    let has_option = |cell: &&&Cell| cell.place().systems_with_options().next().is_some();
-    default.or_else(|| firsts.iter().find(has_option)).map(|cell| setting(cell))
+    let with_options = cells.iter().filter(|cell| cell.place().systems_with_options().next().is_some());
+    let default = cells.iter().find(|cell| setting(cell) == DEFAULT);
+    default.or_else(|| with_options.min_by_key(|cell| order(&cell.cell))).map(setting)
 }
 
 /// The same system in the cell `base`, under the same load if possible, otherwise under another of its kind. `None` if that cell has

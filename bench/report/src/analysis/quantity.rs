@@ -8,10 +8,11 @@ mod source;
 
 pub(crate) use self::definition::{Join, Nature, Section};
 pub(crate) use self::list::divided;
-pub(crate) use self::source::{Part, Times};
+pub(crate) use self::source::Part;
 pub use self::{definition::Better, round::Round};
 use self::{definition::Definition, list::LIST, source::Source};
 use crate::format::{
+    latencies::Times,
     metrics::{CAPACITY, Metric, Unit},
     numbers::{Z_95, nanoseconds, wilson},
 };

@@ -6,22 +6,27 @@
 use std::collections::BTreeMap;
 
 pub use super::floors::{FLOOR, floor_of};
-use crate::format::metrics;
 use crate::{
     Cell,
     spread::Spread,
     statistics::{Estimate, sign_flip},
 };
+use crate::{analysis::doubt::Doubt, format::metrics};
 
 /// The row of another system with which a row is compared: in the same cell, or in the one that lacks the row's own options. Options of
 /// the same name must agree.
-pub(crate) fn counterpart<'a>(cells: &'a [Cell], own: &Cell, system: &str) -> Option<&'a Cell> {
+pub(crate) fn counterpart<'a>(
+    cells: impl Iterator<Item = &'a Cell> + Clone,
+    own: &Cell,
+    system: &str,
+) -> Option<&'a Cell> {
     let values = |cell: &Cell| -> Vec<(String, String)> {
         let name = |key: &str| key.split_once('.').map_or(key, |(_, option)| option).to_owned();
         cell.place().varied.iter().map(|(key, value)| (name(key), value.clone())).collect()
     };
-    let (place, rows) = (own.place(), cells.iter().filter(|row| row.system == system));
+    let rows = cells.filter(|row| row.system == system);
     rows.clone().find(|row| row.cell == own.cell).or_else(|| {
+        let place = own.place();
         let own_values = place.systems_with_options().next().map(|_| values(own))?;
         rows.filter(|row| {
             row.load == own.load && (&row.place().cell, &row.place().steps) == (&place.cell, &place.steps)
@@ -109,27 +114,30 @@ pub struct Ratio {
 
 /// `side` ÷ `base`.
 pub fn paired(cells: &[Cell], side: Side<'_>, base: Side<'_>, metric: Metric) -> Ratio {
-    let (above, below) = (by_round(cells, side), by_round(cells, base));
-    let pairs = above.iter().filter_map(|(round, a)| Some((*a, *below.get(round)?)));
-    let measured: Vec<(f64, bool)> = pairs
-        .filter_map(|(a, b)| {
-            let ratio = metric.of(a)? / metric.of(b).filter(|base| *base > 0.0)?;
-            Some((ratio, a.is_usable() && b.is_usable()))
-        })
-        .collect();
-    Ratio {
-        spread: Spread::of(measured.iter().map(|(ratio, _)| *ratio)),
-        // Without answers in a round, the ratio is 0, which has no logarithm.
-        change: sign_flip(&measured.iter().map(|(ratio, _)| ratio.ln()).collect::<Vec<f64>>())
-            .filter(|change| change.value.is_finite()),
-        pairs: measured.len(),
-        usable: !measured.is_empty() && measured.iter().all(|(_, usable)| *usable),
-    }
+    let of = |side: Side<'_>| {
+        Vec::from_iter(cells.iter().filter(|it| it.cell == side.cell && it.system == side.system))
+    };
+    Ratio::of(&of(side), &of(base), metric)
 }
 
-fn by_round<'a>(cells: &'a [Cell], side: Side<'_>) -> BTreeMap<u32, &'a Cell> {
-    let rows = cells.iter().filter(|row| row.cell == side.cell && row.system == side.system);
-    rows.map(|row| (row.round, row)).collect()
+impl Ratio {
+    pub(crate) fn of(side: &[&Cell], base: &[&Cell], metric: Metric) -> Self {
+        Self::with_doubt(side, base, metric).0
+    }
+
+    /// The ratio of the rounds of two rows, and the doubt about the rounds that it uses.
+    pub(crate) fn with_doubt(side: &[&Cell], base: &[&Cell], metric: Metric) -> (Self, Doubt) {
+        let [above, below] =
+            [side, base].map(|all| BTreeMap::from_iter(all.iter().map(|it| (it.round, *it))));
+        let pairs = above.iter().filter_map(|(round, a)| Some([*a, *below.get(round)?]));
+        let ratio = |[a, b]: [&Cell; 2]| Some(metric.of(a)? / metric.of(b).filter(|base| *base > 0.0)?);
+        let (ratios, used): (Vec<f64>, Vec<_>) = pairs.filter_map(|it| Some((ratio(it)?, it))).unzip();
+        let (spread, doubt) = (Spread::of(ratios.iter().copied()), Doubt::of(used.as_flattened()));
+        // Without answers in a round, the ratio is 0, which has no logarithm.
+        let change =
+            sign_flip(&Vec::from_iter(ratios.iter().map(|it| it.ln()))).filter(|it| it.value.is_finite());
+        (Self { spread, change, pairs: used.len(), usable: !used.is_empty() && doubt == Doubt::None }, doubt)
+    }
 }
 
 #[cfg(test)]

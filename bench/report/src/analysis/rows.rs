@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::analysis::ratios::{FLOOR, Metric, Side, counterpart, floor_of, paired};
+use crate::analysis::doubt::Doubt;
+use crate::analysis::ratios::{FLOOR, Metric, Ratio, counterpart, floor_of, paired};
 pub use crate::spread::Spread;
 use crate::{Cell, Quantiles, Reason, Validity, Verdict};
 
@@ -86,9 +87,13 @@ impl Row<'_> {
         Spread::of(self.cells.iter().filter_map(|cell| value(cell)))
     }
 
+    pub(crate) fn doubt(&self) -> Doubt {
+        Doubt::of(&self.cells)
+    }
+
     /// Whether the row may be ranked: it is a valid measurement, a guarantee was kept, and there are enough rounds.
     fn may_be_ranked(&self) -> bool {
-        let trusted = self.validity == Validity::Valid && self.verdict.holds();
+        let trusted = self.doubt() == Doubt::None;
         trusted && self.repeats >= RANK_ROUNDS_MIN && !self.is_floor() && self.merit().is_some()
     }
 
@@ -104,14 +109,23 @@ impl Row<'_> {
 
 /// All rows of a run, by plan cell. Within a cell the floor comes first, then ranked systems by rank, then the others by name.
 pub fn rows(cells: &[Cell]) -> Vec<Row<'_>> {
+    rows_of(&Vec::from_iter(cells))
+}
+
+pub(crate) fn rows_of<'a>(cells: &[&'a Cell]) -> Vec<Row<'a>> {
     let mut groups: BTreeMap<(&str, &str), Vec<&Cell>> = BTreeMap::new();
     cells.iter().for_each(|cell| groups.entry((&cell.cell, &cell.system)).or_default().push(cell));
-    let mut rows: Vec<Row<'_>> = groups.values().map(|repeats| row(cells, repeats)).collect();
+    let floors = Vec::from_iter(cells.iter().copied().filter(|cell| cell.system == floor_of(&cell.system)));
+    let floor = |own: &Cell| {
+        let found = counterpart(floors.iter().copied(), own, floor_of(&own.system));
+        found.filter(|it| it.system != own.system).map_or(&[][..], |it| &groups[&(&*it.cell, &*it.system)])
+    };
+    let mut rows = Vec::from_iter(groups.values().map(|repeats| row(repeats, floor(repeats[0]))));
     for of_cell in rows.chunk_by_mut(|a, b| a.first.cell == b.first.cell) {
         let leagues: BTreeSet<_> = of_cell.iter().map(Row::league).collect();
         leagues.into_iter().for_each(|league| rank(of_cell, league));
     }
-    rows.sort_by_key(|row| {
+    rows.sort_by_cached_key(|row| {
         let (is_routed, ..) = row.league();
         let place = row.rank.map(|rank| (row.league(), rank.place));
         (order(&row.first.cell), is_routed, !row.is_floor(), place.is_none(), place, &row.first.system)
@@ -124,29 +138,21 @@ pub(crate) fn order(cell: &str) -> Vec<(Option<u64>, &str)> {
     cell.split(['/', '=', ':']).map(|part| (part.parse().ok(), part)).collect()
 }
 
-fn row<'a>(all: &[Cell], repeats: &[&'a Cell]) -> Row<'a> {
+fn row<'a>(repeats: &[&'a Cell], floor: &[&Cell]) -> Row<'a> {
     let first = repeats[0];
     let spread =
         |value: &dyn Fn(&Cell) -> Option<f64>| Spread::of(repeats.iter().filter_map(|cell| value(cell)));
-    // In a closed loop, latency follows from the throughput: it would show the same fact a second time.
-    let latency = |value: fn(&Quantiles) -> Option<u64>| {
-        spread(&|cell| value(&cell.response_ns).map(|ns| ns as f64)).filter(|_| !first.is_closed_loop())
-    };
-    let over_floor = |metric| {
-        let side = Side { cell: &first.cell, system: &first.system };
-        let floor = counterpart(all, first, floor_of(side.system))?;
-        let floor = Side { cell: &floor.cell, system: &floor.system };
-        paired(all, side, floor, metric).spread.filter(|_| side != floor).map(|ratio| ratio.median)
-    };
+    let of = |metric: Metric| spread(&|cell| metric.of(cell));
+    let over_floor = |metric| Ratio::of(repeats, floor, metric).spread.map(|ratio| ratio.median);
     Row {
         first,
         repeats: repeats.len(),
         throughput_per_s: spread(&|cell| cell.throughput_per_s),
-        throughput_over_floor: over_floor(Metric::Throughput).filter(|_| first.is_closed_loop()),
-        p50_ns: latency(|response| response.p50),
+        throughput_over_floor: over_floor(Metric::Throughput),
+        p50_ns: of(Metric::P50),
         p50_over_floor: over_floor(Metric::P50),
-        p99_ns: latency(|response| response.p99),
-        p999_ns: latency(|response| response.p999),
+        p99_ns: of(Metric::P99),
+        p999_ns: of(Metric::P999),
         cpu_us_per_op: spread(&|cell| cell.cpu_us_per_op),
         fsyncs_per_op: spread(&|cell| cell.fsyncs_per_op),
         messages_per_op: spread(&|cell| cell.messages_per_op),

@@ -19,12 +19,14 @@ impl Selection {
         crate::analysis::rows::rows(&crate::analysis::capacity::summarised(&self.run.cells)).len()
     }
 
-    /// The records of the run, under the names of the selection.
+    /// The records of its rows, under their names.
     pub(crate) fn records(&self) -> Result<Records, RunError> {
         let mut records = Records::read(&self.run)?;
-        for name in records.cell_names() {
-            self.renamed.get(name).into_iter().for_each(|shorter| name.clone_from(shorter));
-        }
+        let rows = BTreeSet::from_iter(self.run.cells.iter().map(|it| (&it.cell[..], &it.system[..])));
+        records.retain(|cell, system| {
+            self.renamed.get(cell).into_iter().for_each(|shorter| cell.clone_from(shorter));
+            rows.contains(&(cell, system))
+        });
         Ok(records)
     }
 }

@@ -2,10 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::analysis::{
-    objective::Objective,
-    view::{Line, View},
-};
+use crate::analysis::{objective::Objective, view::Line};
 use crate::format::{
     by_site::AtSite,
     metrics::{LEADER_SITE, SITES_MEAN, WORST_MEAN},
@@ -33,7 +30,7 @@ impl<'a> Sited<'a> {
             let cell = if has_one_cell { String::new() } else { format!(" in {}", place.cell) };
             Self { name: format!("{system}{varied}{cell}"), row }
         };
-        let fixed = View::of(cells, &[]).lines.into_iter().filter(|row| Objective::of(row.first).is_none());
+        let fixed = Line::fixed(cells).into_iter();
         let mut all = Vec::from_iter(fixed.map(sited).filter(|it| !it.sites().is_empty()));
         all.sort_by(|a, b| a.name.cmp(&b.name));
         all
@@ -90,7 +87,7 @@ pub(crate) fn by_system<'a, 'b>(all: &'b [Sited<'a>]) -> impl Iterator<Item = &'
 /// The row with the lowest mean, and the row with the lowest mean at its worst site; `None` if no row is a result.
 pub(crate) fn best<'a, 'b>(rows: &'b [Sited<'a>]) -> Option<[&'b Sited<'a>; 2]> {
     let lowest = |figure: fn(&Sited<'a>) -> Option<f64>| {
-        let results = rows.iter().filter(|it| it.row.verdict.holds() && it.row.validity != Validity::Invalid);
+        let results = rows.iter().filter(|it| it.row.doubt().is_result());
         Some(results.filter_map(|it| Some((figure(it)?, it))).min_by(|a, b| a.0.total_cmp(&b.0))?.1)
     };
     Some([lowest(Sited::mean_ns)?, lowest(Sited::worst_ns)?])

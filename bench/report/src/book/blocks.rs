@@ -30,8 +30,6 @@
 //! | `campaigns`, `campaign SYSTEM` | the newest campaign of each system; the faults and events in one |
 //! | `trials` | the trials of `qlab ab` |
 
-use std::collections::BTreeSet;
-
 use super::drawings::{self, Drawings, has_faults};
 use super::{
     CHARTS, Found, conditions, confirmation, drift, grid, headline::Headline, ladder, newest, newest_runs,
@@ -39,24 +37,19 @@ use super::{
 };
 use crate::analysis::{bases, capacity::verdicts_in_words, ratios::FLOOR};
 use crate::format::{
-    campaign::newest as newest_campaigns,
-    manifest::Summary,
-    metrics::{CELL, FAULT, SYSTEM, VALIDITY},
-    numbers::ABSENT,
-    origin::Origin,
-    run_dir::CELLS_FILE,
+    campaign::newest as newest_campaigns, latencies::Latencies, manifest::Summary, numbers::ABSENT,
+    origin::Origin, run_dir::CELLS_FILE,
 };
 use crate::tables::{
+    builder::{Extent, Table},
     campaign, capacity, fault_table, figures,
     layout::{Layout, word},
-    markdown,
-    metric_table::MetricTable,
-    ratio_table, regions, sites,
+    markdown, ratio_table, regions, sites,
     summary::{self, Overview},
 };
 use crate::{
     Cell, Machine, Run, Status, Study, Validity,
-    charts::{self, ChartError, sheet::Sheet, totals},
+    charts::{self, sheet::Sheet, totals},
 };
 
 const UNKNOWN: &str = "unknown block; choose summary, headline, chart, capacity, confirmation, overload, table, rows, throughput, errors, \
@@ -81,7 +74,7 @@ impl Document<'_> {
         match name.split_whitespace().collect::<Vec<_>>()[..] {
             ["runs"] => Ok(markdown::table(&list(&found.runs))),
             ["campaigns"] => {
-                let chart = self.add(drawings::CAMPAIGNS, totals::faults(&campaigns))?;
+                let chart = self.add(None, drawings::CAMPAIGNS, totals::faults(&campaigns))?;
                 Ok(chart + &markdown::table(&campaign::overview(&campaigns)))
             }
             ["campaign", system] => campaigns
@@ -97,7 +90,7 @@ impl Document<'_> {
             }
             ["trials"] => {
                 let kinds = trials::read(&found.dir)?;
-                Ok(self.add(drawings::TRIALS, trials::draw(&kinds))?
+                Ok(self.add(None, drawings::TRIALS, trials::draw(&kinds))?
                     + &markdown::table(&trials::layout(&kinds)))
             }
             ["faults"] => {
@@ -111,7 +104,7 @@ impl Document<'_> {
                 let run = |plan| newest(plan, &found.runs);
                 let headline = Headline {
                     rates: &run(rates)?.cells,
-                    records: &run(rates)?.latencies().map_err(|error| error.to_string())?,
+                    latencies: &Latencies::read(run(rates)?).map_err(|error| error.to_string())?,
                     faults: &run(faults)?.cells,
                     measured: &run(measured)?.cells,
                     predicted: &run(predicted)?.cells,
@@ -135,32 +128,28 @@ impl Document<'_> {
 
     /// A block about these cells of a run. `words` are its name without the plan.
     fn of_run(&mut self, words: &[&str], run: &Run, cells: &[Cell]) -> Result<String, String> {
-        let name = |kind| drawings::name(&run.manifest.plan, kind);
+        let plan = Some(&run.manifest.plan[..]);
         let origin = &Origin::of(cells);
-        let tolerates = self.found.tolerates;
-        let records = match words {
-            ["headline" | "summary"] => run.latencies().map_err(|error| error.to_string())?,
-            _ => Vec::new(),
-        };
-        let overview = || Overview::of(cells, &records, tolerates, samples::applies_to(run));
-        let brief = |all: MetricTable| with_doubts(all.brief(None), &all, cells);
+        let (sheet, tolerates) = (Sheet::PAGE.of(origin), self.found.tolerates);
+        let latencies = || Latencies::read(run).map_err(|error| error.to_string());
+        let overview = || Overview::of(cells, latencies()?, tolerates, samples::applies_to(run));
         let memory = || run.memory().map_err(|error| error.to_string());
+        let over_time =
+            || samples::slices(run, cells).map(|it| charts::recovery::whole(cells, &it).draw(sheet));
         let (chart, table) = match *words {
             ["answer", cell] => return summary::answer(cells, cell).map(|text| origin.labelled(text)),
-            ["chart"] => return Ok(self.link(&name("load")).trim_end().to_owned() + "\n"),
-            ["cost", cell] => return self.add(&name("cost"), charts::cost::draw(cell, cells)),
-            ["throughput"] => {
-                return self.add(&name("throughput"), totals::throughput(Sheet::PAGE.of(origin), cells));
-            }
-            ["errors"] => return self.add(&name("errors"), totals::clock_errors(cells)),
+            ["chart"] => return Ok(self.link(plan, "load").trim_end().to_owned() + "\n"),
+            ["cost", cell] => return self.add(plan, "cost", charts::cost::draw_on(sheet, cell, cells)),
+            ["throughput"] => return self.add(plan, "throughput", totals::throughput(sheet, cells)),
+            ["errors"] => return self.add(plan, "errors", totals::clock_errors(sheet, cells)),
             ["headline"] => {
                 return Ok(markdown::table(&overview()?.headline(&run.manifest).labelled(origin)));
             }
-            ["sweep"] => return self.add(&name("sweep"), charts::sweep::draw(cells)),
+            ["sweep"] => return self.add(plan, "sweep", charts::sweep::first(cells)),
             ["course"] => {
-                let course = charts::recovery::draw(cells, &samples::slices(run, cells)?);
-                let memory = charts::memory::chart(cells, &memory()?).draw(Sheet::PAGE.of(origin));
-                return Ok(self.add(&name("course"), course)? + &self.add(&name("memory"), memory)?);
+                let course = over_time()?;
+                let memory = charts::memory::chart(cells, &memory()?).draw(sheet);
+                return Ok(self.add(plan, "course", course)? + &self.add(plan, "memory", memory)?);
             }
             ["drift"] => (None, drift::layout(cells, &samples::slices(run, cells)?, &memory()?)),
             ["grid", parameter, figure] => (None, grid::layout(cells, parameter, figure)?),
@@ -177,11 +166,11 @@ impl Document<'_> {
             ["confirmation"] => (None, confirmation::layout(cells)?),
             ["overload"] => (None, capacity::overloads(cells)),
             ["ladder", cell] => (None, ladder::layout(&run.manifest, cells, cell)?),
-            ["table"] => (Some("spread"), brief(figures::all(cells))),
+            ["table"] => (Some("spread"), figures::all(cells, Extent::Book).layout),
             ["rows"] => (None, Layout::of(cells)),
             ["freshness"] => {
-                self.add(&name("staleness"), charts::staleness::draw(&run.cells))?;
-                (Some("staleness"), brief(figures::freshness(cells)))
+                self.add(plan, "staleness", charts::staleness::chart(&run.cells).draw(sheet))?;
+                (Some("staleness"), figures::freshness(cells, Extent::Book).layout)
             }
             ["ratios"] => (None, ratios(cells, FLOOR)?),
             ["ratios", base] => (None, ratios(cells, base)?),
@@ -194,14 +183,13 @@ impl Document<'_> {
             ["partitions"] => (None, partitions::layout(cells)?),
             ["regions"] => (Some("regions"), regions::table(cells)),
             ["faults"] => {
-                let all = fault_table::table(cells).ok_or("the run has no faults")?;
-                let slices = samples::slices(run, cells)?;
-                self.add(&name("recovery"), charts::recovery::draw(cells, &slices))?;
-                (Some("recovery"), with_doubts(faults(&all), &all, cells))
+                let all = fault_table::table(cells, Extent::Book).ok_or("the run has no faults")?;
+                self.add(plan, "recovery", over_time()?)?;
+                (Some("recovery"), all.layout)
             }
             _ => return Err(UNKNOWN.to_owned()),
         };
-        let chart = chart.map(|kind| self.link(&name(kind))).unwrap_or_default();
+        let chart = chart.map(|kind| self.link(plan, kind)).unwrap_or_default();
         let conditions = match words {
             // Its caption names the one rate that it shows.
             ["summary"] => String::new(),
@@ -213,26 +201,23 @@ impl Document<'_> {
     }
 
     /// Keeps a chart, and links to it.
-    fn add(&mut self, name: &str, drawn: Result<Option<String>, ChartError>) -> Result<String, String> {
-        if let Some(svg) = drawn.map_err(|error| error.to_string())?
-            && *self.drawings.0.entry(name.to_owned()).or_insert_with(|| svg.clone()) != svg
+    fn add(&mut self, plan: Option<&str>, kind: &str, drawn: Option<String>) -> Result<String, String> {
+        let name = drawings::name(plan, kind);
+        if let Some(svg) = drawn
+            && *self.drawings.0.entry(name.clone()).or_insert_with(|| svg.clone()) != svg
         {
             return Err(format!(
                 "another block has drawn {name} differently: a plan has one chart of each kind"
             ));
         }
-        Ok(self.link(name))
+        Ok(self.link(plan, kind))
     }
 
-    /// The chart in this file, as a paragraph; empty if there is no such chart.
-    fn link(&self, name: &str) -> String {
-        if !self.drawings.0.contains_key(name) {
-            return String::new();
-        }
-        let kind = name.trim_end_matches(".svg").rsplit('-').next();
-        let shown =
-            drawings::KINDS.iter().find(|(own, _)| Some(*own) == kind).map_or("chart", |(_, shown)| shown);
-        format!("![{shown}]({}{CHARTS}/{name})\n\n", self.results)
+    /// A chart as a paragraph; empty if there is no such chart.
+    fn link(&self, plan: Option<&str>, kind: &str) -> String {
+        let name = drawings::name(plan, kind);
+        let drawn = drawings::KINDS.iter().find(|it| it.0 == kind && self.drawings.0.contains_key(&name));
+        drawn.map(|(_, shown)| format!("![{shown}]({}{CHARTS}/{name})\n\n", self.results)).unwrap_or_default()
     }
 
     /// Where the figures of these cells come from, with a link to all rows. The page of the run counts the doubts.
@@ -275,40 +260,20 @@ fn select(cells: &[Cell], names: &str) -> Result<Vec<Cell>, String> {
     Ok(cells.iter().filter(|cell| names.split(',').any(|name| is_named(cell, name))).cloned().collect())
 }
 
-/// `brief`, which has the rows of `all`, with a column for their validity unless all are valid.
-fn with_doubts(mut brief: Layout, all: &MetricTable, cells: &[Cell]) -> Layout {
-    let worst = |[name, system]: [&str; 2]| {
-        let rounds = cells.iter().filter(|cell| cell.cell == name && cell.system == system);
-        rounds.map(|cell| cell.validity).max().unwrap_or_default()
-    };
-    let validities: Vec<Validity> = all.values([CELL, SYSTEM]).map(worst).collect();
-    if validities.iter().any(|validity| *validity != Validity::Valid) {
-        brief.headings.push(VALIDITY.heading.to_owned());
-        brief.rows.iter_mut().zip(validities).for_each(|(row, validity)| row.push(word(validity.name())));
-    }
-    brief
-}
-
-/// The brief table of faults. It has no names of cells if system and fault identify each row.
-fn faults(all: &MetricTable) -> Layout {
-    let names: BTreeSet<_> = all.values([SYSTEM, FAULT]).collect();
-    all.brief((names.len() == all.layout.rows.len()).then_some(CELL))
-}
-
 fn list(runs: &[Run]) -> Layout {
-    let rows = runs.iter().map(|run| {
-        let manifest = &run.manifest;
-        let status = match (&manifest.withdrawn, manifest.status) {
-            (Some(reason), _) => format!("withdrawn: {reason}"),
-            (None, Status::Complete) => "complete".to_owned(),
-            (None, Status::Interrupted) => "interrupted".to_owned(),
-        };
-        let machine = format!("`{}` {}", manifest.machine_key, manifest.machine.cpu_model);
-        let names = [manifest.plan.clone(), format!("`{}`", manifest.run), machine];
-        names.into_iter().chain([status, verdicts_in_words(&run.cells)]).map(word).collect()
-    });
-    let headings = ["plan", "run", "machine", "status", "verdicts and validity"].map(String::from).into();
-    Layout { headings, rows: rows.collect(), caption: String::new() }
+    Table::of(runs)
+        .titled("plan", |it| word(&it.manifest.plan))
+        .titled("run", |it| word(format!("`{}`", it.manifest.run)))
+        .titled("machine", |it| {
+            word(format!("`{}` {}", it.manifest.machine_key, it.manifest.machine.cpu_model))
+        })
+        .titled("status", |it| match (&it.manifest.withdrawn, it.manifest.status) {
+            (Some(reason), _) => word(format!("withdrawn: {reason}")),
+            (None, Status::Complete) => word("complete"),
+            (None, Status::Interrupted) => word("interrupted"),
+        })
+        .titled("verdicts and validity", |it| word(verdicts_in_words(&it.cells)))
+        .layout(String::new())
 }
 
 fn ratios(cells: &[Cell], base: &str) -> Result<Layout, String> {

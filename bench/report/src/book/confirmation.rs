@@ -3,9 +3,10 @@
 use crate::analysis::capacity::{Capacity, Search, capacities, is_confirmation};
 use crate::format::{
     metrics::{CELL, SYSTEM},
-    numbers::{ABSENT, range, ratio},
+    numbers::{ABSENT, ratio},
 };
 use crate::tables::{
+    builder::{self, Table},
     capacity::definition,
     layout::{Entry, Layout, number, word},
 };
@@ -18,23 +19,21 @@ pub(super) fn layout(cells: &[Cell]) -> Result<Layout, &'static str> {
     let first_short = found.iter().find_map(Capacity::passed).ok_or(MISSING)?;
     let first_long = cells.iter().find(|cell| is_confirmation(cell)).ok_or(MISSING)?;
     let heading = |cell: &Cell| format!("capacity/s for {} s", cell.measure_ms as f64 / 1e3);
-    let row = |long: &Capacity<'_>| {
-        let short = found.iter().find(|it| it.cell == long.cell && it.system == long.system)?;
+    let (confirmed, mut rows) = (capacities(cells), Vec::new());
+    for long in &confirmed {
+        let short = found.iter().find(|it| it.cell == long.cell && it.system == long.system);
         let is_confirmed = long.searches.iter().filter_map(|search| search.pass).all(is_confirmation);
-        is_confirmed.then(|| {
-            vec![word(&long.cell), word(long.system), short.entry(), long.entry(), kept(short, long)]
-        })
-    };
-    Ok(Layout {
-        headings: [CELL.heading, SYSTEM.heading, &heading(first_short), &heading(first_long), "kept"]
-            .map(String::from)
-            .into(),
-        rows: capacities(cells).iter().map(row).collect::<Option<_>>().ok_or(MISSING)?,
-        caption: format!(
-            "{}. kept: the second capacity relative to the first of the same round; the median, and the range",
-            definition(&found)
-        ),
-    })
+        rows.push((short.filter(|_| is_confirmed).ok_or(MISSING)?, long));
+    }
+    let legend =
+        "kept: the second capacity relative to the first of the same round; the median, and the range";
+    Ok(Table::of(&rows)
+        .column(CELL, |(_, long)| word(&long.cell))
+        .column(SYSTEM, |(_, long)| word(long.system))
+        .titled(&heading(first_short), |(short, _)| short.entry())
+        .titled(&heading(first_long), |(_, long)| long.entry())
+        .titled("kept", |(short, long)| kept(short, long))
+        .layout(format!("{}. {legend}", definition(&found))))
 }
 
 /// The ratios within each round; absent if a capacity of any round has only one known end.
@@ -50,10 +49,7 @@ fn kept(short: &Capacity<'_>, long: &Capacity<'_>) -> Entry {
         Some(long_per_s / short_per_s)
     });
     let spread = ratios.collect::<Option<Vec<_>>>().and_then(|all| Spread::of(all.into_iter()));
-    spread.map_or(number(ABSENT), |it| Entry {
-        detail: range(it.min, it.max, ratio),
-        ..number(ratio(it.median))
-    })
+    spread.map_or(number(ABSENT), |it| builder::spread(it, ratio))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::{
 
 use super::{BookError, CHARTS, Found, Mode, Stale, newest_runs};
 use crate::analysis::{objective::Objective, ratios::Metric};
-use crate::format::{files, origin::Origin, run_dir::file_name};
+use crate::format::{files, latencies::Latencies, origin::Origin, run_dir::file_name};
 use crate::tables::{ratio_table, summary};
 use crate::{
     Run,
@@ -33,8 +33,8 @@ pub(super) const KINDS: [(&str, &str); 14] = [
     ("trials", "trials by their answer"),
 ];
 /// The charts that belong to no plan.
-pub(super) const CAMPAIGNS: &str = "campaigns.svg";
-pub(super) const TRIALS: &str = "trials.svg";
+pub(super) const CAMPAIGNS: &str = "campaigns";
+pub(super) const TRIALS: &str = "trials";
 /// Fewest rounds behind each point of a published curve of latency.
 const CURVE_ROUNDS_MIN: u32 = 5;
 /// Name of a chart in the list of stale blocks.
@@ -43,9 +43,9 @@ const CHART: &str = "chart";
 /// The SVG of each chart, by the name of its file.
 pub(super) struct Drawings(pub(super) BTreeMap<String, String>);
 
-/// The name of the file with a chart of a plan.
-pub(super) fn name(plan: &str, kind: &str) -> String {
-    format!("{plan}-{kind}.svg")
+/// The name of the file with a chart, which may belong to a plan.
+pub(super) fn name(plan: Option<&str>, kind: &str) -> String {
+    plan.map_or(format!("{kind}.svg"), |plan| format!("{plan}-{kind}.svg"))
 }
 
 impl Drawings {
@@ -53,24 +53,21 @@ impl Drawings {
     pub(super) fn of_runs(found: &Found) -> Result<Self, BookError> {
         let mut all = BTreeMap::new();
         for run in newest_runs(&found.runs) {
-            let over_load = if has_curves(run) {
-                charts::load::draw_merged(&run.cells, &run.latencies()?, Metric::P99)
-            } else {
-                Ok(None)
-            };
+            let latencies = has_curves(run).then(|| Latencies::read(run)).transpose()?;
             let effects = ratio_table::of_default(&run.cells);
             let origin = Origin::of(&run.cells);
             let sheet = Sheet::PAGE.of(&origin);
             let drawn = [
-                ("spread", charts::spread::draw(&run.cells)),
-                ("load", over_load),
+                ("spread", charts::spread::chart(&run.cells).draw(sheet)),
+                (
+                    "load",
+                    latencies.and_then(|it| charts::load::chart(&run.cells, &it, Metric::P99).draw(sheet)),
+                ),
                 ("regions", charts::regions::draw(sheet, &run.cells)),
-                ("effects", effects.map_or(Ok(None), |effects| charts::effects::draw_on(sheet, &effects))),
+                ("effects", effects.and_then(|effects| charts::effects::draw_on(sheet, &effects))),
             ];
             for (kind, svg) in drawn {
-                let name = name(&run.manifest.plan, kind);
-                let path = found.dir.join(CHARTS).join(&name);
-                all.extend(svg.map_err(|reason| BookError::Chart { path, reason })?.map(|svg| (name, svg)));
+                all.extend(svg.map(|svg| (name(Some(&run.manifest.plan), kind), svg)));
             }
         }
         Ok(Self(all))
@@ -102,8 +99,10 @@ impl Drawings {
 /// Every path at which a chart may have been written, for each plan that has a folder of runs.
 fn chart_paths(results: &Path) -> impl Iterator<Item = PathBuf> {
     let plans = fs::read_dir(results.join("runs")).into_iter().flatten().flatten();
-    let of_plans = plans.flat_map(|plan| KINDS.map(|(kind, _)| name(&file_name(&plan.path()), kind)));
-    of_plans.chain([CAMPAIGNS, TRIALS].map(String::from)).map(|name| results.join(CHARTS).join(name))
+    let of_plans = plans.flat_map(|plan| KINDS.map(|(kind, _)| name(Some(&file_name(&plan.path())), kind)));
+    of_plans
+        .chain([CAMPAIGNS, TRIALS].map(|kind| name(None, kind)))
+        .map(|name| results.join(CHARTS).join(name))
 }
 
 /// Whether a run has measured common rates, in enough rounds to publish their curves.

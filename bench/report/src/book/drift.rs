@@ -3,7 +3,7 @@
 use crate::analysis::rows::{Row, rows};
 use crate::format::{
     memory::MemoryReading,
-    metrics::{CELL, MEMORY_PEAK, P50, P99, SYSTEM, THROUGHPUT},
+    metrics::{CELL, SYSTEM},
     numbers::{bytes, count, nanoseconds, or_absent},
 };
 use crate::tables::builder::{Table, legend};
@@ -21,12 +21,10 @@ pub(super) fn layout(cells: &[Cell], slices: &[Slice], memory: &[MemoryReading])
     let table = Table::of(&all)
         .column(CELL, |it| word(&it.first.cell))
         .column(SYSTEM, |it| it.marked(word(format!("`{}`", it.first.system))))
-        .titled(THROUGHPUT, "slice's throughput/s", &|it| {
-            of_slices(it, |it| Some(it.throughput_per_s()), count)
-        })
-        .titled(P50, "slice's p50", &|it| of_slices(it, |it| Some(it.response_p50_ns? as f64), nanoseconds))
-        .titled(P99, "slice's p99", &|it| of_slices(it, |it| Some(it.response_p99_ns? as f64), nanoseconds))
-        .titled(MEMORY_PEAK, "peak memory", &|it| entry(peaks(it, memory), bytes))
+        .titled("slice's throughput/s", |it| of_slices(it, |it| Some(it.throughput_per_s()), count))
+        .titled("slice's p50", |it| of_slices(it, |it| Some(it.response_p50_ns? as f64), nanoseconds))
+        .titled("slice's p99", |it| of_slices(it, |it| Some(it.response_p99_ns? as f64), nanoseconds))
+        .titled("peak memory", |it| entry(peaks(it, memory), bytes))
         .only_if(!memory.is_empty());
     let caption = format!(
         "First tenth of the window → last tenth: the median of their slices in all rounds, and the memory at their end.{}",

@@ -3,12 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Cell;
-use crate::analysis::{
-    quantity::Quantity,
-    rows::order,
-    selection::is_named,
-    view::{Line, View},
-};
+use crate::analysis::{quantity::Quantity, rows::order, selection::is_named, view::Line};
 use crate::format::{metrics::SYSTEM, numbers::ABSENT};
 use crate::tables::{
     builder::{Table, legend, ranged},
@@ -20,10 +15,10 @@ pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<La
     let quantity = ["", "/op", " p99"].iter().find_map(|end| Quantity::named(&format!("{figure}{end}")));
     let quantity = quantity
         .ok_or_else(|| format!("unknown figure {figure:?}; choose one that --slo takes, such as p99"))?;
-    let view = View::of(cells, &[]);
+    let fixed = Line::fixed(cells);
     let has_cells = cells.iter().any(|cell| cell.place().cell != cells[0].place().cell);
     let mut lines: BTreeMap<String, BTreeMap<String, &Line<'_>>> = BTreeMap::new();
-    for row in view.fixed() {
+    for row in &fixed {
         let place = row.first.place();
         let Some((key, value)) = place.varied.iter().find(|(key, _)| is_named(key, parameter)) else {
             continue;
@@ -44,7 +39,7 @@ pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<La
     let lines = Vec::from_iter(&lines);
     let mut table = Table::of(&lines).column(SYSTEM, |(name, _)| word(*name));
     for (_, value) in values {
-        table = table.titled(quantity.metric(), &format!("{parameter}={value}"), &|(_, own)| {
+        table = table.titled(&format!("{parameter}={value}"), |(_, own)| {
             own.get(value).map_or(number(ABSENT), |it| it.marked(ranged(&quantity, &it.rounds)))
         });
     }

@@ -4,9 +4,10 @@ use crate::analysis::{
     capacity::{Capacity, capacities},
     parameters::{replicas_and_durability, shared_parameters},
     rows::Row,
-    view::{Line, View},
+    view::Line,
 };
 use crate::format::{
+    latencies::Latencies,
     metrics::{CAPACITY, COPIES, GUARANTEE, P50, P99, SYSTEM, TOLERATES, VERDICT},
     numbers::{ABSENT, count},
     origin::Origin,
@@ -23,7 +24,7 @@ pub(super) struct Headline<'a> {
     /// Open loops. Those with the lowest rate give the rows of the table.
     pub(super) rates: &'a [Cell],
     /// The histograms of these.
-    pub(super) records: &'a [LatencyRecord],
+    pub(super) latencies: &'a Latencies,
     pub(super) faults: &'a [Cell],
     pub(super) measured: &'a [Cell],
     pub(super) predicted: &'a [Cell],
@@ -46,7 +47,7 @@ impl Headline<'_> {
         let at_rate =
             Vec::from_iter(self.rates.iter().filter(|cell| cell.offered_per_s == Some(lowest)).cloned());
         let (measured, predicted) = (capacities(self.measured), capacities(self.predicted));
-        let mut all = View::of(&at_rate, self.records).lines;
+        let mut all = Line::all(&at_rate);
         let per_s =
             |row: &Row<'_>| capacity_of(row, &measured).and_then(Capacity::passed_per_s).unwrap_or(0.0);
         all.sort_by(|a, b| {
@@ -73,14 +74,14 @@ impl Headline<'_> {
                 .filter(|it| it.round() < 2.0)
                 .map_or("", |_| "; can lose writes if one stays down")
         };
-        let time = |it: &Line<'_>, metric| it.marked(it.merged_entry(metric, true));
+        let time = |it: &Line<'_>, metric| it.marked(it.merged_entry(self.latencies, metric, true));
         let table = Table::of(&all)
             .column(GUARANTEE, |it| word(it.first.freshness.promise.as_deref().unwrap_or(it.verdict.name())))
             .column(SYSTEM, |it| word(format!("`{}`", it.first.system)).above(options(it.first)))
             .column(TOLERATES, |it| word((self.tolerates)(&it.first.system) + loss(it)))
-            .titled(VERDICT, "verdict under faults", &|it| self.under_faults(it))
-            .titled(CAPACITY, "capacity /s, measured", &|it| capacity(capacity_of(it, &measured)))
-            .titled(CAPACITY, "capacity /s, predicted", &|it| {
+            .titled("verdict under faults", |it| self.under_faults(it))
+            .titled("capacity /s, measured", |it| capacity(capacity_of(it, &measured)))
+            .titled("capacity /s, predicted", |it| {
                 let found = capacity_of(it, &predicted);
                 capacity(found).above(found.and_then(bottleneck).unwrap_or_default())
             })
@@ -183,7 +184,7 @@ mod tests {
         Extras { prediction, ..Extras::default() }.store(&mut predicted[1]);
         let headline = Headline {
             rates: &rates,
-            records: &[latencies(&rates[2]), latencies(&rates[3])].concat(),
+            latencies: &Latencies::of(&[latencies(&rates[2]), latencies(&rates[3])].concat()),
             faults: &faults,
             measured: &measured,
             predicted: &predicted,

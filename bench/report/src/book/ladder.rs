@@ -1,10 +1,11 @@
 //! The ladder of costs: what each layer adds to the processor time of an operation.
 
-use crate::analysis::{ratios::FLOOR, view::View};
-use crate::format::{metrics::CPU, numbers::count};
-use crate::tables::builder::legend;
+use crate::analysis::{doubt::Doubt, ratios::FLOOR, view::Line};
+use crate::format::metrics::{CPU, SYSTEM};
+use crate::format::numbers::count;
+use crate::tables::builder::{Table, legend};
 use crate::tables::layout::{Layout, number, word};
-use crate::{Cell, Manifest, Validity};
+use crate::{Cell, Manifest};
 
 /// The layers above the transport: a name, the system with which the layer begins, and what its cell's name ends with.
 const LAYERS: [(&str, &str, &str); 4] = [
@@ -14,49 +15,50 @@ const LAYERS: [(&str, &str, &str); 4] = [
     ("replication that tolerates a Byzantine replica", "pbft", ""),
 ];
 
+struct Rung<'a> {
+    layer: &'a str,
+    cpu_us: f64,
+    /// `None` for an echo.
+    line: Option<&'a Line<'a>>,
+    failed: u64,
+}
+
 /// The table of a run whose cell `cell` was also measured without disks, in `cell`-memory.
 pub(super) fn layout(manifest: &Manifest, cells: &[Cell], cell: &str) -> Result<Layout, String> {
     let echo = manifest.echo.ok_or("the run did not measure the transport")?;
-    let transport = |layer, cost| ([word(layer), word(""), number(count(cost))], cost, 0);
+    let transport = |layer, cpu_us| Rung { layer, cpu_us, line: None, failed: 0 };
     let mut rungs = vec![
         transport("UDP, with a system call for each message", echo.udp_us_per_op),
         transport("QUIC, with several messages in a system call", echo.quic_us_per_op),
     ];
-    let is_result = |cell: &&Cell| cell.validity != Validity::Invalid && cell.verdict.holds();
-    let results = Vec::from_iter(cells.iter().filter(is_result).cloned());
-    let all = View::of(&results, &[]).lines;
+    let all = Line::all(cells.iter().filter(|cell| Doubt::of(&[cell]).is_result()));
     for (layer, system, ending) in LAYERS {
         let name = format!("{cell}{ending}");
         let is_own = |cell: &&Cell| cell.system == system && cell.cell == name;
         let failed = cells.iter().filter(is_own).map(Cell::failed).sum();
-        let row = all.iter().find(|row| is_own(&row.first));
-        let (row, cost) = (row.and_then(|row| Some((row, row.value(CPU)?))))
+        let line = all.iter().find(|line| is_own(&line.first));
+        let cpu_us = line
+            .and_then(|line| line.value(CPU))
             .ok_or_else(|| format!("the run has no costs of {system} in the cell {name:?}"))?;
-        rungs.push(([word(layer), word(format!("`{system}`")), row.marked(row.ranged(CPU))], cost, failed));
+        rungs.push(Rung { layer, cpu_us, line, failed });
     }
-    let failed = Vec::from_iter(rungs.iter().map(|(.., failed)| *failed));
-    let mut below = 0.0;
-    let lines = rungs.into_iter().map(|(entries, cost, _)| {
-        let added = cost - std::mem::replace(&mut below, cost);
-        entries.into_iter().chain([number(count(added))]).collect()
-    });
-    Ok(Layout {
-        headings: ["layer", "system", "CPU µs/op", "more than above"].map(String::from).into(),
-        rows: lines.collect(),
-        caption: format!(
-            "Processor time of all processes for one put, clients included: the median of the rounds, and their range. \
-             UDP and QUIC are echoes, measured before the first round.{}",
-            legend(cells)
-        ),
-    }
-    .with_failures(failed.into_iter()))
+    let rows = Vec::from_iter(rungs.iter().zip([0.0].into_iter().chain(rungs.iter().map(|it| it.cpu_us))));
+    let caption = "Processor time of all processes for one put, clients included: the median of the rounds, and their range. \
+                   UDP and QUIC are echoes, measured before the first round.";
+    Ok(Table::of(&rows)
+        .titled("layer", |(it, _)| word(it.layer))
+        .column(SYSTEM, |(it, _)| it.line.map_or(word(""), |it| word(format!("`{}`", it.first.system))))
+        .column(CPU, |(it, _)| it.line.map_or(number(count(it.cpu_us)), |it| it.marked(it.ranged(CPU))))
+        .titled("more than above", |(it, above_us)| number(count(it.cpu_us - above_us)))
+        .failures(|(it, _)| it.failed)
+        .layout(caption.to_owned() + legend(cells)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::EchoCosts;
     use crate::testing::{cell_of, manifest};
+    use crate::{EchoCosts, Validity};
 
     fn measured(system: &str, cell: &str, cpu_us: f64) -> Cell {
         Cell { cell: cell.to_owned(), cpu_us_per_op: Some(cpu_us), ..cell_of(system, 1, 1_000.0) }

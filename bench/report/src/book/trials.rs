@@ -8,6 +8,7 @@ use crate::format::{
     metrics::{CHANGE, NOISE},
     numbers::{count, range},
 };
+use crate::tables::builder::{Table, spread};
 use crate::tables::layout::{Entry, Layout, number, word};
 use crate::{
     charts::{ChartError, bars::Bars, sheet::Sheet},
@@ -52,27 +53,22 @@ fn answers(trials: &[Trial]) -> [usize; ANSWERS.len()] {
 }
 
 pub(super) fn layout(kinds: &Kinds) -> Layout {
-    let percent: fn(f64) -> String = |value| format!("{value:.1} %");
-    let row = |(name, trials): &(String, Vec<Trial>)| {
-        let figure = |of: fn(&Trial) -> Option<f64>| {
-            let entry =
-                |it: Spread| Entry { detail: range(it.min, it.max, percent), ..number(percent(it.median)) };
-            Spread::of(trials.iter().filter_map(of)).map(entry).unwrap_or_default()
-        };
-        let counts = answers(trials).map(|count| number(count.to_string()));
-        let figures = [figure(|trial| trial.change_percent), figure(|trial| trial.noise_percent)];
-        [word(name)].into_iter().chain(counts).chain(figures).collect()
+    let figure = |trials: &[Trial], of: fn(&Trial) -> Option<f64>| {
+        Spread::of(trials.iter().filter_map(of)).map_or(word(""), |it| spread(it, |it| format!("{it:.1} %")))
     };
-    let headings = ["new version"].into_iter().chain(ANSWERS).chain([CHANGE.heading, NOISE.heading]);
-    Layout {
-        headings: headings.map(String::from).collect(),
-        rows: kinds.iter().map(row).collect(),
-        caption: "Trials by their answer. change: of the processor time of an operation, median and min–max."
-            .to_owned(),
+    let mut table = Table::of(kinds).titled("new version", |(name, _)| word(name));
+    for (at, answer) in ANSWERS.into_iter().enumerate() {
+        table = table.titled(answer, |(_, trials)| number(answers(trials)[at].to_string()));
     }
+    let caption =
+        "Trials by their answer. change: of the processor time of an operation, median and min–max.";
+    table
+        .column(CHANGE, |(_, trials)| figure(trials, |it| it.change_percent))
+        .column(NOISE, |(_, trials)| figure(trials, |it| it.noise_percent))
+        .layout(caption.to_owned())
 }
 
-pub(super) fn draw(kinds: &Kinds) -> Result<Option<String>, ChartError> {
+pub(super) fn draw(kinds: &Kinds) -> Option<String> {
     let bar = |(name, trials): &(String, Vec<Trial>)| {
         (name.clone(), Vec::from(answers(trials).map(|count| count as f64)))
     };

@@ -1,9 +1,7 @@
 //! Horizontal bars of several parts, one below the other, with a legend.
 
-use plotters::style::{BLACK, RGBColor, WHITE};
-
 use super::{
-    ChartError, Failure,
+    Colour,
     sheet::{Canvas, Look, Pixel, Sheet},
 };
 use crate::format::numbers::or_absent;
@@ -11,13 +9,13 @@ use crate::format::numbers::or_absent;
 const MARGIN: i32 = 8;
 const BAR_HEIGHT: i32 = 18;
 /// The colours of the parts. Dark and light ones alternate, and each pair has its own number of stripes, so that they differ in grey.
-const COLOURS: [RGBColor; 6] = [
-    RGBColor(31, 100, 160),
-    RGBColor(250, 190, 120),
-    RGBColor(30, 105, 45),
-    RGBColor(205, 180, 230),
-    RGBColor(110, 75, 60),
-    RGBColor(245, 170, 185),
+const COLOURS: [Colour; 6] = [
+    Colour(31, 100, 160),
+    Colour(250, 190, 120),
+    Colour(30, 105, 45),
+    Colour(205, 180, 230),
+    Colour(110, 75, 60),
+    Colour(245, 170, 185),
 ];
 
 /// Bars on one scale.
@@ -44,16 +42,16 @@ enum Item {
 }
 
 /// The SVG of these figures, one above the other; `None` without bars.
-pub(crate) fn draw(figures: &[Bars<'_>], sheet: Sheet<'_>) -> Result<Option<String>, ChartError> {
+pub(crate) fn draw(figures: &[Bars<'_>], sheet: Sheet<'_>) -> Option<String> {
     if figures.iter().all(|figure| figure.bars.is_empty()) {
-        return Ok(None);
+        return None;
     }
     let mut items = Vec::new();
     let names_width =
         figures.iter().flat_map(|it| &it.bars).map(|(name, _)| sheet.width_of(name)).max().unwrap_or(0);
     let height =
         figures.iter().fold(MARGIN, |top, figure| figure.lay_out(sheet, names_width, top, &mut items));
-    sheet.draw(height, |canvas| items.iter().try_for_each(|item| item.draw(canvas))).map(Some)
+    Some(sheet.draw(height, |canvas| items.iter().for_each(|item| item.draw(canvas))))
 }
 
 impl<'a> Bars<'a> {
@@ -68,7 +66,7 @@ impl<'a> Bars<'a> {
     }
 
     /// The SVG of this figure alone; `None` without bars.
-    pub(crate) fn draw(self, sheet: Sheet<'_>) -> Result<Option<String>, ChartError> {
+    pub(crate) fn draw(self, sheet: Sheet<'_>) -> Option<String> {
         draw(&[self], sheet)
     }
 
@@ -119,15 +117,18 @@ impl<'a> Bars<'a> {
 }
 
 impl Item {
-    fn draw(&self, canvas: &Canvas<'_>) -> Result<(), Failure> {
+    fn draw(&self, canvas: &mut Canvas) {
         match *self {
             Self::Text(ref lines, at) => canvas.lines(lines, at),
-            Self::Crossing((x, y)) => canvas.path([(x, y - 3), (x, y + BAR_HEIGHT + 3)], Look::of(BLACK, 0)),
+            Self::Crossing((x, y)) => {
+                canvas.path([(x, y - 3), (x, y + BAR_HEIGHT + 3)], Look::of(Colour::BLACK, 0))
+            }
             Self::Part(number, corners @ [(left, top), (right, _)]) => {
-                canvas.rectangle(corners, COLOURS[number % COLOURS.len()])?;
-                let (stripes, ink) = (number as i32 / 2, if number % 2 == 0 { WHITE } else { BLACK });
-                let mut heights = (1..=stripes).map(|stripe| top + stripe * BAR_HEIGHT / (stripes + 1));
-                heights.try_for_each(|y| canvas.path([(left, y), (right, y)], Look::thin(ink)))
+                canvas.rectangle(corners, COLOURS[number % COLOURS.len()], 1.0);
+                let (stripes, ink) =
+                    (number as i32 / 2, if number % 2 == 0 { Colour::WHITE } else { Colour::BLACK });
+                let heights = (1..=stripes).map(|stripe| top + stripe * BAR_HEIGHT / (stripes + 1));
+                heights.for_each(|y| canvas.path([(left, y), (right, y)], Look::thin(ink)));
             }
         }
     }

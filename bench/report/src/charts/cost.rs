@@ -16,10 +16,10 @@ const ROLES_WITH_ROTATION: [&str; 4] =
 
 /// The chart of one cell; `None` if no processor time was measured in it.
 pub fn draw(name: &str, cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    draw_on(Sheet::PAGE.of(&Origin::of(cells)), name, cells)
+    Ok(draw_on(Sheet::PAGE.of(&Origin::of(cells)), name, cells))
 }
 
-pub(super) fn draw_on(sheet: Sheet<'_>, name: &str, cells: &[Cell]) -> Result<Option<String>, ChartError> {
+pub(crate) fn draw_on(sheet: Sheet<'_>, name: &str, cells: &[Cell]) -> Option<String> {
     let own: Vec<&Cell> = cells.iter().filter(|cell| cell.cell == name).collect();
     let systems = BTreeSet::from_iter(own.iter().map(|cell| &cell.system[..]));
     let mut bars: Vec<Bar> = systems.into_iter().filter_map(|system| bar(system, &own)).collect();

@@ -1,27 +1,24 @@
 //! The slowest request over time, with slow syncs, snapshots and elections marked. The rounds of a row follow each other.
 
-use plotters::style::{BLACK, RED, RGBColor};
-
 use super::{
-    COLOURS, ChartError,
+    COLOURS, ChartError, Colour,
     axis::{Axis, plain},
     colours,
     plot::{Chart, Figure, Mark, Series},
-    sheet::{Look, Sheet},
+    sheet::Look,
 };
 use crate::format::{
     course::{Course, MarkKind},
     numbers::nanoseconds,
-    origin::Origin,
 };
 use crate::{Cell, analysis::causes::rounds};
 
-const BETWEEN_ROUNDS: RGBColor = RGBColor(150, 150, 150);
+const BETWEEN_ROUNDS: Colour = Colour(150, 150, 150);
 /// The marks, and their names in the key. A mark is as high as its replica was stalled.
-const MARKS: [(MarkKind, &str, RGBColor); 3] = [
-    (MarkKind::Sync, "slow sync, at its length", BLACK),
+const MARKS: [(MarkKind, &str, Colour); 3] = [
+    (MarkKind::Sync, "slow sync, at its length", Colour::BLACK),
     (MarkKind::Snapshot, "snapshot, at its length", COLOURS[11]),
-    (MarkKind::Election, "election", RED),
+    (MarkKind::Election, "election", Colour::RED),
 ];
 
 /// The rounds of one cell and system.
@@ -29,7 +26,7 @@ type Rounds<'a> = Vec<(&'a Cell, &'a Course)>;
 
 /// A figure for each cell and system in these rows; `None` if no row has a course.
 pub fn draw(cells: &[Cell], courses: &[Course]) -> Result<Option<String>, ChartError> {
-    chart(cells, courses).draw(Sheet::PAGE.of(&Origin::of(cells)))
+    Ok(chart(cells, courses).on_page(cells))
 }
 
 pub(super) fn chart(cells: &[Cell], courses: &[Course]) -> Chart {

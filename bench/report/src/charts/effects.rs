@@ -1,10 +1,8 @@
 //! Ratios with their intervals: a row for each pair that is compared, and a panel for each figure. The same run yields the same bytes.
 
-use plotters::style::{RGBColor, text_anchor::HPos};
-
 use super::{
-    COLOURS, ChartError, Failure,
-    sheet::{Canvas, Look, Sheet},
+    COLOURS, ChartError, Colour,
+    sheet::{Anchor, Canvas, Look, Sheet},
 };
 use crate::analysis::ratios::Ratio;
 use crate::format::numbers::ratio;
@@ -15,59 +13,57 @@ const MARGIN: i32 = 8;
 /// Room beside each panel.
 const GAP: i32 = 14;
 const KEY: &str = "dark: the interval of 95 % excludes 1; hollow: a round is not VALID, or its verdict does not hold; arrow: the interval is cut";
-const UNCERTAIN: RGBColor = RGBColor(185, 185, 185);
+const UNCERTAIN: Colour = Colour(185, 185, 185);
 
 /// The chart of a comparison, as SVG; `None` if no ratio has an interval.
 pub fn draw(comparison: &RatioTable) -> Result<Option<String>, ChartError> {
-    draw_on(Sheet::PAGE, comparison)
+    Ok(draw_on(Sheet::PAGE, comparison))
 }
 
 /// On a page the panels stand side by side, and in a column one above the other.
-pub(crate) fn draw_on(sheet: Sheet<'_>, comparison: &RatioTable) -> Result<Option<String>, ChartError> {
-    if comparison.rows.iter().flat_map(|(_, ratios)| ratios).all(|ratio| ratio.change.is_none()) {
-        return Ok(None);
+pub(crate) fn draw_on(sheet: Sheet<'_>, comparison: &RatioTable) -> Option<String> {
+    if comparison.rows.iter().flat_map(|row| &row.ratios).all(|(ratio, _)| ratio.change.is_none()) {
+        return None;
     }
     let (line, panels) = (sheet.line(), comparison.metrics.len() as i32);
     let columns = if sheet.width == Sheet::PAGE.width { panels } else { 1 };
-    let names = Vec::from_iter(
-        comparison.rows.iter().map(|(names, _)| sheet.fold(&names.join(" "), sheet.width / 2)),
-    );
+    let names =
+        Vec::from_iter(comparison.rows.iter().map(|row| sheet.fold(&row.names.join(" "), sheet.width / 2)));
     let names_width = MARGIN + names.iter().flatten().map(|name| sheet.width_of(name)).max().unwrap_or(0);
     // Where each row begins below the headings, and where the last one ends.
     let mut tops = vec![2 * line + MARGIN];
     names.iter().for_each(|name| tops.push(tops[tops.len() - 1] + line * name.len() as i32 + 4));
     let (height, width) = (tops[names.len()] + MARGIN, (sheet.width - names_width) / columns);
     let (key, key_top) = (sheet.fold(KEY, sheet.width - 2 * MARGIN), MARGIN + height * (panels / columns));
-    let drawn = sheet.draw(key_top + line * key.len() as i32 + MARGIN, |canvas| {
+    Some(sheet.draw(key_top + line * key.len() as i32 + MARGIN, |canvas| {
         for ((panel, metric), number) in comparison.metrics.iter().enumerate().zip(0..) {
             let (left, top) =
                 (names_width + width * (number % columns) + GAP, MARGIN + height * (number / columns));
-            let tick = outer_tick(comparison.rows.iter().map(|(_, ratios)| &ratios[panel]));
+            let tick = outer_tick(comparison.rows.iter().map(|row| &row.ratios[panel].0));
             // The place of a ratio on the logarithmic scale. A longer interval ends at the edge of the panel.
             let x = |ratio: f64| {
                 let share = (ratio.ln() / (2.0 * tick.ln())).clamp(-1.0, 1.0);
                 left + (f64::from(width - 2 * GAP) * f64::midpoint(share, 1.0)) as i32
             };
-            canvas.aligned(metric.name(), (x(1.0), top), HPos::Center)?;
+            canvas.aligned(metric.name(), (x(1.0), top), Anchor::Middle);
             for (tick, grey) in [(1.0 / tick, 220), (1.0, 100), (tick, 220)] {
                 let ends = [tops[0] - 4, tops[names.len()]].map(|y| (x(tick), top + y));
-                canvas.path(ends, Look::thin(RGBColor(grey, grey, grey)))?;
+                canvas.path(ends, Look::thin(Colour(grey, grey, grey)));
                 canvas.aligned(
                     &if tick == 1.0 { "1".to_owned() } else { ratio(tick) },
                     (x(tick), top + line),
-                    HPos::Center,
-                )?;
+                    Anchor::Middle,
+                );
             }
-            for (((_, ratios), name), y) in comparison.rows.iter().zip(&names).zip(&tops) {
+            for ((row, name), y) in comparison.rows.iter().zip(&names).zip(&tops) {
                 if number % columns == 0 {
-                    canvas.lines(name, (MARGIN, top + y))?;
+                    canvas.lines(name, (MARGIN, top + y));
                 }
-                draw_ratio(canvas, &ratios[panel], top + y + line / 3, x)?;
+                draw_ratio(canvas, &row.ratios[panel].0, top + y + line / 3, x);
             }
         }
-        canvas.lines(&key, (MARGIN, key_top))
-    });
-    drawn.map(Some)
+        canvas.lines(&key, (MARGIN, key_top));
+    }))
 }
 
 /// The ratio halfway between 1 and the edge of a panel: the smallest power of two with which all these ratios are inside.
@@ -78,16 +74,16 @@ fn outer_tick<'a>(ratios: impl Iterator<Item = &'a Ratio>) -> f64 {
 }
 
 /// Draws a ratio as a dot on its interval.
-fn draw_ratio(canvas: &Canvas<'_>, ratio: &Ratio, y: i32, x: impl Fn(f64) -> i32) -> Result<(), Failure> {
-    let Some(change @ Estimate { value, interval }) = &ratio.change else { return Ok(()) };
+fn draw_ratio(canvas: &mut Canvas, ratio: &Ratio, y: i32, x: impl Fn(f64) -> i32) {
+    let Some(change @ Estimate { value, interval }) = &ratio.change else { return };
     let look = Look::of(if change.is_significant() { COLOURS[0] } else { UNCERTAIN }, 0);
-    canvas.path([interval.start(), interval.end()].map(|end| (x(end.exp()), y)), look)?;
+    canvas.path([interval.start(), interval.end()].map(|end| (x(end.exp()), y)), look);
     for (end, edge, direction) in [(interval.start(), 0.0, -1), (interval.end(), f64::INFINITY, 1)] {
         if x(end.exp()) == x(edge) {
-            canvas.arrow((x(edge), y), (direction, 0), look.colour)?;
+            canvas.arrow((x(edge), y), (direction, 0), look.colour);
         }
     }
-    canvas.mark((x(value.exp()), y), 4, !ratio.usable, look)
+    canvas.mark((x(value.exp()), y), 4, !ratio.usable, look);
 }
 
 #[cfg(test)]

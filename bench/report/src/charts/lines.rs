@@ -2,39 +2,38 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use plotters::style::{BLACK, RGBColor};
-
 use super::{
-    COLOURS,
+    COLOURS, Colour,
     axis::Axis,
     colours, names,
     plot::{Chart, Figure, Mark, SERIES_MAX, Series},
     sheet::Look,
 };
-use crate::{Cell, Validity, format::place::Place, spread::Spread};
+use crate::analysis::doubt::Doubt;
+use crate::{Cell, format::place::Place, spread::Spread};
 
 /// The colour of the lines of other figures.
-const OTHERS: RGBColor = RGBColor(200, 200, 200);
+const OTHERS: Colour = Colour(200, 200, 200);
 /// Fewest points of a line.
 pub(super) const POINTS_MIN: usize = 2;
 
 /// The figure of a system at one value of the parameter.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Point {
+#[derive(Clone, Debug)]
+pub(super) struct Point<'a> {
     /// The parameter.
     pub x: f64,
     /// The figure over all rounds.
     pub y: Spread,
-    /// That of its worst measurement. One whose verdict does not hold counts as invalid.
-    pub validity: Validity,
+    /// The measurements behind it.
+    pub cells: Vec<&'a Cell>,
+    pub doubt: Doubt,
 }
 
-impl Point {
+impl<'a> Point<'a> {
     /// The point of these measurements; `None` if none has the figure.
-    pub(super) fn of(x: f64, cells: &[&Cell], figure: impl Fn(&Cell) -> Option<f64>) -> Option<Self> {
-        let validity =
-            cells.iter().map(|it| if it.verdict.holds() { it.validity } else { Validity::Invalid }).max()?;
-        Some(Self { x, y: Spread::of(cells.iter().filter_map(|cell| figure(cell)))?, validity })
+    pub(super) fn of(x: f64, cells: &[&'a Cell], figure: impl Fn(&Cell) -> Option<f64>) -> Option<Self> {
+        let y = Spread::of(cells.iter().filter_map(|cell| figure(cell)))?;
+        Some(Self { x, y, cells: cells.to_vec(), doubt: Doubt::of(cells) })
     }
 
     const fn place(&self) -> (f64, f64) {
@@ -51,7 +50,7 @@ pub(super) struct Line<'a> {
     /// What all its measurements have in common.
     pub place: Place,
     /// In the order of the parameter.
-    pub points: Vec<Point>,
+    pub points: Vec<Point<'a>>,
     /// The measurement that shows the capacity, at which a larger dot is drawn.
     pub marked: Option<(f64, f64)>,
     /// Whether the points are quantiles of merged histograms, and not medians.
@@ -133,7 +132,7 @@ pub(super) fn chart(plots: &[(Vec<Line<'_>>, Axis)], x: &Axis, limit: Option<f64
             let others = others.iter().map(|(line, _)| line.points.iter().map(Point::place).collect());
             let mut series = vec![Series::guide(OTHERS, others.collect())];
             series.extend(limit.filter(|_| number == 0).map(|limit| {
-                Series::line("objective", Look::thin(BLACK), vec![(0.0, limit), (f64::MAX, limit)])
+                Series::line("objective", Look::thin(Colour::BLACK), vec![(0.0, limit), (f64::MAX, limit)])
             }));
             series.extend(own.iter().flat_map(|(line, (_, name))| line.series(name, look(line, name))));
             (y.clone(), series)
@@ -161,14 +160,14 @@ pub(super) fn ys(lines: &[Line<'_>]) -> impl Iterator<Item = f64> {
 
 /// The meaning of the marks that the chart has.
 fn key(lines: &[Line<'_>], is_divided: bool) -> String {
-    let has = |validity| lines.iter().flat_map(|line| &line.points).any(|point| point.validity == validity);
+    let has = |is: fn(Doubt) -> bool| lines.iter().flat_map(|line| &line.points).any(|it| is(it.doubt));
     let marks = [
         Some(match lines.iter().any(|line| line.is_merged) {
             true => "mark: all rounds merged; bar: range of the rounds",
             false => "mark and bar: median and range",
         }),
-        has(Validity::Suspect).then_some("hollow: a round is suspect"),
-        has(Validity::Invalid).then_some("cross: a round is INVALID, or its verdict does not hold"),
+        has(|it| it == Doubt::Suspect).then_some("hollow: a round is suspect"),
+        has(|it| !it.is_result()).then_some("cross: a round is INVALID, or its verdict does not hold"),
         lines.iter().any(|line| line.marked.is_some()).then_some("large mark: capacity"),
         is_divided.then_some("grey: the other lines"),
     ];
@@ -180,19 +179,14 @@ impl Line<'_> {
     fn series(&self, name: &str, look: Look) -> [Series; 2] {
         let ranges = self.points.iter().filter(|point| point.y.min < point.y.max);
         let ranges = ranges.map(|Point { x, y, .. }| vec![(*x, y.min), (*x, y.max)]).collect();
-        let mark = |point: &Point| Mark {
-            at: point.place(),
-            radius: 4,
-            is_hollow: point.validity == Validity::Suspect,
-        };
-        let (invalid, others): (Vec<Point>, Vec<Point>) =
-            self.points.iter().partition(|it| it.validity == Validity::Invalid);
-        let crosses = invalid.iter().map(Point::place).collect();
+        let mark = |it: &Point<'_>| Mark { at: it.place(), radius: 4, is_hollow: it.doubt == Doubt::Suspect };
+        let results = self.points.iter().filter(|it| it.doubt.is_result());
+        let crosses = self.points.iter().filter(|it| !it.doubt.is_result()).map(Point::place).collect();
         let large = self.marked.map(|at| Mark { at, radius: 7, is_hollow: false });
         let line = Series::line(name, look, self.points.iter().map(Point::place).collect());
         [
             Series { lines: ranges, ..Series::new("", Look::thin(look.colour)) },
-            Series { marks: others.iter().map(mark).chain(large).collect(), crosses, ..line },
+            Series { marks: results.map(mark).chain(large).collect(), crosses, ..line },
         ]
     }
 }

@@ -12,16 +12,19 @@ use super::{
 };
 use crate::analysis::{
     capacity::{Capacity, capacities},
+    doubt::Doubt,
     objective::Objective,
     ratios::Metric,
 };
 use crate::format::{
+    latencies::{Latencies, Times},
     metrics::OFFERED,
     numbers::{ABSENT, count, nanoseconds},
     origin::Origin,
 };
 use crate::tables::layout::{Entry, Layout, number};
-use crate::{Cell, LatencyRecord, Quantiles, Validity};
+use crate::tables::{builder::Table, capacity::failures};
+use crate::{Cell, LatencyRecord};
 
 /// Tables and axes end at this latency: the system did not keep up, so they depend on the duration of the measurement.
 const LATENCY_NS_MAX: f64 = 1e9;
@@ -29,54 +32,41 @@ const LATENCY_NS_MAX: f64 = 1e9;
 /// The 99th percentiles of the systems whose rates vary, with a row for each rate. `None` if there are none.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
     let lines = lines(cells, Metric::P99);
-    let points = lines.iter().flat_map(|line| &line.points);
-    let rates: BTreeSet<u64> = points.clone().map(|point| point.x as u64).collect();
-    let latency = |Point { y, validity, .. }: &Point| {
-        let bound = if y.median >= LATENCY_NS_MAX { "≥ " } else { "" };
-        let doubt = match validity {
-            Validity::Valid => "",
-            Validity::Suspect => "?",
-            Validity::Invalid => " INVALID",
-        };
-        format!("{bound}{}{doubt}", nanoseconds(y.median.min(LATENCY_NS_MAX)))
-    };
-    let capacities = capacities(cells);
-    let pass = |line: &Line<'_>, rate| pass_despite_median(&capacities, line, rate);
-    let row = |rate: u64| {
-        let at_rate = |line: &Line<'_>| line.points.iter().find(|point| point.x as u64 == rate).map(latency);
-        let entries = lines.iter().map(|line| Entry {
-            detail: Vec::from_iter(pass(line, rate).into_iter().chain(failures(cells, line, rate)))
-                .join(", "),
-            ..number(at_rate(line).unwrap_or_else(|| ABSENT.to_owned()))
-        });
-        iter::once(number(count(rate as f64))).chain(entries).collect()
-    };
-    let doubts = if points.clone().all(|point| point.validity != Validity::Suspect) {
-        ""
-    } else {
-        "; ?: a round is suspect"
-    };
-    let has_pass = lines.iter().any(|line| rates.iter().any(|rate| pass(line, *rate).is_some()));
-    let noun = Origin::of(cells).noun();
-    let rule = if has_pass {
-        format!("; in a search, one {noun} within the objective passes a rate")
-    } else {
-        String::new()
-    };
-    (!lines.is_empty()).then(|| Layout {
-        headings: iter::once(OFFERED.heading.to_owned()).chain(names(&lines)).collect(),
-        rows: rates.into_iter().map(row).collect(),
-        caption: format!(
-            "99th percentile of the response time, by the number of operations offered per second: the median of all \
-             {noun}s at that rate{rule}{doubts}"
-        ),
-    })
+    let points = || lines.iter().flat_map(|line| &line.points);
+    let rates = Vec::from_iter(BTreeSet::from_iter(points().map(|point| point.x as u64)));
+    let (capacities, noun) = (capacities(cells), Origin::of(cells).noun());
+    let pass = |line: &Line<'_>, point: &Point<'_>| pass_despite_median(capacity(&capacities, line)?, point);
+    let mut table = Table::of(&rates).column(OFFERED, |rate| number(count(*rate as f64)));
+    for (line, name) in lines.iter().zip(names(&lines)) {
+        let point = |rate: &u64| line.points.iter().find(|point| point.x as u64 == *rate);
+        table =
+            table.titled(&name, |rate| point(rate).map_or(number(ABSENT), |it| entry(it, pass(line, it))));
+    }
+    let mut caption = format!(
+        "99th percentile of the response time, by the number of operations offered per second: the median of all {noun}s at that rate"
+    );
+    if lines.iter().any(|line| line.points.iter().any(|point| pass(line, point).is_some())) {
+        caption += &format!("; in a search, one {noun} within the objective passes a rate");
+    }
+    if points().any(|point| point.doubt == Doubt::Suspect) {
+        caption += "; ?: a round is suspect";
+    }
+    (!lines.is_empty()).then(|| table.layout(caption))
+}
+
+fn entry(Point { y, cells, doubt, .. }: &Point<'_>, pass: Option<String>) -> Entry {
+    let bound = if y.median >= LATENCY_NS_MAX { "≥ " } else { "" };
+    let failed = failures(cells.iter().map(|cell| cell.failed()).sum());
+    let detail = Vec::from_iter(pass.into_iter().chain([failed]).filter(|it| !it.is_empty())).join(", ");
+    number(format!("{bound}{}", nanoseconds(y.median.min(LATENCY_NS_MAX)))).marked(*doubt).above(detail)
+}
+
+fn capacity<'a>(all: &'a [Capacity<'a>], line: &Line<'_>) -> Option<&'a Capacity<'a>> {
+    all.iter().find(|it| it.system == line.system && it.cell == line.cell)
 }
 
 /// The p99 with which a rate became the capacity, in words, if the median of its measurements exceeds the objective.
-fn pass_despite_median(capacities: &[Capacity<'_>], line: &Line<'_>, rate: u64) -> Option<String> {
-    let capacity = capacities.iter().find(|it| it.system == line.system && it.cell == line.cell)?;
-    let point = line.points.iter().find(|point| point.x as u64 == rate)?;
+fn pass_despite_median(capacity: &Capacity<'_>, point: &Point<'_>) -> Option<String> {
     let passed_ns =
         Metric::P99.of(capacity.passed().filter(|cell| cell.offered_per_s == Some(point.x))?)?;
     let limit_ns = capacity.objective.limit_ns() as f64;
@@ -84,43 +74,22 @@ fn pass_despite_median(capacities: &[Capacity<'_>], line: &Line<'_>, rate: u64) 
         .then(|| format!("passed with {}", nanoseconds(passed_ns)))
 }
 
-/// The operations without a result in the measurements behind a point, in words, if there are any.
-fn failures(cells: &[Cell], line: &Line<'_>, rate: u64) -> Option<String> {
-    let failed: u64 = behind(cells, line, rate).into_iter().map(Cell::failed).sum();
-    (failed > 0).then(|| format!("{} failed", count(failed as f64)))
-}
-
-/// The measurements behind a point.
-fn behind<'a>(cells: &'a [Cell], line: &Line<'_>, rate: u64) -> Vec<&'a Cell> {
-    let is_behind = |cell: &&Cell| {
-        cell.system == line.system
-            && cell.offered_per_s.is_some_and(|offered| offered as u64 == rate)
-            && cell.fault_schedule.is_none()
-            && cell.series().as_ref() == Some(&line.cell)
-    };
-    cells.iter().filter(is_behind).collect()
-}
-
 /// The lines of a chart. Listed rates are preferred to those of searches, which differ from round to round. In a run of several
 /// rounds, a rate of a single one is left out.
-fn curves<'a>(cells: &'a [Cell], records: &[LatencyRecord], quantile: Metric) -> Vec<Line<'a>> {
-    let is_searched =
-        |line: &Line<'_>| Objective::of(behind(cells, line, line.points[0].x as u64)[0]).is_some();
+fn curves<'a>(cells: &'a [Cell], latencies: &Latencies, quantile: Metric) -> Vec<Line<'a>> {
+    let is_searched = |line: &Line<'_>| Objective::of(line.points[0].cells[0]).is_some();
     let mut lines = lines(cells, quantile);
     if !lines.iter().all(is_searched) {
         lines.retain(|line| !is_searched(line));
     }
     let has_rounds = cells.iter().any(|cell| cell.round != cells[0].round);
     for line in &mut lines {
-        for mut point in std::mem::take(&mut line.points) {
-            let rows = behind(cells, line, point.x as u64);
-            let merged =
-                Quantiles::merged(records, &rows).map(|response_ns| Cell { response_ns, ..rows[0].clone() });
+        line.points.retain(|it| !has_rounds || it.cells.iter().any(|cell| cell.round != it.cells[0].round));
+        for point in &mut line.points {
+            let merged = latencies.merged(&point.cells, Times::Responses);
+            let merged = merged.map(|response_ns| Cell { response_ns, ..point.cells[0].clone() });
             if let Some(ns) = merged.and_then(|merged| quantile.of(&merged)) {
                 (point.y.median, line.is_merged) = (ns, true);
-            }
-            if !has_rounds || rows.iter().any(|cell| cell.round != rows[0].round) {
-                line.points.push(point);
             }
         }
     }
@@ -139,21 +108,18 @@ pub fn draw_merged(
     records: &[LatencyRecord],
     quantile: Metric,
 ) -> Result<Option<String>, ChartError> {
-    chart(cells, records, quantile).draw(Sheet::PAGE.of(&Origin::of(cells)))
+    Ok(chart(cells, &Latencies::of(records), quantile).on_page(cells))
 }
 
-pub(super) fn chart(cells: &[Cell], records: &[LatencyRecord], quantile: Metric) -> Chart {
-    let mut lines = curves(cells, records, quantile);
+pub(crate) fn chart(cells: &[Cell], latencies: &Latencies, quantile: Metric) -> Chart {
+    let mut lines = curves(cells, latencies, quantile);
     if lines.is_empty() {
         return Chart::default();
     }
     let capacities = capacities(cells);
     for line in &mut lines {
-        let is_own = |capacity: &&Capacity<'_>| capacity.system == line.system && capacity.cell == line.cell;
-        let passed = capacities.iter().find(is_own).and_then(Capacity::passed);
-        let point =
-            line.points.iter().find(|point| Some(point.x) == passed.and_then(|cell| cell.offered_per_s));
-        line.marked = point.map(|point| (point.x, point.y.median));
+        let passed_per_s = capacity(&capacities, line).and_then(Capacity::passed_per_s);
+        line.marked = line.points.iter().find(|it| Some(it.x) == passed_per_s).map(|it| (it.x, it.y.median));
     }
     let objective = capacities.iter().find(|capacity| capacity.cell == lines[0].cell).map(|it| it.objective);
     let objective = objective.filter(|objective| objective.quantile() == quantile.name());
@@ -177,6 +143,7 @@ fn lines(cells: &[Cell], quantile: Metric) -> Vec<Line<'_>> {
 mod tests {
     use super::*;
     use crate::testing::{cell_of, latencies, searched};
+    use crate::{Quantiles, Validity};
 
     fn at(system: &str, rate_per_s: f64) -> Cell {
         let mut cell = cell_of(system, 1, rate_per_s);
@@ -209,7 +176,7 @@ mod tests {
             |rate_per_s| [round(1, rate_per_s, 2), round(2, rate_per_s, 40), round(3, rate_per_s, 1)];
         let cells = [&rounds(1_000.0)[..], &rounds(2_000.0), &[round(1, 4_000.0, 3)]].concat();
         let records: Vec<LatencyRecord> = cells.iter().flat_map(latencies).collect();
-        let points = &curves(&cells, &records, Metric::P99)[0].points;
+        let points = &curves(&cells, &Latencies::of(&records), Metric::P99)[0].points;
         assert_eq!(points.len(), 2, "the rate of a single round is left out");
         let y = points[0].y;
         assert_eq!([y.min, y.median, y.max].map(|ns| (ns / 1e6).round()), [1.0, 40.0, 40.0]);

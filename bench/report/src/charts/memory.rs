@@ -11,6 +11,7 @@ use crate::analysis::rows::{Row, rows};
 use crate::format::{memory::MemoryReading, numbers::bytes};
 
 pub(crate) fn chart(cells: &[Cell], readings: &[MemoryReading]) -> Chart {
+    let cells = if readings.is_empty() { &[] } else { cells };
     let line = |cell: &&Cell| {
         let own = readings.iter().filter(|it| it.key() == cell.key());
         Vec::from_iter(own.map(|it| (it.at_ms as f64 / 1e3, it.memory_peak_bytes as f64)))

@@ -39,13 +39,7 @@ pub(super) fn with_systems(all: &[(&str, Place)]) -> Vec<String> {
 pub(super) fn of_rows(rows: &[&Row<'_>]) -> Vec<String> {
     let places =
         Vec::from_iter(rows.iter().map(|row| (&row.first.system[..], row.first.place().into_owned())));
-    let name = |(name, row): (String, &&Row<'_>)| match row.validity {
-        _ if !row.verdict.holds() => format!("{name} ({})", row.verdict.name()),
-        Validity::Valid => name,
-        Validity::Suspect => format!("{name} (suspect)"),
-        Validity::Invalid => format!("{name} (INVALID)"),
-    };
-    with_systems(&places).into_iter().zip(rows).map(name).collect()
+    with_systems(&places).into_iter().zip(rows).map(|(name, row)| name + &row.doubt().remark()).collect()
 }
 
 #[cfg(test)]

@@ -1,9 +1,7 @@
 //! Sampled operations over time, as in Jepsen: the shape of a mark is the kind of its operation, and faults are shaded.
 
-use plotters::style::{BLACK, RGBColor};
-
 use super::{
-    COLOURS,
+    COLOURS, Colour,
     axis::{Axis, plain},
     plot::{Chart, Figure, Mark, Series},
     recovery::spans,
@@ -18,7 +16,7 @@ use crate::format::{
 /// Most rows of a chart. Those with faults or failures come first.
 const ROWS_MAX: usize = 12;
 /// The colours of answered operations by kind. Neighbours differ in grey, too.
-const KINDS: [RGBColor; 4] = [RGBColor(125, 180, 225), RGBColor(25, 95, 45), COLOURS[3], COLOURS[4]];
+const KINDS: [Colour; 4] = [Colour(125, 180, 225), Colour(25, 95, 45), COLOURS[3], COLOURS[4]];
 
 pub(super) fn chart(cells: &[Cell], samples: &[Sample]) -> Chart {
     let with_row = |sample| Some((cells.iter().find(|cell| cell.key() == Sample::key(sample))?, sample));
@@ -46,7 +44,7 @@ fn series(Sampled { kind, outcome, at_us, took_us }: &Sampled) -> Series {
         Outcome::Ok => ("", KINDS[*kind as usize], 2, false),
         Outcome::Mismatch => (", mismatch", KINDS[*kind as usize], 3, true),
         Outcome::Failed => (", failed", COLOURS[1], 4, true),
-        Outcome::Unknown => (", no answer", BLACK, 3, false),
+        Outcome::Unknown => (", no answer", Colour::BLACK, 3, false),
     };
     let mark = |(at_us, took_us): (&u64, &Option<u64>)| {
         let at = (*at_us as f64 / 1e6, took_us.map_or(f64::MAX, |us| us as f64 * 1e3));

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use plotters::{prelude::*, style::text_anchor::HPos};
-
 use super::{
-    ChartError, Failure,
+    Colour,
     axis::Axis,
-    sheet::{Canvas, Look, Pixel, Sheet},
+    sheet::{Anchor, Canvas, Look, Pixel, Sheet},
 };
+use crate::{Cell, format::origin::Origin};
 
 /// Most series in one figure. More systems get a figure each.
 pub(super) const SERIES_MAX: usize = 4;
@@ -17,8 +16,8 @@ const MARGIN: i32 = 6;
 const RIGHT_MARGIN: i32 = 16;
 /// Length of a line in the legend.
 const SAMPLE_WIDTH: i32 = 30;
-const GRID: RGBColor = RGBColor(225, 225, 225);
-const SHADE: RGBColor = RGBColor(90, 90, 90);
+const GRID: Colour = Colour(225, 225, 225);
+const SHADE: Colour = Colour(90, 90, 90);
 
 /// A value on each axis.
 pub(crate) type Value = (f64, f64);
@@ -49,7 +48,7 @@ pub(crate) struct Span {
 }
 
 /// What is drawn in one look.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Series {
     /// Its name in the legend; empty if it has none. Series with one name have one look.
     pub(crate) name: String,
@@ -73,18 +72,10 @@ pub(crate) struct Mark {
 
 impl Series {
     pub(crate) fn new(name: impl Into<String>, look: Look) -> Self {
-        Self {
-            name: name.into(),
-            look,
-            lines: Vec::new(),
-            band: Vec::new(),
-            marks: Vec::new(),
-            crosses: Vec::new(),
-            is_guide: false,
-        }
+        Self { name: name.into(), look, ..Self::default() }
     }
 
-    pub(super) fn guide(colour: RGBColor, lines: Vec<Vec<Value>>) -> Self {
+    pub(super) fn guide(colour: Colour, lines: Vec<Vec<Value>>) -> Self {
         Self { lines, is_guide: true, ..Self::new("", Look::thin(colour)) }
     }
 
@@ -117,28 +108,32 @@ struct Grid {
 
 impl Chart {
     /// The SVG; `None` without figures.
-    pub(crate) fn draw(&self, sheet: Sheet<'_>) -> Result<Option<String>, ChartError> {
-        let Some(first) = self.figures.first() else { return Ok(None) };
+    pub(crate) fn draw(&self, sheet: Sheet<'_>) -> Option<String> {
+        let first = self.figures.first()?;
         let (grid, line, text_width) = (self.grid(sheet), sheet.line(), sheet.width - 2 * MARGIN);
         let axis_top = grid.height * (1 + (self.figures.len() as i32 - 1) / grid.columns);
         let (x_title, key) =
             (sheet.fold(&first.x.title, text_width), sheet.fold(&self.whole_key(), text_width));
         let (legend, key_top) = self.legend(sheet, axis_top + line * x_title.len() as i32 + MARGIN);
-        let drawn = sheet.draw(key_top + line * key.len() as i32 + MARGIN, |canvas| {
+        Some(sheet.draw(key_top + line * key.len() as i32 + MARGIN, |canvas| {
             for (figure, number) in self.figures.iter().zip(0..) {
                 let corner = (grid.width * (number % grid.columns), grid.height * (number / grid.columns));
-                figure.draw(canvas, corner, &grid)?;
+                figure.draw(canvas, corner, &grid);
             }
             for (text, row) in x_title.iter().zip(0..) {
-                canvas.aligned(text, (sheet.width / 2, axis_top + line * row), HPos::Center)?;
+                canvas.aligned(text, (sheet.width / 2, axis_top + line * row), Anchor::Middle);
             }
             for (series, name, (x, y)) in &legend {
-                series.draw_sample(canvas, (*x, y + line / 3))?;
-                canvas.lines(name, (x + SAMPLE_WIDTH + MARGIN, *y))?;
+                series.draw_sample(canvas, (*x, y + line / 3));
+                canvas.lines(name, (x + SAMPLE_WIDTH + MARGIN, *y));
             }
-            canvas.lines(&key, (MARGIN, key_top))
-        });
-        drawn.map(Some)
+            canvas.lines(&key, (MARGIN, key_top));
+        }))
+    }
+
+    /// The same for a browser, with the origin of these rows.
+    pub(crate) fn on_page(&self, cells: &[Cell]) -> Option<String> {
+        self.draw(Sheet::PAGE.of(&Origin::of(cells)))
     }
 
     /// The key, with the furthest values that are cut.
@@ -227,16 +222,16 @@ impl Figure {
         self.shaded.iter().map(place).collect()
     }
 
-    fn draw(&self, canvas: &Canvas<'_>, (x, y): Pixel, grid: &Grid) -> Result<(), Failure> {
+    fn draw(&self, canvas: &mut Canvas, (x, y): Pixel, grid: &Grid) {
         let (sheet, line) = (canvas.sheet, canvas.sheet.line());
-        canvas.title(&self.title_lines(sheet, grid.width), (x + MARGIN, y + MARGIN))?;
+        canvas.title(&self.title_lines(sheet, grid.width), (x + MARGIN, y + MARGIN));
         let left = x + self.left(sheet, grid.plot_heights);
         let names = self.fault_names(sheet, left - x, grid.width);
         let width = x + grid.width - RIGHT_MARGIN - left;
         let x_labels = self.x.labels(width, |text| sheet.width_of(text) + MARGIN);
         let mut top = y + grid.title_height;
         for (number, (axis, series)) in self.plots.iter().enumerate() {
-            canvas.text(&axis.title, (x + MARGIN, top))?;
+            canvas.text(&axis.title, (x + MARGIN, top));
             let names_top = top + line;
             top += line + MARGIN + if number == 0 { grid.names_height } else { 0 };
             let (height, right) = (grid.plot_heights[number.min(1)], left + width);
@@ -245,37 +240,36 @@ impl Figure {
                 let [from, to] = [span.from_s, span.to_s].map(|time| left + self.x.place(time, width));
                 // In the first plot, a band reaches up to its name.
                 let top = if number == 0 { names_top + name.1 } else { top };
-                canvas.rectangle([(from, top), (to.max(from + 2), bottom)], SHADE.mix(0.15))?;
+                canvas.rectangle([(from, top), (to.max(from + 2), bottom)], SHADE, 0.15);
                 if number == 0 {
-                    canvas.text(&span.kind, (x + name.0 + 2, top + 3))?;
+                    canvas.text(&span.kind, (x + name.0 + 2, top + 3));
                 }
             }
             for (place, text) in axis.labels(height, |_| line + 2) {
-                canvas.path([(left, bottom - place), (right, bottom - place)], Look::thin(GRID))?;
-                canvas.aligned(&text, (left - MARGIN, bottom - place - line / 3), HPos::Right)?;
+                canvas.path([(left, bottom - place), (right, bottom - place)], Look::thin(GRID));
+                canvas.aligned(&text, (left - MARGIN, bottom - place - line / 3), Anchor::End);
             }
             // One path has the two axes and the ticks.
             let ticks =
                 x_labels.iter().flat_map(|(place, _)| [0, 3, 0].map(|down| (left + place, bottom + down)));
             let frame = [(left, top), (left, bottom)].into_iter().chain(ticks).chain([(right, bottom)]);
-            canvas.path(frame, Look::thin(BLACK))?;
+            canvas.path(frame, Look::thin(Colour::BLACK));
             for (place, text) in x_labels.iter().filter(|_| number + 1 == self.plots.len()) {
                 let middle = (left + place).min(x + grid.width - sheet.width_of(text) / 2);
-                canvas.aligned(text, (middle, bottom + MARGIN), HPos::Center)?;
+                canvas.aligned(text, (middle, bottom + MARGIN), Anchor::Middle);
             }
             let pixel = |(x, y): &Value| (left + self.x.place(*x, width), bottom - axis.place(*y, height));
             for series in series {
-                series.draw(canvas, pixel)?;
+                series.draw(canvas, pixel);
                 for ((x, y), direction) in
                     BTreeSet::from_iter(series.cut(axis).map(|(it, to)| (pixel(it), to)))
                 {
                     // Both arrows stand above their points: below the plot are its labels.
-                    canvas.arrow((x, y - 8 - 2 * direction), (0, -direction), series.look.colour)?;
+                    canvas.arrow((x, y - 8 - 2 * direction), (0, -direction), series.look.colour);
                 }
             }
             top = bottom + line + MARGIN;
         }
-        Ok(())
     }
 }
 
@@ -286,27 +280,28 @@ impl Series {
         values.filter_map(|value| Some((value, axis.exit(value.1)?)))
     }
 
-    fn draw(&self, canvas: &Canvas<'_>, pixel: impl Fn(&Value) -> Pixel + Copy) -> Result<(), Failure> {
+    fn draw(&self, canvas: &mut Canvas, pixel: impl Fn(&Value) -> Pixel + Copy) {
         if !self.band.is_empty() {
-            canvas.area(self.band.iter().map(pixel), self.look.colour.mix(0.25))?;
+            canvas.area(self.band.iter().map(pixel), self.look.colour, 0.25);
         }
         for line in self.lines.iter().filter(|line| line.len() > 1) {
-            canvas.path(line.iter().map(pixel), self.look)?;
+            canvas.path(line.iter().map(pixel), self.look);
         }
         for (x, y) in self.crosses.iter().map(pixel) {
-            let stroke =
-                |dy: i32| canvas.path([(x - 4, y - dy), (x + 4, y + dy)], Look::of(self.look.colour, 0));
-            stroke(4).and(stroke(-4))?;
+            for dy in [4, -4] {
+                canvas.path([(x - 4, y - dy), (x + 4, y + dy)], Look::of(self.look.colour, 0));
+            }
         }
-        self.marks.iter().try_for_each(|it| canvas.mark(pixel(&it.at), it.radius, it.is_hollow, self.look))
+        self.marks.iter().for_each(|it| canvas.mark(pixel(&it.at), it.radius, it.is_hollow, self.look));
     }
 
-    fn draw_sample(&self, canvas: &Canvas<'_>, (x, y): Pixel) -> Result<(), Failure> {
+    fn draw_sample(&self, canvas: &mut Canvas, (x, y): Pixel) {
         if !self.lines.is_empty() {
-            canvas.path([(x, y), (x + SAMPLE_WIDTH, y)], self.look)?;
+            canvas.path([(x, y), (x + SAMPLE_WIDTH, y)], self.look);
         }
         let is_hollow = self.lines.is_empty() && self.marks.iter().all(|mark| mark.is_hollow);
-        let middle = (x + SAMPLE_WIDTH / 2, y);
-        self.marks.first().map_or(Ok(()), |_| canvas.mark(middle, 4, is_hollow, self.look))
+        if !self.marks.is_empty() {
+            canvas.mark((x + SAMPLE_WIDTH / 2, y), 4, is_hollow, self.look);
+        }
     }
 }

@@ -26,7 +26,11 @@ const TOP_OVER_USUAL: f64 = 2.2;
 
 /// The figures, as SVG; `None` if there are no slices, or too many cells.
 pub fn draw(cells: &[Cell], slices: &[Slice]) -> Result<Option<String>, ChartError> {
-    chart(&figures(cells, slices)).draw(Sheet::PAGE.of(&Origin::of(cells)))
+    Ok(whole(cells, slices).on_page(cells))
+}
+
+pub(crate) fn whole(cells: &[Cell], slices: &[Slice]) -> Chart {
+    chart(&figures(cells, slices))
 }
 
 /// The chart of each cell, with its name.

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::{
-    ChartError,
     bars::{self, Bars},
     names,
     sheet::Sheet,
 };
 use crate::analysis::{rows::Row, sites::Sited};
-use crate::{Cell, format::numbers::nanoseconds, tables::regions::by_site};
+use crate::tables::regions::{by_site, site};
+use crate::{Cell, format::numbers::nanoseconds};
 
 /// A row, its latency, and the one that is expected.
 type Bar<'a> = (&'a Row<'a>, Option<f64>, Option<f64>);
@@ -17,14 +17,12 @@ type Bar<'a> = (&'a Row<'a>, Option<f64>, Option<f64>);
 /// The chart as SVG, with a part for each site of clients; `None` if the run has no sites. The same run yields the same bytes.
 ///
 /// Like the tables, it has the median of a row whose clients have one site, and the means of a row whose clients have several.
-pub(crate) fn draw(sheet: Sheet<'_>, cells: &[Cell]) -> Result<Option<String>, ChartError> {
+pub(crate) fn draw(sheet: Sheet<'_>, cells: &[Cell]) -> Option<String> {
     let (single, several) = (by_site(cells), Sited::all(cells));
     let mut parts: BTreeMap<String, Vec<Bar<'_>>> = BTreeMap::new();
-    for (site, rows) in &single {
-        let bars = rows
-            .iter()
-            .map(|row| (row, row.p50_ns.map(|it| it.median), row.first.expected_p50_ns.map(|ns| ns as f64)));
-        parts.insert(format!("p50 of clients in {site}; black lines: expected"), bars.collect());
+    for row in &single {
+        let bar = (&**row, row.p50_ns.map(|it| it.median), row.first.expected_p50_ns.map(|ns| ns as f64));
+        parts.entry(format!("p50 of clients in {}; black lines: expected", site(row))).or_default().push(bar);
     }
     for sited in several.iter().filter(|it| it.sites().len() > 1) {
         for (number, at) in sited.sites().iter().enumerate() {

@@ -1,19 +1,15 @@
 //! The width for which a chart is laid out, and the canvas on which it is drawn.
 
-use plotters::{
-    coord::Shift,
-    prelude::*,
-    style::text_anchor::{HPos, Pos, VPos},
-};
+use std::fmt;
 
-use super::{ChartError, Failure};
+use qlab_input::text::Escaped;
+
 use crate::format::origin::Origin;
 
-const FONT: &str = "sans-serif";
+/// The size of a sheet's text, relative to the `font-size` of SVG.
+const FONT_SCALE: f64 = 1.24;
 /// Patterns of lines, in pixels drawn and left out. The first is solid.
 const DASHES: [&str; 6] = ["", "7 3", "2 3", "9 3 2 3", "4 5", "12 4"];
-/// `plotters` draws each dash as an element of its own. So a pattern passes through it as a stroke width above this one.
-const DASHED_WIDTH: u32 = 100;
 
 /// A place in pixels, from the upper left corner.
 pub(crate) type Pixel = (i32, i32);
@@ -65,78 +61,66 @@ impl Sheet<'_> {
     }
 
     /// Draws an SVG of this height. That of a prediction says so in further lines at its bottom.
-    pub(crate) fn draw(
-        self,
-        height: i32,
-        draw: impl FnOnce(&Canvas<'_>) -> Result<(), Failure>,
-    ) -> Result<String, ChartError> {
+    pub(crate) fn draw(self, height: i32, draw: impl FnOnce(&mut Canvas)) -> String {
         // Bold letters are wider.
         let label = self.fold(&self.origin.label().unwrap_or_default(), self.width * 5 / 6);
         let margin = if label.is_empty() { 0 } else { self.line() / 2 };
         let whole = height + label.len() as i32 * self.line() + 2 * margin;
-        let svg = svg((self.width as u32, whole as u32), |root| {
-            let canvas = Canvas { root, sheet: self.of(&Origin::Measured) };
-            draw(&canvas).and_then(|()| canvas.title(&label, (margin, height + margin)))
-        })?;
-        // The background stays as it is, because it identifies a chart, also one of an earlier release.
-        let (beginning, elements) = svg.split_at(svg.find("/>\n").map_or(0, |at| at + 3));
-        let elements: String = elements.lines().filter(|line| *line != "</svg>").map(shortened).collect();
-        // `plotters` scales fonts by this factor.
-        let size = f64::from(self.font) / 1.24;
-        Ok(format!("{beginning}<g font-family=\"{FONT}\" font-size=\"{size:.1}\">\n{elements}</g>\n</svg>\n"))
+        let mut canvas = Canvas { elements: String::new(), height: whole, sheet: self.of(&Origin::Measured) };
+        draw(&mut canvas);
+        canvas.title(&label, (margin, height + margin));
+        let (beginning, size) = (beginning((self.width, whole)), f64::from(self.font) / FONT_SCALE);
+        let elements = canvas.elements;
+        format!("{beginning}<g font-family=\"sans-serif\" font-size=\"{size:.1}\">\n{elements}</g>\n</svg>\n")
     }
 }
 
-fn svg(
-    size: (u32, u32),
-    draw: impl FnOnce(DrawingArea<SVGBackend<'_>, Shift>) -> Result<(), Failure>,
-) -> Result<String, ChartError> {
-    let mut svg = String::new();
-    let drawn = {
-        let root = SVGBackend::with_string(&mut svg, size).into_drawing_area();
-        root.fill(&WHITE).and_then(|()| draw(root.clone())).and_then(|()| root.present())
-    };
-    drawn.map_err(|error| ChartError(error.to_string())).map(|()| svg)
-}
-
-/// A line of the SVG without the attributes that it inherits or that have their default values, and with its pattern of dashes.
-fn shortened(line: &str) -> String {
-    let Some((name, attributes)) = line.split_once(' ').filter(|_| line.starts_with('<')) else {
-        return format!("{line}\n");
-    };
-    let (attributes, end) = attributes.split_at(attributes.rfind('"').map_or(0, |at| at + 1));
-    let kept = |attribute: &str| {
-        let (key, value) = attribute.trim().split_once("=\"")?;
-        let dashes = value.parse::<u32>().ok().and_then(|width| width.checked_sub(DASHED_WIDTH));
-        match (key, value.trim_end()) {
-            ("font-family" | "font-size", _) | ("opacity" | "stroke-width", "1") => None,
-            ("fill", "#000000") | ("text-anchor", "start") | ("stroke", "none") => None,
-            ("stroke-width", _) if let Some(dashes) = dashes => {
-                Some(format!(" stroke-width=\"2\" stroke-dasharray=\"{}\"", DASHES[dashes as usize]))
-            }
-            (key, value) => Some(format!(" {key}=\"{value}\"")),
-        }
-    };
-    let attributes: String = attributes.trim_end_matches('"').split("\" ").filter_map(kept).collect();
-    format!("{name}{attributes}{end}\n")
+/// These bytes identify a chart, also one of an earlier release.
+fn beginning((width, height): Pixel) -> String {
+    format!(
+        "<svg width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\" xmlns=\"http://www.w3.org/2000/svg\">\n\
+         <rect x=\"0\" y=\"0\" width=\"{width}\" height=\"{height}\" opacity=\"1\" fill=\"#FFFFFF\" stroke=\"none\"/>\n"
+    )
 }
 
 /// Whether a text begins like a chart: with the empty chart of its size.
 pub(crate) fn is_chart(text: &str) -> bool {
-    let empty = size(text).and_then(|size| svg(size, |_| Ok(())).ok());
-    empty.is_some_and(|empty| text.starts_with(empty.trim_end().trim_end_matches("</svg>")))
+    let mut numbers = text.split('"').filter_map(|value| value.parse().ok());
+    numbers.next().zip(numbers.next()).is_some_and(|size| text.starts_with(&beginning(size)))
 }
 
-/// The width and the height with which an SVG begins.
-fn size(text: &str) -> Option<(u32, u32)> {
-    let mut numbers = text.split('"').filter_map(|value| value.parse().ok());
-    numbers.next().zip(numbers.next())
+/// Red, green and blue.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Colour(pub(crate) u8, pub(crate) u8, pub(crate) u8);
+
+impl Colour {
+    pub(crate) const BLACK: Self = Self(0, 0, 0);
+    pub(crate) const WHITE: Self = Self(255, 255, 255);
+    pub(crate) const RED: Self = Self(255, 0, 0);
+
+    /// The attributes of a shape in this colour, without those that have their default values.
+    fn fill(self, opacity: f64) -> String {
+        let opacity = if opacity < 1.0 { format!(" opacity=\"{opacity}\"") } else { String::new() };
+        if self == Self::BLACK { opacity } else { format!("{opacity} fill=\"{self}\"") }
+    }
+}
+
+impl fmt::Display for Colour {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "#{:02X}{:02X}{:02X}", self.0, self.1, self.2)
+    }
+}
+
+/// The part of a text that stands at its place.
+pub(crate) enum Anchor {
+    Middle,
+    End,
 }
 
 /// How the lines and marks of one series look. Series differ in all three respects, so that they differ in grey, too.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Look {
-    pub(crate) colour: RGBColor,
+    pub(crate) colour: Colour,
     /// Selects the shape of marks: circle, square, triangle, diamond, inverted triangle.
     pub(crate) shape: usize,
     /// Selects the pattern of lines; `None` for a thin one.
@@ -145,99 +129,109 @@ pub(crate) struct Look {
 
 impl Look {
     /// The look of the series with this number in its figure.
-    pub(crate) const fn of(colour: RGBColor, number: usize) -> Self {
+    pub(crate) const fn of(colour: Colour, number: usize) -> Self {
         Self { colour, shape: number, dashes: Some(number) }
     }
 
-    pub(crate) const fn thin(colour: RGBColor) -> Self {
+    pub(crate) const fn thin(colour: Colour) -> Self {
         Self { colour, shape: 0, dashes: None }
     }
 }
 
 /// An SVG that is being drawn.
-pub(crate) struct Canvas<'a> {
-    root: DrawingArea<SVGBackend<'a>, Shift>,
+pub(crate) struct Canvas {
+    elements: String,
+    height: i32,
     /// For its measures.
     pub(crate) sheet: Sheet<'static>,
 }
 
-impl Canvas<'_> {
+impl Canvas {
     /// Draws a line of text below `at`, to the right of it.
-    pub(crate) fn text(&self, text: &str, at: Pixel) -> Result<(), Failure> {
-        self.aligned(text, at, HPos::Left)
+    pub(crate) fn text(&mut self, text: &str, at: Pixel) {
+        self.write(&[text], at, "");
     }
 
-    pub(crate) fn aligned(&self, text: &str, at: Pixel, side: HPos) -> Result<(), Failure> {
-        self.write(text, at, TextStyle::from((FONT, self.sheet.font)).pos(Pos::new(side, VPos::Top)))
+    pub(crate) fn aligned(&mut self, text: &str, at: Pixel, anchor: Anchor) {
+        self.write(&[text], at, [" text-anchor=\"middle\"", " text-anchor=\"end\""][anchor as usize]);
     }
 
     /// Draws lines of text, one below the other.
-    pub(crate) fn lines(&self, lines: &[String], (x, y): Pixel) -> Result<(), Failure> {
-        lines.iter().zip(0..).try_for_each(|(line, row)| self.text(line, (x, y + row * self.sheet.line())))
+    pub(crate) fn lines(&mut self, lines: &[String], at: Pixel) {
+        self.write(lines, at, "");
     }
 
     /// The same in bold.
-    pub(crate) fn title(&self, lines: &[String], (x, y): Pixel) -> Result<(), Failure> {
-        let font = (FONT, self.sheet.font, FontStyle::Bold);
-        lines
-            .iter()
-            .zip(0..)
-            .try_for_each(|(line, row)| self.write(line, (x, y + row * self.sheet.line()), font.into()))
+    pub(crate) fn title(&mut self, lines: &[String], at: Pixel) {
+        self.write(lines, at, " font-weight=\"bold\"");
     }
 
-    fn write(&self, text: &str, at: Pixel, style: TextStyle<'_>) -> Result<(), Failure> {
-        // XML has no way to write these.
-        self.root.draw(&Text::new(text.replace(char::is_control, " "), at, style))
+    fn write(&mut self, lines: &[impl AsRef<str>], (x, y): Pixel, style: &str) {
+        for (line, row) in lines.iter().zip(0..) {
+            let (x, y) = self.inside((x, y + row * self.sheet.line()));
+            // XML has no way to write these.
+            let text = Escaped(&line.as_ref().replace(char::is_control, " "));
+            self.elements += &format!("<text x=\"{x}\" y=\"{y}\" dy=\"0.76em\"{style}>\n{text}\n</text>\n");
+        }
     }
 
-    pub(crate) fn path(&self, points: impl IntoIterator<Item = Pixel>, look: Look) -> Result<(), Failure> {
-        let width = match look.dashes.map(|number| number % DASHES.len()) {
-            None => 1,
-            Some(0) => 2,
-            Some(pattern) => DASHED_WIDTH + pattern as u32,
+    pub(crate) fn path(&mut self, points: impl IntoIterator<Item = Pixel>, look: Look) {
+        let style = match look.dashes.map(|number| number % DASHES.len()) {
+            None => String::new(),
+            Some(0) => " stroke-width=\"2\"".to_owned(),
+            Some(pattern) => format!(" stroke-width=\"2\" stroke-dasharray=\"{}\"", DASHES[pattern]),
         };
-        self.root.draw(&PathElement::new(corners(points), look.colour.stroke_width(width)))
+        self.through(points, &format!("polyline fill=\"none\" stroke=\"{}\"{style}", look.colour));
     }
 
-    pub(crate) fn area(
-        &self,
-        points: impl IntoIterator<Item = Pixel>,
-        colour: RGBAColor,
-    ) -> Result<(), Failure> {
-        self.root.draw(&Polygon::new(corners(points), colour))
+    pub(crate) fn area(&mut self, points: impl IntoIterator<Item = Pixel>, colour: Colour, opacity: f64) {
+        self.through(points, &format!("polygon{}", colour.fill(opacity)));
     }
 
-    pub(crate) fn rectangle(&self, corners: [Pixel; 2], colour: impl Color) -> Result<(), Failure> {
-        self.root.draw(&Rectangle::new(corners, colour.filled()))
+    fn through(&mut self, points: impl IntoIterator<Item = Pixel>, element: &str) {
+        let points = corners(points).into_iter().map(|it| self.inside(it)).map(|(x, y)| format!("{x},{y}"));
+        self.elements += &format!("<{element} points=\"{}\"/>\n", Vec::from_iter(points).join(" "));
+    }
+
+    /// The upper left corner is the first.
+    pub(crate) fn rectangle(&mut self, corners: [Pixel; 2], colour: Colour, opacity: f64) {
+        let [(x, y), (right, bottom)] = corners.map(|it| self.inside(it));
+        let (width, height, fill) = (right - x, bottom - y, colour.fill(opacity));
+        self.elements +=
+            &format!("<rect x=\"{x}\" y=\"{y}\" width=\"{width}\" height=\"{height}\"{fill}/>\n");
+    }
+
+    fn inside(&self, (x, y): Pixel) -> Pixel {
+        (x.clamp(0, self.sheet.width), y.clamp(0, self.height))
     }
 
     /// Draws the head of an arrow that points in this direction, whose length is 1.
-    pub(crate) fn arrow(&self, (x, y): Pixel, (dx, dy): Pixel, colour: RGBColor) -> Result<(), Failure> {
+    pub(crate) fn arrow(&mut self, (x, y): Pixel, (dx, dy): Pixel, colour: Colour) {
         let wing = |side: i32| (x - 4 * dx + side * dy, y - 4 * dy + side * dx);
-        self.path([wing(-4), (x, y), wing(4)], Look::of(colour, 0))
+        self.path([wing(-4), (x, y), wing(4)], Look::of(colour, 0));
     }
 
     /// Draws a mark with this radius.
-    pub(crate) fn mark(
-        &self,
-        (x, y): Pixel,
-        radius: i32,
-        is_hollow: bool,
-        look: Look,
-    ) -> Result<(), Failure> {
-        let shape = |r: i32, colour: RGBColor| {
+    pub(crate) fn mark(&mut self, (x, y): Pixel, radius: i32, is_hollow: bool, look: Look) {
+        let mut shape = |r: i32, colour: Colour| {
             let far = r + 1;
             let corners = match look.shape % 5 {
-                0 => return self.root.draw(&Circle::new((x, y), r, colour.filled())),
+                0 => {
+                    self.elements +=
+                        &format!("<circle cx=\"{x}\" cy=\"{y}\" r=\"{r}\"{}/>\n", colour.fill(1.0));
+                    return;
+                }
                 1 => vec![(-r, -r), (r, -r), (r, r), (-r, r)],
                 2 => vec![(0, -far), (far, r), (-far, r)],
                 3 => vec![(0, -far), (far, 0), (0, far), (-far, 0)],
                 _ => vec![(0, far), (far, -r), (-far, -r)],
             };
-            self.area(corners.into_iter().map(|(dx, dy)| (x + dx, y + dy)), colour.into())
+            self.area(corners.into_iter().map(|(dx, dy)| (x + dx, y + dy)), colour, 1.0);
         };
-        shape(radius, look.colour)?;
-        if is_hollow { shape((radius - 2).max(1), WHITE) } else { Ok(()) }
+        shape(radius, look.colour);
+        if is_hollow {
+            shape((radius - 2).max(1), Colour::WHITE);
+        }
     }
 }
 
@@ -269,10 +263,9 @@ mod tests {
     #[test]
     fn a_name_stays_text_and_a_dashed_line_is_one_element() {
         let svg = Sheet::COLUMN.draw(50, |canvas| {
-            canvas.text("<b x=\"1\">&\u{1}", (0, 0))?;
-            canvas.path([(0, 0), (99, 9)], Look::of(RED, 1))
+            canvas.text("<b x=\"1\">&\u{1}", (0, 0));
+            canvas.path([(0, 0), (99, 9)], Look::of(Colour::RED, 1));
         });
-        let svg = svg.unwrap();
         assert!(svg.contains("\n&lt;b x=&quot;1&quot;&gt;&amp; \n") && is_chart(&svg), "{svg}");
         assert!(svg.contains("stroke-width=\"2\" stroke-dasharray=\"7 3\" points=\"0,0 99,9\"/>"), "{svg}");
     }

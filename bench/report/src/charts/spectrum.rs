@@ -1,6 +1,6 @@
 //! Latency over percentiles, on an axis on which each further nine takes the same space.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hdrhistogram::Histogram;
 use qlab_statistics::histograms;
@@ -12,6 +12,7 @@ use super::{
     plot::{Chart, Figure, SERIES_MAX, Series},
     sheet::{Look, Sheet},
 };
+use crate::format::latencies::{Encoded, Latencies};
 use crate::format::{numbers::nanoseconds, quantiles::SAMPLES_BEYOND_MIN};
 use crate::{LatencyKind, LatencyRecord};
 
@@ -20,26 +21,17 @@ const POINTS_PER_NINE: u32 = 20;
 
 /// The response times of the systems in one cell, all rounds together; `None` if there are none.
 pub fn draw(cell: &str, records: &[LatencyRecord]) -> Result<Option<String>, ChartError> {
-    chart(cell, records)?.draw(Sheet::PAGE)
+    Ok(chart(cell, &Latencies::of(records)).draw(Sheet::PAGE))
 }
 
-pub(super) fn chart(cell: &str, records: &[LatencyRecord]) -> Result<Chart, ChartError> {
-    let mut systems: BTreeMap<&str, Histogram<u64>> = BTreeMap::new();
-    let responses =
-        records.iter().filter(|record| record.kind == LatencyKind::Response && record.key.cell == cell);
-    for record in responses {
-        match systems.get_mut(&record.key.system[..]) {
-            None => _ = systems.insert(&record.key.system, histograms::copy(&record.histogram)),
-            Some(all) => {
-                histograms::add(all, &record.histogram).map_err(|error| ChartError(error.to_string()))?
-            }
-        }
-    }
-    let lines: BTreeMap<&str, Vec<(f64, f64)>> =
-        systems.iter().map(|(system, histogram)| (*system, line(histogram))).collect();
+pub(super) fn chart(cell: &str, latencies: &Latencies) -> Chart {
+    let is_response = |it: &Encoded| it.kind == LatencyKind::Response && it.key.cell == cell;
+    let sum = |system| latencies.sum(|it| is_response(it) && it.key.system == system);
+    let systems = BTreeSet::from_iter(latencies.encoded.iter().map(|it| &it.key.system[..]));
+    let lines = BTreeMap::from_iter(systems.into_iter().filter_map(|it| Some((it, line(&sum(it)?)))));
     let points = || lines.values().flatten();
     if points().next().is_none() {
-        return Ok(Chart::default());
+        return Chart::default();
     }
     let rarest = points().map(|point| point.0).fold(10.0, f64::max);
     let nines = (0..).map(|nines| 10_f64.powi(nines)).take_while(|rarity| *rarity <= rarest);
@@ -59,7 +51,7 @@ pub(super) fn chart(cell: &str, records: &[LatencyRecord]) -> Result<Chart, Char
         true => series.map(|(system, series)| figure(system, vec![series])).collect(),
         false => vec![figure("", series.map(|(_, series)| series).collect())],
     };
-    Ok(Chart { figures, key: format!("{cell}, all rounds merged") })
+    Chart { figures, key: format!("{cell}, all rounds merged") }
 }
 
 /// Latencies by rarity: 10 is the 90th percentile, 100 the 99th. The line ends where too few samples are left.

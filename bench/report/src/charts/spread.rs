@@ -2,16 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use plotters::style::BLACK;
-
 use super::{
-    COLOURS, ChartError,
+    COLOURS, ChartError, Colour,
     axis::{Axis, plain},
     plot::{Chart, Figure, Series},
-    sheet::{Look, Sheet},
+    sheet::Look,
 };
 use crate::format::numbers::count;
-use crate::format::origin::Origin;
 use crate::{Cell, Gossip, Quartet};
 
 /// The shares of nodes for which lines are drawn.
@@ -44,10 +41,10 @@ impl<'a> Spread<'a> {
 /// The chart of the first cell of the plan that compares sizes, as SVG; `None` if there is none. Only the first round is drawn,
 /// because the others would be drawn over it.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    chart(cells).draw(Sheet::PAGE.of(&Origin::of(cells)))
+    Ok(chart(cells).on_page(cells))
 }
 
-pub(super) fn chart(cells: &[Cell]) -> Chart {
+pub(crate) fn chart(cells: &[Cell]) -> Chart {
     let spreads = || {
         cells
             .iter()
@@ -84,7 +81,7 @@ fn series(spreads: &[&Spread<'_>]) -> Vec<Series> {
         .into_iter()
         .chain(line(&|it| it.rounds[0].p05).into_iter().rev())
         .collect();
-    series.push(Series::line("100 %, expected", Look::thin(BLACK), line(&|it| it.expected)));
+    series.push(Series::line("100 %, expected", Look::thin(Colour::BLACK), line(&|it| it.expected)));
     series
 }
 

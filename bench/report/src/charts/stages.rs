@@ -14,10 +14,10 @@ use crate::{Cell, analysis::causes::rounds};
 
 /// A bar for each cell and system in these rows, with the means over its rounds; `None` if no row has stages.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    draw_on(Sheet::PAGE.of(&Origin::of(cells)), cells)
+    Ok(draw_on(Sheet::PAGE.of(&Origin::of(cells)), cells))
 }
 
-pub(super) fn draw_on(sheet: Sheet<'_>, cells: &[Cell]) -> Result<Option<String>, ChartError> {
+pub(super) fn draw_on(sheet: Sheet<'_>, cells: &[Cell]) -> Option<String> {
     let groups = rounds(cells);
     let has_cells = groups.iter().any(|rounds| rounds[0].cell != groups[0][0].cell);
     let figure = |title: &str, stages: fn(Tail) -> Stages| {
@@ -33,7 +33,7 @@ pub(super) fn draw_on(sheet: Sheet<'_>, cells: &[Cell]) -> Result<Option<String>
         Bars::new(&title, &Stages::NAMES, groups.iter().map(bar).collect(), nanoseconds)
     };
     if groups.is_empty() {
-        return Ok(None);
+        return None;
     }
     let median = figure("the median request", |tail| tail.median_ns);
     bars::draw(&[median, figure("the slowest 1 %", |tail| tail.slowest_ns)], sheet)

@@ -5,14 +5,9 @@ use super::{
     axis::Axis,
     lines::{self, Line, POINTS_MIN, Point},
     plot::Chart,
-    sheet::Sheet,
 };
-use crate::analysis::{
-    objective::Objective,
-    rows::{Row, rows},
-};
+use crate::analysis::{rows::Row, view};
 use crate::format::numbers::percent;
-use crate::format::origin::Origin;
 use crate::{Cell, Freshness};
 
 /// Where the axis ends at the latest: a logarithmic scale has no zero.
@@ -31,16 +26,13 @@ const FRESH: [(f64, FreshShare); 6] = [
 
 /// The chart of all cells without faults whose reads may be stale, as SVG; `None` if there are none.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    chart(cells).draw(Sheet::PAGE.of(&Origin::of(cells)))
+    Ok(chart(cells).on_page(cells))
 }
 
-pub(super) fn chart(cells: &[Cell]) -> Chart {
-    let rows = rows(cells);
-    let may_be_stale = |row: &&Row<'_>| {
-        let Cell { freshness, fault_schedule, .. } = row.first;
-        freshness.promise.is_some() && fault_schedule.is_none() && Objective::of(row.first).is_none()
-    };
-    let lines = rows.iter().filter(may_be_stale).map(line);
+pub(crate) fn chart(cells: &[Cell]) -> Chart {
+    let rows = view::Line::fixed(cells);
+    let lines =
+        rows.iter().filter(|it| it.is_eventual() && it.first.fault_schedule.is_none()).map(|it| line(it));
     let lines: Vec<Line<'_>> = lines.filter(|line| line.points.len() >= POINTS_MIN).collect();
     let time = |ms: f64| if ms > 50.0 { "later".to_owned() } else { format!("{ms:.0} ms") };
     let title = "time since the last write of the key was answered, at most";

@@ -14,7 +14,11 @@ const LINEAR_SPAN_MAX: f64 = 8.0;
 
 /// The chart of the first parameter with several numbers, as SVG; `None` if there is none.
 pub fn draw(cells: &[Cell]) -> Result<Option<String>, ChartError> {
-    charts(cells).first().map_or(Ok(None), |(_, chart)| chart.draw(Sheet::PAGE.of(&Origin::of(cells))))
+    Ok(first(cells))
+}
+
+pub(crate) fn first(cells: &[Cell]) -> Option<String> {
+    charts(cells).first()?.1.on_page(cells)
 }
 
 /// The chart of each parameter with several numbers.

@@ -1,13 +1,12 @@
 //! One bar for each row of a table.
 
-use super::{ChartError, bars::Bars, names, sheet::Sheet};
+use super::{bars::Bars, names, sheet::Sheet};
 use crate::analysis::rows::{Row, rows};
 use crate::format::numbers::{count, nanoseconds};
-use crate::format::origin::Origin;
 use crate::{Campaign, Cell};
 
 /// The median throughput of each system in each cell.
-pub(crate) fn throughput(sheet: Sheet<'_>, cells: &[Cell]) -> Result<Option<String>, ChartError> {
+pub(crate) fn throughput(sheet: Sheet<'_>, cells: &[Cell]) -> Option<String> {
     let rows = rows(cells);
     let named = names::of_rows(&Vec::from_iter(&rows)).into_iter().zip(&rows);
     let bars = named.filter_map(|(name, row)| Some((name, vec![row.throughput_per_s?.median]))).collect();
@@ -18,7 +17,7 @@ pub(crate) fn throughput(sheet: Sheet<'_>, cells: &[Cell]) -> Result<Option<Stri
 }
 
 /// The error of clocks within the bound that they claim.
-pub(crate) fn clock_errors(cells: &[Cell]) -> Result<Option<String>, ChartError> {
+pub(crate) fn clock_errors(sheet: Sheet<'_>, cells: &[Cell]) -> Option<String> {
     let bar = |row: &Row<'_>| {
         let error = row.spread(|cell| Some(cell.clock?.error_ns.p99? as f64))?.median;
         let bound = row.spread(|cell| Some(cell.clock?.bound_ns.p99? as f64))?.median;
@@ -26,12 +25,11 @@ pub(crate) fn clock_errors(cells: &[Cell]) -> Result<Option<String>, ChartError>
     };
     let parts = ["actual error", "rest of the bound"];
     let bars = rows(cells).iter().filter_map(bar).collect();
-    Bars::new("p99 of the bound that clocks claim", &parts, bars, nanoseconds)
-        .draw(Sheet::PAGE.of(&Origin::of(cells)))
+    Bars::new("p99 of the bound that clocks claim", &parts, bars, nanoseconds).draw(sheet)
 }
 
 /// The faults that took effect in each campaign.
-pub(crate) fn faults(campaigns: &[&Campaign]) -> Result<Option<String>, ChartError> {
+pub(crate) fn faults(campaigns: &[&Campaign]) -> Option<String> {
     let bar = |campaign: &&Campaign| {
         (campaign.system.clone(), vec![campaign.faults_effective.values().sum::<u64>() as f64])
     };

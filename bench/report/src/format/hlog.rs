@@ -11,7 +11,7 @@ use hdrhistogram::{
 };
 use qlab_statistics::histograms;
 
-use crate::{Cell, CellKey, Quantiles};
+use crate::CellKey;
 
 /// The lines before the first histogram. Times are in seconds and maxima in milliseconds, as in the Java tools.
 const HEADER: &str = "#[Histogram log format version 1.3]\n\
@@ -151,30 +151,36 @@ fn tag(record: &LatencyRecord) -> Result<String, HlogError> {
 
 /// Reads a whole log. Times are restored to the millisecond.
 pub fn read_hlog(log: &[u8]) -> Result<Vec<LatencyRecord>, HlogError> {
+    entries(log, &LatencyKind::ALL).map(|entry| Ok(entry?.0)).collect()
+}
+
+/// A record, and its histogram as it was encoded.
+pub(super) type Entry = (LatencyRecord, Vec<u8>);
+
+/// Histograms of other kinds are not decoded.
+pub(super) fn entries(log: &[u8], kinds: &[LatencyKind]) -> impl Iterator<Item = Result<Entry, HlogError>> {
     let entries = IntervalLogIterator::new(log)
         .filter(|entry| !matches!(entry, Ok(LogEntry::StartTime(_) | LogEntry::BaseTime(_))));
-    entries.enumerate().map(|(position, entry)| read_entry(position + 1, entry)).collect()
+    (1..).zip(entries).filter_map(|(position, entry)| read_entry(position, entry, kinds).transpose())
 }
 
 fn read_entry(
     position: usize,
     entry: Result<LogEntry<'_>, LogIteratorError>,
-) -> Result<LatencyRecord, HlogError> {
+    kinds: &[LatencyKind],
+) -> Result<Option<Entry>, HlogError> {
     let bad = |reason: &str| HlogError::Histogram { position, reason: reason.to_owned() };
     let Ok(LogEntry::Interval(interval)) = entry else { return Err(bad("the line is not an interval")) };
     let tag = interval.tag().ok_or_else(|| bad("it has no tag"))?;
     let (key, class, kind) =
         read_tag(tag.as_str()).ok_or_else(|| bad("its tag is not cell|system|round|class|kind"))?;
+    if !kinds.contains(&kind) {
+        return Ok(None);
+    }
     let bytes = STANDARD.decode(interval.encoded_histogram()).map_err(|error| bad(&error.to_string()))?;
     let histogram = histograms::decode(&bytes).map_err(|error| bad(&error.to_string()))?;
-    Ok(LatencyRecord {
-        key,
-        class,
-        kind,
-        start: interval.start_timestamp(),
-        length: interval.duration(),
-        histogram,
-    })
+    let (start, length) = (interval.start_timestamp(), interval.duration());
+    Ok(Some((LatencyRecord { key, class, kind, start, length, histogram }, bytes)))
 }
 
 fn read_tag(tag: &str) -> Option<(CellKey, String, LatencyKind)> {
@@ -186,29 +192,6 @@ fn read_tag(tag: &str) -> Option<(CellKey, String, LatencyKind)> {
     let kind = LatencyKind::ALL.into_iter().find(|known| known.name() == kind)?;
     let key = CellKey { cell: cell.to_owned(), system: system.to_owned(), round: round.parse().ok()? };
     Some((key, class.to_owned(), kind))
-}
-
-impl Quantiles {
-    /// The quantiles of the response times of these rows together; `None` if the records have none.
-    pub fn merged(records: &[LatencyRecord], cells: &[&Cell]) -> Option<Self> {
-        let count = cells.iter().map(|cell| cell.response_ns.count).sum();
-        let histogram = merged(records, cells, |it| it.kind == LatencyKind::Response)?;
-        Some(Self::of_samples(&histogram, count))
-    }
-}
-
-/// The wanted histograms of these rows together; `None` if there are none.
-pub(crate) fn merged(
-    records: &[LatencyRecord],
-    cells: &[&Cell],
-    is_wanted: impl Fn(&LatencyRecord) -> bool,
-) -> Option<Histogram<u64>> {
-    let keys: Vec<CellKey> = cells.iter().map(|cell| cell.key()).collect();
-    let mut own = records.iter().filter(|it| is_wanted(it) && keys.contains(&it.key));
-    let mut merged = histograms::copy(&own.next()?.histogram);
-    merged.auto(true);
-    own.for_each(|record| histograms::add(&mut merged, &record.histogram).expect("the histogram grows"));
-    Some(merged)
 }
 
 #[cfg(test)]

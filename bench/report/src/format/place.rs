@@ -47,13 +47,13 @@ impl Step {
 impl Place {
     /// The name of a row here that has this load, such as `reads/raft.reads=lease`. It has no comma.
     pub fn name(&self, load: &str) -> String {
-        let varied = self.varied.iter().map(|(key, value)| format!("{key}={}", value.replace(',', "+")));
-        let step = |step: &Step| match Step::WORDS.iter().find(|(own, _)| own == step) {
-            Some((_, word)) => (*word).to_owned(),
-            None => format!("{LOAD}={load}"),
-        };
-        let parts = [self.cell.clone()].into_iter().chain(varied).chain(self.steps.iter().map(step));
-        parts.collect::<Vec<_>>().join("/")
+        let mut name = self.cell.clone();
+        self.varied.iter().for_each(|(key, value)| name += &format!("/{key}={}", value.replace(',', "+")));
+        for step in &self.steps {
+            let word = Step::WORDS.iter().find(|(own, _)| own == step);
+            name += &word.map_or_else(|| format!("/{LOAD}={load}"), |(_, word)| format!("/{word}"));
+        }
+        name
     }
 
     /// The same place without a parameter.

@@ -1,11 +1,11 @@
 //! What a run has recorded besides its rows.
 
-use crate::format::{course::Course, memory::MemoryReading, operations::Sample};
-use crate::{LatencyRecord, Run, RunError, Slice};
+use crate::format::{course::Course, latencies::Latencies, memory::MemoryReading, operations::Sample};
+use crate::{Run, RunError, Slice};
 
 /// Each record names the cell of its row.
 pub(crate) struct Records {
-    pub(crate) latencies: Vec<LatencyRecord>,
+    pub(crate) latencies: Latencies,
     pub(crate) slices: Vec<Slice>,
     pub(crate) courses: Vec<Course>,
     pub(crate) samples: Vec<Sample>,
@@ -15,7 +15,7 @@ pub(crate) struct Records {
 impl Records {
     pub(crate) fn read(run: &Run) -> Result<Self, RunError> {
         Ok(Self {
-            latencies: run.latencies()?,
+            latencies: Latencies::read(run)?,
             slices: run.slices()?,
             courses: run.courses()?,
             samples: run.samples()?,
@@ -23,12 +23,12 @@ impl Records {
         })
     }
 
-    /// The name of the cell in each record.
-    pub(crate) fn cell_names(&mut self) -> impl Iterator<Item = &mut String> {
-        (self.latencies.iter_mut().map(|it| &mut it.key.cell))
-            .chain(self.slices.iter_mut().map(|it| &mut it.cell))
-            .chain(self.courses.iter_mut().map(|it| &mut it.cell))
-            .chain(self.memory.iter_mut().map(|it| &mut it.cell))
-            .chain(self.samples.iter_mut().map(|it| &mut it.cell))
+    /// Keeps the records whose cell and system `keep` accepts. It may rename the cell.
+    pub(crate) fn retain(&mut self, keep: impl Fn(&mut String, &str) -> bool) {
+        self.latencies.encoded.retain_mut(|it| keep(&mut it.key.cell, &it.key.system));
+        self.slices.retain_mut(|it| keep(&mut it.cell, &it.system));
+        self.courses.retain_mut(|it| keep(&mut it.cell, &it.system));
+        self.memory.retain_mut(|it| keep(&mut it.cell, &it.system));
+        self.samples.retain_mut(|it| keep(&mut it.cell, &it.system));
     }
 }

@@ -304,7 +304,7 @@ pub(crate) fn file_name(path: &Path) -> String {
 }
 
 /// The content of a file of a run. In an unfinished one, a last line without its end is left out.
-fn read(path: &Path) -> Result<Vec<u8>, RunError> {
+pub(super) fn read(path: &Path) -> Result<Vec<u8>, RunError> {
     let mut bytes = compressed::content(path)?;
     if path.parent().is_some_and(is_partial) {
         bytes.truncate(bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1));
@@ -349,6 +349,6 @@ fn columns(dir: &Path) -> impl FnOnce(ColumnsError) -> RunError {
     |reason| RunError::Columns { dir: dir.to_owned(), reason }
 }
 
-fn hlog(dir: &Path) -> impl FnOnce(HlogError) -> RunError {
+pub(super) fn hlog(dir: &Path) -> impl FnOnce(HlogError) -> RunError {
     |reason| RunError::Hlog { dir: dir.to_owned(), reason }
 }

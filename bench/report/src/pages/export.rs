@@ -7,10 +7,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::analysis::{selection::Selection, view::View};
+use crate::analysis::{selection::Selection, view::Line};
 use crate::charts::{self, catalogue, sheet::Sheet};
 use crate::format::{
     files,
+    origin::Origin,
     run_dir::{at, compressed, entries_of, file_name},
 };
 use crate::pages::page::PageError;
@@ -72,16 +73,13 @@ pub fn others(dir: &Path, written: &[PathBuf]) -> Vec<PathBuf> {
 
 fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
     let (cells, records) = (&selection.run.cells, selection.records()?);
-    let view = View::of(cells, &records.latencies);
-    let origin = &view.origin;
-    let mut files = vec![File {
-        name: "table.csv".to_owned(),
-        bytes: table_csv::write(&view),
-        is_own: |it| it.starts_with(table_csv::BEGINNING),
-    }];
+    let (origin, mut files) = (&Origin::of(cells), Vec::new());
+    let mut add = |name, bytes, is_own| files.push(File { name, bytes, is_own });
+    let csv = table_csv::write(cells, &records.latencies);
+    add("table.csv".to_owned(), csv, |it| it.starts_with(table_csv::BEGINNING));
     let [by_site, lost_sites, site_means] = sites::layouts(cells, false);
     let tables = [
-        ("table", joined::layout(&view)),
+        ("table", joined::layout(cells, &records.latencies)),
         ("capacity", capacity::layout(cells)),
         ("faults", fault_table::layout(cells)),
         ("server", server::layout(cells)),
@@ -97,25 +95,17 @@ fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
     for (stem, layout) in tables {
         let layout = layout.labelled(origin);
         let text = format!("{MARKDOWN_BEGINNING}{}", markdown::table_of_text(&layout));
-        files.push(File {
-            name: format!("{stem}.md"),
-            bytes: text.into(),
-            is_own: |it| it.starts_with(MARKDOWN_BEGINNING),
-        });
+        add(format!("{stem}.md"), text.into(), |it| it.starts_with(MARKDOWN_BEGINNING));
         let text = format!("{LATEX_BEGINNING}{}", latex::table(&layout));
-        files.push(File {
-            name: format!("{stem}.tex"),
-            bytes: text.into(),
-            is_own: |it| it.starts_with(LATEX_BEGINNING),
-        });
+        add(format!("{stem}.tex"), text.into(), |it| it.starts_with(LATEX_BEGINNING));
     }
     let mut taken = BTreeSet::new();
-    for chart in catalogue::draw(cells, &records, Sheet::COLUMN.of(origin))? {
+    for chart in catalogue::draw(cells, &records, Sheet::COLUMN.of(origin)) {
         let stem = stem(&chart.name);
         let names = (1..)
             .map(|number| if number == 1 { format!("{stem}.svg") } else { format!("{stem}-{number}.svg") });
         let name = names.into_iter().find(|name| taken.insert(name.clone())).expect("numbers do not end");
-        files.push(File { name, bytes: chart.svg.into(), is_own: charts::is_chart });
+        add(name, chart.svg.into(), charts::is_chart);
     }
     files.extend(unpacked(&selection.run)?);
     Ok(files)

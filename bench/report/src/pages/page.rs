@@ -8,7 +8,7 @@ use std::{
 
 use qlab_input::text::Escaped;
 
-use crate::analysis::{capacity::verdicts_in_words, causes, view::View};
+use crate::analysis::{capacity::verdicts_in_words, causes, view::Line};
 use crate::format::{
     cell::doubts,
     files,
@@ -18,9 +18,10 @@ use crate::format::{
     run_dir::{self, at},
 };
 use crate::tables::{
-    answer, capacity, counters, fault_table, figures, joined,
+    answer,
+    builder::{Extent, MetricTable},
+    capacity, counters, fault_table, figures, joined,
     layout::{Entry, Layout, on_one_line},
-    metric_table::MetricTable,
     ratio_table::{self, RatioTable},
     server, sites, usage,
 };
@@ -112,10 +113,9 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         Escaped(&title(run)),
         Escaped(&answer::sentence(cells))
     );
-    let view = View::of(cells, &records.latencies);
-    let origin = &view.origin;
+    let origin = &Origin::of(cells);
     let table = |layout: &Layout| table(layout, origin);
-    let joined = joined::layout(&view);
+    let joined = joined::layout(cells, &records.latencies);
     for layout in [capacity::layout(cells), joined].iter().flatten() {
         text += &wide(&table(layout));
     }
@@ -124,7 +124,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         ("Use", usage::layout(cells).iter().map(table).collect()),
         (
             "Effects of faults",
-            fault_table::table(cells).map(|it| with_meanings(&it, origin)).unwrap_or_default(),
+            fault_table::table(cells, Extent::Whole).map(|it| with_meanings(&it, origin)).unwrap_or_default(),
         ),
         ("What the members report", server::layout(cells).iter().map(table).collect()),
     ];
@@ -132,7 +132,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         Some((_, known)) => *known += &content,
         None => parts.push((heading, content)),
     };
-    catalogue::draw(cells, &records, Sheet::PAGE.of(origin))?
+    catalogue::draw(cells, &records, Sheet::PAGE.of(origin))
         .into_iter()
         .for_each(|chart| add(chart.heading, chart.svg));
     add(catalogue::STAGES, paragraph(&causes::sentences(&catalogue::explained(cells))));
@@ -141,7 +141,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         .map(RatioTable::layout)
         .for_each(|it| add(catalogue::RATIOS, table(&it)));
     add("Counters of the protocols", own_counters(run, origin).unwrap_or_default());
-    add("All rows", with_meanings(&figures::all(cells), origin));
+    add("All rows", with_meanings(&figures::all(cells, Extent::Whole), origin));
     // An unfinished run of an earlier release has no manifest.
     if manifest.machine.cores > 0 {
         let (heading, on) = match origin.cluster() {
@@ -191,7 +191,7 @@ fn own_counters(run: &Run, origin: &Origin) -> Option<String> {
 }
 
 /// A table, and the meaning of each column on request.
-fn with_meanings(MetricTable { metrics, layout, .. }: &MetricTable, origin: &Origin) -> String {
+fn with_meanings(MetricTable { metrics, layout }: &MetricTable, origin: &Origin) -> String {
     let meanings: String =
         metrics.iter().map(|metric| meaning_line(&on_one_line(metric.heading), metric.meaning)).collect();
     format!(

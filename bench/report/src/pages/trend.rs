@@ -226,7 +226,7 @@ impl<'a> Trend<'a> {
                 of_cell.iter().map(|((_, system, quantity), course)| self.figure(system, quantity, course));
             let key = "large and hollow: a change, or the end of a drift; large and filled: one beyond the floor's; a gap: other parameters";
             let svg = Chart { figures: figures.collect(), key: key.to_owned() }
-                .draw(Sheet::PAGE.of(&self.origin()))?;
+                .draw(Sheet::PAGE.of(&self.origin()));
             text += &page::part(
                 &of_cell[0].0.0,
                 &(svg.unwrap_or_default() + &page::table(&self.layout(of_cell), &self.origin())),

@@ -1,38 +1,97 @@
 //! Builds a table column by column. Figures come from the [list](crate::analysis::quantity), so they are equal in all tables.
 
-use crate::Validity;
 use crate::analysis::{
+    doubt::Doubt,
     quantity::{Quantity, Round},
     rows::Row,
     view::Line,
 };
 use crate::format::{
-    metrics::{FAILED, Metric},
-    numbers::{ABSENT, or_absent, range},
+    latencies::Latencies,
+    metrics::{self, FAILED, Metric, P99_BEFORE, VALIDITY},
+    numbers::{ABSENT, count, or_absent, range},
 };
-use crate::tables::{
-    layout::{Entry, Layout, number},
-    metric_table::MetricTable,
+use crate::tables::layout::{Entry, Layout, number, word};
+use crate::{Validity, Verdict, spread::Spread};
+
+const FAILED_LEGEND: &str =
+    "failed: operations that were refused, never sent or given up, in all rounds of the row";
+
+/// The columns of brief tables, the most important ones first.
+const BRIEF: &[Metric] = {
+    use metrics::*;
+    &[
+        CELL,
+        SYSTEM,
+        FAULT,
+        UNAVAILABLE,
+        CAUGHT_UP,
+        P99_BEFORE,
+        P99_MEANWHILE,
+        DEGRADED,
+        RECOVERED,
+        MEANWHILE,
+        PROMISE,
+        STALE_READS,
+        MISSED_WRITES,
+        VALUES_PER_READ,
+        THROUGHPUT,
+        P50,
+        P99,
+        CPU,
+        HAND_OFF_P50,
+        FREED_P50,
+        MOST_KNOW,
+        ALL_KNOW,
+        ROUNDS_TO_ALL,
+        EXPECTED_ROUNDS,
+        BOUND_P50,
+        BOUND_P99,
+        ERROR_P99,
+        OUTSIDE_SHARE,
+        VERDICT,
+    ]
 };
+/// Most columns of a brief table.
+const BRIEF_COLUMNS_MAX: usize = 7;
+
+/// How much a table shows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Extent {
+    Whole,
+    Brief,
+    /// Brief, with a column for the validity unless all rows are valid.
+    Book,
+}
+
+/// A layout, and the metrics of its columns.
+pub(crate) struct MetricTable {
+    pub(crate) metrics: Vec<Metric>,
+    pub(crate) layout: Layout,
+}
 
 /// A table with a row for each `R`.
 pub(crate) struct Table<'a, R> {
     rows: &'a [R],
-    columns: Vec<(Metric, String, Vec<Entry>)>,
-    failed: Vec<u64>,
+    columns: Vec<(Option<Metric>, String, Vec<Entry>)>,
+    has_failures: bool,
 }
 
 impl<'a, R> Table<'a, R> {
     pub(crate) const fn of(rows: &'a [R]) -> Self {
-        Self { rows, columns: Vec::new(), failed: Vec::new() }
+        Self { rows, columns: Vec::new(), has_failures: false }
     }
 
     pub(crate) fn column(self, metric: Metric, entry: impl Fn(&R) -> Entry) -> Self {
-        self.titled(metric, metric.heading, &entry)
+        self.with(Some(metric), metric.heading, &entry)
     }
 
-    /// A column with another heading than that of its metric.
-    pub(crate) fn titled(mut self, metric: Metric, heading: &str, entry: &dyn Fn(&R) -> Entry) -> Self {
+    /// A column that no metric describes, or with another heading.
+    pub(crate) fn titled(self, heading: &str, entry: impl Fn(&R) -> Entry) -> Self {
+        self.with(None, heading, &entry)
+    }
+
+    fn with(mut self, metric: Option<Metric>, heading: &str, entry: &dyn Fn(&R) -> Entry) -> Self {
         self.columns.push((metric, heading.to_owned(), self.rows.iter().map(entry).collect()));
         self
     }
@@ -60,27 +119,63 @@ impl<'a, R> Table<'a, R> {
 
     /// A column for a quantile of the merged histograms, whose heading says so.
     pub(crate) fn merged(self, metric: Metric, entry: impl Fn(&R, Metric) -> Entry) -> Self {
-        self.titled(metric, &format!("merged\n{}", metric.heading), &|row| entry(row, metric))
+        self.titled(&format!("merged\n{}", metric.heading), |row| entry(row, metric))
     }
 
     /// A last column for the operations without a result, if a row has any.
     pub(crate) fn failures(self, failed: impl Fn(&R) -> u64) -> Self {
-        Self { failed: self.rows.iter().map(failed).collect(), ..self }
+        let has_failures = self.rows.iter().any(|row| failed(row) > 0);
+        Self {
+            has_failures,
+            ..self.column(FAILED, |row| number(count(failed(row) as f64))).only_if(has_failures)
+        }
     }
 
-    pub(crate) fn layout(&self, caption: String) -> Layout {
+    pub(crate) fn layout(&self, mut caption: String) -> Layout {
+        if self.has_failures {
+            let separator = if caption.is_empty() { "" } else { "; " };
+            caption = format!("{}{separator}{FAILED_LEGEND}", caption.trim_end_matches('.'));
+        }
         let row = |at: usize| self.columns.iter().map(|(.., entries)| entries[at].clone()).collect();
         let headings = self.columns.iter().map(|(_, heading, _)| heading.clone()).collect();
         Layout { headings, rows: (0..self.rows.len()).map(row).collect(), caption }
-            .with_failures(self.failed.iter().copied())
     }
 
-    /// The table for choosing columns. `caption` is told whether the table is whole, with its ranges.
-    pub(crate) fn choosable(&self, caption: impl Fn(bool) -> String) -> MetricTable {
-        let [layout, brief] = [true, false].map(|is_whole| self.layout(caption(is_whole)));
-        let metrics =
-            self.columns.iter().map(|it| it.0).chain([FAILED]).take(layout.headings.len()).collect();
-        MetricTable { metrics, layout, brief_caption: brief.caption }
+    /// The table in this extent.
+    pub(crate) fn finished(
+        self,
+        extent: Extent,
+        validity: fn(&R) -> Validity,
+        caption: String,
+    ) -> MetricTable {
+        let has_doubts = extent == Extent::Book && self.rows.iter().any(|it| validity(it) != Validity::Valid);
+        let table = if extent == Extent::Whole { self } else { self.brief() };
+        let table = table.column(VALIDITY, |it| word(validity(it).name())).only_if(has_doubts);
+        MetricTable {
+            metrics: table.columns.iter().filter_map(|it| it.0).collect(),
+            layout: table.layout(caption),
+        }
+    }
+
+    /// The most important columns, without ranges and details. A column in which all rows are equal is left out, too, unless another one is
+    /// compared with it, or it reports a violation.
+    pub(crate) fn brief(mut self) -> Self {
+        let varies = |all: &[Entry]| {
+            all.len() == 1
+                || all.iter().any(|it| it.value != all[0].value || it.value == Verdict::Violated.name())
+        };
+        let column = |metric: &Metric| self.columns.iter().find(|it| it.0 == Some(*metric));
+        let shown =
+            BRIEF.iter().filter(|own| column(own).is_some_and(|it| **own == P99_BEFORE || varies(&it.2)));
+        let shown = Vec::from_iter(shown.take(BRIEF_COLUMNS_MAX).chain([&FAILED]).copied().map(Some));
+        self.columns.retain(|it| shown.contains(&it.0));
+        self.without_details()
+    }
+
+    /// With the main value of each entry alone.
+    pub(crate) fn without_details(mut self) -> Self {
+        self.columns.iter_mut().flat_map(|it| &mut it.2).for_each(|entry| entry.detail.clear());
+        self
     }
 }
 
@@ -95,6 +190,11 @@ pub(crate) fn ranged(quantity: &Quantity, rounds: &[Round<'_>]) -> Entry {
     Entry { detail: detail.unwrap_or_default(), ..bare(quantity, rounds) }
 }
 
+/// The median of values that the list does not have, above their range.
+pub(crate) fn spread(spread: Spread, form: fn(f64) -> String) -> Entry {
+    number(form(spread.median)).above(range(spread.min, spread.max, form))
+}
+
 impl Line<'_> {
     pub(crate) fn bare(&self, metric: Metric) -> Entry {
         bare(&Quantity::of_metric(metric), &self.rounds)
@@ -105,9 +205,9 @@ impl Line<'_> {
     }
 
     /// A quantile of the merged histograms. With `is_strict`, it needs as many samples as the book asks for.
-    pub(crate) fn merged_entry(&self, metric: Metric, is_strict: bool) -> Entry {
+    pub(crate) fn merged_entry(&self, latencies: &Latencies, metric: Metric, is_strict: bool) -> Entry {
         let quantity = Quantity::of_metric(metric);
-        let all = quantity.times().map(|times| self.merged(times)).unwrap_or_default();
+        let all = quantity.times().and_then(|it| latencies.merged(&self.cells, it)).unwrap_or_default();
         let all = if is_strict { all.published(all.count) } else { all };
         number(or_absent(quantity.among(&all), quantity.form_in_column()))
     }
@@ -116,17 +216,15 @@ impl Line<'_> {
 impl Row<'_> {
     /// An entry with the doubt about this row, for a table without verdicts and validities.
     pub(crate) fn marked(&self, entry: Entry) -> Entry {
-        match self.verdict {
-            verdict if !verdict.holds() => entry.followed_by(&format!(" ({})", verdict.name())),
-            _ if entry.value == ABSENT && self.validity != Validity::Invalid => entry,
-            _ => entry.followed_by(doubt(self.validity)),
-        }
+        entry.marked(self.doubt())
     }
 }
 
-/// What follows the name or a figure of a row.
-pub(crate) const fn doubt(validity: Validity) -> &'static str {
-    ["", "?", " (INVALID)"][validity as usize]
+impl Entry {
+    /// A figure that is absent is not suspect.
+    pub(crate) fn marked(self, doubt: Doubt) -> Self {
+        if self.value == ABSENT && doubt.is_result() { self } else { self.followed_by(&doubt.mark()) }
+    }
 }
 
 /// The sentence that explains the marks of these rows, after a space.

@@ -1,41 +1,33 @@
 //! The tables of campaigns.
 
-use std::collections::BTreeMap;
-
 use crate::Campaign;
 use crate::format::{
-    metrics::{BROKEN, FAULTS_IN_EFFECT, OPERATIONS_JUDGED, SIMULATED_HOURS, SIMULATIONS, SYSTEM, headings},
+    metrics::{BROKEN, FAULTS_IN_EFFECT, OPERATIONS_JUDGED, SIMULATED_HOURS, SIMULATIONS, SYSTEM},
     numbers::count,
 };
-use crate::tables::layout::{Entry, Layout, number, word};
+use crate::tables::builder::Table;
+use crate::tables::layout::{Layout, number, word};
 
 /// A row for each campaign.
 pub fn overview(campaigns: &[&Campaign]) -> Layout {
     let figure = |value| number(count(value));
-    let row = |campaign: &&Campaign| {
-        let faults = campaign.faults_effective.values().sum::<u64>();
-        vec![
-            word(&campaign.system),
-            figure(campaign.worlds as f64),
-            figure(campaign.simulated_hours()),
-            figure(faults as f64),
-            figure(campaign.operations as f64),
-            figure(campaign.failures.len() as f64),
-            word(campaign.code.commit()),
-        ]
-    };
-    let mut headings =
-        headings([SYSTEM, SIMULATIONS, SIMULATED_HOURS, FAULTS_IN_EFFECT, OPERATIONS_JUDGED, BROKEN]);
-    headings.push("commit".to_owned());
-    Layout { headings, rows: campaigns.iter().map(row).collect(), caption: String::new() }
+    Table::of(campaigns)
+        .column(SYSTEM, |it| word(&it.system))
+        .column(SIMULATIONS, |it| figure(it.worlds as f64))
+        .column(SIMULATED_HOURS, |it| figure(it.simulated_hours()))
+        .column(FAULTS_IN_EFFECT, |it| figure(it.faults_effective.values().sum::<u64>() as f64))
+        .column(OPERATIONS_JUDGED, |it| figure(it.operations as f64))
+        .column(BROKEN, |it| figure(it.failures.len() as f64))
+        .titled("commit", |it| word(it.code.commit()))
+        .layout(String::new())
 }
 
 /// The coverage of a campaign: faults that took effect, and notable events.
 pub fn coverage(campaign: &Campaign) -> Layout {
-    let rows = |kind: &'static str, counts: &BTreeMap<String, u64>| -> Vec<Vec<Entry>> {
-        let row = |(name, times): (&String, &u64)| vec![word(kind), word(name), number(count(*times as f64))];
-        counts.iter().map(row).collect()
-    };
-    let rows = [rows("fault", &campaign.faults_effective), rows("event", &campaign.marks)].concat();
-    Layout { headings: ["", "what", "times"].map(String::from).into(), rows, caption: String::new() }
+    let faults = campaign.faults_effective.iter().map(|it| ("fault", it));
+    Table::of(&Vec::from_iter(faults.chain(campaign.marks.iter().map(|it| ("event", it)))))
+        .titled("", |(kind, _)| word(*kind))
+        .titled("what", |(_, (name, _))| word(*name))
+        .titled("times", |(_, (_, times))| number(count(**times as f64)))
+        .layout(String::new())
 }

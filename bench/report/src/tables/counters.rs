@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use crate::Cell;
 use crate::analysis::{
     quantity::{Quantity, divided},
-    view::{Line, View},
+    view::Line,
 };
 use crate::format::{
     metrics::{CELL, SYSTEM},
@@ -22,7 +22,7 @@ const CAPTION: &str = "the protocol's own counters: all replicas together during
 
 /// A table for each system whose rows have counters.
 pub fn layouts(cells: &[Cell]) -> Vec<Layout> {
-    let mut lines = View::of(cells, &[]).lines;
+    let mut lines = Line::all(cells);
     lines.sort_by_key(|it| &it.first.system);
     lines.chunk_by(|a, b| a.first.system == b.first.system).filter_map(layout).collect()
 }
@@ -39,7 +39,7 @@ fn layout(lines: &[Line<'_>]) -> Option<Layout> {
             Some(_) => (*name, figure("counter share")?, None),
             None => (*name, figure("counter")?, figure("counter/op")),
         };
-        table = table.titled(shown.metric(), &heading.replace('_', " "), &|line| {
+        table = table.titled(&heading.replace('_', " "), |line| {
             let per_op = per_op.as_ref().and_then(|it| it.joined(&line.rounds));
             bare(&shown, &line.rounds).above(per_op.map(|it| format!("{}/op", count(it))).unwrap_or_default())
         });

@@ -1,17 +1,18 @@
 //! The effects of faults as a table: one row per cell, system and fault, over all repeats.
 
+use std::collections::BTreeSet;
+
 use crate::analysis::{
     quantity::{Part, Quantity, Section},
-    view::{Line, View},
+    view::Line,
 };
 use crate::format::{
     metrics::{CELL, FAULT, RECOVERED, STRUCK_AT, SYSTEM, VICTIM},
     numbers::ABSENT,
 };
 use crate::tables::{
-    builder::{Table, median_of, ranged},
+    builder::{Extent, MetricTable, Table, median_of, ranged},
     layout::{Entry, Layout, number, word},
-    metric_table::MetricTable,
 };
 use crate::{Cell, FaultEffect, TRANSFER_LEADER};
 
@@ -24,13 +25,13 @@ struct Fault<'a> {
 
 /// The table of the faults of a run's cells; `None` if there were none.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
-    Some(table(cells)?.layout)
+    Some(table(cells, Extent::Whole)?.layout)
 }
 
-pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
-    let (view, mut faults) = (View::of(cells, &[]), Vec::new());
+pub(crate) fn table(cells: &[Cell], extent: Extent) -> Option<MetricTable> {
+    let (lines, mut faults) = (Line::fixed(cells), Vec::new());
     // The overloads of a search for a capacity are in its own table.
-    for line in view.fixed() {
+    for line in &lines {
         let at = |place: usize| Fault {
             line,
             place,
@@ -40,15 +41,18 @@ pub(crate) fn table(cells: &[Cell]) -> Option<MetricTable> {
     }
     faults.sort_by_key(|it| (&it.line.first.cell, &it.line.first.system));
     let repeats = faults.iter().map(|it| it.repeats.len()).max()?;
+    // A brief table has no names of cells if system and fault identify each row.
+    let names = BTreeSet::from_iter(faults.iter().map(|it| (&it.line.first.system, &it.repeats[0].kind)));
     let table = Table::of(&faults)
         .column(CELL, |it| word(&it.line.first.cell))
+        .only_if(extent == Extent::Whole || names.len() < faults.len())
         .column(SYSTEM, |it| word(&it.line.first.system))
         .column(FAULT, |it| word(&it.repeats[0].kind))
         .figures([Quantity::of_metric(STRUCK_AT)], Fault::entry)
         .column(VICTIM, |it| number(Vec::from_iter(it.repeats.iter().copied().map(replica)).join(" ")))
         .figures(Quantity::columns(Section::Faults, cells), Fault::entry)
         .failures(|it| it.repeats.iter().map(|it| it.failed).sum());
-    Some(table.choosable(|is_whole| caption(&faults, repeats, is_whole)))
+    Some(table.finished(extent, |it| it.line.validity, caption(&faults, repeats, extent == Extent::Whole)))
 }
 
 fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {

@@ -4,29 +4,28 @@ use crate::analysis::{
     parameters::{self, shared_parameters},
     quantity::{Quantity, Section},
     rows::Row,
-    view::{Line, View},
+    view::Line,
 };
 use crate::format::{
     metrics::*,
     numbers::{ABSENT, count, or_absent, ratio},
 };
 use crate::tables::{
-    builder::{Table, median_of, ranged},
+    builder::{Extent, MetricTable, Table, median_of, ranged},
     layout::{Entry, Layout, number, word},
-    metric_table::MetricTable,
 };
 use crate::{Cell, Reason, Validity, Verdict};
 
 impl Layout {
     /// The table of a run's cells.
     pub fn of(cells: &[Cell]) -> Self {
-        all(cells).layout
+        all(cells, Extent::Whole).layout
     }
 }
 
 /// All figures that the cells have.
-pub(crate) fn all(cells: &[Cell]) -> MetricTable {
-    let lines = View::of(cells, &[]).lines;
+pub(crate) fn all(cells: &[Cell], extent: Extent) -> MetricTable {
+    let lines = Line::all(cells);
     let replicas = |count: u32| number(if count == 0 { "unknown".to_owned() } else { count.to_string() });
     let table = names(&lines)
         .column(REPLICAS, |it| replicas(it.first.replicas))
@@ -42,15 +41,15 @@ pub(crate) fn all(cells: &[Cell]) -> MetricTable {
         .figures(Quantity::columns(Section::Main, cells), figure)
         .column(EXPECTED_VERDICT, |it| word(it.first.expected.map_or("", Verdict::name)))
         .if_known();
-    finished(table, &lines)
+    finished(table, &lines, extent)
 }
 
 /// The freshness of reads, for the systems whose reads may be stale.
-pub(crate) fn freshness(cells: &[Cell]) -> MetricTable {
-    let mut lines = View::of(cells, &[]).lines;
+pub(crate) fn freshness(cells: &[Cell], extent: Extent) -> MetricTable {
+    let mut lines = Line::all(cells);
     lines.retain(|it| it.is_eventual());
     let table = names(&lines).column(PROMISE, promise);
-    finished(table.figures(Quantity::columns(Section::Freshness, cells), figure), &lines)
+    finished(table.figures(Quantity::columns(Section::Freshness, cells), figure), &lines, extent)
 }
 
 /// The cell, the system, and the parameters that vary.
@@ -61,9 +60,13 @@ fn names<'a>(lines: &'a [Line<'a>]) -> Table<'a, Line<'a>> {
     varying.iter().fold(table, |table, own| table.column(own.metric, |it| number(own.value(it.first))))
 }
 
-fn finished(table: Table<'_, Line<'_>>, lines: &[Line<'_>]) -> MetricTable {
+fn finished(table: Table<'_, Line<'_>>, lines: &[Line<'_>], extent: Extent) -> MetricTable {
     let table = table.column(RANK, |it| rank(it)).only_if(lines.iter().any(|it| it.rank.is_some()));
-    table.failures(|it| it.failed()).choosable(|has_ranges| caption(lines, has_ranges))
+    table.failures(|it| it.failed()).finished(
+        extent,
+        |it| it.validity,
+        caption(lines, extent == Extent::Whole),
+    )
 }
 
 fn caption(lines: &[Line<'_>], has_ranges: bool) -> String {
@@ -137,6 +140,15 @@ mod tests {
     fn the_table_of_no_cells_is_empty() {
         let layout = Layout::of(&[]);
         assert_eq!((layout.rows.len(), layout.caption.as_str()), (0, ""));
+    }
+
+    #[test]
+    fn a_brief_table_keeps_a_verdict_of_all_rows_if_it_is_a_violation() {
+        let has_verdict = |verdict| {
+            let cells = ["raft", "pbft"].map(|system| Cell { verdict, ..cell_of(system, 1, 2e3) });
+            Layout::of(&cells).brief().headings.iter().any(|it| it == VERDICT.heading)
+        };
+        assert_eq!([Verdict::Linearizable, Verdict::Violated].map(has_verdict), [false, true]);
     }
 
     proptest! {

@@ -3,34 +3,31 @@
 use std::collections::BTreeSet;
 
 use crate::Cell;
-use crate::analysis::{
-    parameters::shared_parameters,
-    view::{Line, View},
-};
-use crate::format::metrics::*;
+use crate::analysis::{doubt::Doubt, parameters::shared_parameters, view::Line};
+use crate::format::{latencies::Latencies, metrics::*};
 use crate::tables::{
-    builder::{Table, doubt, legend},
+    builder::{Extent, Table, legend},
     figures,
     layout::{Layout, word},
 };
 
 /// The table; `None` without fixed loads. Studies of gossip and clocks have their own figures instead.
-pub(crate) fn layout(view: &View<'_>) -> Option<Layout> {
-    let all = view.fixed();
+pub(crate) fn layout(cells: &[Cell], histograms: &Latencies) -> Option<Layout> {
+    let all = Line::fixed(cells);
     let first = all.first()?.first;
     let cells = || all.iter().flat_map(|it| it.cells.iter().copied());
     if cells().any(|cell| !cell.is_service()) {
-        return Some(figures::all(&Vec::from_iter(cells().cloned())).brief(None));
+        return Some(figures::all(&Vec::from_iter(cells().cloned()), Extent::Brief).layout);
     }
     let has_cells = cells().any(|cell| cell.place().cell != first.place().cell);
     let mut table = Table::of(&all).column(CELL, |it| word(&it.first.place().cell)).only_if(has_cells);
     for key in varied(cells()).iter().filter(|key| *key != LOAD.id) {
-        table = table.titled(CELL, key, &|it| word(it.first.place().varied.get(key).map_or("", |it| it)));
+        table = table.titled(key, |it| word(it.first.place().varied.get(key).map_or("", |it| it)));
     }
     table = table
         .column(LOAD, |it| word(&it.first.load))
         .only_if(cells().any(|cell| cell.load != first.load))
-        .column(SYSTEM, |it| word(&it.first.system).followed_by(doubt(it.validity)))
+        .column(SYSTEM, |it| word(&it.first.system).marked(Doubt::beside_verdict(it.validity)))
         .column(VERDICT, |it| word(it.verdict.name()));
     let is_mixed = all.iter().any(|it| it.value(READ_P50).and(it.value(WRITE_P50)).is_some());
     let latencies: &[Metric] =
@@ -39,7 +36,7 @@ pub(crate) fn layout(view: &View<'_>) -> Option<Layout> {
         table = table.column(*metric, |it| it.ranged(*metric));
     }
     table = table
-        .merged(P99, |it, metric| it.merged_entry(metric, false))
+        .merged(P99, |it, metric| it.merged_entry(histograms, metric, false))
         .only_if(all.iter().any(|it| it.repeats > 1))
         .column(CPU, |it| it.ranged(CPU))
         .if_known()
@@ -48,7 +45,7 @@ pub(crate) fn layout(view: &View<'_>) -> Option<Layout> {
     Some(table.failures(|it| it.failed()).layout(caption(&all) + legend(cells())))
 }
 
-fn caption(all: &[&Line<'_>]) -> String {
+fn caption(all: &[Line<'_>]) -> String {
     let firsts = || all.iter().map(|it| it.first);
     let shared = |of: fn(&Cell) -> String, cells: Vec<&Cell>| {
         Some(BTreeSet::from_iter(cells.into_iter().map(of))).filter(|values| values.len() == 1)?.pop_first()

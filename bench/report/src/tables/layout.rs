@@ -1,7 +1,5 @@
 //! Table rows as text, shared by terminal, Markdown and page: the same headings, the same numbers.
 
-use crate::format::metrics::FAILED;
-use crate::format::numbers::count;
 use crate::format::origin::Origin;
 
 /// A table as text: headings, entries, and the parameters that all rows share.
@@ -30,28 +28,6 @@ impl Layout {
     /// The same table. If its rows are predicted, its caption begins with that.
     pub(crate) fn labelled(self, origin: &Origin) -> Self {
         Self { caption: origin.labelled(self.caption), ..self }
-    }
-
-    /// The same table with the main value of each entry alone.
-    pub(crate) fn without_details(mut self) -> Self {
-        self.rows.iter_mut().flatten().for_each(|entry| entry.detail.clear());
-        self
-    }
-
-    /// Adds the number of operations without a result to each row, unless all are 0.
-    pub(crate) fn with_failures(mut self, counts: impl Iterator<Item = u64>) -> Self {
-        let counts: Vec<u64> = counts.collect();
-        if counts.iter().any(|failed| *failed > 0) {
-            self.headings.push(FAILED.heading.to_owned());
-            self.rows.iter_mut().zip(counts).for_each(|(row, failed)| row.push(number(count(failed as f64))));
-            let separator = if self.caption.is_empty() { "" } else { "; " };
-            self.caption = format!(
-                "{}{separator}{}: operations that were refused, never sent or given up, in all rounds of the row",
-                self.caption.trim_end_matches('.'),
-                FAILED.heading
-            );
-        }
-        self
     }
 }
 

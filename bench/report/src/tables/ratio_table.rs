@@ -5,14 +5,16 @@ use std::collections::BTreeSet;
 use crate::analysis::{
     bases::{DEFAULT, base_setting, setting, with_setting},
     capacity::{capacities, summarised},
+    doubt::Doubt,
     objective::Objective,
     ratios::{FLOOR, Metric, Ratio, Side, counterpart, floor_of, paired},
-    rows::{order, rows},
+    rows::{Row, order, rows},
 };
 use crate::format::{
     metrics::{CELL, SETTING, SYSTEM, SYSTEMS},
     numbers::{ABSENT, range, ratio},
 };
+use crate::tables::builder::Table;
 use crate::tables::layout::{Entry, Layout, number, word};
 use crate::{Cell, statistics::Estimate};
 
@@ -25,13 +27,19 @@ pub struct RatioTable {
     headings: [&'static str; 2],
     /// The figures that have values.
     pub(crate) metrics: Vec<Metric>,
-    /// The names of each pair, and its ratio for each metric.
-    pub(crate) rows: Vec<([String; 2], Vec<Ratio>)>,
-    /// For each row, the operations without a result on both sides.
-    failed: Vec<u64>,
+    pub(crate) rows: Vec<Pair>,
     /// The number of rounds of the run.
     rounds: usize,
     caption: String,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Pair {
+    pub(crate) names: [String; 2],
+    /// One for each metric.
+    pub(crate) ratios: Vec<(Ratio, Doubt)>,
+    /// The operations without a result on both sides.
+    failed: u64,
 }
 
 /// The ratios between the systems of a run, and between its settings. Searches of capacities have tables of their own. Nothing for one
@@ -88,7 +96,7 @@ pub(crate) fn systems(cells: &[Cell], base: &str) -> RatioTable {
     let cells = &comparable(cells);
     let compared = |own: &Cell| {
         let base = Some(floor_of(&own.system)).filter(|floor| *floor != floor_of(base)).unwrap_or(base);
-        let other = counterpart(cells, own, base)?;
+        let other = counterpart(cells.iter(), own, base)?;
         (own.system != base).then(|| ([own.cell.clone(), format!("{} ÷ {base}", own.system)], other))
     };
     compare(
@@ -135,69 +143,43 @@ fn compare<'a>(
 ) -> RatioTable {
     let are_searches = cells.iter().all(is_of_search);
     let metrics = if are_searches { &[Metric::Capacity] } else { metrics };
-    let side = |row: &'a Cell| Side { cell: &row.cell, system: &row.system };
-    let mut pairs: Vec<_> = rows(cells)
-        .into_iter()
-        .filter_map(|row| {
-            compared(row.first)
-                .map(|(names, base)| (names, side(row.first), side(base), row.first.is_closed_loop()))
-        })
-        .collect();
+    let rows = rows(cells);
+    let row_of =
+        |own: &Cell| rows.iter().find(|it| it.first.cell == own.cell && it.first.system == own.system);
+    let mut pairs =
+        Vec::from_iter(rows.iter().filter_map(|row| {
+            compared(row.first).and_then(|(names, base)| Some((names, row, row_of(base)?)))
+        }));
     // Rows with equal names differ in their load. Each figure comes from the first load that has it, and an open loop is first.
-    pairs.sort_by(|(a, .., a_is_closed), (b, .., b_is_closed)| {
-        order(&a[0])
-            .cmp(&order(&b[0]))
-            .then(order(&a[1]).cmp(&order(&b[1])))
-            .then(a_is_closed.cmp(b_is_closed))
-    });
-    let of_pair = |loads: &[([String; 2], Side<'a>, Side<'a>, bool)]| {
-        let ratio = |metric: &Metric| {
-            let of_loads = || loads.iter().map(|(_, side, base, _)| paired(cells, *side, *base, *metric));
-            let known = of_loads().find(|ratio| ratio.spread.is_some());
-            known.or_else(|| of_loads().next()).expect("a group has a row")
-        };
-        (loads[0].0.clone(), metrics.iter().map(ratio).collect::<Vec<Ratio>>())
+    pairs.sort_by_key(|(_, row, _)| row.first.is_closed_loop());
+    pairs.sort_by(|(a, ..), (b, ..)| a.iter().map(|it| order(it)).cmp(b.iter().map(|it| order(it))));
+    let ratio = |loads: &[(_, &Row<'_>, &Row<'_>)], metric| {
+        let all = loads.iter().map(|(_, row, base)| Ratio::with_doubt(&row.cells, &base.cells, metric));
+        all.min_by_key(|(ratio, _)| ratio.spread.is_none())
     };
-    let rows: Vec<([String; 2], Vec<Ratio>)> =
-        pairs.chunk_by(|(a, ..), (b, ..)| a == b).map(of_pair).collect();
-    let failed_in = |side: Side<'_>| {
-        cells
-            .iter()
-            .filter(|cell| cell.cell == side.cell && cell.system == side.system)
-            .map(Cell::failed)
-            .sum::<u64>()
-    };
-    let failed = pairs
-        .chunk_by(|(a, ..), (b, ..)| a == b)
-        .map(|loads| loads.iter().map(|(_, side, base, _)| failed_in(*side) + failed_in(*base)).sum())
-        .collect();
     // A run with closed loops only has no latencies to compare, and one with open loops only no throughputs.
-    let is_known = |column: &usize| rows.iter().any(|(_, ratios)| ratios[*column].spread.is_some());
-    let columns: Vec<usize> = (0..metrics.len()).filter(is_known).collect();
-    let known = |ratios: &[Ratio]| columns.iter().map(|column| ratios[*column].clone()).collect::<Vec<_>>();
-    let rows: Vec<_> = rows.into_iter().map(|(names, ratios)| (names, known(&ratios))).collect();
-    let rounds = cells.iter().map(|cell| cell.round).collect::<BTreeSet<u32>>().len();
-    RatioTable {
-        headings,
-        metrics: columns.iter().map(|column| metrics[*column]).collect(),
-        caption: caption(rows.iter().flat_map(|(_, ratios)| ratios), rounds),
-        failed,
-        rounds,
-        rows,
-    }
+    let is_known = |metric: &Metric| ratio(&pairs, *metric).is_some_and(|it| it.0.spread.is_some());
+    let metrics = Vec::from_iter(metrics.iter().copied().filter(is_known));
+    let rows = Vec::from_iter(pairs.chunk_by(|(a, ..), (b, ..)| a == b).map(|loads| Pair {
+        names: loads[0].0.clone(),
+        ratios: metrics.iter().filter_map(|metric| ratio(loads, *metric)).collect(),
+        failed: loads.iter().map(|(_, row, base)| row.failed() + base.failed()).sum(),
+    }));
+    let rounds = BTreeSet::from_iter(cells.iter().map(|cell| cell.round)).len();
+    RatioTable { headings, metrics, caption: caption(&rows, rounds), rounds, rows }
 }
 
 /// The meaning of the figures and marks that these ratios have in a table.
-fn caption<'a>(ratios: impl Iterator<Item = &'a Ratio> + Clone, rounds: usize) -> String {
-    let known = || ratios.clone().filter(|ratio| ratio.spread.is_some());
-    let figures = if known().any(|ratio| ratio.change.is_some()) {
+fn caption(rows: &[Pair], rounds: usize) -> String {
+    let known = || rows.iter().flat_map(|row| &row.ratios).filter(|(ratio, _)| ratio.spread.is_some());
+    let figures = if known().any(|(ratio, _)| ratio.change.is_some()) {
         "Geometric mean of the ratios of each round, with its exact interval of 95 %. An asterisk: the interval excludes 1. Chance \
          alone causes this in at most one of 20 figures."
     } else {
         "Median and min–max of the ratios of each round."
     };
-    let doubts = known().any(|ratio| !ratio.usable).then_some("A question mark: a round is suspect.");
-    let gaps = known().any(|ratio| ratio.pairs < rounds).then_some(
+    let doubts = known().any(|it| it.1 == Doubt::Suspect).then_some("A question mark: a round is suspect.");
+    let gaps = known().any(|(ratio, _)| ratio.pairs < rounds).then_some(
         "In parentheses: only these rounds have both figures; fewer than six give a median and min–max.",
     );
     [Some(figures), doubts, gaps].into_iter().flatten().collect::<Vec<_>>().join(" ")
@@ -206,20 +188,17 @@ fn caption<'a>(ratios: impl Iterator<Item = &'a Ratio> + Clone, rounds: usize) -
 impl RatioTable {
     /// The comparison as a table.
     pub fn layout(&self) -> Layout {
-        let row = |(names, ratios): &([String; 2], Vec<Ratio>)| {
-            names.iter().map(word).chain(ratios.iter().map(|ratio| entry(ratio, self.rounds))).collect()
-        };
-        let metrics = self.metrics.iter().copied().map(Metric::name);
-        Layout {
-            headings: self.headings.into_iter().chain(metrics).map(String::from).collect(),
-            rows: self.rows.iter().map(row).collect(),
-            caption: self.caption.clone(),
+        let mut table = Table::of(&self.rows)
+            .titled(self.headings[0], |it| word(&it.names[0]))
+            .titled(self.headings[1], |it| word(&it.names[1]));
+        for (at, metric) in self.metrics.iter().enumerate() {
+            table = table.titled(metric.name(), |it| entry(&it.ratios[at], self.rounds));
         }
-        .with_failures(self.failed.iter().copied())
+        table.failures(|it| it.failed).layout(self.caption.clone())
     }
 }
 
-fn entry(ratios: &Ratio, rounds: usize) -> Entry {
+fn entry((ratios, doubt): &(Ratio, Doubt), rounds: usize) -> Entry {
     let Some(spread) = ratios.spread else { return number(ABSENT) };
     let detail = match &ratios.change {
         Some(change) => range(change.interval.start().exp(), change.interval.end().exp(), ratio),
@@ -228,9 +207,8 @@ fn entry(ratios: &Ratio, rounds: usize) -> Entry {
     let value = ratios.change.as_ref().map_or(spread.median, |change| change.value.exp());
     let is_significant = ratios.change.as_ref().is_some_and(Estimate::is_significant);
     let mark = if is_significant { "*" } else { "" };
-    let doubt = if ratios.usable { "" } else { "?" };
     let gaps = if ratios.pairs < rounds { format!(" ({} of {rounds})", ratios.pairs) } else { String::new() };
-    Entry { detail, ..number(ratio(value) + mark + doubt + &gaps) }
+    number(ratio(value) + mark).marked(*doubt).followed_by(&gaps).above(detail)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::Cell;
 use crate::analysis::{
     rows::{Row, rows},
-    view::View,
+    view::Line,
 };
 use crate::format::{
     extras::Extras,
@@ -16,27 +16,23 @@ use crate::tables::builder::Table;
 use crate::tables::layout::{Layout, word};
 
 /// The rows whose clients have one site, by that site, the fastest systems first.
-pub(crate) fn by_site(cells: &[Cell]) -> BTreeMap<&str, Vec<Row<'_>>> {
-    let mut sites: BTreeMap<&str, Vec<Row<'_>>> = BTreeMap::new();
-    for row in rows(cells) {
-        if let Some(site) = row.first.switches.get(CLIENT_SITE.id)
-            && Extras::of(row.first).by_site.len() <= 1
-        {
-            sites.entry(site).or_default().push(row);
-        }
-    }
-    let median = |row: &Row<'_>| row.p50_ns.map_or(f64::INFINITY, |spread| spread.median);
-    sites.values_mut().for_each(|rows| rows.sort_by(|a, b| median(a).total_cmp(&median(b))));
-    sites
+pub(crate) fn by_site(cells: &[Cell]) -> Vec<Line<'_>> {
+    let mut lines = Line::all(cells.iter().filter(|cell| cell.switches.contains_key(CLIENT_SITE.id)));
+    lines.retain(|it| it.rounds[0].extras.by_site.len() <= 1);
+    let median = |it: &Line<'_>| it.p50_ns.map_or(f64::INFINITY, |spread| spread.median);
+    lines.sort_by(|a, b| site(a).cmp(site(b)).then(median(a).total_cmp(&median(b))));
+    lines
+}
+
+pub(crate) fn site<'a>(line: &Line<'a>) -> &'a str {
+    &line.first.switches[CLIENT_SITE.id]
 }
 
 /// One row for each site of clients and each system.
 pub(crate) fn table(cells: &[Cell]) -> Layout {
-    let view = View::of(cells, &[]);
-    let line = |row: Row<'_>| view.lines.iter().find(|it| std::ptr::eq(it.first, row.first));
-    let lines = Vec::from_iter(by_site(cells).into_values().flatten().filter_map(line));
+    let lines = by_site(cells);
     let mut table = Table::of(&lines)
-        .column(CLIENT_SITE, |it| word(&it.first.switches[CLIENT_SITE.id]))
+        .column(CLIENT_SITE, |it| word(site(it)))
         .column(SYSTEM, |it| word(format!("`{}`", it.first.system)))
         .column(LEADER_SITE, |it| word(it.first.leader_site.as_deref().unwrap_or(ABSENT)));
     for metric in [EXPECTED_P50, P50, P99] {
@@ -63,11 +59,11 @@ mod tests {
         let table = table(&cells);
         let sites: Vec<&str> = table.rows.iter().map(|row| &row[0].value[..]).collect();
         assert_eq!(sites, ["ireland", "ireland", "virginia"]);
-        let svg = draw(Sheet::PAGE, &cells).unwrap().unwrap();
+        let svg = draw(Sheet::PAGE, &cells).unwrap();
         assert!(
             ["clients in ireland", "clients in virginia", "raft", "abd"].iter().all(|it| svg.contains(it))
         );
-        assert_eq!(draw(Sheet::PAGE, &cells).unwrap().unwrap(), svg);
-        assert_eq!(draw(Sheet::PAGE, &[cell_of("raft", 1, 250.0)]).unwrap(), None);
+        assert_eq!(draw(Sheet::PAGE, &cells).unwrap(), svg);
+        assert_eq!(draw(Sheet::PAGE, &[cell_of("raft", 1, 250.0)]), None);
     }
 }

@@ -5,7 +5,7 @@ use crate::analysis::{
     capacity::{Capacity, capacities},
     objective::Objective,
     quantity::{Quantity, Section},
-    view::{Line, View},
+    view::Line,
 };
 use crate::format::{
     extras::Extras,
@@ -13,7 +13,7 @@ use crate::format::{
     numbers::nanoseconds,
 };
 use crate::tables::{
-    builder::{Table, bare, doubt, legend},
+    builder::{Table, bare, legend},
     layout::{Layout, word},
 };
 
@@ -36,7 +36,7 @@ pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
         None => Some(cell.clone()),
     };
     let cells: Vec<Cell> = with_figures.filter_map(by_rate).collect();
-    let rows = View::of(&cells, &[]).lines;
+    let rows = Line::all(&cells);
     let load = |row: &&Line<'_>| row.first.offered_per_s.or(row.first.throughput_per_s).unwrap_or(0.0);
     let highest = rows
         .iter()
@@ -44,7 +44,7 @@ pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
         .max_by(|a, b| load(a).total_cmp(&load(b)))
         .or(rows.first())?;
     let table = Table::of(&rows)
-        .column(CELL, |it| word(&it.first.cell).followed_by(doubt(it.validity)))
+        .column(CELL, |it| it.marked(word(&it.first.cell)))
         .column(OPERATIONS, |it| it.bare(OPERATIONS))
         .figures(Quantity::columns(Section::Server, &cells), |it, figure| bare(figure, &it.rounds));
     let (system, reading, marks) = (&highest.first.system, reading(highest), legend(&cells));
@@ -55,7 +55,7 @@ pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
 fn reading(row: &Line<'_>) -> String {
     let disk = of_disk(row);
     let cores = row.value(SERVER_CORES).map(|cores| format!("; the busiest member uses {cores:.2} cores"));
-    format!("With {}{}, {disk}{}.", row.first.load, doubt(row.validity), cores.unwrap_or_default())
+    format!("With {}{}, {disk}{}.", row.first.load, row.doubt().mark(), cores.unwrap_or_default())
 }
 
 /// The disk has room only if both percentiles are known to keep their limits.

@@ -2,17 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::analysis::{
-    parameters::shared_parameters,
-    ratios::FLOOR,
-    view::{Line, View},
-};
+use crate::analysis::{doubt::Doubt, parameters::shared_parameters, ratios::FLOOR, view::Line};
 use crate::format::{
     metrics::{FAILED, GUARANTEE, Metric, OPERATIONS, P50, P99, SYSTEM, VERDICT, VISIBLE_BRIEF},
     numbers::{ABSENT, count},
 };
 use crate::tables::{
-    builder::{Table, doubt},
+    builder::Table,
     layout::{Layout, number, word},
     notes::notes,
 };
@@ -30,16 +26,18 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     if names.len() != 2 || cells.iter().any(|cell| cell.fault_schedule.is_some()) {
         return None;
     }
-    let mut lines = View::of(cells, &[]).lines;
+    let mut lines = Line::all(cells);
     lines.sort_by_key(|it| &it.first.system);
     let mut systems = Vec::from_iter(lines.chunk_by(|a, b| a.first.system == b.first.system));
     systems.sort_by_key(|it| {
         let per_s = line(it, OPERATIONS).and_then(|it| it.value(OPERATIONS));
         (it[0].is_eventual(), it[0].first.system != FLOOR, -per_s.unwrap_or(0.0) as i64)
     });
-    let mark = |lines: &[Line<'_>]| doubt(lines.iter().map(|it| it.validity).max().unwrap_or_default());
+    let doubt = |lines: &[Line<'_>]| {
+        Doubt::beside_verdict(lines.iter().map(|it| it.validity).max().unwrap_or_default())
+    };
     let mut table = Table::of(&systems)
-        .column(SYSTEM, |it| word(&it[0].first.system).followed_by(mark(it)))
+        .column(SYSTEM, |it| word(&it[0].first.system).marked(doubt(it)))
         .column(GUARANTEE, |it| word(if it[0].is_eventual() { "eventual" } else { "strong" }))
         .column(VERDICT, |it| word(it.iter().map(|it| it.verdict).max().unwrap_or_default().name()));
     for metric in [OPERATIONS, P50, P99, VISIBLE_BRIEF] {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::Cell;
 use crate::analysis::{
     quantity::{Part, Quantity, Section},
     sites::{Sited, best, by_system},
@@ -11,7 +12,6 @@ use crate::tables::{
     builder::{Table, bare},
     layout::{Entry, Layout, number, word},
 };
-use crate::{Cell, Validity};
 
 /// The latencies at each site, the effects of lost sites, and the means. With `is_brief`, the first has only the best sites of each leader.
 pub(crate) fn layouts(cells: &[Cell], is_brief: bool) -> [Option<Layout>; 3] {
@@ -144,10 +144,10 @@ pub(super) fn best_leaders(cells: &[Cell]) -> String {
 }
 
 fn figures(for_mean: &Sited<'_>, for_worst: &Sited<'_>) -> (String, String) {
-    let doubt = |it: &Sited<'_>| if it.row.validity == Validity::Valid { "" } else { ", suspect" };
+    let doubt = |it: &Sited<'_>| it.row.doubt().name().map(|it| format!(", {it}")).unwrap_or_default();
     let site = &for_worst.sites()[for_worst.worst_site()].site;
     (
-        for_mean.row.bare(SITES_MEAN).value + doubt(for_mean),
+        for_mean.row.bare(SITES_MEAN).value + &doubt(for_mean),
         format!("{} in {site}{}", for_worst.row.bare(WORST_MEAN).value, doubt(for_worst)),
     )
 }
@@ -158,7 +158,7 @@ mod tests {
     use crate::format::columns::{CellsWriter, read_cells};
     use crate::internal::AtSite;
     use crate::testing::{cell_of, switch_names};
-    use crate::{Output, Quantiles, format::extras::Extras};
+    use crate::{Output, Quantiles, Validity, format::extras::Extras};
 
     /// Nine of ten operations come from the first site.
     fn led_from(leader: &str, [first_ms, second_ms]: [u64; 2]) -> Cell {

@@ -1,9 +1,12 @@
 //! The table of a study. The names of its figures have their units, so one table serves all studies.
 
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::format::numbers::{ABSENT, count, nanoseconds, percent, range};
+use crate::tables::builder::Table;
 use crate::tables::layout::{Entry, Layout, number, word};
 use crate::{Quartet, Study};
 
@@ -11,32 +14,21 @@ impl Study {
     /// Its table. Figures that all of several rows share stand in the caption.
     pub fn layout(&self) -> Layout {
         let rows: Vec<_> = self.findings.rows.iter().map(|row| self.figures(row)).collect();
-        let mut names: Vec<&String> = Vec::new();
-        for (name, _) in rows.iter().flatten() {
-            if !names.contains(&name) {
-                names.push(name);
+        let (mut table, mut caption, mut seen) =
+            (Table::of(&rows), self.findings.study.clone(), BTreeSet::new());
+        for (name, _) in rows.iter().flatten().filter(|(name, _)| seen.insert(name)) {
+            let of = |row: &Vec<(String, &Value)>| {
+                row.iter().find(|(own, _)| own == name).map_or(number(ABSENT), |(_, it)| entry(name, it))
+            };
+            let first = of(&rows[0]);
+            let is_shared = rows.len() > 1 && rows.iter().all(|row| of(row) == first);
+            if is_shared && name != "verdict" && first.detail.is_empty() {
+                caption += &format!("; {name}: {}", first.value);
+            } else {
+                table = table.titled(&heading(name), of);
             }
         }
-        let column = |name: &String| {
-            let value = |row: &Vec<(String, &Value)>| {
-                row.iter().find(|(own, _)| own == name).map(|(_, it)| entry(name, it))
-            };
-            rows.iter().map(|row| value(row).unwrap_or_else(|| number(ABSENT))).collect::<Vec<Entry>>()
-        };
-        let columns = names.into_iter().map(|name| (name, column(name)));
-        let (shared, own): (Vec<_>, Vec<_>) = columns.partition(|(name, entries)| {
-            *name != "verdict"
-                && entries.len() > 1
-                && entries.iter().all(|it| *it == entries[0] && it.detail.is_empty())
-        });
-        let shared = shared.iter().map(|(name, entries)| format!("; {name}: {}", entries[0].value));
-        Layout {
-            headings: own.iter().map(|(name, _)| heading(name)).collect(),
-            rows: (0..rows.len())
-                .map(|row| own.iter().map(|(_, entries)| entries[row].clone()).collect())
-                .collect(),
-            caption: self.findings.study.clone() + &shared.collect::<String>(),
-        }
+        table.layout(caption)
     }
 }
 

@@ -3,12 +3,12 @@
 mod overview;
 
 pub(crate) use self::overview::Overview;
+use crate::Cell;
 use crate::analysis::{
     bases::common_rate,
     rows::{Row, rows},
 };
 use crate::format::numbers::ratio;
-use crate::{Cell, Validity};
 
 /// The cell whose rate the systems share, if every round has measured it. A search climbs through the low rates in its first round only.
 pub(crate) fn repeated_rate(cells: &[Cell]) -> Option<&str> {
@@ -20,9 +20,8 @@ pub(crate) fn repeated_rate(cells: &[Cell]) -> Option<&str> {
 pub(crate) fn answer(cells: &[Cell], cell: &str) -> Result<String, String> {
     let rows: Vec<Row<'_>> = rows(cells).into_iter().filter(|row| row.first.cell == cell).collect();
     let ratio_of = |row: &Row<'_>| {
-        let doubt = if row.validity == Validity::Valid { "" } else { " (suspect)" };
         let over_floor = row.throughput_over_floor.filter(|_| row.verdict.holds())?;
-        Some(format!("{}{doubt} for `{}`", ratio(over_floor), row.first.system))
+        Some(format!("{}{} for `{}`", ratio(over_floor), row.doubt().remark(), row.first.system))
     };
     let ratios: Vec<String> = rows.iter().filter_map(ratio_of).collect();
     match (rows.first(), &ratios[..]) {

@@ -2,21 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use crate::Verdict;
 use crate::analysis::{
     capacity::{Capacity, capacities},
-    quantity::{Quantity, Round, Times},
-    view::{Line, View},
+    quantity::{Quantity, Round},
+    view::Line,
 };
-use crate::format::{metrics::*, place::SEARCH_PREFIX};
+use crate::format::latencies::{Latencies, Times};
+use crate::format::{metrics::*, origin::Origin, place::SEARCH_PREFIX};
 use crate::tables::joined::varied;
+use crate::{Cell, Verdict};
 
 /// How the file begins.
 pub(crate) const BEGINNING: &str = "cell,system,plan_cell,rounds,";
 
 /// A fixed load, or a search with its measurement at the capacity.
 struct Record<'a> {
-    line: &'a Line<'a>,
+    line: Line<'a>,
     capacity: Option<&'a Capacity<'a>>,
     searches: Vec<Round<'a>>,
 }
@@ -25,12 +26,14 @@ struct Record<'a> {
 type Field = (String, String);
 
 /// The file, with the names and units of `cells.csv`.
-pub(crate) fn write(view: &View<'_>) -> Vec<u8> {
-    let found = capacities(view.cells);
-    let passed = Vec::from_iter(found.iter().filter_map(|it| Some((view.at(it)?, it))));
-    let fixed = view.fixed().into_iter().map(|line| Record { line, capacity: None, searches: Vec::new() });
-    let searched =
-        passed.iter().map(|(line, it)| Record { line, capacity: Some(it), searches: Round::of_capacity(it) });
+pub(crate) fn write(cells: &[Cell], latencies: &Latencies) -> Vec<u8> {
+    let (found, origin) = (capacities(cells), Origin::of(cells));
+    let fixed =
+        Line::fixed(cells).into_iter().map(|line| Record { line, capacity: None, searches: Vec::new() });
+    let searched = found.iter().filter_map(|it| {
+        let line = Line::all(it.passed().or(it.first_failed())).pop()?;
+        Some(Record { line, capacity: Some(it), searches: Round::of_capacity(it) })
+    });
     let records = Vec::from_iter(fixed.chain(searched));
     let keys = varied(records.iter().map(|it| it.line.first));
     let wholes = BTreeSet::from_iter(Quantity::listed().filter(|it| !it.is_of_counters()));
@@ -38,7 +41,7 @@ pub(crate) fn write(view: &View<'_>) -> Vec<u8> {
     let each = BTreeSet::from_iter(rounds.flat_map(|round| Quantity::listed().flat_map(|it| it.each(round))));
     let mut csv = csv::Writer::from_writer(Vec::new());
     for (place, record) in records.iter().enumerate() {
-        let mut fields = record.released(&keys, view.origin.cluster());
+        let mut fields = record.released(&keys, latencies, &origin);
         let taken = BTreeSet::from_iter(fields.iter().map(|(name, _)| name.clone()));
         let others = wholes.iter().chain(each.difference(&wholes)).map(|it| record.figure(it));
         fields.extend(others.filter(|(name, _)| !taken.contains(name)));
@@ -66,8 +69,8 @@ impl Record<'_> {
     }
 
     /// The columns of release 0.3.0, which keep their places.
-    fn released(&self, varied: &BTreeSet<String>, cluster: Option<&str>) -> Vec<Field> {
-        let Self { line, capacity, .. } = *self;
+    fn released(&self, varied: &BTreeSet<String>, latencies: &Latencies, origin: &Origin) -> Vec<Field> {
+        let Self { ref line, capacity, .. } = *self;
         let (first, place) = (line.first, line.first.place());
         let named = |(name, value): (&str, String)| (name.to_owned(), value);
         let figure = |metric| self.figure(&Quantity::of_metric(metric));
@@ -90,8 +93,8 @@ impl Record<'_> {
             ("failed", line.failed().to_string()),
         ];
         let (min, max) = Quantity::of_metric(THROUGHPUT).interval(&line.rounds).unzip();
-        let merged =
-            |it: Quantity| response_times(&it).map(|times| (it.id(), real(it.among(&line.merged(times)))));
+        let among = |it: &Quantity, times| it.among(&latencies.merged(&line.cells, times)?);
+        let merged = |it: Quantity| response_times(&it).map(|times| (it.id(), real(among(&it, times))));
         let value = |key: &String| (format!("varied.{key}"), text(place.varied.get(key).map_or("", |it| it)));
         let predicted = |cluster| [("predicted", true.to_string()), ("cluster", text(cluster))].map(named);
         let mut fields = Vec::from(names.map(named));
@@ -99,7 +102,7 @@ impl Record<'_> {
         fields.extend([("throughput_min_per_s", real(min)), ("throughput_max_per_s", real(max))].map(named));
         fields.extend([CPU, FSYNCS, MESSAGES, MESSAGE_BYTES].map(figure));
         fields.extend(Quantity::listed().filter_map(merged).chain(varied.iter().map(value)));
-        fields.extend(cluster.into_iter().flat_map(predicted));
+        fields.extend(origin.cluster().into_iter().flat_map(predicted));
         fields
     }
 }
@@ -134,8 +137,8 @@ mod tests {
             Cell { verdict: Verdict::Violated, ..searched(2_000.0, 90) },
         ];
         let records: Vec<LatencyRecord> = cells[..3].iter().flat_map(latencies).collect();
-        let all = View::of(&cells, &records);
-        let written = String::from_utf8(write(&all)).unwrap();
+        let all = Latencies::of(&records);
+        let written = String::from_utf8(write(&cells, &all)).unwrap();
         assert!(written.starts_with(BEGINNING), "{written}");
         let mut reader = ::csv::Reader::from_reader(written.as_bytes());
         let rows: Vec<std::collections::BTreeMap<String, String>> =
@@ -145,7 +148,7 @@ mod tests {
         assert_eq!((rows.len(), &rows[1]["capacity_per_s"][..]), (2, "1000"));
         assert_eq!(rows[1]["verdict"], "VIOLATED", "a rate above the capacity counts");
         assert_eq!(ms("median_response_p99_ns"), 2.0);
-        let table = crate::tables::markdown::table(&crate::tables::joined::layout(&all).unwrap());
+        let table = crate::tables::markdown::table(&crate::tables::joined::layout(&cells, &all).unwrap());
         assert!(
             table.contains("| p99 | merged p99 |") && table.contains("| 2 ms<br>1–40 ms | 40.0 ms |"),
             "{table}"
@@ -158,7 +161,7 @@ mod tests {
         (cells[0].errors, cells[0].visible_ns.p99) = (61_500, Some(570));
         cells[0].counters.insert("elections".into(), 2);
         cells.push(Cell { cell: "time".into(), clock: own_figures().1, ..Cell::default() });
-        let written = String::from_utf8(write(&View::of(&cells, &[]))).unwrap();
+        let written = String::from_utf8(write(&cells, &Latencies::default())).unwrap();
         let rows: Vec<std::collections::BTreeMap<String, String>> =
             ::csv::Reader::from_reader(written.as_bytes()).deserialize().map(Result::unwrap).collect();
         for (column, fields) in [

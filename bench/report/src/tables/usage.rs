@@ -4,11 +4,12 @@ use crate::Cell;
 use crate::analysis::{
     capacity::{Capacity, capacities},
     quantity::{Part, Quantity, Round, Section},
-    view::View,
+    view::Line,
 };
 use crate::format::{
     metrics::{BOTTLENECK, CELL, SYSTEM, USED_BY},
     numbers::{ABSENT, count, or_absent},
+    origin::Origin,
 };
 use crate::spread::Spread;
 use crate::tables::{
@@ -32,8 +33,11 @@ pub(crate) fn narrow(cells: &[Cell]) -> Vec<Layout> {
 }
 
 fn tables(cells: &[Cell], is_narrow: bool) -> Vec<Layout> {
-    let (view, capacities) = (View::of(cells, &[]), capacities(cells));
-    let fixed = view.fixed().into_iter().filter_map(|it| Usage::of(Round::middle(&it.rounds)?.cell));
+    if Origin::of(cells) == Origin::Measured {
+        return Vec::new();
+    }
+    let (lines, capacities) = (Line::fixed(cells), capacities(cells));
+    let fixed = lines.iter().filter_map(|it| Usage::of(Round::middle(&it.rounds)?.cell));
     let all = Vec::from_iter(fixed.chain(capacities.iter().filter_map(Usage::of_capacity)));
     let Some(first) = all.first() else { return Vec::new() };
     let has_cells = all.iter().any(|it| it.cell != first.cell);

@@ -42,10 +42,10 @@ pub(super) fn base<'a>(
                     run.quantities(side(row)).iter().any(|it| it.is_capacity() && has_rounds(it))
                 })
             };
-            systems.into_iter().filter_map(|system| counterpart(cells, own, system)).find(is_known)
+            systems.into_iter().filter_map(|system| counterpart(cells.iter(), own, system)).find(is_known)
         }
         Some(setting) => with_setting(cells, own, setting),
-        None => counterpart(cells, own, floor_of(&own.system)),
+        None => counterpart(cells.iter(), own, floor_of(&own.system)),
     };
     base.map(side).filter(|base| *base != side(own) && difference(*base, runs).is_none())
 }

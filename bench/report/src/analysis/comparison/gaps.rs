@@ -4,22 +4,18 @@ use std::collections::BTreeSet;
 
 use super::omission::{Omission, Omissions};
 use super::{Figure, Measured, ROUNDS_MIN, base::difference, side};
+use crate::analysis::doubt::Doubt;
 use crate::analysis::{
     quantity::Nature,
     ratios::{Side, floor_of},
 };
 use crate::format::faults::has_struck;
-use crate::{Cell, Status, Validity};
+use crate::{Cell, Status};
 
 /// Why a round is no result; `None` if it is one.
 pub(super) fn flaw(cell: &Cell) -> Option<&'static str> {
-    if !cell.verdict.holds() {
-        Some(cell.verdict.name())
-    } else if cell.validity == Validity::Invalid {
-        Some(cell.validity.name())
-    } else {
-        cell.faults.iter().any(|fault| !has_struck(fault, cell)).then_some("without a fault that was planned")
-    }
+    let (doubt, is_missed) = (Doubt::of(&[cell]), cell.faults.iter().any(|fault| !has_struck(fault, cell)));
+    if doubt.is_result() { is_missed.then_some("without a fault that was planned") } else { doubt.name() }
 }
 
 /// The gaps, each with its rows. A row that only one plan has is none, unless the second run has no result for it.

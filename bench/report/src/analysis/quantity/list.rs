@@ -5,10 +5,10 @@ use super::definition::Better::{More, Neither};
 use super::definition::Join::{Middle, Total};
 use super::definition::Nature::{Context, Cost, Detail, Failure, Speed, Wait};
 use super::definition::{Definition, Section::*, expected, figure};
-use super::source::{Source::*, Times::*, real};
+use super::source::{Source::*, real};
 use crate::analysis::capacity::visible_p99_ns;
 use crate::format::metrics::Unit::{Count, Microseconds, Nanoseconds, Number};
-use crate::format::{metrics::*, numbers::ratio, outage::Outage};
+use crate::format::{latencies::Times::*, metrics::*, numbers::ratio, outage::Outage};
 use crate::{Cell, FaultEffect, Gossip, Verdict};
 
 /// Small virtual machines often pause for so long.

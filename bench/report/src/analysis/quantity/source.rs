@@ -6,6 +6,7 @@ use super::Round;
 use crate::analysis::capacity::Search;
 use crate::format::{
     by_site::{AtSite, SiteLoss},
+    latencies::Times,
     outage::Outage,
     prediction::ReplicaUse,
 };
@@ -34,15 +35,6 @@ pub(super) enum Source {
     Replica(fn(&ReplicaUse) -> f64),
     /// From the name of a counter and its count.
     Counter(fn(&Cell, &str, f64) -> Option<f64>),
-}
-
-/// The response times of all operations, of reads and of writes, and the times until writes are visible.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Times {
-    Responses,
-    Reads,
-    Writes,
-    Visibility,
 }
 
 /// One of several things in a row that have the same figure. Places count from 0.

@@ -10,9 +10,10 @@ use crate::analysis::{
     capacity::{Capacity, capacities},
     objective::Objective,
     parameters::{replicas_and_durability, shared_parameters, usual_and_exceptions},
-    view::{Line, View},
+    view::Line,
 };
 use crate::format::{
+    latencies::Latencies,
     metrics::*,
     numbers::{ABSENT, count},
 };
@@ -26,6 +27,7 @@ use crate::{Cell, Durability, LatencyRecord, Manifest, Verdict};
 /// The figures of the table.
 pub(crate) struct Overview<'a> {
     cells: &'a [Cell],
+    latencies: Latencies,
     is_strict: bool,
     tolerates: fn(&str) -> String,
     capacities: Vec<Capacity<'a>>,
@@ -47,7 +49,7 @@ impl<'a> Overview<'a> {
     /// shown. Fails if the rows have no capacities.
     pub(crate) fn of(
         cells: &'a [Cell],
-        records: &'a [LatencyRecord],
+        latencies: Latencies,
         tolerates: fn(&str) -> String,
         is_strict: bool,
     ) -> Result<Self, String> {
@@ -57,8 +59,7 @@ impl<'a> Overview<'a> {
         objectives.dedup();
         let (loosest, rate_cell) =
             (*objectives.first().ok_or("the run has no capacities")?, repeated_rate(cells));
-        let mut lines = View::of(cells, records).lines;
-        lines.retain(|it| Some(&it.first.cell[..]) == rate_cell);
+        let lines = Line::all(cells.iter().filter(|it| Some(&it.cell[..]) == rate_cell));
         let system = |capacity: &Capacity<'a>| {
             let rows: Vec<&Cell> = cells.iter().filter(|cell| cell.system == capacity.system).collect();
             let at_rate = lines.iter().find(|it| it.first.system == capacity.system).cloned();
@@ -67,7 +68,7 @@ impl<'a> Overview<'a> {
         let mut systems: Vec<System<'a>> =
             capacities.iter().filter(|it| it.objective == loosest).map(system).collect();
         systems.sort_by_key(System::is_eventual);
-        Ok(Self { cells, is_strict, tolerates, capacities, objectives, systems })
+        Ok(Self { cells, latencies, is_strict, tolerates, capacities, objectives, systems })
     }
 
     /// The table with all figures and their ranges.
@@ -105,13 +106,15 @@ impl<'a> Overview<'a> {
             self.conditions(),
             shared_parameters(self.cells)
         );
-        self.columns(&objectives, &[P50, P99]).layout(caption).without_details()
+        self.columns(&objectives, &[P50, P99]).without_details().layout(caption)
     }
 
     fn columns(&self, objectives: &[Objective], latencies: &[Metric]) -> Table<'_, System<'a>> {
         let of = |name: &'a str| self.capacities.iter().filter(move |it| it.system == name);
         let merged = |system: &System<'_>, metric| {
-            system.figure(|it| it.merged_entry(metric, self.is_strict).above(it.ranged(metric).detail))
+            system.figure(|it| {
+                it.merged_entry(&self.latencies, metric, self.is_strict).above(it.ranged(metric).detail)
+            })
         };
         let loss = |it: &System<'_>| {
             it.copies().filter(|copies| *copies < 2.0).map_or("", |_| "; can lose writes if one stays down")
@@ -126,7 +129,7 @@ impl<'a> Overview<'a> {
             table = table.column(COPIES, System::copies_entry).merged(VISIBLE_P99, merged);
         }
         for objective in objectives {
-            table = table.titled(CAPACITY, &format!("capacity /s, {}", objective.in_words()), &|system| {
+            table = table.titled(&format!("capacity /s, {}", objective.in_words()), |system| {
                 of(system.name)
                     .find(|it| it.objective == *objective)
                     .map_or_else(Entry::default, Capacity::entry)
@@ -230,7 +233,7 @@ mod tests {
     fn the_headline_has_costs_at_the_common_rate_copies_and_conditions_but_no_lower_bounds() {
         let cells =
             [measured("gossip", 3, Some(1.0)), measured("raft", 3, None), measured("pbft", 4, None)].concat();
-        let overview = Overview::of(&cells, &[], |_| "crashes".into(), true).unwrap();
+        let overview = Overview::of(&cells, Latencies::default(), |_| "crashes".into(), true).unwrap();
         let headline = overview.headline(&manifest("overview"));
         let column = |heading: &str| {
             let at = headline.headings.iter().position(|own| own == heading).expect(heading);
