@@ -28,5 +28,6 @@ pub use crate::pages::{
 };
 pub use crate::tables::{
     answer::{invalid_rows, sentence},
+    builder::Table,
     comparison::{Conclusion, conclusion, json, markdown, text},
 };

@@ -6,7 +6,8 @@ use std::path::Path;
 use anyhow::{anyhow, bail};
 use qlab_journal::{BLOCK_BYTES, FileDisk, Flaw, FrameReport, JournalError, SegmentReport};
 use qlab_report::{
-    layout::{Entry, Layout, number, word},
+    internal::Table,
+    layout::{Layout, number, word},
     numbers::{ABSENT, bytes},
 };
 use serde::Serialize;
@@ -177,33 +178,29 @@ impl Inspection {
             self.writer.as_ref().map(|writer| format!("written by {writer}")),
             needed.map(|lsn| format!("recovery needs no record below {lsn}")),
         ];
-        Layout {
-            headings: [
-                "segment",
-                "opening",
-                "frames",
-                "records",
-                "numbers",
-                "used",
-                "reserved",
-                "first flaw",
-            ]
-            .map(String::from)
-            .into(),
-            rows: self.segments.iter().map(Segment::entries).collect(),
-            caption: caption.into_iter().flatten().collect::<Vec<_>>().join(", "),
-        }
+        Table::of(&self.segments)
+            .titled("segment", |it| number(it.segment.to_string()))
+            .titled("opening", |it| number(it.opening.map_or_else(absent, |opening| opening.to_string())))
+            .titled("frames", |it| number(it.frames.to_string()))
+            .titled("records", |it| number(it.records.to_string()))
+            .titled("numbers", |it| number(span(it.first_lsn, it.last_lsn)))
+            .titled("used", |it| number(bytes(it.bytes_used as f64)))
+            .titled("reserved", |it| number(bytes(it.bytes_reserved as f64)))
+            .titled("first flaw", |it| word(it.flaw.as_deref().unwrap_or(ABSENT)))
+            .layout(caption.into_iter().flatten().collect::<Vec<_>>().join(", "))
     }
 
     fn frame_layout(&self) -> Layout {
-        let frames = self.segments.iter().flat_map(|segment| {
-            segment.frame_list.iter().flatten().map(|frame| frame.entries(segment.segment))
-        });
-        Layout {
-            headings: ["segment", "byte", "records", "numbers", "length", "flaw"].map(String::from).into(),
-            rows: frames.collect(),
-            caption: String::new(),
-        }
+        let frames =
+            self.segments.iter().flat_map(|it| it.frame_list.iter().flatten().map(|own| (it.segment, own)));
+        Table::of(&Vec::from_iter(frames))
+            .titled("segment", |(segment, _)| number(segment.to_string()))
+            .titled("byte", |(_, it)| number(it.byte.to_string()))
+            .titled("records", |(_, it)| number(it.records.to_string()))
+            .titled("numbers", |(_, it)| number(span(it.first_lsn, it.last_lsn)))
+            .titled("length", |(_, it)| number(it.bytes.to_string()))
+            .titled("flaw", |(_, it)| word(it.flaw.as_deref().unwrap_or(ABSENT)))
+            .layout(String::new())
     }
 }
 
@@ -253,19 +250,6 @@ impl Segment {
             frame_list: with_frames.then_some(frames),
         }
     }
-
-    fn entries(&self) -> Vec<Entry> {
-        vec![
-            number(self.segment.to_string()),
-            number(self.opening.map_or_else(absent, |opening| opening.to_string())),
-            number(self.frames.to_string()),
-            number(self.records.to_string()),
-            number(span(self.first_lsn, self.last_lsn)),
-            number(bytes(self.bytes_used as f64)),
-            number(bytes(self.bytes_reserved as f64)),
-            word(self.flaw.clone().unwrap_or_else(absent)),
-        ]
-    }
 }
 
 impl Frame {
@@ -279,17 +263,6 @@ impl Frame {
             bytes: report.bytes,
             flaw: report.flaw.as_ref().map(Flaw::to_string),
         }
-    }
-
-    fn entries(&self, segment: u64) -> Vec<Entry> {
-        vec![
-            number(segment.to_string()),
-            number(self.byte.to_string()),
-            number(self.records.to_string()),
-            number(span(self.first_lsn, self.last_lsn)),
-            number(self.bytes.to_string()),
-            word(self.flaw.clone().unwrap_or_else(absent)),
-        ]
     }
 }
 

@@ -13,7 +13,7 @@ use crate::format::{
     numbers::{ABSENT, count},
     place::{CONFIRM, SEARCH_PREFIX, Step},
 };
-use crate::{Cell, FaultEffect, OVERLOAD_KIND, Reason, Verdict};
+use crate::{Cell, FaultEffect, OVERLOAD_KIND, Place, Reason, Verdict};
 
 /// Share of the operations due that a system must answer to keep up with an open loop.
 pub const GOODPUT_MIN: f64 = 0.98;
@@ -156,6 +156,8 @@ pub struct Capacity<'a> {
     pub system: &'a str,
     /// The objective.
     pub objective: Objective,
+    /// The place of the cell, without the rate.
+    pub(crate) place: Place,
     /// One search for each round, in the order of the rates that passed; at least one.
     pub(crate) searches: Vec<Search<'a>>,
 }
@@ -208,7 +210,7 @@ impl Capacity<'_> {
         let row = search.pass.or(search.fail)?;
         Some(Cell {
             cell: self.cell.clone(),
-            place: row.place().without_rate()?,
+            place: self.place.clone(),
             load: format!("{SEARCH_PREFIX}{}", self.objective),
             offered_per_s: search.failed_per_s().and(search.passed_per_s()),
             verdict: if search.is_violated() { Verdict::Violated } else { row.verdict },
@@ -234,11 +236,12 @@ pub fn capacities(cells: &[Cell]) -> Vec<Capacity<'_>> {
     let by_rate = |a: Option<f64>, b: Option<f64>| a.unwrap_or(0.0).total_cmp(&b.unwrap_or(0.0));
     let mut capacities: Vec<Capacity<'_>> = groups
         .into_iter()
-        .map(|((cell, system), (objective, rounds))| {
+        .filter_map(|((cell, system), (objective, rounds))| {
             let mut searches: Vec<Search<'_>> =
                 rounds.values().map(|cells| Search::of(cells, objective)).collect();
             searches.sort_by(|a, b| by_rate(a.passed_per_s(), b.passed_per_s()));
-            Capacity { cell, system, objective, searches }
+            let place = rounds.values().next()?[0].place().without_rate()?;
+            Some(Capacity { cell, system, objective, place, searches })
         })
         .collect();
     capacities.sort_by(|a, b| a.cell.cmp(&b.cell).then(by_rate(b.passed_per_s(), a.passed_per_s())));

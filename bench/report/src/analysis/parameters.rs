@@ -15,48 +15,47 @@ const ON_ROTATION: &str = "clients send each request to all replicas where leade
 /// A parameter that gets a column if it varies, and a place in the caption otherwise.
 pub(crate) struct Parameter {
     pub(crate) metric: Metric,
-    read: fn(&Cell, &Metric) -> String,
-    /// Text of the caption before and after the value.
-    caption: (&'static str, &'static str),
+    /// `None` for systems that do not have it.
+    read: fn(&Cell, &Metric) -> Option<String>,
+    /// A value as a part of the caption.
+    caption: fn(String) -> String,
 }
 
 const PARAMETERS: &[Parameter] = &[
     Parameter {
         metric: metrics::VALUE_BYTES,
-        read: |cell, _| unless_zero(cell.value_bytes, || bytes(cell.value_bytes as f64)),
-        caption: ("values of ", ""),
+        read: |cell, _| (cell.value_bytes > 0).then(|| bytes(cell.value_bytes as f64)),
+        caption: |it| format!("values of {it}"),
     },
     Parameter {
         metric: metrics::READ_FRACTION,
-        read: |cell, _| {
-            unless_zero(cell.is_service().into(), || format!("{} %", count(cell.read_fraction * 100.0)))
-        },
-        caption: ("", " reads"),
+        read: |cell, _| cell.is_service().then(|| format!("{} %", count(cell.read_fraction * 100.0))),
+        caption: |it| it + " reads",
     },
     Parameter {
         metric: metrics::KEYS,
-        read: |cell, _| unless_zero(cell.keys, || count(cell.keys as f64)),
-        caption: ("", " keys"),
+        read: |cell, _| (cell.keys > 0).then(|| count(cell.keys as f64)),
+        caption: |it| counted(&it, "key"),
     },
     Parameter {
         metric: metrics::KEY_DISTRIBUTION,
-        read: |cell, _| cell.key_distribution.clone(),
-        caption: ("chosen ", ""),
+        read: |cell, _| Some(cell.key_distribution.clone()).filter(|it| !it.is_empty()),
+        caption: |it| format!("chosen {it}"),
     },
     Parameter {
         metric: metrics::CONNECTIONS,
-        read: |cell, _| unless_zero(cell.connections.into(), || cell.connections.to_string()),
-        caption: ("", " connections"),
+        read: |cell, _| (cell.connections > 0).then(|| cell.connections.to_string()),
+        caption: |it| counted(&it, "connection"),
     },
     Parameter {
         metric: metrics::FAULT_SCHEDULE,
-        read: |cell, _| cell.fault_schedule.clone().unwrap_or_default(),
-        caption: ("faults ", ""),
+        read: |cell, _| cell.fault_schedule.clone(),
+        caption: |it| format!("faults {it}"),
     },
-    Parameter { metric: metrics::REPLICA_SITES, read: switch, caption: ("replicas at ", "") },
-    Parameter { metric: metrics::CLIENT_SITE, read: switch, caption: ("clients at ", "") },
-    Parameter { metric: metrics::DISTANCES, read: switch, caption: ("distances of ", "") },
-    Parameter { metric: metrics::SWITCHES, read: |cell, _| switches(cell), caption: ("", "") },
+    Parameter { metric: metrics::REPLICA_SITES, read: switch, caption: |it| format!("replicas at {it}") },
+    Parameter { metric: metrics::CLIENT_SITE, read: switch, caption: |it| format!("clients at {it}") },
+    Parameter { metric: metrics::DISTANCES, read: switch, caption: |it| format!("distances of {it}") },
+    Parameter { metric: metrics::SWITCHES, read: |cell, _| switches(cell), caption: |it| it },
 ];
 
 /// The parameters that describe the requests of a load.
@@ -85,9 +84,7 @@ pub(crate) fn shared_parameters<'a>(cells: impl IntoIterator<Item = &'a Cell>) -
 
 /// The replicas and the durability of these rows in words, for a table that has a row for each system and no column for either.
 pub(crate) fn replicas_and_durability(cells: &[&Cell]) -> String {
-    let replicas = usual_and_exceptions(cells, |cell| {
-        format!("{} replica{}", cell.replicas, if cell.replicas == 1 { "" } else { "s" })
-    });
+    let replicas = usual_and_exceptions(cells, |cell| counted(&cell.replicas.to_string(), "replica"));
     let durability = usual_and_exceptions(cells, |cell| format!("durability `{}`", cell.durability.name()));
     format!("{replicas}, {durability}")
 }
@@ -108,14 +105,12 @@ pub(crate) fn usual_and_exceptions(cells: &[&Cell], describe: fn(&Cell) -> Strin
 
 impl Parameter {
     pub(crate) fn value(&self, cell: &Cell) -> String {
-        (self.read)(cell, &self.metric)
+        (self.read)(cell, &self.metric).unwrap_or_default()
     }
 
     /// As in a caption; `None` if the cell does not have it.
     pub(crate) fn in_words(&self, cell: &Cell) -> Option<String> {
-        let value = Some(self.value(cell)).filter(|value| !value.is_empty())?;
-        let after = if value == "1" { self.caption.1.trim_end_matches('s') } else { self.caption.1 };
-        Some(format!("{}{value}{after}", self.caption.0))
+        (self.read)(cell, &self.metric).map(self.caption)
     }
 
     fn is_shared(&self, cells: &[&Cell]) -> bool {
@@ -123,25 +118,16 @@ impl Parameter {
     }
 }
 
-fn switch(cell: &Cell, metric: &Metric) -> String {
-    cell.switches.get(metric.id).cloned().unwrap_or_default()
+fn switch(cell: &Cell, metric: &Metric) -> Option<String> {
+    cell.switches.get(metric.id).cloned()
 }
 
-fn switches(cell: &Cell) -> String {
-    let others = cell.plain_switches().into_iter().filter(|(name, _)| {
-        ![
-            metrics::REPLICA_SITES.id,
-            metrics::CLIENT_SITE.id,
-            metrics::DISTANCES.id,
-            OBJECTIVE,
-            UNKNOWN_DURABILITY.0,
-        ]
-        .contains(&&name[..])
-    });
-    others.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
+fn switches(cell: &Cell) -> Option<String> {
+    let elsewhere = PARAMETERS.iter().map(|it| it.metric.id).chain([OBJECTIVE, UNKNOWN_DURABILITY.0]);
+    let others = cell.plain_switches().into_iter().filter(|(name, _)| elsewhere.clone().all(|it| it != name));
+    others.map(|(name, value)| format!("{name}={value}")).reduce(|all, next| format!("{all} {next}"))
 }
 
-/// The text of a parameter; empty for systems that do not have it, where `value` is 0.
-fn unless_zero(value: u64, text: impl Fn() -> String) -> String {
-    if value == 0 { String::new() } else { text() }
+fn counted(number: &str, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
 }

@@ -11,7 +11,7 @@ use crate::{
     spread::Spread,
     statistics::{Estimate, sign_flip},
 };
-use crate::{analysis::doubt::Doubt, format::metrics};
+use crate::{analysis::doubt::Doubt, format::metrics, format::place::short_name};
 
 /// The row of another system with which a row is compared: in the same cell, or in the one that lacks the row's own options. Options of
 /// the same name must agree.
@@ -21,8 +21,7 @@ pub(crate) fn counterpart<'a>(
     system: &str,
 ) -> Option<&'a Cell> {
     let values = |cell: &Cell| -> Vec<(String, String)> {
-        let name = |key: &str| key.split_once('.').map_or(key, |(_, option)| option).to_owned();
-        cell.place().varied.iter().map(|(key, value)| (name(key), value.clone())).collect()
+        cell.place().varied.iter().map(|(key, value)| (short_name(key).to_owned(), value.clone())).collect()
     };
     let rows = cells.filter(|row| row.system == system);
     rows.clone().find(|row| row.cell == own.cell).or_else(|| {

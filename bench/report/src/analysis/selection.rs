@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::format::{place::LOAD, records::Records};
+use crate::format::place::{LOAD, short_name};
+use crate::format::records::Records;
 use crate::{Cell, Run, RunError};
 
 /// A run with only some of its rows.
@@ -76,7 +77,7 @@ fn value(cell: &Cell, name: &str) -> Option<String> {
 
 /// An option without its system means that of every system.
 pub(crate) fn is_named(key: &str, name: &str) -> bool {
-    key == name || key.split_once('.').is_some_and(|(_, option)| option == name)
+    key == name || short_name(key) == name
 }
 
 #[cfg(test)]

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::analysis::{objective::Objective, view::Line};
+use crate::analysis::view::Line;
 use crate::format::{
     by_site::AtSite,
     metrics::{LEADER_SITE, SITES_MEAN, WORST_MEAN},
+    place::short_name,
 };
-use crate::{Cell, Validity, spread::Spread};
+use crate::{Cell, spread::Spread};
 
 /// A row with figures by site. Each figure is the median of the rounds.
 pub(crate) struct Sited<'a> {
@@ -24,9 +25,7 @@ impl<'a> Sited<'a> {
             let Cell { system, place, .. } = row.first;
             let varied = place.varied.iter().filter(|(key, _)| *key != LEADER_SITE.id);
             let varied =
-                String::from_iter(varied.map(|(key, value)| {
-                    format!(" {}={value}", key.split_once('.').map_or(&key[..], |it| it.1))
-                }));
+                String::from_iter(varied.map(|(key, value)| format!(" {}={value}", short_name(key))));
             let cell = if has_one_cell { String::new() } else { format!(" in {}", place.cell) };
             Self { name: format!("{system}{varied}{cell}"), row }
         };

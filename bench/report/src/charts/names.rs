@@ -1,7 +1,7 @@
 //! The names of lines and bars: what tells them apart, in the words of the plan or the command line.
 
-use crate::format::place::{LOAD, Place};
-use crate::{Validity, analysis::rows::Row};
+use crate::analysis::rows::Row;
+use crate::format::place::{LOAD, Place, short_name};
 
 /// For each system and its place, what the name of the system does not say. It may be empty.
 ///
@@ -16,11 +16,12 @@ pub(super) fn settings(all: &[(&str, Place)]) -> Vec<String> {
             .varied
             .iter()
             .filter(|(key, value)| all.iter().any(|it| it.1.varied.get(*key) != Some(value)));
-        let varied = varied.map(|(key, value)| match key.split_once('.') {
-            Some((_, option)) => format!("{option}={value}"),
-            None if key == LOAD => value.clone(),
-            None => format!("{key}={value}"),
-        });
+        let varied =
+            varied.map(
+                |(key, value)| {
+                    if key == LOAD { value.clone() } else { format!("{}={value}", short_name(key)) }
+                },
+            );
         let cell = (Some(&place.cell) != main).then(|| place.cell.clone());
         Vec::from_iter(cell.into_iter().chain(varied)).join(" ")
     };

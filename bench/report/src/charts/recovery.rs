@@ -10,11 +10,10 @@ use super::{
     axis::{Axis, plain},
     colours,
     plot::{self, Chart, Series, Span},
-    sheet::{Look, Sheet},
+    sheet::Look,
 };
 use crate::analysis::rows::order;
 use crate::format::numbers::{count, nanoseconds};
-use crate::format::origin::Origin;
 use crate::{Cell, Slice, spread::Spread};
 
 /// Most cells of a chart. A run with more has none.
@@ -46,8 +45,8 @@ struct Figure<'a> {
     rows: Vec<&'a Cell>,
     /// The end of the window, in seconds.
     end_s: f64,
-    /// The highest rate that an open loop offers outside faults; 0 for a closed loop.
-    offered_per_s: f64,
+    /// The highest rate that an open loop offers outside faults; `None` for a closed loop.
+    offered_per_s: Option<f64>,
 }
 
 /// One slice, combined over all repeats.
@@ -89,7 +88,7 @@ fn figures<'a>(cells: &'a [Cell], slices: &'a [Slice]) -> Vec<Figure<'a>> {
             systems.values().flatten().map(|slice| slice.at_ms.saturating_add_unsigned(slice.length_ms));
         let end_s = ends_ms.max().unwrap_or(0) as f64 / 1000.0;
         let series = systems.into_iter().map(|(system, slices)| (system, points(&slices))).collect();
-        let offered_per_s = rows.iter().filter_map(|row| row.offered_per_s).fold(0.0, f64::max);
+        let offered_per_s = rows.iter().filter_map(|row| row.offered_per_s).reduce(f64::max);
         Figure { cell, series, rows, end_s, offered_per_s }
     };
     by_cell.retain(|cell, _| has_faults != spans(cells.iter().filter(|row| row.cell == *cell)).is_empty());
@@ -180,9 +179,8 @@ impl Figure<'_> {
             rates.sort_by(f64::total_cmp);
             rates[rates.len() * 3 / 4]
         };
-        let usual_per_s = Some(self.offered_per_s).filter(|per_s| *per_s > 0.0);
         let usual_per_s =
-            usual_per_s.unwrap_or_else(|| self.series.values().map(quartile).fold(0.0, f64::max));
+            self.offered_per_s.unwrap_or_else(|| self.series.values().map(quartile).fold(0.0, f64::max));
         let top_per_s = 1.08 * self.highest_per_s();
         if usual_per_s > 0.0 { top_per_s.min(TOP_OVER_USUAL * usual_per_s) } else { top_per_s }
     }

@@ -103,6 +103,11 @@ impl Place {
     }
 }
 
+/// The name of a parameter. That of an option lacks its system.
+pub(crate) fn short_name(key: &str) -> &str {
+    key.split_once('.').map_or(key, |(_, option)| option)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

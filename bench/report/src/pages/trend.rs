@@ -14,6 +14,7 @@ use crate::analysis::{
 use crate::format::{origin::Origin, run_dir::at};
 use crate::pages::page::{self, PageError};
 use crate::tables::{
+    builder::Table,
     comparison::change,
     layout::{Layout, number, word},
     notes::paragraph,
@@ -147,35 +148,32 @@ impl<'a> Trend<'a> {
 
     /// A row for each figure on each host machine.
     fn layout(&self, courses: &[Course<'_>]) -> Layout {
-        let has_machines = self.machines.len() > 1;
-        let mut rows = Vec::new();
-        for ((_, system, quantity), course) in courses {
-            for (key, name) in &self.machines {
-                let points = self.on_machine(key, course);
-                let Some((first, last)) = points.first().zip(points.last()) else { continue };
+        let mut rows = Vec::from_iter(courses.iter().flat_map(|((_, system, figure), course)| {
+            self.machines.iter().map(move |(key, name)| (system, name, figure, self.on_machine(key, course)))
+        }));
+        rows.retain(|(.., points)| !points.is_empty());
+        Table::of(&rows)
+            .titled("system", |(system, ..)| word(*system))
+            .titled("figure", |(.., figure, _)| word(figure.name_of_median()))
+            .titled("first", |(.., figure, points)| number(figure.form()(points[0].median)))
+            .titled("last", |(.., figure, points)| number(figure.form()(points[points.len() - 1].median)))
+            .titled("course", |(.., all)| word(line(&all[all.len().saturating_sub(SHOWN_RUNS_MAX)..])))
+            .titled("changes", |(.., points)| {
                 let changes = Vec::from_iter(points.iter().flat_map(|point| self.changes(point)));
-                let mut row = vec![
-                    word(system),
-                    word(quantity.name_of_median()),
-                    number(quantity.form()(first.median)),
-                    number(quantity.form()(last.median)),
-                    word(line(&points[points.len().saturating_sub(SHOWN_RUNS_MAX)..])),
-                    word(changes[changes.len().saturating_sub(SHOWN_CHANGES_MAX)..].join(" ")),
-                ];
-                row.extend(has_machines.then(|| word(name)));
-                rows.push(row);
-            }
-        }
-        let headings = ["system", "figure", "first", "last", "course", "changes"]
-            .into_iter()
-            .chain(has_machines.then_some("host machine"));
-        Layout { headings: headings.map(String::from).collect(), rows, caption: String::new() }
+                word(changes[changes.len().saturating_sub(SHOWN_CHANGES_MAX)..].join(" "))
+            })
+            .titled("host machine", |(_, machine, ..)| word(*machine))
+            .only_if(self.machines.len() > 1)
+            .layout(String::new())
     }
 
     /// The step and the drift of a point, each as one word.
     fn changes(&self, point: &Point) -> impl Iterator<Item = String> {
         let word = |it: Move| {
-            let size = change(it.value).replace(" %", "%").replace(' ', "-");
+            let size = match it.value {
+                f64::INFINITY => "from-0".to_owned(),
+                value => format!("{:+.0}%", 100.0 * value.exp_m1()),
+            };
             format!("{}:{size}{}", self.commit(point.run), if it.is_own { "!" } else { "" })
         };
         let drift = point.drift.map(|it| format!("{}..{}", self.commit(it.since), word(it)));

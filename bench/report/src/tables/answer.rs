@@ -15,10 +15,10 @@ use crate::format::{
     faults::has_struck,
     numbers::{count, nanoseconds, or_absent},
     origin::Origin,
-    place::LOAD,
+    place::{LOAD, short_name},
 };
 use crate::tables::{layout::Entry, sites};
-use crate::{Cell, Validity, spread::Spread};
+use crate::{Cell, Place, Validity, spread::Spread};
 
 /// A wrong verdict if there is one; otherwise the capacities, the longest outage, or the fastest and the slowest row under one load.
 pub fn sentence(cells: &[Cell]) -> String {
@@ -65,7 +65,7 @@ fn of_capacities(cells: &[Cell]) -> Option<String> {
     let objective = all.iter().map(|it| it.objective).max_by_key(|objective| objective.limit_ns())?;
     all.retain(|it| it.objective == objective);
     keep_comparable(&mut all, |it| it.passed());
-    keep_one_setting(&mut all, |it| (it.system, &it.cell));
+    keep_one_setting(&mut all, |it| (it.system, it.place.clone()));
     all.sort_by(|a, b| b.passed_per_s().unwrap_or(0.0).total_cmp(&a.passed_per_s().unwrap_or(0.0)));
     let (highest, lowest) = (all.first()?, all.last()?);
     let names = names([highest, lowest].map(|it| (it.system, &it.cell[..])));
@@ -130,7 +130,7 @@ fn of_loads(cells: &[Cell]) -> Option<String> {
     let figure = |row: &Row<'_>| if is_closed { row.throughput_per_s } else { row.p50_ns };
     rows.retain(|row| figure(row).is_some_and(|spread| spread.median > 0.0));
     keep_comparable(&mut rows, |row| Some(row.first));
-    keep_one_setting(&mut rows, |row| (&row.first.system, &row.first.cell));
+    keep_one_setting(&mut rows, |row| (&row.first.system, row.first.place().into_owned()));
     let sign = if is_closed { -1.0 } else { 1.0 };
     rows.sort_by_key(|row| (sign * 1e3 * median(figure(row)).unwrap_or(0.0)) as i64);
     let (best, worst) = (rows.first()?, rows.last()?);
@@ -181,10 +181,10 @@ fn keep_comparable<T>(all: &mut Vec<T>, row: impl Fn(&T) -> Option<&Cell>) {
 
 /// Keeps only the first setting with the most systems, if one has several. Systems are not compared across the sizes of a sweep, nor with
 /// different values of an option that each of them varies.
-fn keep_one_setting<T>(all: &mut Vec<T>, row: impl Fn(&T) -> (&str, &str)) {
+fn keep_one_setting<T>(all: &mut Vec<T>, row: impl Fn(&T) -> (&str, Place)) {
     for has_options in [true, false] {
         let setting = |it: &T| setting(row(it), has_options);
-        let systems = |wanted: &BTreeSet<String>| {
+        let systems = |wanted: &Place| {
             BTreeSet::from_iter(all.iter().filter(|it| setting(it) == *wanted).map(|it| row(it).0)).len()
         };
         if let Some(wanted) = all.iter().rev().map(setting).filter(|it| systems(it) > 1).max_by_key(systems) {
@@ -193,11 +193,13 @@ fn keep_one_setting<T>(all: &mut Vec<T>, row: impl Fn(&T) -> (&str, &str)) {
     }
 }
 
-/// The parts of a cell's name. The options of its system lack that system's name, or are left out.
-fn setting((system, cell): (&str, &str), has_options: bool) -> BTreeSet<String> {
-    let prefix = format!("{system}.");
-    let parts = cell.split('/').filter(|part| has_options || !part.starts_with(&prefix));
-    parts.map(|part| part.strip_prefix(&prefix).unwrap_or(part).to_owned()).collect()
+/// The place of a row. The options of its system lack that system's name, or are left out.
+fn setting((system, mut place): (&str, Place), has_options: bool) -> Place {
+    let own = Vec::from_iter(place.varied.extract_if(.., |key, _| key.starts_with(&format!("{system}."))));
+    place
+        .varied
+        .extend(own.into_iter().filter(|_| has_options).map(|(key, it)| (short_name(&key).into(), it)));
+    place
 }
 
 /// The names of two rows: their systems, and their cells if those differ.

@@ -71,14 +71,15 @@ pub(crate) struct MetricTable {
 }
 
 /// A table with a row for each `R`.
-pub(crate) struct Table<'a, R> {
+pub struct Table<'a, R> {
     rows: &'a [R],
     columns: Vec<(Option<Metric>, String, Vec<Entry>)>,
     has_failures: bool,
 }
 
 impl<'a, R> Table<'a, R> {
-    pub(crate) const fn of(rows: &'a [R]) -> Self {
+    /// Without columns.
+    pub const fn of(rows: &'a [R]) -> Self {
         Self { rows, columns: Vec::new(), has_failures: false }
     }
 
@@ -87,7 +88,7 @@ impl<'a, R> Table<'a, R> {
     }
 
     /// A column that no metric describes, or with another heading.
-    pub(crate) fn titled(self, heading: &str, entry: impl Fn(&R) -> Entry) -> Self {
+    pub fn titled(self, heading: &str, entry: impl Fn(&R) -> Entry) -> Self {
         self.with(None, heading, &entry)
     }
 
@@ -131,7 +132,8 @@ impl<'a, R> Table<'a, R> {
         }
     }
 
-    pub(crate) fn layout(&self, mut caption: String) -> Layout {
+    /// The table as text.
+    pub fn layout(&self, mut caption: String) -> Layout {
         if self.has_failures {
             let separator = if caption.is_empty() { "" } else { "; " };
             caption = format!("{}{separator}{FAILED_LEGEND}", caption.trim_end_matches('.'));

@@ -393,10 +393,9 @@ fn examples(mut changed: Vec<(&Figure, &Shift)>) -> String {
 /// A change with its interval, and the finding with the rounds that it needs.
 fn entries(shift: &Shift, figure: &Figure) -> [Entry; 2] {
     let is_count = figure.quantity.nature() == Nature::Cost;
-    let interval = shift
-        .interval()
-        .filter(|_| figure.quantity.is_tested())
-        .map(|it| it.interval_in_percent().replacen(" %", "", 1));
+    let interval = shift.interval().filter(|_| figure.quantity.is_tested()).map(|it| &it.interval);
+    let interval =
+        interval.map(|it| format!("{:+.0} to {}", 100.0 * it.start().exp_m1(), percent(*it.end())));
     let needed = shift.finding.rounds().map(|needed| format!("needs {}", rounds(needed)));
     // Adding 0 removes the sign of a negative zero.
     let exact = format!("{:+.1} %", (1e3 * shift.value.exp_m1()).round() / 10.0 + 0.0);

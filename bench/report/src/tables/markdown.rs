@@ -2,8 +2,7 @@
 //!
 //! A block is the text between `<!-- qlab:begin NAME -->` and `<!-- qlab:end NAME -->`, each on a line of its own.
 
-use crate::tables::layout::on_one_line;
-use crate::tables::layout::{Entry, Layout};
+use crate::tables::layout::{Entry, Layout, on_one_line};
 
 const BEGIN: &str = "<!-- qlab:begin ";
 const END: &str = "<!-- qlab:end ";

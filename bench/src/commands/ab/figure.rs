@@ -2,6 +2,7 @@
 
 use std::f64::consts::LN_2;
 
+use qlab_report::internal::Table;
 use qlab_report::layout::{Layout, number, word};
 use qlab_report::numbers::ABSENT;
 use qlab_report::ratios::Metric;
@@ -131,12 +132,12 @@ impl Figure {
     pub fn in_words(&self) -> String {
         let more = if self.answer == Some(Answer::CannotTell) { self.advice() } else { String::new() };
         format!(
-            "{} ({}) changed by {} ({}). A change below {} would not have counted.{more}",
+            "{} ({}) changed by {} ({}). A change below {:.0} % would not have counted.{more}",
             self.metric.name(),
             self.stage,
             percent(self.change.value),
             self.change.interval_in_percent(),
-            percent(self.visible.copysign(self.change.value)).trim_start_matches(['+', '-'])
+            100.0 * self.visible.copysign(self.change.value).exp_m1().abs()
         )
     }
 
@@ -166,24 +167,17 @@ impl Figure {
 
 /// The comparisons as a table.
 pub fn layout(figures: &[Figure]) -> Layout {
-    let row = |figure: &Figure| {
-        vec![
-            word(figure.stage),
-            word(figure.metric.name()),
-            number(percent(figure.change.value)),
-            number(figure.change.interval_in_percent()),
-            number(figure.noise.interval_in_percent()),
-            word(figure.answer.map_or(ABSENT, Answer::name)),
-        ]
-    };
-    Layout {
-        headings: ["stage", "figure", "change", "interval", "noise", "result"].map(String::from).into(),
-        rows: figures.iter().map(row).collect(),
-        caption: "together: all versions at once on one processor, with many clients; alone: one at a time, at a low rate, \
+    let caption = "together: all versions at once on one processor, with many clients; alone: one at a time, at a low rate, \
                   where an operation costs more, so the same work is a smaller share; idle: counted once, so its \
                   interval is only the noise. \
                   change: new against old in the same round, with its interval of 95 %; noise: old against old. \
-                  The first row decides, unless another one is SLOWER by the rules in qlab ab --help."
-            .into(),
-    }
+                  The first row decides, unless another one is SLOWER by the rules in qlab ab --help.";
+    Table::of(figures)
+        .titled("stage", |it| word(it.stage))
+        .titled("figure", |it| word(it.metric.name()))
+        .titled("change", |it| number(percent(it.change.value)))
+        .titled("interval", |it| number(it.change.interval_in_percent()))
+        .titled("noise", |it| number(it.noise.interval_in_percent()))
+        .titled("result", |it| word(it.answer.map_or(ABSENT, Answer::name)))
+        .layout(caption.to_owned())
 }

@@ -97,8 +97,10 @@ pub(super) fn summary(cases: &[Compared]) -> Vec<Value> {
     .into()
 }
 
-fn median(values: Vec<f64>) -> Option<f64> {
-    qlab_report::spread::Spread::of(values.into_iter()).map(|it| it.median)
+/// Endless values count, which a `Spread` would leave out.
+fn median(mut values: Vec<f64>) -> Option<f64> {
+    values.sort_by(f64::total_cmp);
+    Some(f64::midpoint(*values.get(values.len() / 2)?, values[(values.len() - 1) / 2]))
 }
 
 fn percent(share: Option<f64>) -> Option<f64> {
@@ -108,6 +110,11 @@ fn percent(share: Option<f64>) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_round_without_a_median_counts_as_the_slowest() {
+        assert_eq!(Figure([vec![1.0, f64::INFINITY, 3.0], vec![]]).medians(), [Some(3.0), None]);
+    }
 
     #[test]
     fn errors_of_both_signs_count_and_only_clear_pairs_of_equal_conditions_have_an_order() {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use indicatif::ProgressBar;
-use qlab_loadgen::run::Spec;
+use qlab_loadgen::{arrivals::Load as Offered, run::Spec};
 use qlab_report::internal::Extras;
 use qlab_report::study::{FORMAT, Findings};
 use qlab_report::{Cell, Reason, Study, Verdict, utc};
@@ -28,7 +28,7 @@ use crate::hosts::{Agent, Hosts, reach, survey};
 use crate::measure::live::Live;
 use crate::measure::{load, measure, row};
 use crate::model::{Blueprint, Model, Pinning};
-use crate::plan::{Point, Slot};
+use crate::plan::{Load, Point, Slot};
 use crate::trial::Trial;
 
 /// Shorter than that of a run, because there are hundreds of measurements.
@@ -137,10 +137,9 @@ fn prepare(args: &PredictArgs) -> anyhow::Result<Prepared> {
         check(point)
             .and_then(|()| blueprint.iter().try_for_each(|it| it.place(point).map(drop)))
             .map_err(anyhow::Error::msg)?;
-        let is_saturating =
-            point.has_load() && point.load.to_string().starts_with("closed") && point.faults.is_empty();
+        let is_closed = matches!(point.load, Load::Offered(Offered::Closed { .. }));
         ensure!(
-            is_saturating,
+            point.has_load() && is_closed && point.faults.is_empty(),
             "cell {:?}: --validate needs a closed loop without faults, such as --load closed:256",
             point.cell
         );
