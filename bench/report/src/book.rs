@@ -198,23 +198,16 @@ fn latest<'a, T, B: Ord>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::capacity;
-    use crate::testing::{cell_of, fault_run, sample_run, spread_cell, write_run, write_run_with_slices};
+    use crate::testing::{Book, assert_has, cell_of, fault_run, sample_run, searched, spread_cell};
     use crate::{Cell, FaultEffect};
 
-    fn book(readme: &str) -> tempfile::TempDir {
-        let root = tempfile::tempdir().unwrap();
-        fs::write(root.path().join("README.md"), readme).unwrap();
-        write_run(&root.path().join(RESULTS), "floor", &sample_run());
-        root
+    fn book(blocks: &[&str]) -> Book {
+        Book::of(blocks).with("floor", &sample_run(), &[])
     }
 
-    fn tolerates(system: &str) -> String {
-        format!("faults of {system}")
-    }
-
-    fn marked(name: &str) -> String {
-        format!("<!-- qlab:begin {name} -->\n<!-- qlab:end {name} -->\n")
+    fn with_faults() -> Book {
+        let (cells, slices) = fault_run();
+        book(&["faults"]).with("crash", &cells, &slices)
     }
 
     #[test]
@@ -229,54 +222,43 @@ mod tests {
 
     #[test]
     fn check_lists_stale_blocks_and_write_updates_them() {
-        let root = book(&["table floor", "ratios floor", "runs"].map(marked).concat());
-        let stale = |mode| -> Vec<String> {
-            refresh(root.path(), mode, tolerates).unwrap().into_iter().map(|stale| stale.name).collect()
-        };
+        let root = book(&["table floor", "ratios floor", "runs"]);
+        let stale = |mode| root.refresh(mode).unwrap();
         let all = ["table floor", "ratios floor", "runs"];
         assert_eq!(stale(Mode::Check), all);
         assert_eq!(stale(Mode::Check), all, "a check does not change the files");
         assert_eq!(stale(Mode::Write), all);
         assert!(stale(Mode::Check).is_empty());
-        let text = fs::read_to_string(root.path().join("README.md")).unwrap();
+        let text = root.text();
         assert!(text.contains("raft ÷ unreplicated") && text.contains("0.50×"), "{text}");
-        fs::write(root.path().join("README.md"), text.replace("0.50×", "0.90×")).unwrap();
+        fs::write(root.path("README.md"), text.replace("0.50×", "0.90×")).unwrap();
         assert_eq!(stale(Mode::Check), ["table floor", "ratios floor"]);
     }
 
     #[test]
     fn charts_are_derived_checked_and_removed_with_their_runs() {
-        let root = book(&marked("faults"));
-        let (cells, slices) = fault_run();
-        let results = root.path().join(RESULTS);
-        let run = write_run_with_slices(&results, "crash", &cells, &slices);
-        let stale = |mode| -> Vec<String> {
-            refresh(root.path(), mode, tolerates).unwrap().into_iter().map(|stale| stale.name).collect()
-        };
+        let root = with_faults();
+        let results = root.path(RESULTS);
+        let stale = |mode| root.refresh(mode).unwrap();
         assert_eq!(stale(Mode::Check), ["faults", "chart"]);
         assert_eq!(stale(Mode::Write), ["faults", "chart"]);
         assert!(stale(Mode::Check).is_empty());
-        let text = fs::read_to_string(root.path().join("README.md")).unwrap();
-        assert!(
-            text.contains("(results/book/charts/crash-recovery.svg)") && text.contains("kill-leader"),
-            "{text}"
-        );
+        let text = root.text();
+        assert_has(&text, &["(results/book/charts/crash-recovery.svg)", "kill-leader"]);
         let chart = results.join("book/charts/crash-recovery.svg");
         fs::write(&chart, fs::read_to_string(&chart).unwrap().replace("raft", "paxos")).unwrap();
         assert_eq!(stale(Mode::Check), ["chart"], "an edited chart is stale");
-        fs::remove_dir_all(run).unwrap();
+        fs::remove_dir_all(&Run::read_all(&results).unwrap()[0].dir).unwrap();
         assert_eq!(stale(Mode::Write), ["faults", "chart"]);
         assert!(!chart.exists() && stale(Mode::Check).is_empty());
-        assert!(fs::read_to_string(root.path().join("README.md")).unwrap().contains("No run with faults"));
+        assert!(root.text().contains("No run with faults"));
     }
 
     #[test]
     fn only_charts_that_were_drawn_for_a_plan_are_removed() {
-        let root = book(&marked("faults"));
-        let (cells, slices) = fault_run();
-        let results = root.path().join(RESULTS);
-        write_run_with_slices(&results, "crash", &cells, &slices);
-        refresh(root.path(), Mode::Write, tolerates).unwrap();
+        let root = with_faults();
+        let results = root.path(RESULTS);
+        root.refresh(Mode::Write).unwrap();
         let [chart, logo, named, saved, link] =
             ["crash-recovery", "logo", "crash-load", "old-crash-recovery", "crash-spread"]
                 .map(|name| results.join(format!("{CHARTS}/{name}.svg")));
@@ -284,22 +266,20 @@ mod tests {
         fs::write(&named, "<svg/>").unwrap();
         fs::copy(&chart, &saved).unwrap();
         std::os::unix::fs::symlink(&saved, &link).unwrap();
-        assert_eq!(refresh(root.path(), Mode::Write, tolerates).unwrap(), []);
+        assert_eq!(root.refresh(Mode::Write).unwrap().len(), 0);
         assert!([logo, named, saved, link].iter().all(|path| path.exists()));
     }
 
     #[test]
     fn charts_and_the_page_do_not_replace_other_files() {
         for name in ["book/charts/crash-recovery.svg", page::PAGE_FILE] {
-            let root = book(&marked("faults"));
-            let (cells, slices) = fault_run();
-            let results = root.path().join(RESULTS);
-            write_run_with_slices(&results, "crash", &cells, &slices);
+            let root = with_faults();
+            let results = root.path(RESULTS);
             for _ in 0..2 {
-                refresh(root.path(), Mode::Write, tolerates).unwrap();
+                root.refresh(Mode::Write).unwrap();
             }
             fs::write(results.join(name), "mine").unwrap();
-            let refusal = refresh(root.path(), Mode::Write, tolerates).unwrap_err().to_string();
+            let refusal = root.refresh(Mode::Write).unwrap_err();
             assert!(refusal.contains(name) && refusal.ends_with("move it away"), "{refusal}");
             assert_eq!(fs::read_to_string(results.join(name)).unwrap(), "mine");
         }
@@ -307,103 +287,77 @@ mod tests {
 
     #[test]
     fn a_run_that_compares_sizes_of_gossip_clusters_has_a_chart_above_its_table() {
-        let root = book(&marked("table gossip"));
-        let results = root.path().join(RESULTS);
-        write_run(&results, "gossip", &[32, 1_000].map(|nodes| spread_cell("spread", "push", nodes)));
-        refresh(root.path(), Mode::Write, tolerates).unwrap();
-        assert!(refresh(root.path(), Mode::Check, tolerates).unwrap().is_empty());
-        let text = fs::read_to_string(root.path().join("README.md")).unwrap();
-        assert!(
-            text.contains("(results/book/charts/gossip-spread.svg)") && text.contains("spread/replicas=32"),
-            "{text}"
-        );
-        assert!(results.join("book/charts/gossip-spread.svg").exists());
+        let cells = [32, 1_000].map(|nodes| spread_cell("spread", "push", nodes));
+        let root = book(&["table gossip"]).with("gossip", &cells, &[]);
+        let text = root.text();
+        assert!(root.refresh(Mode::Check).unwrap().is_empty());
+        assert_has(&text, &["(results/book/charts/gossip-spread.svg)", "spread/replicas=32"]);
+        assert!(root.path("results/book/charts/gossip-spread.svg").exists());
     }
 
     #[test]
     fn ratios_compare_systems_with_a_base_system_and_settings_with_a_base_cell() {
-        let derived = |name: &str| {
-            let root = book(&marked(name));
-            refresh(root.path(), Mode::Write, tolerates).unwrap();
-            fs::read_to_string(root.path().join("README.md")).unwrap()
-        };
-        let over_raft = derived("ratios floor raft");
+        let over_raft = book(&["ratios floor raft"]).text();
         assert!(
             over_raft.contains("unreplicated ÷ raft") && !over_raft.contains("raft ÷ raft"),
             "{over_raft}"
         );
-        let over_saturated = derived("settings floor saturated");
+        let over_saturated = book(&["settings floor saturated"]).text();
         assert!(over_saturated.contains("Relative to `saturated`"), "{over_saturated}");
         assert!(!over_saturated.contains("| latency |"), "an open loop is not compared: {over_saturated}");
     }
 
     #[test]
     fn the_summary_has_one_row_for_each_system_and_from_five_rounds_on_a_chart() {
-        let root = book(&marked("summary overview"));
-        let at = |system: &str, round, rate_per_s: f64| Cell {
-            cell: capacity::name_at("load", &format!("open:{rate_per_s}"), false),
-            load: format!("open:{rate_per_s}"),
-            offered_per_s: Some(rate_per_s),
-            switches: [(capacity::OBJECTIVE.to_owned(), "p99=10ms".to_owned())].into(),
-            ..cell_of(system, round, rate_per_s)
-        };
-        let with_rounds = |root: &Path, rounds: u32| {
-            let rates = |round, system| [1_000.0, 2_000.0, 4_000.0].map(|rate| at(system, round, rate));
+        let with_rounds = |rounds: u32| {
+            let rates = |round, system: &str| {
+                [1e3, 2e3, 4e3].map(|rate| Cell { system: system.into(), round, ..searched(rate, 1) })
+            };
             let round = |round| ["unreplicated", "raft"].map(|system| rates(round, system)).concat();
-            write_run(&root.join(RESULTS), "overview", &(1..=rounds).flat_map(round).collect::<Vec<_>>());
-            refresh(root, Mode::Write, tolerates).unwrap();
-            fs::read_to_string(root.join("README.md")).unwrap()
+            book(&["summary overview"]).with("overview", &Vec::from_iter((1..=rounds).flat_map(round)), &[])
         };
-        assert!(!with_rounds(book(&marked("summary overview")).path(), 4).contains(".svg"));
-        let text = with_rounds(root.path(), 5);
+        assert!(!with_rounds(4).text().contains(".svg"));
+        let root = with_rounds(5);
+        let text = root.text();
         for system in ["unreplicated", "raft"] {
-            assert_eq!(
-                text.matches(&format!("| `{system}` | faults of {system} | linearizable | ≥ 4k")).count(),
-                1,
-                "{text}"
-            );
+            let row = format!("| `{system}` | faults of {system} | linearizable | ≥ 4k");
+            assert_eq!(text.matches(&row).count(), 1, "{text}");
         }
         assert!(text.contains("(results/book/charts/overview-load.svg)"), "{text}");
-        assert!(root.path().join("results/book/charts/overview-load.svg").exists());
+        assert!(root.path("results/book/charts/overview-load.svg").exists());
     }
 
     #[test]
     fn an_answer_names_the_ratio_of_each_system_to_the_floor() {
-        let root = book(&marked("answer floor saturated"));
-        refresh(root.path(), Mode::Write, tolerates).unwrap();
-        let text = fs::read_to_string(root.path().join("README.md")).unwrap();
+        let root = book(&["answer floor saturated"]);
+        let text = root.text();
         assert!(text.contains("0.50× for `raft`") && !text.contains("for `unreplicated`"), "{text}");
     }
 
     #[test]
     fn a_block_shows_the_chosen_cells_and_links_to_all_rows() {
-        let root = book(&["table floor in saturated", "throughput floor in saturated"].map(marked).concat());
-        refresh(root.path(), Mode::Write, tolerates).unwrap();
-        let text = fs::read_to_string(root.path().join("README.md")).unwrap();
+        let root = book(&["table floor in saturated", "throughput floor in saturated"]);
+        let text = root.text();
         assert!(text.contains("raft") && !text.contains("| latency |"), "{text}");
         let links: Vec<&str> = text.split("](").skip(1).filter_map(|rest| rest.split(')').next()).collect();
         assert!(links[0].ends_with("/cells.csv") && links[1].ends_with("/floor-throughput.svg"), "{text}");
-        assert!(links.iter().all(|link| root.path().join(link).exists()), "{text}");
-        let other = book(&marked("table floor in satur"));
-        let error = refresh(other.path(), Mode::Check, tolerates).unwrap_err().to_string();
+        assert!(links.iter().all(|link| root.path(link).exists()), "{text}");
+        let other = book(&["table floor in satur"]);
+        let error = other.refresh(Mode::Check).unwrap_err();
         assert!(error.contains("the run has no cell \"satur\""), "{error}");
     }
 
     #[test]
     fn a_brief_table_marks_a_suspect_row_and_two_blocks_cannot_share_a_chart() {
-        let root = book(&marked("table floor"));
-        refresh(root.path(), Mode::Write, tolerates).unwrap();
-        assert!(fs::read_to_string(root.path().join("README.md")).unwrap().contains("| SUSPECT |"));
-        let twice = book(&["throughput two", "throughput two in saturated"].map(marked).concat());
-        let cells = [cell_of("raft", 1, 9.0), Cell { cell: "other".into(), ..cell_of("abd", 1, 5.0) }];
-        write_run(&twice.path().join(RESULTS), "two", &cells);
-        let error = refresh(twice.path(), Mode::Check, tolerates).unwrap_err().to_string();
+        assert_has(&book(&["table floor"]).text(), &["| SUSPECT |"]);
+        let twice = book(&["throughput two", "throughput two in saturated"]);
+        let cells = [cell_of("raft", 1, 9.0), cell_of("abd", 1, 5.0).named("other")];
+        let error = twice.with("two", &cells, &[]).refresh(Mode::Check).unwrap_err();
         assert!(error.contains("another block has drawn two-throughput.svg"), "{error}");
     }
 
     #[test]
     fn a_partition_stands_beside_its_published_result() {
-        let root = book(&marked("partitions cuts"));
         let cell = |name: &str, answered, unavailable_ms: u64| {
             let cut = FaultEffect {
                 at_ns: Some(0),
@@ -412,28 +366,17 @@ mod tests {
                 unavailable_ns: Some(unavailable_ms * 1_000_000),
                 ..FaultEffect::default()
             };
-            Cell {
-                cell: name.into(),
-                offered_per_s: Some(100.0),
-                faults: vec![cut],
-                ..cell_of("raft", 1, 9.0)
-            }
+            Cell { faults: vec![cut], ..cell_of("raft", 1, 9.0).named(name).offered(100.0) }
         };
-        write_run(
-            &root.path().join(RESULTS),
-            "cuts",
-            &[cell("constrained", 1, 990), cell("quorum-loss", 80, 450)],
-        );
-        refresh(root.path(), Mode::Write, tolerates).unwrap();
-        let text = fs::read_to_string(root.path().join("README.md")).unwrap();
+        let cells = [cell("constrained", 1, 990), cell("quorum-loss", 80, 450)];
+        let text = book(&["partitions cuts"]).with("cuts", &cells, &[]).text();
         let rows = "| quorum-loss | Raft | 3.1–3.9 T | 3.0 T | 450 ms | 80 % |\n| constrained | Raft | stuck | stuck | 990 ms | 1 % |";
         assert!(text.contains(rows), "{text}");
     }
 
     #[test]
     fn errors_name_the_reason_why_a_block_cannot_be_derived() {
-        let error =
-            |name| refresh(book(&marked(name)).path(), Mode::Check, tolerates).unwrap_err().to_string();
+        let error = |name| book(&[name]).refresh(Mode::Check).unwrap_err();
         assert!(error("table quick").contains("no complete run of the plan \"quick\""));
         assert!(error("ratios floor rafft").contains("no system \"rafft\""));
         assert!(error("settings floor saturate").contains("no setting \"saturate\""));
@@ -442,16 +385,15 @@ mod tests {
 
     #[test]
     fn ratios_without_a_named_base_need_the_unreplicated_server() {
-        let root = book(&marked("ratios alone"));
-        write_run(&root.path().join(RESULTS), "alone", &[cell_of("raft", 1, 1_000.0)]);
-        let error = refresh(root.path(), Mode::Check, tolerates).unwrap_err().to_string();
+        let root = book(&["ratios alone"]).with("alone", &[cell_of("raft", 1, 1_000.0)], &[]);
+        let error = root.refresh(Mode::Check).unwrap_err();
         assert!(error.contains("no system \"unreplicated\""), "{error}");
     }
 
     #[test]
     fn superseded_and_withdrawn_runs_are_not_shown() {
-        let root = book(&marked("table floor"));
-        let results = root.path().join(RESULTS);
+        let root = book(&["table floor"]);
+        let results = root.path(RESULTS);
         let mut runs = Run::read_all(&results).unwrap();
         let old = runs[0].manifest.run.clone();
         let mut newer = runs[0].clone();

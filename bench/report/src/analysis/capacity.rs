@@ -315,25 +315,6 @@ mod tests {
     }
 
     #[test]
-    fn an_objective_is_parsed_as_it_is_written() {
-        for text in ["p99=10ms", "p99.9=500us", "p50=2s", "p99=10ms+visible=200ms"] {
-            assert_eq!(text.parse::<Objective>().unwrap().to_string(), text);
-        }
-        for text in [
-            "",
-            "p99",
-            "q98=1ms",
-            "p99=ms",
-            "p99=0ms",
-            "p99=1d",
-            "p99=1s+visible=",
-            "p99=99999999999999999999s",
-        ] {
-            assert!(text.parse::<Objective>().unwrap_err().contains("such as p99=10ms"), "{text}");
-        }
-    }
-
-    #[test]
     fn the_capacity_lies_between_the_highest_pass_and_the_lowest_failure_above_it() {
         let cells = [at(1_000.0, 2), at(2_000.0, 9), at(4_000.0, 90), at(2_800.0, 11)];
         let capacities = capacities(&cells);
@@ -351,7 +332,7 @@ mod tests {
 
     #[test]
     fn rows_that_differ_only_in_their_rates_form_a_series() {
-        let series = |name: &str| Cell { cell: name.into(), ..cell_of("raft", 1, 1.0) }.series();
+        let series = |name: &str| cell_of("raft", 1, 1.0).named(name).series();
         assert_eq!(series("a/load=open:9/replicas=5"), Some("a/replicas=5".into()));
         assert_eq!(Cell { cell: name_at("a", "open:9", true), ..at(9.0, 1) }.series(), Some("a".into()));
         assert_eq!(series("a/replicas=5"), None);
@@ -374,10 +355,7 @@ mod tests {
 
     #[test]
     fn several_rounds_give_one_interval_that_contains_all() {
-        let second = |mut cell: Cell| {
-            cell.round = 2;
-            cell
-        };
+        let second = |cell| Cell { round: 2, ..cell };
         let cells = [at(2_000.0, 3), at(4_000.0, 30), second(at(4_000.0, 3)), second(at(5_000.0, 30))];
         let entry = capacities(&cells)[0].entry();
         assert_eq!((&entry.value[..], &entry.detail[..]), ("2k", "2k–5k"));

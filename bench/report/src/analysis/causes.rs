@@ -55,7 +55,6 @@ mod tests {
     #[test]
     fn only_a_p99_far_above_the_median_gets_a_sentence() {
         let row = |p99_ms, times_ns| Cell {
-            load: "open:1000".into(),
             tail: Some(Tail { shares: Shares::of(times_ns), ..tail() }),
             ..searched(1_000.0, p99_ms)
         };

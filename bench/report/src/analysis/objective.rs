@@ -141,7 +141,7 @@ fn per_million(name: &str) -> Result<u64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::cell;
+    use crate::testing::{assert_has, cell};
 
     #[test]
     fn objectives_are_read_as_tables_print_them() {
@@ -150,11 +150,18 @@ mod tests {
             ("p75<=1s + visible ≤ 1m", "p75=1s+visible=60s"),
             ("p999=20ms", "p99.9=20ms"),
             ("p99.99=20ms", "p99.99=20ms"),
+            ("p50=2s", "p50=2s"),
+            ("p99=10ms+visible=200ms", "p99=10ms+visible=200ms"),
         ] {
             let objective: Objective = typed.parse().unwrap();
             assert_eq!(objective.to_string(), written);
             assert_eq!(written.parse(), Ok(objective));
             assert_eq!(objective.in_words().parse::<Objective>().unwrap().limit_ns, objective.limit_ns);
+        }
+        for typed in
+            ["", "p99", "q98=1ms", "p99=ms", "p99=1d", "p99=1s+visible=", "p99=99999999999999999999s"]
+        {
+            assert_has(&typed.parse::<Objective>().unwrap_err(), &["such as p99=10ms"]);
         }
         for (typed, cause) in
             [("p99=10", "needs a unit"), ("p100=1s", "below p100"), ("p99=0s", "above zero")]

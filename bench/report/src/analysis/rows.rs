@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::doubt::Doubt;
-use crate::analysis::ratios::{FLOOR, Metric, Ratio, counterpart, floor_of, paired};
+use crate::analysis::ratios::{FLOOR, Metric, Ratio, counterpart, floor_of};
 pub use crate::spread::Spread;
-use crate::{Cell, Quantiles, Reason, Validity, Verdict};
+use crate::{Cell, Reason, Validity, Verdict};
 
 /// Number of rounds that a comparison needs before systems are ranked.
 pub const RANK_ROUNDS_MIN: usize = 5;
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn cells_are_sorted_by_the_numbers_in_their_names() {
-        let cell = |name: &str| Cell { cell: name.into(), ..cell_of("raft", 1, 1.0) };
+        let cell = |name: &str| cell_of("raft", 1, 1.0).named(name);
         let cells = ["a/replicas=16", "b", "a/replicas=8"].map(cell);
         let names = rows(&cells).into_iter().map(|row| &row.first.cell[..]).collect::<Vec<_>>();
         assert_eq!(names, ["a/replicas=8", "a/replicas=16", "b"]);
@@ -293,23 +293,9 @@ mod tests {
             (FLOOR, 900.0),
         ];
         let cells = systems.map(|(system, rate)| five(system, rate)).concat();
-        let rows = rows(&cells);
-        let found: Vec<_> =
-            rows.iter().map(|row| (&row.first.system[..], row.rank.map(|rank| rank.place))).collect();
-        assert_eq!(
-            found,
-            [
-                (FLOOR, None),
-                ("raft", Some(1)),
-                ("pbft", Some(2)),
-                ("maelstrom-floor", None),
-                ("maelstrom", None)
-            ]
-        );
-        assert!(
-            rows[4].throughput_over_floor.is_some_and(|ratio| (ratio - 0.25).abs() < 0.02),
-            "{:?}",
-            rows[4]
-        );
+        let native = [(FLOOR, None), ("raft", Some((1, false))), ("pbft", Some((2, false)))];
+        assert_eq!(ranks(&cells), [&native[..], &[("maelstrom-floor", None), ("maelstrom", None)]].concat());
+        let ratio = rows(&cells)[4].throughput_over_floor.unwrap();
+        assert!((ratio - 0.25).abs() < 0.02, "{ratio}");
     }
 }

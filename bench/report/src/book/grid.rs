@@ -53,23 +53,23 @@ pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<La
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Validity, Verdict, tables::markdown, testing::cell_of};
+    use crate::{
+        Validity, Verdict,
+        tables::markdown,
+        testing::{assert_has, cell_of},
+    };
 
     #[test]
     fn two_options_make_two_rows_and_two_columns_in_the_order_of_their_numbers() {
         let mut cells = [(false, 16, 8e3), (false, 2, 1e3), (true, 16, 9e4), (true, 2, 8e4)].map(
-            |(batching, window, per_s)| Cell {
-                cell: format!("a/raft.batching={batching}/raft.window={window}"),
-                ..cell_of("raft", 1, per_s)
+            |(batching, window, per_s)| {
+                cell_of("raft", 1, per_s).named(format!("a/raft.batching={batching}/raft.window={window}"))
             },
         );
         (cells[0].validity, cells[2].verdict) = (Validity::Suspect, Verdict::Violated);
         let text = markdown::table(&layout(&cells, "window", "throughput").unwrap());
         assert!(text.starts_with("| system | window=2 | window=16 |"), "{text}");
-        assert!(
-            text.contains("batching=false | 1k | 8k? |\n| `raft` batching=true | 80k | 90k (VIOLATED) |"),
-            "{text}"
-        );
+        assert_has(&text, &["batching=false | 1k | 8k? |\n| `raft` batching=true | 80k | 90k (VIOLATED) |"]);
         assert!(layout(&cells, "keys", "p50").is_err() && layout(&cells, "window", "speed").is_err());
     }
 }

@@ -8,7 +8,7 @@ use crate::analysis::{
 };
 use crate::format::{
     latencies::Latencies,
-    metrics::{CAPACITY, COPIES, GUARANTEE, P50, P99, SYSTEM, TOLERATES, VERDICT},
+    metrics::{COPIES, GUARANTEE, P50, P99, SYSTEM, TOLERATES},
     numbers::{ABSENT, count},
     origin::Origin,
 };
@@ -17,7 +17,7 @@ use crate::tables::{
     capacity::{demands, failures, median_in_words},
     layout::{Entry, Layout, number, word},
 };
-use crate::{Cell, LatencyRecord, Reason, Verdict};
+use crate::{Cell, Reason, Verdict};
 
 /// The rows of the four runs.
 pub(super) struct Headline<'a> {
@@ -191,14 +191,13 @@ mod tests {
             tolerates: |_| "crashes".into(),
         };
         let layout = headline.layout().unwrap();
-        let column = |at: usize| Vec::from_iter(layout.rows.iter().map(|row| &row[at].value[..]));
-        assert_eq!(column(0), ["linearizable", "eventual", "eventual"]);
-        assert_eq!(column(2), ["crashes", "crashes; can lose writes if one stays down", "crashes"]);
-        assert_eq!(column(3), [ABSENT, ABSENT, "VIOLATED"]);
-        assert_eq!(column(4), ["≥ 1k", "≥ 4k", "≥ 2k"]);
+        assert_eq!(layout.column(0), ["linearizable", "eventual", "eventual"]);
+        assert_eq!(layout.column(2), ["crashes", "crashes; can lose writes if one stays down", "crashes"]);
+        assert_eq!(layout.column(3), [ABSENT, ABSENT, "VIOLATED"]);
+        assert_eq!(layout.column(4), ["≥ 1k", "≥ 4k", "≥ 2k"]);
         assert_eq!(layout.rows[0][5].detail, "the leader's loop");
         assert!(layout.caption.contains("at 500/s") && layout.caption.contains(", durability `"));
-        assert_eq!((layout.headings.len(), column(7)[0]), (8, "90.0 ms"));
+        assert_eq!((layout.headings.len(), layout.column(7)[0]), (8, "90.0 ms"));
         assert_eq!(layout.rows[0][7].detail, "1.23–90 ms");
         assert!(layout.caption.contains("from windows of 1 s"), "{}", layout.caption);
         let text = crate::tables::markdown::wide_table(layout);

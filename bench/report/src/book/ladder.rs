@@ -76,12 +76,10 @@ mod tests {
         assert!(layout(&manifest, &cells, "one").unwrap_err().contains("pbft"));
         cells.push(measured("pbft", "one", 150.0));
         let table = layout(&manifest, &cells, "one").unwrap();
-        let added: Vec<&str> = table.rows.iter().map(|row| &row[3].value[..]).collect();
-        assert_eq!(added, ["8", "4", "3", "5", "30", "100"]);
+        assert_eq!(table.column(3), ["8", "4", "3", "5", "30", "100"]);
         cells[2].unknown = 3;
         let table = layout(&manifest, &cells, "one").unwrap();
-        let failed: Vec<&str> = table.rows.iter().map(|row| &row[4].value[..]).collect();
-        assert_eq!(failed, ["0", "0", "0", "0", "3", "0"]);
+        assert_eq!(table.column(4), ["0", "0", "0", "0", "3", "0"]);
         let suspect = |cpu_us| Cell { validity: Validity::Suspect, ..measured("pbft", "one", cpu_us) };
         cells.extend([
             suspect(170.0),

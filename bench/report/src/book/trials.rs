@@ -6,12 +6,12 @@ use serde::Deserialize;
 
 use crate::format::{
     metrics::{CHANGE, NOISE},
-    numbers::{count, range},
+    numbers::count,
 };
 use crate::tables::builder::{Table, spread};
-use crate::tables::layout::{Entry, Layout, number, word};
+use crate::tables::layout::{Layout, number, word};
 use crate::{
-    charts::{ChartError, bars::Bars, sheet::Sheet},
+    charts::{bars::Bars, sheet::Sheet},
     spread::Spread,
 };
 
@@ -86,10 +86,9 @@ mod tests {
                      patched,370,SLOWER,10,2\nsame,0,SAME,0.5,1\npatched,370,SLOWER,12,2\npatched,370,SAME,2,3\n\
                      patched,370,CANNOT TELL,,\n";
         std::fs::write(dir.path().join(FILE), lines).unwrap();
-        let rows = layout(&read(dir.path()).unwrap()).rows;
-        let values = |row: usize| rows[row].iter().map(|entry| &entry.value[..]).collect::<Vec<_>>();
-        assert_eq!(values(0), ["the same program", "1", "0", "0", "0", "0.5 %", "1.0 %"]);
-        assert_eq!(values(1), ["370 more steps", "1", "2", "0", "1", "10.0 %", "2.0 %"]);
+        let table = layout(&read(dir.path()).unwrap());
+        assert_eq!(table.row(0), ["the same program", "1", "0", "0", "0", "0.5 %", "1.0 %"]);
+        assert_eq!(table.row(1), ["370 more steps", "1", "2", "0", "1", "10.0 %", "2.0 %"]);
     }
 
     #[test]

@@ -94,8 +94,7 @@ mod tests {
 
     #[test]
     fn each_setting_has_a_row_and_a_run_with_few_rounds_has_no_chart() {
-        let cell =
-            |name: &str, round: u32, per_s: f64| Cell { cell: name.into(), ..cell_of("raft", round, per_s) };
+        let cell = |name: &str, round: u32, per_s: f64| cell_of("raft", round, per_s).named(name);
         let rounds = |count: u32| -> Vec<Cell> {
             (1..=count)
                 .flat_map(|round| [cell("default", round, 100.0), cell("no-batching", round, 20.0)])

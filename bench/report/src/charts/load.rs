@@ -1,14 +1,13 @@
 //! Latency over offered load: as a chart, with a line for each system and a larger dot at its capacity, and as a table. The same run
 //! yields the same bytes.
 
-use std::{collections::BTreeSet, iter};
+use std::collections::BTreeSet;
 
 use super::{
     ChartError,
     axis::Axis,
     lines::{self, Line, Point, names},
     plot::Chart,
-    sheet::Sheet,
 };
 use crate::analysis::{
     capacity::{Capacity, capacities},
@@ -142,15 +141,11 @@ fn lines(cells: &[Cell], quantile: Metric) -> Vec<Line<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{cell_of, latencies, searched};
-    use crate::{Quantiles, Validity};
+    use crate::Validity;
+    use crate::testing::{cell_of, constant, latencies, searched};
 
     fn at(system: &str, rate_per_s: f64) -> Cell {
-        let mut cell = cell_of(system, 1, rate_per_s);
-        cell.load = format!("open:{rate_per_s}");
-        cell.cell = format!("rates/load={}", cell.load);
-        cell.offered_per_s = Some(rate_per_s);
-        cell
+        cell_of(system, 1, rate_per_s).offered(rate_per_s).named(format!("rates/load=open:{rate_per_s}"))
     }
 
     #[test]
@@ -162,16 +157,12 @@ mod tests {
         assert_eq!(draw(&cells, Metric::P99).unwrap().unwrap(), svg);
         let table = layout(&cells).unwrap();
         assert_eq!(table.headings, ["offered\n/s", "pbft", "raft"]);
-        assert_eq!(table.rows.iter().map(|row| &row[0].value[..]).collect::<Vec<_>>(), ["1k", "2k", "4k"]);
+        assert_eq!(table.column(0), ["1k", "2k", "4k"]);
     }
 
     #[test]
     fn a_point_has_the_merged_quantile_and_the_range_of_several_rounds() {
-        let round = |round, rate_per_s, ms: u64| {
-            let ns = Some(ms * 1_000_000);
-            let response_ns = Quantiles { p50: ns, p90: ns, p99: ns, p999: ns, max: ns, count: 10_000 };
-            Cell { round, response_ns, ..at("raft", rate_per_s) }
-        };
+        let round = |round, per_s, ms| Cell { round, response_ns: constant(ms, 10_000), ..at("raft", per_s) };
         let rounds =
             |rate_per_s| [round(1, rate_per_s, 2), round(2, rate_per_s, 40), round(3, rate_per_s, 1)];
         let cells = [&rounds(1_000.0)[..], &rounds(2_000.0), &[round(1, 4_000.0, 3)]].concat();
@@ -210,8 +201,7 @@ mod tests {
 
     #[test]
     fn a_capacity_whose_median_misses_the_objective_shows_the_measurement_that_passed() {
-        let cells = [(1e3, 1), (2e3, 200), (2e3, 2), (4e3, 900)]
-            .map(|(rate, ms)| Cell { load: format!("open:{rate}"), ..searched(rate, ms) });
+        let cells = [(1e3, 1), (2e3, 200), (2e3, 2), (4e3, 900)].map(|(rate, ms)| searched(rate, ms));
         let table = layout(&cells).unwrap();
         assert_eq!(Vec::from_iter(table.rows.iter().map(|row| &row[1].detail)), ["", "passed with 2 ms", ""]);
         assert!(

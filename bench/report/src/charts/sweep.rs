@@ -3,10 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ChartError, axis::Axis, lines, plot::Chart, sheet::Sheet};
+use super::{ChartError, axis::Axis, lines, plot::Chart};
 use crate::analysis::{objective::Objective, ratios::Metric};
 use crate::format::numbers::{count, nanoseconds};
-use crate::format::origin::Origin;
 use crate::{Cell, Verdict};
 
 /// A parameter gets a logarithmic axis if its values are further apart than this factor.
@@ -75,7 +74,7 @@ mod tests {
 
     #[test]
     fn a_parameter_with_several_numbers_has_a_chart() {
-        let cell = |name: &str| Cell { cell: name.into(), ..cell_of("raft", 1, 1_000.0) };
+        let cell = |name: &str| cell_of("raft", 1, 1_000.0).named(name);
         let chart = draw(&[cell("cell/replicas=3"), cell("cell/replicas=5")]).unwrap().unwrap();
         assert!(chart.contains("replicas") && chart.contains("operations per second"), "{chart}");
         let chart = draw(&[cell("cell/load=closed:8"), cell("cell/load=closed:64")]).unwrap().unwrap();

@@ -199,9 +199,7 @@ mod tests {
     #[test]
     fn the_overview_has_a_row_per_campaign_and_the_coverage_a_row_per_fault_and_event() {
         let campaign = campaign("raft", "20260101T000000Z");
-        let row = &overview(&[&campaign]).rows[0];
-        let values: Vec<&str> = row.iter().map(|entry| &*entry.value).collect();
-        assert_eq!(values, ["raft", "10", "2", "7", "50", "0", "01234567"]);
+        assert_eq!(overview(&[&campaign]).row(0), ["raft", "10", "2", "7", "50", "0", "01234567"]);
         assert_eq!(coverage(&campaign).rows.len(), 2);
     }
 }

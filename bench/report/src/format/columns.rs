@@ -262,7 +262,7 @@ mod tests {
     use crate::Activity;
     use crate::testing::{any_cell, cell, own_figures, switch_names, tail};
 
-    fn write(cells: &[Cell], switches: &[String]) -> Result<Vec<u8>, ColumnsError> {
+    pub(super) fn write(cells: &[Cell], switches: &[String]) -> Result<Vec<u8>, ColumnsError> {
         let mut file = Vec::new();
         let mut writer = CellsWriter::new(&mut file, &["gossip", "clock"], switches)?;
         cells.iter().try_for_each(|cell| writer.write(cell))?;

@@ -178,26 +178,23 @@ mod tests {
     };
 
     #[test]
-    fn added_figures_have_columns_and_keys_of_their_own_and_are_no_counters() {
+    fn added_figures_have_columns_and_keys_of_their_own_and_are_no_counters_or_switches() {
         let (mut row, mut csv) = (cell(), Vec::new());
         let server = Some(Server { leader_changes: Some(0), ..Server::default() });
-        let added = Extras { read_ns: row.response_ns, server, ..Extras::default() };
+        let by_site = vec![AtSite { site: "oslo".into(), mean_ns: Some(2), ..AtSite::default() }];
+        let added = Extras { read_ns: row.response_ns, by_site, server, ..Extras::default() };
         added.clone().store(&mut row);
         CellsWriter::new(&mut csv, &[], &switch_names()).unwrap().write(&row).unwrap();
         assert!(str::from_utf8(&csv).unwrap().contains(",read_p99_ns,"));
         assert_eq!(Extras::of(&read_cells(&csv[..]).unwrap()[0]), added);
 
         assert_eq!(counters::layouts(&[row.clone()]), []);
-        let json = serde_json::to_value(Output { run_dir: None, cells: vec![row] }).unwrap();
-        assert_eq!(Extras::of(&Output::deserialize(&json).unwrap().cells[0]), added);
+        let output = Output { run_dir: None, cells: vec![row] };
+        let json = serde_json::to_value(&output).unwrap();
+        assert_eq!(Output::deserialize(&json).unwrap(), output);
         let printed = &json["cells"][0];
-        assert_eq!(
-            (&printed["read_ns"], &printed["write_ns"]["count"]),
-            (&printed["response_ns"], &0.into())
-        );
-        assert_eq!(
-            (&printed["server"]["leader_changes"], &printed["counters"]),
-            (&0.into(), &Map::new().into())
-        );
+        assert!(printed["read_ns"] == printed["response_ns"] && printed["write_ns"]["count"] == 0);
+        assert!(printed["server"]["leader_changes"] == 0 && printed["by_site"][0]["site"] == "oslo");
+        assert_eq!([&printed["counters"], &printed["switches"]], [&json!({}); 2]);
     }
 }

@@ -324,7 +324,7 @@ mod tests {
 
     use super::*;
     use crate::format::run_dir::FAULTS_FILE;
-    use crate::testing::{cell_of, latencies, manifest, measured_cell, write_run};
+    use crate::testing::{assert_has, cell_of, latencies, manifest, measured_cell, write_run};
     use crate::{Clock, Health, RunWriter, Status};
 
     fn problems_of(cells: &[Cell], damage: impl Fn(&Path)) -> String {
@@ -467,10 +467,7 @@ mod tests {
         });
         assert!(problems.contains("faults.csv: changed since the run"), "{problems}");
         assert!(problems.contains("faults.csv: faults raft round 4 has no row"), "{problems}");
-        assert!(
-            problems.contains("faults raft round 2: 0 faults are recorded, but fault_schedule has 1"),
-            "{problems}"
-        );
+        assert_has(&problems, &["faults raft round 2: 0 faults are recorded, but fault_schedule has 1"]);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::analysis::{selection::Selection, view::Line};
+use crate::analysis::selection::Selection;
 use crate::charts::{self, catalogue, sheet::Sheet};
 use crate::format::{
     files,
@@ -138,25 +138,23 @@ fn stem(name: &str) -> String {
 mod tests {
     use super::*;
     use crate::analysis::selection::select;
-    use crate::{
-        Run,
-        testing::{fault_run, write_run_with_slices},
-    };
+    use crate::testing::{assert_has, fault_run, stored};
 
     const NAME: &str = "../<b>*\\x{$";
 
-    fn run(results: &Path) -> Selection {
+    fn run() -> (tempfile::TempDir, Selection) {
         let (mut cells, mut slices) = fault_run();
         cells.iter_mut().for_each(|cell| (cell.cell, cell.system) = (NAME.into(), format!("={NAME}")));
         slices.iter_mut().for_each(|slice| (slice.cell, slice.system) = (NAME.into(), format!("={NAME}")));
-        select(Run::read(&write_run_with_slices(results, "faults", &cells, &slices)).unwrap(), &[]).unwrap()
+        let (results, run) = stored(&cells, &slices);
+        (results, select(run, &[]).unwrap())
     }
 
     #[test]
     fn names_stay_text_in_every_file() {
-        let results = tempfile::tempdir().unwrap();
+        let (results, run) = run();
         let dir = results.path().join("paper");
-        assert!(write(&run(results.path()), &dir).unwrap().iter().all(|path| path.parent() == Some(&dir)));
+        assert!(write(&run, &dir).unwrap().iter().all(|path| path.parent() == Some(&dir)));
         for (file, name) in [
             ("table.csv", ",'=../<b>*\\x{$,"),
             ("table.md", "=../\\<b\\>\\*\\\\x{\\$"),
@@ -169,9 +167,23 @@ mod tests {
     }
 
     #[test]
+    fn no_file_has_a_system_that_was_not_selected() {
+        let (mut cells, mut slices) = fault_run();
+        cells.iter_mut().for_each(|it| it.offered_per_s = Some(1e4));
+        cells[0].system = "other".into();
+        slices.iter_mut().filter(|it| it.round == 1).for_each(|it| it.system = "other".into());
+        let (_results, run) = stored(&cells, &slices);
+        let files = files_of(&select(run, &[("system".into(), "raft".into())]).unwrap()).unwrap();
+        assert_has(&String::from_iter(files.iter().map(|it| &it.name[..])), &["percentiles", "over-time"]);
+        for File { name, bytes, .. } in files {
+            assert!(!String::from_utf8(bytes).unwrap().contains("other"), "{name}");
+        }
+    }
+
+    #[test]
     fn an_export_replaces_only_an_earlier_one() {
-        let results = tempfile::tempdir().unwrap();
-        let (run, dir) = (run(results.path()), results.path().join("paper"));
+        let (results, run) = run();
+        let dir = results.path().join("paper");
         let paths = write(&run, &dir).unwrap();
         assert_eq!(others(&dir, &paths[..paths.len() - 1]), paths[paths.len() - 1..]);
         for path in write(&run, &dir).unwrap() {

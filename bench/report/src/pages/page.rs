@@ -8,7 +8,7 @@ use std::{
 
 use qlab_input::text::Escaped;
 
-use crate::analysis::{capacity::verdicts_in_words, causes, view::Line};
+use crate::analysis::{capacity::verdicts_in_words, causes};
 use crate::format::{
     cell::doubts,
     files,
@@ -229,31 +229,27 @@ mod tests {
 
     use super::*;
     use crate::format::validate::validate;
-    use crate::testing::{fault_run, measured_cell, write_run_with_slices};
+    use crate::testing::{assert_has, fault_run, measured_cell, stored};
 
     #[test]
     fn a_page_has_charts_and_tables_and_needs_no_other_file() {
-        let results = tempfile::tempdir().unwrap();
         let (cells, slices) = fault_run();
-        let run_dir = write_run_with_slices(results.path(), "faults", &cells, &slices);
-        let page = fs::read_to_string(write(&run_dir).unwrap()).unwrap();
-        for heading in
-            ["Effects of faults", "Throughput and latency over time", "Cost of an operation", "All rows"]
-        {
-            assert!(page.contains(heading), "{heading} is missing");
-        }
+        let (_results, run) = stored(&cells, &slices);
+        let page = fs::read_to_string(write(&run.dir).unwrap()).unwrap();
+        assert_has(
+            &page,
+            &["Effects of faults", "Throughput and latency over time", "Cost of an operation", "All rows"],
+        );
         let places =
             ["class=\"answer\"", "<table>", "<svg", "<h2>Remarks"].map(|part| page.find(part).unwrap());
         assert!(places.is_sorted() && page.rfind("<h2>") == Some(places[3]), "{places:?}");
         assert!(!page.contains("<script") && !page.contains("src="), "{page}");
-        assert_eq!(validate(&run_dir), [], "the page is not a file of the run");
+        assert_eq!(validate(&run.dir), [], "the page is not a file of the run");
     }
 
     #[test]
     fn text_is_escaped() {
-        let results = tempfile::tempdir().unwrap();
-        let run_dir = write_run_with_slices(results.path(), "floor", &[measured_cell()], &[]);
-        let mut run = Run::read(&run_dir).unwrap();
+        let (_results, mut run) = stored(&[measured_cell()], &[]);
         run.manifest.command = "qlab run <b>".into();
         run.manifest.remarks = vec!["etcd said <i>".into()];
         let section = section(&run).unwrap();
@@ -262,13 +258,12 @@ mod tests {
 
     #[test]
     fn a_page_replaces_only_an_earlier_page() {
-        let results = tempfile::tempdir().unwrap();
         let (cells, slices) = fault_run();
-        let run_dir = write_run_with_slices(results.path(), "faults", &cells, &slices);
-        let path = write(&run_dir).unwrap();
-        write(&run_dir).unwrap();
+        let (_results, run) = stored(&cells, &slices);
+        let path = write(&run.dir).unwrap();
+        write(&run.dir).unwrap();
         fs::write(&path, "mine").unwrap();
-        assert!(write(&run_dir).is_err());
+        assert!(write(&run.dir).is_err());
         assert_eq!(fs::read_to_string(path).unwrap(), "mine");
     }
 }

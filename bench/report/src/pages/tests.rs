@@ -7,11 +7,8 @@ use std::{fs, path::Path};
 use crate::format::{course::Course, run_dir::files_of};
 use crate::internal::*;
 use crate::tables::usage;
-use crate::testing::{
-    cell, cell_of, fault_run, latencies, manifest, sample_run, searched, tail, write_run,
-    write_run_with_slices,
-};
-use crate::{Cell, Health, Output, Run, RunWriter, Status, book, charts, validate::validate_all};
+use crate::testing::{Book, cell, cell_of, fault_run, latencies, manifest, sample_run, searched, tail};
+use crate::{Cell, Health, Output, Run, RunWriter, Status, charts, validate::validate_all};
 
 const LABEL: &str = "redicted on cluster lan";
 
@@ -114,12 +111,7 @@ fn every_file_table_and_chart_of_a_prediction_names_its_cluster() {
         }
     }
     assert!(sentence(&run.cells).contains(LABEL));
-    let at_rate = |system| Cell {
-        cell: "rate".into(),
-        load: "open:900".into(),
-        offered_per_s: Some(900.0),
-        ..cell_of(system, 1, 900.0)
-    };
+    let at_rate = |system| cell_of(system, 1, 900.0).named("rate").offered(900.0);
     let both = ["raft", "pbft"].map(|system| [cell_of(system, 1, 5e3), at_rate(system)]).concat();
     assert_eq!(brief(&all_predicted(both, "lan"), None).unwrap().matches(LABEL).count(), 4);
     assert!(!tables(&sample_run(), None).contains("redicted"));
@@ -131,25 +123,22 @@ fn every_file_table_and_chart_of_a_prediction_names_its_cluster() {
 fn a_predicted_cell_keeps_its_name_in_every_output() {
     // The names are equally long, so that texts are broken at the same places.
     let [named, neutral] = ["measurement-a", "mxxxxxxxxxx-a"].map(|name| {
-        let root = tempfile::tempdir().unwrap();
         let (mut cells, mut slices) = fault_run();
         cells.iter_mut().for_each(|it| (it.cell, it.tail) = (name.into(), Some(tail())));
         slices.iter_mut().for_each(|it| it.cell = name.into());
         // The answers name a cell only for a reason.
         cells[0].faults[0].at_ns = None;
-        let (results, readme) = (root.path().join("results"), root.path().join("README.md"));
-        let run =
-            Run::read(&write_run_with_slices(&results, "a", &all_predicted(cells, "lan"), &slices)).unwrap();
-        fs::write(&readme, "<!-- qlab:begin rows a -->\n<!-- qlab:end rows a -->\n").unwrap();
-        book::refresh(root.path(), book::Mode::Write, |_| String::new()).unwrap();
-        let mut files = export(&select(run.clone(), &[]).unwrap(), &root.path().join("out")).unwrap();
-        files.extend([readme, write_page(&run).unwrap()]);
+        let root = Book::of(&["rows a"]).with("a", &all_predicted(cells, "lan"), &slices);
+        let run = Run::read_all(&root.path("results")).unwrap().remove(0);
+        let mut files = export(&select(run.clone(), &[]).unwrap(), &root.path("out")).unwrap();
+        files.push(write_page(&run).unwrap());
         let compared = within(&run, &run, None).unwrap();
         let stored = [Stored { commit: String::new(), is_cut_off: false, run: run.clone() }];
         let trend = Trend::of("a", &stored, false).text(None);
         let texts =
             [tables(&run.cells, None), text(&compared, None, false), json(&compared).to_string(), trend];
-        let all = files.iter().map(|path| fs::read_to_string(path).unwrap()).chain(texts);
+        let all =
+            files.iter().map(|path| fs::read_to_string(path).unwrap()).chain(texts).chain([root.text()]);
         Vec::from_iter(all.map(|text| text.matches(name).count()))
     });
     assert_eq!(named, neutral);
@@ -158,17 +147,13 @@ fn a_predicted_cell_keeps_its_name_in_every_output() {
 
 #[test]
 fn the_book_shows_a_prediction_only_where_a_block_names_it() {
-    let root = tempfile::tempdir().unwrap();
-    let (results, readme) = (root.path().join("results"), root.path().join("README.md"));
-    write_run(&results, "faults", &fault_run().0);
-    write(&results);
     for name in ["faults", "table faults", "faults faults-predicted-lan"] {
-        fs::write(&readme, format!("<!-- qlab:begin {name} -->\n<!-- qlab:end {name} -->\n")).unwrap();
-        book::refresh(root.path(), book::Mode::Write, |_| String::new()).unwrap();
-        assert_eq!(fs::read_to_string(&readme).unwrap().contains(LABEL), name.ends_with("lan"));
+        let root = Book::of(&[name]).with("faults", &fault_run().0, &[]);
+        write(&root.path("results"));
+        assert_eq!(root.text().contains(LABEL), name.ends_with("lan"));
+        let chart = root.path("results/book/charts/faults-predicted-lan-recovery.svg");
+        assert_eq!(fs::read_to_string(chart).is_ok_and(|it| it.contains(LABEL)), name.ends_with("lan"));
     }
-    let chart = results.join(book::CHARTS).join("faults-predicted-lan-recovery.svg");
-    assert!(fs::read_to_string(chart).unwrap().contains(LABEL));
 }
 
 #[test]

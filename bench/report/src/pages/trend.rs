@@ -349,9 +349,7 @@ mod tests {
         ];
         let stored = stored(&runs);
         let trend = Trend::of("floor", &stored, false);
-        let rows = trend.layout(&trend.shown()).rows;
-        let shown =
-            |row: usize| Vec::from_iter(rows[row][..6].iter().map(|entry| &entry.value[..])).join(" | ");
+        let shown = |row| trend.layout(&trend.shown()).row(row)[..6].join(" | ");
         assert_eq!(shown(0), "raft | throughput | 50 | 50 | ▅▅█▅ | c4:+100% c5:-50%!");
         assert_eq!(shown(1), "raft | throughput | 5 | 5 | █ | ");
         assert_eq!(trend.answer(), "floor has 5 stored runs; changes of figures: 3, the last in commit c5.");

@@ -245,9 +245,8 @@ mod tests {
     fn in_a_sweep_systems_are_compared_at_one_size() {
         let cells =
             [("raft", 3, 9e4), ("raft", 4, 6e4), ("pbft", 4, 2e4), ("raft", 7, 3e4), ("pbft", 7, 1e3)].map(
-                |(system, replicas, per_s)| Cell {
-                    cell: format!("cell/replicas={replicas}"),
-                    ..cell_of(system, 1, per_s)
+                |(system, replicas, per_s)| {
+                    cell_of(system, 1, per_s).named(format!("cell/replicas={replicas}"))
                 },
             );
         assert!(sentence(&cells).contains("in cell/replicas=4, raft answers 60k"), "{}", sentence(&cells));
@@ -256,9 +255,8 @@ mod tests {
     #[test]
     fn systems_are_compared_with_one_value_of_an_option() {
         let cells = [("raft", true, 9e4), ("raft", false, 6e4), ("pbft", true, 3e4), ("pbft", false, 1e3)]
-            .map(|(system, is_on, per_s)| Cell {
-                cell: format!("cell/{system}.batching={is_on}"),
-                ..cell_of(system, 1, per_s)
+            .map(|(system, is_on, per_s)| {
+                cell_of(system, 1, per_s).named(format!("cell/{system}.batching={is_on}"))
             });
         let said = sentence(&cells);
         assert_eq!(said.matches("=true").count() % 2, 0, "{said}");

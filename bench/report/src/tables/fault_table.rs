@@ -118,14 +118,7 @@ mod tests {
     #[test]
     fn the_table_of_faults_matches_its_golden_files() {
         let (mut cells, _) = fault_run();
-        let missed = FaultEffect {
-            node: None,
-            at_ns: None,
-            unavailable_ns: None,
-            degraded_ns: None,
-            recovered_ns: None,
-            ..fault()
-        };
+        let missed = FaultEffect { kind: fault().kind, ..FaultEffect::default() };
         let links =
             FaultEffect { kind: "loss".into(), node: None, unavailable_ns: Some(4_000_000), ..fault() };
         cells.iter_mut().for_each(|cell| cell.faults.extend([missed.clone(), links.clone()]));
@@ -137,17 +130,14 @@ mod tests {
     #[test]
     fn failed_operations_are_in_the_rows_of_their_cell_and_their_fault_even_in_brief_tables() {
         let (mut cells, _) = fault_run();
-        let last_column = |layout: Layout| {
-            (
-                layout.headings.last().unwrap().clone(),
-                layout.rows.iter().map(|row| row.last().unwrap().value.clone()).max(),
-            )
-        };
-        assert_ne!(last_column(Layout::of(&cells)).0, "failed");
+        assert_ne!(Layout::of(&cells).headings.last().unwrap(), "failed");
         (cells[0].errors, cells[0].unknown, cells[0].faults[0].failed) = (100, 20, 120);
         for table in [Layout::of(&cells), layout(&cells).unwrap()] {
             for table in [table.brief(), table] {
-                assert_eq!(last_column(table), ("failed".into(), Some("120".into())));
+                assert_eq!(
+                    (&table.headings.last().unwrap()[..], table.row(0).pop()),
+                    ("failed", Some("120"))
+                );
             }
         }
     }
@@ -194,22 +184,16 @@ mod tests {
 
     #[test]
     fn a_change_of_the_voters_shows_both_replicas_the_time_to_catch_up_and_the_tail() {
-        let (mut cells, _) = fault_run();
-        let (caught_up_ns, p99_before_ns, p99_meanwhile_ns) =
-            (Some(900_000_000), Some(2_000_000), Some(5_000_000));
         let change = FaultEffect {
             kind: "replace-follower".into(),
             successor: Some(3),
-            caught_up_ns,
-            p99_before_ns,
-            p99_meanwhile_ns,
+            caught_up_ns: Some(900_000_000),
+            p99_before_ns: Some(2_000_000),
+            p99_meanwhile_ns: Some(5_000_000),
             ..fault()
         };
-        cells.truncate(1);
-        cells[0].faults = vec![change];
-        let values: Vec<String> =
-            layout(&cells).unwrap().rows.remove(0).into_iter().map(|entry| entry.value).collect();
-        assert_eq!((&values[4][..], values[8..].join(", ")), ("1→3", "900 ms, 2 ms, 5 ms".to_owned()));
+        let table = layout(&[Cell { faults: vec![change], ..cell() }]).unwrap();
+        assert_eq!((table.row(0)[4], &table.row(0)[8..]), ("1→3", &["900 ms", "2 ms", "5 ms"][..]));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use crate::analysis::{
     capacity::{capacities, summarised},
     doubt::Doubt,
     objective::Objective,
-    ratios::{FLOOR, Metric, Ratio, Side, counterpart, floor_of, paired},
+    ratios::{FLOOR, Metric, Ratio, counterpart, floor_of},
     rows::{Row, order, rows},
 };
 use crate::format::{
@@ -215,10 +215,11 @@ fn entry((ratios, doubt): &(Ratio, Doubt), rounds: usize) -> Entry {
 mod tests {
     use super::*;
     use crate::testing::{cell_of, searched};
+    use crate::{Validity, Verdict};
 
     /// Six rounds of a system in a cell, with this throughput.
     fn measured(cell: &str, system: &str, per_s: f64) -> Vec<Cell> {
-        (1..=6).map(|round| Cell { cell: cell.into(), ..cell_of(system, round, per_s) }).collect()
+        (1..=6).map(|round| cell_of(system, round, per_s).named(cell)).collect()
     }
 
     #[test]
@@ -263,13 +264,8 @@ mod tests {
         .concat();
         let [of_systems, of_settings] = &of_run(&cells)[..] else { panic!("two tables are expected") };
         assert_eq!(of_systems.rows.len(), 2, "pbft against raft in both cells");
-        let layout = of_settings.layout();
-        let rows: Vec<Vec<&str>> = layout
-            .rows
-            .iter()
-            .map(|row| row.iter().take(3).map(|entry| &entry.value[..]).collect())
-            .collect();
-        assert_eq!(rows, [["raft", "cell/raft.batching=true", "7.00×*"]]);
+        assert_eq!(of_settings.rows.len(), 1);
+        assert_eq!(of_settings.layout().row(0)[..3], ["raft", "cell/raft.batching=true", "7.00×*"]);
         assert!(of_run(&cells[..1]).is_empty(), "one round has no range");
     }
 
@@ -278,9 +274,17 @@ mod tests {
         let of = |system, round, unknown| Cell { unknown, ..crate::testing::cell_of(system, round, 1_000.0) };
         let cells = [of(FLOOR, 1, 0), of(FLOOR, 2, 1), of("raft", 1, 2), of("raft", 2, 4)];
         let layout = systems(&cells, FLOOR).layout();
+        assert_eq!((&layout.headings[4][..], layout.row(0)[4]), ("failed", "7"));
+    }
+
+    #[test]
+    fn a_ratio_with_a_round_that_is_no_result_is_not_merely_suspect() {
+        let shown = |floor| systems(&[floor, cell_of("raft", 1, 1.0)], FLOOR).layout().row(0)[2].to_owned();
+        let floor = |validity| Cell { validity, ..cell_of(FLOOR, 1, 2.0) };
         assert_eq!(
-            (&layout.headings.last().unwrap()[..], &layout.rows[0].last().unwrap().value[..]),
-            ("failed", "7")
+            [Validity::Suspect, Validity::Invalid].map(floor).map(shown),
+            ["0.50×?", "0.50× (INVALID)"]
         );
+        assert_eq!(shown(Cell { verdict: Verdict::Violated, ..floor(Validity::Valid) }), "0.50× (VIOLATED)");
     }
 }

@@ -1,14 +1,8 @@
 //! Latency of each system by the site of its clients: the median that was measured, and the one that follows from the distances alone.
 
-use std::collections::BTreeMap;
-
 use crate::Cell;
-use crate::analysis::{
-    rows::{Row, rows},
-    view::Line,
-};
+use crate::analysis::view::Line;
 use crate::format::{
-    extras::Extras,
     metrics::{CLIENT_SITE, EXPECTED_P50, LEADER_SITE, P50, P99, SYSTEM},
     numbers::ABSENT,
 };
@@ -57,8 +51,7 @@ mod tests {
     fn systems_are_shown_by_the_site_of_their_clients() {
         let cells = [cell("raft", "virginia", 73), cell("raft", "ireland", 147), cell("abd", "ireland", 148)];
         let table = table(&cells);
-        let sites: Vec<&str> = table.rows.iter().map(|row| &row[0].value[..]).collect();
-        assert_eq!(sites, ["ireland", "ireland", "virginia"]);
+        assert_eq!(table.column(0), ["ireland", "ireland", "virginia"]);
         let svg = draw(Sheet::PAGE, &cells).unwrap();
         assert!(
             ["clients in ireland", "clients in virginia", "raft", "abd"].iter().all(|it| svg.contains(it))

@@ -78,14 +78,15 @@ fn capitalised(text: &str) -> String {
 mod tests {
     use super::*;
     use crate::pages::terminal::brief as text;
-    use crate::tables::table::render;
+
     use crate::{Reason, Verdict, testing::cell_of};
 
     fn measured(system: &str, throughput_per_s: f64) -> [Cell; 2] {
         let saturated = cell_of(system, 1, throughput_per_s);
-        let mut common = Cell { cell: "latency".into(), load: "open:2000".into(), ..saturated.clone() };
-        (common.offered_per_s, common.visible_ns) = (Some(2_000.0), common.response_ns);
-        [saturated, common]
+        [
+            saturated.clone(),
+            Cell { visible_ns: saturated.response_ns, ..saturated.named("latency").offered(2e3) },
+        ]
     }
 
     #[test]
@@ -120,13 +121,7 @@ mod tests {
         });
         (cells[2].verdict, cells[2].errors, cells[3].unknown) = (Verdict::Violated, 3, 4);
         (cells[5].validity, cells[5].reasons) = (Validity::Suspect, vec![Reason::LateSend]);
-        let table = render(&layout(&cells).unwrap(), Some(COLUMNS));
-        let rows: Vec<String> = table
-            .lines()
-            .skip(2)
-            .take(3)
-            .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
-            .collect();
+        let rows = [0, 1, 2].map(|at| layout(&cells).unwrap().row(at).join(" "));
         assert_eq!(
             rows,
             [

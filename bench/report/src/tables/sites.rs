@@ -155,10 +155,10 @@ fn figures(for_mean: &Sited<'_>, for_worst: &Sited<'_>) -> (String, String) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::columns::{CellsWriter, read_cells};
+
     use crate::internal::AtSite;
-    use crate::testing::{cell_of, switch_names};
-    use crate::{Output, Quantiles, Validity, format::extras::Extras};
+    use crate::testing::{assert_has, cell_of};
+    use crate::{Quantiles, Validity, format::extras::Extras};
 
     /// Nine of ten operations come from the first site.
     fn led_from(leader: &str, [first_ms, second_ms]: [u64; 2]) -> Cell {
@@ -181,26 +181,8 @@ mod tests {
         let cells =
             [led_from("a", [100, 300]), led_from("b", [300, 100]), led_from("c", [180, 190]), invalid];
         let said = best_leaders(&cells);
-        assert!(
-            said.contains("at a for the mean (120 ms")
-                && said.contains("at c for the worst site (190 ms in b"),
-            "{said}"
-        );
+        assert_has(&said, &["at a for the mean (120 ms", "at c for the worst site (190 ms in b"]);
         let lines = |is_brief| layouts(&cells, is_brief).map(|it| it.map_or(0, |it| it.rows.len()));
         assert_eq!([lines(true), lines(false)], [[4, 0, 4], [8, 0, 4]]);
-    }
-
-    #[test]
-    fn figures_by_site_survive_both_formats_and_are_no_switch() {
-        let (cell, mut csv) = (led_from("a", [1, 2]), Vec::new());
-        CellsWriter::new(&mut csv, &[], &switch_names()).unwrap().write(&cell).unwrap();
-        assert_eq!(Extras::of(&read_cells(&csv[..]).unwrap()[0]), Extras::of(&cell));
-        let output = Output { run_dir: None, cells: vec![cell] };
-        let json = serde_json::to_value(&output).unwrap();
-        assert!(
-            json["cells"][0]["by_site"][1]["site"] == "b"
-                && json["cells"][0]["switches"]["by_site"].is_null()
-        );
-        assert_eq!(serde_json::from_value::<Output>(json).unwrap(), output);
     }
 }

@@ -118,17 +118,24 @@ fn text(value: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
-    use crate::testing::{fault_run, latencies, measured_cell, own_figures, searched};
-    use crate::{Cell, LatencyRecord, Quantiles};
+    use crate::testing::{assert_has, constant, fault_run, latencies, measured_cell, own_figures, searched};
+    use crate::{Cell, LatencyRecord};
+
+    fn records_of(cells: &[Cell], latencies: &Latencies) -> Vec<BTreeMap<String, String>> {
+        let written = write(cells, latencies);
+        assert!(written.starts_with(BEGINNING.as_bytes()));
+        let mut reader = csv::Reader::from_reader(&written[..]);
+        let rows: Vec<BTreeMap<_, _>> = reader.deserialize().map(Result::unwrap).collect();
+        assert_eq!(reader.headers().unwrap().len(), rows[0].len(), "no column is there twice");
+        rows
+    }
 
     #[test]
     fn merged_and_median_latencies_have_their_own_names_and_a_search_is_one_row() {
-        let round = |round, ms: u64| {
-            let ns = Some(ms * 1_000_000);
-            let response_ns = Quantiles { p50: ns, p90: ns, p99: ns, p999: ns, max: ns, count: 10_000 };
-            Cell { round, response_ns, ..measured_cell() }
-        };
+        let round = |round, ms| Cell { round, response_ns: constant(ms, 10_000), ..measured_cell() };
         let cells = [
             round(1, 2),
             round(2, 40),
@@ -138,21 +145,14 @@ mod tests {
         ];
         let records: Vec<LatencyRecord> = cells[..3].iter().flat_map(latencies).collect();
         let all = Latencies::of(&records);
-        let written = String::from_utf8(write(&cells, &all)).unwrap();
-        assert!(written.starts_with(BEGINNING), "{written}");
-        let mut reader = ::csv::Reader::from_reader(written.as_bytes());
-        let rows: Vec<std::collections::BTreeMap<String, String>> =
-            reader.deserialize().map(Result::unwrap).collect();
+        let rows = records_of(&cells, &all);
         let ms = |name: &str| (rows[0][name].parse::<f64>().unwrap() / 1e6).round();
         assert_eq!((ms("response_p50_ns"), ms("response_p99_ns"), &rows[0]["rounds"][..]), (2.0, 40.0, "3"));
         assert_eq!((rows.len(), &rows[1]["capacity_per_s"][..]), (2, "1000"));
         assert_eq!(rows[1]["verdict"], "VIOLATED", "a rate above the capacity counts");
         assert_eq!(ms("median_response_p99_ns"), 2.0);
         let table = crate::tables::markdown::table(&crate::tables::joined::layout(&cells, &all).unwrap());
-        assert!(
-            table.contains("| p99 | merged p99 |") && table.contains("| 2 ms<br>1–40 ms | 40.0 ms |"),
-            "{table}"
-        );
+        assert_has(&table, &["| p99 | merged p99 |", "| 2 ms<br>1–40 ms | 40.0 ms |"]);
     }
 
     #[test]
@@ -161,9 +161,7 @@ mod tests {
         (cells[0].errors, cells[0].visible_ns.p99) = (61_500, Some(570));
         cells[0].counters.insert("elections".into(), 2);
         cells.push(Cell { cell: "time".into(), clock: own_figures().1, ..Cell::default() });
-        let written = String::from_utf8(write(&cells, &Latencies::default())).unwrap();
-        let rows: Vec<std::collections::BTreeMap<String, String>> =
-            ::csv::Reader::from_reader(written.as_bytes()).deserialize().map(Result::unwrap).collect();
+        let rows = records_of(&cells, &Latencies::default());
         for (column, fields) in [
             ("clock_bound_p50_ns", ["", "184000"]),
             ("clock_error_max_ns", ["", "9000000"]),
@@ -175,10 +173,5 @@ mod tests {
         ] {
             assert_eq!([&rows[0][column], &rows[1][column]], fields, "{column}");
         }
-        assert_eq!(
-            written.lines().next().unwrap().split(',').count(),
-            rows[0].len(),
-            "no column is there twice"
-        );
     }
 }

@@ -9,13 +9,15 @@ use std::{
 use hdrhistogram::Histogram;
 use jiff::Timestamp;
 use proptest::{collection, option, prelude::*, sample};
+use tempfile::TempDir;
 
 use crate::{
-    Activity, Cell, Clock, Code, Convergence, CpuByRole, Design, Durability, FaultEffect, Freshness, Gossip,
-    Health, Interference, LatencyKind, LatencyRecord, Machine, Manifest, Place, Quantiles, Quartet, Reason,
-    RunWriter, Slice, Status, Validity, Verdict,
+    Activity, Cell, Clock, Code, Convergence, CpuByRole, Durability, FaultEffect, Freshness, Gossip, Health,
+    Interference, LatencyKind, LatencyRecord, Machine, Manifest, Place, Quantiles, Quartet, Reason, Run,
+    RunWriter, Slice, Status, Validity, Verdict, book,
     capacity::{OBJECTIVE, name_at},
-    manifest::{FORMAT, Summary},
+    layout::Layout,
+    manifest::FORMAT,
     ratios::FLOOR,
     tail::{Cause, Shares, Stages, Tail},
 };
@@ -37,7 +39,6 @@ pub(crate) fn cell() -> Cell {
         replicas: 3,
         durability: Durability::Fdatasync,
         value_bytes: 256,
-        read_fraction: 0.0,
         keys: 10_000,
         key_distribution: "uniform".into(),
         load: "closed:64".into(),
@@ -45,60 +46,30 @@ pub(crate) fn cell() -> Cell {
         warmup_ms: 2_000,
         measure_ms: 5_000,
         seed: 7,
-        fault_schedule: None,
-        place: Place::default(),
-        memory_peak_bytes: None,
-        activity: None,
-        counters: BTreeMap::new(),
-        switches: BTreeMap::new(),
-        leader_site: None,
-        expected_p50_ns: None,
-        offered_per_s: None,
         throughput_per_s: Some(12_300.0),
         response_ns: latency,
         service_ns: latency,
-        visible_ns: Quantiles::default(),
-        convergence: Convergence::default(),
-        tail_cause: None,
-        tail: None,
-        interference: Interference::default(),
-        lag_ns: Quantiles {
-            p50: Some(0),
-            p90: Some(0),
-            p99: Some(0),
-            p999: Some(0),
-            max: Some(0),
-            count: 61_500,
-        },
-        errors: 0,
-        unknown: 0,
+        lag_ns: constant(0, 61_500),
         retries: Some(0),
         refusals: Some(0),
         redirects: Some(0),
-        objective_ns: None,
         cpu_us_per_op: Some(81.4),
         cpu_us_per_op_by_role: CpuByRole { client: Some(20.0), leader: Some(31.0), follower: Some(15.2) },
         operations_per_request: Some(1.0),
         fsyncs_per_op: Some(0.094),
         messages_per_op: Some(2.31),
         bytes_per_op: Some(1_204.0),
-        signatures_per_op: None,
-        expected_messages_per_op: None,
-        expected_fsyncs_per_op: None,
-        expected_signatures_per_op: None,
-        round_trips_per_decision: None,
-        hand_off_ns: Quantiles::default(),
-        freed_ns: Quantiles::default(),
-        freshness: Freshness::default(),
-        gossip: None,
-        clock: None,
-        expected: None,
         verdict: Verdict::Linearizable,
         judged_ops: 61_500,
         validity: Validity::Valid,
-        reasons: vec![],
-        faults: vec![],
+        ..Cell::default()
     }
+}
+
+/// The quantiles of `count` times of so many milliseconds.
+pub(crate) fn constant(ms: u64, count: u64) -> Quantiles {
+    let ns = Some(ms * 1_000_000);
+    Quantiles { p50: ns, p90: ns, p99: ns, p999: ns, max: ns, count }
 }
 
 /// A tail that a slow disk has caused.
@@ -115,10 +86,8 @@ pub(crate) fn fault() -> FaultEffect {
         kind: "kill-leader".into(),
         due_ns: 400_000_000,
         node: Some(1),
-        successor: None,
         at_ns: Some(402_000_000),
         until_ns: Some(750_000_000),
-        answered: None,
         unavailable_ns: Some(231_000_000),
         degraded_ns: Some(200_000_000),
         recovered_ns: Some(298_000_000),
@@ -162,17 +131,34 @@ fn slice(cell: &Cell, number: u32) -> Slice {
 
 /// The same row for another system, round and throughput.
 pub(crate) fn cell_of(system: &str, round: u32, throughput_per_s: f64) -> Cell {
-    let mut cell = cell();
-    system.clone_into(&mut cell.system);
-    (cell.round, cell.throughput_per_s) = (round, Some(throughput_per_s));
-    cell
+    Cell { system: system.into(), round, throughput_per_s: Some(throughput_per_s), ..cell() }
+}
+
+impl Cell {
+    pub(crate) fn named(self, cell: impl Into<String>) -> Self {
+        Self { cell: cell.into(), ..self }
+    }
+
+    /// The same row under an open loop.
+    pub(crate) fn offered(self, per_s: f64) -> Self {
+        Self { load: format!("open:{per_s}"), offered_per_s: Some(per_s), ..self }
+    }
+}
+
+impl Layout {
+    pub(crate) fn row(&self, at: usize) -> Vec<&str> {
+        self.rows[at].iter().map(|entry| &entry.value[..]).collect()
+    }
+
+    pub(crate) fn column(&self, at: usize) -> Vec<&str> {
+        self.rows.iter().map(|row| &row[at].value[..]).collect()
+    }
 }
 
 /// A row of a search for a capacity, at this rate and with a p99 of this many milliseconds.
 pub(crate) fn searched(rate_per_s: f64, p99_ms: u64) -> Cell {
-    let mut cell = cell_of("raft", 1, rate_per_s);
-    cell.cell = name_at("capacity", &format!("open:{rate_per_s}"), false);
-    cell.offered_per_s = Some(rate_per_s);
+    let mut cell = cell_of("raft", 1, rate_per_s).offered(rate_per_s);
+    cell.cell = name_at("capacity", &cell.load, false);
     cell.response_ns.p99 = Some(p99_ms * 1_000_000);
     cell.switches.insert(OBJECTIVE.into(), "p99=10ms".into());
     cell
@@ -344,29 +330,15 @@ pub(crate) fn manifest(plan: &str) -> Manifest {
         Machine { arch: "x86_64".into(), cpu_model: "Test CPU".into(), cores: 2, ..Machine::default() };
     Manifest {
         format: FORMAT,
-        run: String::new(),
         plan: plan.to_owned(),
         command: "qlab run".to_owned(),
         status: Status::Interrupted,
         started,
         finished: started,
         code,
-        versions: Default::default(),
         etcd_version: Some("3.5.30".into()),
-        machine_key: String::new(),
         machine,
-        hosts: Vec::new(),
-        health_before: Health::default(),
-        health_after: Health::default(),
-        echo: None,
-        design: Design::default(),
-        varied: Vec::new(),
-        counters: BTreeMap::new(),
-        summary: Summary::default(),
-        remarks: Vec::new(),
-        files: BTreeMap::new(),
-        supersedes: None,
-        withdrawn: None,
+        ..Manifest::default()
     }
 }
 
@@ -385,6 +357,54 @@ pub(crate) fn write_run_with_slices(results: &Path, plan: &str, cells: &[Cell], 
     }
     writer.append_slices(slices).unwrap();
     writer.finish(Status::Complete, Health::default()).unwrap()
+}
+
+/// Such a run, in a folder of results of its own.
+pub(crate) fn stored(cells: &[Cell], slices: &[Slice]) -> (TempDir, Run) {
+    let results = tempfile::tempdir().unwrap();
+    let run = Run::read(&write_run_with_slices(results.path(), "floor", cells, slices)).unwrap();
+    (results, run)
+}
+
+/// A repository with a front page.
+pub(crate) struct Book(pub(crate) TempDir);
+
+impl Book {
+    /// With these blocks, which are empty.
+    pub(crate) fn of(blocks: &[&str]) -> Self {
+        let book = Self(tempfile::tempdir().unwrap());
+        let marked = |name| format!("<!-- qlab:begin {name} -->\n<!-- qlab:end {name} -->\n");
+        std::fs::write(book.path("README.md"), String::from_iter(blocks.iter().map(marked))).unwrap();
+        book
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    pub(crate) fn with(self, plan: &str, cells: &[Cell], slices: &[Slice]) -> Self {
+        write_run_with_slices(&self.path("results"), plan, cells, slices);
+        self
+    }
+
+    /// The names of what was stale, or the error.
+    pub(crate) fn refresh(&self, mode: book::Mode) -> Result<Vec<String>, String> {
+        let stale = book::refresh(self.0.path(), mode, |system| format!("faults of {system}"));
+        Ok(stale.map_err(|error| error.to_string())?.into_iter().map(|it| it.name).collect())
+    }
+
+    /// The front page with its blocks derived.
+    pub(crate) fn text(&self) -> String {
+        self.refresh(book::Mode::Write).unwrap();
+        std::fs::read_to_string(self.path("README.md")).unwrap()
+    }
+}
+
+#[track_caller]
+pub(crate) fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is not in {text}");
+    }
 }
 
 /// Histograms with the quantiles of the cell, one of each kind.

@@ -3,14 +3,18 @@ use clap::CommandFactory;
 use super::*;
 use crate::plan::{Point, Subject};
 
-fn plan(line: &str) -> Plan {
+fn flags(line: &str) -> RunArgs {
     let cli = Cli::try_parse_from(line.split_whitespace()).unwrap_or_else(|error| panic!("{error}"));
     let Some(Verb::Run(args)) = cli.verb else { panic!("{line} has another verb than run") };
-    args.plan().unwrap_or_else(|error| panic!("{error}"))
+    *args
+}
+
+fn plan(line: &str) -> Plan {
+    flags(line).plan().unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn refusal(line: &str) -> String {
-    Cli::try_parse_from(line.split_whitespace()).expect_err(line).to_string()
+    flags(line).plan().expect_err(line).to_string()
 }
 
 #[test]
@@ -55,13 +59,7 @@ fn an_option_makes_a_cell_for_each_value() {
     let plan = plan("qlab run --system raft --option raft.batching=false,true");
     let cells: Vec<&str> = plan.points.iter().map(|point| &point.cell[..]).collect();
     assert_eq!(cells, ["cell/raft.batching=false", "cell/raft.batching=true"]);
-    let refusal = |option: &str| {
-        let args = RunArgs {
-            cell: CellArgs { option: vec![option.to_owned()], ..CellArgs::default() },
-            ..RunArgs::quick()
-        };
-        args.plan().expect_err(option).to_string()
-    };
+    let refusal = |option| refusal(&format!("qlab run --option {option}"));
     assert!(refusal("pbft.batching=false").contains("add --system pbft"));
     assert!(refusal("raft.batchin=false").contains("`batching`"));
     assert!(refusal("batching").contains("write one like raft.batching=true,false"));
@@ -72,8 +70,7 @@ fn cells_whose_options_are_of_other_systems_are_left_out() {
     let plan = plan("qlab run ablation --system raft");
     let has = |cell: &str| plan.points.iter().any(|point| point.cell.starts_with(cell));
     assert!(has("default") && has("no-batching") && !has("signatures"));
-    let args = RunArgs { plan: Some("gossip".into()), system: vec!["raft".into()], ..RunArgs::quick() };
-    let error = args.plan().expect_err("the plan gossip has no cell for Raft").to_string();
+    let error = refusal("qlab run gossip --system raft");
     assert!(error.starts_with("--system: plans/gossip.toml has no cell for this system"), "{error}");
 }
 
@@ -97,20 +94,13 @@ fn flags_that_describe_no_cell_change_the_plan_quick() {
 
 #[test]
 fn the_default_output_folder_does_not_contain_published_runs() {
-    let cli = Cli::try_parse_from(["qlab", "run"]).unwrap();
-    let Some(Verb::Run(args)) = cli.verb else { panic!("the verb is not run") };
-    assert!(
-        !args.measurement.out.starts_with(qlab_report::book::RESULTS),
-        "{}",
-        args.measurement.out.display()
-    );
+    let out = flags("qlab run").measurement.out;
+    assert!(!out.starts_with(qlab_report::book::RESULTS), "{}", out.display());
 }
 
 #[test]
 fn a_system_that_is_listed_twice_is_refused() {
-    let cli = Cli::try_parse_from(["qlab", "run", "--system", "raft", "--system", "raft"]).unwrap();
-    let Some(Verb::Run(args)) = cli.verb else { panic!("the verb is not run") };
-    assert_eq!(args.plan().unwrap_err().to_string(), "--system: raft is listed twice");
+    assert_eq!(refusal("qlab run --system raft --system raft"), "--system: raft is listed twice");
 }
 
 #[test]
@@ -122,12 +112,6 @@ fn with_faults_only_raft_is_measured_until_all_faults_have_ended() {
 
 #[test]
 fn faults_that_a_cell_does_not_support_are_refused() {
-    let refusal = |line: &str| {
-        let Some(Verb::Run(args)) = Cli::try_parse_from(line.split_whitespace()).unwrap().verb else {
-            panic!("{line} has another verb than run")
-        };
-        args.plan().expect_err(line).to_string()
-    };
     for (flags, reason) in [
         ("--faults kill@2s", "--faults: fault 1 of 1: \"kill@2s\": kill needs its victims, as in kill:2"),
         ("--faults loss@2s --measure 2s", "--faults: faults: loss@2s/1s lasts until 3s, but only 2s"),
@@ -155,11 +139,6 @@ fn faults_that_a_cell_does_not_support_are_refused() {
 
 #[test]
 fn gossip_takes_the_parameters_of_a_store_and_clocks_refuse_them() {
-    let refusal = |line: &str| {
-        let cli = Cli::try_parse_from(line.split_whitespace()).unwrap_or_else(|error| panic!("{error}"));
-        let Some(Verb::Run(args)) = cli.verb else { panic!("{line} has another verb than run") };
-        args.plan().expect_err(line).to_string()
-    };
     let gossip = plan("qlab run gossip --measure 2s --repeats 2 --seed 3 --replicas 5");
     assert_eq!((gossip.rounds, gossip.seed, gossip.points[0].replicas), (2, 3, 5));
     let is_study = |line: &str| {
@@ -177,6 +156,7 @@ fn gossip_takes_the_parameters_of_a_store_and_clocks_refuse_them() {
 
 #[test]
 fn errors_for_unknown_names_list_the_valid_names() {
+    let refusal = |line: &str| Cli::try_parse_from(line.split_whitespace()).expect_err(line).to_string();
     let system = refusal("qlab run --system rafft");
     assert!(system.contains("'rafft'") && system.contains(&System::names().join(", ")), "{system}");
     assert!(refusal("qlab run --durability disk").contains("fdatasync, buffered, memory"));

@@ -6,7 +6,7 @@ use crate::analysis::{bases::DEFAULT, ratios::FLOOR};
 use crate::tables::comparison::{Conclusion, conclusion, json, markdown, text};
 use crate::{
     Reason, Verdict,
-    testing::{cell_of, manifest, searched},
+    testing::{assert_has, cell_of, manifest, searched},
 };
 
 fn run_of(cells: impl IntoIterator<Item = Cell>) -> Run {
@@ -19,6 +19,13 @@ fn run(rounds: u32, share: f64, speed: f64) -> Run {
         let noise = 1.0 + f64::from(round % 3) / 50.0;
         [cell_of(FLOOR, round, 1_000.0 * speed * noise), cell_of("raft", round, 1_000.0 * speed * share)]
     }))
+}
+
+/// Five such rounds, with a change to the rows of raft.
+fn edited(share: f64, edit: fn(&mut Cell)) -> Run {
+    let mut run = run(5, share, 1.0);
+    run.cells.iter_mut().filter(|cell| cell.system == "raft").for_each(edit);
+    run
 }
 
 fn alone(throughputs_per_s: impl IntoIterator<Item = f64>) -> Run {
@@ -45,10 +52,7 @@ fn a_change_that_the_floor_shares_is_shown_and_is_not_that_of_the_system() {
         comparison.controls
     );
     let text = text(&comparison, None, false);
-    assert!(
-        text.contains("The floor moved as well") && text.contains("throughput of raft in saturated (-50 %)"),
-        "{text}"
-    );
+    assert_has(&text, &["The floor moved as well", "throughput of raft in saturated (-50 %)"]);
 }
 
 #[test]
@@ -62,11 +66,7 @@ fn a_slower_system_is_worse_and_the_same_one_has_no_change() {
             && first["relative"]["result"] == "worse",
         "{first}"
     );
-    assert!(
-        markdown(&slower, false).contains("| raft | throughput | 500 | 300 | -40 %<br>"),
-        "{}",
-        markdown(&slower, false)
-    );
+    assert_has(&markdown(&slower, false), &["| raft | throughput | 500 | 300 | -40 %<br>"]);
     assert_eq!(compare(&run(5, 0.3, 1.0), &run(5, 0.5, 1.0)).unwrap().count(Change::Better), 1);
     assert!(compare(&run(5, 0.5, 1.0), &run(5, 0.5, 1.0)).unwrap().answer().starts_with("No change"));
     assert_eq!(
@@ -106,8 +106,7 @@ fn a_floor_that_has_not_changed_passes_no_system_that_was_lost_or_has_no_floor()
     let concluded = |edit: fn(&mut Cell)| {
         let mut runs = [run(5, 0.5, 1.0), run(5, 0.5, 1.0)];
         for run in &mut runs {
-            run.cells
-                .extend((1..=5).map(|round| Cell { cell: "faults".into(), ..cell_of("abd", round, 9.0) }));
+            run.cells.extend((1..=5).map(|round| cell_of("abd", round, 9.0).named("faults")));
         }
         runs[1].cells.iter_mut().for_each(edit);
         conclusion(&compare(&runs[0], &runs[1]).unwrap())
@@ -123,14 +122,7 @@ fn a_floor_that_has_not_changed_passes_no_system_that_was_lost_or_has_no_floor()
 
 #[test]
 fn a_product_with_only_the_floor_beside_it_can_be_worse() {
-    let [before, after] = [0.5, 0.25].map(|share| {
-        let mut run = run(5, share, 1.0);
-        run.cells
-            .iter_mut()
-            .filter(|cell| cell.system == "raft")
-            .for_each(|cell| cell.system = "etcd".into());
-        run
-    });
+    let [before, after] = [0.5, 0.25].map(|share| edited(share, |cell| cell.system = "etcd".into()));
     assert_eq!(conclusion(&compare(&before, &after).unwrap()), Conclusion::Worse);
 }
 
@@ -257,8 +249,7 @@ fn capacities_are_compared_with_a_system_whose_capacity_is_known() {
 fn without_a_floor_the_effects_of_settings_are_compared() {
     let run = |share: f64, speed: f64| {
         run_of((1..=5).flat_map(|round| {
-            let cell =
-                |name: &str, share: f64| Cell { cell: name.into(), ..cell_of("raft", round, share * speed) };
+            let cell = |name: &str, share: f64| cell_of("raft", round, share * speed).named(name);
             [cell(DEFAULT, 1_000.0), cell("no-batching", 1_000.0 * share)]
         }))
     };
@@ -272,14 +263,7 @@ fn without_a_floor_the_effects_of_settings_are_compared() {
 
 #[test]
 fn a_row_with_options_of_its_own_has_the_floor_of_its_cell() {
-    let run = |share| {
-        let mut run = run(5, share, 1.0);
-        run.cells
-            .iter_mut()
-            .filter(|cell| cell.system == "raft")
-            .for_each(|cell| cell.cell += "/raft.batching=false");
-        run
-    };
+    let run = |share| edited(share, |cell| cell.cell += "/raft.batching=false");
     assert_eq!(compare(&run(0.5), &run(0.3)).unwrap().count(Change::Worse), 1);
     let over_floor = crate::analysis::rows::rows(&run(0.5).cells)[1].throughput_over_floor;
     assert!(over_floor.is_some_and(|ratio| (0.48..0.5).contains(&ratio)), "{over_floor:?}");

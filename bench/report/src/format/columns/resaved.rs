@@ -153,16 +153,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::format::columns::CellsWriter;
+    use crate::format::columns::tests::write;
     use crate::testing::cell;
 
     fn written(cell: &Cell) -> String {
-        let mut file = Vec::new();
-        CellsWriter::new(&mut file, &[], &Vec::from_iter(cell.switches.keys().cloned()))
-            .unwrap()
-            .write(cell)
-            .unwrap();
-        String::from_utf8(file).unwrap()
+        let switches = Vec::from_iter(cell.switches.keys().cloned());
+        String::from_utf8(write(std::slice::from_ref(cell), &switches).unwrap()).unwrap()
     }
 
     fn sample() -> Cell {

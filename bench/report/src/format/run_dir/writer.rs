@@ -245,14 +245,12 @@ fn write_file(path: &Path, bytes: &[u8]) -> Result<(), RunError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{cell, fault_run, manifest, write_run};
+    use crate::testing::{cell, fault_run, manifest, stored, write_run};
     use crate::{Run, format::columns::read_cells};
 
     #[test]
     fn a_finished_run_is_read_back_unchanged() {
-        let results = tempfile::tempdir().unwrap();
-        let dir = write_run(results.path(), "quick", &[cell()]);
-        let run = Run::read(&dir).unwrap();
+        let (results, run) = stored(&[cell()], &[]);
         assert_eq!(run.cells, [cell()]);
         assert_eq!((run.manifest.status, run.manifest.summary.cells), (Status::Complete, 1));
         assert_eq!(run.latencies().unwrap().len(), 3);
@@ -309,15 +307,11 @@ mod tests {
 
     #[test]
     fn effects_of_faults_are_written_to_their_own_file_and_read_back() {
-        let results = tempfile::tempdir().unwrap();
         let (cells, _) = fault_run();
-        let dir = write_run(results.path(), "faults", &cells);
-        let run = Run::read(&dir).unwrap();
+        let (_results, run) = stored(&cells, &[]);
         assert_eq!(run.cells, cells);
         assert!(run.manifest.files.contains_key(FAULTS_FILE));
-        let without_faults = Run::read(&write_run(results.path(), "quick", &[cell()])).unwrap();
-        assert!(
-            without_faults.faults().unwrap().is_empty() && !without_faults.dir.join(FAULTS_FILE).exists()
-        );
+        let (_results, plain) = stored(&[cell()], &[]);
+        assert!(plain.faults().unwrap().is_empty() && !plain.dir.join(FAULTS_FILE).exists());
     }
 }

@@ -106,7 +106,7 @@ fn fault_problem(cell: &Cell, fault: &FaultEffect) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::fault_run;
+    use crate::testing::{assert_has, fault_run};
 
     fn slice_problems_after(edit: impl Fn(&mut Vec<Slice>)) -> String {
         let (cells, mut slices) = fault_run();
@@ -123,15 +123,12 @@ mod tests {
     #[test]
     fn contradictory_slices_are_reported() {
         assert_eq!(slice_problems_after(|_| {}), "");
-        assert!(
-            slice_problems_after(|slices| slices[0].round = 9).contains("faults raft round 9 has no row")
-        );
-        assert!(slice_problems_after(|slices| slices.swap(2, 3)).contains("overlap or are out of order"));
-        assert!(
-            slice_problems_after(|slices| slices[1].response_p50_ns = Some(u64::MAX)).contains("do not rise")
-        );
-        assert!(slice_problems_after(|slices| slices[1].operations += 200).contains("do not add up"));
-        assert!(slice_problems_after(|slices| drop(slices.remove(5))).contains("do not add up"));
+        let check = |edit: fn(&mut Vec<Slice>), problem| assert_has(&slice_problems_after(edit), &[problem]);
+        check(|slices| slices[0].round = 9, "faults raft round 9 has no row");
+        check(|slices| slices.swap(2, 3), "overlap or are out of order");
+        check(|slices| slices[1].response_p50_ns = Some(u64::MAX), "do not rise");
+        check(|slices| slices[1].operations += 200, "do not add up");
+        check(|slices| drop(slices.remove(5)), "do not add up");
     }
 
     #[test]
@@ -147,23 +144,12 @@ mod tests {
     #[test]
     fn contradictory_faults_are_reported() {
         assert_eq!(fault_problems_after(|_| {}), "");
-        assert!(
-            fault_problems_after(|cell| cell.faults.clear())
-                .contains("0 faults are recorded, but fault_schedule has 1")
-        );
-        assert!(
-            fault_problems_after(|cell| cell.fault_schedule = None)
-                .contains("1 faults are recorded, but fault_schedule has 0")
-        );
-        assert!(
-            fault_problems_after(|cell| cell.faults[0].until_ns = Some(1))
-                .contains("ended before it started")
-        );
-        assert!(fault_problems_after(|cell| cell.faults[0].at_ns = None).contains("did not start"));
-        assert!(fault_problems_after(|cell| cell.measure_ms = 300).contains("after the window"));
-        assert!(
-            fault_problems_after(|cell| cell.faults[0].recovered_ns = Some(u64::MAX))
-                .contains("longer than the window")
-        );
+        let check = |edit: fn(&mut Cell), problem| assert_has(&fault_problems_after(edit), &[problem]);
+        check(|cell| cell.faults.clear(), "0 faults are recorded, but fault_schedule has 1");
+        check(|cell| cell.fault_schedule = None, "1 faults are recorded, but fault_schedule has 0");
+        check(|cell| cell.faults[0].until_ns = Some(1), "ended before it started");
+        check(|cell| cell.faults[0].at_ns = None, "did not start");
+        check(|cell| cell.measure_ms = 300, "after the window");
+        check(|cell| cell.faults[0].recovered_ns = Some(u64::MAX), "longer than the window");
     }
 }

@@ -58,19 +58,13 @@ fn entries(text: &str, separators: [&str; 2], distance: usize) -> Vec<(String, S
 
 #[test]
 fn every_figure_of_a_row_is_equal_in_all_outputs() {
-    let root = tempfile::tempdir().unwrap();
-    let [results, out, readme] = ["results", "out", "README.md"].map(|name| root.path().join(name));
     // The median differs from the first round, the last, the mean, and the merged quantiles.
     let cells = [round(1, 1), round(2, 2), round(3, 30)];
-    let mut run = Run::read(&write_run(&results, "a", &cells)).unwrap();
+    let root = Book::of(&["rows a", "table a", "faults a", "sites a"]).with("a", &cells, &[]);
+    let (mut run, out) = (Run::read_all(&root.path("results")).unwrap().remove(0), root.path("out"));
     run.cells = cells.to_vec();
-    let blocks = ["rows", "table", "faults", "sites"]
-        .map(|it| format!("<!-- qlab:begin {it} a -->\n<!-- qlab:end {it} a -->\n"));
-    fs::write(&readme, blocks.concat()).unwrap();
-    book::refresh(root.path(), book::Mode::Write, |_| String::new()).unwrap();
-    let (files, read) = (export(&select(run.clone(), &[]).unwrap(), &out).unwrap(), |it: &Path| {
-        fs::read_to_string(it).unwrap()
-    });
+    let files = export(&select(run.clone(), &[]).unwrap(), &out).unwrap();
+    let read = |it: &Path| fs::read_to_string(it).unwrap();
     let exported = |end: &str| {
         String::from_iter(files.iter().filter(|it| it.extension().unwrap() == end).map(|it| read(it)))
     };
@@ -83,7 +77,7 @@ fn every_figure_of_a_row_is_equal_in_all_outputs() {
     let shown = [
         beside.collect(),
         entries(&read(&write_page(&run).unwrap()), ["<th>", "<td"], 1),
-        entries(&read(&readme), ["|"; 2], 2),
+        entries(&root.text(), ["|"; 2], 2),
         entries(&exported("md"), ["|"; 2], 2),
     ];
     let csv: BTreeMap<String, String> =

@@ -22,7 +22,7 @@ use crate::tables::{
     capacity::{definition, median_in_words},
     layout::{Entry, Layout, number, word},
 };
-use crate::{Cell, Durability, LatencyRecord, Manifest, Verdict};
+use crate::{Cell, Durability, Manifest, Verdict};
 
 /// The figures of the table.
 pub(crate) struct Overview<'a> {
@@ -236,8 +236,7 @@ mod tests {
         let overview = Overview::of(&cells, Latencies::default(), |_| "crashes".into(), true).unwrap();
         let headline = overview.headline(&manifest("overview"));
         let column = |heading: &str| {
-            let at = headline.headings.iter().position(|own| own == heading).expect(heading);
-            headline.rows.iter().map(|row| &row[at].value[..]).collect::<Vec<_>>()
+            headline.column(headline.headings.iter().position(|own| own == heading).expect(heading))
         };
         assert_eq!(column(SYSTEM.heading), ["`pbft`", "`raft`", "`gossip`"]);
         assert_eq!(column(CPU.heading), ["400"; 3]);

@@ -35,11 +35,8 @@ fn with_faults(speed: f64, edit: fn(&mut Cell)) -> Run {
 fn check_runs(before: &Run, after: &Run, expected: Conclusion, words: &str) {
     let comparison = compare(before, after).unwrap();
     let answer = comparison.answer();
-    assert!(
-        conclusion(&comparison) == expected && answer.contains(words),
-        "{:?}: {answer}",
-        conclusion(&comparison)
-    );
+    assert_eq!(conclusion(&comparison), expected, "{answer}");
+    assert_has(&answer, &[words]);
 }
 
 #[track_caller]
@@ -128,9 +125,10 @@ fn a_base_that_says_nothing_about_the_host_machine_passes_no_slower_system() {
     short_floor.cells.retain(|it| it.system != FLOOR || it.round < 3);
     check_runs(&run(5, 0.5, 1.0), &short_floor, Conclusion::Unknown, "no floor explains");
     let settings = |per_s| {
-        run_of((1..=5).flat_map(|round| {
-            [DEFAULT, "other"].map(|name| Cell { cell: name.into(), ..cell_of("raft", round, per_s) })
-        }))
+        run_of(
+            (1..=5)
+                .flat_map(|round| [DEFAULT, "other"].map(|name| cell_of("raft", round, per_s).named(name))),
+        )
     };
     check_runs(&settings(900.0), &settings(300.0), Conclusion::Unknown, "throughput of raft in default");
 }
@@ -161,10 +159,7 @@ fn the_one_overload_of_a_search_is_shown_and_decides_nothing() {
     });
     let comparison = compare(&before, &after).unwrap();
     let text = markdown(&comparison, false);
-    assert!(
-        text.contains("| overload | 1 | 0.250 | -75 % | differs |") && text.contains("| undrained | 0 | 1 |"),
-        "{text}"
-    );
+    assert_has(&text, &["| overload | 1 | 0.250 | -75 % | differs |", "| undrained | 0 | 1 |"]);
     assert_eq!(conclusion(&comparison), Conclusion::NotWorse);
 }
 
