@@ -14,6 +14,7 @@ use qlab_kernel::{Lsn, Protocol, Seat, Time};
 use qlab_machines::Application;
 
 use crate::clients::Clients;
+use crate::disk::AnyDisk;
 use crate::records::decode;
 
 /// Fails if the journal in `dir` has format 1 and a replica cannot recover from its records. Changes nothing.
@@ -57,6 +58,6 @@ fn read_format_1(dir: &Path) -> anyhow::Result<Option<Contents>> {
     let header = found.segments.iter().find_map(|segment| segment.header.as_ref().ok());
     // The real opening reports damage, and writes nothing then.
     let Some(header) = header.filter(|_| found.verdict.is_ok()) else { return Ok(None) };
-    let (journal, records) = Journal::open(copy, JournalOptions::new(header.identity))?;
+    let (journal, records) = Journal::open(AnyDisk(Box::new(copy)), JournalOptions::new(header.identity))?;
     Ok(Some(Contents { records, last: journal.durable() }))
 }

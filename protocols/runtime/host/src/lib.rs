@@ -28,6 +28,7 @@ mod clients;
 pub mod clock;
 pub mod config;
 pub mod control;
+mod disk;
 pub mod earlier;
 mod host;
 mod hosted;

@@ -25,6 +25,7 @@ use qlab_transport::{Endpoint, Identity, LinkControl, Options, ReplicaEntry, Ros
 use crate::clients::Clients;
 use crate::config::{Config, Distances};
 use crate::control::{Order, Report, Status, report};
+use crate::disk::AnyDisk;
 use crate::host::{self, Host};
 use crate::hosted::{Hosted, Typed};
 use crate::internal::Sizing;
@@ -199,48 +200,32 @@ struct RecoveredJournal {
     durability: Arc<host::Durability>,
 }
 
+fn open_disk(config: &Config, sizing: &Sizing) -> anyhow::Result<Box<dyn Disk + Send>> {
+    let durability: Durability = config.durability.parse()?;
+    if durability == Durability::Memory {
+        if !config.first_start {
+            bail!(
+                "a replica with durability memory cannot restart, because its state is lost: start a new cluster"
+            );
+        }
+        return Ok(Box::new(MemoryDisk::default()));
+    }
+    check_start(config)?;
+    let files = FileDisk::open(&config.data)
+        .with_context(|| format!("cannot open the journal in {}", config.data.display()))?;
+    let disk: Box<dyn Disk + Send> = match durability {
+        _ if qlab_os::model::is_active() => {
+            Box::new(ModelledDisk::new(sizing.may_restart.then_some(files), durability))
+        }
+        Durability::Fdatasync => Box::new(files.bypassing_cache()),
+        _ => Box::new(files),
+    };
+    Ok(if config.loses_unsynced { Box::new(VolatileDisk::new(AnyDisk(disk))) } else { disk })
+}
+
 /// Opens the journal of this replica, on disk or in memory.
 fn recover_journal(config: &Config, sizing: &Sizing, waker: &Arc<Waker>) -> anyhow::Result<RecoveredJournal> {
-    let durability: Durability = config.durability.parse()?;
-    if durability != Durability::Memory {
-        check_start(config)?;
-        let disk = FileDisk::open(&config.data)
-            .with_context(|| format!("cannot open the journal in {}", config.data.display()))?;
-        return match durability {
-            _ if qlab_os::model::is_active() => start_on_disk(
-                config,
-                ModelledDisk::new(sizing.may_restart.then_some(disk), durability),
-                waker,
-            ),
-            Durability::Fdatasync => start_on_disk(config, disk.bypassing_cache(), waker),
-            _ => start_on_disk(config, disk, waker),
-        };
-    }
-    if !config.first_start {
-        bail!(
-            "a replica with durability memory cannot restart, because its state is lost: start a new cluster"
-        );
-    }
-    start_journal(config, MemoryDisk::default(), waker)
-}
-
-fn start_on_disk(
-    config: &Config,
-    disk: impl Disk + Send + 'static,
-    waker: &Arc<Waker>,
-) -> anyhow::Result<RecoveredJournal> {
-    if config.loses_unsynced {
-        start_journal(config, VolatileDisk::new(disk), waker)
-    } else {
-        start_journal(config, disk, waker)
-    }
-}
-
-fn start_journal<D: Disk + Send + 'static>(
-    config: &Config,
-    disk: D,
-    waker: &Arc<Waker>,
-) -> anyhow::Result<RecoveredJournal> {
+    let disk = AnyDisk(open_disk(config, sizing)?);
     let identity =
         qlab_journal::Identity { cluster: cluster_number(&config.cluster), node: NodeId(config.node) };
     let options = JournalOptions { durability: config.durability.parse()?, ..JournalOptions::new(identity) };
