@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use qlab_host::control::{Observation, Order, Status};
 use qlab_host::trace::Trace;
-use qlab_products::client::{Failure, in_time};
+use qlab_products::client::{Failure, Pending, in_time};
 use qlab_products::contact::{Contact, Endpoint};
 use qlab_products::product::State;
 use qlab_report::internal::Server;
@@ -247,7 +247,7 @@ struct Caller(Runtime);
 
 impl Caller {
     fn new() -> std::io::Result<Self> {
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map(Self)
+        qlab_loadgen::offer::runtime().map(Self)
     }
 
     /// Makes all calls at once, and waits for their results.
@@ -256,7 +256,9 @@ impl Caller {
         time_max: Duration,
         calls: impl Iterator<Item = impl Future<Output = Result<T, Failure>> + Send + 'static>,
     ) -> Vec<Result<T, Failure>> {
-        let tasks: Vec<_> = calls.map(|call| self.0.spawn(in_time(time_max, call))).collect();
+        // In boxes, so that the code of a task is compiled once for each type of result.
+        let tasks =
+            Vec::from_iter(calls.map(|call| self.0.spawn(in_time(time_max, Box::pin(call) as Pending<T>))));
         tasks.into_iter().map(|task| self.0.block_on(task).expect("a client does not panic")).collect()
     }
 }

@@ -31,7 +31,7 @@ impl Interrupt {
     pub fn listen() -> anyhow::Result<Self> {
         let interrupt = Self::default();
         let shared = interrupt.clone();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = qlab_loadgen::offer::runtime()?;
         let mut signals = {
             let _context = runtime.enter();
             let ending = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
@@ -87,16 +87,14 @@ impl Interrupt {
         if self.is_requested() {
             return None;
         }
-        let (sender, receiver) = mpsc::channel();
-        let worker = std::thread::spawn(move || _ = sender.send(work()));
+        let (working, ended) = mpsc::channel::<()>();
+        let worker = std::thread::spawn(move || {
+            let _working = working;
+            work()
+        });
         while !self.is_requested() {
-            match receiver.recv_timeout(CHECK_INTERVAL) {
-                Ok(done) => return Some(done),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => {
-                    let panicked = worker.join().expect_err("the worker ended without a result");
-                    std::panic::resume_unwind(panicked);
-                }
+            if ended.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Disconnected) {
+                return Some(worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
             }
         }
         None

@@ -120,6 +120,11 @@ pub struct Lifetime {
 impl Lifetime {
     /// Adds a task, which returns why the connection has ended.
     pub fn spawn(&mut self, task: impl Future<Output = Failure> + Send + 'static) {
+        self.spawn_boxed(Box::pin(task));
+    }
+
+    /// Not generic, so that the code of a task is compiled once.
+    fn spawn_boxed(&mut self, task: Pin<Box<dyn Future<Output = Failure> + Send>>) {
         let end = self.end.clone();
         self.tasks.push(tokio::spawn(async move { _ = end.send_replace(Some(task.await)) }));
     }

@@ -2,6 +2,7 @@
 
 mod network;
 
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Write};
@@ -137,10 +138,12 @@ impl Router {
     }
 
     fn with<T: Send + 'static>(&self, job: impl FnOnce(&mut Network) -> T + Send + 'static) -> io::Result<T> {
-        let (sender, result) = mpsc::channel();
-        let _ = self.jobs.send(Box::new(move |network| _ = sender.send(job(network))));
+        // A channel for each type of result would be compiled anew.
+        let (sender, result) = mpsc::channel::<Box<dyn Any + Send>>();
+        let _ = self.jobs.send(Box::new(move |network| _ = sender.send(Box::new(job(network)))));
         (&self.bell).write_all(&[0])?;
-        result.recv().map_err(|_| io::Error::other("the router has ended"))
+        let result = result.recv().map_err(|_| io::Error::other("the router has ended"))?;
+        Ok(*result.downcast().expect("the job has returned this type"))
     }
 }
 

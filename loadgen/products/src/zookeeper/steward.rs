@@ -44,6 +44,15 @@ impl Administration {
         Ok(String::from_utf8_lossy(&report).into_owned())
     }
 
+    fn connection(self: Arc<Self>) -> Pending<Arc<Connection>> {
+        Box::pin(async move {
+            self.connection
+                .get_or_try_init(|| Connection::open(self.contact.clone(), self.member))
+                .await
+                .cloned()
+        })
+    }
+
     /// Does some work in the session, unless that ends first.
     fn in_session<T, Work>(
         self: Arc<Self>,
@@ -53,10 +62,7 @@ impl Administration {
         Work: Future<Output = Result<T, Failure>> + Send,
     {
         Box::pin(async move {
-            let connection = self
-                .connection
-                .get_or_try_init(|| Connection::open(self.contact.clone(), self.member))
-                .await?;
+            let connection = self.clone().connection().await?;
             connection.lifetime().within(work(connection.clone())).await
         })
     }
