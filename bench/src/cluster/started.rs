@@ -14,18 +14,15 @@ use super::fleet::START_TIME_MAX;
 use super::meters::Meters;
 use super::stations::{Condition, Stations};
 use super::used::Used;
-use super::{Caller, Claims, Cluster, contact};
+use super::{Caller, Claims, Cluster, contact, until};
 use crate::agent::generator::Target;
 use crate::agent::{Order, Report, Signal};
-use crate::common::clock::{Stopwatch, wait};
 use crate::trial::Trial;
 
 /// Longest time that a member under load may take to report its state.
 const STATE_TIME_MAX: Duration = Duration::from_secs(1);
 /// The same for a member that restarts. It accepts connections long before it answers, and faults must not wait for it.
 const RESTARTING_STATE_TIME_MAX: Duration = Duration::from_millis(50);
-/// Interval between questions to members that start.
-const START_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct Started {
     product: &'static Product,
@@ -55,18 +52,14 @@ impl Started {
             meters: Meters::default(),
         };
         (0..count).try_for_each(|node| cluster.launch(node))?;
-        let (system, waited) = (trial.point.system, Stopwatch::start());
-        loop {
-            cluster.expect_alive()?;
+        let version = until(&mut cluster, START_TIME_MAX, trial.interrupt, |cluster| {
             let states = cluster.states(0..count, STATE_TIME_MAX);
-            if states.len() == count && states.iter().all(|(_, state)| state.has_leader) {
-                cluster.stations.processes.iter_mut().for_each(|it| it.condition = Condition::Serving);
-                return Ok(Self { version: Some(states[0].1.version.clone()), ..cluster });
-            }
-            ensure!(!trial.interrupt.is_requested(), "interrupted while {system} started");
-            ensure!(waited.elapsed() < START_TIME_MAX, "{system} has no leader after {START_TIME_MAX:?}");
-            wait(START_INTERVAL);
-        }
+            let serves = states.len() == count && states.iter().all(|(_, state)| state.has_leader);
+            Ok(serves.then(|| states[0].1.version.clone()))
+        })?;
+        ensure!(version.is_some(), "{} has no leader after {START_TIME_MAX:?}", trial.point.system);
+        cluster.stations.processes.iter_mut().for_each(|it| it.condition = Condition::Serving);
+        Ok(Self { version, ..cluster })
     }
 
     fn launch(&mut self, number: usize) -> anyhow::Result<()> {

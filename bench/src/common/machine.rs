@@ -16,7 +16,7 @@ pub fn machine(data_dir: &Path) -> Machine {
     let uname = rustix::system::uname();
     let kernel = format!("{} {}", uname.sysname().to_string_lossy(), uname.release().to_string_lossy());
     let cores = cpuinfo.lines().filter(|line| line.starts_with("processor")).count();
-    let memory_bytes = memory_bytes(&read("/proc/meminfo"));
+    let memory_bytes = field_bytes(&read("/proc/meminfo"), "MemTotal:");
     Machine {
         arch: std::env::consts::ARCH.to_owned(),
         cpu_model: cpu_model(&cpuinfo),
@@ -75,15 +75,16 @@ fn numa_nodes() -> u32 {
     entries.filter(|entry| entry.file_name().to_str().is_some_and(is_node)).count().max(1) as u32
 }
 
-fn memory_bytes(meminfo: &str) -> u64 {
-    let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"));
-    let kibibytes = total.and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok());
+/// The size in a line such as `MemTotal: 8 kB`; 0 without that line.
+pub(super) fn field_bytes(text: &str, name: &str) -> u64 {
+    let field = text.lines().find_map(|line| line.strip_prefix(name));
+    let kibibytes = field.and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok());
     kibibytes.unwrap_or(0) << 10
 }
 
 /// Bytes of memory that this process and its replicas may use: the host machine's, or the limit of a control group if that is less.
 pub fn memory_limit_bytes() -> Option<u64> {
-    let installed = Some(memory_bytes(&read("/proc/meminfo"))).filter(|bytes| *bytes > 0);
+    let installed = Some(field_bytes(&read("/proc/meminfo"), "MemTotal:")).filter(|bytes| *bytes > 0);
     Cgroups::own().memory_bytes().into_iter().chain(installed).min()
 }
 
@@ -233,7 +234,7 @@ mod tests {
         assert_eq!(pressure(""), None);
         assert_eq!(cpu_model("processor\t: 0\nmodel name\t: Some CPU @ 2 GHz\n"), "Some CPU @ 2 GHz");
         assert_eq!(cpu_model("CPU implementer\t: 0x41\nCPU part\t: 0xd0c\n"), "0x41 0xd0c");
-        assert_eq!(memory_bytes("MemTotal:       2048 kB\nMemFree: 1 kB\n"), 2 << 20);
+        assert_eq!(field_bytes("MemTotal:       2048 kB\nMemFree: 1 kB\n", "MemTotal:"), 2 << 20);
     }
 
     #[test]

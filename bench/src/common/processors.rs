@@ -28,13 +28,8 @@ impl ProcessorTime {
     /// Reads the present values; `None` if the kernel does not provide them. The processes `members` count as this program's.
     pub fn read(members: &[i32]) -> Option<Self> {
         let machine = CpuTicks::of_processors(&fs::read_to_string("/proc/stat").ok()?, &Cores::allowed())?;
-        let stats = fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| {
-            entry.file_name().to_str()?.parse::<u32>().ok()?;
-            // A process may end at any time.
-            ProcessTicks::parse(&fs::read_to_string(entry.path().join("stat")).ok()?)
-        });
         let me = getpid().as_raw_pid();
-        let (own, others): (Vec<_>, Vec<_>) = stats
+        let (own, others): (Vec<_>, Vec<_>) = ProcessTicks::all()
             .partition(|process| process.id == me || process.parent == me || members.contains(&process.id));
         // Whatever hides processes also hides the threads of the kernel.
         let sees_all = others.iter().any(|process| process.is_kernel_thread);
@@ -75,26 +70,37 @@ impl ProcessorTime {
 
 /// Processor time of a process, from its `stat`.
 #[derive(Debug, PartialEq, Eq)]
-struct ProcessTicks {
-    id: i32,
+pub(super) struct ProcessTicks {
+    pub(super) id: i32,
     parent: i32,
+    pub(super) group: u32,
     is_kernel_thread: bool,
     /// Of itself and of its children that have ended.
-    ticks: u64,
+    pub(super) ticks: u64,
 }
 
 impl ProcessTicks {
     /// `PF_KTHREAD` of Linux.
     const KERNEL_THREAD: u32 = 0x0020_0000;
 
-    /// `id (name) state parent …`: flags are field 9, and times are fields 14 to 17.
+    /// Those of all processes that can be seen.
+    pub(super) fn all() -> impl Iterator<Item = Self> {
+        fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(|entry| {
+            entry.file_name().to_str()?.parse::<u32>().ok()?;
+            // A process may end at any time.
+            Self::parse(&fs::read_to_string(entry.path().join("stat")).ok()?)
+        })
+    }
+
+    /// `id (name) state parent group …`: flags are field 9, and times are fields 14 to 17.
     fn parse(stat: &str) -> Option<Self> {
         let (id, rest) = stat.split_once(' ')?;
         let fields: Vec<&str> = rest.rsplit_once(") ")?.1.split(' ').collect();
         let times = fields.get(11..15)?.iter().map(|field| field.parse::<u64>().ok());
         let ticks = times.sum::<Option<u64>>()?;
         let is_kernel_thread = fields.get(6)?.parse::<u32>().ok()? & Self::KERNEL_THREAD != 0;
-        Some(Self { id: id.parse().ok()?, parent: fields.get(1)?.parse().ok()?, is_kernel_thread, ticks })
+        let (parent, group) = (fields[1].parse().ok()?, fields[2].parse().ok()?);
+        Some(Self { id: id.parse().ok()?, parent, group, is_kernel_thread, ticks })
     }
 }
 
@@ -103,11 +109,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_parent_and_the_times_of_a_process_are_parsed() {
-        let stat = "71 (a) b) S 9 71 71 0 -1 4194560 108 0 0 0 100 20 3 4 20 0 1 0 53 2498560 388\n";
+    fn the_parent_the_group_and_the_times_of_a_process_are_parsed() {
+        let stat = "71 (a) b) S 9 40 71 0 -1 4194560 108 0 0 0 100 20 3 4 20 0 1 0 53 2498560 388\n";
         assert_eq!(
             ProcessTicks::parse(stat),
-            Some(ProcessTicks { id: 71, parent: 9, is_kernel_thread: false, ticks: 127 })
+            Some(ProcessTicks { id: 71, parent: 9, group: 40, is_kernel_thread: false, ticks: 127 })
         );
         assert!(
             ProcessTicks::parse("2 (kthreadd) S 0 0 0 0 -1 2129984 0 0 0 0 1 0 0 0 20")
