@@ -4,6 +4,7 @@
 
 use std::pin::Pin;
 
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use qlab_kernel::Request;
 use tokio::runtime::{Builder, Runtime};
 
@@ -51,6 +52,9 @@ pub fn offer_job(
     observe: &mut dyn FnMut(Moment, u64),
     stop: Pin<&mut dyn Future<Output = ()>>,
 ) -> Result<Outcome, RunError> {
+    // The loop polls `stop` in each turn. This runs the caller's code only when that was woken.
+    let mut stop = FuturesUnordered::from_iter([stop]);
+    let stop = async { _ = stop.next().await };
     let load = async {
         match connections {
             Connections::Quic(quic) => run_job(quic, job, observe, stop).await,
