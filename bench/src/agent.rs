@@ -1,16 +1,14 @@
 //! Runs replicas and load generators on one host machine, on order.
 //!
 //! On the laboratory's own host machine, [`Processes`] does this within the program. On others, `qlab agent` does: it reads orders
-//! from standard input and writes reports to standard output, one JSON object on each line. It ends, with everything that it has
+//! from standard input and writes reports to standard output, one JSON value on each line. It ends, with everything that it has
 //! started, when its standard input closes or stays silent. So no process is left behind, whichever side fails.
 
 pub(crate) mod copies;
 pub mod generator;
 pub(crate) mod modelled;
-pub mod probe;
 pub mod processes;
 mod spinning;
-mod transfer;
 
 use std::io::{BufRead, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
@@ -26,6 +24,7 @@ use qlab_loadgen::history::Operation;
 use qlab_loadgen::run::{Moment, Outcome};
 use qlab_products::product::Member;
 use qlab_report::{Interference, Machine};
+use qlab_timed::{lines, path, transfer};
 use serde::{Deserialize, Serialize};
 
 use self::generator::{Generator, Load};
@@ -194,7 +193,8 @@ pub enum Report {
         /// The monotonic time.
         now_ns: u64,
     },
-    /// The next operations of the history of the load. They are reported when it has ended.
+    /// The next operations of the history of the load. They are reported when it has ended, each time as a bare array.
+    #[serde(skip)]
     Operations(Vec<Operation>),
     /// The load has ended, and its whole history was reported.
     LoadEnded {
@@ -235,7 +235,7 @@ pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
     std::thread::Builder::new().name("reports".into()).spawn(move || write_reports(&reports))?;
     let ready = Readiness {
         address: own_address(),
-        probe_port: probe::answer_probes().context("cannot open a UDP socket")?,
+        probe_port: path::answer_probes().context("cannot open a UDP socket")?,
         machine: machine::machine(work.path()),
         resources: Resources::here(work.path()),
         products: installed_products(),
@@ -247,7 +247,7 @@ pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
     loop {
         match orders.recv_timeout(SILENCE_MAX) {
             Ok(Order::Probe { address }) => {
-                let _ = sender.send(Report::Probed(probe::round_trip(address)));
+                let _ = sender.send(Report::Probed(path::round_trip(address)));
             }
             Ok(Order::Examine) => {
                 let _ = sender.send(Report::Examined(Box::new(doctor::examine(work.path()))));
@@ -292,7 +292,10 @@ pub fn installed_products() -> Vec<String> {
 fn write_reports(reports: &mpsc::Receiver<Report>) {
     let mut output = std::io::stdout();
     for report in reports {
-        let line = serde_json::to_string(&report).expect("reports are plain data");
+        let line = match report {
+            Report::Operations(operations) => lines::of_operations(&operations),
+            report => serde_json::to_string(&report).expect("reports are plain data"),
+        };
         if writeln!(output, "{line}").and_then(|()| output.flush()).is_err() {
             return;
         }

@@ -22,12 +22,9 @@
 pub(crate) mod calibration;
 pub mod cgroups;
 pub mod child;
-pub mod clock;
 pub mod code;
 pub mod console;
-pub mod cores;
 pub mod doctor;
-pub mod echo;
 pub mod exit;
 pub mod files;
 pub mod flags;
@@ -41,3 +38,5 @@ pub mod processors;
 pub mod resources;
 pub mod usage;
 pub mod work;
+
+pub use qlab_timed::{clock, cores, echo};

@@ -11,7 +11,6 @@
 //! | `watcher` | everything that acts on the cluster or reads it while the load runs |
 //! | `evidence` | the answers without which a verdict could not fail |
 //! | [`row`], [`validity`] | its row, and the doubts about it |
-//! | `sample` | some of its operations, for a chart |
 //! | `sites` | its figures for each site of clients |
 //! | [`tail`] | where the time of its requests went |
 //! | [`expected`] | cost and latency by the protocol's formulas |
@@ -26,7 +25,6 @@ pub mod load;
 pub mod nemesis;
 pub mod probes;
 pub mod row;
-mod sample;
 mod sites;
 pub mod tail;
 pub mod validity;
@@ -41,6 +39,7 @@ use qlab_os::model::SeatUsage;
 use qlab_report::capacity::{GOODPUT_MIN, Obstacle};
 use qlab_report::internal::{Prediction, Sampled};
 use qlab_report::{Convergence, Freshness, Interference};
+use qlab_timed::sample;
 use tokio::sync::watch;
 
 use self::conditions::{ConditionWatch, Conditions};

@@ -18,12 +18,13 @@ use std::time::Duration;
 
 use qlab_loadgen::clock::nanoseconds;
 use qlab_os::model::{Disk, Hardware, Link, Seat};
+use qlab_timed::calibration::distribution;
 
 pub(crate) use self::blueprint::{Blueprint, Machine, bits};
 pub(crate) use self::bottleneck::prediction;
 
 pub(crate) use self::handicap::{Handicap, Pinning};
-use crate::common::calibration::{Calibration, distribution};
+use crate::common::calibration::Calibration;
 use crate::plan::{Placement, Point};
 
 /// What every prediction says about itself. A test compares it with the published study.

@@ -394,8 +394,7 @@ impl<'a> Runner<'a> {
         // There is none for locks and sets: their contradiction is described in the judgement.
         if let Some(history) = &measured.judgement.history {
             let name = format!("violation-{round}-{}-{system}.jsonl", cell.replace('/', "-"));
-            let file = std::io::BufWriter::new(std::fs::File::create(self.writer.dir().join(name))?);
-            qlab_checker::write_json_lines(history, file)?;
+            qlab_timed::histories::write(history, &self.writer.dir().join(name))?;
         }
         let heading = format!("round {round}, {cell}, {system}");
         self.violations.push(verdict::section(heading, &measured.judgement));
@@ -480,7 +479,8 @@ fn echo_costs(plan: &Plan) -> Option<EchoCosts> {
 
 fn manifest(plan: &Plan, hosts: &[Arc<Agent>], work: &Path, health_before: Health) -> Manifest {
     let machine = machine::machine(work);
-    let others = hosts.iter().map(|agent| Host { name: agent.name.clone(), machine: agent.machine.clone() });
+    let others =
+        hosts.iter().map(|agent| Host { name: agent.name.clone(), machine: agent.ready.machine.clone() });
     let here = Host { name: "localhost".into(), machine: machine.clone() };
     Manifest {
         format: FORMAT,

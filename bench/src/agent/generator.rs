@@ -1,7 +1,7 @@
 //! A load generator on this host machine: one thread with a runtime of its own.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow};
 use qlab_host::process::CLIENT_QUEUE_BYTES;
 use qlab_kernel::{NodeId, Request};
 use qlab_loadgen::history::Operation;
-use qlab_loadgen::internal::{self, Audit, Portion, offer_job};
+use qlab_loadgen::internal::{Audit, Job, Portion, offer_job};
 use qlab_loadgen::offer::{self, Connections, Prover};
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::targets::Reach;
@@ -37,6 +37,9 @@ use crate::workloads::program::Clients;
 const OPERATIONS_REPORTED: usize = 64 << 10;
 /// Sockets that a client opens at most to get a port of its site. With 64 sites, all fail once in 10²⁸ times.
 const PORT_TRIES_MAX: usize = 4096;
+
+type Observe<'a> = &'a mut dyn FnMut(Moment, u64);
+type Stop<'a> = Pin<&'a mut dyn Future<Output = ()>>;
 
 /// The work of one load generator.
 #[derive(Clone, Serialize, Deserialize)]
@@ -145,31 +148,22 @@ impl Contact {
 
 impl Load {
     /// Offers the load, and returns when it has ended. `observe` is called at each moment with the monotonic time.
-    pub fn offer(
-        &self,
-        observe: impl FnMut(Moment, u64),
-        stop: impl Future<Output = ()>,
-    ) -> anyhow::Result<Outcome> {
-        if let Target::Fleet(contact) = &self.target
-            && model::is_active()
-        {
-            return Ok(self.offer_over(None, self.connect(contact)?, observe, stop)?);
-        }
-        let runtime = offer::runtime()?;
-        let _entered = runtime.enter();
+    pub fn offer(&self, observe: Observe<'_>, stop: Stop<'_>) -> anyhow::Result<Outcome> {
         match &self.target {
             Target::Fleet(contact) => {
-                Ok(self.offer_over(Some(&runtime), self.connect(contact)?, observe, stop)?)
+                let runtime = (!model::is_active()).then(offer::runtime).transpose()?;
+                let _entered = runtime.as_ref().map(Runtime::enter);
+                Ok(offer_job(runtime.as_ref(), self.connect(contact)?, self.job(), observe, stop)?)
             }
             Target::Outside(contact) | Target::Program(contact, _) => {
-                self.offer_outside(&runtime, contact, None, observe, stop)
+                self.offer_outside(contact, None, observe, stop)
             }
             Target::Running { contact, allowance, preload_writes } => {
                 let writes_max =
                     allowance.writes_max.saturating_add(if self.spec.preload { *preload_writes } else { 0 });
                 let care = Care::of(&contact.system).context("the system is no product")?;
                 let guard = Guard::new(&contact.system, care, Allowance { writes_max, ..allowance.clone() });
-                self.offer_guarded(&runtime, contact, &guard, observe, stop)
+                self.offer_guarded(contact, &guard, observe, stop)
             }
         }
     }
@@ -177,13 +171,12 @@ impl Load {
     /// Fails if the guard ends the load.
     fn offer_guarded(
         &self,
-        runtime: &Runtime,
         contact: &contact::Contact,
         guard: &Arc<Guard>,
-        mut observe: impl FnMut(Moment, u64),
-        stop: impl Future<Output = ()>,
+        observe: Observe<'_>,
+        stop: Stop<'_>,
     ) -> anyhow::Result<Outcome> {
-        let observe = |moment, now_ns| {
+        let observe = &mut |moment, now_ns| {
             match moment {
                 Moment::Connected => guard.set_sweeping(self.spec.preload),
                 Moment::Preloaded => guard.set_sweeping(false),
@@ -198,41 +191,32 @@ impl Load {
                 () = guard.ended() => {}
             }
         };
-        let outcome = self.offer_outside(runtime, contact, Some(guard.clone()), observe, stop);
+        let outcome = self.offer_outside(contact, Some(guard.clone()), observe, pin!(stop));
         guard.reason().map_or(outcome, |reason| Err(reason.into()))
     }
 
     fn offer_outside(
         &self,
-        runtime: &Runtime,
         contact: &contact::Contact,
         guard: Option<Arc<Guard>>,
-        observe: impl FnMut(Moment, u64),
-        stop: impl Future<Output = ()>,
+        observe: Observe<'_>,
+        stop: Stop<'_>,
     ) -> anyhow::Result<Outcome> {
-        let system = &contact.system;
+        let (system, runtime) = (&contact.system, &offer::runtime()?);
+        let _entered = runtime.enter();
         let outsider =
             qlab_products::find(system).with_context(|| format!("{system} is no system from outside"))?;
         let connector =
             if let Target::Program(_, clients) = &self.target { Some(clients.clone() as _) } else { None };
         let typed = Typed::guarded(outsider, contact.clone(), self.connections, guard, connector);
         let errors = typed.errors();
-        let connections = Connections::Typed(typed);
-        let outcome = self.offer_over(Some(runtime), connections, observe, stop);
+        let outcome = offer_job(Some(runtime), Connections::Typed(typed), self.job(), observe, stop);
         let_close(runtime);
         outcome.map_err(|error| explained(error, system, &errors))
     }
 
-    fn offer_over(
-        &self,
-        runtime: Option<&Runtime>,
-        connections: Connections,
-        mut observe: impl FnMut(Moment, u64),
-        stop: impl Future<Output = ()>,
-    ) -> Result<Outcome, RunError> {
-        let job =
-            internal::Job { spec: &self.spec, audit: self.audit.clone(), portion: self.portion.clone() };
-        offer_job(runtime, connections, job, &mut observe, pin!(stop))
+    fn job(&self) -> Job<'_> {
+        Job { spec: &self.spec, audit: self.audit.clone(), portion: self.portion.clone() }
     }
 
     fn connect(&self, contact: &Contact) -> anyhow::Result<Connections> {
@@ -299,9 +283,8 @@ impl Generator {
         let stop = Interrupt::default();
         let stopped = stop.clone();
         std::thread::spawn(move || {
-            let moments = reports.clone();
-            let observe = move |moment, now_ns| _ = moments.send(Report::Moment { moment, now_ns });
-            let mut outcome = load.offer(observe, stopped.requested());
+            let observe = &mut |moment, now_ns| _ = reports.send(Report::Moment { moment, now_ns });
+            let mut outcome = load.offer(observe, pin!(stopped.requested()));
             if let Ok(outcome) = &mut outcome {
                 report_operations(std::mem::take(&mut outcome.history).into_operations(), &reports);
             }

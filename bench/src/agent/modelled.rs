@@ -70,7 +70,7 @@ impl Modelled {
             // The replica reports its error itself.
             main: Box::new(move || _ = qlab_host::process::run(&path, serve)),
             on_line: Box::new(move |line| {
-                if let Ok(report) = serde_json::from_str(&line) {
+                if let Some(report) = qlab_timed::lines::report(&line) {
                     let _ = said.send(Report::Said { node, incarnation, report });
                 }
             }),

@@ -263,7 +263,7 @@ pub(super) fn write_files(dir: &Path, Start { config, key, .. }: &Start) -> anyh
 fn watch(mut child: Child, log: &Path, (node, incarnation): (u16, u32), reports: &Sender<Report>) {
     let output = child.stdout.take().into_iter().flat_map(|output| BufReader::new(output).lines());
     for line in output.map_while(Result::ok) {
-        if let Ok(report) = serde_json::from_str(&line) {
+        if let Some(report) = qlab_timed::lines::report(&line) {
             let _ = reports.send(Report::Said { node, incarnation, report });
         }
     }

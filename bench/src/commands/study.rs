@@ -7,9 +7,6 @@
 //! | `payloads`, `payload_costs` | Do replicated data types converge in any order of delivery, and at what cost? |
 //! | `published` | Do Raft's elections and Dynamo's stale reads match the figures of the papers? |
 
-mod causality;
-mod payload_costs;
-mod payloads;
 mod published;
 mod spread;
 
@@ -20,7 +17,8 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::Args;
 use qlab_report::study::{FORMAT, Findings};
-use qlab_report::{Study, Verdict, utc};
+use qlab_report::{Study, utc};
+use qlab_timed::studies::{causality, converged, payload_costs, payloads};
 use serde_json::Value;
 
 use crate::common::clock::{Stopwatch, milliseconds};
@@ -107,8 +105,4 @@ pub(crate) fn show(study: &Study, out: Option<&Path>, is_json: bool) -> anyhow::
         console::print(&format!("{}\n", path.display()))?;
     }
     Ok(())
-}
-
-const fn converged(holds: bool) -> Verdict {
-    if holds { Verdict::Converged } else { Verdict::Violated }
 }

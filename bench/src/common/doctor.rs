@@ -2,9 +2,6 @@
 //!
 //! Every check gives a value and a verdict. With a warning it also gives the command that solves the problem, or the consequence.
 
-mod echo;
-mod probes;
-
 use std::io;
 use std::path::Path;
 
@@ -13,6 +10,7 @@ use qlab_report::{
     layout::{Entry, Layout, word},
     numbers::{bytes, nanoseconds},
 };
+use qlab_timed::{echo, probes};
 use qlab_transport::SOCKET_BUFFER_BYTES;
 use serde::{Deserialize, Serialize};
 

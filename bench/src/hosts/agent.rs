@@ -10,14 +10,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use qlab_report::Machine;
 
 use super::{Host, PLACEHOLDER};
 use crate::agent::{CONTINUE_INTERVAL, Order, Readiness, Report, copies};
 use crate::common::child;
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::log::without_backtraces;
-use crate::common::resources::Resources;
 
 /// Longest time until a host machine answers.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
@@ -78,13 +76,8 @@ pub struct Agent {
     pub name: String,
     /// The address at which the others reach it.
     pub address: IpAddr,
-    probe_port: u16,
-    /// Its properties.
-    pub machine: Machine,
-    /// Memory and disk for its replicas.
-    pub resources: Resources,
-    /// The products that are installed there.
-    pub products: Vec<String>,
+    /// What it has reported of itself.
+    pub ready: Readiness,
     /// The longest round trip from another host machine that was measured.
     longest_round_trip: Mutex<Duration>,
     launcher: Mutex<Child>,
@@ -121,12 +114,11 @@ impl Agent {
         let name = &host.name;
         let mut connection = Connection::open(name, launcher)?;
         let ready = connection.start_agent(host, program);
-        let (address, Readiness { probe_port, machine, resources, products, .. }) =
-            ready.map_err(|error| {
-                let _ = connection.launcher.kill();
-                let _ = connection.launcher.wait();
-                anyhow!("host machine {name}: {error:#}{}", connection.errors.text())
-            })?;
+        let (address, ready) = ready.map_err(|error| {
+            let _ = connection.launcher.kill();
+            let _ = connection.launcher.wait();
+            anyhow!("host machine {name}: {error:#}{}", connection.errors.text())
+        })?;
         let Connection { launcher, orders, lines, errors } = connection;
         let (orders, reports) = (Arc::new(Mutex::new(Some(orders))), Reports::default());
         continue_orders(Arc::clone(&orders));
@@ -135,10 +127,7 @@ impl Agent {
         Ok(Self {
             name: name.clone(),
             address,
-            probe_port,
-            machine,
-            resources,
-            products,
+            ready,
             longest_round_trip: Mutex::default(),
             launcher: Mutex::new(launcher),
             orders,
@@ -148,7 +137,7 @@ impl Agent {
 
     /// The address that answers probes.
     pub const fn probed(&self) -> SocketAddr {
-        SocketAddr::new(self.address, self.probe_port)
+        SocketAddr::new(self.address, self.ready.probe_port)
     }
 
     /// The longest round trip from another host machine; zero before [`reach::check`](super::reach::check).
@@ -317,7 +306,8 @@ fn send(orders: &Orders, order: &Order) -> bool {
 fn pass_on(host: &str, lines: &Receiver<String>, errors: &Errors, reports: &Reports) {
     let lost = |reason| Report::Lost { host: host.to_owned(), reason };
     for line in lines {
-        match serde_json::from_str(&line) {
+        let operations = qlab_timed::lines::operations(&line).map(Report::Operations);
+        match operations.map_or_else(|| serde_json::from_str(&line), Ok) {
             Ok(Report::Lost { reason, .. }) => lock(reports).send(lost(reason)),
             Ok(report) => lock(reports).send(report),
             Err(_) => {}

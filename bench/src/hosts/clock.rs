@@ -4,18 +4,17 @@
 //! one exchange bounds the difference of the clocks to within its round trip. Between exchanges, the bound widens by the largest
 //! difference in speed that two clocks can have.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use qlab_clocks::sync::interval::Interval;
 use qlab_loadgen::clock::monotonic_ns;
+use qlab_timed::path::Prober;
 
 use super::Agent;
-use crate::agent::probe::Prober;
 
 /// Interval between two exchanges.
 pub const EXCHANGE_INTERVAL: Duration = Duration::from_millis(100);
@@ -51,11 +50,8 @@ pub struct ClockWatches {
 impl ClockWatches {
     /// Makes the first exchange with each host machine, and starts the thread.
     pub fn start(hosts: &[Arc<Agent>]) -> anyhow::Result<Self> {
-        let start = |agent: &Arc<Agent>| {
-            ClockWatch::start(agent.probed())
-                .with_context(|| format!("host machine {} answers no probes any more", agent.name))
-        };
-        let mut watches: Vec<_> = hosts.iter().map(start).collect::<anyhow::Result<_>>()?;
+        let mut watches: Vec<_> =
+            hosts.iter().map(|it| ClockWatch::start(it)).collect::<anyhow::Result<_>>()?;
         let ahead_ns = watches.iter().map(ClockWatch::ahead_ns).collect();
         let (end, ended) = mpsc::channel();
         let watch = move || {
@@ -82,11 +78,13 @@ impl ClockWatches {
 }
 
 impl ClockWatch {
-    /// Makes the first exchange; `None` if no probe is answered.
-    pub fn start(to: SocketAddr) -> Option<Self> {
-        let mut watch = Self { prober: Prober::new(to).ok()?, exchanges: Vec::new() };
+    /// Makes the first exchange.
+    pub fn start(agent: &Agent) -> anyhow::Result<Self> {
+        let prober = Prober::new(agent.probed()).context("cannot open a UDP socket")?;
+        let mut watch = Self { prober, exchanges: Vec::new() };
         watch.exchange();
-        (!watch.exchanges.is_empty()).then_some(watch)
+        ensure!(!watch.exchanges.is_empty(), "host machine {} answers no probes any more", agent.name);
+        Ok(watch)
     }
 
     /// Compares the clocks, if the last exchange was long enough ago.

@@ -7,7 +7,7 @@ use anyhow::bail;
 use qlab_report::numbers::nanoseconds;
 
 use super::Agent;
-use crate::agent::{Order, Report, probe};
+use crate::agent::{Order, Report};
 use crate::common::doctor::{Check, Diagnosis};
 use crate::plan::Placement;
 
@@ -23,7 +23,7 @@ struct Path {
 /// The paths from this host machine to all others, and between these.
 fn paths(agents: &[Arc<Agent>]) -> impl Iterator<Item = anyhow::Result<Path>> {
     let from_here = agents.iter().map(|to| {
-        let round_trip = probe::round_trip(to.probed());
+        let round_trip = qlab_timed::path::round_trip(to.probed());
         Ok(Path { from: "this host machine".into(), to: to.name.clone(), round_trip })
     });
     let between = agents.iter().flat_map(move |from| {

@@ -235,7 +235,7 @@ pub(super) fn together<'a>(mut recorders: impl Iterator<Item = &'a Recorder>) ->
 /// Offers a load from this thread.
 fn offer_here(
     load: &Load,
-    observe: impl FnMut(Moment, u64),
+    mut observe: impl FnMut(Moment, u64),
     [interrupt, ended]: [&Interrupt; 2],
 ) -> anyhow::Result<Loaded> {
     let stop = async {
@@ -244,7 +244,7 @@ fn offer_here(
             () = ended.requested() => {}
         }
     };
-    let outcome = load.offer(observe, stop)?;
+    let outcome = load.offer(&mut observe, std::pin::pin!(stop))?;
     Ok(Loaded { outcome, by_site: Vec::new(), clock_error_ns: None, interference: Interference::default() })
 }
 
@@ -257,8 +257,7 @@ fn offer_there(
     interrupts: [&Interrupt; 2],
 ) -> anyhow::Result<Loaded> {
     let (is_shared, mut settled) = (load.spec.share.of > 1, load.spec.settled.clone());
-    let mut clock = ClockWatch::start(agent.probed())
-        .with_context(|| format!("host machine {} answers no probes any more", agent.name))?;
+    let mut clock = ClockWatch::start(agent)?;
     let ahead_ns = clock.ahead_ns();
     let (sender, reports) = mpsc::channel();
     agent.subscribe(sender);

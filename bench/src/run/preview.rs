@@ -147,7 +147,8 @@ pub(super) fn left_out(point: &Point, hosts: Option<&[Arc<Agent>]>) -> Option<St
             format!("is not installed ({})", product.installation)
         }
         (Some(product), Some(hosts)) => {
-            let host = hosts.iter().take(point.processes() as usize).find(|host| lacks(&host.products))?;
+            let host =
+                hosts.iter().take(point.processes() as usize).find(|host| lacks(&host.ready.products))?;
             format!("is not installed on host machine {} ({})", host.name, product.installation)
         }
         (_, Some(_)) if !point.can_use_hosts() => "runs on one host machine only".to_owned(),

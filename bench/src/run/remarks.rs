@@ -27,7 +27,7 @@ pub(super) fn of_run(plan: &Plan, hosts: &[Arc<Agent>], work: &Path, model: Opti
     let is_used = hosts.is_empty() || plan.loads_from_here(hosts.len());
     let mut remarks = if is_used { of_machine(&machine(work), plan, hosts.is_empty()) } else { Vec::new() };
     for (place, agent) in hosts.iter().enumerate() {
-        let own = of_machine(&agent.machine, plan, !plan.replicas_at(place, hosts.len()).is_empty());
+        let own = of_machine(&agent.ready.machine, plan, !plan.replicas_at(place, hosts.len()).is_empty());
         remarks.extend(own.iter().map(|remark| format!("host machine {}: {remark}", agent.name)));
     }
     remarks.extend(model.map(|_| ACCURACY.to_owned()));

@@ -26,7 +26,7 @@ pub fn check(plan: &Plan, hosts: &[Arc<Agent>], dir: &Path) -> anyhow::Result<()
     hosts.iter().try_for_each(|agent| {
         check_resources(
             plan,
-            agent.resources,
+            agent.ready.resources,
             needed,
             &format!("for each replica, but host machine {}", agent.name),
         )

@@ -7,10 +7,11 @@ use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::run::Outcome;
 use qlab_report::Verdict;
 use qlab_system::Eventual;
+use qlab_timed::histories::judged;
 
 use self::convergence::{Comparison, Wait, time_max, wall_offset_ns, wall_skew_ns};
 use self::judge::{Facts, judge};
-use super::verdict::{Judgement, judged};
+use super::verdict::Judgement;
 use super::{Check, Findings, LastReads, Probing, Replicas, Setting, Settling, Workload};
 
 /// The workload, with the promise of the store.

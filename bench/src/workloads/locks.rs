@@ -1,9 +1,9 @@
 //! Clients acquire a lock, wait for their turn, and release it. No two of them may hold one at the same time.
 
-use qlab_checker::{Tenure, TenurePieces};
-use qlab_loadgen::history::{End, History, Kind, Operation, Piece};
+use qlab_loadgen::history::{History, Piece};
 use qlab_loadgen::workload::LockLoad;
 use qlab_report::Verdict;
+use qlab_timed::histories::Tenures;
 
 use super::pieces::{Judge, Progress};
 use super::verdict::Judgement;
@@ -31,45 +31,18 @@ impl Workload for Locks {
     }
 }
 
-/// The tenures that were judged so far.
-#[derive(Default)]
-struct Tenures {
-    pieces: TenurePieces,
-    count: u64,
-}
-
-impl Tenures {
-    fn take(&mut self, operations: impl Iterator<Item = Operation>) -> Vec<Tenure> {
-        let tenures: Vec<Tenure> = operations.filter_map(tenure).collect();
-        self.count += tenures.len() as u64;
-        tenures
-    }
-}
-
 impl Progress for Tenures {
     fn add_piece(&mut self, piece: Piece) -> anyhow::Result<()> {
-        let (since_ns, tenures) = (piece.since_ns, self.take(piece.into_operations()));
-        self.pieces.add(tenures, since_ns);
+        self.add(piece);
         Ok(())
     }
 
-    fn conclude(mut self, rest: History) -> anyhow::Result<Judgement> {
-        let tenures = self.take(rest.into_operations());
-        let mut judgement = Judgement::of(Verdict::Exclusive, self.count);
-        if let Err(breach) = self.pieces.finish(tenures) {
+    fn conclude(self, rest: History) -> anyhow::Result<Judgement> {
+        let (count, verdict) = self.finish(rest);
+        let mut judgement = Judgement::of(Verdict::Exclusive, count);
+        if let Err(breach) = verdict {
             judgement.violate(&breach.to_string());
         }
         Ok(judgement)
     }
-}
-
-/// The tenure of a lock, if this operation acquired one.
-fn tenure(operation: Operation) -> Option<Tenure> {
-    (operation.kind == Kind::Acquire && operation.end == End::Ok).then_some(Tenure {
-        lock: operation.key.into(),
-        token: operation.value,
-        asked_ns: operation.sent_ns,
-        granted_ns: operation.completed_ns,
-        until_ns: operation.expected,
-    })
 }

@@ -3,15 +3,14 @@
 //! A stale read returns what a read could have returned earlier. So the history is checked for linearizability with every read beginning at
 //! the start of the run. The last read of each key keeps its time, and shows a lost write. The order of one client's reads is not checked.
 
-use std::collections::HashMap;
 use std::time::Duration;
 
 use qlab_checker::{Model, Options};
-use qlab_loadgen::history::{End, History, Kind, Operation};
+use qlab_loadgen::history::History;
 use qlab_loadgen::run::Outcome;
 use qlab_report::Verdict;
 
-use super::verdict::{Judgement, convert, sum_up};
+use super::verdict::{Judgement, sum_up};
 use super::{Check, Findings, LastReads, Replicas, Setting, Workload};
 
 /// Pause before the last reads: they must be the last of all generators.
@@ -39,26 +38,7 @@ impl Check for OrderedStore {
 
 /// Judges a history. `has_last_reads` says whether every key was read after the load, as fresh as the system can.
 fn judge(history: History, has_last_reads: bool) -> anyhow::Result<Judgement> {
-    let mut last_read_ns: HashMap<u32, u64> = HashMap::new();
-    for read in history.iter().filter(|it| has_last_reads && (it.kind, it.end) == (Kind::Get, End::Ok)) {
-        let last_ns = last_read_ns.entry(read.key).or_default();
-        *last_ns = read.sent_ns.max(*last_ns);
-    }
-    // A process has one operation at a time, so each read that begins earlier needs one of its own.
-    let mut last_process = history.iter().map(|operation| operation.process).max().unwrap_or_default();
-    let mut judged = qlab_checker::History::with_capacity(history.len());
-    for operation in history.into_operations() {
-        let relaxed = match (operation.kind, operation.end) {
-            // The value that it has compared may have been stale, too.
-            (Kind::CompareAndSet, End::Mismatch) => continue,
-            (Kind::Get, _) if last_read_ns.get(&operation.key) != Some(&operation.sent_ns) => {
-                last_process += 1;
-                Operation { sent_ns: 0, process: last_process, ..operation }
-            }
-            _ => operation,
-        };
-        convert(relaxed).into_iter().for_each(|operation| judged.push(operation));
-    }
+    let judged = qlab_timed::histories::with_early_reads(history, has_last_reads);
     let judgement = sum_up(qlab_checker::check(&judged, Model::Kv, &Options::default())?);
     let verdict =
         if judgement.verdict == Verdict::Linearizable { Verdict::Ordered } else { judgement.verdict };
@@ -67,7 +47,7 @@ fn judge(history: History, has_last_reads: bool) -> anyhow::Result<Judgement> {
 
 #[cfg(test)]
 mod tests {
-    use qlab_loadgen::history::ABSENT;
+    use qlab_loadgen::history::{ABSENT, End, Kind, Operation};
 
     use super::*;
 

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use qlab_checker::{Model, Options, Pieces};
 use qlab_loadgen::history::{History, Piece};
+use qlab_timed::histories::{of_piece, of_rest};
 
 use super::pieces::{Judge, Progress};
-use super::verdict::{Judgement, convert, sum_up};
+use super::verdict::{Judgement, sum_up};
 use super::{Check, LastReads, Operations, Setting, Workload};
 
 /// The workload.
@@ -40,11 +41,11 @@ impl Workload for Store {
 impl Progress for Pieces {
     fn add_piece(&mut self, piece: Piece) -> anyhow::Result<()> {
         let since_ns = piece.since_ns;
-        Ok(self.add(piece.into_operations().filter_map(convert).collect(), since_ns)?)
+        Ok(self.add(of_piece(piece), since_ns)?)
     }
 
     fn conclude(self, rest: History) -> anyhow::Result<Judgement> {
-        let (report, history) = self.finish(rest.into_operations().filter_map(convert).collect())?;
+        let (report, history) = self.finish(of_rest(rest))?;
         Ok(Judgement { history: Some(history), ..sum_up(report) })
     }
 }

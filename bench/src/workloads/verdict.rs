@@ -1,12 +1,8 @@
 //! Verdicts on the history of a run, and on the hashes that its replicas report.
 
-use qlab_checker::{ABSENT, History, NEVER_NS, Report, Section, Witness};
+use qlab_checker::{History, Report, Section, Witness};
 use qlab_host::control::Status;
-use qlab_loadgen::history::{self, End, Kind};
 use qlab_report::Verdict;
-
-/// A value that no client wrote: outside the ids that clients draw.
-const FOREIGN: u64 = qlab_checker::PLAIN_NUMBER_MAX;
 
 /// The result of judging a run.
 #[derive(Debug)]
@@ -69,13 +65,6 @@ pub fn section(heading: String, judgement: &Judgement) -> Section {
     Section { heading, verdict, witness: judgement.witness.clone() }
 }
 
-/// A history for the judge: without operations that certainly had no effect.
-pub fn judged(history: history::History) -> History {
-    let mut judged = History::with_capacity(history.len());
-    history.into_operations().filter_map(convert).for_each(|operation| judged.push(operation));
-    judged
-}
-
 /// Whether all replicas applied the same commands: equal hashes at the same index. `None` while their indices differ. Replicas
 /// without a log report neither. Their agreement is checked by the judge of the clients' reads, and by the simulator's laws.
 pub fn agreement(statuses: &[Status]) -> Option<Result<(), String>> {
@@ -115,42 +104,9 @@ pub(crate) fn sum_up(report: Report) -> Judgement {
     Judgement { verdict, judged_ops: report.operations, explanation, witness: report.witness, history: None }
 }
 
-/// The operation for the judge; `None` if it certainly had no effect.
-pub(crate) fn convert(operation: history::Operation) -> Option<qlab_checker::Operation> {
-    let (process, key) = (operation.process, u64::from(operation.key));
-    let value = value(operation.value);
-    let (begun, ended) = (operation.sent_ns, operation.completed_ns);
-    let converted = match operation.kind {
-        Kind::Get => qlab_checker::Operation::get(process, key, value),
-        Kind::Put => qlab_checker::Operation::put(process, key, value),
-        Kind::CompareAndSet => {
-            qlab_checker::Operation::cas(process, key, self::value(operation.expected), value)
-        }
-        // Not operations on a register: they are judged as tenures.
-        Kind::Open | Kind::Renew | Kind::Acquire | Kind::Await | Kind::Release => return None,
-    };
-    match operation.end {
-        End::Ok => Some(converted.during(begun, ended)),
-        End::Mismatch if operation.kind != Kind::Get => Some(converted.failed_during(begun, ended)),
-        End::Mismatch | End::Unknown => Some(converted.unknown_since(begun)),
-        // Certainly without effect.
-        End::Failed => None,
-    }
-}
-
-fn value(id: u64) -> u64 {
-    match id {
-        history::ABSENT => ABSENT,
-        history::FOREIGN => FOREIGN,
-        id => id,
-    }
-}
-
-const _: () = assert!(history::NEVER == NEVER_NS);
-
 #[cfg(test)]
 mod tests {
-    use qlab_checker::{Model, Options};
+    use qlab_checker::{ABSENT, Model, Options};
 
     use super::*;
 

@@ -201,7 +201,9 @@ fn only_its_own_crate_or_adapter_has_the_name_of_a_system() {
 #[test]
 fn released_names_stay_public_and_new_ones_are_listed() {
     // The modules of `qlab` are public only for its tests. The example of the release uses what it promises.
-    let libraries = PACKAGES.iter().filter(|package| package.is_library() && package.name != "qlab");
+    // Those of `qlab-timed` are public only for `qlab`.
+    let libraries =
+        PACKAGES.iter().filter(|it| it.is_library() && !matches!(&*it.name, "qlab" | "qlab-timed"));
     let mut added = BTreeMap::from_iter(libraries.flat_map(Package::public_names));
     let (today, mut missing) = (added.clone(), Vec::new());
     for line in fs::read_to_string(releases::stored(releases::LAST).join("names.txt")).unwrap().lines() {

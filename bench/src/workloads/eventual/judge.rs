@@ -4,11 +4,8 @@
 //! no acknowledged write was lost except to one that may follow it. A store that promises fresh reads must also have no stale one.
 //! [`qlab_checker::eventual`] checks the history.
 
-use std::collections::HashMap;
-
-use qlab_checker::NEVER_NS;
-use qlab_checker::eventual::{self, Cases, Conflicts, Findings, Staleness, Write};
-use qlab_loadgen::history::{ABSENT, End, History, Kind};
+use qlab_checker::eventual::{Cases, Conflicts, Findings, Staleness};
+use qlab_loadgen::history::History;
 use qlab_loadgen::sightings::Sightings;
 use qlab_loadgen::window::Window;
 use qlab_report::{Freshness, Verdict};
@@ -71,52 +68,12 @@ pub(super) fn judge(history: &History, facts: &Facts<'_>) -> (Judgement, Freshne
 }
 
 fn check(history: &History, facts: &Facts<'_>) -> (Findings, Staleness) {
-    let mut checked = eventual::History::default();
-    let seen = first_reads_of_unknown_writes(history);
-    for operation in history.iter() {
-        let (key, value, sent_ns) = (operation.key.into(), operation.value, operation.sent_ns);
-        match (operation.kind, operation.end) {
-            (Kind::Put, End::Ok | End::Unknown) => {
-                let seen_ns = seen.get(&value).copied().unwrap_or(NEVER_NS);
-                checked.write(Write {
-                    key,
-                    value,
-                    sent_ns,
-                    acknowledged_ns: operation.completed_ns,
-                    seen_ns,
-                });
-            }
-            (Kind::Get, End::Ok) if facts.sightings.is_none() => {
-                checked.read(key, sent_ns, (value != ABSENT).then_some(value));
-            }
-            _ => {}
-        }
-    }
-    let mut replacements = Vec::new();
-    if let Some(sightings) = facts.sightings {
-        for read in sightings.reads() {
-            checked.read(read.key.into(), read.sent_ns, sightings.values(read).iter().copied());
-        }
-        replacements.extend(sightings.replacements().iter().map(|pair| (pair.replaced, pair.by)));
-    }
+    let (checked, replacements) = qlab_timed::histories::eventual(history, facts.sightings);
     let conflicts = match facts.eventual.last_writer_wins {
         true => Conflicts::LastWriterWins { skew_ns: facts.skew_ns },
         false => Conflicts::Siblings { replacements },
     };
     checked.check_with_window(&conflicts, &(facts.window.start_ns..facts.window.end_ns))
-}
-
-/// For the value of each write of unknown outcome, when a read first returned it.
-fn first_reads_of_unknown_writes(history: &History) -> HashMap<u64, u64> {
-    let of =
-        |kind, end| history.iter().filter(move |operation| (operation.kind, operation.end) == (kind, end));
-    let mut seen: HashMap<u64, u64> = of(Kind::Put, End::Unknown).map(|put| (put.value, NEVER_NS)).collect();
-    for get in of(Kind::Get, End::Ok) {
-        if let Some(seen_ns) = seen.get_mut(&get.value) {
-            *seen_ns = get.completed_ns.min(*seen_ns);
-        }
-    }
-    seen
 }
 
 /// The figures for a row of a store with this promise; `None` where nothing was counted.
@@ -143,7 +100,7 @@ fn freshness(in_window: &Staleness, overall: &Staleness, promise: &str) -> Fresh
 #[cfg(test)]
 mod tests {
     use crate::plan::System;
-    use qlab_loadgen::history::{FOREIGN, NEVER, Operation};
+    use qlab_loadgen::history::{ABSENT, End, FOREIGN, Kind, NEVER, Operation};
 
     use super::*;
 

@@ -13,7 +13,7 @@ use rand_pcg::Pcg32;
 use serde_json::json;
 
 use super::{converged, payloads};
-use crate::common::clock::Stopwatch;
+use crate::clock::Stopwatch;
 
 /// The types, and the numbers of items with which each is measured.
 const SIZES: [(Kind, &[usize]); 6] = [
@@ -34,7 +34,8 @@ const MERGES: usize = 1_000;
 /// Most items in all states into which one measurement merges.
 const BATCH_ELEMENTS: usize = 200_000;
 
-pub(super) fn rows(worlds: u64) -> Vec<serde_json::Value> {
+/// The rows of the study, from so many simulations of each size.
+pub fn rows(worlds: u64) -> Vec<serde_json::Value> {
     let batches = worlds.min(BATCHES_MAX);
     SIZES
         .into_iter()

@@ -61,11 +61,12 @@ impl Node {
 }
 
 impl Clients {
-    pub(super) fn new(program: &Program, ledger: Box<dyn Ledger>) -> Self {
+    /// Clients with an empty ledger.
+    pub fn new(program: &Program) -> Self {
         let (names, has_reads) = (program.nodes.clone(), program.requests.has_reads());
         let nodes = vec![Node::default(); names.len()];
         let state = State {
-            ledger,
+            ledger: (program.requests.kind.ledger)(program),
             nodes,
             turns: [0; 2],
             writes: 0,
@@ -117,7 +118,8 @@ impl Clients {
         answer.map(drop)
     }
 
-    pub(super) fn enter_read(&self, node: usize, sent_ns: u64, answer: &Result<Value, Failure>) {
+    /// Enters the answer to a read into the ledger.
+    pub fn enter_read(&self, node: usize, sent_ns: u64, answer: &Result<Value, Failure>) {
         self.enter(node, sent_ns, |state, call| {
             state.reading_since_ns.get_or_insert(sent_ns);
             state.nodes[node].reads += u64::from(answer.is_ok());
@@ -126,30 +128,31 @@ impl Clients {
     }
 
     /// The first violation, as a sentence.
-    pub(super) fn violation(&self) -> Option<String> {
+    pub fn violation(&self) -> Option<String> {
         let (first, count) = self.state().violations.clone()?;
         Some(if count > 1 { format!("{first}; {count} answers were wrong") } else { first })
     }
 
-    pub(super) fn difference(&self) -> Option<String> {
+    /// What is still wrong with the last read of each node; `None` if they have converged.
+    pub fn difference(&self) -> Option<String> {
         self.state().ledger.difference()
     }
 
     /// Number of the answers that were no errors.
-    pub(super) fn answers(&self) -> u64 {
+    pub fn answers(&self) -> u64 {
         let state = self.state();
         state.acknowledged + state.nodes.iter().map(|node| node.reads).sum::<u64>()
     }
 
     /// The mean time between two reads of the node that was read least; `None` if one was never read.
-    pub(super) fn read_interval_ns(&self) -> Option<u64> {
+    pub fn read_interval_ns(&self) -> Option<u64> {
         let state = self.state();
         (self.now_ns() - state.reading_since_ns?)
             .checked_div(state.nodes.iter().map(|node| node.reads).min()?)
     }
 
     /// For the writes of a window, the time until no read has missed them any more; `None` if none is known.
-    pub(super) fn visible_ns(&self, window: Window) -> Option<Histogram<u64>> {
+    pub fn visible_ns(&self, window: Window) -> Option<Histogram<u64>> {
         let mut times = Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3).expect("constant bounds are valid");
         let spread_ns = self.state().ledger.spread_ns().into_iter();
         for (sent_ns, until_ns) in spread_ns.filter(|(sent_ns, _)| window.contains(self.start_ns + sent_ns)) {

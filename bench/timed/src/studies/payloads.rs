@@ -13,7 +13,8 @@ const REPLICAS: usize = 8;
 const STEPS: usize = 500;
 const HISTORIES_PER_WORLD: u64 = 10;
 
-pub(super) fn rows(worlds: u64) -> Vec<Value> {
+/// The rows of the study, from so many simulations of each size.
+pub fn rows(worlds: u64) -> Vec<Value> {
     KINDS.into_iter().map(|kind| row(kind, worlds * HISTORIES_PER_WORLD)).collect()
 }
 

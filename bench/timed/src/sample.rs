@@ -10,7 +10,7 @@ use qlab_report::internal::{Kind, Outcome, Sampled};
 const PARTS: u64 = 150;
 
 /// The sample of the operations that were first sent in the window.
-pub(super) fn of(history: &History, window: Window) -> Vec<Sampled> {
+pub fn of(history: &History, window: Window) -> Vec<Sampled> {
     let part_ns = window.len_ns().div_ceil(PARTS).max(1);
     let mut kept: BTreeMap<(Kind, Outcome), Vec<Option<[Operation; 2]>>> = BTreeMap::new();
     for operation in history.iter().filter(|operation| window.contains(operation.sent_ns)) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use qlab_loadgen::clock::monotonic_ns;
 
-use crate::common::clock::Stopwatch;
+use crate::clock::Stopwatch;
 
 /// Datagrams sent to each address, in case some are lost.
 const PROBES: u32 = 5;
@@ -115,7 +115,7 @@ mod tests {
         std::thread::spawn(move || {
             let mut answer = [0; ANSWER_BYTES];
             while let Ok((_, from)) = distant.recv_from(&mut answer) {
-                crate::common::clock::wait(delay);
+                crate::clock::wait(delay);
                 distant.send_to(&answer, from).unwrap();
             }
         });

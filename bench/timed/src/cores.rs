@@ -22,7 +22,8 @@ impl Cores {
         Self::of(&[sched_getcpu()])
     }
 
-    pub(crate) fn of(numbers: &[usize]) -> Self {
+    /// The processors with these numbers.
+    pub fn of(numbers: &[usize]) -> Self {
         let text = Vec::from_iter(numbers.iter().map(usize::to_string)).join(",");
         Self { numbers: numbers.iter().copied().collect(), text }
     }

@@ -13,7 +13,7 @@ use rand_pcg::Pcg32;
 use serde_json::{Value, json};
 
 use self::execution::{DUPLICATE_PERCENT, Event, FLIGHT_NS, LOSS_PERCENT, SAMPLE, SKEW_NS_MAX, execute};
-use crate::common::clock::Stopwatch;
+use crate::clock::Stopwatch;
 
 /// Numbers of processes, half a power of ten apart.
 const PROCESSES: [u16; 6] = [3, 10, 32, 100, 316, 1_000];
@@ -26,7 +26,8 @@ const BATCHES: usize = 5;
 /// The verdict of clocks that respect causality.
 const CAUSAL: &str = "causal";
 
-pub(super) fn rows(worlds: u64) -> Vec<Value> {
+/// The rows of the study, from so many simulations of each size.
+pub fn rows(worlds: u64) -> Vec<Value> {
     let rows = |processes: u16| {
         let mut tally =
             Tally { processes, events: SAMPLE.max(EVENTS_EACH * usize::from(processes)), ..Tally::default() };

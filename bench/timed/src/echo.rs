@@ -7,13 +7,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use qlab_kernel::{NodeId, Sink};
-use qlab_report::EchoCosts;
+use qlab_report::{EchoCosts, Quantiles};
 use qlab_transport::{
     Arrival, ClientEndpoint, ClientEvent, Endpoint, Identity, LinkId, Options, ReplicaEntry, Roster, Socket,
 };
 use rustix::time::{ClockId, clock_gettime};
 
-use super::clock::Stopwatch;
+use crate::clock::Stopwatch;
+use crate::probes::sample;
 
 /// As long as a put of 256 bytes.
 const REQUEST: &[u8] = &[0x5A; 280];
@@ -21,6 +22,8 @@ const REQUEST: &[u8] = &[0x5A; 280];
 const ANSWER_BYTES_MAX: usize = 64;
 /// Clients with one request each, whose processor time is measured.
 const CLIENTS: usize = 64;
+/// Round trips before any is timed.
+const WARMUP: usize = 200;
 /// Periods of a measurement, of which the median counts.
 const PERIODS: usize = 5;
 const PERIOD: Duration = Duration::from_millis(40);
@@ -35,6 +38,22 @@ const ANY_PORT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCA
 /// Processor time of a request and its answer, over bare UDP and over QUIC.
 pub fn costs() -> io::Result<EchoCosts> {
     Ok(EchoCosts { udp_us_per_op: udp_us_per_op()?, quic_us_per_op: with_quic(quic_us_per_op)? })
+}
+
+/// Round-trip times of 64 bytes over QUIC.
+pub fn round_trip_ns() -> io::Result<Quantiles> {
+    with_quic(|mut client| {
+        let watch = Stopwatch::start();
+        let link = connect(&mut client, &watch)?;
+        let mut round_trip = |_| {
+            let sent = Stopwatch::start();
+            client.send(link, |sink| sink.put(&REQUEST[..ANSWER_BYTES_MAX])).map_err(io::Error::other)?;
+            await_event(&mut client, &watch, |event| matches!(event, ClientEvent::Frame { .. }))?;
+            Ok(sent.elapsed())
+        };
+        (0..WARMUP).try_for_each(|turn| round_trip(turn).map(drop))?;
+        sample(round_trip)
+    })
 }
 
 fn udp_us_per_op() -> io::Result<f64> {
@@ -107,7 +126,7 @@ fn processor_time() -> Duration {
 }
 
 /// Starts a replica that sends the beginning of every frame back, and a client that `measure` uses.
-pub fn with_quic<T>(measure: impl FnOnce(ClientEndpoint) -> io::Result<T>) -> io::Result<T> {
+fn with_quic<T>(measure: impl FnOnce(ClientEndpoint) -> io::Result<T>) -> io::Result<T> {
     let (socket, client_socket) = (Socket::bind(ANY_PORT)?, Socket::bind(ANY_PORT)?);
     let (replica, client) = (identity()?, identity()?);
     let entry =
@@ -150,14 +169,14 @@ fn answer_frames(mut endpoint: Endpoint, stop: &AtomicBool) {
 }
 
 /// Opens a connection to the replica.
-pub fn connect(client: &mut ClientEndpoint, watch: &Stopwatch) -> io::Result<LinkId> {
+fn connect(client: &mut ClientEndpoint, watch: &Stopwatch) -> io::Result<LinkId> {
     let link = client.dial(NodeId(0)).map_err(io::Error::other)?;
     await_event(client, watch, |event| matches!(event, ClientEvent::Up(_)))?;
     Ok(link)
 }
 
 /// Waits until an event arrives that `is_awaited`.
-pub fn await_event(
+fn await_event(
     client: &mut ClientEndpoint,
     watch: &Stopwatch,
     is_awaited: impl Fn(&ClientEvent) -> bool,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustix::net::sockopt::{Timeout, ip_mtu, set_socket_timeout};
 
-use crate::common::clock::Stopwatch;
+use crate::clock::Stopwatch;
 
 /// Time in which the sender finds its rate, and for which that is measured afterwards.
 const PHASE: Duration = Duration::from_millis(400);
@@ -18,7 +18,7 @@ const HEADER_BYTES: u32 = 52;
 const ETHERNET_BYTES: u32 = 38;
 
 /// Sends zeros for a moment to the first who connects to the returned port.
-pub(super) fn offer(address: IpAddr) -> io::Result<u16> {
+pub fn offer(address: IpAddr) -> io::Result<u16> {
     let listener = TcpListener::bind((address, 0))?;
     set_socket_timeout(&listener, Timeout::Recv, Some(WAIT_MAX))?;
     let port = listener.local_addr()?.port();
@@ -34,7 +34,7 @@ pub(super) fn offer(address: IpAddr) -> io::Result<u16> {
 }
 
 /// The bytes per second on the wire from an address that offers zeros, and the largest IP packet.
-pub(super) fn take(from: SocketAddr) -> io::Result<(f64, u32)> {
+pub fn take(from: SocketAddr) -> io::Result<(f64, u32)> {
     let (mut stream, mut buffer) = (TcpStream::connect_timeout(&from, WAIT_MAX)?, vec![0; BUFFER_BYTES]);
     stream.set_read_timeout(Some(WAIT_MAX))?;
     let mtu = ip_mtu(&stream)?;

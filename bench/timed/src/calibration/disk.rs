@@ -9,7 +9,7 @@ use qlab_os::clock::{monotonic_ns, thread_cpu_ns};
 use qlab_os::model::{Costs, Disk, Times};
 
 use super::{Chore, beside, cost, mean_ns, sample, timed, times};
-use crate::common::clock::wait;
+use crate::clock::wait;
 
 /// Bytes of a small and of a large write.
 const SIZES: [usize; 2] = [BLOCK_BYTES, 256 << 10];

@@ -19,7 +19,7 @@ use rustix::{
     },
 };
 
-use crate::common::clock::Stopwatch;
+use crate::clock::Stopwatch;
 
 /// Number of samples of a duration: the smallest that supports a 99th percentile.
 const SAMPLES: u64 = 1000;
@@ -33,24 +33,20 @@ const FILE_BLOCKS: usize = 1024;
 const TIMER_AHEAD: Duration = Duration::from_millis(1);
 
 /// Opens a handle of this process, as is done for each replica.
-pub(super) fn process_handle() -> io::Result<()> {
+pub fn process_handle() -> io::Result<()> {
     Ok(pidfd_open(getpid(), PidfdFlags::empty()).map(drop)?)
 }
 
 /// Datagrams in one system call: sent (GSO), received (GRO).
-pub(super) fn offload_segments() -> io::Result<(usize, usize)> {
-    let socket = udp_socket()?;
+pub fn offload_segments() -> io::Result<(usize, usize)> {
+    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
     let state = quinn_udp::UdpSocketState::new((&socket).into())?;
     Ok((state.max_gso_segments(), state.gro_segments()))
 }
 
-fn udp_socket() -> io::Result<UdpSocket> {
-    UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))
-}
-
 /// Times of overwriting 4 KiB and syncing them. The blocks have been written before, so that none is allocated during the
 /// measurement, as in a journal.
-pub(super) fn fdatasync_ns(dir: &Path) -> io::Result<Quantiles> {
+pub fn fdatasync_ns(dir: &Path) -> io::Result<Quantiles> {
     let mut file = tempfile::tempfile_in(dir)?;
     let block = [0x5A; BLOCK_BYTES];
     (0..FILE_BLOCKS).try_for_each(|_| file.write_all(&block))?;
@@ -68,7 +64,7 @@ fn write_synced(file: &File, block: &[u8], at: usize) -> io::Result<()> {
 }
 
 /// How much later than requested a timer wakes a sleeping thread.
-pub(super) fn timer_lag_ns() -> io::Result<Quantiles> {
+pub fn timer_lag_ns() -> io::Result<Quantiles> {
     let timer = timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)?;
     let never = Timespec { tv_sec: 0, tv_nsec: 0 };
     let ahead = Timespec { tv_sec: 0, tv_nsec: i64::from(TIMER_AHEAD.subsec_nanos()) };
@@ -84,43 +80,19 @@ pub(super) fn timer_lag_ns() -> io::Result<Quantiles> {
     })
 }
 
-fn sample(mut take: impl FnMut(usize) -> io::Result<Duration>) -> io::Result<Quantiles> {
-    let mut samples = Samples::start();
-    while samples.needs_more() {
-        samples.take(take(samples.histogram.len() as usize)?);
-    }
-    Ok(samples.quantiles())
-}
-
 /// Collects durations until there are enough of them or the time is up.
-pub(super) struct Samples {
-    histogram: Histogram<u64>,
-    watch: Stopwatch,
-}
-
-impl Samples {
-    pub(super) fn start() -> Self {
-        let longest_ns = 2 * PROBE_TIME_MAX.as_nanos() as u64;
-        let histogram =
-            Histogram::new_with_max(longest_ns, 3).expect("the bounds and the precision are valid");
-        Self { histogram, watch: Stopwatch::start() }
+pub(crate) fn sample(mut take: impl FnMut(usize) -> io::Result<Duration>) -> io::Result<Quantiles> {
+    let longest_ns = 2 * PROBE_TIME_MAX.as_nanos() as u64;
+    let mut times = Histogram::new_with_max(longest_ns, 3).expect("the bounds and the precision are valid");
+    let watch = Stopwatch::start();
+    while times.len() < SAMPLES && watch.elapsed() <= PROBE_TIME_MAX {
+        times.saturating_record(take(times.len() as usize)?.as_nanos() as u64);
     }
-
-    pub(super) fn needs_more(&self) -> bool {
-        self.histogram.len() < SAMPLES && self.watch.elapsed() <= PROBE_TIME_MAX
-    }
-
-    pub(super) fn take(&mut self, time: Duration) {
-        self.histogram.saturating_record(time.as_nanos() as u64);
-    }
-
-    pub(super) fn quantiles(&self) -> Quantiles {
-        Quantiles::of(&self.histogram)
-    }
+    Ok(Quantiles::of(&times))
 }
 
 /// Descriptors that a process may hold; `None` is no limit.
-pub(super) fn open_files_max() -> Option<u64> {
+pub fn open_files_max() -> Option<u64> {
     getrlimit(Resource::Nofile).current
 }
 
