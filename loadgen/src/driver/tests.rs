@@ -101,18 +101,11 @@ impl World {
 
     /// Lets the driver act; requests that `arrives` is false for are lost. Answers stay on the wire.
     fn act(&mut self, mut arrives: impl FnMut(usize) -> bool) {
-        self.driver.advance(self.now_ns);
-        let actions: Vec<_> = self.driver.actions().collect();
-        for action in actions {
-            match action {
-                Action::Send { link, request } => {
-                    self.check_numbers(&request);
-                    self.requests += 1;
-                    if arrives(self.requests) {
-                        self.execute(link, &request);
-                    }
-                }
-                Action::Redirect { link, leader } => self.redirects.push((link, leader)),
+        for (link, request) in self.sent() {
+            self.check_numbers(&request);
+            self.requests += 1;
+            if arrives(self.requests) {
+                self.execute(link, &request);
             }
         }
     }

@@ -16,7 +16,7 @@ use qlab_loadgen::run::{Spec, run};
 use qlab_loadgen::target::{Event, Target};
 use qlab_loadgen::targets::etcd::Etcd;
 
-use crate::{block_on, spec};
+use crate::spec;
 
 struct KillOnDrop(Child);
 
@@ -31,9 +31,9 @@ fn free_address() -> SocketAddr {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
 }
 
-#[test]
+#[tokio::test]
 #[ignore = "needs etcd in the path"]
-fn every_kind_of_operation_works_and_reads_see_the_last_write() {
+async fn every_kind_of_operation_works_and_reads_see_the_last_write() {
     let folder = tempfile::tempdir().unwrap();
     let (client, peer) = (free_address(), free_address());
     let [client_url, peer_url] = [client, peer].map(|address| format!("http://{address}"));
@@ -50,15 +50,15 @@ fn every_kind_of_operation_works_and_reads_see_the_last_write() {
     let spec = Spec {
         mix: "f".parse().unwrap(),
         keys: 100,
-        warmup: Duration::from_millis(200),
-        measure: Duration::from_secs(1),
+        // The full history ends the load.
+        history_operations_max: 2_000,
+        warmup: Duration::ZERO,
+        measure: Duration::from_secs(100),
         connect_timeout: Duration::from_secs(20),
         timeout: Duration::from_secs(5),
         ..spec("closed:32")
     };
-    let outcome =
-        block_on(async { run(Etcd::start(vec![client], 2).unwrap(), &spec, |_, _| {}, pending()).await })
-            .unwrap();
+    let outcome = run(Etcd::start(vec![client], 2).unwrap(), &spec, |_, _| {}, pending()).await.unwrap();
     assert!(outcome.verified);
     assert_eq!((outcome.counters.unknown, outcome.counters.errors, outcome.counters.foreign), (0, 0, 0));
     let modified = outcome.recorder.class(Class::ReadModifyWrite);
@@ -125,50 +125,45 @@ async fn await_both(etcd: &mut Etcd, is_wanted: fn(&Event) -> bool) {
     }
 }
 
-#[test]
-fn all_connections_lead_to_the_leader_and_follow_when_another_member_leads() {
-    block_on(async {
-        let (members, mut addresses) = (Arc::new(Members::default()), Vec::new());
-        for member in 1..=3 {
-            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-            addresses.push(listener.local_addr().unwrap());
-            tokio::spawn(members.clone().serve(member, listener));
+#[tokio::test]
+async fn all_connections_lead_to_the_leader_and_follow_when_another_member_leads() {
+    let (members, mut addresses) = (Arc::new(Members::default()), Vec::new());
+    for member in 1..=3 {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        addresses.push(listener.local_addr().unwrap());
+        tokio::spawn(members.clone().serve(member, listener));
+    }
+    let mut put = BytesMut::new();
+    qlab_machines::Command::Put { key: b"k", value: b"v" }.encode(&mut put);
+    let mut etcd = Etcd::start(addresses, 2).unwrap();
+    for leader in [2, 3] {
+        members.leader.store(leader, Ordering::Relaxed);
+        await_both(&mut etcd, |event| matches!(event, Event::Up { .. })).await;
+        for link in 0..2 {
+            members.asked.store(0, Ordering::Relaxed);
+            etcd.send(link, Request::Write(Batch::of(SessionId(2), Sequence(1), &[&put])));
+            let mut answers = Vec::new();
+            etcd.receive(&mut answers).await;
+            assert!(matches!(answers[..], [Event::Frame { .. }]), "{answers:?}");
+            assert_eq!(members.asked.load(Ordering::Relaxed), leader);
         }
-        let mut put = BytesMut::new();
-        qlab_machines::Command::Put { key: b"k", value: b"v" }.encode(&mut put);
-        let mut etcd = Etcd::start(addresses, 2).unwrap();
-        for leader in [2, 3] {
-            members.leader.store(leader, Ordering::Relaxed);
-            await_both(&mut etcd, |event| matches!(event, Event::Up { .. })).await;
-            for link in 0..2 {
-                members.asked.store(0, Ordering::Relaxed);
-                etcd.send(link, Request::Write(Batch::of(SessionId(2), Sequence(1), &[&put])));
-                let mut answers = Vec::new();
-                etcd.receive(&mut answers).await;
-                assert!(matches!(answers[..], [Event::Frame { .. }]), "{answers:?}");
-                assert_eq!(members.asked.load(Ordering::Relaxed), leader);
-            }
-        }
-    });
+    }
 }
 
-#[test]
-fn an_error_that_leaves_the_outcome_open_is_counted_with_its_message() {
+#[tokio::test]
+async fn an_error_that_leaves_the_outcome_open_is_counted_with_its_message() {
     const FULL: &str = "etcdserver: mvcc: database space exceeded";
-    block_on(async {
-        let members = Arc::new(Members { leader: 1.into(), error: Some(FULL), ..Members::default() });
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut etcd = Etcd::start(vec![listener.local_addr().unwrap()], 2).unwrap();
-        tokio::spawn(members.serve(1, listener));
-        await_both(&mut etcd, |event| matches!(event, Event::Up { .. })).await;
-        let put = qlab_machines::Command::Put { key: b"k", value: b"v" }.to_bytes();
-        (0..2)
-            .for_each(|link| etcd.send(link, Request::Write(Batch::of(SessionId(2), Sequence(1), &[&put]))));
-        let counted = async {
-            while etcd.errors().answers().get(FULL) != Some(&2) {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(20), counted).await.expect("both errors are counted");
-    });
+    let members = Arc::new(Members { leader: 1.into(), error: Some(FULL), ..Members::default() });
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut etcd = Etcd::start(vec![listener.local_addr().unwrap()], 2).unwrap();
+    tokio::spawn(members.serve(1, listener));
+    await_both(&mut etcd, |event| matches!(event, Event::Up { .. })).await;
+    let put = qlab_machines::Command::Put { key: b"k", value: b"v" }.to_bytes();
+    (0..2).for_each(|link| etcd.send(link, Request::Write(Batch::of(SessionId(2), Sequence(1), &[&put]))));
+    let counted = async {
+        while etcd.errors().answers().get(FULL) != Some(&2) {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(20), counted).await.expect("both errors are counted");
 }

@@ -16,7 +16,7 @@ use qlab_machines::answers::NoClients;
 use qlab_machines::lock::Metronome;
 use qlab_machines::{Answers, Locks, Service};
 
-use crate::{block_on, spec};
+use crate::{spec, virtually};
 
 /// A lock service without replication. Its clock advances with each request.
 #[derive(Default)]
@@ -55,7 +55,7 @@ fn execute(lease: Duration, deaths_every: Option<u64>, measure: Duration) -> Res
         measure,
         ..spec("closed:16")
     };
-    block_on(run(Memory::new(LockServer::default(), 1), &spec, |_, _| {}, pending()))
+    virtually(async move || run(Memory::new(LockServer::default(), 1), &spec, |_, _| {}, pending()).await)
 }
 
 /// The acquisitions of each lock, by token.
@@ -103,6 +103,8 @@ fn the_lock_of_a_dead_owner_is_granted_only_after_its_lease() {
 fn preload_and_verification_are_rejected_for_locks() {
     let load = LockLoad { lease: Duration::from_secs(1), deaths_every: None };
     let spec = Spec { workload: Workload::Locks(load), ..Spec::default() };
-    let refused = block_on(run(Memory::new(LockServer::default(), 1), &spec, |_, _| {}, pending()));
+    let refused = virtually(async move || {
+        run(Memory::new(LockServer::default(), 1), &spec, |_, _| {}, pending()).await
+    });
     assert!(matches!(refused, Err(RunError::Spec(why)) if why.contains("neither written")));
 }

@@ -1,10 +1,12 @@
-//! Whole runs of the load generator.
+//! Whole runs of the load generator, in virtual time except with etcd.
 
 mod etcd;
 mod locks;
 mod memory;
 mod quic;
 mod replicas;
+#[path = "../../../protocols/runtime/os/tests/virtual_time/mod.rs"]
+mod virtual_time;
 mod voting;
 
 use std::time::Duration;
@@ -26,6 +28,6 @@ fn spec(load: &str) -> Spec {
     }
 }
 
-fn block_on<T>(work: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
+fn virtually<T: Send + 'static>(test: impl AsyncFnOnce() -> T + Send + 'static) -> T {
+    virtual_time::in_virtual_time(|| qlab_os::model::task::block_on(test()))
 }

@@ -6,6 +6,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use qlab_kernel::{NodeId, Request};
+use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::driver::Retry;
 use qlab_loadgen::history::{End, Kind};
 use qlab_loadgen::mix::Class;
@@ -14,29 +15,27 @@ use qlab_loadgen::share::Share;
 use qlab_loadgen::target::{Event, Target};
 use qlab_loadgen::targets::memory::{Engine, Memory, Store};
 use qlab_machines::Answers;
+use qlab_os::model::task::sleep_until;
 use tokio::sync::{Notify, mpsc, watch};
-use tokio::time::{Interval, interval};
 
-use crate::block_on;
+use crate::virtually;
 
 fn spec(load: &str, mix: &str) -> Spec {
     let measure = Duration::from_millis(200);
     Spec { mix: mix.parse().unwrap(), keys: 500, measure, ..crate::spec(load) }
 }
 
-fn execute(
-    spec: &Spec,
-    observe: impl FnMut(Moment, u64),
-    stop: impl Future<Output = ()>,
-) -> Result<Outcome, RunError> {
-    block_on(run(Memory::new(Store::default(), 2), spec, observe, stop))
+fn execute(spec: Spec) -> Result<Outcome, RunError> {
+    virtually(async move || run(Memory::new(Store::default(), 2), &spec, |_, _| {}, pending()).await)
 }
 
 #[test]
 fn an_open_loop_run_offers_its_rate_and_its_history_is_complete() {
-    let mut moments = Vec::new();
-    let outcome =
-        execute(&spec("open:20000", "a"), |moment, at_ns| moments.push((moment, at_ns)), pending()).unwrap();
+    let (outcome, moments) = virtually(async || {
+        let (mut moments, target) = (Vec::new(), Memory::new(Store::default(), 2));
+        let observe = |moment, at_ns| moments.push((moment, at_ns));
+        (run(target, &spec("open:20000", "a"), observe, pending()).await.unwrap(), moments)
+    });
     use Moment::{Connected, Drained, MeasureEnd, MeasureStart, Preloaded, Verified};
     let expected = [Connected, Preloaded, MeasureStart, MeasureEnd, Drained, Verified];
     assert!(moments.is_sorted_by_key(|(_, at_ns)| *at_ns));
@@ -61,26 +60,28 @@ fn an_open_loop_run_offers_its_rate_and_its_history_is_complete() {
 #[test]
 fn generators_that_share_a_load_offer_the_arrivals_of_a_single_one() {
     let whole = Spec { verify: false, ..spec("open:20000", "a") };
-    let (begin, start) = watch::channel(None);
-    let ready = Cell::new(0);
-    let generator = |number| {
-        let spec = whole.clone().shared(Share { number, of: 2 }, start.clone());
-        let (begin, ready) = (&begin, &ready);
-        let observe = move |moment, now_ns| {
-            ready.set(ready.get() + u32::from(moment == Moment::Ready));
-            if (moment, ready.get()) == (Moment::Ready, 2) {
-                begin.send(Some(now_ns + 10_000_000)).unwrap();
-            }
+    let single = execute(whole.clone()).unwrap();
+    let (mut first, second) = virtually(async move || {
+        let (begin, start) = watch::channel(None);
+        let ready = Cell::new(0);
+        let generator = |number| {
+            let spec = whole.clone().shared(Share { number, of: 2 }, start.clone());
+            let (begin, ready) = (&begin, &ready);
+            let observe = move |moment, now_ns| {
+                ready.set(ready.get() + u32::from(moment == Moment::Ready));
+                if (moment, ready.get()) == (Moment::Ready, 2) {
+                    begin.send(Some(now_ns + 10_000_000)).unwrap();
+                }
+            };
+            async move { run(Memory::new(Store::default(), 2), &spec, observe, pending()).await.unwrap() }
         };
-        async move { run(Memory::new(Store::default(), 2), &spec, observe, pending()).await.unwrap() }
-    };
-    let (mut first, second) = block_on(async { tokio::join!(generator(0), generator(1)) });
+        tokio::join!(generator(0), generator(1))
+    });
     // The ids of values are positions on the tape. The first 2,000 are offered in any case.
     let writes = |outcome: &Outcome| -> BTreeSet<(u64, u32)> {
         let writes = outcome.history.iter().filter(|op| op.kind == Kind::Put && op.value < 2_500);
         writes.map(|op| (op.value, op.key)).collect()
     };
-    let single = execute(&whole, |_, _| {}, pending()).unwrap();
     assert!(writes(&second).len() > 300 && writes(&first).is_disjoint(&writes(&second)));
     let processes = |outcome: &Outcome| outcome.history.iter().map(|op| op.process).collect::<BTreeSet<_>>();
     assert!(processes(&first).is_disjoint(&processes(&second)));
@@ -92,7 +93,7 @@ fn generators_that_share_a_load_offer_the_arrivals_of_a_single_one() {
 
 #[test]
 fn verification_reads_the_last_written_values() {
-    let outcome = execute(&spec("closed:16", "f"), |_, _| {}, pending()).unwrap();
+    let outcome = execute(spec("closed:16", "f")).unwrap();
     let operations: Vec<_> = outcome.history.iter().collect();
     let (load, verification) = operations.split_at(operations.len() - 500);
     for read in verification {
@@ -110,7 +111,7 @@ fn verification_reads_the_last_written_values() {
 fn a_full_history_without_a_receiver_ends_the_load_and_is_complete() {
     let spec =
         Spec { measure: Duration::from_secs(3600), history_operations_max: 5_000, ..spec("open:20000", "a") };
-    let outcome = execute(&spec, |_, _| {}, pending()).unwrap();
+    let outcome = execute(spec).unwrap();
     assert!(outcome.stopped && outcome.verified);
     assert!(outcome.recorder.window().len_ns() < 3_600_000_000_000);
     assert_eq!(outcome.history.len() as u64, outcome.counters.completed);
@@ -125,7 +126,7 @@ fn a_slow_receiver_of_the_history_ends_the_load_and_does_not_delay_it() {
         history_taker: Some(taker),
         ..spec("open:20000", "a")
     };
-    let outcome = execute(&spec, |_, _| {}, pending()).unwrap();
+    let outcome = execute(spec).unwrap();
     assert!(outcome.stopped && outcome.verified);
     assert!(outcome.handed_over_ns.unwrap() < outcome.recorder.window().end_ns);
 }
@@ -133,18 +134,7 @@ fn a_slow_receiver_of_the_history_ends_the_load_and_does_not_delay_it() {
 #[test]
 fn a_stopped_run_keeps_its_measurements() {
     let spec = Spec { measure: Duration::from_secs(3600), ..spec("open:5000/constant", "0") };
-    let began = Notify::new();
-    let observe = |moment, _| {
-        if moment == Moment::MeasureStart {
-            began.notify_one();
-        }
-    };
-    // The time counts from the start of the window, however long the preparation takes.
-    let stop = async {
-        began.notified().await;
-        tokio::time::sleep(Duration::from_millis(250)).await;
-    };
-    let outcome = execute(&spec, observe, stop).unwrap();
+    let outcome = execute_and_stop(&spec, |_| true, Some(Moment::MeasureStart)).unwrap();
     let total = outcome.recorder.total();
     let expected = outcome.recorder.window().len_ns() / 200_000;
     assert!(outcome.stopped && expected > 500);
@@ -153,7 +143,7 @@ fn a_stopped_run_keeps_its_measurements() {
 }
 
 /// Far below every timeout of the specification.
-const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+const STOP_NS_MAX: u64 = 5_000_000_000;
 
 /// A store that ignores some requests.
 struct PartialStore {
@@ -179,28 +169,34 @@ fn execute_and_stop(
     accepts: fn(&Request) -> bool,
     stop_after: Option<Moment>,
 ) -> Result<Outcome, RunError> {
-    let (signal, target) = (Notify::new(), Memory::new(PartialStore { store: Store::default(), accepts }, 2));
-    if stop_after.is_none() {
-        signal.notify_one();
-    }
-    let observe = |moment, _| {
-        if Some(moment) == stop_after {
+    let spec = spec.clone();
+    virtually(async move || {
+        let (signal, target) =
+            (Notify::new(), Memory::new(PartialStore { store: Store::default(), accepts }, 2));
+        if stop_after.is_none() {
             signal.notify_one();
         }
-    };
-    // An async block panics when it is polled again after it has ended.
-    let stop = async {
-        signal.notified().await;
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    };
-    let in_time = async { tokio::time::timeout(STOP_TIMEOUT, run(target, spec, observe, stop)).await };
-    block_on(in_time).expect("the run ends soon after the stop")
+        let observe = |moment, _| {
+            if Some(moment) == stop_after {
+                signal.notify_one();
+            }
+        };
+        // An async block panics when it is polled again after it has ended.
+        let stop = async {
+            signal.notified().await;
+            sleep_until(monotonic_ns() + 125_000_000).await;
+        };
+        let began_ns = monotonic_ns();
+        let outcome = run(target, &spec, observe, stop).await;
+        assert!(monotonic_ns() - began_ns < STOP_NS_MAX, "the run ends soon after the stop");
+        outcome
+    })
 }
 
 /// A store whose connections come up one after the other, each after a pause. Only the first `up_max` do.
 struct SlowStart {
     memory: Memory<Store>,
-    pauses: Interval,
+    next_ns: u64,
     up: usize,
     up_max: usize,
 }
@@ -226,9 +222,10 @@ impl Target for SlowStart {
         tokio::select! {
             biased;
             () = self.memory.receive(events) => events.retain(|it| !matches!(it, Event::Up { link } if *link >= self.up)),
-            _ = self.pauses.tick(), if self.up < self.up_max => {
+            () = sleep_until(self.next_ns), if self.up < self.up_max => {
                 events.push(Event::Up { link: self.up });
                 self.up += 1;
+                self.next_ns += 100_000_000;
             }
         }
     }
@@ -237,9 +234,9 @@ impl Target for SlowStart {
 /// Runs with 25 connections, of which `up_max` come up, ten in a second.
 fn start_slowly(up_max: usize, connect_timeout: Duration) -> Result<Outcome, RunError> {
     let spec = Spec { sessions: 25, connect_timeout, ..spec("closed:25", "a") };
-    block_on(async {
-        let (memory, pauses) = (Memory::new(Store::default(), 25), interval(Duration::from_millis(100)));
-        run(SlowStart { memory, pauses, up: 0, up_max }, &spec, |_, _| {}, pending()).await
+    virtually(async move || {
+        let memory = Memory::new(Store::default(), 25);
+        run(SlowStart { memory, next_ns: monotonic_ns(), up: 0, up_max }, &spec, |_, _| {}, pending()).await
     })
 }
 
@@ -291,8 +288,8 @@ fn a_stop_during_verification_keeps_the_whole_window() {
 
 #[test]
 fn errors_name_the_invalid_field_of_a_specification() {
-    let message = |spec: &Spec| execute(spec, |_, _| {}, pending()).unwrap_err().to_string();
-    assert!(message(&Spec { sessions: 1, ..spec("closed:1", "a") }).contains("2 connections"));
-    assert!(message(&Spec { window: 1, ..spec("closed:64", "a") }).contains("closed:64"));
-    assert!(message(&Spec { give_up: Duration::ZERO, ..spec("closed:1", "a") }).contains("give_up"));
+    let message = |spec| execute(spec).unwrap_err().to_string();
+    assert!(message(Spec { sessions: 1, ..spec("closed:1", "a") }).contains("2 connections"));
+    assert!(message(Spec { window: 1, ..spec("closed:64", "a") }).contains("closed:64"));
+    assert!(message(Spec { give_up: Duration::ZERO, ..spec("closed:1", "a") }).contains("give_up"));
 }

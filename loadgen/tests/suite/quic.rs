@@ -1,6 +1,7 @@
 //! Whole runs over QUIC, against replicas that share one store. The test chooses the leader.
 
 use std::collections::{BTreeMap, HashMap};
+use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 use std::time::Duration;
@@ -9,7 +10,7 @@ use bytes::Bytes;
 use qlab_kernel::client::AnswerBuilder;
 use qlab_kernel::{NodeId, Refusal, Request, Wire};
 use qlab_loadgen::history::{ABSENT, End, Kind};
-use qlab_loadgen::run::{Moment, Outcome, Spec};
+use qlab_loadgen::run::{Moment, Outcome, Spec, run};
 use qlab_loadgen::targets::Reach;
 use qlab_loadgen::targets::memory::{Engine, Store};
 use qlab_loadgen::targets::quic::Quic;
@@ -17,7 +18,7 @@ use qlab_machines::answers::Frames;
 use qlab_transport::Arrival;
 
 use crate::replicas::{self, Replicas, Serve};
-use crate::{block_on, spec};
+use crate::{spec, virtually};
 
 const REPLICAS: u16 = 3;
 /// Stands for no replica.
@@ -70,14 +71,13 @@ impl Serve for Cluster {
 }
 
 /// Runs the load against a cluster that replica 1 leads. `observe` may change that.
-fn execute(load: &str, observe: impl Fn(Moment, &Control)) -> Outcome {
+fn execute(load: &str, observe: fn(Moment, &Control)) -> Outcome {
     let control = Control { leader: Arc::new(AtomicU16::new(1)), stopping: Arc::new(AtomicU16::new(NONE)) };
-    let (_running, client) =
-        replicas::start(REPLICAS, Cluster { store: Store::default(), control: control.clone() });
     let spec = Spec { timeout: Duration::from_millis(500), ..spec(load) };
-    block_on(async {
+    virtually(async move || {
+        let client = replicas::start(REPLICAS, Cluster { store: Store::default(), control: control.clone() });
         let target = Quic::start(client, (0..REPLICAS).map(NodeId).collect(), 3, Reach::Near).unwrap();
-        replicas::measure(target, &spec, |moment, _| observe(moment, &control)).await
+        run(target, &spec, |moment, _| observe(moment, &control), pending()).await.unwrap()
     })
 }
 

@@ -1,21 +1,15 @@
-//! Replicas without a protocol, over real sockets, and a client that measures them. One thread drives all replicas.
+//! Replicas without a protocol, and a client for them. One thread drives all replicas.
 
-use std::future::pending;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_kernel::{NodeId, Sink};
-use qlab_loadgen::run::{Moment, Outcome, Spec, run};
-use qlab_loadgen::target::Target;
 use qlab_transport::{
     Arrival, ClientEndpoint, Endpoint, Identity, LinkId, Options, ReplicaEntry, Roster, Socket,
 };
 
 /// Longest pause between two looks at all replicas.
-const TURN: Duration = Duration::from_micros(100);
+const TURN: Duration = Duration::from_millis(1);
 
 /// What the replicas do.
 pub(crate) trait Serve: Send + 'static {
@@ -56,21 +50,8 @@ impl Replicas {
     }
 }
 
-/// The thread of the replicas. Dropping this ends it.
-pub(crate) struct Running {
-    stop: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.stop.store(true, Relaxed);
-        self.thread.take().unwrap().join().unwrap();
-    }
-}
-
-/// Starts replicas on free ports, and a client that knows them.
-pub(crate) fn start(replicas: u16, mut server: impl Serve) -> (Running, ClientEndpoint) {
+/// Starts replicas on free ports, and a client that knows them. The replicas end with the model.
+pub(crate) fn start(replicas: u16, mut server: impl Serve) -> ClientEndpoint {
     let any = "127.0.0.1:0".parse().unwrap();
     let identities: Vec<_> = (0..replicas).map(|_| Identity::generate().unwrap()).collect();
     let sockets: Vec<_> = (0..replicas).map(|_| Socket::bind(any).unwrap()).collect();
@@ -84,20 +65,9 @@ pub(crate) fn start(replicas: u16, mut server: impl Serve) -> (Running, ClientEn
     let start =
         |(identity, socket)| Endpoint::start(socket, identity, roster.clone(), Options::default()).unwrap();
     let mut endpoints = Replicas(identities.into_iter().zip(sockets).map(start).map(Some).collect());
-    let stop = Arc::new(AtomicBool::new(false));
-    let stopped = Arc::clone(&stop);
-    let thread = std::thread::spawn(move || {
-        let mut burst = Vec::new();
-        while !stopped.load(Relaxed) {
-            endpoints.turn(&mut server, &mut burst);
-        }
-    });
-    let client =
-        ClientEndpoint::start(Socket::bind(any).unwrap(), client, roster, Options::default()).unwrap();
-    (Running { stop, thread: Some(thread) }, client)
-}
-
-/// Runs the load.
-pub(crate) async fn measure(target: impl Target, spec: &Spec, observe: impl FnMut(Moment, u64)) -> Outcome {
-    run(target, spec, observe, pending()).await.unwrap()
+    let serve = move || loop {
+        endpoints.turn(&mut server, &mut Vec::new());
+    };
+    qlab_os::thread::spawn::<()>("replicas", serve).unwrap();
+    ClientEndpoint::start(Socket::bind(any).unwrap(), client, roster, Options::default()).unwrap()
 }

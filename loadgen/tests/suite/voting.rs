@@ -2,6 +2,7 @@
 //! protocol there is one lock: all replicas execute the requests that the primary receives at once, in one order.
 
 use std::collections::{HashMap, HashSet};
+use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -9,15 +10,15 @@ use bytes::Bytes;
 use qlab_kernel::client::{AnswerBody, AnswerBuilder, answers, split_request};
 use qlab_kernel::{NodeId, Outcome as Written, Refusal, Request, SessionId};
 use qlab_loadgen::clock::monotonic_ns;
-use qlab_loadgen::run::{Moment, Outcome, Spec};
+use qlab_loadgen::run::{Moment, Outcome, Spec, run};
 use qlab_loadgen::targets::memory::{Engine, Store};
 use qlab_loadgen::targets::voting::Voting;
 use qlab_machines::answers::Frames;
 use qlab_parts::Votes;
 use qlab_transport::{Arrival, LinkId};
 
-use crate::block_on;
 use crate::replicas::{self, Replicas, Serve};
+use crate::virtually;
 
 const REPLICAS: u16 = 4;
 const MATCHING: usize = 2;
@@ -41,8 +42,6 @@ struct State {
     is_silent: bool,
     /// When the backups replace the primary.
     view_ends_ns: Option<u64>,
-    /// The requests that a silent primary has received. It stays until one is repeated: a late warm-up also reaches the backups.
-    unrepeated: Option<HashSet<(SessionId, u64)>>,
     /// The replica that sends wrong answers.
     byzantine: Option<u16>,
     /// Number of requests that backups received.
@@ -73,10 +72,13 @@ impl Serve for Cluster {
 
     fn tick(&mut self, replicas: &mut Replicas) {
         let mut state = self.0.lock().unwrap();
-        if state.unrepeated.is_none() && state.view_ends_ns.is_some_and(|at_ns| at_ns <= monotonic_ns()) {
+        if state.view_ends_ns.is_some_and(|at_ns| at_ns <= monotonic_ns()) {
             state.change_view(replicas);
         }
-        state.stopping.take().into_iter().for_each(|me| replicas.stop(me));
+        let stopping = state.stopping.take();
+        // Other threads of the model run while a replica stops.
+        drop(state);
+        stopping.into_iter().for_each(|me| replicas.stop(me));
     }
 }
 
@@ -97,9 +99,6 @@ impl State {
                 self.requests += 1;
                 if me != self.primary {
                     self.relay(me, from, &request, replicas);
-                } else {
-                    self.unrepeated
-                        .take_if(|seen| batch.bursts().any(|it| !seen.insert((it.session, it.first.0))));
                 }
                 if !self.is_silent {
                     self.execute(&request, replicas);
@@ -178,24 +177,19 @@ fn spec(load: &str) -> Spec {
 }
 
 /// Runs the load against a cluster whose primary is replica 1. Returns the state at the end.
-fn execute(
-    spec: &Spec,
-    prepare: impl FnOnce(&mut State),
-    observe: impl Fn(Moment, &mut State),
-) -> (Outcome, State) {
+fn execute(spec: Spec, prepare: fn(&mut State), observe: fn(Moment, &mut State)) -> (Outcome, State) {
     let replicas = (0..REPLICAS).map(|_| Replica::default()).collect();
     let mut state = State { replicas, primary: 1, ..State::default() };
     prepare(&mut state);
     let cluster = Cluster(Arc::new(Mutex::new(state)));
-    let (running, client) = replicas::start(REPLICAS, cluster.clone());
-    let outcome = block_on(async {
+    virtually(async move || {
+        let client = replicas::start(REPLICAS, cluster.clone());
         let votes = Votes::new(REPLICAS.into(), MATCHING);
         let target = Voting::start(client, votes, 2, prove).unwrap();
-        replicas::measure(target, spec, |moment, _| observe(moment, &mut cluster.0.lock().unwrap())).await
-    });
-    drop(running);
-    let state = std::mem::take(&mut *cluster.0.lock().unwrap());
-    (outcome, state)
+        let observe = |moment, _| observe(moment, &mut cluster.0.lock().unwrap());
+        let outcome = run(target, &spec, observe, pending()).await.unwrap();
+        (outcome, std::mem::take(&mut *cluster.0.lock().unwrap()))
+    })
 }
 
 fn assert_successful(outcome: &Outcome) {
@@ -209,9 +203,7 @@ fn assert_successful(outcome: &Outcome) {
 
 #[test]
 fn wrong_answers_of_a_backup_are_ignored_and_only_the_primary_gets_requests() {
-    // A long timeout, because after a timeout the requests go to all replicas. The host may be slow.
-    let without_timeouts = Spec { timeout: Spec::default().give_up, ..spec("closed:32") };
-    let (outcome, state) = execute(&without_timeouts, |state| state.byzantine = Some(2), |_, _| {});
+    let (outcome, state) = execute(spec("closed:32"), |state| state.byzantine = Some(2), |_, _| {});
     assert_successful(&outcome);
     assert_eq!((outcome.counters.redirects, outcome.counters.timeouts), (0, 0));
     assert_eq!(state.introduced, state.executed, "backups cannot tell which generator has a session");
@@ -220,16 +212,16 @@ fn wrong_answers_of_a_backup_are_ignored_and_only_the_primary_gets_requests() {
 
 #[test]
 fn wrong_answers_of_the_primary_are_ignored() {
-    assert_successful(&execute(&spec("open:2000"), |state| state.byzantine = Some(1), |_, _| {}).0);
+    assert_successful(&execute(spec("open:2000"), |state| state.byzantine = Some(1), |_, _| {}).0);
 }
 
 #[test]
 fn requests_to_a_silent_primary_go_to_all_replicas_and_then_to_the_next_primary() {
     let (outcome, _) = execute(
-        &spec("open:2000"),
+        spec("open:2000"),
         |_| {},
         |moment, state| match moment {
-            Moment::MeasureStart => (state.is_silent, state.unrepeated) = (true, Some(HashSet::new())),
+            Moment::MeasureStart => state.is_silent = true,
             Moment::MeasureEnd => assert_eq!(state.primary, 2, "the silent primary was not replaced"),
             _ => {}
         },
@@ -242,7 +234,7 @@ fn requests_to_a_silent_primary_go_to_all_replicas_and_then_to_the_next_primary(
 #[test]
 fn the_loss_of_a_primary_disconnects_no_client() {
     let (outcome, state) = execute(
-        &spec("open:1000"),
+        spec("open:1000"),
         |_| {},
         |moment, state| {
             if moment == Moment::MeasureStart {
@@ -257,5 +249,5 @@ fn the_loss_of_a_primary_disconnects_no_client() {
 
 #[test]
 fn a_run_can_start_with_three_of_four_replicas() {
-    assert_successful(&execute(&spec("closed:8"), |state| state.stopping = Some(3), |_, _| {}).0);
+    assert_successful(&execute(spec("closed:8"), |state| state.stopping = Some(3), |_, _| {}).0);
 }

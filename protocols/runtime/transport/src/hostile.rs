@@ -136,12 +136,11 @@ fn a_peer_cannot_open_more_streams_or_send_more_than_its_windows_allow() {
     let flood =
         Bytes::from([&(FRAME_BYTES_MAX as u32).to_le_bytes()[..], &vec![7; FRAME_BYTES_MAX]].concat());
     let mut sent = attack.write(stream, &Bytes::from_static(b"b"));
-    let (mut offset, mut last_progress) = (0, clock());
-    while clock() < last_progress + Duration::from_millis(200) {
+    let (mut offset, mut idle_turns) = (0, 0);
+    while idle_turns < 200 {
         let written = attack.write(stream, &flood.slice(offset..));
-        if written > 0 {
-            last_progress = clock();
-        }
+        idle_turns = if written > 0 { 0 } else { idle_turns + 1 };
+        attack.attacker.wait(None, Duration::from_millis(1));
         sent += written;
         offset = (offset + written) % flood.len();
         assert!(sent < 256 << 20, "flow control does not stop the peer");

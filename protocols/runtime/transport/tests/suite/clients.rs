@@ -1,7 +1,6 @@
 //! Conversations with clients: bursts both ways, limits, slow readers, broken frames.
 
 use std::sync::mpsc::channel;
-use std::time::Duration;
 
 use crate::cluster::{TIMEOUT, TestCluster, eventually, now};
 use bytes::Bytes;
@@ -135,13 +134,11 @@ fn host_that_stops_taking_requests_blocks_its_client_and_loses_no_request() {
     host.begin(move |_| _ = paused.recv());
     let mut accepted = 0;
     // Until windows and queues are full: QUIC holds 4 MiB at the far side and 8 here, the queue another 8.
-    let mut last_progress = now();
-    while now() < last_progress + Duration::from_millis(100) {
-        let request = request.clone();
-        if client.with(move |endpoint| endpoint.send(link, |sink| sink.put_shared(&request)).is_ok()) {
-            accepted += 1;
-            last_progress = now();
-        }
+    let offer = |request: Bytes| {
+        client.with(move |endpoint| endpoint.send(link, |sink| sink.put_shared(&request)).is_ok())
+    };
+    for _ in 0..1024 {
+        accepted += u32::from(offer(request.clone()));
     }
     drop(resume);
     assert!((64..1024).contains(&accepted), "{accepted} requests of 64 KiB were accepted");

@@ -6,17 +6,18 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_kernel::{Lane, NodeId, Sink};
+pub(crate) use qlab_os::clock::now;
 use qlab_transport::{
     Arrival, ClientEndpoint, ClientEvent, Endpoint, Fingerprint, Identity, LinkId, Options, ReplicaEntry,
     Roster, Socket,
 };
 
 /// Longer than anything takes here, even on a busy machine.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Keys and sockets of everyone, before anyone has started.
 pub(crate) struct TestCluster {
@@ -59,8 +60,12 @@ impl TestCluster {
     }
 
     pub(crate) fn start_with(&mut self, node: usize, roster: Roster, options: Options) -> Host {
+        Driven::start(self.endpoint(node, roster, options))
+    }
+
+    pub(crate) fn endpoint(&mut self, node: usize, roster: Roster, options: Options) -> Endpoint {
         let socket = self.sockets[node].take().unwrap_or_else(|| Socket::bind(self.address(node)).unwrap());
-        Driven::start(Endpoint::start(socket, self.identities[node].clone(), roster, options).unwrap())
+        Endpoint::start(socket, self.identities[node].clone(), roster, options).unwrap()
     }
 
     /// A client with one connection, which is established.
@@ -268,11 +273,6 @@ pub(crate) fn eventually(condition: impl Fn() -> bool) {
     let limit = now() + TIMEOUT;
     while !condition() {
         assert!(now() < limit, "the condition does not hold before the timeout");
-        std::thread::yield_now();
+        std::thread::park_timeout(Duration::from_millis(1));
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "tests have a time limit")]
-pub(crate) fn now() -> Instant {
-    Instant::now()
 }

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Host, TestCluster, eventually};
+use crate::cluster::{Host, TestCluster, eventually, now};
+use crate::virtual_time::in_virtual_time;
 use bytes::Bytes;
 use qlab_kernel::{Lane, NodeId, NodeSet, Sink};
-use qlab_transport::{Arrival, Dropped, LinkControl, LinkRule, Options};
+use qlab_transport::{Arrival, Dropped, Endpoint, LinkControl, LinkRule, Options};
 
 fn pair(cluster: &mut TestCluster, options: Options) -> (Host, Host) {
     let (mut a, mut b) = (cluster.start(0, options.clone()), cluster.start(1, options));
@@ -37,22 +38,27 @@ fn both_lanes_carry_frames_in_order_both_ways() {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "the test pauses an endpoint, and measures a time")]
 fn an_endpoint_closes_quickly_after_a_pause() {
     const PAUSE: Duration = Duration::from_secs(2);
-    let (mut a, mut b) = pair(&mut TestCluster::new(2), Options::default());
-    // The acknowledgement of this frame waits in the socket, so the pause counts as a round trip.
-    a.with(|endpoint| {
-        endpoint.send(NodeId(1), Lane::Control, |sink| sink.put(b"frame")).unwrap();
+    let turn = |endpoint: &mut Endpoint| {
         endpoint.flush();
-        std::thread::sleep(PAUSE);
+        qlab_os::thread::sleep(Duration::from_millis(1));
+        endpoint.receive(&mut Vec::new(), 1024);
+    };
+    in_virtual_time(move || {
+        let mut cluster = TestCluster::new(2);
+        let mut both = [0, 1].map(|node| cluster.endpoint(node, cluster.roster(), Options::default()));
+        (0..100).for_each(|_| both.iter_mut().for_each(turn));
+        let [mut a, mut b] = both;
+        // The acknowledgement of this frame waits in the socket, so the pause counts as a round trip.
+        a.send(NodeId(1), Lane::Control, |sink| sink.put(b"frame")).unwrap();
+        a.flush();
+        (0..PAUSE.as_millis()).for_each(|_| turn(&mut b));
+        turn(&mut a);
+        let began = now();
+        a.close();
+        assert!(now() - began < PAUSE / 8, "closing took {:?}", now() - began);
     });
-    b.frame_on(Lane::Control);
-    assert!(b.send(0, Lane::Control, b"answer"));
-    a.frame_on(Lane::Control);
-    let began = std::time::Instant::now();
-    a.close();
-    assert!(began.elapsed() < PAUSE, "closing took {:?}", began.elapsed());
 }
 
 #[test]

@@ -6,3 +6,5 @@ mod costs;
 mod flood;
 mod links;
 mod refused_connections;
+#[path = "../../../os/tests/virtual_time/mod.rs"]
+mod virtual_time;

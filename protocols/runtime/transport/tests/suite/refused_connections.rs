@@ -107,7 +107,7 @@ fn random_datagrams_do_not_disturb_a_replica() {
     assert_eq!(&b.frame_on(Lane::Bulk).1[..], b"frame");
 }
 
-/// One socket sends first packets as fast as it can. QUIC takes about one of four for the beginning of a handshake.
+/// One socket sends first packets as fast as the replica reads them. QUIC takes about one of four for the beginning of a handshake.
 #[test]
 fn flood_of_first_packets_starts_few_handshakes_and_clients_still_connect() {
     const PACKETS: u32 = 20_000;
@@ -117,6 +117,10 @@ fn flood_of_first_packets_starts_few_handshakes_and_clients_still_connect() {
     let flood = UdpSocket::bind("127.0.0.1:0").unwrap();
     for number in 0..PACKETS {
         flood.send_to(&first_packet(number), cluster.address(0)).unwrap();
+        // Waits for a turn of the replica. Otherwise the kernel would drop the flood while the replica has no processor.
+        if number % 50 == 0 {
+            host.with(|_| ());
+        }
     }
     assert!(established.send(link, b"request"));
     assert_eq!(&host.request().1[..], b"request");
