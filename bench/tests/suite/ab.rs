@@ -1,23 +1,19 @@
 //! `qlab ab`, with programs that measure nothing.
 
 use std::fs;
-use std::process::Command;
 
 use qlab_report::{Cell, Output, Reason, Verdict};
 
-use crate::text;
+use crate::{End, Ended, program, qlab_in, shell, temp_dir};
 
-/// Compares two programs that run a script and then print these rows. Returns the exit code and the output.
-fn compare(script: &str, cells: Vec<Cell>) -> (Option<i32>, String) {
-    let dir = tempfile::tempdir().unwrap();
+/// Compares two programs that run a script and then print these rows.
+fn compare(script: &str, cells: Vec<Cell>) -> Ended {
+    let dir = temp_dir();
     let printed = serde_json::to_string(&Output { run_dir: None, cells }).unwrap();
     fs::write(dir.path().join("rows.json"), printed).unwrap();
     // `ab` starts a program with the arguments `run --system …`: the shell then executes the script `run`.
     fs::write(dir.path().join("run"), format!("{script}\ncat rows.json")).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_qlab"));
-    command.args(["ab", "/bin/sh", "/bin/sh"]).current_dir(dir.path()).env("TMPDIR", dir.path());
-    let output = command.output().unwrap();
-    (output.status.code(), text(&output.stdout).to_owned() + text(&output.stderr))
+    program("ab /bin/sh /bin/sh").current_dir(dir.path()).env("TMPDIR", dir.path()).end()
 }
 
 #[test]
@@ -35,9 +31,7 @@ fn the_exit_code_of_a_comparison_is_1_only_for_a_regression_or_a_violation() {
         (vec![overloaded], 3, "in 3 of 3 rounds"),
     ];
     for (cells, code, message) in cases {
-        let (found, output) = compare("", cells);
-        assert_eq!(found, Some(code), "{output}");
-        assert!(output.contains(message), "{output}");
+        compare("", cells).exits(code).shows(message);
     }
 }
 
@@ -49,40 +43,36 @@ fn the_closed_loops_of_a_round_run_at_once_on_the_same_processor_from_different_
             round=$(echo "$*" | sed 's/.*--seed \([0-9]*\).*/\1/')
             stat -L -c %i /proc/$$/exe >> files-$round
             grep Cpus_allowed_list /proc/self/status >> $round
-            timeout 60 sh -c "until [ \$(wc -l < $round) = 4 ]; do :; done" || exit
+            timeout 60 sh -c "until [ \$(wc -l < $round) = 4 ]; do sleep 0.01; done" || exit
             [ $(sort -u $round | wc -l) = 1 ] && ! grep -q '[-,]' $round || exit
             [ $(sort -u files-$round | wc -l) = 4 ] || exit
         esac"#;
     let row = Cell { cpu_us_per_op: Some(20.0), verdict: Verdict::Linearizable, ..Cell::default() };
-    let (code, output) = compare(script, vec![row]);
-    assert_eq!(code, Some(0), "{output}");
+    compare(script, vec![row]).exits(0);
 }
 
 #[test]
 fn building_a_revision_changes_no_worktree_and_no_file_of_the_user() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     let script = r#"
         cargo new --quiet --vcs git qlab
         cd qlab
-        git add . && git -c user.name=a -c user.email=a@example.org commit --quiet --message first
+        commit
         git worktree add --quiet --detach target/ab/source
         program=target/ab/qlab-$(git rev-parse HEAD)
         echo uncommitted > target/ab/source/notes
         echo mine > $program.partial
-        "$0" ab HEAD HEAD || $program
+        qlab ab HEAD HEAD || $program
         cat target/ab/source/notes $program.partial
         git worktree list | wc -l"#;
-    let mut command = Command::new("sh");
-    command.args(["-ec", script, env!("CARGO_BIN_EXE_qlab")]).current_dir(dir.path());
-    let output = command.env("GIT_CONFIG_GLOBAL", "/dev/null").output().unwrap();
-    assert_eq!(text(&output.stdout), "Hello, world!\nuncommitted\nmine\n2\n", "{}", text(&output.stderr));
+    let ended = shell(dir.path(), script).end();
+    assert_eq!(ended.stdout, "Hello, world!\nuncommitted\nmine\n2\n", "{ended}");
 }
 
 #[test]
 fn a_revision_is_built_from_its_own_sources_with_the_compiled_dependencies_of_the_working_tree() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     let script = r#"
-        commit() { git add . && git -c user.name=a -c user.email=a@example.org commit --quiet --message first; }
         cargo new --quiet --vcs git --lib library
         (cd library && commit)
         cargo new --quiet --vcs git qlab
@@ -92,32 +82,21 @@ fn a_revision_is_built_from_its_own_sources_with_the_compiled_dependencies_of_th
         commit
         echo 'fn main() { print!("the working tree") }' > src/main.rs
         cargo build --quiet --release
-        "$0" ab HEAD HEAD || cargo run --quiet --release"#;
-    let mut command = Command::new("sh");
-    command.args(["-ec", script, env!("CARGO_BIN_EXE_qlab")]).current_dir(dir.path());
-    command
-        .env_remove("CARGO_TARGET_DIR")
-        .env("CARGO_TERM_COLOR", "never")
-        .env("GIT_CONFIG_GLOBAL", "/dev/null");
+        qlab ab HEAD HEAD || cargo run --quiet --release"#;
+    let mut command = shell(dir.path(), script);
+    command.env_remove("CARGO_TARGET_DIR").env("CARGO_TERM_COLOR", "never");
     command.env_remove("CARGO_NET_OFFLINE").env("CARGO_HOME", dir.path().join("cargo"));
-    let output = command.output().unwrap();
-    let log = text(&output.stderr);
-    assert!(log.contains("Compiling qlab") && !log.contains("Compiling library"), "{log}");
-    assert!(log.contains("printed no results: the revision"), "{log}");
-    assert_eq!(text(&output.stdout), "the working tree");
+    let ended = command.end().says("Compiling qlab").never_says("Compiling library");
+    assert_eq!(ended.says("printed no results: the revision").stdout, "the working tree");
 }
 
 #[test]
 fn a_dry_run_checks_versions_and_flags() {
-    let dir = tempfile::tempdir().unwrap();
-    let dry_run = |rest: &str| crate::qlab_in(dir.path(), &format!("ab --dry-run {rest}"));
+    let dir = temp_dir();
+    let dry_run = |rest: &str| qlab_in(dir.path(), &format!("ab --dry-run {rest}"));
     let program = env!("CARGO_BIN_EXE_qlab");
     let accepted = dry_run(&format!("'{program}' -- --value-bytes 4096"));
-    assert!(text(&accepted.stdout).starts_with("this would compare raft, 8 rounds"), "{accepted:?}");
-    for (rest, named) in
-        [("nothing", "\"nothing\""), (&format!("'{program}' -- --value-bytes 1")[..], "--value-bytes")]
-    {
-        let refused = dry_run(rest);
-        assert!(refused.status.code() == Some(2) && text(&refused.stderr).contains(named), "{refused:?}");
-    }
+    assert!(accepted.stdout.starts_with("this would compare raft, 8 rounds"), "{accepted}");
+    dry_run("nothing").exits(2).says("\"nothing\"");
+    dry_run(&format!("'{program}' -- --value-bytes 1")).exits(2).says("--value-bytes");
 }

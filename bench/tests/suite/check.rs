@@ -1,15 +1,13 @@
 //! `qlab check` from outside: verdicts, exit codes, and errors for invalid input.
 
-use std::{
-    fs,
-    io::{self, Write},
-    path::Path,
-    process::{Command, Output, Stdio},
-};
+use std::fs;
+use std::io::{self, Write};
+use std::path::Path;
+use std::process::Stdio;
 
 use serde_json::{Value, json};
 
-use crate::text;
+use crate::{End, Ended, list, program, temp_dir};
 
 const VALID: &str = r#"{"process": 1, "type": "invoke", "f": "put", "key": "k", "value": 1, "time": 10}
 {"process": 2, "type": "invoke", "f": "get", "key": "k", "value": null, "time": 12}
@@ -27,20 +25,15 @@ const INVALID: &str = r#"{"process": 1, "type": "invoke", "f": "put", "key": "k"
 {"process": 3, "type": "ok", "f": "get", "key": "k", "value": null, "time": 40}
 "#;
 
-fn check(arguments: &[&str], input: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_qlab"));
-    command.arg("check").args(arguments);
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut program = command.spawn().expect("the program was built for this test");
-    let mut stdin = program.stdin.take().expect("standard input is piped");
+fn check(arguments: &[&str], input: &str) -> Ended {
+    let mut child = program("check").args(arguments).stdin(Stdio::piped()).spawn().unwrap();
     // The program may refuse its arguments without reading its input.
-    let _ = stdin.write_all(input.as_bytes());
-    drop(stdin);
-    program.wait_with_output().unwrap()
+    let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
+    child.end()
 }
 
-fn check_file(history: &str, arguments: &[&str]) -> Output {
-    let folder = tempfile::tempdir().unwrap();
+fn check_file(history: &str, arguments: &[&str]) -> Ended {
+    let folder = temp_dir();
     let file = folder.path().join("history.jsonl");
     fs::write(&file, history).unwrap();
     check(&[&[path(&file)], arguments].concat(), "")
@@ -50,24 +43,22 @@ fn path(path: &Path) -> &str {
     path.to_str().unwrap()
 }
 
-fn error(output: &Output) -> &str {
-    assert_eq!((output.status.code(), text(&output.stdout)), (Some(2), ""));
-    text(&output.stderr)
+/// Expects exit code 2 and no verdict.
+#[track_caller]
+fn refused(ended: Ended) -> Ended {
+    assert_eq!(ended.stdout, "");
+    ended.exits(2)
 }
 
 #[test]
 fn a_valid_history_gives_exit_code_0() {
-    let output = check_file(VALID, &[]);
-    assert_eq!(output.status.code(), Some(0));
-    let text = text(&output.stdout);
+    let text = check_file(VALID, &[]).exits(0).stdout;
     assert!(text.starts_with("valid: 3 operations judged, 1 of unknown outcome"), "{text}");
 }
 
 #[test]
 fn an_invalid_history_gives_exit_code_1_and_a_witness() {
-    let output = check_file(INVALID, &[]);
-    assert_eq!(output.status.code(), Some(1));
-    let text = text(&output.stdout);
+    let text = check_file(INVALID, &[]).exits(1).stdout;
     assert!(text.starts_with("INVALID: 3 operations judged"), "{text}");
     assert!(text.contains("key \"k\": no legal order exists for\n  process 1"), "{text}");
     assert!(!text.contains("other"), "a witness is of one key: {text}");
@@ -75,26 +66,24 @@ fn an_invalid_history_gives_exit_code_1_and_a_witness() {
 
 #[test]
 fn json_output_contains_verdict_operations_and_witness() {
-    let json = |output: &Output| serde_json::from_str::<Value>(text(&output.stdout)).unwrap();
-    let valid = json(&check_file(VALID, &["--json"]));
+    let valid = check_file(VALID, &["--json"]).json();
     assert_eq!(
         (&valid["verdict"], &valid["operations"], &valid["witness"]),
         (&json!("valid"), &json!(3), &json!([]))
     );
-    let output = check_file(INVALID, &["--json"]);
-    let invalid = json(&output);
-    assert_eq!((output.status.code(), &invalid["verdict"]), (Some(1), &json!("invalid")));
-    let witness = invalid["witness"].as_array().unwrap();
+    let invalid = check_file(INVALID, &["--json"]).exits(1).json();
+    assert_eq!(invalid["verdict"], "invalid");
+    let witness = list(&invalid["witness"]);
     assert!(!witness.is_empty() && witness.iter().all(|operation| operation["key"] == "k"), "{invalid}");
 }
 
 #[test]
 fn the_page_has_a_drawing_only_for_an_invalid_history() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = temp_dir();
     let out = folder.path().join("out.html");
     let page = |history| {
         let output = check_file(history, &["--html", path(&out)]);
-        assert!(matches!(output.status.code(), Some(0 | 1)), "{output:?}");
+        assert!(matches!(output.code, Some(0 | 1)), "{output}");
         fs::read_to_string(&out).unwrap()
     };
     let invalid = page(INVALID);
@@ -106,22 +95,22 @@ fn the_page_has_a_drawing_only_for_an_invalid_history() {
 
 #[test]
 fn the_page_never_overwrites_a_history() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = temp_dir();
     let [file, link] = ["history.jsonl", "link"].map(|name| folder.path().join(name));
     fs::write(&file, INVALID).unwrap();
     std::os::unix::fs::symlink(&file, &link).unwrap();
     for page in [&file, &link] {
         let output = check(&[path(&file), "--html", path(page)], "");
-        assert!(error(&output).contains("which the page would overwrite; name another file"));
+        refused(output).says("which the page would overwrite; name another file");
         assert_eq!(fs::read_to_string(&file).unwrap(), INVALID);
     }
     let output = check(&["-", "--html", "/no/such/folder/out.html"], VALID);
-    assert!(error(&output).contains("--html /no/such/folder/out.html: No such file"));
+    refused(output).says("--html /no/such/folder/out.html: No such file");
 }
 
 #[test]
 fn the_page_replaces_only_an_earlier_page_or_an_empty_file() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = temp_dir();
     let [file, link] = ["file", "link"].map(|name| folder.path().join(name));
     std::os::unix::fs::symlink(&file, &link).unwrap();
     // With `--html *.jsonl`, the first history becomes the page.
@@ -130,18 +119,18 @@ fn the_page_replaces_only_an_earlier_page_or_an_empty_file() {
         for page in [&file, &link] {
             let output = check(&["--html", path(page), "-"], VALID);
             assert_eq!(fs::read_to_string(&file).unwrap(), content);
-            assert!(error(&output).contains("is not a page of qlab check; name another file"));
+            refused(output).says("is not a page of qlab check; name another file");
         }
     }
     fs::write(&file, "").unwrap();
     for page in [path(&file), path(&link), "/dev/null", "/dev/stdout"] {
-        assert_eq!(check(&["--html", page, "-"], VALID).status.code(), Some(0), "{page}");
+        assert_eq!(check(&["--html", page, "-"], VALID).code, Some(0), "{page}");
     }
 }
 
 #[test]
 fn histories_are_checked_separately_and_the_worst_determines_the_exit_code() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = temp_dir();
     let names = ["valid", "invalid", "unknown", "missing"].map(|name| folder.path().join(name));
     // Each value was written twice, so the verdict needs a search.
     let done = |process, f, value| [(process, "invoke", f, json!(value)), (process, "ok", f, json!(value))];
@@ -150,13 +139,12 @@ fn histories_are_checked_separately_and_the_worst_determines_the_exit_code() {
         fs::write(name, text).unwrap();
     }
     let [valid, invalid, unknown, missing] = names.each_ref().map(|name| path(name));
-    let code = |files: &[&str]| check(&[files, &["--budget", "1"]].concat(), "").status.code();
+    let code = |files: &[&str]| check(&[files, &["--budget", "1"]].concat(), "").code;
     assert_eq!(code(&[valid, valid]), Some(0));
     assert_eq!(code(&[valid, unknown]), Some(3));
     assert_eq!(code(&[unknown, missing, valid]), Some(2));
     assert_eq!(code(&[invalid, missing, unknown]), Some(1));
-    let output = check(&[valid, invalid], "");
-    let text = text(&output.stdout);
+    let text = check(&[valid, invalid], "").stdout;
     assert!(
         text.starts_with(&format!("{valid}: valid: ")) && text.contains(&format!("\n{invalid}: INVALID: "))
     );
@@ -173,23 +161,19 @@ const JEPSEN: &str = "\
 
 #[test]
 fn a_history_of_jepsen_needs_the_flags_initial_and_failed_cas() {
-    let code =
-        |flags: &[&str]| check(&[&["-", "--model", "cas-register"], flags].concat(), JEPSEN).status.code();
+    let code = |flags: &[&str]| check(&[&["-", "--model", "cas-register"], flags].concat(), JEPSEN).code;
     assert_eq!(code(&["--initial", "0", "--failed-cas", "not-done"]), Some(0));
     assert_eq!(code(&["--failed-cas", "not-done"]), Some(1), "no operation wrote 0");
     assert_eq!(code(&["--initial", "0"]), Some(1), "the failed cas expected the value that the register had");
-    let output = check(&["-", "--model", "cas-register", "--initial", "0"], JEPSEN);
-    assert!(text(&output.stdout).contains("(--failed-cas not-done)\n"), "{}", text(&output.stdout));
-    assert!(
-        error(&check(&["-", "--model", "set", "--initial", "0"], VALID)).contains("has no initial value")
-    );
-    assert!(error(&check(&["-", "--initial", "word"], VALID)).contains("write a string in quotes"));
+    check(&["-", "--model", "cas-register", "--initial", "0"], JEPSEN).prints("(--failed-cas not-done)\n");
+    refused(check(&["-", "--model", "set", "--initial", "0"], VALID)).says("has no initial value");
+    refused(check(&["-", "--initial", "word"], VALID)).says("write a string in quotes");
 }
 
 #[test]
 fn a_verdict_that_depends_on_a_failed_cas_says_so_in_text_json_and_page() {
     let refused = JEPSEN.replace(":index 2", ":error :no-leader");
-    let folder = tempfile::tempdir().unwrap();
+    let folder = temp_dir();
     let page = folder.path().join("page.html");
     for (history, flags, code, other, advice) in [
         (JEPSEN, &[][..], 1, "valid", "(--failed-cas not-done)"),
@@ -198,19 +182,18 @@ fn a_verdict_that_depends_on_a_failed_cas_says_so_in_text_json_and_page() {
         (&refused, &["--mismatch-error", "leader"], 1, "valid", "(--failed-cas not-done)"),
     ] {
         let run = |more: &[&str]| check(&[&["-", "--initial", "0"], flags, more].concat(), history);
-        let output = run(&["--html", path(&page)]);
-        assert_eq!(output.status.code(), Some(code), "{output:?}");
-        let remark = text(&output.stdout).lines().nth(1).unwrap();
+        let output = run(&["--html", path(&page)]).exits(code);
+        let remark = output.stdout.lines().nth(1).unwrap();
         assert!(
             remark.starts_with("the verdict depends on what a failed cas means") && remark.ends_with(advice),
             "{remark}"
         );
         assert!(fs::read_to_string(&page).unwrap().contains(remark));
-        let json: Value = serde_json::from_slice(&run(&["--json"]).stdout).unwrap();
+        let json = run(&["--json"]).json();
         let said = [&json["depends_on_failed_cas"], &json["other_verdict"], &json["remarks"]];
         assert_eq!(said, [&json!(true), &json!(other), &json!([remark])]);
     }
-    let json: Value = serde_json::from_slice(&check(&["-", "--json"], VALID).stdout).unwrap();
+    let json = check(&["-", "--json"], VALID).json();
     assert_eq!([&json["depends_on_failed_cas"], &json["succeeded"]], [&json!(false), &json!(2)]);
 }
 
@@ -218,70 +201,56 @@ fn a_verdict_that_depends_on_a_failed_cas_says_so_in_text_json_and_page() {
 fn misnamed_fields_are_refused_until_flags_explain_them() {
     let history = INVALID.replace("\"time\"", "\"at\"").replace("\"key\"", "\"name\"");
     let output = check(&["-"], &history);
-    assert!(
-        error(&output)
-            .contains("line 1: the event has no field key or time, but has the unknown fields name, at")
-    );
-    assert_eq!(check(&["-", "--field", "key=name,time=at"], &history).status.code(), Some(1));
-    assert_eq!(check(&["-", "--field", "key=name", "--ignore-field", "at"], &history).status.code(), Some(1));
-    assert!(error(&check(&["-", "--field", "at=time"], &history)).contains("expected FIELD=NAME"));
+    refused(output).says("line 1: the event has no field key or time, but has the unknown fields name, at");
+    check(&["-", "--field", "key=name,time=at"], &history).exits(1);
+    check(&["-", "--field", "key=name", "--ignore-field", "at"], &history).exits(1);
+    refused(check(&["-", "--field", "at=time"], &history)).says("expected FIELD=NAME");
 }
 
 #[test]
 fn a_history_without_an_ok_gives_exit_code_3_and_an_empty_one_2() {
     for kind in ["fail", "info"] {
-        let output = check(&["-"], &VALID.replace("\"ok\"", &format!("\"{kind}\"")));
-        assert_eq!(output.status.code(), Some(3));
-        assert!(text(&output.stdout).contains("\nno operation ended in ok"), "{output:?}");
+        check(&["-"], &VALID.replace("\"ok\"", &format!("\"{kind}\"")))
+            .exits(3)
+            .prints("\nno operation ended in ok");
     }
-    assert!(error(&check(&["-"], "[]")).contains("the history contains no operation"));
+    refused(check(&["-"], "[]")).says("the history contains no operation");
 }
 
 #[test]
 fn a_dash_reads_standard_input() {
-    assert_eq!(check(&["-"], VALID).status.code(), Some(0));
-    assert_eq!(check(&["-", "--model", "register"], INVALID).status.code(), Some(1));
-    assert!(error(&check(&["-"], "nonsense\n")).starts_with("qlab: standard input: line 1: "));
+    check(&["-"], VALID).exits(0);
+    check(&["-", "--model", "register"], INVALID).exits(1);
+    assert!(refused(check(&["-"], "nonsense\n")).stderr.starts_with("qlab: standard input: line 1: "));
 }
 
 #[test]
 fn errors_for_invalid_lines_name_the_file_the_line_and_the_reason() {
     let torn = VALID.replace(r#""type": "ok", "f": "get""#, r#""type": "okay", "f": "get""#);
-    let output = check_file(&torn, &[]);
-    let error = error(&output);
-    assert!(error.contains("history.jsonl: line 4: "), "{error}");
-    assert!(error.contains("okay"), "{error}");
+    refused(check_file(&torn, &[])).says("history.jsonl: line 4: ").says("okay");
 }
 
 #[test]
 fn histories_that_cannot_be_checked_give_exit_code_2() {
     let output = check(&["no/such/history.jsonl"], "");
-    assert!(error(&output).contains("no/such/history.jsonl: No such file"));
+    refused(output).says("no/such/history.jsonl: No such file");
     let deletes = r#"{"process": 1, "type": "invoke", "f": "delete", "key": "k", "value": null, "time": 1}"#;
     let output = check_file(deletes, &["--model", "register"]);
-    assert!(error(&output).contains("the model register has no delete"));
+    refused(output).says("the model register has no delete");
+    refused(check(&["-", "--model", "queue"], VALID)).says("choose one of kv");
 }
 
 #[test]
 fn a_closed_output_pipe_changes_neither_exit_code_nor_page() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = temp_dir();
     let [valid, invalid, page] = ["valid", "invalid", "page"].map(|name| folder.path().join(name));
     fs::write(&valid, VALID).unwrap();
     fs::write(&invalid, INVALID).unwrap();
     let (reader, writer) = io::pipe().unwrap();
     drop(reader);
-    let mut command = Command::new(env!("CARGO_BIN_EXE_qlab"));
-    command.arg("check").args([&valid, &invalid]).arg("--html").arg(&page);
-    let output = command.stdout(writer).stderr(Stdio::piped()).spawn().unwrap().wait_with_output().unwrap();
-    assert_eq!((output.status.code(), String::from_utf8(output.stderr).unwrap()), (Some(1), String::new()));
+    let ended = program("check").args([&valid, &invalid]).arg("--html").arg(&page).stdout(writer).end();
+    assert_eq!(ended.exits(1).stderr, "");
     assert!(fs::read_to_string(page).unwrap().contains("<svg"));
-}
-
-#[test]
-fn the_error_for_an_unknown_model_lists_the_known_models() {
-    let output = check(&["-", "--model", "queue"], VALID);
-    let models = "choose one of kv, register, cas-register, append, set, mutex, write-once";
-    assert!(error(&output).contains(models));
 }
 
 /// Events one nanosecond apart: process, type, function, value.
@@ -294,7 +263,7 @@ fn events(events: &[(u32, &str, &str, Value)]) -> String {
 }
 
 fn code(model: &str, history: &[(u32, &str, &str, Value)]) -> Option<i32> {
-    check(&["-", "--model", model], &events(history)).status.code()
+    check(&["-", "--model", model], &events(history)).code
 }
 
 #[test]

@@ -8,18 +8,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::{ClusterDir, hosts, in_repository, text};
+use crate::{End, entries, hosts, in_repository, printed_in, shell, temp_dir};
 
 /// Makes the folder in which the commands of a document run: a repository with two revisions, each of which adds one of the pair of
-/// sample runs, and the scenarios. `$0` is the root of this repository.
+/// sample runs, and the scenarios. `$1` is the root of this repository.
 const SET_UP: &str = "git init -q -b main .
     mkdir -p results/runs protocols/raft bench/tests
-    cp -R \"$0\"/bench/tests/samples bench/tests
+    cp -R \"$1\"/bench/tests/samples bench/tests
     cp -R bench/tests/samples/runs/requests results/runs
-    for run in results/runs/requests/*/*; do
-        git add $run; git -c user.name=test -c user.email=test@example.org commit -q --no-gpg-sign -m $run
-    done
-    cp -R \"$0\"/protocols/raft/scenarios protocols/raft";
+    for run in results/runs/requests/*/*; do commit $run; done
+    cp -R \"$1\"/protocols/raft/scenarios protocols/raft";
 
 /// The Markdown files of the repository, each with its text.
 fn documents() -> Vec<(PathBuf, String)> {
@@ -34,9 +32,8 @@ fn documents() -> Vec<(PathBuf, String)> {
         "protocols",
         "protocols/simulation/checker",
     ];
-    let files = dirs.into_iter().flat_map(|dir| fs::read_dir(in_repository(dir)).unwrap());
-    let paths =
-        files.map(|entry| entry.unwrap().path()).filter(|path| path.extension() == Some("md".as_ref()));
+    let files = dirs.into_iter().flat_map(|dir| entries(&in_repository(dir)));
+    let paths = files.filter(|path| path.extension() == Some("md".as_ref()));
     paths.map(|path| (path.clone(), fs::read_to_string(path).unwrap())).collect()
 }
 
@@ -68,25 +65,20 @@ fn trial(line: &str, dir: &Path) -> Option<String> {
         ["qlab", verb, ref rest @ ..] => (verb, "", rest),
         _ => return None,
     };
-    Some(format!("\"$0\" {verb} {added} {}", rest.join(" ")))
-}
-
-fn shell(script: &str, zeroth: &Path, dir: &Path) -> std::process::Output {
-    Command::new("sh").args(["-ec", script]).arg(zeroth).current_dir(dir).env("HOME", dir).output().unwrap()
+    Some(format!("qlab {verb} {added} {}", rest.join(" ")))
 }
 
 /// The folder that [`SET_UP`] makes.
 pub(crate) fn repository() -> tempfile::TempDir {
-    let dir = tempfile::tempdir().unwrap();
-    let made = shell(SET_UP, &in_repository(""), dir.path());
-    assert!(made.status.success(), "{}", text(&made.stderr));
+    let dir = temp_dir();
+    shell(dir.path(), SET_UP).arg(in_repository("")).end().exits(0);
     dir
 }
 
 #[test]
 fn the_commands_in_the_documents_work() {
     let (mut tried, mut doctors) = (0, BTreeSet::new());
-    for (path, document) in documents().into_iter().filter(|(_, document)| document.contains("```sh")) {
+    for (_, document) in documents().into_iter().filter(|(_, document)| document.contains("```sh")) {
         let dir = repository();
         for (kind, content) in
             document.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'))
@@ -102,17 +94,9 @@ fn the_commands_in_the_documents_work() {
                 if is_doctor && !doctors.insert(command.replace(dir.path().to_str().unwrap(), "")) {
                     continue;
                 }
-                let _processors = is_doctor.then(ClusterDir::uncrowded);
-                let output = shell(&command, Path::new(env!("CARGO_BIN_EXE_qlab")), dir.path());
                 let expected =
                     line.split_once("exit code ").map_or(0, |(_, code)| code[..1].parse().unwrap());
-                assert_eq!(
-                    output.status.code(),
-                    Some(expected),
-                    "{}: {line}\n{}",
-                    path.display(),
-                    text(&output.stderr)
-                );
+                shell(dir.path(), &command).env("HOME", dir.path()).end().exits(expected);
                 tried += 1;
             }
         }
@@ -126,15 +110,11 @@ fn the_example_for_pandas_draws_the_export_of_its_page() {
     let (dir, page) =
         (repository(), fs::read_to_string(in_repository("docs/how-to/make-a-figure.md")).unwrap());
     let export = page.lines().find_map(|line| line.strip_prefix("qlab report ")).unwrap();
-    crate::printed_in(dir.path(), &format!("report {export}"));
+    printed_in(dir.path(), &format!("report {export}"));
     let example = page.split("```").find_map(|block| block.strip_prefix("python")).unwrap();
     let script = format!("{example}assert rates.shape == (2, 3) and (rates > 0).all(axis=None), rates");
-    let output = Command::new("python3").args(["-c", &script]).current_dir(dir.path()).output().unwrap();
-    assert!(
-        output.status.success() && dir.path().join("throughput.pdf").exists(),
-        "{}",
-        text(&output.stderr)
-    );
+    Command::new("python3").args(["-c", &script]).current_dir(dir.path()).end().exits(0);
+    assert!(dir.path().join("throughput.pdf").exists());
 }
 
 /// The name by which a link refers to a heading.

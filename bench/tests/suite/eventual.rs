@@ -1,27 +1,25 @@
 //! Eventually consistent stores under load and faults, beside the linearizable ones.
 
-use std::process::Command;
-
 use qlab_report::{Cell, Verdict};
 
 use crate::predict::{FAST, predict};
-use crate::{ClusterDir, run, text};
+use crate::{cells, qlab_in, run, sorted, temp_dir};
 
 const LOAD: &str = "--read-fraction 0.5 --keys 100 --warmup 300ms";
 const MILLISECOND: u64 = 1_000_000;
 
-/// The rows of a run, by the names of their systems.
 fn rows<const N: usize>(arguments: &str) -> [Cell; N] {
-    let out = ClusterDir::new();
-    let printed = run(&format!("{arguments} {LOAD}"), out.path());
-    let mut cells: Vec<Cell> = serde_json::from_value(printed["cells"].clone()).unwrap();
-    cells.sort_by(|a, b| a.system.cmp(&b.system));
-    cells.try_into().unwrap()
+    sorted(cells(&run(&format!("{arguments} {LOAD}"), temp_dir().path())))
+}
+
+fn predicted<const N: usize>(arguments: &str) -> [Cell; N] {
+    sorted(&predict(FAST, &format!("{arguments} {LOAD}")))
 }
 
 #[test]
 fn gossip_and_raft_get_the_same_load_and_differ_in_visibility() {
-    let [gossip, raft] = rows("--system gossip --system raft --replicas 3 --load open:1000 --measure 1s");
+    let [gossip, raft] =
+        predicted("--system gossip --system raft --replicas 3 --load open:1000 --measure 1s");
     assert_eq!((gossip.verdict, raft.verdict), (Verdict::Converged, Verdict::Linearizable));
     assert_eq!(gossip.response_ns.count, raft.response_ns.count);
     assert_eq!(gossip.visible_ns.count, raft.visible_ns.count, "every write of 100 keys is tracked");
@@ -36,7 +34,7 @@ fn gossip_and_raft_get_the_same_load_and_differ_in_visibility() {
 #[test]
 fn writes_that_clients_overwrite_everywhere_are_not_visible_before_they_are_replicated() {
     // Each replica overwrites each key about every 100 ms.
-    let [gossip] = rows(
+    let [gossip] = predicted(
         "--system gossip --replicas 3 --durability memory --option gossip.round_interval_ms=4000 --load open:6000 --measure 1s",
     );
     assert!(gossip.visible_ns.p90 > Some(500 * MILLISECOND), "{gossip:?}");
@@ -45,7 +43,7 @@ fn writes_that_clients_overwrite_everywhere_are_not_visible_before_they_are_repl
 #[test]
 fn clients_of_gossip_are_answered_on_both_sides_of_a_partition() {
     let flags = "--system gossip --replicas 3 --load open:1000/constant --measure 3s --faults partition-follower@500ms/2s";
-    let gossip: Cell = serde_json::from_value(predict(FAST, &format!("{flags} {LOAD}")).remove(0)).unwrap();
+    let [gossip] = predicted(flags);
     assert_eq!((gossip.verdict, gossip.errors, gossip.unknown), (Verdict::Converged, 0, 0));
     // A third of the clients would wait 250 ms if their replica did not answer.
     assert!(gossip.response_ns.p90 < Some(250 * MILLISECOND), "{gossip:?}");
@@ -79,7 +77,7 @@ fn gossip_serves_several_generators_and_sites() {
         "--system gossip --replicas 3 --load closed:32 --generators 2 --key-distribution zipf:0.99 --measure 1s",
     );
     assert!(shared.verdict == Verdict::Converged && shared.visible_ns.count > 0, "{shared:?}");
-    let [far] = rows(
+    let [far] = predicted(
         "--system gossip --sites virginia+ireland+california --client-site virginia --load open:200 --measure 1s",
     );
     assert_eq!(far.verdict, Verdict::Converged);
@@ -89,10 +87,7 @@ fn gossip_serves_several_generators_and_sites() {
 
 #[test]
 fn the_program_without_arguments_compares_seven_systems_in_80_columns() {
-    let dir = ClusterDir::new();
-    let output = Command::new(env!("CARGO_BIN_EXE_qlab")).current_dir(dir.path()).output().unwrap();
-    let (printed, progress) = (text(&output.stdout), text(&output.stderr));
-    assert!(output.status.success() && progress.contains("14 of 14"), "{printed}{progress}");
+    let printed = qlab_in(temp_dir().path(), "").exits(0).says("14 of 14").stdout;
     let lines: Vec<&str> = printed.lines().filter(|line| !line.ends_with("report.html")).collect();
     assert!(lines.iter().all(|line| line.chars().count() <= 80), "{printed}");
     let verdict = |system: &str| {

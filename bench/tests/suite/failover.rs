@@ -1,12 +1,8 @@
 //! How soon clients find another replica, in virtual time, and whose part of an outage that is.
 
-use serde_json::Value;
-
-use crate::sites::{ms, predicted};
-use crate::{ClusterDir, qlab, text};
-
-/// The longest round trip takes 138 ms.
-const THREE: &str = "--sites virginia+ireland+california";
+use crate::predict::{FAST, predict};
+use crate::sites::{FAR, predicted};
+use crate::{ms, qlab_in, temp_dir};
 
 #[test]
 fn clients_at_every_site_reach_a_new_leader_within_a_round_trip_of_its_election() {
@@ -27,10 +23,11 @@ fn clients_at_every_site_reach_a_new_leader_within_a_round_trip_of_its_election(
 
 #[test]
 fn distant_clients_leave_a_dead_replica_early_unless_their_timeout_is_set() {
+    let load = "--load open:50/constant --connections 4 --read-fraction 0.5 --warmup 500ms";
     for system in ["abd", "pbft --client-site ireland"] {
-        let flags = format!("{THREE} --system {system} --faults kill:0@1s/5s --measure 7s");
+        let flags = format!("{FAR} {load} --system {system} --faults kill:0@1s/5s --measure 7s");
         for (timeout, expected_ms) in [("", 150..600), ("--client-timeout 1.5s", 1_000..1_900)] {
-            let cell = &predicted(&format!("{flags} {timeout}"))[0];
+            let cell = &predict(FAST, &format!("{flags} {timeout}"))[0];
             assert!(expected_ms.contains(&ms(&cell["outages"][0]["client_ns"])), "{timeout}: {cell}");
         }
     }
@@ -41,12 +38,7 @@ fn a_run_whose_fault_never_struck_does_not_pass() {
     // No replica leads while the second fault is due.
     let flags = "run --system raft --keys 20 --load open:100 --warmup 100ms --measure 3s --repeats 1 --json \
                  --slo unavailable=1h --faults kill-all@500ms/1500ms,pause-leader@700ms/100ms";
-    let output = qlab(flags, ClusterDir::new().path()).output().unwrap();
-    let error = text(&output.stderr);
-    assert!(output.status.code() == Some(3) && !error.contains("keeps"), "{error}");
-    let printed: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert!(
-        printed["untested"][0].as_str().unwrap().contains("pause-leader@700ms/100ms never struck"),
-        "{printed}"
-    );
+    let printed = qlab_in(temp_dir().path(), flags).exits(3).never_says("keeps").json();
+    let untested = printed["untested"][0].as_str().unwrap();
+    assert!(untested.contains("pause-leader@700ms/100ms never struck"), "{printed}");
 }

@@ -8,11 +8,11 @@ use laboratory::measure::nemesis::Nemesis;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_system::Behaviour;
 use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::predict::{FAST, predict};
-use crate::schedules::faults_of;
-use crate::sites::ms;
-use crate::{ClusterDir, cluster, run};
+use crate::schedules::{faults_of, have_ended};
+use crate::{cluster, ms, run_until, temp_dir};
 
 /// The longest time in which PBFT answers a request, whatever the primary does: the timeouts of the client and of the backups, and
 /// the time for agreement, each half a second.
@@ -25,7 +25,7 @@ fn survived(system: &str, faults: &str, flags: &str) -> Value {
     let flags = format!(
         "--system {system} --option {system}.snapshot_log_bytes=30000 --faults {faults} {load} {flags}"
     );
-    let cell = run(&flags, ClusterDir::new().path())["cells"][0].take();
+    let cell = run_until(&flags, temp_dir().path(), have_ended)["cells"][0].take();
     assert_eq!(faults_of(&cell).len(), faults.split(',').count(), "{cell}");
     cell
 }
@@ -55,21 +55,15 @@ fn acknowledged_writes_are_recovered_after_all_replicas_were_killed() {
 
 #[test]
 fn raft_loses_no_write_with_a_partition_a_slow_disk_and_a_lossy_link() {
-    survived(
-        "raft",
-        "partition@500ms/1500ms,slow-disk@2s/2s,loss@3s/1s,delay:3ms@3s/1s",
-        "--load open:300 --measure 4500ms",
-    );
+    let faults = "partition@500ms/1500ms,slow-disk@2s/2s,loss@3s/1s,delay:3ms@3s/1s";
+    survived("raft", faults, "--load open:300 --measure 4500ms");
 }
 
 #[test]
 fn correct_replicas_agree_whatever_the_primary_does_and_count_its_invalid_signatures() {
     for behaviour in Behaviour::ALL {
-        let cell = survived(
-            "pbft",
-            &format!("{}-leader@500ms/2s", behaviour.name()),
-            "--load open:100 --measure 2600ms",
-        );
+        let fault = format!("{}-leader@500ms/2s", behaviour.name());
+        let cell = survived("pbft", &fault, "--load open:100 --measure 2600ms");
         assert!(
             behaviour != Behaviour::Forging || cell["activity"]["misbehaved"].as_u64() > Some(0),
             "{cell}"
@@ -115,7 +109,7 @@ fn every_leadership_transfer_succeeds_under_load() {
     }
 }
 
-fn fleet(system: &str, replicas: u16, dir: &ClusterDir) -> Fleet {
+fn fleet(system: &str, replicas: u16, dir: &TempDir) -> Fleet {
     let spec =
         FleetSpec { durability: "fdatasync".into(), emulated_link: true, ..cluster(system, replicas, dir) };
     Fleet::start(spec, &Interrupt::default()).unwrap()
@@ -123,7 +117,7 @@ fn fleet(system: &str, replicas: u16, dir: &ClusterDir) -> Fleet {
 
 #[test]
 fn only_replicas_started_with_byzantine_support_can_become_byzantine() {
-    let dir = ClusterDir::new();
+    let dir = temp_dir();
     let mut fleet = fleet("pbft", 4, &dir);
     let refusal = fleet.set_behaviour(0, Some(Behaviour::Silent)).unwrap_err().to_string();
     assert!(refusal.contains("without support for Byzantine faults"), "{refusal}");
@@ -132,7 +126,7 @@ fn only_replicas_started_with_byzantine_support_can_become_byzantine() {
 
 #[test]
 fn a_replica_without_its_journal_cannot_restart_under_its_old_identity() {
-    let dir = ClusterDir::new();
+    let dir = temp_dir();
     let mut fleet = fleet("raft", 3, &dir);
     fleet.signal(1, Signal::Kill).unwrap();
     std::fs::remove_dir_all(dir.path().join("fleet/journal-1")).unwrap();
@@ -142,7 +136,7 @@ fn a_replica_without_its_journal_cannot_restart_under_its_old_identity() {
 
 #[test]
 fn a_kill_strikes_even_if_its_whole_time_has_passed_in_a_stall_and_a_loss_is_missed() {
-    let dir = ClusterDir::new();
+    let dir = temp_dir();
     let mut cluster = fleet("raft", 3, &dir);
     let mut nemesis = Nemesis::new(&"loss@500ms/50ms,kill-all@600ms/50ms".parse().unwrap(), 3, true);
     nemesis.begin(monotonic_ns() - 1_000_000_000);

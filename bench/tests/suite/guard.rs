@@ -1,15 +1,13 @@
 //! The guards of a CI from outside: the manual's workflow, histories of git, and objectives. Runs are constructed where time would matter.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 
 use laboratory::plan::{Draft, Plan, Point};
 use qlab_report::manifest::FORMAT;
 use qlab_report::{Cell, FaultEffect, Health, Manifest, Quantiles, RunWriter, Status, Validity, Verdict};
 use tempfile::TempDir;
 
-use crate::{ClusterDir, in_repository, printed_in, qlab_in, text};
+use crate::{End, in_repository, list, printed_in, qlab_in, shell, temp_dir};
 
 /// How a constructed run differs from the first: its kind of host machine, and the factors of its times.
 #[derive(Clone, Copy)]
@@ -31,7 +29,7 @@ struct Repository {
 
 impl Repository {
     fn new() -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = temp_dir();
         let path = dir.path().join("guard.toml");
         fs::write(&path, of_manual("guard.toml")).unwrap();
         let plan = Plan::draft(path.to_str().unwrap()).and_then(Draft::finish).unwrap();
@@ -57,22 +55,8 @@ impl Repository {
         writer.finish(Status::Complete, Health::default()).unwrap();
     }
 
-    /// Runs a script as GitHub does. Returns its exit code, and all that it printed.
-    fn shell(&self, script: &str) -> (i32, String) {
-        let functions = r#"qlab() { "$0" "$@"; }
-            git() { command git -c user.name=test -c user.email=test@example.org "$@"; }
-            commit() { git add -A; git commit -q --allow-empty -m "${1:-run}"; }"#;
-        let mut command = Command::new("bash");
-        command.args(["-ec", &format!("{functions}\n{script}"), env!("CARGO_BIN_EXE_qlab")]);
-        command.env("GITHUB_STEP_SUMMARY", "/dev/stdout").env("GIT_CONFIG_GLOBAL", "/dev/null");
-        let output = command.current_dir(self.dir.path()).output().unwrap();
-        (output.status.code().unwrap(), text(&output.stdout).to_owned() + text(&output.stderr))
-    }
-
     fn succeed(&self, script: &str) -> String {
-        let (code, printed) = self.shell(script);
-        assert_eq!(code, 0, "{printed}");
-        printed
+        shell(self.dir.path(), script).end().exits(0).stdout
     }
 }
 
@@ -127,10 +111,10 @@ fn the_workflow_of_the_manual_passes_on_another_runner_and_fails_on_a_worse_node
         ),
     ] {
         repository.store("measured", conditions);
-        let (code, printed) = repository.shell(step);
-        assert!(code == expected && printed.contains(words), "{code}: {printed}");
-        assert!(repository.dir.path().join("measured/trend-guard.html").exists(), "{printed}");
-        fs::remove_dir_all(repository.dir.path().join("measured")).unwrap();
+        let dir = repository.dir.path();
+        shell(dir, step).env("GITHUB_STEP_SUMMARY", "/dev/stdout").end().exits(expected).shows(words);
+        assert!(dir.join("measured/trend-guard.html").exists());
+        fs::remove_dir_all(dir.join("measured")).unwrap();
     }
 }
 
@@ -145,12 +129,11 @@ fn a_run_belongs_to_the_commit_that_added_it_also_if_that_is_a_merge() {
     let commits = repository.succeed("commit; git rev-parse HEAD~1 topic HEAD");
     let trend: serde_json::Value =
         serde_json::from_str(&repository.succeed("qlab trend guard --json")).unwrap();
-    let figure =
-        trend["figures"].as_array().unwrap().iter().find(|it| it["figure"] == "unavailable_ns").unwrap();
-    let points = figure["points"].as_array().unwrap();
+    let figure = list(&trend["figures"]).iter().find(|it| it["figure"] == "unavailable_ns").unwrap();
+    let points = list(&figure["points"]);
     assert!(points.iter().map(|it| it["commit"].as_str().unwrap()).eq(commits.lines()), "{figure}");
     assert_eq!(points[2]["result"], "worse");
-    assert_eq!(repository.shell("qlab compare --plan guard topic HEAD").0, 1);
+    qlab_in(repository.dir.path(), "compare --plan guard topic HEAD").exits(1);
 }
 
 #[test]
@@ -158,33 +141,26 @@ fn a_shallow_clone_blames_no_commit_and_has_its_runs_in_the_order_of_time() {
     let mut repository = Repository::new();
     repository.store("results", Conditions { cores: 2, node: 2.0, ..USUAL });
     repository.store("results", Conditions { node: 4.0, ..USUAL });
-    let whole = repository.succeed("commit; commit words; qlab trend guard");
+    let whole = repository.succeed("commit; commit; qlab trend guard 2>&1");
     assert!(!whole.contains("shallow") && !whole.contains('≤'), "{whole}");
-    let cut =
-        repository.succeed("git clone -q --depth 1 \"file://$PWD\" copy; cd copy; qlab trend guard --json");
+    let cut = repository
+        .succeed("git clone -q --depth 1 \"file://$PWD\" copy; cd copy; qlab trend guard --json 2>&1");
     assert!(cut.contains("This clone is shallow") && cut.contains("the last in commit ≤"), "{cut}");
     assert!(!cut.contains("better"), "{cut}");
 }
 
-/// The exit code of a short run, and its notes.
-fn ran(dir: &Path, flags: &str) -> (Option<i32>, String) {
-    let output = qlab_in(dir, &format!("run {flags} --repeats 1 --out out"));
-    (output.status.code(), text(&output.stderr).to_owned())
-}
-
 #[test]
 fn an_outage_can_be_bounded() {
-    let dir = ClusterDir::new();
     let flags = "--system unreplicated --durability memory --keys 10 --load open:200 --warmup 0s --measure 2s --faults pause:0@500ms/500ms";
-    let (code, notes) = ran(dir.path(), &format!("{flags} --slo unavailable=1ms,throughput=1M"));
-    assert!(code == Some(1) && notes.contains("unavailable=1ms is missed"), "{notes}");
+    let command = format!("predict {flags} --slo unavailable=1ms,throughput=1M");
+    qlab_in(temp_dir().path(), &command).exits(1).says("unavailable=1ms is missed");
 }
 
 #[test]
 fn the_figures_of_clocks_can_be_bounded_and_exported() {
-    let dir = ClusterDir::new();
-    let (code, notes) = ran(dir.path(), "--system clock --warmup 500ms --measure 1s --slo bound-p50=1ns");
-    assert!(code == Some(1) && notes.contains("bound-p50=1ns is missed"), "{notes}");
+    let dir = temp_dir();
+    let command = "predict --system clock --warmup 500ms --measure 1s --slo bound-p50=1ns --out out";
+    qlab_in(dir.path(), command).exits(1).says("bound-p50=1ns is missed");
     let run = qlab_report::Run::read_all(&dir.path().join("out")).unwrap().remove(0);
     printed_in(dir.path(), &format!("report '{}' --export paper", run.dir.display()));
     let table = fs::read_to_string(dir.path().join("paper/table.csv")).unwrap();
@@ -196,11 +172,6 @@ fn the_figures_of_clocks_can_be_bounded_and_exported() {
 
 #[test]
 fn a_study_of_simulated_nodes_can_miss_an_objective() {
-    let dir = tempfile::tempdir().unwrap();
-    let output = crate::qlab_in(
-        dir.path(),
-        "run --system gossip --option gossip.simulated_nodes=8 --slo all-know-it=1us",
-    );
-    let error = crate::text(&output.stderr);
-    assert!(output.status.code() == Some(1) && error.contains("is missed: it is"), "{error}");
+    let command = "run --system gossip --option gossip.simulated_nodes=8 --slo all-know-it=1us";
+    qlab_in(temp_dir().path(), command).exits(1).says("is missed: it is");
 }

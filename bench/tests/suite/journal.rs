@@ -1,17 +1,15 @@
 //! `qlab journal inspect` from outside: sound, torn and damaged journals.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::{Command, Output},
-};
+use std::fs;
+use std::path::{Path, PathBuf};
 
-use qlab_journal::{BLOCK_BYTES, FileDisk, Identity, Journal, JournalOptions};
+use bytes::Bytes;
+use qlab_journal::{BLOCK_BYTES, FileDisk, Identity, Journal, JournalError, JournalOptions};
 use qlab_kernel::{Lsn, NodeId, Reader, Sink, Wire, WireError};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::text;
+use crate::{End, Ended, program, temp_dir};
 
 /// A record of some bytes.
 pub(crate) struct Blob(pub(crate) [u8; 100]);
@@ -26,6 +24,15 @@ impl Wire for Blob {
     }
 }
 
+type Records = Vec<(Lsn, Bytes)>;
+
+/// Opens a journal of these tests, or a sample of a release.
+pub(crate) fn open(dir: &Path) -> Result<(Journal<FileDisk>, Records), JournalError> {
+    let identity = Identity { cluster: 0xC1, node: NodeId(1) };
+    let options = JournalOptions { segment_bytes: 4 * BLOCK_BYTES as u64, ..JournalOptions::new(identity) };
+    Journal::open(FileDisk::open(dir).unwrap(), options)
+}
+
 /// Five records: segment 1 has frames of records 1–2, 3 and 4, segment 2 one of record 5.
 fn journal() -> TempDir {
     journal_with_hook(|_, _| ())
@@ -33,10 +40,8 @@ fn journal() -> TempDir {
 
 /// The same; `before_commit` is called before each commit.
 fn journal_with_hook(before_commit: impl Fn(&TempDir, u64)) -> TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    let identity = Identity { cluster: 0xC1, node: NodeId(1) };
-    let options = JournalOptions { segment_bytes: 4 * BLOCK_BYTES as u64, ..JournalOptions::new(identity) };
-    let (mut journal, _) = Journal::open(FileDisk::open(folder.path()).unwrap(), options).unwrap();
+    let folder = temp_dir();
+    let (mut journal, _) = open(folder.path()).unwrap();
     for lsn in 1..=5 {
         journal.append(Lsn(lsn), &Blob([lsn as u8; 100])).unwrap();
         if lsn > 1 {
@@ -57,34 +62,21 @@ fn flip_bit(folder: &TempDir, number: u64, byte: usize) {
     fs::write(segment(folder, number), bytes).unwrap();
 }
 
-fn inspect(dir: &Path, flags: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_qlab"));
-    command.args(["journal", "inspect"]).arg(dir).args(flags);
-    command.output().expect("the program was built for this test")
+fn inspect(dir: &Path, flags: &str) -> Ended {
+    program(&format!("journal inspect {flags}")).arg(dir).end()
 }
 
-fn json(folder: &TempDir) -> (Option<i32>, Value) {
-    let output = inspect(folder.path(), &["--json", "--frames"]);
-    (output.status.code(), serde_json::from_str(text(&output.stdout)).unwrap())
-}
-
-/// Whether the journal can be opened. The inspection must agree.
-fn opens(folder: &TempDir) -> bool {
-    let identity = Identity { cluster: 0xC1, node: NodeId(1) };
-    let disk = FileDisk::open(folder.path()).unwrap();
-    Journal::open(
-        disk,
-        JournalOptions { segment_bytes: 4 * BLOCK_BYTES as u64, ..JournalOptions::new(identity) },
-    )
-    .is_ok()
+/// What the inspection finds. Its exit code must agree with whether the journal can be opened.
+#[track_caller]
+fn found(folder: &TempDir, is_sound: bool) -> Value {
+    let json = inspect(folder.path(), "--json --frames").exits(i32::from(!is_sound)).json();
+    assert!(json["sound"] == is_sound && open(folder.path()).is_ok() == is_sound, "{json}");
+    json
 }
 
 #[test]
 fn the_inspection_of_a_sound_journal_shows_its_end() {
-    let folder = journal();
-    let output = inspect(folder.path(), &[]);
-    assert_eq!(output.status.code(), Some(0));
-    let text = text(&output.stdout);
+    let text = inspect(journal().path(), "").exits(0).stdout;
     assert!(text.contains("Sound; it ends with record 5 at byte 8192 of segment 2."), "{text}");
     assert!(text.contains("written by node 1 of cluster 00000000000000c1"), "{text}");
     let rows: Vec<Vec<&str>> = text.lines().map(|line| line.split_whitespace().collect()).collect();
@@ -95,10 +87,9 @@ fn the_inspection_of_a_sound_journal_shows_its_end() {
 #[test]
 fn frames_are_listed_only_on_request() {
     let folder = journal();
-    let text = |flags: &[&str]| inspect(folder.path(), flags).stdout;
-    assert!(text(&["--frames"]).len() > text(&[]).len());
-    let (code, json) = json(&folder);
-    assert_eq!((code, &json["sound"], &json["end"]["lsn"]), (Some(0), &json!(true), &json!(5)));
+    assert!(inspect(folder.path(), "--frames").stdout.len() > inspect(folder.path(), "").stdout.len());
+    let json = found(&folder, true);
+    assert_eq!(json["end"]["lsn"], 5);
     let frames = &json["segments"][0]["frame_list"];
     let first = json!({
         "byte": BLOCK_BYTES, "bytes": BLOCK_BYTES, "first_lsn": 1, "last_lsn": 2, "records": 2, "flaw": null
@@ -117,16 +108,10 @@ fn a_torn_tail_is_reported_and_is_no_failure() {
     });
     fs::rename(copy(&folder), segment(&folder, 0)).unwrap();
     flip_bit(&folder, 2, BLOCK_BYTES + 120);
-    let output = inspect(folder.path(), &[]);
-    assert_eq!(output.status.code(), Some(0));
-    let text = text(&output.stdout);
-    assert!(
-        text.contains("Sound; it ends with record 4 at byte 4096 of segment 2. A torn write follows"),
-        "{text}"
-    );
-    let (_, json) = json(&folder);
+    let words = "Sound; it ends with record 4 at byte 4096 of segment 2. A torn write follows";
+    inspect(folder.path(), "").exits(0).prints(words);
+    let json = found(&folder, true);
     assert_eq!((&json["torn_tail"]["segment"], &json["damage"]), (&json!(2), &Value::Null));
-    assert!(opens(&folder));
 }
 
 #[test]
@@ -135,25 +120,17 @@ fn a_flipped_bit_in_a_durable_frame_is_damage() {
     for (number, byte) in [(1, other), (1, 3 * BLOCK_BYTES + 120), (1, 100), (2, 50), (2, one)] {
         let folder = journal();
         flip_bit(&folder, number, byte);
-        let (code, json) = json(&folder);
-        let place = byte / BLOCK_BYTES * BLOCK_BYTES;
-        assert_eq!((code, &json["sound"]), (Some(1), &json!(false)), "{json}");
-        assert_eq!(
-            (&json["damage"]["segment"], &json["damage"]["byte"]),
-            (&json!(number), &json!(place)),
-            "{json}"
+        let damage = &found(&folder, false)["damage"];
+        assert!(
+            damage["segment"] == number && damage["byte"] == byte / BLOCK_BYTES * BLOCK_BYTES,
+            "{damage}"
         );
-        assert!(!opens(&folder));
     }
     let folder = journal();
     flip_bit(&folder, 1, 2 * BLOCK_BYTES + 120);
-    let output = inspect(folder.path(), &[]);
-    assert!(text(&output.stdout).contains("DAMAGED at byte 8192 of segment 1"), "{}", text(&output.stdout));
-    assert!(
-        text(&output.stdout).contains("Intact up to record 2, byte 8192 of segment 1."),
-        "{}",
-        text(&output.stdout)
-    );
+    inspect(folder.path(), "")
+        .prints("DAMAGED at byte 8192 of segment 1")
+        .prints("Intact up to record 2, byte 8192 of segment 1.");
 }
 
 #[test]
@@ -166,12 +143,10 @@ fn a_truncated_empty_overwritten_or_missing_newest_segment_is_damage() {
         |file| fs::write(file, vec![0x5A; 4 * BLOCK_BYTES]).unwrap(),
         |file| fs::remove_file(file).unwrap(),
     ];
-    for (number, damage) in damages.into_iter().enumerate() {
+    for damage in damages {
         let folder = journal();
         damage(&segment(&folder, 2));
-        let (code, json) = json(&folder);
-        assert_eq!((code, &json["sound"]), (Some(1), &json!(false)), "{number}: {json}");
-        assert!(!opens(&folder), "{number}");
+        found(&folder, false);
     }
 }
 
@@ -180,21 +155,16 @@ fn a_missing_segment_is_damage() {
     let folder = journal();
     fs::copy(segment(&folder, 2), segment(&folder, 3)).unwrap();
     fs::remove_file(segment(&folder, 2)).unwrap();
-    let (code, json) = json(&folder);
     let missing = json!({"segment": 2, "byte": 0, "flaw": "the segment is missing"});
-    assert_eq!((code, &json["damage"]), (Some(1), &missing));
-    assert!(!opens(&folder));
+    assert_eq!(found(&folder, false)["damage"], missing);
 }
 
 #[test]
 fn errors_name_a_folder_that_contains_no_journal() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = temp_dir();
     for (dir, reason) in
         [(folder.path().to_owned(), "found no journal"), ("no/such/folder".into(), "No such file")]
     {
-        let output = inspect(&dir, &[]);
-        let error = String::from_utf8_lossy(&output.stderr);
-        assert_eq!((output.status.code(), text(&output.stdout)), (Some(2), ""));
-        assert!(error.contains(reason) && error.contains(dir.to_str().unwrap()), "{error}");
+        assert_eq!(inspect(&dir, "").exits(2).says(reason).says(dir.to_str().unwrap()).stdout, "");
     }
 }

@@ -1,4 +1,7 @@
 //! The program from outside, and real replicas under load.
+//!
+//! The host machine may stand still at any moment. So real processes give verdicts and lower bounds of times. Upper bounds, and counts
+//! within a time, come from [predictions](predict).
 
 mod ab;
 mod answers;
@@ -6,6 +9,7 @@ mod book;
 mod check;
 mod connections;
 mod documents;
+mod ended;
 mod eventual;
 mod failover;
 mod faults;
@@ -39,63 +43,29 @@ mod wrong_programs;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
-use std::sync::{Condvar, Mutex};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use laboratory::cluster::fleet::FleetSpec;
-use laboratory::common::clock::Stopwatch;
 use qlab_machines::MachineKind;
+use qlab_report::Cell;
 use qlab_report::validate::validate;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use self::ended::{End, Ended};
 // The example of the last release refers to `crate::chain`.
 use self::releases::example::chain;
 
-/// The shares of this machine that no test has taken.
-static FREE: Mutex<u32> = Mutex::new(5);
-static FREED: Condvar = Condvar::new();
-/// Held by the test that is served next, so that those with one share cannot starve one with several.
-static NEXT: Mutex<()> = Mutex::new(());
+/// How often [`run_until`] tries.
+const RUNS_MAX: usize = 6;
 
-/// A folder for the replicas of a test. At most five tests have one at a time, because replicas compete for processors and the disk.
-struct ClusterDir {
-    dir: TempDir,
-    shares: u32,
-}
-
-impl ClusterDir {
-    fn new() -> Self {
-        Self::with_shares(1)
-    }
-
-    /// For a test that must do much work within a limit of time. Only two others have a folder meanwhile.
-    fn uncrowded() -> Self {
-        Self::with_shares(3)
-    }
-
-    fn with_shares(shares: u32) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let _next = NEXT.lock().unwrap();
-        *FREED.wait_while(FREE.lock().unwrap(), |free| *free < shares).unwrap() -= shares;
-        Self { dir, shares }
-    }
-
-    fn path(&self) -> &Path {
-        self.dir.path()
-    }
-}
-
-impl Drop for ClusterDir {
-    fn drop(&mut self) {
-        *FREE.lock().unwrap() += self.shares;
-        FREED.notify_one();
-    }
+fn temp_dir() -> TempDir {
+    tempfile::tempdir().unwrap()
 }
 
 /// A cluster of key-value stores in this folder, with default options.
-fn cluster(system: &str, replicas: u16, dir: &ClusterDir) -> FleetSpec {
+fn cluster(system: &str, replicas: u16, dir: &TempDir) -> FleetSpec {
     FleetSpec {
         program: env!("CARGO_BIN_EXE_qlab").into(),
         dir: dir.path().join("fleet"),
@@ -117,30 +87,53 @@ fn cluster(system: &str, replicas: u16, dir: &ClusterDir) -> FleetSpec {
     }
 }
 
-/// The program with these arguments, separated by spaces, and with a folder for results.
-fn qlab(arguments: &str, out: &Path) -> Command {
+/// The program, without a password. Its arguments are split as a shell splits them.
+fn program(arguments: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_qlab"));
-    command.args(arguments.split_whitespace()).arg("--out").arg(out);
+    command.args(shlex::split(arguments).unwrap()).env_remove("QLAB_PASSWORD");
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
 
-/// Executes the program in a folder. Its arguments are split as a shell splits them.
-fn qlab_in(dir: &Path, arguments: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_qlab"));
-    command
-        .args(shlex::split(arguments).unwrap())
-        .current_dir(dir)
-        .env("HOME", dir.join("home"))
-        .output()
-        .unwrap()
+/// The program with a folder for results.
+fn qlab(arguments: &str, out: &Path) -> Command {
+    program(&format!("{arguments} --out '{}'", out.display()))
+}
+
+/// Executes the program in a folder.
+fn qlab_in(dir: &Path, arguments: &str) -> Ended {
+    program(arguments).current_dir(dir).env("HOME", dir.join("home")).end()
 }
 
 /// What the program prints in a folder, where it must succeed.
+#[track_caller]
 fn printed_in(dir: &Path, arguments: &str) -> String {
-    let output = qlab_in(dir, arguments);
-    assert!(output.status.success(), "qlab {arguments}: {}{}", text(&output.stdout), text(&output.stderr));
-    text(&output.stdout).to_owned()
+    qlab_in(dir, arguments).exits(0).stdout
+}
+
+/// A script that ends at its first failure. It has the commands `qlab` and `commit`, and git has no settings of the user.
+fn shell(dir: &Path, script: &str) -> Command {
+    let functions = r#"qlab() { "$0" "$@"; }
+        git() { command git -c user.name=test -c user.email=test@example.org "$@"; }
+        commit() { git add -A "$@"; git commit -q --allow-empty -m run; }"#;
+    let mut command = Command::new("bash");
+    command.args(["-ec", &format!("{functions}\n{script}"), env!("CARGO_BIN_EXE_qlab")]);
+    command.current_dir(dir).env("GIT_CONFIG_GLOBAL", "/dev/null");
+    command
+}
+
+/// A copy of a folder, in which a test may write.
+fn copy_of(folder: &Path) -> TempDir {
+    let dir = temp_dir();
+    Command::new("cp").arg("-R").arg(folder.join(".")).arg(dir.path()).end().exits(0);
+    dir
+}
+
+/// The entries of a folder in order; none if it does not exist.
+fn entries(dir: &Path) -> Vec<PathBuf> {
+    let mut paths = Vec::from_iter(fs::read_dir(dir).into_iter().flatten().flatten().map(|it| it.path()));
+    paths.sort();
+    paths
 }
 
 /// A path in the repository.
@@ -155,30 +148,60 @@ fn text(bytes: &[u8]) -> &str {
 
 /// Executes a run that must succeed. Returns what it prints with `--json`, after a check of its folder.
 fn run(arguments: &str, out: &Path) -> Value {
-    let once = if arguments.contains("--repeats") { "" } else { "--repeats 1" };
-    let output = qlab(&format!("run {arguments} {once} --json"), out).output().unwrap();
-    assert!(output.status.success(), "{}: {}", output.status, text(&output.stderr));
-    let printed: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(validate(Path::new(printed["run_dir"].as_str().unwrap())), []);
-    printed
+    run_until(arguments, out, |_| true)
 }
 
-/// What a command that must fail within 15 seconds prints as its error.
-fn refusal(command: &mut Command) -> String {
-    let waited = Stopwatch::start();
-    let output = command.output().unwrap();
-    let error = text(&output.stderr).to_owned();
-    assert!(
-        !output.status.success() && waited.elapsed() < Duration::from_secs(15),
-        "{:?}: {error}",
-        waited.elapsed()
-    );
-    error
+/// The same for a case that a stall can prevent. The run is repeated until all faults have struck, and each row has answers and the case.
+/// A violation or an error fails at once.
+fn run_until(arguments: &str, out: &Path, has_case: impl Fn(&Value) -> bool) -> Value {
+    let once = if arguments.contains("--repeats") { "" } else { "--repeats 1" };
+    let is_tested = |cell: &Value| {
+        let has_struck = list(&cell["faults"]).iter().all(|fault| fault["at_ns"].is_u64());
+        has_struck && cell["throughput_per_s"] != 0.0 && has_case(cell)
+    };
+    for _ in 0..RUNS_MAX {
+        let ended = qlab(&format!("run {arguments} {once} --json"), out).end();
+        if !matches!(ended.code, Some(0 | 3)) || cells(&ended.json()).iter().all(is_tested) {
+            let printed = ended.exits(0).json();
+            assert_eq!(validate(run_dir(&printed)), []);
+            return printed;
+        }
+        eprintln!("repeated: {ended}");
+    }
+    panic!("none of {RUNS_MAX} runs had its case");
+}
+
+/// The first row of a run that must succeed.
+fn row(arguments: &str) -> Value {
+    run(arguments, temp_dir().path())["cells"][0].take()
+}
+
+fn list(array: &Value) -> &[Value] {
+    array.as_array().unwrap()
+}
+
+fn cells(printed: &Value) -> &[Value] {
+    list(&printed["cells"])
+}
+
+/// The rows, by their cells and systems.
+fn sorted<const N: usize>(cells: &[Value]) -> [Cell; N] {
+    let mut cells: Vec<Cell> = serde_json::from_value(cells.into()).unwrap();
+    cells.sort_by_key(|it| (it.cell.clone(), it.system.clone()));
+    cells.try_into().unwrap()
+}
+
+fn ms(ns: &Value) -> u64 {
+    ns.as_u64().unwrap() / 1_000_000
+}
+
+fn run_dir(printed: &Value) -> &Path {
+    Path::new(printed["run_dir"].as_str().expect("the run has a folder"))
 }
 
 /// A file in the folder of a run, by what the run has printed with `--json`.
 fn stored(printed: &Value, file: &str) -> String {
-    fs::read_to_string(Path::new(printed["run_dir"].as_str().unwrap()).join(file)).unwrap()
+    fs::read_to_string(run_dir(printed).join(file)).unwrap()
 }
 
 /// The folders in `/proc` of all processes whose command line names a path under `dir`.
@@ -196,8 +219,9 @@ fn processes_of(dir: &Path) -> usize {
     processes(dir).count()
 }
 
+/// Gives up after two minutes, only so that a defect does not hang the tests.
 fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
-    for _ in 0..600 {
+    for _ in 0..2400 {
         if done() {
             return;
         }

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::text;
+use crate::End;
 
 /// Runs a shell script as root, with an empty network and an empty `/run`. `$0` is `netns.sh`.
 fn isolated(script: &str) -> Command {
@@ -35,8 +35,6 @@ fn the_script_removes_only_the_namespaces_and_the_bridge_that_it_made() {
         "$0" 2 echo ran
         ip netns list
         ip link show type bridge"#;
-    let output = isolated(script).output().unwrap();
-    let error = text(&output.stderr);
-    assert_eq!(text(&output.stdout), "refused\nrefused\nkilled\nran\n", "{error}");
-    assert!(error.contains("ip netns delete qlab2") && error.contains("ip link delete qlab0"), "{error}");
+    let ended = isolated(script).end().says("ip netns delete qlab2").says("ip link delete qlab0");
+    assert_eq!(ended.stdout, "refused\nrefused\nkilled\nran\n", "{ended}");
 }

@@ -1,12 +1,11 @@
 //! The page of a run, as a browser renders it.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
 
-use crate::{ClusterDir, run};
+use crate::{run, stored, temp_dir};
 
 /// Writes what the browser made of the page into the title of the document around it. The page itself forbids scripts, so the test removes
 /// that rule from a copy.
@@ -26,7 +25,7 @@ parent.document.title = JSON.stringify({
 
 /// Opens the page in a frame of this width, and returns what the probe found. Windows cannot be as narrow as a phone.
 fn render(page: &str, width_px: u32, is_dark: bool) -> Value {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     let frame = format!(
         "<!DOCTYPE html><title></title><style>iframe{{color-scheme:light dark;border:0;width:{width_px}px;height:900px}}</style>\
          <meta name=\"color-scheme\" content=\"light dark\"><iframe srcdoc=\"{}\"></iframe>",
@@ -52,10 +51,9 @@ fn render(page: &str, width_px: u32, is_dark: bool) -> Value {
 
 /// Renders the page of a run with these arguments on phones and desktops, in light and dark. It must have these headings.
 fn expect_readable_page(arguments: &str, headings: &[&str]) {
-    let out = ClusterDir::new();
+    let out = temp_dir();
     let printed = run(arguments, out.path());
-    let page = Path::new(printed["run_dir"].as_str().unwrap()).join("report.html");
-    let content = fs::read_to_string(&page).unwrap();
+    let content = stored(&printed, "report.html");
     assert!(content.len() < 5_000_000, "the page has {} bytes", content.len());
     for heading in headings {
         assert!(content.contains(&format!("<h2>{heading}</h2>")), "{heading} is missing");

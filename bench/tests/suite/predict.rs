@@ -8,38 +8,39 @@ use qlab_report::validate::validate;
 use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 use serde_json::Value;
 
-use crate::{ClusterDir, in_repository, printed_in, qlab_in, stored, text};
+use crate::{End, Ended, cells, in_repository, list, printed_in, qlab, qlab_in, run_dir, stored, temp_dir};
 
 /// Machines that are so fast that an unoptimised build does not limit them.
 pub(crate) const FAST: &str = "speed = 20\nsync = '200us'\ndisk_bandwidth = '10 GB/s'\n";
 
-/// A prediction that has one processor does not measure how long another takes to wake. Beside other tests, that can be milliseconds,
-/// which the model would add to every message.
-pub(crate) fn on_one_processor<T: Send>(predict: impl FnOnce() -> T + Send) -> T {
+/// Predicts on one processor, which does not measure how long another takes to wake. Beside other tests, that can be milliseconds, which
+/// the model would add to every message.
+pub(crate) fn on_one_processor(dir: &Path, flags: &str) -> Ended {
     let pinned = || {
         let mut processors = CpuSet::new();
         processors.set(sched_getcpu());
         sched_setaffinity(None, &processors).unwrap();
-        predict()
+        qlab(&format!("predict {flags}"), dir).current_dir(dir).end()
     };
     std::thread::scope(|scope| scope.spawn(pinned).join().unwrap())
 }
 
-/// The rows of a prediction, after a check of its folder.
-pub(crate) fn predict(cluster: &str, flags: &str) -> Vec<Value> {
-    let dir = ClusterDir::new();
-    fs::write(dir.path().join("mine.toml"), cluster).unwrap();
+/// Executes a prediction, and checks its folder.
+pub(crate) fn predict_in(dir: &Path, cluster: &str, flags: &str) -> Ended {
+    fs::write(dir.join("mine.toml"), cluster).unwrap();
     // A plan, which comes first, has its own keys.
     let keys = if flags.contains("--keys") || !flags.starts_with("--") { "" } else { "--keys 20" };
-    let command = format!("predict --cluster mine.toml {keys} --json --out {} {flags}", dir.path().display());
-    let output = on_one_processor(|| qlab_in(dir.path(), &command));
-    let printed: Value =
-        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
-    assert_eq!(validate(Path::new(printed["run_dir"].as_str().unwrap())), []);
+    let ended = on_one_processor(dir, &format!("--cluster mine.toml {keys} --json {flags}"));
+    let printed = ended.json();
+    assert_eq!(validate(run_dir(&printed)), []);
     assert!(stored(&printed, "cluster.toml").ends_with(cluster));
-    let rows = printed["cells"].as_array().unwrap().clone();
-    assert!(rows.iter().all(|row| row["predicted"] == true && row["cluster"] == "mine.toml"));
-    rows
+    assert!(cells(&printed).iter().all(|row| row["predicted"] == true && row["cluster"] == "mine.toml"));
+    ended
+}
+
+/// The rows of a prediction that must succeed.
+pub(crate) fn predict(cluster: &str, flags: &str) -> Vec<Value> {
+    cells(&predict_in(temp_dir().path(), cluster, flags).exits(0).json()).to_vec()
 }
 
 fn throughput(row: &Value) -> f64 {
@@ -79,7 +80,9 @@ fn a_slow_machine_limits_raft_as_its_leader_and_not_as_a_follower() {
     let (slow, usual) = ("[[machine]]\nsync = '50ms'\nbandwidth = '4 Mbit/s'\n", "[[machine]]\ncount = 2\n");
     let [all_fast, leader, follower] = [["", ""], [slow, usual], [usual, slow]].map(|machines| {
         let cluster = format!("{FAST}round_trip = '10ms'\n{}", machines.concat());
-        throughput(&predict(&cluster, "--system raft --value-bytes 2000 --load closed:16 --measure 2s")[0])
+        let flags = "--system raft --value-bytes 2000 --load closed:16 --measure 2s";
+        // The slow follower may not catch up in time for a verdict.
+        throughput(&predict_in(temp_dir().path(), &cluster, flags).row())
     });
     assert!(leader < 0.5 * all_fast && follower > 0.8 * all_fast, "{all_fast} {leader} {follower}");
 }
@@ -103,17 +106,16 @@ fn every_store_keeps_its_verdict_under_faults_unless_it_does_not_sync() {
     let load = "--load open:200 --connections 4 --faults pause:0@500ms/100ms,power-loss@1s/50ms";
     for row in predict(FAST, &format!("--system {} {load}", Vec::from_iter(stores).join(","))) {
         assert!(row["verdict"] == "linearizable" || row["verdict"] == "converged", "{row}");
-        assert!(row["faults"].as_array().unwrap().iter().all(|fault| fault["at_ns"].is_u64()), "{row}");
+        assert!(list(&row["faults"]).iter().all(|fault| fault["at_ns"].is_u64()), "{row}");
     }
-    assert_eq!(
-        predict(FAST, &format!("--system raft --durability buffered {load}"))[0]["verdict"],
-        "VIOLATED"
-    );
+    let unsynced =
+        predict_in(temp_dir().path(), FAST, &format!("--system raft --durability buffered {load}"));
+    assert_eq!(unsynced.exits(1).row()["verdict"], "VIOLATED");
 }
 
 #[test]
 fn what_cannot_be_predicted_is_refused_by_name() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     fs::write(dir.path().join("two.toml"), "\n[[machine]]\ncount = 2").unwrap();
     for (flags, reason) in [
         ("--system raft,etcd", "etcd cannot be predicted"),
@@ -123,18 +125,13 @@ fn what_cannot_be_predicted_is_refused_by_name() {
         ("--hosts a,b,c", "add --validate"),
         ("--validate --load open:100", "needs a closed loop"),
     ] {
-        let output = qlab_in(dir.path(), &format!("predict {flags}"));
-        assert!(
-            output.status.code() == Some(2) && text(&output.stderr).contains(reason),
-            "{flags}: {}",
-            text(&output.stderr)
-        );
+        qlab_in(dir.path(), &format!("predict {flags}")).exits(2).says(reason);
     }
 }
 
 #[test]
 fn validation_keeps_a_measured_and_a_predicted_figure_of_each_case() {
-    let dir = ClusterDir::new();
+    let dir = temp_dir();
     let flags = "--system unreplicated --durability memory --load closed:8 --connections 2 --keys 20 --repeats 1 --measure 1s";
     let printed = printed_in(dir.path(), &format!("predict --validate {flags} --json"));
     let study: Value = serde_json::from_str(printed.lines().next().unwrap()).unwrap();
@@ -148,8 +145,8 @@ fn validation_keeps_a_measured_and_a_predicted_figure_of_each_case() {
 fn a_prediction_states_each_published_miss() {
     let studies = fs::read_dir(in_repository("results/studies/prediction-accuracy")).unwrap();
     let study = qlab_report::Study::read(&studies.map(|it| it.unwrap().path()).max().unwrap()).unwrap();
-    let output = qlab_in(ClusterDir::new().path(), "predict --system unreplicated --load open:10 --keys 1");
-    let (said, misses) = (text(&output.stderr), study.findings.rows.iter().filter(|row| row["met"] == "NO"));
+    let output = qlab_in(temp_dir().path(), "predict --system unreplicated --load open:10 --keys 1");
+    let (said, misses) = (&output.stderr, study.findings.rows.iter().filter(|row| row["met"] == "NO"));
     assert_eq!(said.matches("above the target").count(), misses.clone().count(), "{said}");
     for miss in misses {
         let [found, wanted] = ["found_percent", "wanted_percent"].map(|key| miss[key].as_f64().unwrap());
@@ -159,7 +156,7 @@ fn a_prediction_states_each_published_miss() {
 
 #[test]
 fn a_dry_run_says_that_its_duration_is_virtual() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     for flags in ["", "--json"] {
         let printed = printed_in(dir.path(), &format!("predict --system raft --dry-run {flags}"));
         assert!(printed.contains("computing them may take many times as long"), "{printed}");

@@ -28,12 +28,11 @@ mod three_replicas;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use clap::Parser;
 use laboratory::cli::Cli;
 use qlab_host::earlier::check_journal;
-use qlab_journal::{BLOCK_BYTES, FileDisk, Identity, Journal, JournalError, JournalOptions};
+use qlab_journal::JournalError;
 use qlab_kernel::{Lsn, NodeId, NodeSet, Seat};
 use qlab_machines::{Application, MachineKind};
 use qlab_node::{systems, with_system};
@@ -42,37 +41,18 @@ use qlab_report::{Run, Study};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::{ClusterDir, documents, in_repository, printed_in, qlab_in, text};
+use crate::{copy_of, documents, entries, in_repository, printed_in, qlab_in, run, temp_dir};
 
 const RELEASES: [&str; 4] = ["1c894132", "43e4c8f5", "5b2630d8", LAST];
 pub(crate) const LAST: &str = "a9cce771";
 /// The run of which each release has a sample.
-const SAMPLE_RUN: &str = "run --system raft --keys 100 --load open:500/constant --faults pause-follower@500ms/200ms \
-                          --warmup 100ms --measure 1s --json --out results";
+const SAMPLE_RUN: &str = "--system raft --keys 100 --load open:500/constant --faults pause-follower@500ms/200ms \
+                          --warmup 100ms --measure 1s";
 /// The column and key that release 43e4c8f5 removed.
 const REMOVED: &str = "repeat";
 
 pub(crate) fn stored(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases").join(release)
-}
-
-/// A copy of a release's folder, in which a test may write.
-fn copy(release: &str) -> TempDir {
-    let dir = tempfile::tempdir().unwrap();
-    assert!(
-        Command::new("cp")
-            .arg("-R")
-            .arg(stored(release).join("."))
-            .arg(dir.path())
-            .status()
-            .unwrap()
-            .success()
-    );
-    dir
-}
-
-fn files(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path())
 }
 
 fn json(file: &Path) -> Value {
@@ -133,17 +113,22 @@ fn assert_has_keys(today: &str, file: &Path) {
 
 #[test]
 fn the_commands_and_plans_of_each_release_are_accepted() {
+    let mut tried = BTreeSet::new();
     for release in RELEASES {
-        let dir = copy(release);
+        let dir = copy_of(&stored(release));
         for (target, link) in [("scripts", "scripts"), ("scripts/raft-node.py", "node.py")] {
             std::os::unix::fs::symlink(in_repository(target), dir.path().join(link)).unwrap();
         }
-        let before = files(dir.path()).count();
-        let plans = files(&stored(release).join("plans"));
-        let plans = plans.flat_map(|plan| [plan.file_stem().unwrap().into(), plan]);
+        let before = entries(dir.path()).len();
+        let plans = entries(&stored(release).join("plans"));
+        let plans = plans.into_iter().flat_map(|plan| [plan.file_stem().unwrap().into(), plan]);
         let runs = plans.map(|plan| format!("run '{}'", plan.display()));
         let commands = fs::read_to_string(stored(release).join("commands.txt")).unwrap();
         for command in commands.lines().map(str::to_owned).chain(runs) {
+            // Most commands are the same in several releases. Only the files that they name can differ.
+            if !tried.insert(command.clone()) && !command.contains('.') {
+                continue;
+            }
             let words = shlex::split(&format!("qlab {command}")).unwrap();
             Cli::try_parse_from(&words).unwrap_or_else(|error| panic!("{command}: {error}"));
             // The clusters and certificates of the manual do not exist.
@@ -153,14 +138,14 @@ fn the_commands_and_plans_of_each_release_are_accepted() {
                 assert!(printed.contains("expected_s") || command.contains("--validate"), "{command}");
             }
         }
-        assert_eq!(files(dir.path()).count(), before, "a dry run writes nothing");
+        assert_eq!(entries(dir.path()).len(), before, "a dry run writes nothing");
     }
 }
 
 #[test]
 fn the_options_of_the_first_release_are_accepted_and_checked() {
     const LIMITS: &str = "commands_max=100 rewrite_log_bytes=4096";
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     for (system, options) in [
         ("raft", "entry_bytes=4096 window_bytes=65536".to_owned()),
         ("multi-paxos", "entry_bytes=4096 window_bytes=65536".to_owned()),
@@ -175,21 +160,19 @@ fn the_options_of_the_first_release_are_accepted_and_checked() {
             qlab_in(dir.path(), &format!("run --dry-run --system {system}{flags}"))
         };
         let options: Vec<&str> = options.split(' ').collect();
-        let accepted = run(&options);
-        assert!(accepted.status.success(), "{}", text(&accepted.stderr));
-        let is_renamed =
-            text(&accepted.stderr).contains(&format!("is now called {system}.limits.commands_max"));
+        let accepted = run(&options).exits(0);
+        let is_renamed = accepted.stderr.contains(&format!("is now called {system}.limits.commands_max"));
         assert_eq!(is_renamed, options.contains(&"commands_max=100"));
         // Zero is outside every range, so the refusal shows that the value reaches the protocol.
         for name in options.iter().filter_map(|option| option.split_once('=')).map(|(name, _)| name) {
-            assert_eq!(run(&[&format!("{name}=0")]).status.code(), Some(2), "{system}.{name}");
+            run(&[&format!("{name}=0")]).exits(2);
         }
     }
 }
 
 #[test]
 fn plans_of_the_first_release_measure_what_they_did() {
-    let dir = ClusterDir::new();
+    let dir = temp_dir();
     let cells = |plan: &str, flags: &str| {
         let plan = stored(RELEASES[0]).join("plans").join(plan);
         let printed = printed_in(dir.path(), &format!("run '{}' --json {flags}", plan.display()));
@@ -213,9 +196,9 @@ fn plans_of_the_first_release_measure_what_they_did() {
 
 #[test]
 fn a_run_keeps_the_keys_and_columns_of_each_release() {
-    let dir = ClusterDir::new();
-    let printed = printed_in(dir.path(), SAMPLE_RUN);
-    let today = Run::read_all(&dir.path().join("results")).unwrap().remove(0).dir;
+    let dir = temp_dir();
+    let printed = run(SAMPLE_RUN, dir.path());
+    let (today, printed) = (crate::run_dir(&printed), printed.to_string());
     for release in RELEASES {
         assert_has_keys(&printed, &stored(release).join("json/run.json"));
         let earlier = run_dir(release, "run");
@@ -250,7 +233,7 @@ fn columns(file: &Path) -> Vec<String> {
 
 #[test]
 fn a_prediction_with_sites_keeps_the_keys_files_and_columns_of_the_last_release() {
-    let (dir, earlier) = (ClusterDir::new(), run_dir(LAST, "run-predicted"));
+    let (dir, earlier) = (temp_dir(), run_dir(LAST, "run-predicted"));
     let command = Run::read(&earlier).unwrap().manifest.command;
     let printed = printed_in(dir.path(), command.strip_prefix("qlab ").unwrap());
     assert_has_keys(&printed, &stored(LAST).join("json/run-predicted.json"));
@@ -265,9 +248,9 @@ fn a_prediction_with_sites_keeps_the_keys_files_and_columns_of_the_last_release(
 fn exports_keep_the_files_columns_and_values_of_the_last_release() {
     let runs = [stored(LAST).join("results"), in_repository("bench/tests/samples")];
     let runs = Vec::from_iter(runs.iter().flat_map(|dir| Run::read_all(dir).unwrap()));
-    for earlier in files(&stored(LAST).join("exports")) {
+    for earlier in entries(&stored(LAST).join("exports")) {
         let run = runs.iter().find(|run| run.dir.file_name() == earlier.file_name()).unwrap();
-        let dir = tempfile::tempdir().unwrap();
+        let dir = temp_dir();
         printed_in(dir.path(), &format!("report '{}' --export .", run.dir.display()));
         for file in fs::read_to_string(earlier.join("files.txt")).unwrap().lines() {
             assert!(dir.path().join(file).exists(), "{earlier:?}: {file}");
@@ -296,7 +279,7 @@ fn compare_and_trend_keep_the_keys_and_figures_of_the_last_release() {
 
 #[test]
 fn ab_reads_the_rows_of_a_release_and_keeps_its_keys() {
-    let dir = copy(RELEASES[1]);
+    let dir = copy_of(&stored(RELEASES[1]));
     // The shell stands in for both versions, and executes the script `run`. A round with a silence would not count.
     fs::write(dir.path().join("run"), "sed s/SILENCE/LOW_SAMPLES/ json/run.json").unwrap();
     let printed = printed_in(dir.path(), "ab /bin/sh /bin/sh --rounds 6 --json");
@@ -305,8 +288,7 @@ fn ab_reads_the_rows_of_a_release_and_keeps_its_keys() {
 
 #[test]
 fn the_other_commands_keep_their_keys() {
-    let _processors = ClusterDir::new();
-    let dir = copy(RELEASES[0]);
+    let dir = copy_of(&stored(RELEASES[0]));
     for (name, command) in [
         ("check", "check stale-read.jsonl --model kv"),
         ("doctor", "doctor"),
@@ -316,7 +298,7 @@ fn the_other_commands_keep_their_keys() {
     ] {
         let output = qlab_in(dir.path(), &format!("{command} --json"));
         for release in RELEASES {
-            assert_has_keys(text(&output.stdout), &stored(release).join(format!("json/{name}.json")));
+            assert_has_keys(&output.stdout, &stored(release).join(format!("json/{name}.json")));
         }
     }
     for name in ["causality", "payloads"] {
@@ -324,7 +306,7 @@ fn the_other_commands_keep_their_keys() {
             let study: Study = serde_json::from_str(line).unwrap();
             assert_eq!(study.problems(), [""; 0]);
             let earlier = stored(RELEASES[0]).join("results/studies").join(&study.findings.study);
-            assert_has_keys(line, &files(&earlier).next().unwrap());
+            assert_has_keys(line, &entries(&earlier)[0]);
         }
     }
 }
@@ -339,7 +321,7 @@ fn the_results_of_each_format_are_sound_and_have_a_page() {
         "11 runs, 0 campaigns",
     ];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
-        let dir = copy(release);
+        let dir = copy_of(&stored(release));
         assert_eq!(printed_in(dir.path(), "results validate"), format!("{counts}, 0 problems\n"));
         for run in Run::read_all(&dir.path().join("results")).unwrap() {
             let printed = printed_in(dir.path(), &format!("report '{}'", run.dir.display()));
@@ -385,8 +367,8 @@ fn an_unknown_durability_stays_unknown_in_files_and_promises_nothing_in_programs
 
 #[test]
 fn every_stored_study_has_a_table() {
-    for folder in files(&stored(RELEASES[0]).join("results/studies")) {
-        let file = files(&folder).next().unwrap();
+    for folder in entries(&stored(RELEASES[0]).join("results/studies")) {
+        let file = entries(&folder).remove(0);
         let printed = printed_in(&folder, &format!("report '{}'", file.display()));
         let rows = Study::read(&file).unwrap().findings.rows.len();
         assert!(
@@ -397,10 +379,7 @@ fn every_stored_study_has_a_table() {
 
 /// The sample has the records 1 to 7, each of 100 bytes with its number, and has released those below 3.
 fn open_journal(dir: &TempDir) -> Result<Vec<u64>, JournalError> {
-    let identity = Identity { cluster: 0xC1, node: NodeId(1) };
-    let options = JournalOptions { segment_bytes: 4 * BLOCK_BYTES as u64, ..JournalOptions::new(identity) };
-    let (mut journal, records) =
-        Journal::open(FileDisk::open(&dir.path().join("journal")).unwrap(), options)?;
+    let (mut journal, records) = crate::journal::open(&dir.path().join("journal"))?;
     assert!(records.iter().all(|(lsn, record)| record[..] == [lsn.0 as u8; 100]));
     let next = journal.durable().0 + 1;
     journal.append(Lsn(next), &crate::journal::Blob([next as u8; 100]))?;
@@ -411,7 +390,7 @@ fn open_journal(dir: &TempDir) -> Result<Vec<u64>, JournalError> {
 #[test]
 fn the_journal_of_each_release_opens_and_continues() {
     for release in RELEASES {
-        let dir = copy(release);
+        let dir = copy_of(&stored(release));
         assert!(printed_in(dir.path(), "journal inspect journal").contains("Sound; it ends with record 7"));
         assert_eq!(open_journal(&dir).unwrap(), [3, 4, 5, 6, 7]);
         assert_eq!(open_journal(&dir).unwrap(), [3, 4, 5, 6, 7, 8]);
@@ -423,7 +402,7 @@ fn the_journal_of_each_release_opens_and_continues() {
 
 #[test]
 fn a_journal_of_format_1_opens_after_a_crash_that_tore_its_first_mark() {
-    let dir = copy(RELEASES[0]);
+    let dir = copy_of(&stored(RELEASES[0]));
     fs::write(dir.path().join(format!("journal/{:020}.segment", 0)), [7; 512]).unwrap();
     assert_eq!(open_journal(&dir).unwrap(), [3, 4, 5, 6, 7]);
 }

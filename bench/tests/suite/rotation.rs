@@ -4,12 +4,12 @@ use qlab_report::{Output, internal::tables};
 use qlab_system::Behaviour;
 use serde_json::Value;
 
-use crate::{ClusterDir, qlab, refusal, run};
+use crate::{list, run, temp_dir};
 
 const JOLTEON: &str = "--system jolteon --keys 8 --connections 4 --warmup 0s";
 
 fn printed(flags: &str) -> Value {
-    run(&format!("{JOLTEON} {flags}"), ClusterDir::new().path())
+    run(&format!("{JOLTEON} {flags}"), temp_dir().path())
 }
 
 /// The replicas that these faults have struck, in a run that must be linearizable.
@@ -17,7 +17,7 @@ fn victims(faults: &str, measure: &str) -> Vec<Option<u64>> {
     let load = "--load open:300 --read-fraction 0.5 --option jolteon.round_timeout_ms=250";
     let cell = &printed(&format!("{load} --faults {faults} --measure {measure}"))["cells"][0];
     assert_eq!(cell["verdict"], "linearizable", "{cell}");
-    cell["faults"].as_array().unwrap().iter().map(|fault| fault["node"].as_u64()).collect()
+    list(&cell["faults"]).iter().map(|fault| fault["node"].as_u64()).collect()
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn faults_that_name_a_role_find_a_victim_although_leaders_rotate() {
 
 #[test]
 fn voting_clients_hold_contended_locks_exclusively() {
-    let cell = &printed("--machine locks --load closed:16 --measure 1s")["cells"][0];
+    let cell = &printed("--machine locks --load closed:16 --measure 2s")["cells"][0];
     assert_eq!(cell["verdict"], "exclusive", "{cell}");
 }
 
@@ -50,11 +50,4 @@ fn a_row_with_rotating_leaders_has_its_busiest_replica_and_an_expected_latency_b
     for words in ["roles=rotating", "leader or busiest", "each request to all replicas"] {
         assert!(text.contains(words), "{text}");
     }
-}
-
-#[test]
-fn a_number_of_replicas_that_tolerates_nothing_is_refused() {
-    let out = tempfile::tempdir().unwrap();
-    let error = refusal(&mut qlab("run --system jolteon --replicas 3", out.path()));
-    assert!(error.contains("3 replicas are not 3f + 1: choose 4, 7, 10, …"), "{error}");
 }

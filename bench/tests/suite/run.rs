@@ -9,10 +9,13 @@ use std::process::{Child, Command, Stdio};
 use qlab_report::{LatencyKind, Run, Status};
 use qlab_transport::Identity;
 use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
 
-use crate::predict::{FAST, on_one_processor, predict};
-use crate::sites::ms;
-use crate::{ClusterDir, processes_of, qlab, run, stored, text, wait_until};
+use crate::predict::{FAST, predict, predict_in};
+use crate::{
+    End, Ended, RUNS_MAX, cells, entries, list, ms, processes_of, program, qlab, run, run_dir, shell, stored,
+    temp_dir, wait_until,
+};
 
 /// A program inherits ignored signals, and the tests may run under `nohup` or in the background of a shell.
 const DEFAULT_SIGNALS: &str = "--default-signal=HUP,INT,TERM";
@@ -26,8 +29,7 @@ fn start_under(option: &str, run: &Command) -> Child {
 
 /// Starts a run of many short rounds. Returns when its first row is written and the replicas of a later round are running.
 fn long_run(out: &Path) -> Child {
-    let arguments =
-        "run --system raft --durability memory --load closed:16 --warmup 100ms --measure 300ms --repeats 100";
+    let arguments = "run --system raft --durability memory --keys 100 --load open:500 --warmup 100ms --measure 300ms --repeats 100";
     let child = start_under(DEFAULT_SIGNALS, &qlab(arguments, out));
     wait_until("the first row", || rows(out) > 0);
     // One process more than the replicas: the command line of the laboratory also contains the folder.
@@ -41,30 +43,23 @@ fn rows(out: &Path) -> usize {
 }
 
 fn files(dir: &Path) -> Vec<PathBuf> {
-    let entries =
-        fs::read_dir(dir).map(|entries| entries.flatten().map(|entry| entry.path()).collect::<Vec<_>>());
-    let deeper = entries.unwrap_or_default().into_iter();
-    deeper.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
-}
-
-fn signal(child: &Child, signal: Signal) {
-    kill_process(Pid::from_raw(child.id().cast_signed()).unwrap(), signal).unwrap();
+    entries(dir).into_iter().flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
 
 #[test]
 fn a_small_run_is_judged_and_its_folder_is_valid() {
-    let out = ClusterDir::new();
+    let out = temp_dir();
     let arguments = "--system raft --system unreplicated --system pbft --load closed:16 --read-fraction 0.5 --keys 100 \
                      --warmup 200ms --measure 500ms";
     let printed = run(arguments, out.path());
-    let cells = printed["cells"].as_array().unwrap();
+    let cells = cells(&printed);
     assert_eq!(cells.len(), 3);
     for cell in cells {
         assert_eq!(cell["verdict"], "linearizable");
         assert!(cell["judged_ops"].as_u64().unwrap() > 200, "{cell}");
         assert!(cell["fsyncs_per_op"].as_f64().unwrap() > 0.0, "{cell}");
     }
-    let run_dir = Path::new(printed["run_dir"].as_str().unwrap());
+    let run_dir = run_dir(&printed);
     assert_eq!(Run::read(run_dir).unwrap().manifest.status, Status::Complete);
     assert_eq!(processes_of(out.path()), 0);
     assert!(
@@ -75,22 +70,18 @@ fn a_small_run_is_judged_and_its_folder_is_valid() {
 
 #[test]
 fn a_run_in_another_repository_records_the_commit_of_its_build() {
-    let dir = ClusterDir::new();
-    for arguments in
-        ["init -q", "-c user.name=a -c user.email=a@example.org commit -q --allow-empty -m other"]
-    {
-        let mut git = std::process::Command::new("git");
-        assert!(git.args(arguments.split(' ')).current_dir(dir.path()).status().unwrap().success());
-    }
+    let dir = temp_dir();
     let arguments = "run --system unreplicated --keys 10 --warmup 0s --measure 100ms";
-    assert!(qlab(arguments, dir.path()).current_dir(dir.path()).output().unwrap().status.success());
+    shell(dir.path(), &format!("git init -q; commit; qlab {arguments} --out .")).end().exits(0);
     assert_eq!(Run::read_all(dir.path()).unwrap()[0].manifest.code, laboratory::common::code::code());
 }
 
 #[test]
 fn faults_strike_and_end_on_time() {
-    let flags = "--system raft --load open:100 --faults pause-leader@500ms/1s,partition-follower@2s/1s";
+    let flags = "--system raft --load open:100 --faults pause-leader@500ms/1s,partition-follower@2s/1s,kill-leader@4s/500ms";
     let cell = &predict(FAST, flags)[0];
+    // No replica is elected before the shortest election timeout has passed.
+    assert!(ms(&cell["faults"][2]["unavailable_ns"]) > 100, "{cell}");
     for (fault, due_ms) in [(&cell["faults"][0], 500), (&cell["faults"][1], 2000)] {
         assert!(ms(&fault["at_ns"]) - due_ms < 20 && ms(&fault["until_ns"]) - due_ms - 1000 < 20, "{fault}");
     }
@@ -98,28 +89,22 @@ fn faults_strike_and_end_on_time() {
 
 #[test]
 fn faults_of_real_processes_and_their_effects_are_recorded() {
-    let out = ClusterDir::new();
-    // Without syncs: while the leader waits for a disk that stalls, the election timeouts already run.
-    let arguments = "--load open:2000/constant --read-fraction 0.5 --keys 100 --warmup 300ms --measure 4500ms \
+    let out = temp_dir();
+    let arguments = "--load open:500/constant --read-fraction 0.5 --keys 100 --warmup 300ms --measure 4500ms \
                      --durability buffered --faults kill-leader@1s/500ms,pause-follower@2500ms/500ms";
     let printed = run(arguments, out.path());
-    let [cell] = &printed["cells"].as_array().unwrap()[..] else { panic!("expected one cell: {printed}") };
+    let [cell] = cells(&printed) else { panic!("expected one cell: {printed}") };
     assert_eq!((&cell["verdict"], &cell["system"]), (&"linearizable".into(), &"raft".into()));
     assert_eq!(cell["fault_schedule"], "kill-leader@1s/500ms,pause-follower@2500ms/500ms");
-    let [killed, paused] = &cell["faults"].as_array().unwrap()[..] else {
-        panic!("expected two faults: {cell}")
-    };
-    let ns = |fault: &serde_json::Value, field: &str| {
-        fault[field].as_u64().unwrap_or_else(|| panic!("{field}: {fault}"))
-    };
+    let [killed, paused] = list(&cell["faults"]) else { panic!("expected two faults: {cell}") };
+    let ns = |fault: &Value, field: &str| fault[field].as_u64().unwrap_or_else(|| panic!("{field}: {fault}"));
     for (fault, kind, due_ms) in [(killed, "kill-leader", 1000), (paused, "pause-follower", 2500)] {
         assert_eq!(fault["kind"], kind);
         assert!(ms(&fault["at_ns"]) >= due_ms, "{fault}");
         assert!(ns(fault, "until_ns") > ns(fault, "at_ns") && ns(fault, "node") < 3, "{fault}");
     }
-    // No replica is elected before the shortest election timeout has passed.
-    assert!(ns(killed, "unavailable_ns") > 100_000_000, "{killed}");
-    let run = Run::read(Path::new(printed["run_dir"].as_str().unwrap())).unwrap();
+    assert!(ns(killed, "unavailable_ns") > 0, "{killed}");
+    let run = Run::read(run_dir(&printed)).unwrap();
     assert!(run.manifest.files.contains_key("faults.csv") && run.manifest.files.contains_key("slices.csv"));
     let slices = run.slices().unwrap();
     assert_eq!((slices.len(), slices[0].length_ms), (45, 100));
@@ -130,12 +115,9 @@ fn faults_of_real_processes_and_their_effects_are_recorded() {
 
 #[test]
 fn a_live_run_prints_every_second_with_the_load_of_all_generators_and_short_faults() {
-    let out = ClusterDir::new();
-    let arguments = "predict --cluster fast.toml --system raft --live --generators 2 --load open:2000/constant --keys 100 --warmup 300ms --measure 2500ms \
+    let arguments = "--system raft --live --generators 2 --load open:2000/constant --keys 100 --warmup 300ms --measure 2500ms \
                      --faults pause-follower@1300ms/100ms";
-    std::fs::write(out.path().join("fast.toml"), FAST).unwrap();
-    let output = on_one_processor(|| crate::qlab_in(out.path(), arguments));
-    let errors = text(&output.stderr);
+    let errors = predict_in(temp_dir().path(), FAST, arguments).stderr;
     let lines: Vec<&str> = errors.lines().filter(|line| line.contains("/s, p50 ")).collect();
     assert_eq!(lines.len(), 3, "{errors}");
     // One generator alone has 1,000 answers per second.
@@ -147,30 +129,36 @@ fn a_live_run_prints_every_second_with_the_load_of_all_generators_and_short_faul
 
 #[test]
 fn the_latency_between_sites_follows_from_their_distances() {
-    let out = ClusterDir::new();
     let arguments = "--system raft --sites virginia+ireland+california --client-site tokyo --load open:200/constant \
-                     --keys 100 --warmup 500ms --measure 2s";
-    let printed = run(arguments, out.path());
-    let cell = &printed["cells"][0];
+                     --keys 100 --warmup 500ms --measure 2s --durability memory";
+    let cell = expect_fastest(arguments, 244..257);
     assert_eq!((&cell["verdict"], &cell["leader_site"]), (&"linearizable".into(), &"virginia".into()));
     // From tokyo to virginia and back, and from there to california and back.
     assert_eq!(cell["expected_p50_ns"], 245_000_000);
-    assert!((244_000_000..257_000_000).contains(&fastest_ns(&printed)), "{} {cell}", fastest_ns(&printed));
 }
 
-/// The shortest response time of a run. A busy machine only adds time, so it shows the distances. Predictions check the median.
-pub(crate) fn fastest_ns(printed: &serde_json::Value) -> u64 {
-    let records = qlab_report::hlog::read_hlog(stored(printed, "latency.hlog").as_bytes()).unwrap();
-    records.iter().find(|record| record.kind == LatencyKind::Response).unwrap().histogram.min()
+/// The row of a run whose shortest response time is in a range. A busy host machine only adds time, so a run above the range is repeated.
+/// Predictions check the median.
+pub(crate) fn expect_fastest(arguments: &str, range_ms: std::ops::Range<u64>) -> Value {
+    let fastest = |_| {
+        let out = temp_dir();
+        let mut printed = run(arguments, out.path());
+        let records = qlab_report::hlog::read_hlog(stored(&printed, "latency.hlog").as_bytes()).unwrap();
+        let responses = records.iter().find(|record| record.kind == LatencyKind::Response).unwrap();
+        let fastest_ms = responses.histogram.min() / 1_000_000;
+        assert!(fastest_ms >= range_ms.start, "{fastest_ms} ms: {printed}");
+        (fastest_ms < range_ms.end).then(|| printed["cells"][0].take())
+    };
+    (0..RUNS_MAX).find_map(fastest).expect("some answer is in time")
 }
 
 #[test]
 fn systems_without_a_leader_lose_no_write_when_a_replica_is_killed() {
-    let out = ClusterDir::new();
+    let out = temp_dir();
     let arguments = "--system abd --system dynamo --load open:1000/constant --read-fraction 0.5 --keys 100 \
                      --warmup 300ms --measure 2500ms --faults kill-follower@1s/500ms";
     let printed = run(arguments, out.path());
-    let cells = printed["cells"].as_array().unwrap();
+    let cells = cells(&printed);
     for (system, verdict) in [("abd", "linearizable"), ("dynamo", "converged")] {
         let cell = cells.iter().find(|cell| cell["system"] == system).expect(system);
         assert_eq!(cell["verdict"], verdict);
@@ -180,26 +168,15 @@ fn systems_without_a_leader_lose_no_write_when_a_replica_is_killed() {
 }
 
 #[test]
-fn ctrl_c_keeps_the_measured_rows_and_ends_all_processes() {
-    expect_measured_rows_after(Signal::INT);
-}
-
-#[test]
-fn sigterm_keeps_the_measured_rows_and_ends_all_processes() {
-    expect_measured_rows_after(Signal::TERM);
-}
-
-#[test]
-fn sighup_keeps_the_measured_rows_and_ends_all_processes() {
-    expect_measured_rows_after(Signal::HUP);
+fn ctrl_c_sigterm_and_sighup_keep_the_measured_rows_and_end_all_processes() {
+    [Signal::INT, Signal::TERM, Signal::HUP].into_iter().for_each(expect_measured_rows_after);
 }
 
 fn expect_measured_rows_after(wanted: Signal) {
-    let out = ClusterDir::new();
+    let out = temp_dir();
     let child = long_run(out.path());
-    signal(&child, wanted);
-    let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(1), "{}", text(&output.stderr));
+    kill_process(Pid::from_child(&child), wanted).unwrap();
+    child.end().exits(1);
     wait_until("the end of all replicas", || processes_of(out.path()) == 0);
     let runs = Run::read_all(out.path()).unwrap();
     assert_eq!(runs.len(), 1);
@@ -211,13 +188,12 @@ fn expect_measured_rows_after(wanted: Signal) {
 
 /// All entries of the output folder except finished runs.
 fn remaining_files(out: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(out).unwrap().map(|entry| entry.unwrap().path());
-    entries.filter(|path| !path.ends_with("runs")).collect()
+    entries(out).into_iter().filter(|path| !path.ends_with("runs")).collect()
 }
 
-/// Starts a run that needs seconds for its first row. Returns when the folder of its replicas exists.
+/// Starts a run that needs a minute for its first row. Returns when the folder of its replicas exists.
 fn starting_run(out: &Path) -> Child {
-    let child = start_under(DEFAULT_SIGNALS, &qlab("run --system raft --keys 200000 --measure 1s", out));
+    let child = start_under(DEFAULT_SIGNALS, &qlab("run --system raft --keys 200000 --warmup 1m", out));
     wait_until("the folder of the replicas", || fs::read_dir(out).is_ok_and(|entries| entries.count() > 0));
     child
 }
@@ -225,21 +201,18 @@ fn starting_run(out: &Path) -> Child {
 #[test]
 fn ctrl_c_while_replicas_start_or_are_preloaded_leaves_no_files() {
     for processes in [0, 4] {
-        let out = ClusterDir::new();
+        let out = temp_dir();
         let child = starting_run(out.path());
         wait_until("the replicas", || processes_of(out.path()) >= processes);
-        signal(&child, Signal::INT);
-        let output = child.wait_with_output().unwrap();
-        let error = text(&output.stderr);
-        assert_eq!(output.status.code(), Some(1), "{error}");
-        assert!(error.contains("interrupted: nothing was measured"), "{error}");
+        kill_process(Pid::from_child(&child), Signal::INT).unwrap();
+        child.end().exits(1).says("interrupted: nothing was measured");
         assert_eq!(remaining_files(out.path()), Vec::<PathBuf>::new());
     }
 }
 
 #[test]
 fn files_of_a_killed_run_are_removed_by_the_next_run() {
-    let out = ClusterDir::new();
+    let out = temp_dir();
     let mut killed = starting_run(out.path());
     // The folder exists before it has its marker, and without one it is never removed.
     wait_until("the replicas", || processes_of(out.path()) > 3);
@@ -254,19 +227,19 @@ fn files_of_a_killed_run_are_removed_by_the_next_run() {
 
 #[test]
 fn a_run_that_ignores_sighup_continues_after_it() {
-    let out = ClusterDir::new();
+    let out = temp_dir();
     let arguments =
         "run --system unreplicated --durability memory --keys 100 --warmup 100ms --measure 300ms --repeats 3";
     let child = start_under("--ignore-signal=HUP", &qlab(arguments, out.path()));
     wait_until("the first row", || rows(out.path()) > 0);
-    signal(&child, Signal::HUP);
-    child.wait_with_output().unwrap();
+    kill_process(Pid::from_child(&child), Signal::HUP).unwrap();
+    child.end();
     assert_eq!(Run::read_all(out.path()).unwrap()[0].manifest.status, Status::Complete);
 }
 
 #[test]
 fn large_values_are_verified_after_the_load() {
-    let out = ClusterDir::new();
+    let out = temp_dir();
     let arguments = "--system unreplicated --durability memory --value-bytes 65536 --keys 800 --read-fraction 0.5 \
                      --warmup 200ms --measure 500ms";
     assert_eq!(run(arguments, out.path())["cells"][0]["verdict"], "linearizable");
@@ -274,7 +247,7 @@ fn large_values_are_verified_after_the_load() {
 
 #[test]
 fn replicas_end_when_the_laboratory_is_killed() {
-    let out = ClusterDir::new();
+    let out = temp_dir();
     let mut child = long_run(out.path());
     child.kill().unwrap();
     child.wait().unwrap();
@@ -284,7 +257,7 @@ fn replicas_end_when_the_laboratory_is_killed() {
 
 #[test]
 fn errors_name_the_invalid_argument_and_the_valid_values() {
-    let out = ClusterDir::new();
+    let out = temp_dir();
     let plan = out.path().join("p.toml");
     fs::write(&plan, "name = \"p\"\ndescription = \"d\"\n[[cell]]\nname = \"c\"\nsystem = [\"raft\"]\n[cell.raft]\nread = \"lease\"\n").unwrap();
     let path = plan.to_str().unwrap();
@@ -301,16 +274,15 @@ fn errors_name_the_invalid_argument_and_the_valid_values() {
         ("run --faults kill@2s".to_owned(), &["\"kill@2s\"", "kill-leader", "slow-disk", "delay"][..]),
         ("run --system dynamo --faults kill-leader@1s".to_owned(), &["leader", "kill-follower"][..]),
         ("run --system pbft --replicas 5".to_owned(), &["5 replicas are not 3f + 1", "4, 7, 10"][..]),
+        (
+            "run --system jolteon --replicas 3".to_owned(),
+            &["3 replicas are not 3f + 1: choose 4, 7, 10, …"][..],
+        ),
         ("run --load open:fast".to_owned(), &["open:fast", "per second"][..]),
         (format!("run {path}"), &["p.toml:7", "`read`", "election_timeout_min_ms", "`reads`"][..]),
     ];
     for (arguments, wanted) in invalid_arguments {
-        let output = qlab(&arguments, out.path()).output().unwrap();
-        let error = text(&output.stderr);
-        assert_eq!(output.status.code(), Some(2), "{arguments}: {error}");
-        for part in wanted {
-            assert!(error.contains(part), "{arguments}: {part} is not in: {error}");
-        }
+        wanted.iter().copied().fold(qlab(&arguments, out.path()).end().exits(2), Ended::says);
     }
 }
 
@@ -330,19 +302,14 @@ fn single_replica(dir: &Path, listen: &str) -> PathBuf {
 
 #[test]
 fn a_replica_continues_when_its_log_cannot_be_written() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     let full_disk = fs::File::options().write(true).open("/dev/full").unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_qlab"));
-    command
-        .arg("replica")
-        .arg(single_replica(dir.path(), "127.0.0.1:0"))
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped());
-    let mut child = command.stderr(full_disk).spawn().unwrap();
+    let config = single_replica(dir.path(), "127.0.0.1:0");
+    let mut child = program("replica").arg(config).stdin(Stdio::piped()).stderr(full_disk).spawn().unwrap();
     let mut orders = child.stdin.take().unwrap();
     let mut reports = BufReader::new(child.stdout.take().unwrap())
         .lines()
-        .map(|line| serde_json::from_str::<serde_json::Value>(&line.unwrap()).unwrap());
+        .map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap());
     let address = reports.next().expect("the replica reports its address")["listening"]["address"].clone();
     writeln!(orders, "{}", serde_json::json!({ "start": { "addresses": [address] } })).unwrap();
     assert!(reports.next().expect("the replica reports that it is ready")["ready"].is_object());
@@ -357,21 +324,18 @@ fn a_replica_continues_when_its_log_cannot_be_written() {
 
 #[test]
 fn a_replica_whose_port_is_in_use_reports_this_and_ends() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let path = single_replica(dir.path(), &taken.local_addr().unwrap().to_string());
-    let output = Command::new(env!("CARGO_BIN_EXE_qlab")).arg("replica").arg(&path).output().unwrap();
-    assert_eq!(output.status.code(), Some(1));
-    assert!(text(&output.stdout).contains("is the port in use?"), "{}", text(&output.stdout));
+    program("replica").arg(&path).end().exits(1).prints("is the port in use?");
 }
 
 #[test]
 fn journals_in_memory_and_the_limits_of_the_host_machine_are_said_and_stored() {
-    let _turn = ClusterDir::new();
     let out = tempfile::tempdir_in("/dev/shm").unwrap();
     let printed =
         run("--system unreplicated --keys 10 --load open:500 --warmup 100ms --measure 200ms", out.path());
-    let run_dir = std::path::Path::new(printed["run_dir"].as_str().unwrap());
+    let run_dir = run_dir(&printed);
     let stored = qlab_report::Run::read(run_dir).unwrap();
     let said = "fdatasync reaches no disk";
     assert!(stored.manifest.remarks.iter().any(|remark| remark.contains(said)), "{:?}", stored.manifest);

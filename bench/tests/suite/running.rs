@@ -9,10 +9,8 @@ mod zookeeper;
 use std::fs;
 use std::net::TcpListener;
 
-use serde_json::Value;
-
 use self::servers::{PASSWORD, Servers, TLS, free_addresses};
-use crate::{qlab, refusal, wait_until};
+use crate::{End, qlab, qlab_in, temp_dir, wait_until};
 
 #[test]
 #[ignore = "needs the products"]
@@ -84,7 +82,7 @@ fn an_outage_of_a_running_cluster_is_reported() {
     let child = servers.qlab(&flags).env_remove("QLAB_PASSWORD").spawn().unwrap();
     servers.await_load(&format!("{cli} keys '*'"));
     servers.sh(&format!("sleep 0.5; {cli} client pause 1500")).unwrap();
-    let printed: Value = serde_json::from_slice(&child.wait_with_output().unwrap().stdout).unwrap();
+    let printed = child.end().json();
     let outage = &printed["cells"][0]["faults"][0];
     assert!(
         outage["kind"] == "outage" && outage["unavailable_ns"].as_u64() > Some(1_000_000_000),
@@ -141,17 +139,15 @@ fn zookeeper_with_certificates_and_a_user_holds_exactly_its_own_nodes_afterwards
 
 #[test]
 fn no_program_that_a_run_starts_inherits_the_password() {
-    let out = tempfile::tempdir().unwrap();
+    let out = temp_dir();
     let seen = out.path().join("environment");
     let script = format!("sh -c 'env > {}' {{host}}", seen.display());
     for flags in [
         "--hosts 127.0.0.1 --replicas 1 --system raft --launcher",
         "--system maelstrom --replicas 1 --program",
     ] {
-        let mut command = qlab("run", out.path());
-        refusal(
-            command.args(flags.split(' ')).arg(&script).env("QLAB_PASSWORD", PASSWORD).env("KEPT", "yes"),
-        );
+        let mut command = qlab(&format!("run {flags} \"{script}\""), out.path());
+        command.env("QLAB_PASSWORD", PASSWORD).env("KEPT", "yes").end().fails();
         let environment = fs::read_to_string(&seen).unwrap();
         assert!(environment.contains("KEPT=yes") && !environment.contains(PASSWORD), "{flags}");
         fs::remove_file(&seen).unwrap();
@@ -160,7 +156,7 @@ fn no_program_that_a_run_starts_inherits_the_password() {
 
 #[test]
 fn wrong_flags_and_endpoints_are_refused_with_the_cause() {
-    let (out, [closed]) = (tempfile::tempdir().unwrap(), free_addresses());
+    let (out, [closed]) = (temp_dir(), free_addresses());
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     for (flags, reason) in [
         (format!("{closed} --system valkey"), "check its address and port"),
@@ -186,8 +182,6 @@ fn wrong_flags_and_endpoints_are_refused_with_the_cause() {
         (format!("{closed} --system etcd --max-rate 50 --load capacity:p99=1s"), "at least 100"),
         (format!("{closed} --system etcd --max-rate 10 --load open:10"), "lower --keys"),
     ] {
-        let error =
-            refusal(qlab(&format!("run --endpoints {flags}"), out.path()).env_remove("QLAB_PASSWORD"));
-        assert!(error.contains(reason) && !error.contains(PASSWORD), "{flags}: {error}");
+        qlab_in(out.path(), &format!("run --endpoints {flags}")).fails().says(reason).never_says(PASSWORD);
     }
 }

@@ -3,39 +3,35 @@
 use serde_json::Value;
 
 use crate::predict::{FAST, predict};
-use crate::{ClusterDir, qlab, run, text};
+use crate::{cells, list, qlab_in, run, run_until, temp_dir};
 
 const LOAD: &str = "--load open:300 --keys 50 --read-fraction 0.5 --connections 4 --warmup 0s";
 
-fn cells(printed: &Value) -> &Vec<Value> {
-    printed["cells"].as_array().unwrap()
+/// Whether all faults of a row have struck and ended.
+pub(crate) fn have_ended(cell: &Value) -> bool {
+    list(&cell["faults"]).iter().all(|fault| fault["at_ns"].is_u64() && fault["until_ns"].is_u64())
 }
 
 /// Expects a verdict that holds, and returns the effects of the faults, all of which must have struck and ended.
-pub(crate) fn faults_of(cell: &Value) -> &Vec<Value> {
+pub(crate) fn faults_of(cell: &Value) -> &[Value] {
     assert!(cell["verdict"] == "linearizable" || cell["verdict"] == "converged", "{cell}");
-    let faults = cell["faults"].as_array().unwrap();
-    assert!(faults.iter().all(|fault| fault["at_ns"].is_u64() && fault["until_ns"].is_u64()), "{cell}");
-    faults
+    assert!(have_ended(cell), "{cell}");
+    list(&cell["faults"])
 }
 
 const STORES: &str = "unreplicated,raft,multi-paxos,pbft,jolteon,abd,caspaxos,paxos,epaxos,dynamo,gossip";
 
-/// The exit code and the rows of a run in which all replicas end once. Every key is written again several times afterwards.
-fn after_an_outage(fault: &str, flags: &str) -> (Option<i32>, Vec<Value>) {
-    let out = ClusterDir::new();
+/// The rows of a run in which all replicas end once. Every key is written again several times afterwards.
+fn after_an_outage(fault: &str, flags: &str, code: i32) -> Vec<Value> {
     let load = "--load open:500 --keys 10 --connections 4 --warmup 0s --measure 1400ms";
     let flags = format!("run {flags} --repeats 1 {load} --faults {fault}@500ms/50ms --json");
-    let output = qlab(&flags, out.path()).output().unwrap();
-    let printed: Value =
-        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
-    (output.status.code(), cells(&printed).clone())
+    cells(&qlab_in(temp_dir().path(), &flags).exits(code).json()).to_vec()
 }
 
 #[test]
 fn no_store_loses_a_synced_write_when_the_power_fails() {
-    let (code, cells) = after_an_outage("power-loss", &format!("--system {STORES} --read-fraction 0.5"));
-    assert_eq!((code, cells.iter().map(|cell| faults_of(cell).len()).sum::<usize>()), (Some(0), 11));
+    let cells = after_an_outage("power-loss", &format!("--system {STORES} --read-fraction 0.5"), 0);
+    assert_eq!(cells.iter().map(|cell| faults_of(cell).len()).sum::<usize>(), 11);
 }
 
 #[test]
@@ -49,15 +45,15 @@ fn eventual_stores_without_syncs_are_violated_by_a_power_failure_although_their_
 }
 
 fn expect_violations(flags: &str, count: usize) {
-    let (code, cells) = after_an_outage("power-loss", &format!("{flags} --durability buffered"));
-    assert_eq!((code, cells.len()), (Some(1), count));
+    let cells = after_an_outage("power-loss", &format!("{flags} --durability buffered"), 1);
+    assert_eq!(cells.len(), count);
     cells.iter().for_each(|cell| assert_eq!(cell["verdict"], "VIOLATED", "{cell}"));
 }
 
 #[test]
 fn writes_without_syncs_survive_a_kill_of_all_replicas() {
-    let (code, cells) = after_an_outage("kill-all", "--system raft,dynamo --durability buffered");
-    assert_eq!((code, cells.iter().map(|cell| faults_of(cell).len()).sum::<usize>()), (Some(0), 2));
+    let cells = after_an_outage("kill-all", "--system raft,dynamo --durability buffered", 0);
+    assert_eq!(cells.iter().map(|cell| faults_of(cell).len()).sum::<usize>(), 2);
 }
 
 #[test]
@@ -79,7 +75,7 @@ fn a_fault_that_ends_does_not_undo_one_that_lasts() {
 
 #[test]
 fn each_overload_adds_its_load() {
-    let out = ClusterDir::new();
+    let out = temp_dir();
     let flags = "--system unreplicated --load open:1000/constant --keys 50 --warmup 0s --measure 2s";
     let printed = run(&format!("{flags} --faults overload@500ms/200ms,overload@1s/400ms"), out.path());
     let operations = cells(&printed)[0]["response_ns"]["count"].as_u64().unwrap();
@@ -88,21 +84,18 @@ fn each_overload_adds_its_load() {
 
 #[test]
 fn a_random_schedule_is_printed_and_keeps_the_verdict() {
-    let out = ClusterDir::new();
-    let output =
-        qlab(&format!("run --faults random:3 {LOAD} --measure 5s --json"), out.path()).output().unwrap();
-    let printed: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let cell = &cells(&printed)[0];
+    let ended = qlab_in(temp_dir().path(), &format!("run --faults random:3 {LOAD} --measure 5s --json"));
+    let cell = ended.row();
     let schedule = cell["fault_schedule"].as_str().unwrap();
-    assert!(text(&output.stderr).contains(&format!("--faults {schedule}\n")), "{}", text(&output.stderr));
+    ended.says(&format!("--faults {schedule}\n"));
     assert_eq!((&cell["verdict"], schedule.split(',').count()), (&"linearizable".into(), 3));
 }
 
 #[test]
 fn the_voters_change_while_a_replica_is_down_and_stay_changed_after_a_power_failure() {
-    let out = ClusterDir::new();
+    let out = temp_dir();
     let faults = "kill-follower@500ms/1500ms,replace-follower@700ms/2s,replace-leader@2700ms/2s,power-loss@4700ms/50ms,grow@4800ms/4s,shrink@8800ms/2s";
-    let printed = run(&format!("{LOAD} --faults {faults} --measure 11s"), out.path());
+    let printed = run_until(&format!("{LOAD} --faults {faults} --measure 11s"), out.path(), have_ended);
     let faults = faults_of(&cells(&printed)[0]);
     assert_eq!(faults[1]["node"], faults[0]["node"], "the replica that is down is replaced");
     for (fault, spare) in [(1, 3), (2, 4), (4, 5)] {

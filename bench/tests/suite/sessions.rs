@@ -9,7 +9,14 @@ use qlab_kernel::client::{AnswerBody, answers};
 use qlab_kernel::{Batch, NodeId, Outcome, Request, Sequence, SessionId, Wire};
 use qlab_transport::{ClientEndpoint, ClientEvent, Options, Socket};
 
-use crate::{ClusterDir, cluster};
+use crate::{cluster, temp_dir};
+
+/// The endpoint of the fleet's client.
+pub(crate) fn endpoint(fleet: &Fleet) -> ClientEndpoint {
+    let socket = Socket::bind(([127, 0, 0, 1], 0).into()).unwrap();
+    ClientEndpoint::start(socket, fleet.client().clone(), fleet.roster().unwrap(), Options::default())
+        .unwrap()
+}
 
 /// Opens a session on a new connection. Returns the answers, or why the connection ended.
 fn open(client: &mut ClientEndpoint, session: SessionId) -> Result<Bytes, String> {
@@ -32,11 +39,9 @@ fn open(client: &mut ClientEndpoint, session: SessionId) -> Result<Bytes, String
 
 #[test]
 fn requests_in_the_session_of_another_client_end_the_connection() {
-    let dir = ClusterDir::new();
+    let dir = temp_dir();
     let fleet = Fleet::start(cluster("unreplicated", 1, &dir), &Interrupt::default()).unwrap();
-    let socket = Socket::bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let (identity, roster) = (fleet.client().clone(), fleet.roster().unwrap());
-    let mut client = ClientEndpoint::start(socket, identity, roster, Options::default()).unwrap();
+    let mut client = endpoint(&fleet);
     for other_client in [1, 7, u16::MAX] {
         assert!(open(&mut client, SessionId::owned(other_client, 5)).is_err());
     }

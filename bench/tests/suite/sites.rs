@@ -2,30 +2,22 @@
 
 use serde_json::Value;
 
-use crate::predict::{FAST, on_one_processor};
-use crate::{ClusterDir, printed_in, run};
+use crate::predict::{FAST, on_one_processor, predict};
+use crate::{ms, row, temp_dir};
 
 const LOAD: &str = "--load open:300/constant --read-fraction 0.5 --keys 200 --warmup 500ms --repeats 1";
-const FAR: &str = "--sites virginia+ireland+california";
-
-pub(crate) fn ms(ns: &Value) -> u64 {
-    ns.as_u64().unwrap() / 1_000_000
-}
+/// The longest round trip takes 138 ms.
+pub(crate) const FAR: &str = "--sites virginia+ireland+california";
 
 pub(crate) fn predicted(flags: &str) -> Vec<Value> {
-    let dir = ClusterDir::new();
-    std::fs::write(dir.path().join("fast.toml"), FAST).unwrap();
-    let command = format!("predict {LOAD} {flags} --cluster fast.toml --json");
-    let printed = on_one_processor(|| printed_in(dir.path(), &command));
-    serde_json::from_str::<Value>(&printed).unwrap()["cells"].as_array().unwrap().clone()
+    predict(FAST, &format!("{LOAD} {flags}"))
 }
 
 #[test]
 fn each_site_has_its_share_and_its_distance() {
     let flags =
         "--system raft --option raft.reads=lease --client-site ireland:75%+california --leader-site ireland";
-    let printed = run(&format!("{LOAD} {FAR} {flags} --measure 2s"), ClusterDir::new().path());
-    let cell = &printed["cells"][0];
+    let cell = row(&format!("{LOAD} {FAR} {flags} --measure 2s"));
     assert_eq!([&cell["verdict"], &cell["leader_site"]], ["linearizable", "ireland"]);
     for (site, count, read_ms) in [(&cell["by_site"][0], 450, 0), (&cell["by_site"][1], 150, 138)] {
         assert!(site["response_ns"]["count"].as_u64().unwrap().abs_diff(count) < 10, "{site}");
@@ -49,10 +41,10 @@ fn predicted_writes_take_the_expected_time_at_every_site() {
 
 #[test]
 fn the_answer_names_the_best_site_for_the_leader() {
-    let command =
-        format!("predict {LOAD} {FAR} --system raft --client-site all --leader-site all --cluster cloud");
-    let printed = on_one_processor(|| printed_in(ClusterDir::new().path(), &command));
-    assert!(printed.contains("The leader of raft is best at virginia for the mean"), "{printed}");
+    let flags = format!("{LOAD} {FAR} --system raft --client-site all --leader-site all --cluster cloud");
+    on_one_processor(temp_dir().path(), &flags)
+        .exits(0)
+        .prints("The leader of raft is best at virginia for the mean");
 }
 
 #[test]
@@ -74,9 +66,8 @@ fn another_site_leads_after_the_leaders_is_lost_for_good() {
 fn the_loss_of_a_site_with_the_majority_is_an_outage() {
     let flags =
         "--system raft --sites london+ireland --client-site all --faults lose-site:london@1s/2s --measure 4s";
-    let printed = run(&format!("{LOAD} {flags}"), ClusterDir::new().path());
-    let (cell, loss) = (&printed["cells"][0], &printed["cells"][0]["by_site"][1]["losses"][0]);
-    assert_eq!(cell["verdict"], "linearizable");
+    assert_eq!(row(&format!("{LOAD} {flags}"))["verdict"], "linearizable");
+    let loss = &predicted(flags)[0]["by_site"][1]["losses"][0];
     assert!(
         loss["leader_site"].is_null() && loss["after_ns"]["count"] == 0 && ms(&loss["unavailable_ns"]) > 1000,
         "{loss}"

@@ -1,63 +1,46 @@
 //! What people do with stored runs: `compare`, `trend` and `report --export`.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 
 use qlab_report::Run;
 use qlab_report::columns::read_cells;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::{ClusterDir, in_repository, printed_in, qlab, qlab_in, text, wait_until};
+use crate::{End, entries, in_repository, list, printed_in, qlab, qlab_in, shell, temp_dir, wait_until};
 
 /// The pair of sample runs, the earlier one first.
 fn pair() -> [PathBuf; 2] {
-    let machine = fs::read_dir(in_repository("bench/tests/samples/runs/requests"))
-        .unwrap()
-        .next()
-        .unwrap()
-        .unwrap()
-        .path();
-    let mut runs = Vec::from_iter(fs::read_dir(machine).unwrap().map(|entry| entry.unwrap().path()));
-    runs.sort();
-    runs.try_into().unwrap()
+    let machines = entries(&in_repository("bench/tests/samples/runs/requests"));
+    entries(&machines[0]).try_into().unwrap()
 }
 
 /// A repository whose first commit has no run, and each later one only one run of the pair.
 fn repository() -> TempDir {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     let script = "git init -q -b main .
-        commit() { git add -A; git -c user.name=test -c user.email=test@example.org commit -q --no-gpg-sign --allow-empty -m run; }
         commit
         for run; do
             folder=\"my results/runs/requests/$(basename \"$(dirname \"$run\")\")\"
             rm -rf 'my results'; mkdir -p \"$folder\"; cp -R \"$run\" \"$folder\"; commit
         done";
-    assert!(
-        Command::new("sh")
-            .args(["-ec", script, "sh"])
-            .args(pair())
-            .current_dir(dir.path())
-            .status()
-            .unwrap()
-            .success()
-    );
+    shell(dir.path(), script).args(pair()).end().exits(0);
     dir
 }
 
-fn json_in(dir: &Path, arguments: &str) -> Value {
-    let output = qlab_in(dir, &format!("{arguments} --json"));
-    serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)))
+fn throughput_of_raft(printed: &Value) -> &Value {
+    list(&printed["figures"])
+        .iter()
+        .find(|it| it["system"] == "raft" && it["figure"] == "throughput_per_s")
+        .unwrap()
 }
 
 #[test]
 fn the_sample_pair_shows_that_raft_about_doubled_and_that_the_floor_moved_with_it() {
     let (dir, [before, after]) = (repository(), pair().map(|run| run.display().to_string()));
-    let compared = json_in(dir.path(), &format!("compare '{before}' '{after}'"));
-    let figures = compared["figures"].as_array().unwrap();
-    let raft =
-        figures.iter().find(|it| it["system"] == "raft" && it["figure"] == "throughput_per_s").unwrap();
+    let compared = qlab_in(dir.path(), &format!("compare '{before}' '{after}' --json")).json();
+    let raft = throughput_of_raft(&compared);
     assert!((0.8..1.4).contains(&raft["absolute"]["change"].as_f64().unwrap()), "{raft}");
     assert!(raft["absolute"]["result"] == "better" && raft["relative"]["result"] == "cannot tell", "{raft}");
     assert!(
@@ -68,12 +51,9 @@ fn the_sample_pair_shows_that_raft_about_doubled_and_that_the_floor_moved_with_i
 
     fs::copy(format!("{before}/cells.csv"), dir.path().join("old.csv")).unwrap();
     for runs in [format!("old.csv '{after}/cells.csv'"), "--plan requests HEAD~1 main".to_owned()] {
-        let same = json_in(dir.path(), &format!("compare {runs}"));
-        let of_raft = same["figures"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .find(|it| it["absolute"]["before"] == raft["absolute"]["before"]);
+        let same = qlab_in(dir.path(), &format!("compare {runs} --json")).json();
+        let of_raft =
+            list(&same["figures"]).iter().find(|it| it["absolute"]["before"] == raft["absolute"]["before"]);
         assert_eq!(of_raft.unwrap()["absolute"], raft["absolute"], "{runs}");
     }
 }
@@ -81,10 +61,8 @@ fn the_sample_pair_shows_that_raft_about_doubled_and_that_the_floor_moved_with_i
 #[test]
 fn a_trend_has_the_runs_that_later_commits_removed_and_marks_the_change() {
     let dir = repository();
-    let trend = json_in(&dir.path().join("my results"), "trend requests");
-    let figures = trend["figures"].as_array().unwrap();
-    let raft =
-        figures.iter().find(|it| it["system"] == "raft" && it["figure"] == "throughput_per_s").unwrap();
+    let trend = qlab_in(&dir.path().join("my results"), "trend requests --json").json();
+    let raft = throughput_of_raft(&trend);
     assert!(
         raft["points"][0]["change"].is_null() && raft["points"][1]["change"].as_f64() > Some(0.8),
         "{raft}"
@@ -96,7 +74,7 @@ fn a_trend_has_the_runs_that_later_commits_removed_and_marks_the_change() {
 
 #[test]
 fn what_git_does_not_have_gets_one_sentence_that_names_what_it_has() {
-    let (dir, outside) = (repository(), tempfile::tempdir().unwrap());
+    let (dir, outside) = (repository(), temp_dir());
     for (place, command, code, words) in [
         (
             &dir,
@@ -115,18 +93,14 @@ fn what_git_does_not_have_gets_one_sentence_that_names_what_it_has() {
         (&dir, "trend ../nightly", 2, "the plans with committed runs are requests"),
         (&outside, "trend requests", 2, "no repository"),
     ] {
-        let output = qlab_in(place.path(), command);
-        let error = text(&output.stderr);
-        assert!(
-            output.status.code() == Some(code) && error.contains(words) && error.lines().count() == 1,
-            "{command}: {error}"
-        );
+        let ended = qlab_in(place.path(), command).exits(code).says(words);
+        assert_eq!(ended.stderr.lines().count(), 1, "{ended}");
     }
 }
 
 #[test]
 fn a_run_that_was_killed_has_tables_a_page_and_an_export() {
-    let out = ClusterDir::new();
+    let out = temp_dir();
     let flags = "run --system unreplicated --durability memory --keys 10 --load closed:1,closed:4 --read-fraction 0.5 --warmup 0s --measure 200ms --repeats 100";
     let mut child = qlab(flags, out.path()).spawn().unwrap();
     let mut dir = PathBuf::new();

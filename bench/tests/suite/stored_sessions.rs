@@ -4,9 +4,9 @@
 //! For the systems that it had, release 5b2630d8 writes the same bytes as a9cce771.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::Path;
 use std::time::Duration;
-use std::{fs, process};
 
 use qlab_driver::{Clients, News, Replica};
 use qlab_journal::{BLOCK_BYTES, FileDisk, Identity, Journal, JournalOptions};
@@ -21,6 +21,9 @@ use qlab_machines::answers::NoClients;
 use qlab_machines::{Answers, Application, Kv, MachineKind, Service, kv};
 use qlab_node::systems::{EPaxos, Jolteon, MultiPaxos, Pbft, Raft, Unreplicated};
 use qlab_system::System;
+
+use crate::copy_of;
+use crate::releases::stored;
 
 const SESSIONS: u64 = 12;
 const ROOM: usize = 4;
@@ -180,10 +183,6 @@ impl<S: System> Cluster<S> {
     }
 }
 
-fn stored(release: &str, system: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases").join(release).join("replicas").join(system)
-}
-
 /// A store after more sessions than release a9cce771 remembered as evicted.
 fn store_after_a_long_log() -> Service<Kv> {
     let mut store = Service::new(1, ROOM);
@@ -207,13 +206,7 @@ fn open<S: System>(cluster: &mut Cluster<S>, number: u64) -> Generation {
 }
 
 fn assert_continues<S: System>(release: &str, options: &str, opening: fn(u64) -> Batch, has_snapshots: bool) {
-    let dir = tempfile::tempdir().unwrap();
-    let copy = process::Command::new("cp")
-        .arg("-R")
-        .arg(stored(release, S::NAME).join("."))
-        .arg(dir.path())
-        .status();
-    assert!(copy.unwrap().success());
+    let dir = copy_of(&stored(release).join("replicas").join(S::NAME));
     let mut cluster = Cluster::<S>::start(dir.path(), options);
     assert_eq!(cluster.restored == cluster.replicas.len(), has_snapshots, "{}", S::NAME);
     cluster.replay(0..SESSIONS, opening);

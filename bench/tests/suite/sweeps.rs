@@ -4,15 +4,14 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::{ClusterDir, qlab, qlab_in, refusal, run, stored, text};
+use crate::predict::{FAST, predict_in};
+use crate::{cells, qlab_in, stored, temp_dir};
 
 /// The system, replicas and cell of each row that a command would measure, and its notes.
 fn previewed(command: &str) -> (Vec<String>, String) {
-    let output = qlab_in(tempfile::tempdir().unwrap().path(), &format!("{command} --dry-run --json"));
-    let notes = text(&output.stderr).to_owned();
-    let printed: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{notes}"));
+    let ended = qlab_in(temp_dir().path(), &format!("{command} --dry-run --json"));
     let row = |it: &Value| format!("{} {} {}", it["system"], it["replicas"], it["cell"]).replace('"', "");
-    (printed["cells"].as_array().unwrap().iter().map(row).collect(), notes)
+    (cells(&ended.json()).iter().map(row).collect(), ended.stderr)
 }
 
 #[test]
@@ -41,7 +40,7 @@ fn an_option_multiplies_only_the_rows_of_its_own_system() {
 
 #[test]
 fn wrong_lists_and_objectives_are_refused_with_the_cause() {
-    let out = tempfile::tempdir().unwrap();
+    let out = temp_dir();
     for (flags, reason) in [
         ("--system raft,pbft --replicas 5..6", "5 replicas are not 3f + 1"),
         ("--replicas 7..3", "is no range"),
@@ -51,14 +50,13 @@ fn wrong_lists_and_objectives_are_refused_with_the_cause() {
         ("--slo p99", "p99=10ms,failed=0"),
         ("--slo failed=0 --load capacity:p99=1s", "objective of its own"),
     ] {
-        let error = refusal(&mut qlab(&format!("run {flags}"), out.path()));
-        assert!(error.contains(reason), "{flags}: {error}");
+        qlab_in(out.path(), &format!("run {flags}")).fails().says(reason);
     }
 }
 
 #[test]
 fn a_missed_objective_and_an_invalid_row_decide_the_exit_code_and_the_last_line() {
-    let dir = ClusterDir::new();
+    let dir = temp_dir();
     // In memory, so that no answer waits for a disk that other tests use.
     let plan = "name = 'x'\nwarmup = '0s'\nmeasure = '300ms'\n[[cell]]\nname = 'a'\nsystem = 'unreplicated'\n\
                 durability = 'memory'\nkeys = 10\nload = 'open:200'\n";
@@ -72,21 +70,18 @@ fn a_missed_objective_and_an_invalid_row_decide_the_exit_code_and_the_last_line(
         (invalid, 0, "a row is INVALID"),
         (&format!("{invalid} --slo throughput=1"), 1, "a row is INVALID"),
     ] {
-        let output = qlab_in(dir.path(), &format!("run {arguments}"));
-        let notes = text(&output.stderr);
-        assert!(
-            output.status.code() == Some(code) && notes.lines().last().unwrap().contains(words),
-            "{arguments}: {notes}"
-        );
+        let ended = qlab_in(dir.path(), &format!("run {arguments}")).exits(code);
+        assert!(ended.stderr.lines().last().unwrap().contains(words), "{ended}");
     }
 }
 
 #[test]
 fn reads_and_writes_have_latencies_of_their_own() {
-    let out = ClusterDir::new();
+    let out = temp_dir();
     // Under a lease a read needs no other replica, and a write needs a round trip of 65 ms or more.
     let flags = "--system raft --option raft.reads=lease --sites virginia+ireland+tokyo --keys 10 --read-fraction 0.8 --load open:300";
-    let printed = run(&format!("{flags} --warmup 500ms --measure 1s"), out.path());
+    let printed =
+        predict_in(out.path(), FAST, &format!("{flags} --warmup 500ms --measure 1s")).exits(0).json();
     let cell = &printed["cells"][0];
     let [read, write] = ["read_ns", "write_ns"]
         .map(|class| [&cell[class]["p50"], &cell[class]["count"]].map(|it| it.as_u64().unwrap()));

@@ -1,20 +1,19 @@
 //! The explanation of a tail, with causes that the test injects.
 
 use std::fs;
-use std::path::Path;
 
 use qlab_report::Run;
 use qlab_report::tail::{Cause, MarkKind};
+use tempfile::TempDir;
 
-use crate::{ClusterDir, run};
+use crate::predict::{FAST, predict_in};
+use crate::{run_dir, run_until, temp_dir};
 
-/// Measures Raft with a fault. Checks that the stages add up to the median and to the mean of the slowest requests.
-fn explained(arguments: &str, dir: &ClusterDir) -> Run {
-    // With the default timeouts, a stall of the machine starts an election, which then is the cause.
-    let timeouts = "--option raft.election_timeout_min_ms=2000 --option raft.election_timeout_max_ms=2500";
-    let load = "--load open:2000 --keys 100 --warmup 200ms --measure 1500ms";
-    let printed = run(&format!("{load} {timeouts} {arguments}"), dir.path());
-    let run = Run::read(Path::new(printed["run_dir"].as_str().unwrap())).unwrap();
+/// Predicts Raft with a fault. Checks that the stages add up to the median and to the mean of the slowest requests.
+fn explained(arguments: &str, dir: &TempDir) -> Run {
+    let load = "--load open:1000 --keys 100 --warmup 200ms --measure 1500ms";
+    let printed = predict_in(dir.path(), FAST, &format!("--system raft {load} {arguments}")).exits(0).json();
+    let run = Run::read(run_dir(&printed)).unwrap();
     let (cell, tail) = (&run.cells[0], run.cells[0].tail.unwrap());
     for (stages, whole_ns) in
         [(tail.median_ns, cell.response_ns.p50.unwrap()), (tail.slowest_ns, tail.slowest_mean_ns)]
@@ -25,17 +24,11 @@ fn explained(arguments: &str, dir: &ClusterDir) -> Run {
     run
 }
 
-/// Other tests keep the processors busy, and may add the largest share. Of the rest, the injected cause has most.
-fn cause_besides_processor(run: &Run) -> Cause {
-    let ranked = run.cells[0].tail.unwrap().shares.ranked();
-    ranked.into_iter().map(|(cause, _)| cause).find(|cause| *cause != Cause::Processor).unwrap()
-}
-
 #[test]
 fn a_slow_disk_is_named_and_its_syncs_are_marked() {
-    let dir = ClusterDir::new();
+    let dir = temp_dir();
     let run = explained("--option raft.leader_write=first --faults slow-disk@500ms/500ms", &dir);
-    assert_eq!(cause_besides_processor(&run), Cause::Disk, "{:?}", run.cells[0].tail);
+    assert_eq!(run.cells[0].tail.unwrap().shares.ranked()[0].0, Cause::Disk, "{:?}", run.cells[0].tail);
     let course = &run.courses().unwrap()[0];
     let slow = course.marks.iter().filter(|mark| mark.kind == MarkKind::Sync && mark.length_us >= 50_000);
     assert!(slow.count() >= 5, "{course:?}");
@@ -46,9 +39,21 @@ fn a_slow_disk_is_named_and_its_syncs_are_marked() {
 
 #[test]
 fn a_delayed_link_shows_in_the_stages_of_the_network_and_the_quorum() {
-    let dir = ClusterDir::new();
+    let dir = temp_dir();
     let run = explained("--durability memory --faults delay@500ms/1s", &dir);
-    assert_eq!(cause_besides_processor(&run), Cause::Network, "{:?}", run.cells[0].tail);
+    assert_eq!(run.cells[0].tail.unwrap().shares.ranked()[0].0, Cause::Network, "{:?}", run.cells[0].tail);
     let median_ns = run.cells[0].tail.unwrap().median_ns;
     assert!(median_ns.network >= 10_000_000 && median_ns.quorum >= 15_000_000, "{median_ns:?}");
+}
+
+#[test]
+fn real_replicas_report_their_stages_and_their_slow_syncs() {
+    let dir = temp_dir();
+    let flags = "--load open:500 --keys 100 --warmup 0s --measure 2s --faults slow-disk@500ms/1400ms";
+    let printed = run_until(flags, dir.path(), |cell| cell["tail"].is_object());
+    let course = &Run::read(run_dir(&printed)).unwrap().courses().unwrap()[0];
+    assert!(
+        course.marks.iter().any(|mark| mark.kind == MarkKind::Sync && mark.length_us >= 50_000),
+        "{course:?}"
+    );
 }

@@ -5,22 +5,15 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::{ClusterDir, printed_in, qlab_in, text};
+use crate::{End, printed_in, qlab_in, shell, temp_dir};
 
 fn preview(dir: &Path, arguments: &str) -> Value {
-    serde_json::from_str(&printed_in(dir, &format!("{arguments} --dry-run --json"))).unwrap()
-}
-
-/// The message with which a command line is refused.
-fn refusal(dir: &Path, arguments: &str) -> String {
-    let output = qlab_in(dir, arguments);
-    assert_eq!(output.status.code(), Some(2), "{arguments}");
-    text(&output.stderr).to_owned()
+    qlab_in(dir, &format!("{arguments} --dry-run --json")).exits(0).json()
 }
 
 #[test]
 fn flags_take_the_forms_that_tables_have() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     for (typed, plain) in [
         (
             "run --system 'Raft, Multi_Paxos' --durability MEMORY",
@@ -52,7 +45,7 @@ fn flags_take_the_forms_that_tables_have() {
 
 #[test]
 fn a_refusal_names_the_flag_and_the_cause() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     for (flags, message) in [
         ("--value-bytes 32,768", "--value-bytes: \"32,768\" is ambiguous: write 32768"),
         ("--load open:5.000", "--load: load `open:5.000`: \"5.000\" is ambiguous: write 5000"),
@@ -68,16 +61,14 @@ fn a_refusal_names_the_flag_and_the_cause() {
             "with --replicas, --system: cell \"clients\": options of pbft: 5 replicas are not 3f + 1",
         ),
     ] {
-        let refusal = refusal(dir.path(), &format!("run {flags}"));
-        assert!(refusal.contains(message), "{flags}: {refusal}");
+        qlab_in(dir.path(), &format!("run {flags}")).exits(2).says(message);
     }
-    let list = qlab_in(dir.path(), "run --connections 16,128 --dry-run");
-    assert!(list.status.success() && text(&list.stderr).contains("16,128 is read as a list"));
+    qlab_in(dir.path(), "run --connections 16,128 --dry-run").exits(0).says("16,128 is read as a list");
 }
 
 #[test]
 fn plans_hosts_and_matrices_are_read_as_windows_saves_them_and_only_up_to_a_limit() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     let files = [
         (
             "p.toml",
@@ -93,10 +84,9 @@ fn plans_hosts_and_matrices_are_read_as_windows_saves_them_and_only_up_to_a_limi
     for (name, text) in files {
         let huge = fs::File::create(dir.path().join(name)).unwrap();
         huge.set_len(1 << 40).unwrap();
-        assert!(
-            refusal(dir.path(), command)
-                .contains(&format!("{name}: the file is larger than the limit of 1 MiB"))
-        );
+        qlab_in(dir.path(), command)
+            .exits(2)
+            .says(&format!("{name}: the file is larger than the limit of 1 MiB"));
         let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
         fs::write(
             dir.path().join(name),
@@ -109,23 +99,18 @@ fn plans_hosts_and_matrices_are_read_as_windows_saves_them_and_only_up_to_a_limi
 
 #[test]
 fn a_dry_run_starts_no_launcher_and_finds_a_folder_that_cannot_be_written() {
-    let dir = tempfile::tempdir().unwrap();
-    let printed =
-        printed_in(dir.path(), "run --system raft --hosts a,b,c,d --launcher 'touch {host}' --dry-run");
-    assert!(
-        printed.contains("load generator 0 runs on host machine d") && printed.contains("about 8 s"),
-        "{printed}"
-    );
+    let dir = temp_dir();
+    let ended = qlab_in(dir.path(), "run --system raft --hosts a,b,c,d --launcher 'touch {host}' --dry-run");
+    ended.exits(0).prints("load generator 0 runs on host machine d").prints("about 8 s");
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
     fs::write(dir.path().join("file"), "").unwrap();
-    let output = qlab_in(dir.path(), "run --dry-run --out file/results");
-    assert!(!output.status.success() && text(&output.stderr).contains("is not a folder"));
+    qlab_in(dir.path(), "run --dry-run --out file/results").fails().says("is not a folder");
 }
 
 #[test]
 fn results_are_found_where_a_run_put_them_and_an_edited_run_is_not_compared() {
     const RUN: &str = "run --system unreplicated --keys 10 --load closed:1 --warmup 0 --measure 0.2s";
-    let dir = ClusterDir::new();
+    let dir = temp_dir();
     let page =
         |flags: &str| printed_in(dir.path(), &format!("{RUN} {flags}")).lines().last().unwrap().to_owned();
     let (first, second) = (page(""), page("--out=~/runs"));
@@ -136,13 +121,12 @@ fn results_are_found_where_a_run_put_them_and_an_edited_run_is_not_compared() {
     let cells = Path::new(second).join("cells.csv");
     fs::write(&cells, fs::read_to_string(&cells).unwrap().replace("closed:1", "closed:2")).unwrap();
     let compared = qlab_in(dir.path(), &format!("compare {first} {second}"));
-    assert_eq!(compared.status.code(), Some(3));
-    assert!(text(&compared.stderr).contains("cells.csv: changed since the run: its hash differs"));
+    compared.exits(3).says("cells.csv: changed since the run: its hash differs");
 }
 
 #[test]
 fn a_tilde_in_a_hosts_file_is_the_home_folder_of_that_host_machine() {
-    let dir = ClusterDir::new();
+    let dir = temp_dir();
     let home = dir.path().join("other-home");
     let launcher = format!("env HOME={} NAME={{host}}", home.display());
     let hosts = format!(
@@ -158,16 +142,16 @@ fn a_tilde_in_a_hosts_file_is_the_home_folder_of_that_host_machine() {
 
 #[test]
 fn a_published_matrix_needs_only_the_pairs_of_the_run() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     let matrix = "From,Europe (Zürich),Lima,Perth,Accra\nEurope (Zürich),0,210,290,\nLima,0,0,304,\nHanoi,230,,120,80\n";
     fs::write(dir.path().join("m.csv"), matrix).unwrap();
     let run = "run --system raft --distances m.csv --dry-run --sites";
     for (sites, longest) in
         [("'Europe (Zürich)+lima+perth+accra'", "304 ms"), ("zurich --client-site lima+hanoi", "230 ms")]
     {
-        let output = qlab_in(dir.path(), &format!("{run} {sites}"));
-        let said = [text(&output.stdout), text(&output.stderr)].concat();
-        assert!(output.status.success() && said.contains(&format!("round trips up to {longest}")), "{said}");
+        qlab_in(dir.path(), &format!("{run} {sites}"))
+            .exits(0)
+            .shows(&format!("round trips up to {longest}"));
     }
     for (sites, reason) in [
         ("lima+hanoi", "m.csv: the time from lima to hanoi is missing"),
@@ -175,14 +159,13 @@ fn a_published_matrix_needs_only_the_pairs_of_the_run() {
         ("lima --replicas 1 --leader-site hanoi", "from hanoi to lima is missing"),
         ("perth+lima --faults lose-site:hanoi@1s", "no replica and no client is at hanoi"),
     ] {
-        let error = refusal(dir.path(), &format!("{run} {sites}"));
-        assert!(error.contains(reason), "{sites}: {error}");
+        qlab_in(dir.path(), &format!("{run} {sites}")).exits(2).says(reason);
     }
 }
 
 #[test]
 fn a_matrix_may_lie_beside_the_file_that_names_it() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
     let keys = "sites = 'a+b'\ndistances = 'm.csv'\n";
     fs::create_dir(dir.path().join("sub")).unwrap();
@@ -192,22 +175,18 @@ fn a_matrix_may_lie_beside_the_file_that_names_it() {
     for (matrix, ms) in [("sub/m.csv", 120), ("m.csv", 150)] {
         write(matrix, &format!("a b {ms}"));
         for command in ["run sub/p.toml", "predict --system raft --cluster sub/c.toml"] {
-            let output = qlab_in(dir.path(), &format!("{command} --dry-run"));
-            let said = [text(&output.stdout), text(&output.stderr)].concat();
-            assert!(said.contains(&format!("round trips up to {ms} ms")), "{command}: {said}");
+            qlab_in(dir.path(), &format!("{command} --dry-run")).shows(&format!("round trips up to {ms} ms"));
         }
     }
 }
 
 #[test]
 fn a_shell_reads_the_stored_command_as_it_was_typed() {
-    let dir = crate::ClusterDir::new();
+    let dir = temp_dir();
     let typed = r#"run --system unreplicated --keys 1 --load open:50/constant --warmup 0s --measure 200ms --slo 'p50<1h' --out "it's \$HOME; *""#;
     let (output, words) = (qlab_in(dir.path(), typed), shlex::split(typed).unwrap());
     let runs = qlab_report::Run::read_all(&dir.path().join(words.last().unwrap()))
-        .unwrap_or_else(|_| panic!("{output:?}"));
+        .unwrap_or_else(|_| panic!("{output}"));
     let script = format!("qlab() {{ printf '%s\\n' \"$@\"; }}; {}", runs[0].manifest.command);
-    let read =
-        std::process::Command::new("sh").args(["-c", &script]).current_dir(dir.path()).output().unwrap();
-    assert_eq!(Vec::from_iter(text(&read.stdout).lines()), words);
+    assert_eq!(Vec::from_iter(shell(dir.path(), &script).end().stdout.lines()), words);
 }

@@ -4,15 +4,15 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use laboratory::common::work::WorkDir;
 
+use crate::{program, temp_dir};
+
 /// Starts an agent in an empty folder and kills it. Returns the folder that it leaves.
 fn leftover(data: &Path) -> PathBuf {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_qlab"));
-    let mut agent =
-        command.arg("agent").arg(data).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut agent = program("agent").arg(data).stdin(Stdio::piped()).spawn().unwrap();
     BufReader::new(agent.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
     agent.kill().unwrap();
     agent.wait().unwrap();
@@ -23,7 +23,7 @@ fn leftover(data: &Path) -> PathBuf {
 
 #[test]
 fn folders_of_killed_processes_are_removed_by_the_next_process() {
-    let out = tempfile::tempdir().unwrap();
+    let out = temp_dir();
     let folder = leftover(out.path());
     drop(WorkDir::create(out.path()).unwrap());
     assert!(!folder.exists());
@@ -31,7 +31,7 @@ fn folders_of_killed_processes_are_removed_by_the_next_process() {
 
 #[test]
 fn folders_that_the_user_made_or_renamed_are_left_unchanged() {
-    let out = tempfile::tempdir().unwrap();
+    let out = temp_dir();
     let [saved, notes, locked, other, link] =
         [".work-saved", ".work-notes", ".work-locked", "other", ".work-link"]
             .map(|name| out.path().join(name));
@@ -47,7 +47,7 @@ fn folders_that_the_user_made_or_renamed_are_left_unchanged() {
 
 #[test]
 fn keeping_the_logs_does_not_follow_symbolic_links() {
-    let [out, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [out, other] = [(); 2].map(|()| temp_dir());
     let notes = other.path().join("notes.txt");
     fs::write(&notes, "notes").unwrap();
     let work = WorkDir::create(out.path()).unwrap();

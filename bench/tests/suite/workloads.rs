@@ -7,20 +7,17 @@ use qlab_loadgen::arrivals::Load;
 use qlab_loadgen::tape::Tape;
 use serde_json::Value;
 
-use crate::{ClusterDir, qlab, refusal, run, text};
+use crate::{cells, qlab_in, row, run, temp_dir};
 
 /// The first cell of a dry run, and its notes.
 fn previewed(flags: &str) -> (Value, String) {
-    let out = tempfile::tempdir().unwrap();
-    let output = qlab(&format!("run {flags} --dry-run --json"), out.path()).output().unwrap();
-    let notes = text(&output.stderr).to_owned();
-    let printed: Value = serde_json::from_slice(&output.stdout).expect(&notes);
-    (printed["cells"][0].clone(), notes)
+    let ended = qlab_in(temp_dir().path(), &format!("run {flags} --dry-run --json"));
+    (ended.row(), ended.stderr)
 }
 
 /// Runs the workloads A, B, C, D and F from property files.
 fn expect_core_workloads(system: &str) {
-    let dir = ClusterDir::new();
+    let dir = temp_dir();
     let workloads = [
         ("a", 0.5, "updateproportion=0.5\nrequestdistribution=zipfian"),
         ("b", 0.95, "updateproportion=0.05\nrequestdistribution=zipfian"),
@@ -43,7 +40,7 @@ fn expect_core_workloads(system: &str) {
     );
     let printed = run(&flags, &dir.path().join("out"));
     for ((name, reads, _), file) in workloads.into_iter().zip(files) {
-        let cells = printed["cells"].as_array().unwrap();
+        let cells = cells(&printed);
         let cell = cells.iter().find(|cell| cell["switches"]["workload"] == file).unwrap();
         assert!(
             cell["verdict"] == "linearizable" && cell["errors"] == 0 && cell["read_fraction"] == reads,
@@ -69,16 +66,15 @@ fn the_core_workloads_run_on_etcd() {
 
 #[test]
 fn flags_replace_the_parameters_of_a_workload_and_sizes_may_be_a_range() {
-    let out = ClusterDir::new();
     let flags = "--system caspaxos --workload f --keys 30 --value-bytes 64-1KiB --load open:300 --warmup 0s --measure 300ms";
-    let cell = &run(flags, out.path())["cells"][0];
+    let cell = row(flags);
     assert!(cell["verdict"] == "linearizable" && cell["errors"] == 0 && cell["keys"] == 30, "{cell}");
     assert!(cell["value_bytes"] == 544 && cell["switches"]["value_range"] == "64-1024", "{cell}");
 }
 
 #[test]
 fn a_workload_that_a_system_cannot_run_is_refused() {
-    let out = tempfile::tempdir().unwrap();
+    let out = temp_dir();
     for (flags, reason) in [
         ("--workload e", "scans are not supported"),
         ("--workload g", "unknown workload"),
@@ -89,14 +85,13 @@ fn a_workload_that_a_system_cannot_run_is_refused() {
         ("--workload a --machine locks", "locks have a workload of their own"),
         ("--value-bytes 1000-64", "the smaller size first"),
     ] {
-        let error = refusal(&mut qlab(&format!("run {flags}"), out.path()));
-        assert!(error.contains(reason), "{flags}: {error}");
+        qlab_in(out.path(), &format!("run {flags}")).fails().says(reason);
     }
 }
 
 #[test]
 fn a_file_of_go_ycsb_is_read() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     let file = dir.path().join("workload");
     for (lines, reads) in [("readproportion=0.7\nupdateproportion=0.3", 0.7), ("", 0.95)] {
         fs::write(&file, format!("recordcount=300\nworkload=core\n{lines}\n")).unwrap();
@@ -111,7 +106,7 @@ fn a_file_of_go_ycsb_is_read() {
 #[test]
 fn zipfian_gives_the_hottest_keys_their_shares_in_ycsb_and_zipf_keeps_its_own() {
     const ENTRIES: u32 = 200_000;
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     let file = dir.path().join("writes").display().to_string();
     fs::write(&file, "recordcount=1000\nreadproportion=0\nupdateproportion=1\nrequestdistribution=zipfian")
         .unwrap();

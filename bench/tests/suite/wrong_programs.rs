@@ -1,20 +1,14 @@
 //! The laziest wrong programs that a verdict could pass.
 
-use serde_json::Value;
+use crate::{End, Ended, in_repository, qlab, temp_dir};
 
-use crate::{ClusterDir, in_repository, qlab, text};
-
-/// The exit code, the row and the remarks of a node with this flaw.
-fn measured(flaw: &str, flags: &str) -> (i32, Value, String) {
-    let out = ClusterDir::new();
+/// The run of a node with this flaw.
+fn measured(flaw: &str, flags: &str) -> Ended {
     let program = format!("{} {flaw}", in_repository("bench/tests/nodes/flawed.py").display());
     let flags = format!(
         "run --system maelstrom --replicas 1 --load open:200 --warmup 0s --measure 500ms --json {flags}"
     );
-    let output = qlab(&flags, out.path()).args(["--program", &program]).output().unwrap();
-    let remarks = text(&output.stderr).to_owned();
-    let printed: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{remarks}"));
-    (output.status.code().unwrap(), printed["cells"][0].clone(), remarks)
+    qlab(&flags, temp_dir().path()).args(["--program", &program]).end()
 }
 
 #[test]
@@ -22,8 +16,8 @@ fn measured(flaw: &str, flags: &str) -> (i32, Value, String) {
 fn a_cas_that_never_compares_or_creates_its_key_is_violated_with_every_seed() {
     for seed in 1..4 {
         for (flaw, expected) in [("none", 0), ("cas-never-compares", 1), ("cas-creates", 1)] {
-            let (code, cell, remarks) = measured(flaw, &format!("--seed {seed}"));
-            assert_eq!((code, cell["verdict"] == "VIOLATED"), (expected, expected == 1), "{flaw}: {remarks}");
+            let cell = measured(flaw, &format!("--seed {seed}")).exits(expected).row();
+            assert_eq!(cell["verdict"] == "VIOLATED", expected == 1, "{flaw}: {cell}");
         }
     }
 }
@@ -31,8 +25,8 @@ fn a_cas_that_never_compares_or_creates_its_key_is_violated_with_every_seed() {
 #[test]
 #[ignore = "needs Python"]
 fn a_node_that_forgets_its_keys_is_violated_under_a_load_without_reads() {
-    let (code, cell, _) = measured("forgets-everything-once", "--read-fraction 0 --keys 3");
-    assert!(code == 1 && cell["verdict"] == "VIOLATED", "{cell}");
+    let cell = measured("forgets-everything-once", "--read-fraction 0 --keys 3").exits(1).row();
+    assert!(cell["verdict"] == "VIOLATED", "{cell}");
 }
 
 #[test]
@@ -42,14 +36,14 @@ fn a_node_that_refuses_a_kind_of_operations_is_unknown() {
         ("has-no-cas", "lin-kv", "no compare-and-set succeeded"),
         ("has-no-add", "g-set", "no write of the load was acknowledged"),
     ] {
-        let (code, cell, remarks) = measured(flaw, &format!("--workload {workload}"));
-        assert!(code == 3 && cell["verdict"] == "unknown" && remarks.contains(reason), "{cell}: {remarks}");
+        let cell = measured(flaw, &format!("--workload {workload}")).exits(3).says(reason).row();
+        assert_eq!(cell["verdict"], "unknown");
     }
 }
 
 #[test]
 #[ignore = "needs Python"]
 fn the_response_time_of_a_set_that_is_never_read_is_not_taken_for_its_visibility() {
-    let (code, cell, _) = measured("none", "--workload g-set --read-fraction 0");
-    assert!(code == 0 && cell["verdict"] == "converged" && cell["visible_ns"]["count"] == 0, "{cell}");
+    let cell = measured("none", "--workload g-set --read-fraction 0").exits(0).row();
+    assert!(cell["verdict"] == "converged" && cell["visible_ns"]["count"] == 0, "{cell}");
 }

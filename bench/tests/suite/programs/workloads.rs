@@ -3,10 +3,8 @@
 use std::process::Command;
 use std::sync::LazyLock;
 
-use serde_json::Value;
-
 use super::{measured, with_program};
-use crate::{ClusterDir, in_repository, stored, text};
+use crate::{End, Ended, in_repository, ms, run_until, stored, temp_dir};
 
 const LOAD: &str = "--load open:100 --measure 1s";
 const PARTITION: &str = "--load open:50 --measure 4s --faults partition:0@500ms/3s";
@@ -15,8 +13,8 @@ const FAULTS: &str = "--load open:100 --measure 3s --faults partition:0@500ms/90
 
 /// The interpreter itself. `python3` may be a script that looks for it, which takes long when many nodes start at once.
 static PYTHON: LazyLock<String> = LazyLock::new(|| {
-    let found = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output().unwrap();
-    format!("{} -S", text(&found.stdout).trim())
+    let found = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).end();
+    format!("{} -S", found.stdout.trim())
 });
 
 fn example() -> String {
@@ -30,23 +28,16 @@ fn variant(arguments: &str) -> String {
 
 /// Checks all cases at once, because a node that does not converge is waited for. They need little processor time.
 fn at_once<T: Sync>(cases: &[T], check: impl Fn(&T) + Sync) {
-    let _turn = ClusterDir::new();
     std::thread::scope(|scope| cases.iter().for_each(|case| _ = scope.spawn(|| check(case))));
 }
 
-/// The cell of a run that must pass with this verdict.
-fn passed(program: &str, workload: &str, flags: &str, verdict: &str) -> Value {
-    let dir = tempfile::tempdir().unwrap();
-    let (code, mut printed) = measured(program, &format!("--workload {workload} {flags}"), dir.path());
-    let cell = printed["cells"][0].take();
-    assert!(
-        code == Some(0)
-            && cell["verdict"] == verdict
-            && cell["errors"] == 0
-            && cell["judged_ops"].as_u64() > Some(30),
-        "{program} {workload}: {cell}"
-    );
-    cell
+/// The run must pass with this verdict.
+fn passed(program: &str, workload: &str, flags: &str, verdict: &str) {
+    let dir = temp_dir();
+    let flags =
+        format!("--system maelstrom --program '{program}' --workload {workload} --warmup 200ms {flags}");
+    let cell = &run_until(&flags, dir.path(), |cell| cell["judged_ops"].as_u64() > Some(30))["cells"][0];
+    assert!(cell["verdict"] == verdict && cell["errors"] == 0, "{program} {workload}: {cell}");
 }
 
 /// The run must be violated, and its page must give this reason.
@@ -54,17 +45,18 @@ fn passed(program: &str, workload: &str, flags: &str, verdict: &str) -> Value {
 /// If the host machine stands still, a fault may be missed, or all requests overlap. A wrong node then gives no wrong answer, so a run that
 /// reports such a stall without a violation is repeated.
 fn violated(program: &str, workload: &str, flags: &str, reason: &str) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir();
     let measure = || measured(program, &format!("--workload {workload} {flags}"), dir.path());
-    let is_conclusive = |(_, printed): &(Option<i32>, Value)| {
-        let cell = &printed["cells"][0];
+    let is_conclusive = |ended: &Ended| {
+        let cell = ended.row();
         let reasons = cell["reasons"].to_string();
         cell["verdict"] == "VIOLATED"
             || !["FAULT_MISSED", "SILENCE"].iter().any(|stall| reasons.contains(stall))
     };
-    let (code, printed) = std::iter::repeat_with(measure).take(2).find(is_conclusive).unwrap_or_else(measure);
+    let ended = std::iter::repeat_with(measure).take(2).find(is_conclusive).unwrap_or_else(measure);
+    let printed = ended.exits(1).json();
     let cell = &printed["cells"][0];
-    assert!(code == Some(1) && cell["verdict"] == "VIOLATED", "{program} {workload}: {cell}");
+    assert!(cell["verdict"] == "VIOLATED", "{program} {workload}: {cell}");
     let page = stored(&printed, "violation.html");
     assert!(page.contains(reason), "{program} {workload}: {page}");
 }
@@ -82,7 +74,7 @@ fn the_example_passes_each_workload_under_partitions_and_loss() {
         ("", "pn-counter", "converged"),
     ];
     at_once(&cases, |(switch, workload, verdict)| {
-        _ = passed(&format!("{} {} {switch}", *PYTHON, example()), workload, FAULTS, verdict)
+        passed(&format!("{} {} {switch}", *PYTHON, example()), workload, FAULTS, verdict)
     });
 }
 
@@ -132,11 +124,8 @@ fn a_node_that_refuses_everything_or_all_updates_of_the_load_gets_no_verdict() {
     let at_start = all.map(|workload| ("Refuses", workload, 1, "(code 11)"));
     let later = ["unique-ids", "broadcast"].map(|workload| ("RefusesLater", workload, 3, "has no evidence"));
     at_once(&[&at_start[..], &later].concat(), |(class, workload, code, reason)| {
-        let (dir, flags) =
-            (tempfile::tempdir().unwrap(), format!("--workload {workload} --load open:20 --measure 500ms"));
-        let output = with_program(&variant(class), &flags, dir.path()).output().unwrap();
-        let error = text(&output.stderr);
-        assert!(output.status.code() == Some(*code) && error.contains(reason), "{class} {workload}: {error}");
+        let flags = format!("--workload {workload} --load open:20 --measure 500ms");
+        with_program(&variant(class), &flags, temp_dir().path()).end().exits(*code).says(reason);
     });
 }
 
@@ -150,7 +139,7 @@ fn nodes_that_use_a_strong_enough_service_pass_although_they_are_partitioned() {
         ("Proxy lin-kv", "lin-kv --keys 3", "linearizable"),
     ];
     let flags = "--load open:30 --measure 2s --faults partition:0@500ms/800ms";
-    at_once(&cases, |(class, workload, verdict)| _ = passed(&variant(class), workload, flags, verdict));
+    at_once(&cases, |(class, workload, verdict)| passed(&variant(class), workload, flags, verdict));
 }
 
 #[test]
@@ -165,17 +154,17 @@ fn the_weaker_stores_are_not_linearizable() {
 #[ignore = "needs Python"]
 fn a_bound_of_visibility_that_is_longer_than_the_window_can_be_missed() {
     let flags = "--workload broadcast:total --load open:100 --measure 500ms --option maelstrom.delay_ms=3s --slo visible=1500ms";
-    let (code, printed) = measured(&example(), flags, ClusterDir::new().path());
-    assert!(code == Some(1) && printed["slo_misses"].to_string().contains("the longest is"), "{printed}");
+    let printed = measured(&example(), flags, temp_dir().path()).exits(1).json();
+    assert!(printed["slo_misses"].to_string().contains("the longest is"), "{printed}");
 }
 
 #[test]
 #[ignore = "needs Python"]
 fn a_delay_between_nodes_shows_in_the_spread_of_a_broadcast_and_not_in_its_latency() {
-    let _turn = ClusterDir::new();
-    let flags = "--load open:100 --measure 2s --option maelstrom.delay_ms=400";
-    let cell = passed(&example(), "broadcast:line", flags, "converged");
-    let median_ns = |times: &str| cell[times]["p50"].as_u64().unwrap_or_else(|| panic!("{times}: {cell}"));
-    assert!(median_ns("visible_ns") > 300_000_000 && median_ns("response_ns") < 400_000_000, "{cell}");
+    let flags = "--workload broadcast:line --load open:100 --warmup 200ms --measure 2s --option maelstrom.delay_ms=400";
+    let cell =
+        crate::run::expect_fastest(&format!("--system maelstrom --program {} {flags}", example()), 0..400);
+    assert!(cell["verdict"] == "converged" && cell["errors"] == 0, "{cell}");
+    assert!(ms(&cell["visible_ns"]["p50"]) > 300, "{cell}");
     assert!(cell["counters"]["messages_between_nodes"].as_u64() > Some(20), "{cell}");
 }

@@ -6,8 +6,8 @@ use std::process::Child;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::servers::{Servers, expect_failure};
-use crate::{text, wait_until};
+use super::servers::Servers;
+use crate::{End, text, wait_until};
 
 /// Prefixes that look like those of runs: one with a user's marker, and one of an earlier release, which has none.
 const ALIKE: &str = "qlab-0123456789abcdef-1";
@@ -56,7 +56,7 @@ fn expect_only_the_keys_of_a_killed_run_to_go(
     keys: Listing<'_>,
 ) {
     let cluster = format!("--system {system} --endpoints {address}");
-    let clean = |flags: &str| servers.plain(&format!("clean {cluster} {flags}")).output().unwrap();
+    let clean = |flags: &str| servers.plain(&format!("clean {cluster} {flags}")).end();
     for key in [format!("{ALIKE}/claim"), format!("{ALIKE}/00000001"), format!("{EARLIER}/00000001")] {
         put(&key);
     }
@@ -68,22 +68,17 @@ fn expect_only_the_keys_of_a_killed_run_to_go(
 
     let mut expected = keys();
     let dry = servers.plain(&format!("clean {cluster} --dry-run --unmarked {ALIKE}/")).spawn().unwrap();
-    let printed = clean(&format!("--unmarked {EARLIER}/"));
-    let (printed, notes) = (text(&printed.stdout), text(&printed.stderr));
-    for line in [
-        format!("{killed}/: removed 2100 keys"),
-        format!("{EARLIER}/: removed 1 keys"),
-        format!("{}/: left, because its run is alive", alive.prefix),
-        format!("{ALIKE}/: left, because it has no marker"),
-    ] {
-        assert!(printed.contains(&line), "{line}: {printed}{notes}");
-    }
-    assert!(text(&dry.wait_with_output().unwrap().stdout).contains(&format!("{ALIKE}/: would be removed")));
+    clean(&format!("--unmarked {EARLIER}/"))
+        .prints(&format!("{killed}/: removed 2100 keys"))
+        .prints(&format!("{EARLIER}/: removed 1 keys"))
+        .prints(&format!("{}/: left, because its run is alive", alive.prefix))
+        .prints(&format!("{ALIKE}/: left, because it has no marker"));
+    dry.end().prints(&format!("{ALIKE}/: would be removed"));
     expected.retain(|key| {
         *key == intruder || !(key.starts_with(&format!("{killed}/")) || key.starts_with(EARLIER))
     });
     assert_eq!(keys(), expected);
-    expect_failure(clean("--unmarked qlab-"), &["found no run with the prefix"]);
+    clean("--unmarked qlab-").exits(1).says("found no run with the prefix");
 
     kill_process(Pid::from_child(&alive.child), Signal::INT).unwrap();
     alive.child.wait().unwrap();

@@ -5,9 +5,9 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::servers::{PASSWORD, Servers, etcd_member, expect_failure, free_addresses, proxy, succeeded};
+use super::servers::{PASSWORD, Servers, etcd_member, free_addresses, proxy};
 use crate::hosts::{LOGIN, hosts};
-use crate::{text, wait_until};
+use crate::{End, Ended, list, wait_until};
 
 const QUOTA_BYTES: u64 = 8_000_000;
 const RECOVERY: [&str; 3] = ["etcdctl compact", "etcdctl defrag", "etcdctl alarm disarm"];
@@ -60,10 +60,7 @@ fn a_load_or_a_preload_that_would_fill_the_quota_writes_nothing() {
         "--load open:200 --value-bytes 16k --measure 4s --keys 50",
         "--read-fraction 1 --value-bytes 1k --keys 10k",
     ] {
-        expect_failure(
-            etcd.run(flags).output().unwrap(),
-            &["stopped at its budget, before", "quota of 8 MB"],
-        );
+        etcd.run(flags).end().exits(1).says("stopped at its budget, before").says("quota of 8 MB");
     }
     assert_eq!(etcd.status()["header"]["revision"], 1);
 }
@@ -78,7 +75,7 @@ fn a_closed_loop_stops_at_the_budget_also_with_generators_on_other_host_machines
     let flags = format!(
         "--load closed:128 --value-bytes 128KiB --keys 4 --measure 60s --generators 2 --hosts {hosts}"
     );
-    expect_failure(etcd.run(&flags).output().unwrap(), &["stopped at its budget, during the load"]);
+    etcd.run(&flags).end().exits(1).says("stopped at its budget, during the load");
     etcd.expect_unharmed();
 }
 
@@ -89,10 +86,7 @@ fn the_measurements_of_a_run_share_one_budget() {
     let etcd = with_small_quota(&mut servers);
     // Each measurement leaves 1.3 MB of revisions.
     let flags = "--load open:20 --read-fraction 1 --value-bytes 16k --keys 80 --measure 100ms --repeats 10";
-    expect_failure(
-        etcd.run(flags).output().unwrap(),
-        &["stopped at its budget", "the rows measured before are in"],
-    );
+    etcd.run(flags).end().exits(1).says("stopped at its budget").says("the rows measured before are in");
     etcd.expect_unharmed();
 }
 
@@ -108,7 +102,7 @@ fn a_run_stops_when_another_client_fills_the_space_of_its_budget() {
     while etcd.status()["dbSize"].as_u64().unwrap() < QUOTA_BYTES * 55 / 100 {
         etcd.ctl("put own < value").unwrap();
     }
-    expect_failure(child.wait_with_output().unwrap(), &["stopped at its budget, because a member has grown"]);
+    child.end().exits(1).says("stopped at its budget, because a member has grown");
 }
 
 #[test]
@@ -118,20 +112,19 @@ fn a_quota_that_cannot_be_read_is_stated_or_the_first_error_for_lack_of_space_en
     let etcd = with_small_quota(&mut servers);
     let hidden = Member(etcd.0, proxy(etcd.1, ["/metrics", "/nothing"]));
     let flags = "--load closed:4 --value-bytes 128KiB --keys 4 --measure 60s";
-    expect_failure(hidden.run(&format!("{flags} --quota 8MB")).output().unwrap(), &["stopped at its budget"]);
+    hidden.run(&format!("{flags} --quota 8MB")).end().exits(1).says("stopped at its budget");
     etcd.expect_unharmed();
 
-    let advice = |first| [&[first][..], &RECOVERY].concat();
-    expect_failure(hidden.run(flags).output().unwrap(), &advice("no space left, so qlab stopped at once"));
+    let expect_advice = |ended: Ended| RECOVERY.into_iter().fold(ended.exits(1), Ended::says);
+    expect_advice(hidden.run(flags).end()).says("no space left, so qlab stopped at once");
     assert_eq!(etcd.ctl("get --prefix --keys-only ''").unwrap(), "");
-    expect_failure(etcd.run(flags).output().unwrap(), &advice("refuses all writes"));
+    expect_advice(etcd.run(flags).end()).says("refuses all writes");
 
     // The advice works.
     let compact = format!("compact --physical {}", etcd.status()["header"]["revision"]);
     [&compact, "defrag --cluster", "alarm disarm"].iter().for_each(|step| _ = etcd.ctl(step).unwrap());
-    let (printed, notes) = succeeded(hidden.run("--load open:50 --keys 4 --measure 200ms").output().unwrap());
-    assert!(printed["cells"][0]["server"].is_null(), "{printed}");
-    assert!(notes.contains("does not name its quota: qlab assumes 2.15 GB"), "{notes}");
+    let ended = hidden.run("--load open:50 --keys 4 --measure 200ms").end().exits(0);
+    assert!(ended.says("does not name its quota: qlab assumes 2.15 GB").row()["server"].is_null());
 }
 
 #[test]
@@ -155,11 +148,10 @@ fn tokens_that_expire_or_become_old_fail_no_operation() {
     };
     wait_until("the measured window", || revision() > 120);
     wait_until("a new user", || etcd.ctl(&format!("{root} user add colleague:other")).is_ok());
-    let (printed, notes) = succeeded(child.wait_with_output().unwrap());
-    let cell = &printed["cells"][0];
+    let cell = child.end().exits(0).never_says("with the error").row();
     assert!(cell["verdict"] == "linearizable" && cell["errors"] == 0 && cell["unknown"] == 0, "{cell}");
-    assert!(cell["refusals"] == 0 && !notes.contains("with the error"), "{cell} {notes}");
-    assert!(cell["faults"].as_array().unwrap().is_empty(), "an outage: {cell}");
+    assert_eq!(cell["refusals"], 0, "{cell}");
+    assert!(list(&cell["faults"]).is_empty(), "an outage: {cell}");
 }
 
 #[test]
@@ -176,7 +168,8 @@ fn a_row_has_the_members_of_the_cluster_and_no_durability_and_a_lost_leader_is_r
     leader
         .ctl(&format!("move-leader {:x}", follower.status()["header"]["member_id"].as_u64().unwrap()))
         .unwrap();
-    let (printed, notes) = succeeded(child.wait_with_output().unwrap());
+    let ended = child.end().exits(0).says("has 3 members, and --endpoints names 1");
+    let printed = ended.says("lost its leader").json();
     let cell = &printed["cells"][0];
     assert!(cell["replicas"] == 3 && cell["durability"] == "unknown", "{cell}");
     let server = &cell["server"];
@@ -186,31 +179,22 @@ fn a_row_has_the_members_of_the_cluster_and_no_durability_and_a_lost_leader_is_r
         "{server}"
     );
     servers.sh(&format!("grep ,3,unknown, {}/cells.csv", printed["run_dir"])).unwrap();
-    assert!(
-        notes.contains("has 3 members, and --endpoints names 1") && notes.contains("lost its leader"),
-        "{notes}"
-    );
-    let report = servers.plain(&format!("report {}", printed["run_dir"])).output().unwrap();
-    assert!(text(&report.stderr).contains("lost its leader during the measurement (term"));
-    assert!(text(&report.stdout).contains("From the /metrics of etcd"));
-    assert!(text(&report.stdout).contains("unknown") && !text(&report.stdout).contains("memory"));
+    let report = servers.plain(&format!("report {}", printed["run_dir"])).end();
+    assert!(report.stderr.contains("lost its leader during the measurement (term"));
+    assert!(report.stdout.contains("From the /metrics of etcd"));
+    assert!(report.stdout.contains("unknown") && !report.stdout.contains("memory"));
 
     let run = |endpoints: String, flags| {
-        servers
-            .plain(&format!("run --system etcd --endpoints {endpoints} --keys 200 {flags}"))
-            .output()
-            .unwrap()
+        servers.plain(&format!("run --system etcd --endpoints {endpoints} --keys 200 {flags}")).end()
     };
-    expect_failure(run(format!("{},{alone}", leader.1), ""), &["belong to different clusters"]);
-    let packed = run(alone.to_string(), "--pack 64 --connections 1 --warmup 0s --measure 200ms").stderr;
-    assert!(text(&packed).contains("lower --pack"), "{}", text(&packed));
+    run(format!("{},{alone}", leader.1), "").exits(1).says("belong to different clusters");
+    let packed = run(alone.to_string(), "--pack 64 --connections 1 --warmup 0s --measure 200ms");
+    packed.says("lower --pack");
     // Behind two proxies, the leader answers twice. The preload on one connection would make long transactions.
     let [first, second] = [(); 2].map(|()| proxy(alone, ["same", "same"]));
-    let (printed, notes) = succeeded(run(
-        format!("{first},{second}"),
-        "--load open:50 --connections 1 --warmup 0s --measure 200ms --json",
-    ));
-    assert!(printed["cells"][0]["replicas"] == 1 && !notes.contains("lost its leader"), "{notes}");
+    let flags = "--load open:50 --connections 1 --warmup 0s --measure 200ms --json";
+    let ended = run(format!("{first},{second}"), flags).exits(0).never_says("lost its leader");
+    assert_eq!(ended.row()["replicas"], 1);
 }
 
 #[test]
@@ -229,9 +213,6 @@ fn a_learner_gets_no_load() {
         Member(&servers, voter).ctl(step).unwrap();
     }
     let flags = format!("--system etcd --endpoints {learner},{voter} --user root --measure 200ms");
-    let (printed, notes) = succeeded(servers.qlab(&flags).output().unwrap());
-    assert!(
-        printed["cells"][0]["replicas"] == 2 && notes.contains(&format!("{learner} is a learner")),
-        "{notes}"
-    );
+    let ended = servers.qlab(&flags).end().exits(0).says(&format!("{learner} is a learner"));
+    assert_eq!(ended.row()["replicas"], 2);
 }

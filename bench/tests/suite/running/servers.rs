@@ -4,12 +4,12 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use tempfile::TempDir;
 
-use crate::{ClusterDir, qlab, refusal, text, wait_until};
+use crate::{End, program, qlab, shell, temp_dir, wait_until};
 
 const JAVA: &str = "java -Xmx256m -XX:TieredStopAtLevel=1 -XX:-UsePerfData -cp /usr/share/java/zookeeper.jar";
 pub(super) const PASSWORD: &str = "hidden-4711";
@@ -24,13 +24,13 @@ const CERTIFICATES: &str = "new='openssl req -x509 -days 2 -nodes -newkey ec -pk
 
 /// Servers with their files.
 pub(super) struct Servers {
-    pub(super) dir: ClusterDir,
+    pub(super) dir: TempDir,
     processes: Vec<Child>,
 }
 
 impl Servers {
     pub(super) fn new() -> Self {
-        let servers = Self { dir: ClusterDir::new(), processes: Vec::new() };
+        let servers = Self { dir: temp_dir(), processes: Vec::new() };
         servers.sh(CERTIFICATES).unwrap();
         servers
     }
@@ -43,12 +43,8 @@ impl Servers {
 
     /// What a script prints, or its errors if it fails.
     pub(super) fn sh(&self, script: &str) -> Result<String, String> {
-        let output = Command::new("sh").args(["-ec", script]).current_dir(self.dir.path()).output().unwrap();
-        if output.status.success() {
-            Ok(text(&output.stdout).into())
-        } else {
-            Err(text(&output.stderr).into())
-        }
+        let ended = shell(self.dir.path(), script).end();
+        if ended.code == Some(0) { Ok(ended.stdout) } else { Err(ended.stderr) }
     }
 
     pub(super) fn qlab(&self, flags: &str) -> Command {
@@ -59,12 +55,8 @@ impl Servers {
 
     /// The program with exactly these arguments, and without a password.
     pub(super) fn plain(&self, arguments: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_qlab"));
-        command
-            .args(shlex::split(arguments).unwrap())
-            .current_dir(self.dir.path())
-            .env_remove("QLAB_PASSWORD");
-        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut command = program(arguments);
+        command.current_dir(self.dir.path());
         command
     }
 
@@ -117,29 +109,30 @@ impl Servers {
     /// Expects that the cluster is measured and judged, and that `listing` prints the same afterwards, also after Ctrl-C.
     pub(super) fn expect_untouched(&self, flags: &str, verdict: &str, listing: &str) {
         let before = self.sh(listing).unwrap();
-        let output = self.qlab(&format!("{flags} --measure 1s")).output().unwrap();
-        let notes = text(&output.stderr);
-        assert!(output.status.success() && notes.contains("only under keys that begin with"), "{notes}");
-        let cell = &serde_json::from_slice::<Value>(&output.stdout).unwrap()["cells"][0];
+        let output = self
+            .qlab(&format!("{flags} --measure 1s"))
+            .end()
+            .exits(0)
+            .says("only under keys that begin with");
+        let cell = output.row();
         assert!(cell["verdict"] == verdict && cell["judged_ops"].as_u64() > Some(200), "{cell}");
         assert_eq!(self.sh(listing).unwrap(), before);
 
         let child = self.qlab(&format!("{flags} --measure 100s")).spawn().unwrap();
         self.await_load(listing);
         kill_process(Pid::from_child(&child), Signal::INT).unwrap();
-        let interrupted = child.wait_with_output().unwrap();
-        assert_eq!((interrupted.status.code(), self.sh(listing).unwrap()), (Some(1), before));
+        let interrupted = child.end();
+        assert_eq!((interrupted.code, self.sh(listing).unwrap()), (Some(1), before));
 
         let printed = [output.stdout, output.stderr, interrupted.stdout, interrupted.stderr].concat();
-        assert!(!text(&printed).contains(PASSWORD));
+        assert!(!printed.contains(PASSWORD));
         assert_eq!(self.sh(&format!("grep -rl {PASSWORD} out")), Err(String::new()));
     }
 
     pub(super) fn expect_refusals(&self, common: &str, cases: &[(&str, &str)]) {
         fs::write(self.dir.path().join("wrong"), "another\n").unwrap();
         for (flags, reason) in cases {
-            let error = refusal(&mut self.qlab(&format!("{common} {flags}")));
-            assert!(error.contains(reason) && !error.contains(PASSWORD), "{flags}: {error}");
+            self.qlab(&format!("{common} {flags}")).end().fails().says(reason).never_says(PASSWORD);
         }
     }
 }
@@ -207,21 +200,4 @@ pub(super) fn proxy(server: SocketAddr, [word, replacement]: [&'static str; 2]) 
         }
     });
     address
-}
-
-/// What a run with `--json` that has succeeded printed, and its notes.
-pub(super) fn succeeded(output: Output) -> (Value, String) {
-    let notes = text(&output.stderr).to_owned();
-    assert!(output.status.success(), "{}: {notes}", output.status);
-    (serde_json::from_slice(&output.stdout).unwrap(), notes)
-}
-
-/// Expects that a run has failed, and has said all these things.
-pub(super) fn expect_failure(output: Output, parts: &[&str]) {
-    let error = text(&output.stderr);
-    assert!(
-        output.status.code() == Some(1) && parts.iter().all(|part| error.contains(part)),
-        "{}: {error}",
-        output.status
-    );
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use laboratory::common::clock::Stopwatch;
 
-use super::servers::{PASSWORD, Servers, expect_failure, free_addresses, proxy, succeeded};
-use crate::{text, wait_until};
+use super::servers::{PASSWORD, Servers, free_addresses, proxy};
+use crate::{End, cells, wait_until};
 
 const UNSYNCED: &str = "--option valkey.settings=defaults";
 const SHORT: &str = "--load open:100 --keys 20 --measure 200ms";
@@ -57,14 +57,14 @@ fn expect_within_budget(servers: &Servers, cli: &str) {
 fn connections_and_the_backlog_count_towards_the_budget() {
     let mut servers = Servers::new();
     let (address, cli) = half_full(&mut servers, "noeviction");
-    let output = run(&servers, address, &format!("{UNSYNCED} {SHORT} --connections 400")).output();
-    expect_failure(output.unwrap(), &["before this measurement wrote anything", "for connections"]);
+    let output = run(&servers, address, &format!("{UNSYNCED} {SHORT} --connections 400")).end();
+    output.exits(1).says("before this measurement wrote anything").says("for connections");
     replica_of(&mut servers, address, &cli);
-    let output = run(&servers, address, &format!("{UNSYNCED} --keys 50 --value-bytes 4096")).output();
-    expect_failure(output.unwrap(), &["before this measurement wrote anything", "for the backlog"]);
+    let output = run(&servers, address, &format!("{UNSYNCED} --keys 50 --value-bytes 4096")).end();
+    output.exits(1).says("before this measurement wrote anything").says("for the backlog");
     // These writes fill only a small part of the backlog.
-    let (_, notes) = succeeded(run(&servers, address, &format!("{UNSYNCED} {SHORT}")).output().unwrap());
-    assert!(notes.contains("has little room") && !notes.contains("lost its link"), "{notes}");
+    let ended = run(&servers, address, &format!("{UNSYNCED} {SHORT}")).end();
+    ended.exits(0).says("has little room").never_says("lost its link");
     expect_within_budget(&servers, &cli);
 }
 
@@ -77,7 +77,7 @@ fn memory_that_no_estimate_has_stops_the_load_within_the_budget() {
     let mut monitor = TcpStream::connect(address).unwrap();
     monitor.write_all(b"MONITOR\r\n").unwrap();
     let flags = format!("{UNSYNCED} --keys 20 --value-bytes 4096 --measure 60s");
-    expect_failure(run(&servers, address, &flags).output().unwrap(), &["stopped at its budget, because"]);
+    run(&servers, address, &flags).end().exits(1).says("stopped at its budget, because");
     expect_within_budget(&servers, &cli);
 }
 
@@ -89,8 +89,8 @@ fn a_replica_that_the_load_throws_out_is_reported() {
         servers.valkey("--repl-backlog-size 16kb --client-output-buffer-limit 'replica 32kb 0 0'");
     let (replica, _) = replica_of(&mut servers, primary, &cli);
     let flags = format!("{UNSYNCED} {SHORT} --value-bytes 64KiB");
-    let (_, notes) = succeeded(run(&servers, format!("{primary},{replica}"), &flags).output().unwrap());
-    assert!(notes.contains("a replica of valkey lost its link"), "{notes}");
+    let ended = run(&servers, format!("{primary},{replica}"), &flags).end();
+    ended.exits(0).says("a replica of valkey lost its link");
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn no_operation_fails_when_the_server_closes_the_idle_links() {
         child.try_wait().unwrap().is_some()
     });
     assert!(closed > 0);
-    let cell = &succeeded(child.wait_with_output().unwrap()).0["cells"][0];
+    let cell = child.end().exits(0).row();
     // The last reads find their keys only if the new links have selected the database.
     assert!(cell["errors"] == 0 && cell["unknown"] == 0 && cell["verdict"] == "ordered", "{cell}");
 }
@@ -122,10 +122,9 @@ fn a_cache_is_refused_unless_it_may_lose_keys() {
     let mut servers = Servers::new();
     let (address, cli) = half_full(&mut servers, "allkeys-lru");
     let flags = format!("{UNSYNCED} --workload a --keys 10000 --load open:500 --measure 200ms");
-    expect_failure(run(&servers, address, &flags).output().unwrap(), &["allkeys-lru", "--allow-eviction"]);
+    run(&servers, address, &flags).end().exits(1).says("allkeys-lru").says("--allow-eviction");
     assert_eq!(keys(&servers, &cli), 5000);
-    let allowed = run(&servers, address, &format!("{flags} --allow-eviction")).output().unwrap();
-    assert!(text(&allowed.stderr).contains("valkey evicted"), "{}", text(&allowed.stderr));
+    run(&servers, address, &format!("{flags} --allow-eviction")).end().says("valkey evicted");
 }
 
 #[test]
@@ -137,8 +136,8 @@ fn a_server_that_does_not_evict_keeps_room_for_its_other_clients() {
         [("--keys 10000", "before"), ("--keys 10 --key-distribution fresh --load closed:4", "")]
     {
         let output =
-            run(&servers, address, &format!("{UNSYNCED} --value-bytes 1k --measure 60s {flags}")).output();
-        expect_failure(output.unwrap(), &[&format!("stopped at its budget, {when}")]);
+            run(&servers, address, &format!("{UNSYNCED} --value-bytes 1k --measure 60s {flags}")).end();
+        output.exits(1).says(&format!("stopped at its budget, {when}"));
     }
     assert!(
         keys(&servers, &cli) == 5000
@@ -147,15 +146,12 @@ fn a_server_that_does_not_evict_keeps_room_for_its_other_clients() {
 
     // Values that replace others take no further space, although these are more than the limit together.
     let flags = format!("{UNSYNCED} --value-bytes 16k --keys 10 --connections 2 --load open:500/constant");
-    succeeded(run(&servers, address, &format!("{flags} --measure 2s")).output().unwrap());
+    run(&servers, address, &format!("{flags} --measure 2s")).end().exits(0);
 
     let child = run(&servers, address, &format!("{flags} --measure 15s")).spawn().unwrap();
     servers.await_load(&format!("{cli} keys 'qlab*'"));
     servers.sh(&format!("{cli} config set maxmemory 1mb")).unwrap();
-    expect_failure(
-        child.wait_with_output().unwrap(),
-        &["no space left, so qlab stopped at once", "raise its maxmemory"],
-    );
+    child.end().exits(1).says("no space left, so qlab stopped at once").says("raise its maxmemory");
     assert_eq!(keys(&servers, &cli), 5000);
 }
 
@@ -171,16 +167,12 @@ fn in_cluster_mode_one_shard_with_all_slots_is_measured_and_keeps_no_key() {
     wait_until("the shard", || {
         servers.sh(&format!("{cli} cluster info")).unwrap().contains("cluster_state:ok")
     });
-    expect_failure(run(&servers, address, SHORT).output().unwrap(), &["one shard must have all slots"]);
+    run(&servers, address, SHORT).end().exits(1).says("one shard must have all slots");
     servers.sh(&format!("{cli} cluster addslotsrange 16001 16383")).unwrap();
-    let (printed, notes) =
-        succeeded(run(&servers, address, "--load open:100 --measure 1s --keys 50").output().unwrap());
+    let ended = run(&servers, address, "--load open:100 --measure 1s --keys 50").end().exits(0);
     assert_eq!(keys(&servers, &cli), 0);
     // It syncs once a second.
-    assert!(
-        printed["cells"][0]["durability"] == "unknown" && notes.contains("set appendfsync always"),
-        "{notes}"
-    );
+    assert_eq!(ended.says("set appendfsync always").row()["durability"], "unknown");
 }
 
 #[test]
@@ -202,28 +194,20 @@ fn a_row_has_the_durability_and_the_members_that_the_servers_report() {
         (primary.to_string(), "--user limited --password-file password --allow-eviction", (0, "unknown")),
     ] {
         servers.sh(&format!("echo {PASSWORD} > password")).unwrap();
-        let (printed, _) =
-            succeeded(run(&servers, &endpoints, &format!("{SHORT} {flags}")).output().unwrap());
-        let cell = &printed["cells"][0];
+        let cell = run(&servers, &endpoints, &format!("{SHORT} {flags}")).end().exits(0).row();
         assert!(
             cell["replicas"] == expected.0 && cell["durability"] == expected.1,
             "{endpoints} {flags}: {cell}"
         );
     }
-    let apart = run(&servers, format!("{replica},{alone}"), UNSYNCED).output().unwrap();
-    expect_failure(apart, &["belong to different clusters"]);
+    let apart = run(&servers, format!("{replica},{alone}"), UNSYNCED).end();
+    apart.exits(1).says("belong to different clusters");
 
-    let child = run(
-        &servers,
-        format!("{primary},{replica}"),
-        &format!("{UNSYNCED} --load open:50 --keys 20 --measure 2s"),
-    )
-    .spawn()
-    .unwrap();
+    let flags = format!("{UNSYNCED} --load open:50 --keys 20 --measure 2s");
+    let child = run(&servers, format!("{primary},{replica}"), &flags).spawn().unwrap();
     servers.await_load(&format!("{cli} keys '*'"));
     servers.sh(&format!("{cli} failover")).unwrap();
-    let notes = child.wait_with_output().unwrap().stderr;
-    assert!(text(&notes).contains("valkey lost its leader"), "{}", text(&notes));
+    child.end().says("valkey lost its leader");
 }
 
 #[test]
@@ -242,14 +226,11 @@ fn servers_that_cannot_take_the_load_are_refused_with_the_reason() {
         (sentinel.to_string(), "", "it is a Sentinel"),
         (format!("{address}/99"), "", "choose another number"),
     ] {
-        let output = run(&servers, endpoint, &format!("{UNSYNCED} {flags}")).output().unwrap();
-        assert!(!text(&output.stderr).contains("TLS"));
-        expect_failure(output, &[reason]);
+        run(&servers, endpoint, &format!("{UNSYNCED} {flags}")).end().exits(1).says(reason).never_says("TLS");
     }
     // The server repeats the arguments of an unknown command, and cuts off long ones.
-    let output = run(&servers, address, UNSYNCED).env("QLAB_PASSWORD", PASSWORD.repeat(20)).output().unwrap();
-    assert!(!text(&output.stderr).contains(PASSWORD));
-    expect_failure(output, &["it takes no password"]);
+    let output = run(&servers, address, UNSYNCED).env("QLAB_PASSWORD", PASSWORD.repeat(20)).end();
+    output.exits(1).says("it takes no password").never_says(PASSWORD);
     assert!(
         !servers.sh(&format!("{cli} info commandstats")).unwrap().contains("cmdstat_del"),
         "nothing was written"
@@ -265,7 +246,7 @@ fn the_endpoints_choose_the_database() {
         let mut command = run(&servers, format!("redis://{address}/{database}"), UNSYNCED);
         let child = command.args("--load open:50 --keys 20 --measure 2s".split(' ')).spawn().unwrap();
         servers.await_load(&format!("{cli} -n {database} keys '*'"));
-        succeeded(child.wait_with_output().unwrap());
+        child.end().exits(0);
         assert_eq!(keys(&servers, &format!("{cli} -n {database}")), 0);
     }
 }
@@ -276,22 +257,16 @@ fn no_rate_exceeds_the_limit_and_an_overload_must_be_asked_for() {
     let mut servers = Servers::new();
     let (address, _) = servers.valkey("");
     let waited = Stopwatch::start();
-    succeeded(
-        run(
-            &servers,
-            address,
-            &format!("{UNSYNCED} --load open:50 --measure 100ms --keys 1000 --max-rate 500"),
-        )
-        .output()
-        .unwrap(),
-    );
+    run(&servers, address, &format!("{UNSYNCED} --load open:50 --measure 100ms --keys 1000 --max-rate 500"))
+        .end()
+        .exits(0);
     assert!(waited.elapsed() > Duration::from_secs(4), "writing and reading every key takes 2 s each");
 
     let search = format!("{UNSYNCED} --load capacity:p50=5s --measure 1s --keys 20 --max-rate 600");
     for flag in ["", "--overload"] {
-        let (printed, notes) =
-            succeeded(run(&servers, address, &format!("{search} {flag}")).output().unwrap());
-        let cells = printed["cells"].as_array().unwrap();
+        let ended = run(&servers, address, &format!("{search} {flag}")).end().exits(0);
+        let (printed, notes) = (ended.json(), ended.stderr);
+        let cells = cells(&printed);
         let offered = |cell: &serde_json::Value| {
             cell["offered_per_s"].as_f64().unwrap() * if cell["fault_schedule"].is_null() { 1.0 } else { 2.0 }
         };
