@@ -289,11 +289,21 @@ fn shuffle(order: &mut [usize], chance: &mut Pcg64) {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
     fn embedded(name: &str) -> Plan {
         Plan::draft(name).and_then(Draft::finish).unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    /// A plan with one cell, whose keys begin in line 5.
+    pub(crate) fn plan(cell: &str) -> Result<Plan, PlanError> {
+        let text = format!("name = \"x\"\n\n[[cell]]\nname = \"a\"\n{cell}\n");
+        Draft::parse("plans/x.toml", &text).and_then(Draft::finish)
+    }
+
+    pub(crate) fn error(cell: &str) -> String {
+        plan(cell).expect_err(cell).to_string()
     }
 
     #[test]

@@ -60,15 +60,15 @@ pub(super) fn expected_at(point: &Point, view: &Placement, leader: Option<usize>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Draft;
+    use crate::plan::tests::plan;
 
     /// The expected latencies in milliseconds of a client at `client_site`, with replica 0 as the leader.
     fn expected_ms(system: &str, client_site: &str, more: &str) -> Option<u128> {
         let text = format!(
-            "name = \"x\"\n[[cell]]\nname = \"a\"\nsystem = \"{system}\"\nclient_site = \"{client_site}\"\n\
+            "system = \"{system}\"\nclient_site = \"{client_site}\"\n\
              sites = \"virginia+ireland+california+tokyo\"\n{more}\n"
         );
-        let plan = Draft::parse("x", &text).and_then(Draft::finish).unwrap_or_else(|error| panic!("{error}"));
+        let plan = plan(&text).unwrap_or_else(|error| panic!("{error}"));
         expected_latency(&plan.points[0], Some(0)).map(|latency| latency.as_millis())
     }
 
@@ -98,10 +98,8 @@ mod tests {
             ("system = 'abd'", [74, 148]),
             ("system = 'epaxos'", [74, 74]),
         ] {
-            let text = format!(
-                "name = 'x'\n[[cell]]\nname = 'a'\nsites = 'virginia+ireland+california'\nclient_site = 'all'\n{cell}"
-            );
-            let point = &Draft::parse("x", &text).and_then(Draft::finish).unwrap().points[0];
+            let text = format!("sites = 'virginia+ireland+california'\nclient_site = 'all'\n{cell}");
+            let point = &plan(&text).unwrap().points[0];
             let view = point.placement.as_ref().unwrap().views().nth(1).unwrap();
             assert_eq!(
                 expected_at(point, &view, Some(0)).map(|it| it.unwrap().as_millis()),
@@ -113,9 +111,9 @@ mod tests {
 
     #[test]
     fn pbft_waits_for_votes_and_answers_of_the_nearest_replicas() {
-        let text = "name = \"x\"\n[[cell]]\nname = \"a\"\nsystem = \"pbft\"\nsites = \"virginia+ireland\"\n\
+        let text = "system = \"pbft\"\nsites = \"virginia+ireland\"\n\
              client_site = [\"virginia\", \"ireland\"]\n";
-        let plan = Draft::parse("x", text).and_then(Draft::finish).unwrap();
+        let plan = plan(text).unwrap();
         let latency = |point: &Point| expected_latency(point, Some(0)).unwrap().as_millis();
         // Two replicas are at each site, and three votes are needed. One way takes 37 ms. Both replicas in ireland are prepared
         // after 37 ms, so their commits reach virginia after 74 ms.
@@ -127,9 +125,8 @@ mod tests {
     #[test]
     fn the_expected_cost_of_an_idle_write_counts_messages_syncs_and_signatures() {
         let cost = |system: &str, load: &str| {
-            let text =
-                format!("name = \"x\"\n[[cell]]\nname = \"a\"\nsystem = \"{system}\"\nload = \"{load}\"\n");
-            let plan = Draft::parse("x", &text).and_then(Draft::finish).unwrap();
+            let text = format!("system = \"{system}\"\nload = \"{load}\"\n");
+            let plan = plan(&text).unwrap();
             expected_cost(&plan.points[0]).map(|cost| (cost.messages, cost.syncs, cost.signatures))
         };
         assert_eq!(cost("unreplicated", "open:250"), Some((2.0, 1.0, None)));

@@ -351,8 +351,12 @@ mod tests {
         assert_eq!(Nemesis::new(&Schedule::default(), 3, true).next(), None);
         let mut nemesis = Nemesis::new(&"loss@2s".parse().unwrap(), 3, true);
         assert_eq!(nemesis.next(), None);
+        let waited = Stopwatch::start();
         nemesis.begin(monotonic_ns());
         let left = nemesis.next().unwrap();
-        assert!(left <= Duration::from_secs(2) && left > Duration::from_secs(1), "{left:?}");
+        assert!(
+            left <= Duration::from_secs(2) && left + waited.elapsed() >= Duration::from_secs(2),
+            "{left:?}"
+        );
     }
 }

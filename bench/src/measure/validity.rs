@@ -243,7 +243,6 @@ fn is_missed(fault: &FaultEffect) -> bool {
 #[cfg(test)]
 mod tests {
     use qlab_loadgen::driver::Counters;
-    use qlab_loadgen::history::History;
     use qlab_loadgen::mix::Class;
     use qlab_loadgen::recorder::Times;
     use qlab_loadgen::run::Outcome;
@@ -285,21 +284,7 @@ mod tests {
             claims: Default::default(),
             has_left_keys: false,
             clock_error_ns: None,
-            outcome: Outcome {
-                recorder,
-                history: History::default(),
-                sightings: None,
-                counters: Counters::default(),
-                counters_before: Counters::default(),
-                busiest_cpu_ns: 0,
-                cpu_ns: 0,
-                verified: true,
-                handed_over_ns: None,
-                stopped: false,
-                next_value_id: 1,
-                errors: Default::default(),
-                traces: Vec::new(),
-            },
+            outcome: Outcome { verified: true, ..Outcome::empty(recorder) },
             explained: None,
             used: Vec::new(),
             interference: Default::default(),
@@ -319,19 +304,21 @@ mod tests {
         }
     }
 
-    fn reasons(measured: &Measurement) -> Vec<Reason> {
-        let outcome = &measured.outcome;
-        let faults = effects(&measured.strikes, &outcome.recorder, Loop::Open);
-        let measure = Duration::from_nanos(outcome.recorder.window().len_ns());
-        let facts = Facts {
+    fn facts(measured: &Measurement) -> Facts<'_> {
+        let measure = Duration::from_nanos(measured.outcome.recorder.window().len_ns());
+        Facts {
             measured,
-            faults: &faults,
+            faults: &[],
             measure,
             is_open_loop: true,
             is_service: true,
             round_trip: Duration::ZERO,
-        };
-        validity(&facts).1
+        }
+    }
+
+    fn reasons(measured: &Measurement) -> Vec<Reason> {
+        let faults = effects(&measured.strikes, &measured.outcome.recorder, Loop::Open);
+        validity(&Facts { faults: &faults, ..facts(measured) }).1
     }
 
     /// Six slices with answers, then six without.
@@ -403,33 +390,19 @@ mod tests {
     }
 
     #[test]
-    fn errors_count_only_before_the_first_fault() {
-        let failed_at = |slice: u64| {
+    fn failures_count_only_before_the_first_fault_and_not_if_they_wait_when_it_strikes() {
+        let after = |slice: u64, end: fn(&mut Recorder, Class, Times), lasts_ns: u64| {
             let mut measured = measured(&[(200, 200); 12], Some(Some(0)));
-            for key in 0..20 {
-                let sent_ns = slice * SLICE_NS + key;
-                let times = Times { intended_ns: sent_ns, sent_ns, completed_ns: sent_ns + 1 };
-                measured.outcome.recorder.failed(Class::Write, times);
+            for sent_ns in (slice * SLICE_NS..).take(20) {
+                let times = Times { intended_ns: sent_ns, sent_ns, completed_ns: sent_ns + lasts_ns };
+                end(&mut measured.outcome.recorder, Class::Write, times);
             }
             reasons(&measured)
         };
-        assert_eq!(failed_at(2), [Reason::Errors]);
-        assert_eq!(failed_at(6), []);
-    }
-
-    #[test]
-    fn operations_that_wait_when_a_fault_strikes_may_remain_unanswered() {
-        let unanswered_since = |slice: u64| {
-            let mut measured = measured(&[(200, 200); 12], Some(Some(0)));
-            for key in 0..20 {
-                let sent_ns = slice * SLICE_NS + key;
-                let times = Times { intended_ns: sent_ns, sent_ns, completed_ns: 7 * SLICE_NS };
-                measured.outcome.recorder.unknown(Class::Write, times);
-            }
-            reasons(&measured)
-        };
-        assert_eq!(unanswered_since(4), [Reason::Errors]);
-        assert_eq!(unanswered_since(5), []);
+        assert_eq!(after(2, Recorder::failed, 1), [Reason::Errors]);
+        assert_eq!(after(6, Recorder::failed, 1), []);
+        assert_eq!(after(4, Recorder::unknown, 3 * SLICE_NS), [Reason::Errors]);
+        assert_eq!(after(5, Recorder::unknown, 2 * SLICE_NS), []);
     }
 
     #[test]
@@ -455,20 +428,12 @@ mod tests {
     fn a_system_that_answers_nothing_is_reported() {
         let mut measured = measured(&[(0, 0); 12], None);
         let is_silence = |measured: &Measurement| reasons(measured).contains(&Reason::Silence);
-        let measure = Duration::from_nanos(12 * SLICE_NS);
-        let closed = Facts {
-            measured: &measured,
-            faults: &[],
-            measure,
-            is_open_loop: false,
-            is_service: true,
-            round_trip: Duration::ZERO,
-        };
+        let closed = Facts { is_open_loop: false, ..facts(&measured) };
         assert!(
             validity(&closed).1.contains(&Reason::Silence),
             "a closed loop offers nothing while it waits"
         );
-        let distant = Facts { round_trip: 2 * measure, ..closed };
+        let distant = Facts { round_trip: 2 * closed.measure, ..closed };
         assert!(!validity(&distant).1.contains(&Reason::Silence), "no round trip has passed");
         assert_eq!(reasons(&measured), [Reason::LowSamples], "nothing was due in an open loop");
         let times = Times { intended_ns: 0, sent_ns: 0, completed_ns: 9 };
@@ -484,16 +449,7 @@ mod tests {
     fn a_row_whose_load_ended_early_is_invalid() {
         let mut measured = measured(&[(200, 200); 12], None);
         measured.outcome.stopped = true;
-        let measure = Duration::from_nanos(measured.outcome.recorder.window().len_ns());
-        let facts = Facts {
-            measured: &measured,
-            faults: &[],
-            measure,
-            is_open_loop: true,
-            is_service: true,
-            round_trip: Duration::ZERO,
-        };
-        assert_eq!(validity(&facts), (Validity::Invalid, vec![Reason::Stopped]));
+        assert_eq!(validity(&facts(&measured)), (Validity::Invalid, vec![Reason::Stopped]));
     }
 
     #[test]

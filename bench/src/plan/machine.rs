@@ -79,16 +79,7 @@ impl Machine {
 
 #[cfg(test)]
 mod tests {
-    use crate::plan::{Draft, Plan, PlanError};
-
-    fn plan(cell: &str) -> Result<Plan, PlanError> {
-        let text = format!("name = \"x\"\n[[cell]]\nname = \"a\"\n{cell}\n");
-        Draft::parse("x", &text).and_then(Draft::finish)
-    }
-
-    fn refusal(cell: &str) -> String {
-        plan(cell).expect_err(cell).to_string()
-    }
+    use crate::plan::tests::{error, plan};
 
     #[test]
     fn parameters_that_locks_do_not_support_are_refused_with_the_reason() {
@@ -104,7 +95,7 @@ mod tests {
             ("machine = \"locks\"\nsystem = \"dynamo\"", "locks need a log"),
             ("machine = \"locks\"\nsystem = \"pbft\"", "leases depend on the leader's clock"),
         ] {
-            assert!(refusal(cell).contains(reason), "{cell}: {}", refusal(cell));
+            assert!(error(cell).contains(reason), "{cell}: {}", error(cell));
         }
     }
 

@@ -268,12 +268,7 @@ impl Placement {
 mod tests {
     use qlab_node::systems;
 
-    use crate::plan::{Draft, Plan, PlanError};
-
-    fn plan(cell: &str) -> Result<Plan, PlanError> {
-        let text = format!("name = \"x\"\n[[cell]]\nname = \"a\"\n{cell}\n");
-        Draft::parse("x", &text).and_then(Draft::finish)
-    }
+    use crate::plan::tests::plan;
 
     #[test]
     fn replicas_are_placed_in_turn_and_clients_at_the_first_site() {
@@ -296,9 +291,8 @@ mod tests {
 
     #[test]
     fn only_a_stable_leader_has_a_site() {
-        let text = "name = 'x'\n[[cell]]\nname = 'a'\nsystem = 'jolteon'\nsites = 'virginia+ireland'\n\
-            leader_site = 'all'\njolteon.leader = ['rotating', 'stable']";
-        let plan = Draft::parse("x", text).and_then(Draft::finish).unwrap();
+        let cell = "system = 'jolteon'\nsites = 'virginia+ireland'\nleader_site = 'all'\njolteon.leader = ['rotating', 'stable']";
+        let plan = plan(cell).unwrap();
         assert_eq!(
             Vec::from_iter(plan.points.iter().map(|point| point.rotates_leader())),
             [true, false, false]

@@ -119,12 +119,10 @@ impl Point {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Draft;
+    use crate::plan::tests::plan;
 
     fn point(cell: &str) -> Result<Point, String> {
-        let text = format!("name = \"x\"\n[[cell]]\nname = \"a\"\n{cell}\n");
-        let plan = Draft::parse("x", &text).and_then(Draft::finish).map_err(|error| error.to_string())?;
-        Ok(plan.points[0].clone())
+        Ok(plan(cell).map_err(|error| error.to_string())?.points.remove(0))
     }
 
     #[test]

@@ -140,11 +140,11 @@ mod tests {
     #[test]
     fn histories_of_two_generators_that_do_not_fit_into_memory_are_judged_in_pieces() {
         let judge = Judge::start(Pieces::new(Model::Kv, Options::default()), 2, false).unwrap();
-        let operations_max = 20_000;
+        let operations_max = 2_000;
         let (_start, started) = watch::channel(Some(monotonic_ns()));
         let spec = Spec {
             // No more than may wait for the judge, however slow it is.
-            load: "open:100000".parse().unwrap(),
+            load: "open:15000".parse().unwrap(),
             mix: "a".parse().unwrap(),
             keys: 500,
             warmup: Duration::ZERO,

@@ -102,7 +102,7 @@ mod tests {
         let port = answer_probes().unwrap();
         let mut prober = Prober::new((Ipv4Addr::LOCALHOST, port).into()).unwrap();
         for _ in 0..100 {
-            let (sent_ns, there_ns, returned_ns) = prober.ask().unwrap();
+            let (sent_ns, there_ns, returned_ns) = (0..PROBES).find_map(|_| prober.ask()).unwrap();
             assert!(sent_ns <= there_ns && there_ns <= returned_ns);
         }
     }

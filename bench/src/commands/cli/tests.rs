@@ -3,18 +3,21 @@ use clap::CommandFactory;
 use super::*;
 use crate::plan::{Point, Subject};
 
-fn flags(line: &str) -> RunArgs {
+fn arguments(line: &str) -> RunArgs {
     let cli = Cli::try_parse_from(line.split_whitespace()).unwrap_or_else(|error| panic!("{error}"));
     let Some(Verb::Run(args)) = cli.verb else { panic!("{line} has another verb than run") };
-    *args
+    RunArgs::clone(&args)
 }
 
 fn plan(line: &str) -> Plan {
-    flags(line).plan().unwrap_or_else(|error| panic!("{error}"))
+    arguments(line).plan().unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn refusal(line: &str) -> String {
-    flags(line).plan().expect_err(line).to_string()
+    match Cli::try_parse_from(line.split_whitespace()) {
+        Ok(_) => arguments(line).plan().expect_err(line).to_string(),
+        Err(error) => error.to_string(),
+    }
 }
 
 #[test]
@@ -30,11 +33,6 @@ fn examples_fit_a_terminal_of_80_columns() {
             assert!(line.chars().count() <= 80, "{}: {line}", command.get_name());
         }
     }
-}
-
-#[test]
-fn the_verb_may_be_omitted() {
-    assert!(Cli::try_parse_from(["qlab"]).unwrap().verb.is_none());
 }
 
 #[test]
@@ -59,7 +57,7 @@ fn an_option_makes_a_cell_for_each_value() {
     let plan = plan("qlab run --system raft --option raft.batching=false,true");
     let cells: Vec<&str> = plan.points.iter().map(|point| &point.cell[..]).collect();
     assert_eq!(cells, ["cell/raft.batching=false", "cell/raft.batching=true"]);
-    let refusal = |option| refusal(&format!("qlab run --option {option}"));
+    let refusal = |option: &str| refusal(&format!("qlab run quick --option {option}"));
     assert!(refusal("pbft.batching=false").contains("add --system pbft"));
     assert!(refusal("raft.batchin=false").contains("`batching`"));
     assert!(refusal("batching").contains("write one like raft.batching=true,false"));
@@ -94,7 +92,7 @@ fn flags_that_describe_no_cell_change_the_plan_quick() {
 
 #[test]
 fn the_default_output_folder_does_not_contain_published_runs() {
-    let out = flags("qlab run").measurement.out;
+    let out = arguments("qlab run").measurement.out;
     assert!(!out.starts_with(qlab_report::book::RESULTS), "{}", out.display());
 }
 
@@ -156,7 +154,6 @@ fn gossip_takes_the_parameters_of_a_store_and_clocks_refuse_them() {
 
 #[test]
 fn errors_for_unknown_names_list_the_valid_names() {
-    let refusal = |line: &str| Cli::try_parse_from(line.split_whitespace()).expect_err(line).to_string();
     let system = refusal("qlab run --system rafft");
     assert!(system.contains("'rafft'") && system.contains(&System::names().join(", ")), "{system}");
     assert!(refusal("qlab run --durability disk").contains("fdatasync, buffered, memory"));

@@ -16,7 +16,7 @@ use qlab_products::client::Failure;
 use qlab_report::Verdict;
 
 use super::*;
-use crate::plan::Draft;
+use crate::plan::tests::plan;
 use crate::workloads::{Replicas, Setting};
 
 const KEYS: u32 = 10;
@@ -36,9 +36,7 @@ impl Replicas for One {
 
 /// The verdicts on a system under the load of a cell: without the audit, and with it.
 fn verdicts<E: Engine>(cell: &str, engine: impl Fn() -> E) -> [Verdict; 2] {
-    let plan =
-        Draft::parse("x", &format!("name = \"x\"\n[[cell]]\nname = \"a\"\n{cell}")).and_then(Draft::finish);
-    let point = &plan.unwrap().points[0];
+    let point = &plan(cell).unwrap().points[0];
     let spec = Spec {
         // One operation at a time, so that none contends with another.
         load: "closed:1".parse().unwrap(),

@@ -1,15 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-
-fn plan(cell: &str) -> Result<Plan, PlanError> {
-    let text = format!("name = \"x\"\n\n[[cell]]\nname = \"a\"\n{cell}\n");
-    Draft::parse("plans/x.toml", &text).and_then(Draft::finish)
-}
-
-fn error(cell: &str) -> String {
-    plan(cell).expect_err(cell).to_string()
-}
+use crate::plan::tests::{error, plan};
 
 #[test]
 fn lists_expand_to_their_cross_product() {

@@ -122,6 +122,16 @@ mod tests {
         replaced: &[(u64, u64)],
         comparison: &Comparison,
     ) -> Verdict {
+        judged(store, operations, replaced, comparison, Window::NONE).0.verdict
+    }
+
+    fn judged(
+        store: (&str, &str),
+        operations: &[Operation],
+        replaced: &[(u64, u64)],
+        comparison: &Comparison,
+        window: Window,
+    ) -> (Judgement, Freshness) {
         let system: System = store.0.parse().unwrap();
         let eventual =
             &(system.entry().unwrap().configure)(&store.1.parse().unwrap(), 3).unwrap().eventual.unwrap();
@@ -138,19 +148,7 @@ mod tests {
         }
         replaced.iter().for_each(|(replaced, by)| sightings.replaced(*replaced, *by));
         let sightings = (store.0 == "dynamo").then_some(&sightings);
-        judge(
-            &history,
-            &Facts {
-                eventual,
-                sightings,
-                skew_ns: 0,
-                comparison,
-                has_last_reads: true,
-                window: Window::NONE,
-            },
-        )
-        .0
-        .verdict
+        judge(&history, &Facts { eventual, sightings, skew_ns: 0, comparison, has_last_reads: true, window })
     }
 
     const STORES: [(&str, &str); 3] =
@@ -210,27 +208,10 @@ mod tests {
 
     #[test]
     fn the_warm_up_and_the_last_reads_do_not_lower_the_share_of_stale_reads() {
-        let gossip: System = "gossip".parse().unwrap();
-        let eventual =
-            &(gossip.entry().unwrap().configure)(&"".parse().unwrap(), 3).unwrap().eventual.unwrap();
-        let mut history = History::default();
-        for operation in
-            [put(1, 0, End::Ok), get(1, 8), put(2, 10, End::Ok), get(1, 20), get(2, 25), get(2, 30)]
-        {
-            history.push(operation);
-        }
-        let stale_until = |end_ns| {
-            let window = Window { start_ns: 10, end_ns };
-            let facts = Facts {
-                eventual,
-                sightings: None,
-                skew_ns: 0,
-                comparison: &EQUAL,
-                has_last_reads: true,
-                window,
-            };
-            judge(&history, &facts).1.stale
-        };
+        let history =
+            [put(1, 0, End::Ok), get(1, 8), put(2, 10, End::Ok), get(1, 20), get(2, 25), get(2, 30)];
+        let stale_until =
+            |end_ns| judged(STORES[0], &history, &[], &EQUAL, Window { start_ns: 10, end_ns }).1.stale;
         assert_eq!([30, 20].map(stale_until), [Some(0.5), None]);
     }
 

@@ -31,6 +31,18 @@ const fn put(value: &[u8]) -> Command<'_> {
     Command::Put { key: KEY, value }
 }
 
+/// The answer to a command, once the replicas are idle.
+fn ask<P: Protocol>(
+    cluster: &mut Cluster<P>,
+    node: usize,
+    (session, sequence): (u64, u64),
+    command: Command<'_>,
+) -> Option<ReplyBody> {
+    cluster.members[node].ask(session, sequence, command);
+    cluster.settle();
+    cluster.answer()
+}
+
 /// Replica 1 sends a step.
 fn receive<V, P: Protocol<Message = Message<V>>>(member: &mut Member<P>, key: &[u8], step: Step<V>) {
     let message = Message { steps: vec![KeyedStep { key: Bytes::copy_from_slice(key), step }] };
@@ -45,22 +57,14 @@ fn misbehaved<P: Protocol>(member: &Member<P>) -> usize {
 fn check_full_acceptors<P: Protocol>(cluster: &mut Cluster<P>) {
     let value = [7; 700];
     cluster.disconnected.insert(NodeId(0));
-    cluster.members[1].ask(1, 1, Command::Put { key: b"other", value: &value });
-    cluster.settle();
-    assert_eq!(cluster.answer(), Some(STORED));
+    assert_eq!(ask(cluster, 1, (1, 1), Command::Put { key: b"other", value: &value }), Some(STORED));
     cluster.members[1].ask(1, 2, put(&value));
     assert_eq!(cluster.members[1].refusals, [Refusal::Busy], "the write does not fit");
     cluster.disconnected.remove(NodeId(0));
-    cluster.members[0].ask(0, 1, put(&value));
-    cluster.settle();
-    assert_eq!(cluster.answer(), Some(STORED));
-    cluster.members[0].ask(0, 1, put(&value));
-    cluster.settle();
-    assert_eq!(cluster.answer(), Some(STORED), "a retry needs no space");
+    assert_eq!(ask(cluster, 0, (0, 1), put(&value)), Some(STORED));
+    assert_eq!(ask(cluster, 0, (0, 1), put(&value)), Some(STORED), "a retry needs no space");
     cluster.members[1].open(9);
     cluster.settle();
     assert_eq!(cluster.answer(), Some(written(Outcome::OPENED)));
-    cluster.members[1].ask(9, 1, GET);
-    cluster.settle();
-    assert_eq!(cluster.answer(), Some(found(&value)));
+    assert_eq!(ask(cluster, 1, (9, 1), GET), Some(found(&value)));
 }

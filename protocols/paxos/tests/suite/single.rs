@@ -10,7 +10,7 @@ use qlab_parts::Limits;
 use qlab_paxos::single::{Config, FirstBallot, Step, Value};
 use qlab_paxos::{Ballot, Paxos};
 
-use super::{GET, KEY, STORED, absent, found, misbehaved, put, receive, written};
+use super::{GET, KEY, STORED, absent, ask, found, misbehaved, put, receive, written};
 
 const TAKEN: ReplyBody = written(command::TAKEN);
 
@@ -62,12 +62,8 @@ fn a_decision_takes_two_round_trips_or_one_if_the_first_ballot_is_promised() {
 #[test]
 fn the_first_value_of_a_register_is_final_and_every_replica_learns_it() {
     let mut cluster = Cluster::<Paxos>::new(3, &Config::default());
-    cluster.members[2].ask(9, 1, GET);
-    cluster.settle();
-    assert_eq!(cluster.answer(), Some(absent()));
-    cluster.members[0].ask(1, 1, put(b"first"));
-    cluster.settle();
-    assert_eq!(cluster.answer(), Some(STORED));
+    assert_eq!(ask(&mut cluster, 2, (9, 1), GET), Some(absent()));
+    assert_eq!(ask(&mut cluster, 0, (1, 1), put(b"first")), Some(STORED));
     cluster.members[1].ask(2, 1, put(b"second"));
     cluster.members[2].ask(9, 2, GET);
     cluster.members[2].ask(9, 3, Command::CompareAndSet { key: KEY, expected: None, value: b"third" });

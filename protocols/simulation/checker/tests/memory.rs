@@ -4,8 +4,6 @@
 mod common;
 mod unsafe_counting_allocator;
 
-use std::time::{Duration, Instant};
-
 use common::small::{HISTORIES, kinds, origin_of, small_history};
 use common::{Load, history_of, random, simulate};
 use qlab_checker::Function::{Cas, Delete, Get, Put};
@@ -72,16 +70,14 @@ fn event(process: usize, value: &str, time: usize) -> String {
     format!(r#"{{"process":{process},"type":"invoke","f":"put","value":{value},"time":{time}}}"#) + "\n"
 }
 
-/// Every small history, of each kind, is judged in less than a second and less than 200 MB.
-#[expect(clippy::disallowed_methods, reason = "a test measures how long something takes")]
+/// Every small history, of each kind, is judged in few steps and less than 200 MB.
 fn assert_small_histories_are_cheap() {
     for (kind, seed) in kinds().iter().flat_map(|kind| (0..HISTORIES).map(move |seed| (kind, seed))) {
         let history = small_history(kind, origin_of(seed), &mut random(seed));
-        let started = Instant::now();
-        let (report, bytes) = peak_bytes(|| check(&history, kind.model, &kind.options(&history)));
+        let options = Options { search_steps_per_key_max: 100_000, ..kind.options(&history) };
+        let (report, bytes) = peak_bytes(|| check(&history, kind.model, &options));
         let is_decided = report.is_ok_and(|report| report.verdict != Verdict::Unknown);
-        let is_cheap = started.elapsed() < Duration::from_secs(1) && bytes < 200_000_000;
-        assert!(is_decided && is_cheap, "{}, seed {seed}: {:?}, {bytes} bytes", kind.name, started.elapsed());
+        assert!(is_decided && bytes < 200_000_000, "{}, seed {seed}: {bytes} bytes", kind.name);
     }
 }
 

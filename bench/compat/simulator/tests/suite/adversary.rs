@@ -38,22 +38,6 @@ fn one_adversary() -> Setup<Pbft> {
     Setup { byzantine_replicas: Some(1), draw_behaviour: draw_adversary, ..Setup::default() }
 }
 
-/// In this world, a client's retries add as many entries in each status interval as one report lets a lagging replica take.
-#[test]
-fn a_lagging_replica_catches_up_faster_than_retries_add_entries() {
-    let world = schedule::<Pbft>(7_101_890, "swarm".parse().expect("the choice exists"));
-    let violation = attempt(&world, &Setup::<Pbft>::default()).violation;
-    assert!(violation.is_none(), "{violation:?}");
-}
-
-/// In this world, a crash undoes a replica's entry into a view. It then enters the view with another plan of a Byzantine primary.
-#[test]
-fn a_view_that_a_crash_undid_before_any_signature_does_not_bind_a_replica() {
-    let world = schedule::<Pbft>(7_125_979, "swarm".parse().expect("the choice exists"));
-    let violation = attempt(&world, &Setup::<Pbft>::default()).violation;
-    assert!(violation.is_none(), "{violation:?}");
-}
-
 #[test]
 fn one_adversary_breaks_no_law_while_replicas_lag_beyond_their_window() {
     let summary = campaign(0..100, &|seed| small_world(seed, one_adversary()), &|_| ());

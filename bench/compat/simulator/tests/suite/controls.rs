@@ -41,23 +41,15 @@ impl<S: Subject> Control<S> {
     }
 
     fn check(&self) {
-        let broken: Vec<(u64, String)> = (0..self.seeds)
-            .into_par_iter()
-            .filter_map(|seed| {
-                self.broken_law(seed, self.nodes[0], &(self.with_defect)()).map(|law| (seed, law))
-            })
-            .collect();
-        assert!(!broken.is_empty(), "no law is broken in {} worlds with the defect", self.seeds);
+        let seeds = (0..self.seeds).into_par_iter();
+        let broken =
+            seeds.clone().filter_map(|seed| self.broken_law(seed, self.nodes[0], &(self.with_defect)()));
         // Other laws may be broken first in some worlds, such as the one that replicas converge.
-        let expected = broken.iter().filter(|(_, law)| self.laws.contains(&law.as_str())).count();
-        assert!(expected > 0, "none of {:?} is broken: {broken:?}", self.laws);
-        for seed in 0..self.seeds {
-            assert_eq!(
-                self.broken_law(seed, self.nodes[1], &(self.without_defect)()),
-                None,
-                "seed {seed} without the defect"
-            );
-        }
+        assert!(broken.any(|law| self.laws.contains(&law.as_str())), "none of {:?} is broken", self.laws);
+        seeds.for_each(|seed| {
+            let broken = self.broken_law(seed, self.nodes[1], &(self.without_defect)());
+            assert_eq!(broken, None, "seed {seed} without the defect");
+        });
     }
 }
 
@@ -153,28 +145,17 @@ fn correct_replicas_disagree_with_f_plus_one_byzantine_replicas() {
 
 #[test]
 fn correct_replicas_disagree_with_f_plus_one_twins() {
-    Control::<Pbft> {
-        nodes: [4, 4],
-        with_defect: || equivocating(0, 2),
-        without_defect: || equivocating(0, 1),
-        faults: "loss,partial,pause",
-        seeds: 100,
-        laws: DISAGREEMENT_LAWS,
+    for (faults, seeds) in [("loss,partial,pause", 100), ("partition", 10)] {
+        Control::<Pbft> {
+            nodes: [4, 4],
+            with_defect: || equivocating(0, 2),
+            without_defect: || equivocating(0, 1),
+            faults,
+            seeds,
+            laws: DISAGREEMENT_LAWS,
+        }
+        .check();
     }
-    .check();
-}
-
-#[test]
-fn correct_replicas_disagree_with_f_plus_one_twins_under_partitions() {
-    Control::<Pbft> {
-        nodes: [4, 4],
-        with_defect: || equivocating(0, 2),
-        without_defect: || equivocating(0, 1),
-        faults: "partition",
-        seeds: 10,
-        laws: DISAGREEMENT_LAWS,
-    }
-    .check();
 }
 
 /// Without Jolteon's own laws, so that replicas must really apply different entries.
@@ -213,8 +194,8 @@ fn one_byzantine_replica_breaks_a_cluster_of_three_but_not_of_four() {
 fn a_false_time_is_adopted_from_a_single_reference_but_not_from_two_of_five() {
     Control::<Clock> {
         nodes: [7, 7],
-        with_defect: || Setup { byzantine: first_is_false, ..with_references(1) },
-        without_defect: || Setup { byzantine: first_two_are_false, ..with_references(5) },
+        with_defect: || Setup { byzantine: false_below::<1>, ..with_references(1) },
+        without_defect: || Setup { byzantine: false_below::<2>, ..with_references(5) },
         faults: "loss,duplicate",
         seeds: 10,
         laws: &["T1"],
@@ -231,12 +212,8 @@ fn with_references(references: usize) -> Setup<Clock> {
     Setup { config: Some(config), byzantine_replicas: Some(0), ..Setup::default() }
 }
 
-fn first_is_false(node: NodeId) -> Option<Box<dyn Byzantine<Clock>>> {
-    (node.0 < 1).then(|| Box::new(FalseTime::Shifted(5_000_000)) as Box<_>)
-}
-
-fn first_two_are_false(node: NodeId) -> Option<Box<dyn Byzantine<Clock>>> {
-    (node.0 < 2).then(|| Box::new(FalseTime::Shifted(5_000_000)) as Box<_>)
+fn false_below<const N: u16>(node: NodeId) -> Option<Box<dyn Byzantine<Clock>>> {
+    (node.0 < N).then(|| Box::new(FalseTime::Shifted(5_000_000)) as Box<_>)
 }
 
 /// Dots and versions are numbered within a life. If a node starts the same life twice, it uses numbers twice.

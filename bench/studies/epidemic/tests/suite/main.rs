@@ -8,36 +8,14 @@ mod mutants;
 mod node;
 
 #[test]
-fn no_dot_is_used_twice() {
-    (0..6).for_each(laws::no_dot_is_used_twice);
-}
-
-#[test]
-fn deleted_entries_stay_deleted() {
-    (0..6).for_each(laws::deleted_entries_stay_deleted);
-}
-
-#[test]
-fn only_a_node_itself_raises_its_incarnation() {
-    (0..6).for_each(laws::only_a_node_itself_raises_its_incarnation);
-}
-
-#[test]
-fn every_crashed_node_is_declared_dead() {
-    (0..6).for_each(laws::every_crashed_node_is_declared_dead);
-}
-
-#[test]
-fn live_nodes_refute_suspicions() {
-    (0..6).for_each(laws::live_nodes_refute_suspicions);
-}
-
-#[test]
-fn gossip_converges() {
-    (0..6).for_each(laws::gossip_converges);
-}
-
-#[test]
-fn the_knowledge_of_a_writer_never_decreases() {
-    (0..6).for_each(laws::the_knowledge_of_a_writer_never_decreases);
+fn every_law_holds() {
+    for seed in 0..6 {
+        laws::no_dot_is_used_twice(seed);
+        laws::deleted_entries_stay_deleted(seed);
+        laws::only_a_node_itself_raises_its_incarnation(seed);
+        laws::every_crashed_node_is_declared_dead(seed);
+        laws::live_nodes_refute_suspicions(seed);
+        laws::gossip_converges(seed);
+        laws::the_knowledge_of_a_writer_never_decreases(seed);
+    }
 }

@@ -81,18 +81,20 @@ fn records_reported_durable_survive_an_immediate_power_failure() {
 
 #[test]
 fn an_idle_replica_commits_by_itself_only_while_the_disk_is_quick() {
-    let disk = FaultDisk::default();
-    let (mut journal, reports) = spawn(&disk, 64);
+    let (durable, reports) = mpsc::channel();
+    let report = move |lsn| durable.send((lsn, std::thread::current().id())).unwrap();
+    let mut journal = JournalThread::spawn(new_journal(64).1, report, |error| panic!("{error}")).unwrap();
     journal.set_sync_delay(Duration::from_millis(100));
     let mut commit_idle = |lsn: u64| {
         let _ = journal.submit([(Lsn(lsn), &Blob(content(lsn, 10)))], Lsn::ZERO, Lsn(lsn)).unwrap();
         journal.commit_due(true);
-        reports.try_recv().is_ok_and(|durable| durable.unwrap() == Lsn(lsn))
+        let (durable, thread) = reports.recv().unwrap();
+        assert_eq!(durable, Lsn(lsn));
+        thread == std::thread::current().id()
     };
     assert!(commit_idle(1), "the first slow commit stops the replica, as that of a real disk does");
     assert!(!commit_idle(2), "a disk that is known to be slow does not");
     journal.shutdown();
-    assert_eq!(reports.iter().last().unwrap().unwrap(), Lsn(2));
 }
 
 #[test]

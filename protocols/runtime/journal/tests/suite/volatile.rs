@@ -70,18 +70,6 @@ impl Disk for Kernel {
 }
 
 #[test]
-fn a_record_whose_sync_has_not_happened_is_gone() {
-    let kernel = Kernel::new();
-    let (mut journal, _) = Journal::open(VolatileDisk::new(kernel.clone()), options(8)).unwrap();
-    append(&mut journal, 1, 10).unwrap();
-    // The write reaches the kernel, and the process ends before fdatasync.
-    kernel.calls_left.set(1);
-    assert!(journal.commit().is_err());
-    let (_, records) = Journal::open(kernel.files(), options(8)).unwrap();
-    assert_eq!(records.len(), 0, "a record that was never synced has survived");
-}
-
-#[test]
 fn a_journal_without_syncs_opens_wherever_its_process_ends() {
     let options = buffered(4);
     let mut refused = Vec::new();

@@ -80,7 +80,7 @@ fn a_read_of_a_value_before_its_write_is_a_violation() {
 }
 
 #[test]
-fn a_read_of_an_old_value_after_a_read_of_a_new_one_is_a_violation() {
+fn a_read_of_an_old_value_after_a_read_of_a_new_one_is_a_violation_unless_they_overlap() {
     let history = [
         put(0, 1).during(0, 10),
         put(0, 2).during(20, 100),
@@ -88,19 +88,7 @@ fn a_read_of_an_old_value_after_a_read_of_a_new_one_is_a_violation() {
         get(2, 1).during(50, 60),
     ];
     violation(Kv, &history, &[0, 1, 2, 3]);
-}
-
-#[test]
-fn overlapping_reads_may_return_the_new_and_the_old_value() {
-    valid(
-        Kv,
-        &[
-            put(0, 1).during(0, 10),
-            put(0, 2).during(20, 100),
-            get(1, 2).during(30, 50),
-            get(2, 1).during(50, 60),
-        ],
-    );
+    valid(Kv, &[history[0], history[1], get(1, 2).during(30, 50), history[3]]);
 }
 
 #[test]

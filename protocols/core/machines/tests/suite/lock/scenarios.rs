@@ -102,15 +102,7 @@ fn two_increments(fenced: bool) -> ([u8; 2], u8) {
 #[test]
 fn a_paused_holder_is_fenced_off_after_its_lease_has_ended() {
     assert_eq!(two_increments(true), ([lock::WRITTEN, lock::FENCED], 1));
-}
-
-#[test]
-fn without_fencing_a_paused_holder_overwrites_an_update() {
-    assert_eq!(
-        two_increments(false),
-        ([lock::WRITTEN, lock::WRITTEN], 1),
-        "one of the two increments is lost"
-    );
+    assert_eq!(two_increments(false), ([lock::WRITTEN; 2], 1), "without tokens, an increment is lost");
 }
 
 #[test]
