@@ -6,26 +6,25 @@ use std::time::Duration;
 use qlab_driver::cluster::reliable;
 use qlab_kernel::{Batch, Event, Index, NodeId, NodeSet, Term};
 use qlab_keys::{Digest, SIGNATURE_BYTES, Signature};
-use qlab_pbft::message::{NewView, PrePrepare, Prepared, StableCheckpoint, ViewChange, acceptance_statement};
-use qlab_pbft::request::{ClientRequest, Requests};
+use qlab_pbft::message::{NewView, PrePrepare, Prepared, StableCheckpoint, ViewChange};
+use qlab_pbft::request::Requests;
 use qlab_pbft::{Config, Message, Record};
 
-use crate::world::{SECOND, World, config, lose};
+use crate::world::{SECOND, World, as_received, clients, config, lose};
 
-fn vote(world: &World, voter: u16, view: u64, prepared: Vec<Prepared>) -> Message {
+fn vote(world: &World, voter: u16, view: u64, prepared: Vec<Prepared>) -> Arc<ViewChange> {
     let (stable, signature) = (StableCheckpoint::default(), Signature([0; SIGNATURE_BYTES]));
     let mut vote = ViewChange { view: Term(view), voter: NodeId(voter), stable, prepared, signature };
     vote.signature = world.config.keys.sign(NodeId(voter), &vote.digest());
-    Message::ViewChange(Arc::new(vote))
+    Arc::new(vote)
 }
 
 /// Byzantine `primary` proposes a new request to some backups. Returns the request, and the primary's signature with those of the
 /// backups that sent a prepare.
 fn propose(world: &mut World, primary: u16, backups: &[u16], view: u64, seq: u64) -> (Requests, Prepared) {
-    let (request, proof) = world.write(3);
-    let requests = Requests::new(vec![ClientRequest::new(request, proof).unwrap()]);
-    let (view, seq, digest) = (Term(view), Index(seq), *requests.digest());
-    let signature = world.config.keys.sign(NodeId(primary), &acceptance_statement(view, seq, &digest));
+    let request = as_received(world.write(3));
+    let PrePrepare { view, seq, requests, signature } = world.proposal(primary, view, seq, request);
+    let digest = *requests.digest();
     let mut signatures = vec![(NodeId(primary), signature)];
     for &backup in backups {
         let pre_prepare = PrePrepare { view, seq, requests: requests.clone(), signature };
@@ -48,13 +47,6 @@ fn signs(world: &mut World, seq: u64) -> bool {
     propose(world, 1, &[3], 1, seq).1.signatures.len() == 2
 }
 
-fn write(world: &mut World, entries: u16) {
-    for entry in 0..entries {
-        world.write_to(0, entry % 4);
-        world.settle();
-    }
-}
-
 const fn is_agreement(message: &Message) -> bool {
     matches!(
         message,
@@ -70,7 +62,7 @@ fn a_lagging_backup_signs_nothing_up_to_the_checkpoint_of_a_new_view() {
         let is_checkpoint = matches!(message, Message::Checkpoint { .. } | Message::Stable(_));
         from.0 == 3 || to.0 == 3 || from.0 == 1 && is_checkpoint
     });
-    write(&mut world, 2);
+    world.write_in_turn(0, clients(2));
     assert_eq!([0, 1, 2, 3].map(|place| world.core(place).executed().0), [2, 2, 2, 0]);
     assert_eq!([0, 1, 2, 3].map(|place| world.core(place).stable().0), [0, 2, 0, 0]);
 
@@ -91,9 +83,9 @@ fn plan_above_the_window() -> (World, Batch) {
     let mut world =
         World::new(Config { checkpoint_entries: 2, log_window: 4, window_entries: 4, ..config() });
     world.disconnected = [NodeId(3)].into_iter().collect();
-    write(&mut world, 4);
+    world.write_in_turn(0, clients(4));
     lose(&mut world, |_, to, message| matches!(message, Message::Commit { .. }) && to.0 != 0);
-    write(&mut world, 1);
+    world.write_in_turn(0, clients(1));
     assert_eq!([0, 1, 2, 3].map(|place| world.core(place).executed().0), [5, 4, 4, 0]);
     let fifth = world.executed(0)[4].clone();
 
@@ -153,7 +145,7 @@ fn a_replica_whose_journal_lacks_the_end_of_the_plan_signs_nothing_in_that_view(
 #[test]
 fn a_stored_vote_with_short_certificates_is_made_again() {
     let mut world = World::new(config());
-    write(&mut world, 1);
+    world.write_in_turn(0, clients(1));
     world.disconnected = NodeSet::first(1);
     lose(&mut world, |_, _, message| matches!(message, Message::ViewChange(_)));
     world.write_to_all(1);
@@ -175,7 +167,7 @@ fn assert_progress_despite(world: &mut World, certificate: &Prepared) {
         for place in 1..4 {
             let view = world.core(place).view().0 + u64::from(world.core(place).is_active());
             let vote = vote(world, 0, view, vec![certificate.clone()]);
-            world.receive(place, 0, vote);
+            world.receive(place, 0, Message::ViewChange(vote));
         }
         world.pass(Duration::from_millis(100));
         if world.have_executed(1..4, 1) {
@@ -219,12 +211,11 @@ fn a_new_primary_fetches_the_requests_of_a_certificate_that_only_one_vote_has() 
     assert_eq!(&world.executed(1)[0], requests.iter().next().unwrap().batch());
 }
 
-/// A new-view message of replica 0 for a later view of its own. The votes that it names do not exist.
-fn new_view_without_votes(world: &World) -> Message {
-    let votes = (0..3).map(|voter| (NodeId(voter), Digest::default())).collect();
+/// A signed new-view message that names these votes and proposes nothing.
+fn empty_new_view(world: &World, primary: u16, view: u64, votes: Vec<(NodeId, Digest)>) -> Message {
     let signature = Signature([0; SIGNATURE_BYTES]);
-    let mut new_view = NewView { view: Term(400), votes, proposals: Vec::new(), signature };
-    new_view.signature = world.config.keys.sign(NodeId(0), &new_view.statement());
+    let mut new_view = NewView { view: Term(view), votes, proposals: Vec::new(), signature };
+    new_view.signature = world.config.keys.sign(NodeId(primary), &new_view.statement());
     Message::NewView(Arc::new(new_view))
 }
 
@@ -233,13 +224,15 @@ fn a_new_view_waits_for_its_votes_although_a_byzantine_replica_sends_another_one
     let mut world = World::new(config());
     world.disconnected = [NodeId(0)].into_iter().collect();
     world.write_to_all(0);
-    let other = new_view_without_votes(&world);
+    // A new-view message of replica 0 for a later view of its own. The votes that it names do not exist.
+    let names = (0..3).map(|voter| (NodeId(voter), Digest::default())).collect();
+    let other = empty_new_view(&world, 0, 400, names);
     for _ in 0..1000 {
         // Only the primary of a view gets the vote of replica 0 for it, so the backups must fetch that vote.
         for place in 1..4 {
             let view = (world.core(place).view().0 + 1..).find(|view| view % 4 == place as u64).unwrap();
             let vote = vote(&world, 0, view, Vec::new());
-            world.receive(place, 0, vote);
+            world.receive(place, 0, Message::ViewChange(vote));
         }
         world.members.iter_mut().for_each(|member| member.pass(Duration::from_millis(50)));
         loop {
@@ -284,7 +277,7 @@ fn a_prepare_with_an_invalid_signature_is_replaced_by_the_next_one() {
         }
         Some(message)
     });
-    write(&mut world, 1);
+    world.write_in_turn(0, clients(1));
     for place in [0, 2, 3] {
         let signers = world.members[place].journal.iter().find_map(|(_, record)| match record {
             Record::Prepared(prepared) => Some(prepared.signatures.iter().map(|(node, _)| node.0).collect()),
@@ -298,10 +291,7 @@ fn a_prepare_with_an_invalid_signature_is_replaced_by_the_next_one() {
 fn a_primary_that_has_spent_its_budget_can_send_each_named_vote_once() {
     for (corrupted_copies, verified, begins) in [(0, 0, true), (5, 1, false)] {
         let mut world = World::new(config());
-        let votes = [0, 1, 2].map(|voter| match vote(&world, voter, 1, vec![]) {
-            Message::ViewChange(vote) => vote,
-            _ => unreachable!(),
-        });
+        let votes = [0, 1, 2].map(|voter| vote(&world, voter, 1, vec![]));
         let signature = Signature([0; SIGNATURE_BYTES]);
         let corrupted = Message::ViewChange(Arc::new(ViewChange { signature, ..(*votes[0]).clone() }));
         votes[1..]
@@ -310,9 +300,8 @@ fn a_primary_that_has_spent_its_budget_can_send_each_named_vote_once() {
         // These cost as much as one long vote.
         (0..1_024).for_each(|_| world.receive(3, 1, corrupted.clone()));
         let names = votes.iter().map(|vote| (vote.voter, vote.digest())).collect();
-        let mut new_view = NewView { view: Term(1), votes: names, proposals: vec![], signature };
-        new_view.signature = world.config.keys.sign(NodeId(1), &new_view.statement());
-        world.receive(3, 1, Message::NewView(Arc::new(new_view)));
+        let new_view = empty_new_view(&world, 1, 1, names);
+        world.receive(3, 1, new_view);
         let before = world.members[3].counter("verifications");
         (0..corrupted_copies).for_each(|_| world.receive(3, 1, corrupted.clone()));
         assert_eq!(world.members[3].counter("verifications") - before, verified);

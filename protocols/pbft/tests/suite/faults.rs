@@ -9,11 +9,9 @@ use qlab_driver::cluster::reliable;
 use qlab_kernel::limits::SNAPSHOT_CHUNK_BYTES;
 use qlab_kernel::{Event, Index, Lsn, NodeId, NodeSet, Request, Term};
 use qlab_keys::{Digest, MAC_BYTES};
-use qlab_pbft::message::{Message, PrePrepare, acceptance_statement};
-use qlab_pbft::request::{ClientRequest, Requests};
-use qlab_pbft::{Config, Record};
+use qlab_pbft::{Config, Message, Record};
 
-use crate::world::{SECOND, World, config, lose, signed};
+use crate::world::{SECOND, World, as_received, clients, config, lose, partly_valid, signed};
 
 /// Frequent checkpoints and snapshots, and no executed entries kept for replicas that are behind.
 fn small() -> Config {
@@ -28,13 +26,6 @@ fn small() -> Config {
     }
 }
 
-fn write(world: &mut World, place: usize, count: usize) {
-    for client in 0..count {
-        world.write_to(place, (client % 4) as u16);
-        world.settle();
-    }
-}
-
 /// Replica 3 was down while the others executed 50 entries. Snapshots have so many chunks.
 fn lagging_replica(chunks: usize) -> World {
     let mut world = World::new(small());
@@ -42,29 +33,16 @@ fn lagging_replica(chunks: usize) -> World {
         member.snapshot_bytes += chunks * SNAPSHOT_CHUNK_BYTES;
     }
     world.disconnected.insert(NodeId(3));
-    write(&mut world, 0, 50);
+    world.write_in_turn(0, clients(50));
     world.members[3].restart();
     world.disconnected = NodeSet::EMPTY;
     world
 }
 
-fn body(requests: &[(Request, Bytes)]) -> Requests {
-    let one =
-        |(request, proof): &(Request, Bytes)| ClientRequest::new(request.clone(), proof.clone()).unwrap();
-    Requests::new(requests.iter().map(one).collect())
-}
-
-/// A signed proposal of a Byzantine primary.
-fn proposal(world: &World, from: u16, view: u64, seq: u64, requests: Requests) -> Message {
-    let (view, seq) = (Term(view), Index(seq));
-    let signature = world.config.keys.sign(NodeId(from), &acceptance_statement(view, seq, requests.digest()));
-    Message::PrePrepare(PrePrepare { view, seq, requests, signature })
-}
-
 #[test]
 fn checkpoints_become_stable_and_the_journal_releases_old_records() {
     let mut world = World::new(small());
-    write(&mut world, 0, 40);
+    world.write_in_turn(0, clients(40));
     world.pass(SECOND);
     for (place, node) in world.members.iter().enumerate() {
         assert_eq!(world.core(place).stable(), Index(40));
@@ -78,8 +56,8 @@ fn a_primary_with_conflicting_proposals_is_replaced_and_replicas_agree() {
     let mut world = World::new(config());
     world.disconnected = [NodeId(0)].into_iter().collect();
     let (one, two) = (world.write(1), world.write(2));
-    let first = proposal(&world, 0, 0, 1, body(std::slice::from_ref(&one)));
-    let second = proposal(&world, 0, 0, 1, body(std::slice::from_ref(&two)));
+    let first = Message::PrePrepare(world.proposal(0, 0, 1, as_received(one.clone())));
+    let second = Message::PrePrepare(world.proposal(0, 0, 1, as_received(two.clone())));
     world.receive(1, 0, first.clone());
     world.receive(2, 0, first.clone());
     world.receive(3, 0, second.clone());
@@ -100,7 +78,7 @@ fn a_primary_with_conflicting_proposals_is_replaced_and_replicas_agree() {
 fn a_disconnected_replica_catches_up_by_retransmission() {
     let mut world = World::new(config());
     world.disconnected = [NodeId(3)].into_iter().collect();
-    write(&mut world, 0, 20);
+    world.write_in_turn(0, clients(20));
     assert_eq!(world.executed(3).len(), 0);
     world.disconnected = NodeSet::EMPTY;
     world.pass(SECOND);
@@ -114,7 +92,7 @@ fn a_replica_that_was_down_for_long_installs_a_snapshot() {
     world.pass(2 * SECOND);
     assert_eq!(world.core(3).executed(), Index(50), "{}", world.summary());
     assert!(world.members[3].events.iter().any(|event| matches!(event, Event::Installed(_))));
-    write(&mut world, 0, 10);
+    world.write_in_turn(0, clients(10));
     world.pass(SECOND);
     assert_eq!(world.core(3).executed(), Index(60));
     assert_eq!(world.core(3).stable(), Index(60));
@@ -124,7 +102,7 @@ fn a_replica_that_was_down_for_long_installs_a_snapshot() {
 fn a_replica_without_checkpoint_messages_receives_the_proof_of_stability() {
     let mut world = World::new(small());
     lose(&mut world, |_, to, message| to == NodeId(3) && matches!(message, Message::Checkpoint { .. }));
-    write(&mut world, 0, 4);
+    world.write_in_turn(0, clients(4));
     world.pass(SECOND);
     assert_eq!(world.core(0).stable(), Index(4));
     assert_eq!(world.core(3).stable(), Index(4), "{}", world.summary());
@@ -190,7 +168,7 @@ fn the_sender_of_a_wrong_snapshot_piece_is_reported() {
 fn a_replica_far_behind_catches_up_while_others_execute_requests() {
     let mut world = lagging_replica(12);
     for _ in 0..300 {
-        write(&mut world, 0, 1);
+        world.write_in_turn(0, clients(1));
         world.pass(Duration::from_millis(10));
     }
     let (others_executed, own_executed) = (world.core(0).executed(), world.core(3).executed());
@@ -227,7 +205,7 @@ fn requests_doubted_by_different_replicas_cost_no_view() {
 #[test]
 fn a_restarted_primary_votes_for_the_next_view() {
     let mut world = World::new(config());
-    write(&mut world, 0, 5);
+    world.write_in_turn(0, clients(5));
     world.members[0].restart();
     world.pass(SECOND);
     assert_eq!(world.core(0).view(), Term(1));
@@ -261,13 +239,11 @@ fn an_entry_of_a_new_view_is_executed_after_restarts_although_no_client_waits() 
 fn an_accepted_entry_binds_after_a_restart_without_the_record_of_its_view() {
     let mut world = World::new(config());
     let (one, two) = (world.write(1), world.write(2));
-    let Message::PrePrepare(first) = proposal(&world, 3, 3, 1, body(std::slice::from_ref(&one))) else {
-        unreachable!("`proposal` returns a pre-prepare")
-    };
+    let first = world.proposal(3, 3, 1, as_received(one));
     let entered = Record::Entered { view: Term(3) };
     world.members[0].journal = vec![(Lsn(7), Record::Accepted(first)), (Lsn(8), entered)];
     world.members[0].restart();
-    let second = proposal(&world, 3, 3, 1, body(std::slice::from_ref(&two)));
+    let second = Message::PrePrepare(world.proposal(3, 3, 1, as_received(two)));
     world.receive(0, 3, second);
     world.settle();
     assert!(world.members[0].events.contains(&Event::Misbehaved(NodeId(3))), "{}", world.summary());
@@ -276,13 +252,7 @@ fn an_accepted_entry_binds_after_a_restart_without_the_record_of_its_view() {
 /// A request whose proof is valid only at these replicas.
 fn partial(world: &mut World, client: u16, convinced: &[usize]) -> (Request, Bytes) {
     let (request, proof) = world.write(client);
-    let mut proof = proof.to_vec();
-    for (place, code) in proof.chunks_mut(MAC_BYTES).enumerate() {
-        if !convinced.contains(&place) {
-            code.fill(0);
-        }
-    }
-    (request, proof.into())
+    (request, partly_valid(&proof, |place| convinced.contains(&place)))
 }
 
 #[test]
@@ -311,13 +281,19 @@ fn proofs_valid_only_at_the_primary_cost_at_most_one_view_per_primary() {
     assert!(world.have_executed(0..4, 25), "requests of other clients are not executed: {}", world.summary());
 }
 
-#[test]
-fn a_new_primary_proposes_no_request_of_a_bad_client_without_support() {
+/// The primary has proposed a request of client 3 that no backup can authenticate. A request of client 1 waits.
+fn stalled_first_view() -> World {
     let mut world = World::new(config());
-    let stalls = partial(&mut world, 3, &[0]);
-    world.ask(0, stalls);
+    let stalling = partial(&mut world, 3, &[0]);
+    world.ask(0, stalling);
     world.settle();
     world.write_to_all(1);
+    world
+}
+
+#[test]
+fn a_new_primary_proposes_no_request_of_a_bad_client_without_support() {
+    let mut world = stalled_first_view();
     world.run_until(10 * SECOND, |world| world.executed(2).len() == 1);
     assert_eq!(world.core(2).view(), Term(1), "{}", world.summary());
     assert!(world.core(2).is_in_bad_standing(3));
@@ -344,11 +320,7 @@ fn a_new_primary_proposes_no_request_of_a_bad_client_without_support() {
 /// One backup vouches, one doubts and one is down. The primary withholds the request, so the first backup must not wait for it.
 #[test]
 fn a_request_that_is_neither_vouched_for_nor_doubted_enough_costs_no_view() {
-    let mut world = World::new(config());
-    let stalling = partial(&mut world, 3, &[0]);
-    world.ask(0, stalling);
-    world.settle();
-    world.write_to_all(1);
+    let mut world = stalled_first_view();
     world.run_until(10 * SECOND, |world| world.core(1).is_primary());
     assert!(world.core(1).is_in_bad_standing(3));
     world.pass(SECOND);
@@ -365,11 +337,7 @@ fn a_request_that_is_neither_vouched_for_nor_doubted_enough_costs_no_view() {
 /// More requests wait for vouchers than a backup demands at a time, or a primary keeps.
 #[test]
 fn relays_end_although_no_request_gets_enough_vouchers() {
-    let mut world = World::new(config());
-    let stalling = partial(&mut world, 3, &[0]);
-    world.ask(0, stalling);
-    world.settle();
-    world.write_to_all(1);
+    let mut world = stalled_first_view();
     world.run_until(10 * SECOND, |world| world.core(1).is_primary());
     world.pass(SECOND);
 
@@ -438,7 +406,7 @@ fn requests_without_a_valid_proof_are_ignored() {
 fn a_view_change_verifies_each_signature_of_a_certificate_once() {
     const ENTRIES: usize = 100;
     let mut world = World::new(config());
-    write(&mut world, 0, ENTRIES);
+    world.write_in_turn(0, clients(ENTRIES));
     assert!(world.have_executed(0..4, ENTRIES));
     let verified =
         |world: &World| -> Vec<u64> { (1..4).map(|place| world.core(place).work().verified()).collect() };
@@ -461,7 +429,7 @@ fn a_replica_that_alone_left_the_view_catches_up() {
     world.write_to(3, 1);
     world.pass(SECOND);
     assert!(!world.core(3).is_active(), "replica 3 has not left its view");
-    write(&mut world, 0, 200);
+    world.write_in_turn(0, clients(200));
     assert_eq!((world.core(0).executed(), world.core(3).executed()), (Index(200), Index(0)));
     world.disconnected = NodeSet::EMPTY;
     world.pass(SECOND / 2);

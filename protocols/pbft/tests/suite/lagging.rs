@@ -13,10 +13,7 @@ use crate::world::{SECOND, World, config, lose};
 fn lagging(config: Config, entries: usize) -> World {
     let mut world = World::new(config);
     lose(&mut world, |_, to, _| to.0 == 3);
-    for _ in 0..entries {
-        world.write_to(0, 0);
-        world.settle();
-    }
+    world.write_in_turn(0, vec![0; entries]);
     world
 }
 
@@ -70,8 +67,7 @@ fn replicas_that_have_executed_an_entry_need_not_certify_it_again_for_the_others
         Message::Prepare { view, .. } => *view > Term(0) && is_ahead(to),
         _ => false,
     });
-    world.write_to(0, 0);
-    world.settle();
+    world.write_in_turn(0, [0]);
     assert_eq!([4, 5, 6].map(|place| world.commands(place)), [0, 1, 1]);
     // Two reports are too few, and so are the three commits of view 1.
     world.disconnected = [0, 2].map(NodeId).into_iter().collect();
@@ -83,8 +79,7 @@ fn replicas_that_have_executed_an_entry_need_not_certify_it_again_for_the_others
 fn a_report_and_a_commit_of_one_replica_count_once() {
     let mut world = World::new(config());
     lose(&mut world, |from, _, message| matches!(message, Message::Commit { .. }) && from.0 != 3);
-    world.write_to(0, 0);
-    world.settle();
+    world.write_in_turn(0, [0]);
     let digests = vec![world.core(1).accepted_at(Index(1)).unwrap()];
     world.receive(1, 3, Message::Executed { first: Index(1), digests });
     assert_eq!(world.core(1).executed(), Index(0));

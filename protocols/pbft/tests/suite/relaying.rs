@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_kernel::{Batch, NodeId, Request, Term};
-use qlab_keys::MAC_BYTES;
-use qlab_pbft::message::{PrePrepare, acceptance_statement};
-use qlab_pbft::request::{ClientRequest, Requests};
+use qlab_pbft::message::acceptance_statement;
+use qlab_pbft::request::ClientRequest;
 use qlab_pbft::{Config, Message};
 
-use crate::world::{SECOND, World, config, lose, signed};
+use crate::world::{SECOND, World, as_received, config, lose, partly_valid, signed};
 
 const BYZANTINE: u16 = 3;
 
@@ -22,7 +21,7 @@ fn old_requests(world: &mut World, count: usize) -> Vec<ClientRequest> {
     world.settle();
     world.pass(SECOND + Duration::from_millis(50));
     assert_eq!(world.commands(1), count);
-    requests.into_iter().map(|(request, proof)| ClientRequest::new(request, proof).unwrap()).collect()
+    requests.into_iter().map(as_received).collect()
 }
 
 /// Replica 3 relays these requests to the correct backups, and not to the primary.
@@ -35,22 +34,15 @@ fn replay(world: &mut World, requests: &[ClientRequest]) {
     world.settle();
 }
 
-fn view_after_replaying(count: usize) -> Term {
-    let mut world = World::new(config());
-    let old = old_requests(&mut world, count);
-    replay(&mut world, &old);
-    world.pass(3 * SECOND);
-    world.core(1).view()
-}
-
-#[test]
-fn sixteen_replayed_requests_cost_no_view() {
-    assert_eq!(view_after_replaying(16), Term(0));
-}
-
 #[test]
 fn a_backup_cannot_depose_a_correct_primary_by_relaying_old_requests() {
-    assert_eq!(view_after_replaying(17), Term(0), "the correct primary 0 was deposed");
+    for count in [16, 17] {
+        let mut world = World::new(config());
+        let old = old_requests(&mut world, count);
+        replay(&mut world, &old);
+        world.pass(3 * SECOND);
+        assert_eq!(world.core(1).view(), Term(0), "{count} requests deposed the correct primary 0");
+    }
 }
 
 /// Each lost view would double the timeout. Replica 3 replays requests in three views, and proposes nothing in its own.
@@ -111,9 +103,7 @@ fn a_backup_cannot_put_a_correct_client_in_bad_standing_for_good() {
 
 /// A copy of the request in which only some MACs are intact.
 fn valid_at(request: &ClientRequest, is_valid: impl Fn(usize) -> bool) -> ClientRequest {
-    let mut proof = request.proof().to_vec();
-    proof.chunks_mut(MAC_BYTES).enumerate().filter(|(at, _)| !is_valid(*at)).for_each(|(_, mac)| mac.fill(0));
-    ClientRequest::new(Request::Write(request.batch().clone()), proof.into()).unwrap()
+    as_received((Request::Write(request.batch().clone()), partly_valid(request.proof(), is_valid)))
 }
 
 fn as_sent(request: &ClientRequest) -> (Request, Bytes) {
@@ -121,8 +111,7 @@ fn as_sent(request: &ClientRequest) -> (Request, Bytes) {
 }
 
 fn new_requests(world: &mut World, client: u16, count: usize) -> Vec<ClientRequest> {
-    let one = |(request, proof)| ClientRequest::new(request, proof).unwrap();
-    (0..count).map(|_| one(world.write(client))).collect()
+    (0..count).map(|_| as_received(world.write(client))).collect()
 }
 
 /// Each message takes 10 ms, so that the primary orders only so many entries within a timeout.
@@ -364,8 +353,7 @@ fn a_primary_that_censors_one_request_is_replaced_whatever_is_relayed() {
 #[test]
 fn backups_follow_a_primary_that_has_left_its_view_although_one_of_them_is_down() {
     let mut world = World::new(config());
-    world.write_to(0, 0);
-    world.settle();
+    world.write_in_turn(0, [0]);
     world.disconnected.insert(NodeId(3));
     world.members[0].restart();
     world.pass(SECOND);
@@ -377,10 +365,8 @@ fn backups_follow_a_primary_that_has_left_its_view_although_one_of_them_is_down(
 fn a_client_whose_proof_a_primary_has_corrupted_regains_its_standing() {
     let mut world = World::new(config());
     let entries_before = entries_for_a_burst(&mut world);
-    let requests = Requests::new(vec![valid_at(&new_requests(&mut world, 0, 1)[0], |_| false)]);
-    let (view, seq) = (Term(0), world.core(1).executed().next());
-    let signature = world.config.keys.sign(NodeId(0), &acceptance_statement(view, seq, requests.digest()));
-    let proposal = Message::PrePrepare(PrePrepare { view, seq, requests, signature });
+    let corrupted = valid_at(&new_requests(&mut world, 0, 1)[0], |_| false);
+    let proposal = Message::PrePrepare(world.proposal(0, 0, world.core(1).executed().next().0, corrupted));
     world.disconnected.insert(NodeId(0));
     (1..4).for_each(|backup| world.receive(backup, 0, proposal.clone()));
     world.write_to_all(1);
@@ -451,17 +437,16 @@ fn demands_with_different_vouchers_share_an_entry() {
 fn f_replicas_get_no_forged_request_accepted_or_repaired() {
     let mut world = World::of_seven(config());
     let forged = valid_at(&new_requests(&mut world, 0, 1)[0], |_| false);
-    let (view, seq, requests) =
-        (Term(0), world.core(1).executed().next(), Requests::new(vec![forged.clone()]));
-    let (digest, keys) = (*requests.digest(), world.config.keys.clone());
-    let sign = |node| keys.sign(NodeId(node), &acceptance_statement(view, seq, &digest));
+    let proposal = world.proposal(0, 0, world.core(1).executed().next().0, forged.clone());
+    let (view, seq, digest) = (proposal.view, proposal.seq, *proposal.requests.digest());
+    let signature = world.config.keys.sign(NodeId(6), &acceptance_statement(view, seq, &digest));
     let vouch = Message::Vouch { request: forged.copy_digest() };
     let repairs = |world: &mut World| {
         world.receive(1, 6, Message::Relay(forged.clone()));
         world.members[1].sends.iter().any(|sent| matches!(sent.message, Message::Relay(_)))
     };
-    world.receive(1, 0, Message::PrePrepare(PrePrepare { view, seq, requests, signature: sign(0) }));
-    world.receive(1, 6, Message::Prepare { view, seq, digest, signature: sign(6) });
+    world.receive(1, 0, Message::PrePrepare(proposal));
+    world.receive(1, 6, Message::Prepare { view, seq, digest, signature });
     [0, 6].into_iter().for_each(|faulty| world.receive(1, faulty, vouch.clone()));
     assert_eq!((repairs(&mut world), world.core(1).accepted_at(seq)), (false, None));
     world.receive(1, 2, vouch);
@@ -483,8 +468,7 @@ fn a_client_stalls_a_primary_only_once_although_a_faulty_backup_ends_the_stall_i
     (1..3).for_each(|backup| {
         world.receive(backup, BYZANTINE, Message::Vouch { request: copies[0].copy_digest() })
     });
-    world.write_to(0, 0);
-    world.settle();
+    world.write_in_turn(0, [0]);
     assert_eq!((world.commands(1), world.core(0).is_in_bad_standing(3)), (2, true));
     world.pass(2 * SECOND);
     assert_first_view(&world, 3, "a stall that ended");

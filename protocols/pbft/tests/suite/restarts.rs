@@ -9,20 +9,13 @@ use qlab_pbft::{Config, Message, Record};
 
 use crate::world::{SECOND, World, config, lose};
 
-fn write(world: &mut World, primary: usize, entries: usize) {
-    for _ in 0..entries {
-        world.write_to(primary, 0);
-        world.settle();
-    }
-}
-
 /// A record that repeated all entries after the snapshot could exceed the limit of its list, and could not be read again.
 #[test]
 fn entries_that_are_executed_again_are_not_recorded_again() {
     let mut world = World::new(Config { checkpoint_entries: 2, log_window: 8, ..config() });
-    write(&mut world, 0, 6);
+    world.write_in_turn(0, [0; 6]);
     world.members[3].restart();
-    write(&mut world, 0, 2);
+    world.write_in_turn(0, [0; 2]);
     world.run_until(SECOND, |world| world.core(3).executed() == Index(8));
     let lengths = world.members[3].journal.iter().filter_map(|(_, record)| match record {
         Record::Executed { digests, .. } => Some(digests.len()),
@@ -65,7 +58,7 @@ fn an_executed_entry_survives_a_restart_after_late_proposals_of_earlier_views() 
         }
     }
     world.network = reliable();
-    write(&mut world, 2, 1);
+    world.write_in_turn(2, [0]);
     world.run_until(5 * SECOND, |world| world.core(3).stable() == Index(2));
 
     world.members[3].restart();
@@ -78,7 +71,7 @@ fn an_entry_that_one_replica_executed_reaches_the_others_without_a_further_reque
     let mut world = World::new(config());
     // Replica 3 hears nothing of entry 1, and only replica 2 learns that it is committed.
     lose(&mut world, |_, to, message| to.0 == 3 || to.0 != 2 && matches!(message, Message::Commit { .. }));
-    write(&mut world, 0, 1);
+    world.write_in_turn(0, [0]);
     assert_eq!([0, 2, 3].map(|place| world.core(place).executed().0), [0, 1, 0]);
 
     // Replica 1 fails for good. The restarted primary votes for the next view, alone.
@@ -94,7 +87,7 @@ fn a_restarted_replica_waits_for_the_entries_of_its_plan() {
     // Only replica 1 learns that entry 1 is committed, and replica 3 hears nothing of it.
     let is_commit = |message: &Message| matches!(message, Message::Commit { .. });
     lose(&mut world, move |_, to, message| to.0 == 3 || to.0 != 1 && is_commit(message));
-    write(&mut world, 0, 1);
+    world.write_in_turn(0, [0]);
     // View 1 begins, but prepares nothing, and its primary gets no request.
     lose(&mut world, move |_, _, message| {
         is_commit(message) || matches!(message, Message::Prepare { .. } | Message::Relay(_))
@@ -118,7 +111,7 @@ fn a_view_that_only_a_restarted_replica_has_entered_ends_without_a_request() {
         Message::Status { .. } => true,
         _ => false,
     });
-    write(&mut world, 0, 1);
+    world.write_in_turn(0, [0]);
     world.run_until(SECOND, |world| world.core(3).view() == Term(1) && world.core(3).is_active());
     world.disconnected.insert(NodeId(1));
     world.members[3].restart();

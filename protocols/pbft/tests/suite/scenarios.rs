@@ -31,8 +31,7 @@ fn requests_wait_for_others_only_while_an_entry_is_in_flight_and_only_for_the_ba
     world.disconnected = [NodeId(2), NodeId(3)].into_iter().collect();
     let proposed =
         |world: &World| (1..9).filter(|seq| world.core(0).accepted_at(Index(*seq)).is_some()).count();
-    world.write_to(0, 0);
-    world.settle();
+    world.write_in_turn(0, [0]);
     assert_eq!(proposed(&world), 1, "an idle primary proposes at once");
     world.write_to(0, 1);
     world.write_to(0, 2);
@@ -69,8 +68,7 @@ fn the_messages_and_signatures_of_an_entry_match_the_formula() {
         false
     });
     let before = signatures(&world);
-    world.write_to(0, 0);
-    world.settle();
+    world.write_in_turn(0, [0]);
     assert!(world.have_executed(0..4, 1), "{}", world.summary());
     assert_eq!(*sent.borrow(), [3, 9, 12, 0]);
     let after = signatures(&world);
@@ -81,8 +79,7 @@ fn the_messages_and_signatures_of_an_entry_match_the_formula() {
 fn every_replica_verifies_the_signature_of_a_client() {
     let mut world = World::new(signed());
     let before = signatures(&world);
-    world.write_to(0, 0);
-    world.settle();
+    world.write_in_turn(0, [0]);
     let after = signatures(&world);
     assert_eq!([after[0] - before[0], after[1] - before[1]], [4, 8 + 4]);
 }
@@ -91,10 +88,7 @@ fn every_replica_verifies_the_signature_of_a_client() {
 fn three_of_four_replicas_execute_requests_without_the_fourth() {
     let mut world = World::new(config());
     world.disconnected.insert(NodeId(3));
-    for _ in 0..20 {
-        world.write_to(0, 1);
-        world.settle();
-    }
+    world.write_in_turn(0, [1; 20]);
     assert!(world.have_executed(0..3, 20), "{}", world.summary());
     assert_eq!(world.core(0).view(), Term(0));
 }

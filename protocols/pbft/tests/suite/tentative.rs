@@ -27,8 +27,7 @@ fn steps(world: &World, place: usize) -> String {
 fn an_entry_is_executed_before_any_commit_arrives_and_confirmed_afterwards() {
     let mut world = World::new(tentative());
     lose(&mut world, |_, _, message| matches!(message, Message::Commit { .. }));
-    world.write_to(0, 0);
-    world.settle();
+    world.write_in_turn(0, [0]);
     assert!((0..4).all(|place| steps(&world, place) == "t" && world.core(place).executed() == Index(0)));
     world.network = reliable();
     world.run_until(Duration::from_secs(1), |world| (0..4).all(|place| steps(world, place) == "tc"));
@@ -37,11 +36,9 @@ fn an_entry_is_executed_before_any_commit_arrives_and_confirmed_afterwards() {
 #[test]
 fn a_commit_waits_for_the_messages_of_the_next_entry_but_not_for_long() {
     let mut world = World::new(tentative());
-    world.write_to(0, 0);
-    world.settle();
+    world.write_in_turn(0, [0]);
     assert_eq!(world.core(0).executed(), Index(0), "the commits have not been sent yet");
-    world.write_to(0, 1);
-    world.settle();
+    world.write_in_turn(0, [1]);
     assert_eq!(world.core(0).executed(), Index(1), "they came with the messages of entry 2");
     world.pass(Duration::from_millis(2));
     assert!((0..4).all(|place| world.core(place).executed() == Index(2)));
@@ -54,8 +51,7 @@ fn an_entry_executed_tentatively_is_undone_if_another_one_is_committed_in_its_pl
     lose(&mut world, |_, to, message| {
         matches!(message, Message::Prepare { view: Term(0), .. }) && to != NodeId(1)
     });
-    world.write_to(0, 0);
-    world.settle();
+    world.write_in_turn(0, [0]);
     assert_eq!([0, 1, 2, 3].map(|place| steps(&world, place)), ["", "t", "", ""]);
     // The others change the view without the only replica that holds a certificate, and put two requests into entry 1.
     world.disconnected = [NodeId(1)].into_iter().collect();

@@ -28,8 +28,7 @@ fn a_replica_with_a_certificate_for_an_entry_answers_only_after_executing_it() {
     let mut world = World::new(Config { unordered_reads: true, ..config() });
     assert_eq!(answers_at_once(&mut world), [true; 4]);
     lose(&mut world, |_, to, message| matches!(message, Message::Commit { .. }) && to.0 != 3);
-    world.write_to(0, 0);
-    world.settle();
+    world.write_in_turn(0, [0]);
     let executed = [0, 1, 2, 3].map(|place| world.core(place).executed().0);
     assert_eq!(executed, [0, 0, 0, 1], "only replica 3 knows that the entry is committed");
     assert_eq!(answers_at_once(&mut world), [false, false, false, true]);

@@ -10,10 +10,7 @@ fn with_two_proofs(is_lost: fn(&Message) -> bool) -> World {
     let mut world = World::new(Config { checkpoint_entries: 2, ..config() });
     lose(&mut world, move |_, to, message| to.0 == 3 && is_lost(message));
     let proofs = [(); 2].map(|()| {
-        for _ in 0..2 {
-            world.write_to(0, 0);
-            world.settle();
-        }
+        world.write_in_turn(0, [0; 2]);
         world.receive(
             0,
             3,

@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_driver::cluster::Cluster;
-use qlab_kernel::{Batch, Commit, Input, NodeId, Request, Sequence, SessionId, Ticket};
+use qlab_kernel::{Batch, Commit, Index, Input, NodeId, Request, Sequence, SessionId, Term, Ticket};
+use qlab_keys::MAC_BYTES;
+use qlab_pbft::message::{PrePrepare, acceptance_statement};
+use qlab_pbft::request::{ClientRequest, Requests};
 use qlab_pbft::{Authentication, Config, Keyring, Message, Pbft, Prover};
 
 pub(crate) const REPLICAS: usize = 4;
@@ -91,10 +94,25 @@ impl World {
         (request, proof)
     }
 
+    /// A signed proposal of a Byzantine primary.
+    pub(crate) fn proposal(&self, primary: u16, view: u64, seq: u64, request: ClientRequest) -> PrePrepare {
+        let (view, seq, requests) = (Term(view), Index(seq), Requests::new(vec![request]));
+        let statement = acceptance_statement(view, seq, requests.digest());
+        PrePrepare { view, seq, requests, signature: self.config.keys.sign(NodeId(primary), &statement) }
+    }
+
     /// A client sends a new write to one replica.
     pub(crate) fn write_to(&mut self, place: usize, client: u16) {
         let request = self.write(client);
         self.ask(place, request);
+    }
+
+    /// Clients send a new write each to one replica. The replicas become idle after each write.
+    pub(crate) fn write_in_turn(&mut self, place: usize, clients: impl IntoIterator<Item = u16>) {
+        for client in clients {
+            self.write_to(place, client);
+            self.settle();
+        }
     }
 
     /// A client sends a new write to all replicas.
@@ -134,6 +152,22 @@ impl World {
         };
         (0..self.members.len()).map(line).collect()
     }
+}
+
+/// So many writers: all clients, over and over.
+pub(crate) fn clients(count: usize) -> impl Iterator<Item = u16> {
+    (0..CLIENTS as u16).cycle().take(count)
+}
+
+/// A copy of the proof in which only some MACs are intact.
+pub(crate) fn partly_valid(proof: &[u8], is_valid: impl Fn(usize) -> bool) -> Bytes {
+    let mut proof = proof.to_vec();
+    proof.chunks_mut(MAC_BYTES).enumerate().filter(|(at, _)| !is_valid(*at)).for_each(|(_, mac)| mac.fill(0));
+    proof.into()
+}
+
+pub(crate) fn as_received((request, proof): (Request, Bytes)) -> ClientRequest {
+    ClientRequest::new(request, proof).unwrap()
 }
 
 /// Loses the messages for which `is_lost` is true.
