@@ -1,6 +1,11 @@
 //! One schedule for each rule of recovery.
 
-use super::{ALL, Net, first_of};
+use super::{ALL, Id, Net, first_of};
+
+fn recover_among(net: &mut Net, at: usize, id: Id, among: &[usize]) {
+    net.recover(at, id);
+    net.settle(among);
+}
 
 #[test]
 fn a_fast_commit_is_recovered_from_a_single_vote() {
@@ -17,8 +22,7 @@ fn an_owner_that_has_promised_proposes_its_writes_again() {
     let mut net = Net::new(5);
     net.append(0, "k");
     net.hops(1, ALL);
-    net.recover(1, first_of(0));
-    net.settle(&[0, 1, 2]);
+    recover_among(&mut net, 1, first_of(0), &[0, 1, 2]);
     assert!(net.is_no_op(0, first_of(0)));
     assert_eq!((net.value(1, "k"), net.answers.len()), ("0", 1));
 }
@@ -42,8 +46,7 @@ fn a_committed_rival_leads_to_a_no_op_also_after_it_is_discarded() {
         net.append(4, "k");
         net.ticks(6, &[2, 3, 4]);
         assert_eq!(net.core(2).instances.get(first_of(4)).is_none(), retained_bytes == 0);
-        net.recover(1, first_of(0));
-        net.settle(&[1, 2, 3]);
+        recover_among(&mut net, 1, first_of(0), &[1, 2, 3]);
         assert!(net.is_no_op(1, first_of(0)));
     }
 }
@@ -51,30 +54,25 @@ fn a_committed_rival_leads_to_a_no_op_also_after_it_is_discarded() {
 #[test]
 fn a_rival_whose_owner_the_fast_quorum_needs_leads_to_a_no_op() {
     let mut net = rivals(&[0, 1], &[3, 4]);
-    net.recover(1, first_of(0));
-    net.settle(&[1, 2, 3]);
+    recover_among(&mut net, 1, first_of(0), &[1, 2, 3]);
     assert!(net.is_no_op(1, first_of(0)));
 }
 
 #[test]
 fn a_recovery_waits_until_its_rival_is_committed() {
     let mut net = rivals(&[0, 1, 2], &[3, 4]);
-    net.recover(1, first_of(0));
-    net.settle(&[1, 2, 3]);
+    recover_among(&mut net, 1, first_of(0), &[1, 2, 3]);
     assert_eq!(net.core(1).instances.decision(first_of(0)), None);
-    net.recover(3, first_of(4));
-    net.settle(&[1, 2, 3]);
+    recover_among(&mut net, 3, first_of(4), &[1, 2, 3]);
     assert_eq!(net.value(3, "k"), "0");
 }
 
 #[test]
 fn of_two_recoveries_that_wait_for_each_other_the_one_with_fewer_votes_yields() {
     let mut net = rivals(&[0, 1, 2], &[3, 4]);
-    net.recover(3, first_of(4));
-    net.settle(&[0, 2, 3]);
+    recover_among(&mut net, 3, first_of(4), &[0, 2, 3]);
     assert_eq!(net.core(3).instances.decision(first_of(4)), None);
-    net.recover(1, first_of(0));
-    net.settle(&[1, 2, 3]);
+    recover_among(&mut net, 1, first_of(0), &[1, 2, 3]);
     assert!(net.is_no_op(3, first_of(4)));
     assert_eq!(net.value(3, "k"), "0");
 }
@@ -120,7 +118,6 @@ fn a_skipped_write_is_not_proposed_again() {
     net.append(0, "ab");
     net.flying.clear();
     net.burst(0, |core, _| core.skip(first_of(0), 0));
-    net.recover(1, first_of(0));
-    net.settle(ALL);
+    recover_among(&mut net, 1, first_of(0), ALL);
     assert_eq!((net.value(0, "a"), net.value(0, "b"), net.answers.len()), ("", "0", 2));
 }

@@ -78,6 +78,22 @@ fn accept(ballot: Ballot, index: u64, commit: u64, text: &str) -> Message {
     Message::Accept { ballot, index: Index(index), commit: Index(commit), batch: value(text) }
 }
 
+fn accepted(ballot: Ballot, index: Index) -> Message {
+    Message::Accepted { ballot, spans: vec![Span { first: index, last: index }] }
+}
+
+fn prepare(ballot: Ballot, handover: Ballot) -> Message {
+    Message::Prepare { ballot, first: Index(1), handover }
+}
+
+fn heartbeat(ballot: Ballot, round: u64, commit: u64) -> Message {
+    Message::Heartbeat { ballot, round, commit: Index(commit), oldest: Index::ZERO }
+}
+
+fn fetched(ballot: Ballot, index: u64, accepted_in: Ballot, text: &str) -> Message {
+    Message::Value { ballot, index: Index(index), accepted_in, batch: value(text) }
+}
+
 fn proposed(sent: &[Message]) -> Vec<(u64, Bytes)> {
     let accept = |message: &Message| match message {
         Message::Accept { index, batch, .. } => Some((index.0, batch.bytes().clone())),
@@ -101,22 +117,17 @@ fn a_new_leader_proposes_the_value_of_the_highest_ballot_and_fills_gaps_with_no_
     assert!(sent.contains(&fetches(1)) && sent.contains(&fetches(3)), "{sent:?}");
     assert_eq!(proposed(&sent), [], "the replica proposed before it had the values");
     for (index, text) in [(1, "new"), (3, "newer")] {
-        replica.receive(
-            FIRST,
-            Message::Value { ballot: mine, index: Index(index), accepted_in: later, batch: value(text) },
-        );
+        replica.receive(FIRST, fetched(mine, index, later, text));
     }
     assert!(replica.0.core().is_leader());
     let expected =
         [(1, value("new").bytes().clone()), (2, Bytes::new()), (3, value("newer").bytes().clone())];
     assert_eq!(proposed(&replica.sent_to(FIRST)), expected);
     // The replica and one peer are a quorum. Slots are accepted in any order and applied in order.
-    let accepted =
-        |index| Message::Accepted { ballot: mine, spans: vec![Span { first: index, last: index }] };
-    replica.receive(FIRST, accepted(Index(3)));
-    replica.receive(FIRST, accepted(Index(2)));
+    replica.receive(FIRST, accepted(mine, Index(3)));
+    replica.receive(FIRST, accepted(mine, Index(2)));
     assert_eq!(replica.applied(), []);
-    replica.receive(SECOND, accepted(Index(1)));
+    replica.receive(SECOND, accepted(mine, Index(1)));
     assert_eq!(
         replica.applied(),
         [(Index(1), value("new")), (Index(2), Batch::default()), (Index(3), value("newer"))]
@@ -139,18 +150,13 @@ fn a_candidate_keeps_its_fetched_values_for_the_next_election() {
     replica.promised(first, runs.clone());
     assert_eq!(fetched_slots(replica.sent_to(FIRST)), [1, 2]);
     let accepted_in = ballot(1, FIRST);
-    replica
-        .receive(FIRST, Message::Value { ballot: first, index: Index(1), accepted_in, batch: value("one") });
-    replica.receive(
-        SECOND,
-        Message::Prepare { ballot: ballot(9, SECOND), first: Index(1), handover: Ballot::ZERO },
-    );
+    replica.receive(FIRST, fetched(first, 1, accepted_in, "one"));
+    replica.receive(SECOND, prepare(ballot(9, SECOND), Ballot::ZERO));
 
     let second = replica.campaign();
     replica.promised(second, runs);
     assert_eq!(fetched_slots(replica.sent_to(FIRST)), [2], "the replica fetched a value twice");
-    replica
-        .receive(FIRST, Message::Value { ballot: second, index: Index(2), accepted_in, batch: value("two") });
+    replica.receive(FIRST, fetched(second, 2, accepted_in, "two"));
     let expected = [(1, value("one").bytes().clone()), (2, value("two").bytes().clone())];
     assert_eq!(proposed(&replica.sent_to(FIRST)), expected);
 }
@@ -163,10 +169,7 @@ fn a_lost_slot_is_sent_again_although_later_slots_are_acknowledged() {
     replica.promised(mine, vec![Run { first: Index(1), last: Index(8), ballot: ballot(1, SECOND) }]);
     assert_eq!(proposed(&replica.sent_to(FIRST)).len(), 8);
     for index in (2..=8).map(Index) {
-        replica.receive(
-            FIRST,
-            Message::Accepted { ballot: mine, spans: vec![Span { first: index, last: index }] },
-        );
+        replica.receive(FIRST, accepted(mine, index));
         replica.wait(Config::default().election_timeout_min / 6);
         // A late reply to an earlier heartbeat must not count as progress.
         for (round, received) in [(index.0, Index::ZERO), (1, Index(1))] {
@@ -202,10 +205,7 @@ fn slots_accepted_in_an_earlier_ballot_are_requested_before_they_count_as_chosen
     );
     let request = Message::Learn { first: Index(1), image: Index::ZERO, have_bytes: 0 };
     for round in 1..=3 {
-        replica.receive(
-            SECOND,
-            Message::Heartbeat { ballot: leader, round, commit: Index(2), oldest: Index::ZERO },
-        );
+        replica.receive(SECOND, heartbeat(leader, round, 2));
         replica.0.now = replica.0.now + Config::default().heartbeat_interval * 2;
     }
     assert!(replica.sent_to(SECOND).contains(&request));
@@ -220,15 +220,14 @@ fn a_replica_with_an_active_leader_promises_other_ballots_only_on_request_of_tha
     replica.receive(FIRST, accept(leader, 1, 0, "x"));
     replica.0.sends.clear();
     let rival = ballot(4, SECOND);
-    let prepare = |handover| Message::Prepare { ballot: rival, first: Index(1), handover };
-    replica.receive(SECOND, prepare(Ballot::ZERO));
-    replica.receive(SECOND, prepare(ballot(2, FIRST)));
+    replica.receive(SECOND, prepare(rival, Ballot::ZERO));
+    replica.receive(SECOND, prepare(rival, ballot(2, FIRST)));
     assert_eq!(
         (replica.0.core().promised(), replica.sent_to(SECOND)),
         (leader, vec![]),
         "the replica broke a promise that leases depend on"
     );
-    replica.receive(SECOND, prepare(leader));
+    replica.receive(SECOND, prepare(rival, leader));
     assert_eq!(replica.0.core().promised(), rival);
     let accepted = Run { first: Index(1), last: Index(1), ballot: leader };
     let promise = Message::Promise {
@@ -286,23 +285,18 @@ fn a_snapshot_transfer_continues_at_the_offset_that_the_receiver_has() {
 fn a_reply_that_supports_a_lease_waits_until_the_promise_is_durable() {
     let mut replica = SingleReplica::new();
     let leader = ballot(1, FIRST);
-    let heartbeat =
-        |round| Message::Heartbeat { ballot: leader, round, commit: Index::ZERO, oldest: Index::ZERO };
     let reply = |round| Message::HeartbeatReply { ballot: leader, round, received: Index::ZERO };
-    replica.0.give(Input::Message { from: FIRST, message: heartbeat(1) });
+    replica.0.give(Input::Message { from: FIRST, message: heartbeat(leader, 1, 0) });
     assert_eq!(replica.sent_to(FIRST), []);
     replica.0.sync();
     assert_eq!(replica.sent_to(FIRST), [reply(1)]);
 
     replica.0.give(Input::Message { from: FIRST, message: accept(leader, 1, 0, "not synced") });
-    replica.0.give(Input::Message { from: FIRST, message: heartbeat(2) });
+    replica.0.give(Input::Message { from: FIRST, message: heartbeat(leader, 2, 0) });
     assert_eq!(replica.sent_to(FIRST), [reply(2)], "a later reply does not wait for the disk");
 
     replica.0.restart();
-    replica.receive(
-        SECOND,
-        Message::Prepare { ballot: ballot(2, SECOND), first: Index(1), handover: Ballot::ZERO },
-    );
+    replica.receive(SECOND, prepare(ballot(2, SECOND), Ballot::ZERO));
     assert_eq!(replica.0.core().promised(), leader);
 }
 
@@ -311,10 +305,7 @@ fn lagging_successor() -> (SingleReplica, Ballot) {
     let mut replica = SingleReplica::new();
     let leader = ballot(1, FIRST);
     replica.receive(FIRST, accept(leader, 2, 0, "second"));
-    replica.receive(
-        FIRST,
-        Message::Heartbeat { ballot: leader, round: 1, commit: Index(2), oldest: Index::ZERO },
-    );
+    replica.receive(FIRST, heartbeat(leader, 1, 2));
     replica.receive(FIRST, Message::TakeOver { ballot: leader });
     assert_eq!(
         replica.0.core().promised(),
@@ -355,7 +346,7 @@ fn a_request_to_take_over_ends_with_its_ballot_or_if_it_is_not_repeated() {
 fn messages_that_no_correct_replica_can_send_are_ignored() {
     let mut replica = SingleReplica::new();
     let far = Ballot { round: Term(u64::MAX), node: FIRST, incarnation: 0 };
-    replica.receive(FIRST, Message::Prepare { ballot: far, first: Index(1), handover: Ballot::ZERO });
+    replica.receive(FIRST, prepare(far, Ballot::ZERO));
     replica.receive(FIRST, accept(ballot(1, SECOND), 1, 0, "in the ballot of another replica"));
     replica.receive(FIRST, accept(ballot(1, FIRST), u64::MAX, 0, "beyond"));
     assert_eq!((replica.0.core().promised(), replica.0.journal.len()), (Ballot::ZERO, 0));
@@ -367,8 +358,7 @@ fn an_acceptor_with_a_gap_limits_its_slots_and_accepts_again_once_the_gap_is_fil
         Config { retained_log_bytes: 0, snapshot_log_bytes: 1, window_bytes: 1, ..Config::default() };
     let mut replica = SingleReplica(Member::new(ME.0, 3, config));
     let mut accepts = |index| {
-        let (ballot, commit) = (ballot(1, FIRST), Index(index - 1));
-        replica.receive(FIRST, Message::Accept { ballot, index: Index(index), commit, batch: value("a") });
+        replica.receive(FIRST, accept(ballot(1, FIRST), index, index - 1, "a"));
         replica.sent_to(FIRST).iter().any(|message| matches!(message, Message::Accepted { .. }))
     };
     assert!((2..100).filter(|index| accepts(*index)).eq(2..=8));

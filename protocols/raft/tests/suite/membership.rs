@@ -9,7 +9,7 @@ use qlab_kernel::{Event, Index, Input, Members, NodeId, Protocol, Term, Wire};
 use qlab_parts::snapshot::Chunk;
 use qlab_raft::{Config, Membership, Message, Raft, Record};
 
-use crate::{LEADER, cluster_of, nodes, write};
+use crate::{LEADER, cluster_of, nodes, time_out, write};
 
 const LONG: Duration = Duration::from_secs(5);
 
@@ -122,11 +122,7 @@ fn a_removed_replica_changes_no_term_even_while_there_is_no_leader() {
         assert_eq!((leaders(&cluster), cluster.members[1].core().term()), (vec![LEADER], Term(1)));
         assert_eq!(cluster.members[2].core().role(), if pre_vote { "pre-candidate" } else { "candidate" });
         // Only the removed replica's timer runs, and the others have long lost their leader.
-        for member in &mut cluster.members {
-            member.now = member.now + LONG;
-        }
-        cluster.members[2].give(Input::Timeout);
-        cluster.settle();
+        time_out(&mut cluster, 2, LONG);
         assert_eq!([1, 3].map(|node| cluster.members[node].core().term()), [Term(1); 2]);
     }
 }
@@ -168,11 +164,7 @@ fn a_learner_is_elected_if_its_log_keeps_every_voter_from_winning() {
     cluster.disconnected = nodes(&[0]);
     let is_lost = |to, message: &Message| to == NodeId(2) && matches!(message, Message::Append { .. });
     cluster.network = Box::new(move |_, to, message| (!is_lost(to, &message)).then_some(message));
-    for member in &mut cluster.members {
-        member.now = member.now + LONG;
-    }
-    cluster.members[1].give(Input::Timeout);
-    cluster.settle();
+    time_out(&mut cluster, 1, LONG);
     assert_eq!([0, 2, 3].map(|node| cluster.members[node].core().last().term), [Term(1), Term(1), Term(2)]);
     (cluster.disconnected, cluster.network) = (nodes(&[1]), reliable());
     cluster.pass(LONG);

@@ -11,11 +11,22 @@ const SESSION: SessionId = SessionId(7);
 /// An accepted answer to a command: the command's number, the index, the status, and the number or value.
 type Accepted = (u64, Index, u8, Vec<u8>);
 
-fn ask(votes: &mut Votes, first: u64, settled: u64, count: u64) {
+fn commands(first: u64, settled: u64, count: u64) -> Batch {
     let mut batch = BatchBuilder::new();
     batch.begin(SESSION, Sequence(first), Sequence(settled));
     (0..count).for_each(|_| batch.push_bytes(b"x"));
-    votes.asked(&Request::Write(batch.finish()));
+    batch.finish()
+}
+
+fn ask(votes: &mut Votes, first: u64, settled: u64, count: u64) {
+    votes.asked(&Request::Write(commands(first, settled, count)));
+}
+
+/// Four replicas, of which two must agree, were asked so many commands.
+fn awaiting(count: u64) -> Votes {
+    let mut votes = Votes::new(4, 2);
+    ask(&mut votes, 1, 1, count);
+    votes
 }
 
 fn written(first: u64, index: u64, numbers: &[u64]) -> Bytes {
@@ -84,8 +95,7 @@ fn tentative_answers_count_once_three_of_four_replicas_gave_them_in_the_same_vie
     };
     let committed = written(1, 5, &[1]);
     let accepted = |frames: &[(u16, &Bytes)]| -> usize {
-        let mut votes = Votes::new(4, 2);
-        ask(&mut votes, 1, 1, 1);
+        let mut votes = awaiting(1);
         frames.iter().map(|(from, frame)| take(&mut votes, *from, frame).len()).sum()
     };
     let (old, new) = (in_view(0), in_view(1));
@@ -99,8 +109,7 @@ fn tentative_answers_count_once_three_of_four_replicas_gave_them_in_the_same_vie
 
 #[test]
 fn answer_is_accepted_after_two_equal_results_and_only_once() {
-    let mut votes = Votes::new(4, 2);
-    ask(&mut votes, 1, 1, 3);
+    let mut votes = awaiting(3);
     assert!(take(&mut votes, 2, &written(1, 5, &[10, 11, 12])).is_empty());
     let rest = take(&mut votes, 0, &written(2, 5, &[11, 12]));
     assert_eq!(rest.iter().map(|item| item.0).collect::<Vec<_>>(), [2, 3]);
@@ -110,8 +119,7 @@ fn answer_is_accepted_after_two_equal_results_and_only_once() {
 
 #[test]
 fn each_replica_has_one_vote_and_its_newest_result_counts() {
-    let mut votes = Votes::new(4, 2);
-    ask(&mut votes, 1, 1, 1);
+    let mut votes = awaiting(1);
     for number in [1, 1, 2] {
         assert!(take(&mut votes, 3, &written(1, 5, &[number])).is_empty());
     }
@@ -121,8 +129,7 @@ fn each_replica_has_one_vote_and_its_newest_result_counts() {
 
 #[test]
 fn status_number_index_and_kind_must_all_agree() {
-    let mut votes = Votes::new(4, 2);
-    ask(&mut votes, 1, 1, 1);
+    let mut votes = awaiting(1);
     let mut failed = AnswerBuilder::new();
     failed.begin_written(SESSION, Sequence(1), Index(5));
     failed.push_outcome(Outcome { status: 1, number: 0 });
@@ -135,8 +142,7 @@ fn status_number_index_and_kind_must_all_agree() {
 #[test]
 fn short_and_long_values_are_compared_completely() {
     for len in [0, 1, 1024, 1025, 100_000] {
-        let mut votes = Votes::new(4, 2);
-        ask(&mut votes, 1, 1, 1);
+        let mut votes = awaiting(1);
         let (correct, longer) = (vec![7; len], vec![7; len + 1]);
         let mut wrong = correct.clone();
         wrong.last_mut().into_iter().for_each(|byte| *byte = 8);
@@ -161,8 +167,7 @@ fn session_opening_needs_matching_votes_and_can_be_requested_again() {
 
 #[test]
 fn command_is_refused_when_enough_replicas_are_busy_and_can_be_requested_again() {
-    let mut votes = Votes::new(4, 2);
-    ask(&mut votes, 1, 1, 2);
+    let mut votes = awaiting(2);
     for _ in 0..2 {
         assert!(take(&mut votes, 0, &busy(1, u32::MAX)).is_empty());
         assert!(take(&mut votes, 0, &busy(1, 2)).is_empty(), "one busy replica is not enough");
@@ -225,8 +230,7 @@ fn number_of_sessions_is_bounded_and_unknown_replicas_have_no_vote() {
 
 #[test]
 fn answers_accepted_from_one_frame_may_need_several_frames() {
-    let mut votes = Votes::new(4, 2);
-    ask(&mut votes, 1, 1, SESSION_WINDOW);
+    let mut votes = awaiting(SESSION_WINDOW);
     let count = usize::try_from(SESSION_WINDOW).unwrap();
     // Values that fill a frame. The replicas agree only on every other one, so each of those needs a header of its own.
     let frame = |odd: u8| {
@@ -303,8 +307,7 @@ proptest! {
         order in prop::collection::vec(0_usize..4, 100),
         silent in 0_usize..4,
     ) {
-        let mut votes = Votes::new(4, 2);
-        ask(&mut votes, 1, 1, COMMANDS);
+        let mut votes = awaiting(COMMANDS);
         let mut frames: Vec<std::vec::IntoIter<Bytes>> =
             cuts.iter().map(|cuts| correct_frames(cuts).into_iter()).chain([wrong.into_iter()]).collect();
         // One of the correct replicas may be silent: two are enough.
@@ -324,12 +327,7 @@ proptest! {
 
 #[test]
 fn an_unordered_read_needs_three_equal_answers_or_is_sent_again_and_ordered() {
-    let read = || {
-        let mut batch = BatchBuilder::new();
-        batch.begin(SESSION, Sequence(1), Sequence(1));
-        batch.push_bytes(b"x");
-        Request::Read(batch.finish())
-    };
+    let read = || Request::Read(commands(1, 1, 1));
     let unordered = |index, value: &[u8]| {
         let mut answers = AnswerBuilder::new();
         answers.begin_values(SESSION, Sequence(1), Index(index));
