@@ -9,7 +9,7 @@ use qlab_kernel::{
     Chain, Effects, Event, Index, Input, Lsn, NodeId, Outgoing, Protocol, Seat, SessionId, Time, WallTime,
     Wire,
 };
-use qlab_machines::{Application, Command, Locks, Machine as _, kv};
+use qlab_machines::{Application, Command, Machine as _, kv};
 
 use crate::client_answers::{ClientAnswers, ClientNumber};
 
@@ -24,13 +24,13 @@ const CLUSTER: u64 = 0x51;
 /// A replica that runs.
 #[derive(Debug)]
 pub(crate) struct Running<P: Protocol> {
-    replica: Replica<P>,
-    journal: Journal<FaultDisk>,
+    pub(crate) replica: Replica<P>,
+    pub(crate) journal: Journal<FaultDisk>,
     client_answers: ClientAnswers,
     /// Whether records wait for the next commit.
-    uncommitted: bool,
+    pub(crate) uncommitted: bool,
     /// Whether a commit is in progress. It contains only the records that were there when it began.
-    is_committing: bool,
+    pub(crate) is_committing: bool,
     /// Records for the commit after it.
     later: Vec<(Lsn, P::Record)>,
     /// Bytes of the records from which it started.
@@ -174,11 +174,6 @@ impl<P: Protocol> Running<P> {
         self.execute_effects(now, output)
     }
 
-    /// The disk begins to make the present records durable. It is done with the next [`commit`](Self::commit).
-    pub(crate) const fn begin_commit(&mut self) {
-        self.is_committing = true;
-    }
-
     /// Makes the records durable that were there when the commit began; without a beginning, all of them.
     pub(crate) fn commit(&mut self) -> Result<(), JournalError> {
         self.journal.commit()?;
@@ -204,39 +199,9 @@ impl<P: Protocol> Running<P> {
         self.replica.driver_mut().core_mut()
     }
 
-    /// Whether the journal has something to commit.
-    pub(crate) const fn wants_commit(&self) -> bool {
-        self.uncommitted
-    }
-
-    /// The last durable record, whether the core knows it or not.
-    pub(crate) const fn durable(&self) -> Lsn {
-        self.journal.durable()
-    }
-
-    /// Whether a burst is due without any further input.
-    pub(crate) fn needs_burst(&self) -> bool {
-        self.replica.has_image() || self.journal.durable() > self.replica.driver().durable()
-    }
-
     /// Whether a snapshot that the core requested waits for the next burst.
     pub(crate) const fn has_image(&self) -> bool {
         self.replica.has_image()
-    }
-
-    /// The last index applied, and the hash up to it.
-    pub(crate) const fn chain(&self) -> Chain {
-        self.replica.application().chain()
-    }
-
-    /// When a burst is due if no input arrives.
-    pub(crate) fn deadline(&self) -> Option<Time> {
-        self.replica.deadline()
-    }
-
-    /// The lock service, if that is its state machine.
-    pub(crate) const fn locks(&self) -> Option<&Locks> {
-        self.replica.application().locks()
     }
 
     /// The value that the state machine holds under a key.

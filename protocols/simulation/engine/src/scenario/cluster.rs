@@ -23,6 +23,7 @@ use super::protocol::ScenarioProtocol;
 use crate::laws::common::Common;
 use crate::laws::{Laws, ObservedBurst, Verdict, Violation, broken, g1_linearizability};
 use crate::process::{HASH_KEY, Output, Running, SEGMENT_BYTES, write_records};
+use crate::world::Replica as _;
 
 const JOURNAL: &str = "W journals report no error without a disk fault";
 

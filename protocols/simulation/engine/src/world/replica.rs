@@ -46,15 +46,22 @@ pub(super) fn typed_input<M: Clone + 'static>(input: Input<Message>) -> Input<M>
     }
 }
 
-/// The functions of [`Running`], of its core and of [`Subject`] with the same names.
+/// Functions without a comment are those of [`Running`], of its core or of [`Subject`].
 pub(crate) trait Replica: Any {
+    /// Whether the journal has something to commit.
     fn wants_commit(&self) -> bool;
+    /// The disk begins to make the present records durable. It is done with the next [`commit`](Self::commit).
     fn begin_commit(&mut self);
     fn commit(&mut self) -> Result<(), JournalError>;
+    /// The last durable record, whether the core knows it or not.
     fn durable(&self) -> Lsn;
+    /// Whether a burst is due without any further input.
     fn needs_burst(&self) -> bool;
+    /// When a burst is due if no input arrives.
     fn deadline(&self) -> Option<Time>;
+    /// The last index applied, and the hash up to it.
     fn chain(&self) -> Chain;
+    /// The lock service, if that is its state machine.
     fn locks(&self) -> Option<&Locks>;
     fn leader(&self) -> Option<NodeId>;
     fn backlog(&self) -> usize;
@@ -78,11 +85,11 @@ impl dyn Replica {
 
 impl<S: Subject> Replica for Running<S> {
     fn wants_commit(&self) -> bool {
-        self.wants_commit()
+        self.uncommitted
     }
 
     fn begin_commit(&mut self) {
-        self.begin_commit();
+        self.is_committing = true;
     }
 
     fn commit(&mut self) -> Result<(), JournalError> {
@@ -90,23 +97,23 @@ impl<S: Subject> Replica for Running<S> {
     }
 
     fn durable(&self) -> Lsn {
-        self.durable()
+        self.journal.durable()
     }
 
     fn needs_burst(&self) -> bool {
-        self.needs_burst()
+        self.replica.has_image() || self.journal.durable() > self.replica.driver().durable()
     }
 
     fn deadline(&self) -> Option<Time> {
-        self.deadline()
+        self.replica.deadline()
     }
 
     fn chain(&self) -> Chain {
-        self.chain()
+        self.replica.application().chain()
     }
 
     fn locks(&self) -> Option<&Locks> {
-        self.locks()
+        self.replica.application().locks()
     }
 
     fn leader(&self) -> Option<NodeId> {

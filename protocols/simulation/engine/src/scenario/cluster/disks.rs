@@ -8,6 +8,7 @@ use super::{Cluster, CommandError};
 use crate::laws::Laws;
 use crate::scenario::command::{Answered, Crash};
 use crate::scenario::protocol::ScenarioProtocol;
+use crate::world::Replica as _;
 
 impl<S: ScenarioProtocol> Cluster<S> {
     /// Completes the writes of a replica's disk.

@@ -6,6 +6,7 @@ use super::{Cluster, CommandError, Replica, id};
 use crate::scenario::command::{Action, Links};
 use crate::scenario::in_flight::{Envelope, MESSAGES_MAX};
 use crate::scenario::protocol::ScenarioProtocol;
+use crate::world::Replica as _;
 
 /// Rounds of deliveries and syncs after which `settle` fails.
 const SETTLE_ROUNDS_MAX: usize = 1000;

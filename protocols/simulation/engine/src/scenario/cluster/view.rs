@@ -6,6 +6,7 @@ use super::{Cluster, CommandError, id};
 use crate::scenario::command::Answered;
 use crate::scenario::in_flight::Envelope;
 use crate::scenario::protocol::{ReplicaState, ScenarioProtocol};
+use crate::world::Replica as _;
 
 impl<S: ScenarioProtocol> Cluster<S> {
     /// The state of a replica, and the last index that it applied; `None` if it is down.
