@@ -89,6 +89,11 @@ impl Subject for Pbft {
         config.snapshot_chunk_bytes = extreme_chunk_bytes(config.snapshot_chunk_bytes, value_bytes);
     }
 
+    /// A vote has a certificate for each entry of the window.
+    fn has_long_records(config: &Config) -> bool {
+        config.log_window > 128
+    }
+
     /// The number of entries beyond the executed ones is an assertion of the core.
     fn check_memory(core: &Self, load: &Load) -> Verdict {
         let (config, request_bytes) = (&core.config, load.request_bytes + PROOF_BYTES_MAX);

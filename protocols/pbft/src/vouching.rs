@@ -72,16 +72,13 @@ impl Pbft {
         let (copy, is_valid) = (request.copy_digest(), self.is_valid_copy(request));
         if self.needs_vouchers() && is_valid {
             self.vouching.valid.add(now, copy);
-            interested
-                .union(self.vouching.doubts.of(&copy))
-                .iter()
-                .for_each(|peer| self.vouch(peer, copy, effects));
+            let asking = interested.union(self.vouching.doubts.of(&copy));
+            asking.iter().for_each(|peer| self.vouch(peer, copy, effects));
         } else if self.needs_vouchers() {
-            // Early: a doubt is no vote on an entry.
-            self.seat
-                .peers()
-                .iter()
-                .for_each(|peer| effects.send_early(peer, Message::Doubt { request: copy }));
+            for peer in self.seat.peers().iter() {
+                // Early: a doubt is no vote on an entry.
+                effects.send_early(peer, Message::Doubt { request: copy });
+            }
         }
         is_valid
     }

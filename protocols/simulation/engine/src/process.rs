@@ -184,11 +184,6 @@ impl<P: Protocol> Running<P> {
         Ok(())
     }
 
-    /// Syncs the journal's mark, which records how far the journal was synced.
-    pub(crate) fn sync_mark(&mut self) -> Result<(), JournalError> {
-        self.journal.sync_mark()
-    }
-
     /// The protocol's core.
     pub(crate) const fn core(&self) -> &P {
         self.replica.driver().core()
@@ -197,11 +192,6 @@ impl<P: Protocol> Running<P> {
     /// The protocol's core, for callers that use it directly.
     pub(crate) const fn core_mut(&mut self) -> &mut P {
         self.replica.driver_mut().core_mut()
-    }
-
-    /// Whether a snapshot that the core requested waits for the next burst.
-    pub(crate) const fn has_image(&self) -> bool {
-        self.replica.has_image()
     }
 
     /// The value that the state machine holds under a key.
@@ -278,9 +268,9 @@ impl Done {
     }
 }
 
-/// A size of segments that holds the records of a world with such values.
-pub(crate) const fn segment_bytes(value_bytes: usize) -> u64 {
-    if value_bytes > 1 << 10 { 10 * SEGMENT_BYTES } else { SEGMENT_BYTES }
+/// A size of segments that holds the records of a world with such values, and such other records.
+pub(crate) const fn segment_bytes(value_bytes: usize, has_long_records: bool) -> u64 {
+    if value_bytes > 1 << 10 || has_long_records { 10 * SEGMENT_BYTES } else { SEGMENT_BYTES }
 }
 
 fn options(node: NodeId) -> JournalOptions {

@@ -82,6 +82,12 @@ pub trait Subject: Protocol + 'static {
     #[doc(hidden)]
     fn make_extreme(_config: &mut Self::Config, _value_bytes: usize, _chance: &mut Pcg32) {}
 
+    /// Whether a record can exceed 100 KiB although values are small. The simulated journals then take all that real ones do.
+    #[doc(hidden)]
+    fn has_long_records(_config: &Self::Config) -> bool {
+        false
+    }
+
     /// Compares what a correct replica holds with its limits, after each burst.
     #[doc(hidden)]
     fn check_memory(_core: &Self, _load: &Load) -> Verdict {

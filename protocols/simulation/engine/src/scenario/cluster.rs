@@ -228,7 +228,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
             replica.behaviour.iter_mut().for_each(|behaviour| behaviour.rewrite(clock, effects, chance))
         };
         running.burst_without_timeout(clock, inputs.into_iter(), tamper, &mut output)?;
-        let has_image = running.has_image();
+        let has_image = running.replica.has_image();
         self.handle_output(node, output)?;
         // A host does the same: it does not wait for another input.
         if has_image { self.burst(node, Vec::new()) } else { Ok(()) }

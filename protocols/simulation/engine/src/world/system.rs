@@ -92,9 +92,7 @@ impl<S: Subject> System for Typed<'_, S> {
             Some(chance) => (self.setup.draw_behaviour)(node, nodes, &self.config, chance),
             None => (self.setup.byzantine)(node),
         };
-        let has_one = behaviour.is_some();
-        self.behaviours.push(behaviour);
-        has_one
+        self.behaviours.push_mut(behaviour).is_some()
     }
 
     fn start(

@@ -28,7 +28,7 @@ impl<S: ScenarioProtocol> Cluster<S> {
             return Err(CommandError::Impossible(format!("{node} is down already")));
         };
         // The mark is synced first, so that only the write itself can be torn.
-        running.sync_mark()?;
+        running.journal.sync_mark()?;
         if crash != Crash::Idle {
             if !running.wants_commit() {
                 return Err(CommandError::Impossible(format!("{node} has nothing to write")));
