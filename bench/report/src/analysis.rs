@@ -6,6 +6,7 @@ pub(crate) mod causes;
 pub mod comparison;
 pub(crate) mod doubt;
 pub(crate) mod floors;
+pub(crate) mod interval;
 pub mod objective;
 pub(crate) mod parameters;
 pub(crate) mod quantity;

@@ -32,5 +32,6 @@ pub mod run_dir;
 pub mod slices;
 pub mod study;
 pub(crate) mod tail;
+pub(crate) mod turn;
 pub mod utc;
 pub mod validate;

@@ -2,6 +2,7 @@
 
 pub use crate::analysis::{
     comparison::within,
+    interval::{TurnFigure, paired_turns, ratio_of_turns},
     quantity::{Better, Quantity, Round},
     selection::select,
 };
@@ -19,6 +20,7 @@ pub use crate::format::{
         compressed::compress,
         stored::{of_contents, read_any},
     },
+    turn::{Noise, Turn},
 };
 pub use crate::pages::{
     export::{others as other_exports, write as export},
@@ -30,4 +32,5 @@ pub use crate::tables::{
     answer::{invalid_rows, sentence},
     builder::Table,
     comparison::{Conclusion, conclusion, json, markdown, text},
+    ratio_list::{ListedRatio, is_precise, ratios, reach},
 };

@@ -13,6 +13,7 @@ pub(crate) mod latex;
 pub mod layout;
 pub mod markdown;
 pub(crate) mod notes;
+pub(crate) mod ratio_list;
 pub mod ratio_table;
 pub(crate) mod regions;
 pub(crate) mod server;

@@ -67,8 +67,16 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         .map(|(client_ns, fault)| Outage::new(fault.unavailable_ns, client_ns))
         .collect();
     let (by_site, prediction) = (sites::figures(point, measured), measured.prediction.clone());
-    Extras { read_ns, write_ns, server: measured.claims.server, by_site, outages, prediction }
-        .store(&mut cell);
+    Extras {
+        read_ns,
+        write_ns,
+        server: measured.claims.server,
+        by_site,
+        outages,
+        prediction,
+        ..Extras::default()
+    }
+    .store(&mut cell);
     if cell.failed() > 0 {
         let slices = slices(&cell, recorder);
         qlab_report::faults::count_failures(&mut cell, &slices);

@@ -5,6 +5,8 @@
 #[doc(hidden)]
 pub mod histograms;
 pub mod spread;
+#[doc(hidden)]
+pub mod student;
 
 use std::ops::RangeInclusive;
 

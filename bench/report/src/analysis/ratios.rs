@@ -1,17 +1,22 @@
 //! Ratios between two systems, or between two settings of one, paired by round.
 //!
-//! The speed of a host machine drifts, so two sides are compared only within the same round. Each round gives one ratio,
-//! and the table shows the median and range of these ratios. Ratios of medians would mix rounds.
+//! The speed of a host machine drifts, so two sides are compared only within the same round, and rows in turns within the same cycles.
+//! Each round gives one ratio. Ratios of medians would mix rounds.
 
-use std::collections::BTreeMap;
+use serde::Serialize;
 
 pub use super::floors::{FLOOR, floor_of};
+use crate::analysis::{
+    doubt::Doubt,
+    interval::{CONFIDENCE, Mean, RoundRatio, TurnFigure, paired_turns},
+    quantity::{Quantity, Round},
+};
+use crate::format::{metrics, place::short_name, turn::Turn};
 use crate::{
-    Cell,
+    Cell, CellKey,
     spread::Spread,
     statistics::{Estimate, sign_flip},
 };
-use crate::{analysis::doubt::Doubt, format::metrics, format::place::short_name};
 
 /// The row of another system with which a row is compared: in the same cell, or in the one that lacks the row's own options. Options of
 /// the same name must agree.
@@ -58,7 +63,15 @@ pub enum Metric {
 impl Metric {
     /// The name in tables.
     pub fn name(self) -> &'static str {
-        let metric = match self {
+        self.metric().heading
+    }
+
+    pub(crate) fn quantity(self) -> Quantity {
+        Quantity::of_metric(self.metric())
+    }
+
+    const fn metric(self) -> metrics::Metric {
+        match self {
             Self::Throughput => metrics::THROUGHPUT_RATIO,
             Self::P50 => metrics::P50,
             Self::P99 => metrics::P99,
@@ -67,24 +80,16 @@ impl Metric {
             Self::SyncsPerOp => metrics::FSYNCS_RATIO,
             Self::MessagesPerOp => metrics::MESSAGES_RATIO,
             Self::Capacity => metrics::CAPACITY_RATIO,
-        };
-        metric.heading
+        }
     }
 
     /// The value of one row, in the metric's own unit. A closed loop has no latency of its own: by Little's law, it follows from the
     /// throughput. The throughput of an open loop is that of the load.
     pub fn of(self, cell: &Cell) -> Option<f64> {
-        let nanoseconds =
-            |value: Option<u64>| value.filter(|_| !cell.is_closed_loop()).map(|value| value as f64);
         match self {
-            Self::Throughput => cell.throughput_per_s.filter(|_| cell.is_closed_loop()),
-            Self::P50 => nanoseconds(cell.response_ns.p50),
-            Self::P99 => nanoseconds(cell.response_ns.p99),
-            Self::P999 => nanoseconds(cell.response_ns.p999),
-            Self::CpuPerOp => cell.cpu_us_per_op,
-            Self::SyncsPerOp => cell.fsyncs_per_op,
-            Self::MessagesPerOp => cell.messages_per_op,
             Self::Capacity => cell.offered_per_s,
+            Self::Throughput if !cell.is_closed_loop() => None,
+            _ => Some(self.quantity()).filter(|it| it.is_shown(cell))?.of(&Round::without_extras(cell)),
         }
     }
 }
@@ -103,7 +108,7 @@ pub struct Side<'a> {
 pub struct Ratio {
     /// Median and range of the per-round ratios; `None` if no round has both sides.
     pub spread: Option<Spread>,
-    /// The mean of the logarithms of the ratios, with its exact interval; `None` with too few rounds.
+    /// The mean of the logarithms of the ratios, with its interval, which is exact for undivided rows; `None` with too few rounds.
     pub change: Option<Estimate>,
     /// Number of rounds that have both sides.
     pub pairs: usize,
@@ -116,27 +121,120 @@ pub fn paired(cells: &[Cell], side: Side<'_>, base: Side<'_>, metric: Metric) ->
     let of = |side: Side<'_>| {
         Vec::from_iter(cells.iter().filter(|it| it.cell == side.cell && it.system == side.system))
     };
-    Ratio::of(&of(side), &of(base), metric)
+    let Some(mut compared) = Compared::of(cells, &of(side), &of(base), metric) else {
+        return Ratio { spread: None, change: None, pairs: 0, usable: false };
+    };
+    compared.keep_published();
+    compared.ratio
 }
 
-impl Ratio {
-    pub(crate) fn of(side: &[&Cell], base: &[&Cell], metric: Metric) -> Self {
-        Self::with_doubt(side, base, metric).0
+/// What an interval comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Basis {
+    /// The exact test of 6 to 20 undivided rounds.
+    SignFlip,
+    Rounds,
+    /// Those of a single round, without the luck of clusters.
+    Cycles,
+}
+
+/// A [`Ratio`], and what that struct has no fields for.
+#[derive(Clone, Debug)]
+pub(crate) struct Compared {
+    /// The first rounds of the side and of the base.
+    pub(crate) rows: [CellKey; 2],
+    pub(crate) metric: Metric,
+    pub(crate) ratio: Ratio,
+    /// About the rounds that it uses.
+    pub(crate) doubt: Doubt,
+    pub(crate) basis: Option<Basis>,
+    /// `None` unless it was formed within cycles.
+    pub(crate) cycles: Option<usize>,
+    is_in_turns: bool,
+}
+
+impl Compared {
+    /// Of the rounds of two rows among `cells`; `None` if a row has none.
+    pub(crate) fn of(cells: &[Cell], side: &[&Cell], base: &[&Cell], metric: Metric) -> Option<Self> {
+        let rows = [side.first()?.key(), base.first()?.key()];
+        let (mut rounds, mut values, mut used) = (Vec::new(), Vec::new(), Vec::new());
+        for (pair, of_rows) in by_round(side, base, metric) {
+            let within = within_cycles(cells, pair, &metric.quantity());
+            values.push(within.map_or(of_rows, |it| it.value.exp()));
+            rounds.push(within.unwrap_or(RoundRatio::of_rows(of_rows)));
+            used.extend(pair);
+        }
+        let (pairs, doubt, is_in_turns) =
+            (rounds.len(), Doubt::of(&used), used.iter().any(|it| it.is_in_turns()));
+        let estimate = |mean: Mean| {
+            let exact = (!is_in_turns)
+                .then(|| sign_flip(&Vec::from_iter(rounds.iter().map(|it| it.value))))
+                .flatten();
+            let basis = if pairs > 1 { Basis::Rounds } else { Basis::Cycles };
+            exact.zip(Some(Basis::SignFlip)).or_else(|| mean.estimate(CONFIDENCE).zip(Some(basis)))
+        };
+        let (change, basis) = Mean::of(&rounds).and_then(estimate).unzip();
+        let ratio = Ratio {
+            spread: Spread::of(values.into_iter()),
+            change,
+            pairs,
+            usable: pairs > 0 && doubt == Doubt::None,
+        };
+        let cycles = rounds.iter().filter_map(|it| it.cycles).reduce(|a, b| a + b);
+        Some(Self { rows, metric, ratio, doubt, basis, cycles, is_in_turns })
     }
 
-    /// The ratio of the rounds of two rows, and the doubt about the rounds that it uses.
-    pub(crate) fn with_doubt(side: &[&Cell], base: &[&Cell], metric: Metric) -> (Self, Doubt) {
-        let [above, below] =
-            [side, base].map(|all| BTreeMap::from_iter(all.iter().map(|it| (it.round, *it))));
-        let pairs = above.iter().filter_map(|(round, a)| Some([*a, *below.get(round)?]));
-        let ratio = |[a, b]: [&Cell; 2]| Some(metric.of(a)? / metric.of(b).filter(|base| *base > 0.0)?);
-        let (ratios, used): (Vec<f64>, Vec<_>) = pairs.filter_map(|it| Some((ratio(it)?, it))).unzip();
-        let (spread, doubt) = (Spread::of(ratios.iter().copied()), Doubt::of(used.as_flattened()));
-        // Without answers in a round, the ratio is 0, which has no logarithm.
-        let change =
-            sign_flip(&Vec::from_iter(ratios.iter().map(|it| it.ln()))).filter(|it| it.value.is_finite());
-        (Self { spread, change, pairs: used.len(), usable: !used.is_empty() && doubt == Doubt::None }, doubt)
+    /// The geometric mean of the rounds, or their median if there is no interval.
+    pub(crate) fn value(&self) -> Option<f64> {
+        Some(self.ratio.change.as_ref().map_or(self.ratio.spread?.median, |it| it.value.exp()))
     }
+
+    pub(crate) fn interval(&self) -> Option<(f64, f64)> {
+        self.ratio.change.as_ref().map(|it| (it.interval.start().exp(), it.interval.end().exp()))
+    }
+
+    /// Whether it has an interval that excludes 1.
+    pub(crate) fn separates(&self) -> bool {
+        self.ratio.change.as_ref().is_some_and(Estimate::is_significant)
+    }
+
+    /// The book and [`paired`] give undivided rows an interval only if it is exact.
+    pub(crate) fn keep_published(&mut self) {
+        if !self.is_in_turns && self.basis != Some(Basis::SignFlip) {
+            (self.ratio.change, self.basis) = (None, None);
+        }
+    }
+}
+
+/// The rounds in which both rows have the figure, each with the ratio of the whole rows.
+pub(crate) fn by_round<'a>(
+    side: &[&'a Cell],
+    base: &[&'a Cell],
+    metric: Metric,
+) -> impl Iterator<Item = ([&'a Cell; 2], f64)> {
+    side.iter().filter_map(move |own| {
+        let other = base.iter().find(|it| it.round == own.round)?;
+        Some(([*own, *other], metric.of(own)? / metric.of(other).filter(|it| *it > 0.0)?))
+    })
+}
+
+/// The ratio of two rows of one round in their common cycles, or else through a row of `cells` that shares cycles with both. `None` if
+/// there is no such row, or if turns do not have the figure.
+pub(crate) fn within_cycles(cells: &[Cell], pair: [&Cell; 2], quantity: &Quantity) -> Option<RoundRatio> {
+    let figure = match quantity.metric() {
+        metrics::THROUGHPUT => TurnFigure::Throughput,
+        metrics::P50 => TurnFigure::P50,
+        metrics::CPU => TurnFigure::CpuPerOp,
+        _ => return None,
+    };
+    let [side, base] = pair.map(|it| Some(it.turns()).filter(|turns| !turns.is_empty()));
+    let (side, base) = (side?, base?);
+    let direct = |side: &[Turn], base: &[Turn]| RoundRatio::of_cycles(&paired_turns(side, base), figure);
+    direct(&side, &base).or_else(|| {
+        let mut others = cells.iter().filter(|it| it.round == pair[0].round).map(Cell::turns);
+        others.find_map(|shared| Some(direct(&side, &shared)?.times(direct(&shared, &base)?)))
+    })
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::doubt::Doubt;
-use crate::analysis::ratios::{FLOOR, Metric, Ratio, counterpart, floor_of};
+use crate::analysis::ratios::{FLOOR, Metric, by_round, counterpart, floor_of};
 pub use crate::spread::Spread;
 use crate::{Cell, Reason, Validity, Verdict};
 
@@ -143,7 +143,8 @@ fn row<'a>(repeats: &[&'a Cell], floor: &[&Cell]) -> Row<'a> {
     let spread =
         |value: &dyn Fn(&Cell) -> Option<f64>| Spread::of(repeats.iter().filter_map(|cell| value(cell)));
     let of = |metric: Metric| spread(&|cell| metric.of(cell));
-    let over_floor = |metric| Ratio::of(repeats, floor, metric).spread.map(|ratio| ratio.median);
+    let over_floor =
+        |metric| Spread::of(by_round(repeats, floor, metric).map(|it| it.1)).map(|ratio| ratio.median);
     Row {
         first,
         repeats: repeats.len(),

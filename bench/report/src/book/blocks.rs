@@ -177,9 +177,10 @@ impl Document<'_> {
             ["settings", base] if cells.iter().all(|cell| bases::setting(cell) != base) => {
                 return Err(format!("the chosen cells have no setting {base:?} to compare with"));
             }
-            ["settings", base] => {
-                ((base == bases::DEFAULT).then_some("effects"), ratio_table::settings(cells, base).layout())
-            }
+            ["settings", base] => (
+                (base == bases::DEFAULT).then_some("effects"),
+                ratio_table::settings(cells, base).published().layout(),
+            ),
             ["partitions"] => (None, partitions::layout(cells)?),
             ["regions"] => (Some("regions"), regions::table(cells)),
             ["faults"] => {
@@ -280,5 +281,5 @@ fn ratios(cells: &[Cell], base: &str) -> Result<Layout, String> {
     if cells.iter().all(|cell| cell.system != base) {
         return Err(format!("the chosen cells have no system {base:?} to compare with"));
     }
-    Ok(ratio_table::systems(cells, base).layout())
+    Ok(ratio_table::systems(cells, base).published().layout())
 }

@@ -42,7 +42,7 @@ pub(super) fn slices(run: &Run, cells: &[Cell]) -> Result<Vec<Slice>, String> {
     let mut rates_per_s: BTreeMap<(&str, &str), f64> = BTreeMap::new();
     for cell in cells {
         *rates_per_s.entry((&cell.cell, &cell.system)).or_default() +=
-            cell.response_ns.count as f64 * 1e3 / cell.measure_ms as f64;
+            cell.response_ns.count as f64 * 1e3 / cell.window_ms();
     }
     let thinned = |slice: Slice| {
         let count = rates_per_s.get(&(&slice.cell[..], &slice.system[..]))? * slice.length_ms as f64 / 1e3;

@@ -22,7 +22,7 @@ pub fn draw(comparison: &RatioTable) -> Result<Option<String>, ChartError> {
 
 /// On a page the panels stand side by side, and in a column one above the other.
 pub(crate) fn draw_on(sheet: Sheet<'_>, comparison: &RatioTable) -> Option<String> {
-    if comparison.rows.iter().flat_map(|row| &row.ratios).all(|(ratio, _)| ratio.change.is_none()) {
+    if comparison.rows.iter().flat_map(|row| &row.ratios).all(|it| it.ratio.change.is_none()) {
         return None;
     }
     let (line, panels) = (sheet.line(), comparison.metrics.len() as i32);
@@ -39,7 +39,7 @@ pub(crate) fn draw_on(sheet: Sheet<'_>, comparison: &RatioTable) -> Option<Strin
         for ((panel, metric), number) in comparison.metrics.iter().enumerate().zip(0..) {
             let (left, top) =
                 (names_width + width * (number % columns) + GAP, MARGIN + height * (number / columns));
-            let tick = outer_tick(comparison.rows.iter().map(|row| &row.ratios[panel].0));
+            let tick = outer_tick(comparison.rows.iter().map(|row| &row.ratios[panel].ratio));
             // The place of a ratio on the logarithmic scale. A longer interval ends at the edge of the panel.
             let x = |ratio: f64| {
                 let share = (ratio.ln() / (2.0 * tick.ln())).clamp(-1.0, 1.0);
@@ -59,7 +59,7 @@ pub(crate) fn draw_on(sheet: Sheet<'_>, comparison: &RatioTable) -> Option<Strin
                 if number % columns == 0 {
                     canvas.lines(name, (MARGIN, top + y));
                 }
-                draw_ratio(canvas, &row.ratios[panel].0, top + y + line / 3, x);
+                draw_ratio(canvas, &row.ratios[panel].ratio, top + y + line / 3, x);
             }
         }
         canvas.lines(&key, (MARGIN, key_top));

@@ -65,7 +65,7 @@ pub struct Cell {
     /// Distribution of the keys: `uniform`, `zipf:0.99`, `latest`; empty without keys.
     #[serde(default)]
     pub key_distribution: String,
-    /// The load as written in the plan: `closed:64`, `open:20000`, `open:20000/constant`, `open:10%`; empty if there was none.
+    /// The load as written in the plan: `closed:64`, `saturate`, `open:20000`, `open:20000/constant`, `open:10%`; empty if there was none.
     #[serde(default)]
     pub load: String,
     /// Number of client connections.
@@ -270,7 +270,7 @@ impl Cell {
 
     /// Whether clients wait for replies before they send more.
     pub fn is_closed_loop(&self) -> bool {
-        self.load.starts_with("closed:")
+        self.load.starts_with("closed:") || self.load == "saturate"
     }
 }
 

@@ -286,9 +286,17 @@ mod tests {
             Cell { gossip, clock, tail: Some(tail()), activity: Some(Activity::default()), ..cell() };
         let server = Some(crate::format::extras::Server { leader_changes: Some(0), ..Default::default() });
         let (prediction, by_site) = (Some(Default::default()), vec![Default::default()]);
-        Extras { server, prediction, by_site, ..Extras::default() }.store(&mut cell);
+        Extras {
+            server,
+            prediction,
+            by_site,
+            turns: vec![Default::default()],
+            outstanding: Some(1),
+            ..Extras::default()
+        }
+        .store(&mut cell);
         let mut json = cell.to_json();
-        for other in ["switches", "faults"] {
+        for other in ["switches", "faults", "turns"] {
             json.as_object_mut().unwrap().remove(other);
         }
         assert_eq!(leaves(&json), fixed().count());

@@ -9,14 +9,22 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::cell::{ROTATING_ROLES, UNKNOWN_DURABILITY};
-use super::{by_site::AtSite, outage::Outage, prediction::Prediction};
+use super::{
+    by_site::AtSite,
+    outage::Outage,
+    prediction::Prediction,
+    turn::{Totals, Turn},
+};
 use crate::{Cell, Durability, Quantiles};
 
 /// The groups of keys among the counters.
-const GROUPS: [&str; 4] = ["read_ns", "write_ns", "server", "outage"];
+const GROUPS: [&str; 5] = ["read_ns", "write_ns", "server", "in_turns", "outage"];
 /// The switches that hold JSON.
 const BY_SITE: &str = "by_site";
 const PREDICTED: &str = "predicted";
+/// The switches that hold a line for each turn, and a number. No option has such a name.
+const TURNS: &str = "(turns)";
+const OUTSTANDING: &str = "(outstanding)";
 
 /// What rows have gained since format 7.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -35,6 +43,15 @@ pub struct Extras {
     /// One for each of [`Cell::faults`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<Outage>,
+    /// Empty if its window was undivided.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub turns: Vec<Turn>,
+    /// [`store`](Self::store) derives it from the turns. A `cells.csv` without its folder has only this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_turns: Option<Totals>,
+    /// The outstanding requests that the load `saturate` has found.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outstanding: Option<u32>,
     /// `None` if the row was measured.
     #[serde(skip)]
     pub prediction: Option<Prediction>,
@@ -56,6 +73,11 @@ pub struct Server {
 impl Extras {
     /// Those of a row.
     pub fn of(cell: &Cell) -> Self {
+        Self { turns: cell.turns(), ..Self::without_turns(cell) }
+    }
+
+    /// The same for figures, which need no single turn.
+    pub(crate) fn without_turns(cell: &Cell) -> Self {
         let mut groups = Map::new();
         for (key, value) in &cell.counters {
             if let Some((group, name)) = split(key) {
@@ -73,6 +95,7 @@ impl Extras {
                 .unwrap_or_default(),
             outages: (0..cell.faults.len()).map(outage).collect(),
             prediction: cell.prediction(),
+            outstanding: cell.switches.get(OUTSTANDING).and_then(|it| it.parse().ok()),
             ..serde_json::from_value(groups.into()).unwrap_or_default()
         }
     }
@@ -80,7 +103,14 @@ impl Extras {
     /// Gives them to a row, in place of those that it had.
     pub fn store(self, cell: &mut Cell) {
         cell.counters.retain(|key, _| split(key).is_none());
-        let numbers = GROUPS.iter().zip([json!(self.read_ns), json!(self.write_ns), json!(self.server)]);
+        cell.set_turns(&self.turns);
+        let in_turns = Totals::of(&self.turns).or(self.in_turns);
+        let numbers = GROUPS.iter().zip([
+            json!(self.read_ns),
+            json!(self.write_ns),
+            json!(self.server),
+            json!(in_turns),
+        ]);
         for (group, figures) in numbers.filter(|(_, figures)| figures["count"] != 0) {
             let known = figures.as_object().into_iter().flatten();
             cell.counters
@@ -91,6 +121,7 @@ impl Extras {
         );
         for (key, text) in [
             (BY_SITE, (!self.by_site.is_empty()).then(|| serde_json::to_string(&self.by_site))),
+            (OUTSTANDING, self.outstanding.map(|it| serde_json::to_string(&it))),
             (PREDICTED, self.prediction.map(|it| serde_json::to_string(&it.rounded()))),
         ] {
             match text {
@@ -102,7 +133,9 @@ impl Extras {
 
     /// Takes them out of the fields of a line of `cells.csv`, in which lists are JSON in a text.
     pub(super) fn take(fields: &mut Map<String, Value>) -> Result<Self, serde_json::Error> {
-        let numbers = Map::from_iter(GROUPS.iter().filter_map(|group| fields.remove_entry(*group)));
+        let numbers = Map::from_iter(
+            GROUPS.iter().chain(&["outstanding"]).filter_map(|group| fields.remove_entry(*group)),
+        );
         let text = |name: &str| fields.get(name).and_then(Value::as_str);
         let prediction = Prediction {
             cluster: text("cluster").unwrap_or_default().to_owned(),
@@ -118,6 +151,39 @@ impl Extras {
 }
 
 impl Cell {
+    pub(crate) fn turns(&self) -> Vec<Turn> {
+        self.switches
+            .get(TURNS)
+            .map(|text| text.lines().filter_map(Turn::unpacked).collect())
+            .unwrap_or_default()
+    }
+
+    pub(super) fn set_turns(&mut self, turns: &[Turn]) {
+        match turns {
+            [] => self.switches.remove(TURNS),
+            _ => self.switches.insert(TURNS.to_owned(), turns.iter().map(Turn::packed).collect()),
+        };
+    }
+
+    /// `None` if its window was undivided.
+    pub(crate) fn in_turns(&self) -> Option<Totals> {
+        let of = |key: &str| self.counters.get(key).copied();
+        Some(Totals {
+            kept: of("in_turns.kept")?,
+            replaced: of("in_turns.replaced")?,
+            length_ns: of("in_turns.length_ns")?,
+        })
+    }
+
+    pub(crate) fn is_in_turns(&self) -> bool {
+        self.in_turns().is_some()
+    }
+
+    /// The time in which its operations were counted. Turns may take more or less than was planned.
+    pub(crate) fn window_ms(&self) -> f64 {
+        self.in_turns().map_or(self.measure_ms as f64, |it| it.length_ns as f64 / 1e6)
+    }
+
     /// A row whose prediction cannot be read is still no measurement.
     pub(crate) fn prediction(&self) -> Option<Prediction> {
         self.switches.get(PREDICTED).map(|json| serde_json::from_str(json).unwrap_or_default())
@@ -125,7 +191,10 @@ impl Cell {
 
     /// The switches that are parameters of the row.
     pub(crate) fn plain_switches(&self) -> BTreeMap<String, String> {
-        let plain = self.switches.iter().filter(|(key, _)| ![PREDICTED, BY_SITE].contains(&&key[..]));
+        let plain = self
+            .switches
+            .iter()
+            .filter(|(key, _)| ![PREDICTED, BY_SITE, TURNS, OUTSTANDING].contains(&&key[..]));
         plain.map(|(key, value)| (key.clone(), value.clone())).collect()
     }
 

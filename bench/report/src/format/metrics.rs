@@ -48,7 +48,7 @@ metrics! {
     READ_FRACTION = stored("read_fraction", Share, "reads among the operations").shown("reads");
     KEYS = stored("keys", Count, "keys that the load uses").shown("keys");
     KEY_DISTRIBUTION = stored("key_distribution", Text, "how keys are chosen").shown("key choice");
-    LOAD = stored("load", Text, "closed:N keeps N operations outstanding; open:RATE sends RATE operations per second").shown("load");
+    LOAD = stored("load", Text, "closed:N keeps N operations outstanding, and saturate as many as raise the throughput; open:RATE sends RATE operations per second").shown("load");
     CONNECTIONS = stored("connections", Count, "client connections").shown("connections");
     WARMUP = stored("warmup_ms", Milliseconds, "load before the measurement");
     MEASURE = stored("measure_ms", Milliseconds, "time measured");

@@ -9,6 +9,7 @@ pub(crate) mod stored;
 mod writer;
 
 use std::{
+    collections::BTreeMap,
     ffi::OsStr,
     fs::{self, File},
     io::{self, Write},
@@ -17,6 +18,8 @@ use std::{
 
 use serde::{Serialize, de::DeserializeOwned};
 
+use crate::CellKey;
+use crate::format::turn::{self, Turn};
 use crate::format::{
     columns::{ColumnsError, read_cells},
     course::Course,
@@ -47,6 +50,8 @@ pub const SLICES_FILE: &str = "slices.csv";
 pub const FAULTS_FILE: &str = "faults.csv";
 /// File name of the courses of the measurements. The file exists only if a row has one.
 pub const COURSES_FILE: &str = "courses.jsonl";
+/// File name of the turns. The file exists only if a row was measured in turns.
+pub(crate) const TURNS_FILE: &str = "turns.csv";
 pub(crate) const PAGE_FILE: &str = "report.html";
 /// File name of the samples of operations. The file exists only if a row has one.
 const SAMPLES_FILE: &str = "operations.jsonl";
@@ -82,7 +87,7 @@ pub enum RunError {
         /// The cause.
         reason: ColumnsError,
     },
-    /// `slices.csv` or `faults.csv` cannot be read or written.
+    /// `slices.csv`, `turns.csv` or `faults.csv` cannot be read or written.
     #[error("{path}: {reason}")]
     Csv {
         /// Path of the file.
@@ -166,6 +171,8 @@ impl Run {
         let mut run = Self { dir: dir.to_owned(), manifest, cells };
         let path = dir.join(FAULTS_FILE);
         attach(&mut run.cells, &read_if_exists(&path)?.unwrap_or_default()).map_err(csv_error(&path))?;
+        let turns = run.turns()?;
+        turn::attach(&mut run.cells, &turns);
         let has_failures = |cell: &Cell| cell.failed() > 0 && !cell.faults.is_empty();
         let slices = if run.cells.iter().any(has_failures) { run.slices()? } else { Vec::new() };
         for cell in run.cells.iter_mut().filter(|cell| has_failures(cell)) {
@@ -202,6 +209,11 @@ impl Run {
     /// Reads the courses of the run's measurements; empty if it recorded none.
     pub fn courses(&self) -> Result<Vec<Course>, RunError> {
         read_lines(&self.dir.join(COURSES_FILE))
+    }
+
+    pub(crate) fn turns(&self) -> Result<BTreeMap<CellKey, Vec<Turn>>, RunError> {
+        let path = self.dir.join(TURNS_FILE);
+        turn::read(&read_if_exists(&path)?.unwrap_or_default()).map_err(csv_error(&path))
     }
 
     pub(crate) fn memory(&self) -> Result<Vec<MemoryReading>, RunError> {

@@ -1,6 +1,7 @@
 //! Whether a run's folder is complete and consistent.
 
 mod series;
+mod turns;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -144,6 +145,7 @@ fn problems(run: &Run) -> Result<Vec<String>, RunError> {
     problems.extend(run.cells.iter().flat_map(cell_problems));
     problems.extend(histogram_problems(run)?);
     problems.extend(series::problems(run)?);
+    problems.extend(turns::problems(run)?);
     Ok(problems)
 }
 
@@ -241,8 +243,8 @@ fn cell_problems(cell: &Cell) -> Vec<String> {
     let broken = broken.map(str::to_owned);
     let latencies = [
         ("response_ns", cell.response_ns),
-        ("read_ns", Extras::of(cell).read_ns),
-        ("write_ns", Extras::of(cell).write_ns),
+        ("read_ns", Extras::without_turns(cell).read_ns),
+        ("write_ns", Extras::without_turns(cell).write_ns),
         ("service_ns", cell.service_ns),
         ("lag_ns", cell.lag_ns),
         ("hand_off_ns", cell.hand_off_ns),

@@ -82,10 +82,11 @@ fn promise(line: &Line<'_>) -> Entry {
     word(line.first.freshness.promise.as_deref().unwrap_or(ABSENT))
 }
 
-/// Throughput and p50 have their ratios to the floor: `12.3k (0.45×)`.
+/// Throughput and p50 have their ratios to the floor: `12.3k (0.45×)`. Rows in turns have theirs only in the table of ratios, with intervals.
 fn figure(line: &Line<'_>, quantity: &Quantity) -> Entry {
     let over_floor = match quantity.metric() {
         _ if !quantity.is_shown(line.first) => return number(ABSENT),
+        _ if line.first.is_in_turns() => None,
         THROUGHPUT => line.throughput_over_floor,
         P50 => line.p50_over_floor,
         _ => None,

@@ -2,24 +2,29 @@
 
 use std::collections::BTreeSet;
 
+use crate::Cell;
 use crate::analysis::{
     bases::{DEFAULT, base_setting, setting, with_setting},
     capacity::{capacities, summarised},
     doubt::Doubt,
     objective::Objective,
-    ratios::{FLOOR, Metric, Ratio, counterpart, floor_of},
+    ratios::{Basis, Compared, FLOOR, Metric, by_round, counterpart, floor_of},
     rows::{Row, order, rows},
 };
 use crate::format::{
     metrics::{CELL, SETTING, SYSTEM, SYSTEMS},
-    numbers::{ABSENT, range, ratio},
+    numbers::{ABSENT, count, range, ratio},
 };
 use crate::tables::builder::Table;
 use crate::tables::layout::{Entry, Layout, number, word};
-use crate::{Cell, statistics::Estimate};
 
 /// Cells with the same share of reads as this cell are compared with it, instead of with [`DEFAULT`].
 const READS: &str = "reads";
+const OF_SETTINGS: [Metric; 5] =
+    [Metric::Throughput, Metric::P50, Metric::P99, Metric::CpuPerOp, Metric::SyncsPerOp];
+/// What an interval of one round lacks.
+pub(crate) const ONE_ROUND: &str =
+    "An interval of one round leaves out the luck of each cluster, such as its layout in memory.";
 
 /// Figures of systems or settings relative to others.
 #[derive(Clone, Debug)]
@@ -30,31 +35,62 @@ pub struct RatioTable {
     pub(crate) rows: Vec<Pair>,
     /// The number of rounds of the run.
     rounds: usize,
-    caption: String,
+    /// Begins the caption.
+    subject: String,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Pair {
     pub(crate) names: [String; 2],
     /// One for each metric.
-    pub(crate) ratios: Vec<(Ratio, Doubt)>,
+    pub(crate) ratios: Vec<Compared>,
     /// The operations without a result on both sides.
     failed: u64,
 }
 
 /// The ratios between the systems of a run, and between its settings. Searches of capacities have tables of their own. Nothing for one
-/// round, whose ratios have no range.
+/// undivided round, whose ratios have no interval.
 pub fn of_run(cells: &[Cell]) -> Vec<RatioTable> {
-    let (searches, others): (Vec<Cell>, Vec<Cell>) = cells.iter().cloned().partition(is_of_search);
-    [searches, others].iter().flat_map(|cells| systems_and_settings(cells)).collect()
+    let mut tables = all(cells, Cell::is_in_turns);
+    tables.retain(|table| table.rounds > 1 || table.ratios().any(|it| it.basis.is_some()));
+    tables
+}
+
+/// The same for any number of rounds. A row that `is_wanted` is compared with another cell of its system even if it is no setting.
+pub(crate) fn all(cells: &[Cell], is_wanted: fn(&Cell) -> bool) -> Vec<RatioTable> {
+    let (searches, fixed): (Vec<Cell>, Vec<Cell>) = cells.iter().cloned().partition(is_of_search);
+    let mut tables =
+        Vec::from_iter([&searches, &fixed].into_iter().flat_map(|cells| systems_and_settings(cells)));
+    let of_settings = tables
+        .iter()
+        .flat_map(RatioTable::ratios)
+        .map(|it| &it.rows)
+        .filter(|[side, base]| side.system == base.system);
+    let settings = BTreeSet::from_iter(of_settings.flatten().map(|it| (&it.cell, &it.system)));
+    let others = between_cells(&fixed, |it| is_wanted(it) && !settings.contains(&(&it.cell, &it.system)));
+    tables.push(others);
+    tables.retain(|table| !table.metrics.is_empty());
+    tables
 }
 
 fn systems_and_settings(cells: &[Cell]) -> Vec<RatioTable> {
-    let is_repeated = cells.iter().any(|cell| cell.round > 1);
     let of_systems = base_system(cells).map(|base| systems(cells, base));
     let bases = base_setting(cells).into_iter().chain(has_other_reads(cells).then(|| READS.to_owned()));
-    let comparisons = of_systems.into_iter().chain(bases.map(|base| settings(cells, &base)));
-    comparisons.filter(|comparison| is_repeated && !comparison.metrics.is_empty()).collect()
+    of_systems.into_iter().chain(bases.map(|base| settings(cells, &base))).collect()
+}
+
+/// Each row without faults relative to the first cell of its system with the same load, or else with the same kind of loop.
+fn between_cells(cells: &[Cell], is_wanted: impl Fn(&Cell) -> bool) -> RatioTable {
+    let is_steady = |cell: &Cell| cell.fault_schedule.is_none() && cell.is_service();
+    let mut sorted = Vec::from_iter(cells.iter().filter(|it| is_steady(it)));
+    sorted.sort_by_cached_key(|it| order(&it.cell));
+    compare(cells, [SYSTEM.heading, CELL.heading], &OF_SETTINGS, |own| {
+        let own = Some(own).filter(|it| is_steady(it) && is_wanted(it))?;
+        let alike =
+            sorted.iter().filter(|it| it.system == own.system && it.is_closed_loop() == own.is_closed_loop());
+        let base = alike.take_while(|it| it.cell != own.cell).min_by_key(|it| it.load != own.load)?;
+        Some(([own.system.clone(), format!("{} ÷ {}", own.cell, base.cell)], *base))
+    })
 }
 
 /// The floor if it was measured, otherwise the system with the highest capacity in the first cell, otherwise the first by name.
@@ -78,7 +114,7 @@ fn has_other_reads(cells: &[Cell]) -> bool {
 
 /// The settings of a run relative to its cell `default`; `None` if it has no such cell.
 pub(crate) fn of_default(cells: &[Cell]) -> Option<RatioTable> {
-    cells.iter().any(|cell| setting(cell) == DEFAULT).then(|| settings(cells, DEFAULT))
+    cells.iter().any(|cell| setting(cell) == DEFAULT).then(|| settings(cells, DEFAULT).published())
 }
 
 fn is_of_search(cell: &Cell) -> bool {
@@ -99,12 +135,9 @@ pub(crate) fn systems(cells: &[Cell], base: &str) -> RatioTable {
         let other = counterpart(cells.iter(), own, base)?;
         (own.system != base).then(|| ([own.cell.clone(), format!("{} ÷ {base}", own.system)], other))
     };
-    compare(
-        cells,
-        [CELL.heading, SYSTEMS.heading],
-        &[Metric::Throughput, Metric::P50, Metric::CpuPerOp],
-        compared,
-    )
+    let mut metrics = vec![Metric::Throughput, Metric::P50, Metric::P99, Metric::CpuPerOp];
+    metrics.retain(|it| *it != Metric::P99 || cells.iter().any(Cell::is_in_turns));
+    compare(cells, [CELL.heading, SYSTEMS.heading], &metrics, compared)
 }
 
 /// Each system relative to itself in the cell `base`: the effect of a setting. If the load varies, each cell is compared with that of the
@@ -112,16 +145,17 @@ pub(crate) fn systems(cells: &[Cell], base: &str) -> RatioTable {
 /// of a kind. Cells with another share of reads are left out, and options of other systems.
 pub(crate) fn settings(cells: &[Cell], base: &str) -> RatioTable {
     let cells = &comparable(cells);
-    let loads: BTreeSet<&str> = cells.iter().map(|cell| &cell.load[..]).collect();
-    let (closed, open): (Vec<&str>, Vec<&str>) = loads.iter().partition(|load| load.starts_with("closed:"));
+    let [closed, open] = [true, false].map(|is_closed| {
+        let of_kind = cells.iter().filter(|cell| cell.is_closed_loop() == is_closed);
+        Vec::from_iter(BTreeSet::from_iter(of_kind.map(|cell| &cell.load[..])))
+    });
     let has_one_of_a_kind = closed.len() <= 1 && open.len() <= 1;
     let name = |cell: &Cell| if has_one_of_a_kind { setting(cell) } else { cell.cell.clone() };
     let compared = |own: &Cell| {
         let base = with_setting(cells, own, base).filter(|base| base.cell != own.cell)?;
         Some(([own.system.clone(), name(own)], base))
     };
-    let metrics = [Metric::Throughput, Metric::P50, Metric::P99, Metric::CpuPerOp, Metric::SyncsPerOp];
-    let mut comparison = compare(cells, [SYSTEM.heading, SETTING.heading], &metrics, compared);
+    let mut comparison = compare(cells, [SYSTEM.heading, SETTING.heading], &OF_SETTINGS, compared);
     let has_other_load =
         |own: &Cell| with_setting(cells, own, base).is_some_and(|base| base.load != own.load);
     let of_loads = match (&closed[..], &open[..]) {
@@ -129,7 +163,7 @@ pub(crate) fn settings(cells: &[Cell], base: &str) -> RatioTable {
         _ if cells.iter().any(has_other_load) => ", although some cells have another load".to_owned(),
         _ => String::new(),
     };
-    comparison.caption = format!("Relative to `{base}`{of_loads}. {}", comparison.caption);
+    comparison.subject = format!("Relative to `{base}`{of_loads}. ");
     comparison
 }
 
@@ -154,11 +188,14 @@ fn compare<'a>(
     pairs.sort_by_key(|(_, row, _)| row.first.is_closed_loop());
     pairs.sort_by(|(a, ..), (b, ..)| a.iter().map(|it| order(it)).cmp(b.iter().map(|it| order(it))));
     let ratio = |loads: &[(_, &Row<'_>, &Row<'_>)], metric| {
-        let all = loads.iter().map(|(_, row, base)| Ratio::with_doubt(&row.cells, &base.cells, metric));
-        all.min_by_key(|(ratio, _)| ratio.spread.is_none())
+        let all =
+            loads.iter().filter_map(|(_, row, base)| Compared::of(cells, &row.cells, &base.cells, metric));
+        all.min_by_key(|it| it.ratio.spread.is_none())
     };
     // A run with closed loops only has no latencies to compare, and one with open loops only no throughputs.
-    let is_known = |metric: &Metric| ratio(&pairs, *metric).is_some_and(|it| it.0.spread.is_some());
+    let is_known = |metric: &Metric| {
+        pairs.iter().any(|(_, row, base)| by_round(&row.cells, &base.cells, *metric).next().is_some())
+    };
     let metrics = Vec::from_iter(metrics.iter().copied().filter(is_known));
     let rows = Vec::from_iter(pairs.chunk_by(|(a, ..), (b, ..)| a == b).map(|loads| Pair {
         names: loads[0].0.clone(),
@@ -166,26 +203,48 @@ fn compare<'a>(
         failed: loads.iter().map(|(_, row, base)| row.failed() + base.failed()).sum(),
     }));
     let rounds = BTreeSet::from_iter(cells.iter().map(|cell| cell.round)).len();
-    RatioTable { headings, metrics, caption: caption(&rows, rounds), rounds, rows }
+    RatioTable { headings, metrics, subject: String::new(), rounds, rows }
 }
 
 /// The meaning of the figures and marks that these ratios have in a table.
 fn caption(rows: &[Pair], rounds: usize) -> String {
-    let known = || rows.iter().flat_map(|row| &row.ratios).filter(|(ratio, _)| ratio.spread.is_some());
-    let figures = if known().any(|(ratio, _)| ratio.change.is_some()) {
-        "Geometric mean of the ratios of each round, with its exact interval of 95 %. An asterisk: the interval excludes 1. Chance \
-         alone causes this in at most one of 20 figures."
-    } else {
-        "Median and min–max of the ratios of each round."
+    let any = |is: &dyn Fn(&Compared) -> bool| {
+        rows.iter().flat_map(|row| &row.ratios).any(|it| it.ratio.spread.is_some() && is(it))
     };
-    let doubts = known().any(|it| it.1 == Doubt::Suspect).then_some("A question mark: a round is suspect.");
-    let gaps = known().any(|(ratio, _)| ratio.pairs < rounds).then_some(
-        "In parentheses: only these rounds have both figures; fewer than six give a median and min–max.",
+    let (has_intervals, is_exact) =
+        (any(&|it| it.basis.is_some()), !any(&|it| it.basis.is_some_and(|it| it != Basis::SignFlip)));
+    let (exact, few) =
+        if is_exact { ("exact ", "; fewer than six give a median and min–max") } else { ("", "") };
+    let means = format!(
+        "Geometric mean of the ratios of each round, with its {exact}interval of 95 %. An asterisk: the interval excludes 1. Chance \
+         alone causes this in at most one of 20 figures."
     );
-    [Some(figures), doubts, gaps].into_iter().flatten().collect::<Vec<_>>().join(" ")
+    let gaps = format!("In parentheses: only these rounds have both figures{few}.");
+    let sentences = [
+        (has_intervals, &means[..]),
+        (!has_intervals, "Median and min–max of the ratios of each round."),
+        (
+            !is_exact && any(&|it| it.basis.is_none() && it.ratio.pairs > 1),
+            "A range from 0 is min–max, below the median.",
+        ),
+        (any(&|it| it.basis == Some(Basis::Cycles)), ONE_ROUND),
+        (any(&|it| it.doubt == Doubt::Suspect), "A question mark: a round is suspect."),
+        (any(&|it| it.ratio.pairs < rounds), &gaps),
+    ];
+    Vec::from_iter(sentences.into_iter().filter_map(|(applies, text)| applies.then_some(text))).join(" ")
 }
 
 impl RatioTable {
+    fn ratios(&self) -> impl Iterator<Item = &Compared> {
+        self.rows.iter().flat_map(|row| &row.ratios)
+    }
+
+    /// As the book shows it.
+    pub(crate) fn published(mut self) -> Self {
+        self.rows.iter_mut().flat_map(|row| &mut row.ratios).for_each(Compared::keep_published);
+        self
+    }
+
     /// The comparison as a table.
     pub fn layout(&self) -> Layout {
         let mut table = Table::of(&self.rows)
@@ -194,21 +253,22 @@ impl RatioTable {
         for (at, metric) in self.metrics.iter().enumerate() {
             table = table.titled(metric.name(), |it| entry(&it.ratios[at], self.rounds));
         }
-        table.failures(|it| it.failed).layout(self.caption.clone())
+        table.failures(|it| it.failed).layout(self.subject.clone() + &caption(&self.rows, self.rounds))
     }
 }
 
-fn entry((ratios, doubt): &(Ratio, Doubt), rounds: usize) -> Entry {
-    let Some(spread) = ratios.spread else { return number(ABSENT) };
-    let detail = match &ratios.change {
-        Some(change) => range(change.interval.start().exp(), change.interval.end().exp(), ratio),
-        None => range(spread.min, spread.max, ratio),
-    };
-    let value = ratios.change.as_ref().map_or(spread.median, |change| change.value.exp());
-    let is_significant = ratios.change.as_ref().is_some_and(Estimate::is_significant);
-    let mark = if is_significant { "*" } else { "" };
-    let gaps = if ratios.pairs < rounds { format!(" ({} of {rounds})", ratios.pairs) } else { String::new() };
-    number(ratio(value) + mark).marked(*doubt).followed_by(&gaps).above(detail)
+fn entry(compared: &Compared, rounds: usize) -> Entry {
+    let Some((value, spread)) = compared.value().zip(compared.ratio.spread) else { return number(ABSENT) };
+    let ((low, high), pairs) =
+        (compared.interval().unwrap_or((spread.min, spread.max)), compared.ratio.pairs);
+    let mark = if compared.separates() { "*" } else { "" };
+    let gaps = if pairs < rounds { format!(" ({pairs} of {rounds})") } else { String::new() };
+    number(ratio(value) + mark).marked(compared.doubt).followed_by(&gaps).above(range(low, high, ratio))
+}
+
+/// An interval without a unit: `0.41–0.48`.
+pub(crate) fn ends((low, high): (f64, f64)) -> String {
+    [low, high].map(|end| if end < 9.995 { format!("{end:.2}") } else { count(end) }).join("–")
 }
 
 #[cfg(test)]
@@ -241,7 +301,7 @@ mod tests {
         let mut cells: Vec<Cell> = searches("pbft", 1_000.0).chain(searches("raft", 4_000.0)).collect();
         assert_eq!(shown(&cells), "0.25×*");
         cells.pop();
-        assert_eq!(shown(&cells), "0.25× (5 of 6)");
+        assert_eq!(shown(&cells), "0.25×* (5 of 6)");
     }
 
     #[test]

@@ -29,7 +29,7 @@ pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
     let first_failed = |it: &Capacity<'_>| it.first_failed()?.offered_per_s;
     let limit_per_s =
         capacities(cells).iter().filter_map(first_failed).reduce(f64::max).unwrap_or(f64::INFINITY);
-    let with_figures = cells.iter().filter(|cell| Extras::of(cell).server.is_some());
+    let with_figures = cells.iter().filter(|cell| Extras::without_turns(cell).server.is_some());
     let by_rate = |cell: &Cell| match Objective::of(cell) {
         Some(_) if cell.fault_schedule.is_some() => None,
         Some(_) => Some(Cell { cell: format!("{}/{}", cell.series()?, cell.load), ..cell.clone() }),

@@ -2,30 +2,33 @@
 
 use std::collections::BTreeSet;
 
-use crate::analysis::{doubt::Doubt, parameters::shared_parameters, ratios::FLOOR, view::Line};
+use crate::analysis::{
+    doubt::Doubt,
+    parameters::shared_parameters,
+    ratios::{self, Basis, Compared, FLOOR},
+    view::Line,
+};
 use crate::format::{
     metrics::{FAILED, GUARANTEE, Metric, OPERATIONS, P50, P99, SYSTEM, VERDICT, VISIBLE_BRIEF},
-    numbers::{ABSENT, count},
+    numbers::{ABSENT, count, or_absent, ratio},
 };
 use crate::tables::{
     builder::Table,
-    layout::{Layout, number, word},
+    layout::{Entry, Layout, number, word},
     notes::notes,
+    ratio_table::{ONE_ROUND, ends},
 };
 use crate::{Cell, Validity};
 
 /// Width of the table, in characters.
 pub const COLUMNS: u16 = 80;
+/// The system with which the others are compared in a run in turns.
+const BASE: &str = "raft";
 
 /// The table; `None` unless the rows are of one cell with a closed loop and one with an open loop. Linearizable systems come first,
 /// and the fastest of each kind before the others.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
-    let (closed, open): (Vec<&Cell>, Vec<&Cell>) = cells.iter().partition(|cell| cell.is_closed_loop());
-    let (saturating, common) = (*closed.first()?, *open.first()?);
-    let names: BTreeSet<&str> = cells.iter().map(|cell| &cell.cell[..]).collect();
-    if names.len() != 2 || cells.iter().any(|cell| cell.fault_schedule.is_some()) {
-        return None;
-    }
+    let ([saturating, common], ratios) = (loads(cells)?, ratios(cells));
     let mut lines = Line::all(cells);
     lines.sort_by_key(|it| &it.first.system);
     let mut systems = Vec::from_iter(lines.chunk_by(|a, b| a.first.system == b.first.system));
@@ -36,27 +39,89 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     let doubt = |lines: &[Line<'_>]| {
         Doubt::beside_verdict(lines.iter().map(|it| it.validity).max().unwrap_or_default())
     };
+    let to_base = |lines: &[Line<'_>]| ratios.iter().find(|it| it.rows[0].system == lines[0].first.system);
     let mut table = Table::of(&systems)
         .column(SYSTEM, |it| word(&it[0].first.system).marked(doubt(it)))
         .column(GUARANTEE, |it| word(if it[0].is_eventual() { "eventual" } else { "strong" }))
-        .column(VERDICT, |it| word(it.iter().map(|it| it.verdict).max().unwrap_or_default().name()));
-    for metric in [OPERATIONS, P50, P99, VISIBLE_BRIEF] {
-        table = table.column(metric, |it| line(it, metric).map_or(number(ABSENT), |it| it.bare(metric)));
-    }
+        .only_if(ratios.is_empty())
+        .column(VERDICT, |it| word(it.iter().map(|it| it.verdict).max().unwrap_or_default().name()))
+        .column(OPERATIONS, |it| figure(it, OPERATIONS))
+        .titled(&format!("÷ {BASE}"), |it| {
+            number(or_absent(
+                if it[0].first.system == BASE { Some(1.0) } else { to_base(it).and_then(Compared::value) },
+                ratio,
+            ))
+        })
+        .only_if(!ratios.is_empty())
+        .titled("95 %", |it| number(to_base(it).and_then(Compared::interval).map_or(ABSENT.to_owned(), ends)))
+        .only_if(!ratios.is_empty())
+        .column(P50, |it| figure(it, P50))
+        .column(P99, |it| figure(it, P99));
+    let others = if ratios.is_empty() {
+        table = table
+            .column(VISIBLE_BRIEF, |it| figure(it, VISIBLE_BRIEF))
+            .column(FAILED, |it| number(count(failed(it))));
+        format!(
+            "p50, p99 and visible with {}. visible: p99 of the time until a read at any replica returns a write or a later one. \
+             failed: operations that were refused or given up.",
+            common.load
+        )
+    } else {
+        let has_one_round = ratios.iter().any(|it| it.basis == Some(Basis::Cycles));
+        let luck = if has_one_round { format!(" {ONE_ROUND}") } else { String::new() };
+        format!(
+            "p50 and p99 with {}. 95 %: the interval of the ratio of ops/s.{luck} {}",
+            common.load,
+            visible_and_failed(&systems)
+        )
+    };
     let has_doubts = cells.iter().any(|cell| cell.validity == Validity::Suspect);
     let doubts = if has_doubts { " ?: suspect, see below." } else { "" };
-    let caption = format!(
-        "ops/s with the load {}; p50, p99 and visible with {}. visible: p99 of the time until a read at any replica returns a \
-             write or a later one. failed: operations that were refused or given up.{doubts} {}.",
-        saturating.load,
-        common.load,
-        capitalised(&shared_parameters(cells))
-    );
-    Some(
-        table
-            .column(FAILED, |it| number(count(it.iter().map(|it| it.failed() as f64).sum())))
-            .layout(caption),
-    )
+    let parameters = capitalised(&shared_parameters(cells));
+    Some(table.layout(format!("ops/s with the load {}; {others}{doubts} {parameters}.", saturating.load)))
+}
+
+/// A row of the closed loop and one of the open loop, if the run has this table.
+fn loads(cells: &[Cell]) -> Option<[&Cell; 2]> {
+    let first = |is_closed| cells.iter().find(|cell| cell.is_closed_loop() == is_closed);
+    let names: BTreeSet<&str> = cells.iter().map(|cell| &cell.cell[..]).collect();
+    (names.len() == 2 && cells.iter().all(|cell| cell.fault_schedule.is_none()))
+        .then_some([first(true)?, first(false)?])
+}
+
+/// The ratios of throughput that the table has.
+pub(crate) fn ratios(cells: &[Cell]) -> Vec<Compared> {
+    let has_table = loads(cells).is_some();
+    let lines = Line::all(cells.iter().filter(|it| has_table && it.is_closed_loop() && it.is_in_turns()));
+    let (base, others): (Vec<_>, Vec<_>) = lines.iter().partition(|it| it.first.system == BASE);
+    others
+        .iter()
+        .filter_map(|it| Compared::of(cells, &it.cells, &base.first()?.cells, ratios::Metric::Throughput))
+        .collect()
+}
+
+/// The columns for which the ratios leave no room, as sentences.
+fn visible_and_failed(systems: &[&[Line<'_>]]) -> String {
+    let listed = |value: fn(&[Line<'_>]) -> Option<String>| {
+        let all = systems.iter().filter_map(|it| Some(format!("{} {}", it[0].first.system, value(it)?)));
+        all.reduce(|all, next| format!("{all}, {next}"))
+    };
+    let visible = listed(|it| it[0].is_eventual().then(|| figure(it, VISIBLE_BRIEF).value));
+    let failed = listed(|it| Some(failed(it)).filter(|it| *it > 0.0).map(count));
+    visible
+        .map(|it| {
+            format!("Eventually consistent, with the p99 until a write is visible at all replicas: {it}. ")
+        })
+        .unwrap_or_default()
+        + &failed.map_or("No operation failed.".to_owned(), |it| format!("Operations that failed: {it}."))
+}
+
+fn figure(system: &[Line<'_>], metric: Metric) -> Entry {
+    line(system, metric).map_or(number(ABSENT), |it| it.bare(metric))
+}
+
+fn failed(system: &[Line<'_>]) -> f64 {
+    system.iter().map(|it| it.failed() as f64).sum()
 }
 
 /// The reasons for which the table marks systems with `?`, and the causes of long tails.

@@ -182,11 +182,15 @@ pub(super) static LIST: &[Definition] = &[
     figure("tail backlog", "tail_backlog_share", TAIL_SHARES, Context, Real(|it| Some(it.cell.tail?.shares.backlog))).better(Neither),
     // The counters of protocols.
     figure("counter", "counter", own(Count, "a counter that the protocol declares"), Context, Counter(|_, _, count| Some(count))).better(Neither),
-    figure("counter/op", "counter_per_op", own(Number, "such a counter for each operation"), Context, Counter(|row, _, count| Some(count * 1e3 / (row.throughput_per_s? * row.measure_ms as f64)))).better(Neither),
+    figure("counter/op", "counter_per_op", own(Number, "such a counter for each operation"), Context, Counter(|row, _, count| Some(count * 1e3 / (row.throughput_per_s? * row.window_ms())))).better(Neither),
     figure("counter share", "counter_share", own(Unit::Share, "a counter `PART_of_WHOLE` relative to the counter `WHOLE`"), Context, Counter(|row, name, count| divided(row, name).filter(|it| it.0.is_none()).map(|it| count / it.1))).better(Neither),
     figure("counter mean", "counter_mean_ns", own(Nanoseconds, "a counter `TIME_us_of_WHOLE` divided by the counter `WHOLE`"), Context, Counter(|row, name, us| divided(row, name).filter(|it| it.0.is_some()).map(|it| us / it.1 * 1e3))).better(Neither),
     figure("new leaders", "elected", ELECTED.shown("new\nleaders"), Context, Whole(|it| Some(it.cell.activity?.elected))).join(Total).on(&[Main]).if_any(|it| !it.rotates_leader() && it.activity.is_some_and(|it| it.elected > 0)),
     figure("meanwhile share", "meanwhile_share", own(Unit::Share, "`meanwhile` relative to the rate that an open loop offers"), Context, Fault(every, |it, _, row| Some(it.answered_per_s(row.measure_ms)? / row.offered_per_s?))).better(More),
+    // Turns.
+    figure("outstanding", "outstanding", OUTSTANDING, Context, Whole(|it| it.extras.outstanding.map(u64::from))).better(Neither).on(&[Main]),
+    figure("turns", "turns_kept", TURNS_KEPT, Context, Whole(|it| Some(it.extras.in_turns?.kept))).better(Neither).join(Total).compared_if(|_| false),
+    figure("replaced turns", "turns_replaced", TURNS_REPLACED, Context, Whole(|it| Some(it.extras.in_turns?.replaced))).join(Total).compared_if(|_| false),
 ];
 
 /// The metric of a figure that no file stores.

@@ -16,7 +16,12 @@ pub struct Round<'a> {
 impl<'a> Round<'a> {
     /// Unpacks a row.
     pub fn of(cell: &'a Cell) -> Self {
-        Self { cell, extras: Extras::of(cell), search: None }
+        Self { cell, extras: Extras::without_turns(cell), search: None }
+    }
+
+    /// For figures that are fields of a cell.
+    pub(crate) fn without_extras(cell: &'a Cell) -> Self {
+        Self { cell, extras: Extras::default(), search: None }
     }
 
     /// That at the highest rate that passed, or else at the lowest that failed.
@@ -65,7 +70,7 @@ impl<'a> Round<'a> {
 
     /// A time as a share of the window.
     pub(super) fn of_window(&self, ns: Option<u64>) -> Option<f64> {
-        Some(ns? as f64 / (1e6 * self.cell.measure_ms as f64))
+        Some(ns? as f64 / (1e6 * self.cell.window_ms()))
     }
 
     pub(super) fn mean_of_sites_ns(&self) -> Option<f64> {

@@ -16,9 +16,13 @@ const CLUSTER: Metric = stored("cluster", Text, "the name of the described clust
 pub(crate) const BOTTLENECK: Metric = stored("bottleneck", Text, "the busiest resource of a predicted row; in files a JSON object with `resource`, `replica`, `share`, `is_saturated` and `sentence`").shown("bottleneck");
 const USE: Metric = stored("use", Text, "a JSON array with an object for each replica: `leads`, and the shares `loop`, `journal`, `cores`, `disk`, `syncing` and `link`");
 const BY_SITE: Metric = stored("by_site", Text, "a JSON array with an object for each site of clients: `site`, `mean_ns`, the quantiles `response_ns`, `read_ns` and `write_ns`, `expected_read_ns`, `expected_write_ns`, and `losses` with `lost_site`, `is_lost`, `leader_site`, `unavailable_ns` and `after_ns`");
+pub(crate) const OUTSTANDING: Metric = stored("outstanding", Count, "the outstanding requests that the load `saturate` has found").shown("out-\nstanding");
+pub(crate) const TURNS_KEPT: Metric = stored("turns_kept", Count, "turns from which the figures of a row come; absent if its window was undivided").at(&["in_turns", "kept"]);
+pub(crate) const TURNS_REPLACED: Metric = stored("turns_replaced", Count, "turns whose cycles were disturbed and measured again").at(&["in_turns", "replaced"]);
+const TURNS_LENGTH: Metric = stored("turns_length_ns", Nanoseconds, "length of the kept turns together; `measure_ms` is the planned one").at(&["in_turns", "length_ns"]);
 
-/// The columns of format 7, and from `PREDICTED` on those of format 8.
-pub(crate) const ADDED: &[Metric] = &[READ, WRITE, SYNC_MEAN, SYNC_P99, SYNCING, COMMIT_MEAN, COMMIT_P99, SERVER_CPU, LEADER_CHANGES, PREDICTED, CLUSTER, BOTTLENECK, USE, BY_SITE];
+/// The columns of format 7, from `PREDICTED` on those of format 8, and from `OUTSTANDING` on those of format 10.
+pub(crate) const ADDED: &[Metric] = &[READ, WRITE, SYNC_MEAN, SYNC_P99, SYNCING, COMMIT_MEAN, COMMIT_P99, SERVER_CPU, LEADER_CHANGES, PREDICTED, CLUSTER, BOTTLENECK, USE, BY_SITE, OUTSTANDING, TURNS_KEPT, TURNS_REPLACED, TURNS_LENGTH];
 
 pub(crate) const READ_P50: Metric = READ.part("p50", "read\np50");
 pub(crate) const READ_P99: Metric = READ.part("p99", "read\np99");

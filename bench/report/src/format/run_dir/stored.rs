@@ -3,14 +3,15 @@
 use std::path::Path;
 
 use super::{
-    BEGUN_FILE, CELLS_FILE, FAULTS_FILE, MANIFEST_FILE, Run, RunError, at, columns, csv_error, file_name,
-    is_partial, manifest_of, read_if_exists,
+    BEGUN_FILE, CELLS_FILE, FAULTS_FILE, MANIFEST_FILE, Run, RunError, TURNS_FILE, at, columns, csv_error,
+    file_name, is_partial, manifest_of, read_if_exists,
 };
 use crate::Manifest;
 use crate::format::{
     columns::{read_cells, resaved},
     faults::attach,
     manifest::{FORMAT, Summary},
+    turn,
 };
 
 /// Reads the run in a folder, finished or not. `path` may also be a file of that folder, or a table of cells without a folder.
@@ -67,6 +68,13 @@ pub fn of_contents(dir: &Path, read: &dyn Fn(&str) -> std::io::Result<Vec<u8>>) 
             Err(_) if read(FAULTS_FILE).is_err() => {}
             faults => attach(&mut cells, &faults?).map_err(csv_error(&dir.join(FAULTS_FILE)))?,
         }
+    }
+    // Without this file, ratios are those of whole rows.
+    if manifest.files.contains_key(TURNS_FILE) && read(TURNS_FILE).is_ok() {
+        turn::attach(
+            &mut cells,
+            &turn::read(&unchanged(TURNS_FILE)?).map_err(csv_error(&dir.join(TURNS_FILE)))?,
+        );
     }
     Ok(Run { dir: dir.to_owned(), manifest, cells })
 }

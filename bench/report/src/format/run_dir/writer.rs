@@ -11,8 +11,8 @@ use serde::Serialize;
 
 use super::{
     BEGUN_FILE, CELLS_FILE, COURSES_FILE, FAULTS_FILE, HLOG_FILE, MANIFEST_FILE, MEMORY_FILE, PAGE_FILE,
-    PARTIAL_SUFFIX, PLAN_FILE, RunError, SAMPLES_FILE, SLICES_FILE, at, columns, csv_error, file_name,
-    files_of, hash_file, hlog, json_error, sync_parent,
+    PARTIAL_SUFFIX, PLAN_FILE, RunError, SAMPLES_FILE, SLICES_FILE, TURNS_FILE, at, columns, csv_error,
+    file_name, files_of, hash_file, hlog, json_error, sync_parent,
 };
 use crate::format::{
     columns::CellsWriter,
@@ -24,7 +24,7 @@ use crate::format::{
     memory::MemoryReading,
     operations::Sample,
     origin::Origin,
-    utc,
+    turn, utc,
 };
 use crate::{Cell, Health, LatencyRecord, Manifest, Slice, Status};
 
@@ -39,6 +39,7 @@ pub struct RunWriter {
     cells: CellsWriter<File>,
     hlog: HlogWriter<File>,
     slices: Option<csv::Writer<File>>,
+    turns: Option<csv::Writer<File>>,
     faults: Option<csv::Writer<File>>,
     /// `None` if the run is measured.
     label: Option<Label>,
@@ -111,6 +112,7 @@ impl RunWriter {
             cells,
             hlog: log,
             slices: None,
+            turns: None,
             faults: None,
             label,
         })
@@ -122,10 +124,12 @@ impl RunWriter {
 
     /// Appends one row, its histograms and the effects of its faults, and flushes them to the kernel.
     pub fn append(&mut self, cell: &Cell, latencies: &[LatencyRecord]) -> Result<(), RunError> {
+        // The turns come first, so that a killed run has no row with only some of them.
+        append_rows(&mut self.turns, &self.partial.join(TURNS_FILE), turn::lines(cell))?;
         self.cells.write(cell).map_err(columns(&self.partial))?;
         latencies.iter().try_for_each(|record| self.hlog.write(record)).map_err(hlog(&self.partial))?;
         // The columns of a prediction are older than those of an outage, and keep their places.
-        let faults = FaultRow::of(cell).into_iter().zip(Extras::of(cell).outages);
+        let faults = FaultRow::of(cell).into_iter().zip(Extras::without_turns(cell).outages);
         let lines = faults.map(|(row, outage)| (row, self.label.as_slice(), outage));
         append_rows(&mut self.faults, &self.partial.join(FAULTS_FILE), lines)?;
         self.rows.push(cell.clone());
@@ -158,6 +162,12 @@ impl RunWriter {
     /// Records the next measurement, in the order of execution.
     pub fn note_order(&mut self, step: String) {
         self.manifest.design.order.push(step);
+    }
+
+    /// Records the number of rounds, if it was not known at the start. For the crates of the laboratory only.
+    #[doc(hidden)]
+    pub fn note_rounds(&mut self, rounds: u32) {
+        self.manifest.design.rounds = rounds;
     }
 
     /// Records a remark on the run.

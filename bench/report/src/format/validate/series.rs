@@ -52,7 +52,8 @@ fn adds_up(cell: &Cell, slices: &[&Slice]) -> bool {
     let operations: u64 = slices.iter().map(|slice| slice.operations).sum();
     // In format 1 the last slice may have the length of all others. An interrupted window is shorter than planned.
     let sliced_ms: u64 = slices.iter().map(|slice| slice.length_ms).sum();
-    let expected = throughput_per_s * sliced_ms.min(cell.measure_ms) as f64 / 1000.0;
+    let window_ms = if cell.is_in_turns() { cell.window_ms() } else { sliced_ms.min(cell.measure_ms) as f64 };
+    let expected = throughput_per_s * window_ms / 1000.0;
     (operations as f64 - expected).abs() <= THROUGHPUT_DIFFERENCE_MAX * expected
 }
 

@@ -40,7 +40,8 @@ fn round(round: u32, scale: u64) -> Cell {
     let by_site = vec![AtSite { site: "oslo".into(), read_ns, write_ns, losses, ..AtSite::default() }];
     let server = Some(Server { sync_mean_ns: ns(590), leader_changes: Some(scale), ..Server::default() });
     let outages = vec![Outage::new(None, ns(6_100))];
-    Extras { read_ns, write_ns, by_site, server, outages, prediction: None }.store(&mut cell);
+    Extras { read_ns, write_ns, by_site, server, outages, prediction: None, ..Extras::default() }
+        .store(&mut cell);
     cell
 }
 

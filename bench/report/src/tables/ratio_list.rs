@@ -1,0 +1,89 @@
+//! The ratios of a run as data, and whether they are precise enough to end it.
+
+use serde::Serialize;
+
+use crate::Cell;
+use crate::analysis::ratios::{Basis, Compared, Metric};
+use crate::tables::{ratio_table, side_by_side};
+
+/// Fewest rounds whose intervals may end a run.
+const DECIDING_ROUNDS_MIN: u32 = 3;
+/// The rounds that follow those.
+const CONFIRMING_ROUNDS: u32 = 2;
+
+/// A figure of one row, divided by that of another.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct ListedRatio {
+    pub(crate) cell: String,
+    pub(crate) system: String,
+    pub(crate) base_cell: String,
+    pub(crate) base_system: String,
+    pub(crate) figure: String,
+    pub(crate) ratio: f64,
+    pub(crate) low: Option<f64>,
+    pub(crate) high: Option<f64>,
+    pub(crate) interval_from: Option<Basis>,
+    pub(crate) rounds: usize,
+    pub(crate) cycles: Option<usize>,
+    pub(crate) usable: bool,
+}
+
+/// The ratios that any table of these rows has, and those between the cells of each system.
+pub fn ratios(cells: &[Cell]) -> Vec<ListedRatio> {
+    let listed = |it: Compared| {
+        let (ratio, interval, [side, base]) = (it.value()?, it.interval(), it.rows);
+        Some(ListedRatio {
+            cell: side.cell,
+            system: side.system,
+            base_cell: base.cell,
+            base_system: base.system,
+            figure: it.metric.quantity().id(),
+            ratio,
+            low: interval.map(|it| it.0),
+            high: interval.map(|it| it.1),
+            interval_from: it.basis,
+            rounds: it.ratio.pairs,
+            cycles: it.cycles,
+            usable: it.ratio.usable,
+        })
+    };
+    all(cells).into_iter().filter_map(listed).collect()
+}
+
+fn all(cells: &[Cell]) -> Vec<Compared> {
+    let rows = ratio_table::all(cells, |_| true).into_iter().flat_map(|table| table.rows);
+    let mut all = Vec::from_iter(rows.flat_map(|row| row.ratios));
+    for ratio in side_by_side::ratios(cells) {
+        if !all.iter().any(|it| it.rows == ratio.rows && it.metric == ratio.metric) {
+            all.push(ratio);
+        }
+    }
+    all.retain(|it| it.ratio.pairs > 0);
+    all
+}
+
+/// How far the widest interval reaches from its ratio, as a share: of the throughputs of closed loops, and the p50 of open ones. `None` if
+/// there is no such ratio, or if one has a single round or no interval.
+pub fn reach(cells: &[Cell]) -> Option<f64> {
+    let awaited = all(cells).into_iter().filter(|it| matches!(it.metric, Metric::Throughput | Metric::P50));
+    let reach = |it: Compared| {
+        let (value, (low, high)) = (it.value()?, it.interval().filter(|_| it.ratio.pairs > 1)?);
+        Some((high / value - 1.0).max(1.0 - low / value))
+    };
+    awaited.map(reach).collect::<Option<Vec<f64>>>()?.into_iter().reduce(f64::max)
+}
+
+/// Whether a run may end after these rounds: its [`reach`] is within `precision`, and already was two rounds ago. It needs five rounds.
+pub fn is_precise(cells: &[Cell], precision: f64) -> bool {
+    may_stop(cells.iter().map(|it| it.round).max().unwrap_or(0), |rounds| {
+        reach(&Vec::from_iter(cells.iter().filter(|it| it.round <= rounds).cloned()))
+            .is_some_and(|it| it <= precision)
+    })
+}
+
+/// A run that ended at its first narrow interval would prefer rounds that agree by chance.
+pub(crate) fn may_stop(rounds: u32, is_narrow_after: impl Fn(u32) -> bool) -> bool {
+    rounds >= DECIDING_ROUNDS_MIN + CONFIRMING_ROUNDS
+        && is_narrow_after(rounds - CONFIRMING_ROUNDS)
+        && is_narrow_after(rounds)
+}
