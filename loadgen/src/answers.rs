@@ -41,6 +41,18 @@ impl Answers {
         self.start_ns = start_ns;
     }
 
+    /// Gives the window this length.
+    pub(crate) fn resize(&mut self, length_ns: u64) {
+        self.ticks.resize(length_ns.div_ceil(self.tick_ns) as usize, Tick::default());
+    }
+
+    /// Adds the answers of a later window, as if that followed at once and had this length.
+    pub(crate) fn append(&mut self, later: &Self, length_ns: u64) {
+        let before_ns = self.ticks.len() as u64 * self.tick_ns;
+        self.ticks.extend(&later.ticks);
+        self.resize(before_ns + length_ns);
+    }
+
     /// Records an answer; `at_ns` must lie in the window.
     pub fn note(&mut self, at_ns: u64) {
         let since_start_ns = at_ns - self.start_ns;

@@ -203,6 +203,9 @@ pub struct Recorder {
     tracked: Vec<TrackedWrite>,
     #[serde(default)]
     pub(crate) tally: Tally,
+    /// From the start of the window to the end of its last turn; `None` if it is undivided.
+    #[serde(default)]
+    span_ns: Option<u64>,
 }
 
 impl Recorder {
@@ -224,6 +227,7 @@ impl Recorder {
             hand_overs: HandOvers::new(),
             tracked: Vec::new(),
             tally: Tally::default(),
+            span_ns: None,
         }
     }
 
@@ -301,6 +305,7 @@ impl Recorder {
     pub fn cut(&mut self, end_ns: u64) {
         self.window.end_ns = end_ns.clamp(self.window.start_ns, self.window.end_ns);
         self.slices.truncate(self.window.len_ns().div_ceil(self.slice_ns) as usize);
+        self.answers.resize(self.window.len_ns());
     }
 
     /// Converts the times to another clock, which shows `start_ns` when the window begins.
@@ -315,9 +320,7 @@ impl Recorder {
     /// If the slices have different lengths.
     pub fn merge(&mut self, other: &Self) {
         assert_eq!(self.slice_ns, other.slice_ns, "slices of different lengths cannot be merged");
-        for (mine, theirs) in self.classes.iter_mut().zip(&other.classes) {
-            mine.merge(theirs);
-        }
+        self.add_totals(other);
         for (mine, theirs) in self.slices.iter_mut().zip(&other.slices) {
             mine.offered += theirs.offered;
             mine.completed += theirs.completed;
@@ -330,6 +333,37 @@ impl Recorder {
         self.answers.merge(&other.answers);
         self.tracked.extend(&other.tracked);
         self.tally.merge(other.tally);
+    }
+
+    /// Lengthens the window by a later turn, which becomes a slice. [`slice_ns`](Self::slice_ns) is then their mean length. The times of
+    /// answers leave out `deferred_ns`, in which no client has waited.
+    pub(crate) fn append(&mut self, turn: &Self, length_ns: u64, deferred_ns: u64) {
+        let later_ns = turn.window.start_ns.saturating_sub(self.window.start_ns);
+        self.add_totals(turn);
+        self.tracked.extend(turn.tracked.iter().map(|write| TrackedWrite {
+            intended_ns: write.intended_ns + later_ns,
+            completed_ns: write.completed_ns + later_ns,
+            ..*write
+        }));
+        self.slices.extend_from_slice(&turn.slices);
+        self.answers.append(&turn.answers, length_ns);
+        self.window.end_ns += length_ns + deferred_ns;
+        self.slice_ns = self.window.len_ns() / self.slices.len() as u64;
+        self.span_ns = Some(later_ns + turn.window.len_ns());
+    }
+
+    /// The window with the pauses between its turns.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn span(&self) -> Window {
+        self.span_ns
+            .map_or(self.window, |span_ns| Window { end_ns: self.window.start_ns + span_ns, ..self.window })
+    }
+
+    fn add_totals(&mut self, other: &Self) {
+        for (mine, theirs) in self.classes.iter_mut().zip(&other.classes) {
+            mine.merge(theirs);
+        }
         add(&mut self.hand_overs.hand_off, &other.hand_overs.hand_off);
         add(&mut self.hand_overs.freed, &other.hand_overs.freed);
     }

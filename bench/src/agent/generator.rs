@@ -216,7 +216,7 @@ impl Load {
     }
 
     fn job(&self) -> Job<'_> {
-        Job { spec: &self.spec, audit: self.audit.clone(), portion: self.portion.clone() }
+        Job { spec: &self.spec, audit: self.audit.clone(), portion: self.portion.clone(), turns: None }
     }
 
     fn connect(&self, contact: &Contact) -> anyhow::Result<Connections> {
