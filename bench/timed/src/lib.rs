@@ -10,6 +10,7 @@ pub mod calibration;
 pub mod clock;
 pub mod cores;
 pub mod echo;
+pub mod effort;
 pub mod histories;
 pub mod lines;
 pub mod path;
