@@ -9,6 +9,7 @@
 //! | [`cgroups`] | the limits that control groups set |
 //! | [`cores`] | the processors that a host machine's programs may use |
 //! | [`processors`], [`interference`] | processor time of this program and of others, and what else a kernel does to a measurement |
+//! | [`witness`] | whether this host machine was disturbed, whatever system ran on it |
 //! | [`resources`] | the memory and the disk that a measurement may use |
 //! | [`work`], [`folder`] | the temporary folder of replicas, and its removal |
 //! | [`files`] | how plans, matrices and hosts files are found and read |
@@ -37,6 +38,7 @@ pub mod machine;
 pub mod processors;
 pub mod resources;
 pub mod usage;
+pub mod witness;
 pub mod work;
 
 pub use qlab_timed::{clock, cores, echo};

@@ -18,10 +18,12 @@ const ROUNDING_TICKS: u64 = 10;
 pub struct ProcessorTime {
     /// Of the processors that this program may use.
     machine: CpuTicks,
-    /// Of this process and its children, including children that have ended.
+    /// Of this process and its descendants, including those that have ended.
     own: u64,
     /// Of each other process, by its id; `None` if some are hidden, as in a container.
     others: Option<BTreeMap<i32, u64>>,
+    /// Those of the others that are threads of the kernel.
+    kernel: Vec<i32>,
 }
 
 impl ProcessorTime {
@@ -29,15 +31,32 @@ impl ProcessorTime {
     pub fn read(members: &[i32]) -> Option<Self> {
         let machine = CpuTicks::of_processors(&fs::read_to_string("/proc/stat").ok()?, &Cores::allowed())?;
         let me = getpid().as_raw_pid();
-        let (own, others): (Vec<_>, Vec<_>) = ProcessTicks::all()
-            .partition(|process| process.id == me || process.parent == me || members.contains(&process.id));
+        let all = Vec::from_iter(ProcessTicks::all());
+        let parents = BTreeMap::from_iter(all.iter().map(|process| (process.id, process.parent)));
+        // Numbers that were reused during the reading could form a circle.
+        let descends = |id| {
+            std::iter::successors(Some(id), |id| parents.get(id).copied()).take(all.len()).any(|id| id == me)
+        };
+        let (own, others): (Vec<_>, Vec<_>) =
+            all.iter().partition(|process| descends(process.id) || members.contains(&process.id));
+        let kernel = Vec::from_iter(
+            others.iter().filter(|process| process.is_kernel_thread).map(|process| process.id),
+        );
         // Whatever hides processes also hides the threads of the kernel.
-        let sees_all = others.iter().any(|process| process.is_kernel_thread);
+        let sees_all = !kernel.is_empty();
         Some(Self {
             machine,
             own: own.iter().map(|process| process.ticks).sum(),
             others: sees_all.then(|| others.iter().map(|process| (process.id, process.ticks)).collect()),
+            kernel,
         })
+    }
+
+    /// Leaves out the threads of the kernel, which also work for this program.
+    #[must_use]
+    pub fn without_kernel(mut self) -> Self {
+        self.others.iter_mut().for_each(|others| others.retain(|id, _| !self.kernel.contains(id)));
+        self
     }
 
     /// The share of all processor time since `start` that the hypervisor withheld.
@@ -127,7 +146,7 @@ mod tests {
     fn processor_time_of_other_programs_is_foreign() {
         let at = |total, busy, own| {
             let machine = CpuTicks { total, busy, stolen: 0 };
-            ProcessorTime { machine, own, others: None }
+            ProcessorTime { machine, own, others: None, kernel: Vec::new() }
         };
         assert_eq!(at(300, 250, 80).foreign_share_since(&at(100, 100, 40)), Some(0.5));
         assert_eq!(at(300, 250, 300).foreign_share_since(&at(100, 100, 40)), Some(0.0));
@@ -140,6 +159,7 @@ mod tests {
             machine: CpuTicks { total, busy, stolen },
             own: 0,
             others: Some(others.iter().copied().collect()),
+            kernel: vec![2],
         };
         let start = at(0, 0, 0, &[(1, 7), (2, 900)]);
         let foreign =
@@ -148,6 +168,8 @@ mod tests {
         assert_eq!(foreign(20, &[(1, 7), (2, 900)]), 0.1, "the hypervisor");
         assert_eq!(foreign(0, &[(1, 27), (3, 30)]), 0.25, "one process ran, one ended and one began");
         assert_eq!(foreign(0, &[(1, 800)]), 0.5, "it ran on other processors, too");
+        let with_syncs = at(200, 110, 0, &[(1, 27), (2, 950)]);
+        assert_eq!(with_syncs.without_kernel().foreign_share_since(&start), Some(0.1));
     }
 
     #[test]
@@ -156,6 +178,7 @@ mod tests {
             machine: CpuTicks { total, busy, stolen },
             own,
             others: None,
+            kernel: Vec::new(),
         };
         assert_eq!(at(200, 170, 20, 180).foreign_share_since(&at(0, 0, 0, 0)), Some(0.1));
     }
