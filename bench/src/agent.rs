@@ -1,39 +1,46 @@
 //! Runs replicas and load generators on one host machine, on order.
 //!
-//! On the laboratory's own host machine, [`Processes`] does this within the program. On others, `qlab agent` does: it reads orders
+//! On the laboratory's own host machine, [`processes`] does this within the program. On others, `qlab agent` does: it reads orders
 //! from standard input and writes reports to standard output, one JSON value on each line. It ends, with everything that it has
 //! started, when its standard input closes or stays silent. So no process is left behind, whichever side fails.
+//!
+//! Clusters that take turns are alive together. Each has a *berth* with its own processes and load generator, whose number begins its lines.
+//! Only the first report, which says that the agent is ready, has none.
 
+mod berth;
 pub(crate) mod copies;
 pub mod generator;
 pub(crate) mod modelled;
 pub mod processes;
 mod spinning;
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use qlab_host::config::Config;
 use qlab_host::control;
 use qlab_host::internal::Sizing;
 use qlab_loadgen::history::Operation;
+use qlab_loadgen::internal::{Offer, Taken};
 use qlab_loadgen::run::{Moment, Outcome};
 use qlab_products::product::Member;
+use qlab_report::internal::Noise;
 use qlab_report::{Interference, Machine};
-use qlab_timed::{lines, path, transfer};
+use qlab_timed::effort::Effort;
+use qlab_timed::path;
 use serde::{Deserialize, Serialize};
 
-use self::generator::{Generator, Load};
-use self::processes::Processes;
+use self::generator::Load;
 use crate::common::calibration::Calibration;
 use crate::common::cores::Cores;
-use crate::common::doctor::{self, Diagnosis};
+use crate::common::doctor::Diagnosis;
 use crate::common::machine;
-use crate::common::resources::{self, Resources};
+use crate::common::resources::Resources;
 use crate::common::usage::Usage;
 use crate::common::work::WorkDir;
 
@@ -79,6 +86,13 @@ pub enum Order {
     End,
     /// Report what the kernel has done to the measurement since the last such order.
     Interference,
+    /// Report the work of the processes since the last such order.
+    Effort {
+        /// The longest wait for them to rest; `None` for no wait.
+        patience: Option<Duration>,
+    },
+    /// Report what has disturbed the host machine since the last such order.
+    Witness,
     /// Keep the processors busy with this many threads until the replicas are stopped.
     Spin {
         /// The number of threads, which replaces the last one.
@@ -110,6 +124,10 @@ pub enum Order {
         /// When, by the clock of this host machine.
         at_ns: u64,
     },
+    /// Offer one turn of the load.
+    Turn(Offer),
+    /// No further turn follows.
+    EndTurns,
     /// The replicas have converged: read every key.
     Settled,
     /// Stop the load. What was measured so far is reported.
@@ -174,6 +192,12 @@ pub enum Report {
     },
     /// Answers [`Order::Interference`]; empty the first time.
     Interference(Interference),
+    /// Answers [`Order::Effort`].
+    Effort(Effort),
+    /// Answers [`Order::Witness`].
+    Witnessed(Option<Noise>),
+    /// Answers [`Order::Turn`].
+    Took(Box<Taken>),
     /// Answers [`Order::FindPorts`] and [`Order::OfferTransfer`].
     Ports(Vec<u16>),
     /// Answers [`Order::Usage`], for each member that runs.
@@ -231,8 +255,6 @@ pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
     cores.map_or(Ok(()), Cores::pin)?;
     copies::remove_old(data);
     let work = WorkDir::create(data)?;
-    let (sender, reports) = mpsc::channel();
-    std::thread::Builder::new().name("reports".into()).spawn(move || write_reports(&reports))?;
     let ready = Readiness {
         address: own_address(),
         probe_port: path::answer_probes().context("cannot open a UDP socket")?,
@@ -240,46 +262,27 @@ pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
         resources: Resources::here(work.path()),
         products: installed_products(),
     };
-    sender.send(Report::Ready(Box::new(ready))).context("cannot write to standard output")?;
-    let mut processes = Processes::new("/proc/self/exe".into(), work.path().join("replicas"), sender.clone());
-    let orders = read_orders()?;
-    let mut generator = None;
-    loop {
-        match orders.recv_timeout(SILENCE_MAX) {
-            Ok(Order::Probe { address }) => {
-                let _ = sender.send(Report::Probed(path::round_trip(address)));
-            }
-            Ok(Order::Examine) => {
-                let _ = sender.send(Report::Examined(Box::new(doctor::examine(work.path()))));
-            }
-            Ok(Order::Calibrate) => {
-                let found = Calibration::measure(work.path()).map(Box::new);
-                let _ = sender.send(Report::Calibrated(found.map_err(|error| error.to_string())));
-            }
-            Ok(Order::OfferTransfer { address }) => {
-                let _ = sender.send(Report::Ports(Vec::from_iter(transfer::offer(address))));
-            }
-            Ok(Order::TakeTransfer { address }) => {
-                let _ = sender.send(Report::Transferred(transfer::take(address).ok()));
-            }
-            Ok(Order::Load(load)) => {
-                let operations_max = resources::operations_max(machine::memory_limit_bytes());
-                generator = Some(Generator::start(*load, operations_max, sender.clone()));
-            }
-            Ok(Order::BeginLoad { at_ns }) => {
-                generator.iter().for_each(|generator: &Generator| generator.begin(at_ns));
-            }
-            Ok(Order::Settled) => generator.iter().for_each(Generator::settle),
-            Ok(Order::EndLoad) => generator = None,
-            Ok(order) => {
-                if let Err(error) = processes.carry_out(order) {
-                    let _ = sender.send(Report::Lost { host: String::new(), reason: format!("{error:#}") });
+    let ready = serde_json::to_string(&Report::Ready(Box::new(ready)))?;
+    writeln!(std::io::stdout(), "{ready}").context("cannot write to standard output")?;
+    let (orders, work) = (read_orders()?, work.path());
+    std::thread::scope(|scope| {
+        let mut berths = BTreeMap::new();
+        loop {
+            let (number, order) = match orders.recv_timeout(SILENCE_MAX) {
+                Ok(next) => next,
+                Err(RecvTimeoutError::Disconnected) => return Ok(()),
+                Err(RecvTimeoutError::Timeout) => {
+                    bail!("the laboratory has sent nothing for {SILENCE_MAX:?}")
                 }
-            }
-            Err(RecvTimeoutError::Disconnected) => return Ok(()),
-            Err(RecvTimeoutError::Timeout) => bail!("the laboratory has sent nothing for {SILENCE_MAX:?}"),
+            };
+            let berth = berths.entry(number).or_insert_with(|| {
+                let (berth, orders) = mpsc::channel();
+                scope.spawn(move || berth::serve(number, work, &orders));
+                berth
+            });
+            ensure!(berth.send(order).is_ok(), "the thread of berth {number} has failed");
         }
-    }
+    })
 }
 
 /// The names of the products that are installed on this host machine.
@@ -289,27 +292,21 @@ pub fn installed_products() -> Vec<String> {
     installed.map(|outsider| outsider.about.name.to_owned()).collect()
 }
 
-fn write_reports(reports: &mpsc::Receiver<Report>) {
-    let mut output = std::io::stdout();
-    for report in reports {
-        let line = match report {
-            Report::Operations(operations) => lines::of_operations(&operations),
-            report => serde_json::to_string(&report).expect("reports are plain data"),
-        };
-        if writeln!(output, "{line}").and_then(|()| output.flush()).is_err() {
-            return;
-        }
-    }
+/// The number of a berth, and the rest of its line.
+pub(crate) fn split_berth(line: &str) -> Option<(usize, &str)> {
+    let (berth, rest) = line.split_once(' ')?;
+    Some((berth.parse().ok()?, rest))
 }
 
 /// Reads orders on a thread of its own, because standard input blocks.
-fn read_orders() -> anyhow::Result<mpsc::Receiver<Order>> {
+fn read_orders() -> anyhow::Result<mpsc::Receiver<(usize, Order)>> {
     let (sender, orders) = mpsc::channel();
     let read = move || {
         for line in std::io::stdin().lock().lines().map_while(Result::ok) {
-            match serde_json::from_str(&line) {
+            let (berth, order) = split_berth(&line).unwrap_or((0, &line));
+            match serde_json::from_str(order) {
                 Ok(order) => {
-                    if sender.send(order).is_err() {
+                    if sender.send((berth, order)).is_err() {
                         return;
                     }
                 }

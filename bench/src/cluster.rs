@@ -31,6 +31,7 @@ use qlab_products::product::State;
 use qlab_report::internal::Server;
 use qlab_report::{Cell, Durability, Interference};
 use qlab_system::Behaviour;
+use qlab_timed::effort::Effort;
 use tokio::runtime::Runtime;
 
 use self::borrowed::Borrowed;
@@ -64,6 +65,11 @@ pub trait Cluster {
 
     /// Resources that every replica has used so far; none if that is unknown.
     fn used(&mut self) -> anyhow::Result<Vec<Used>>;
+
+    /// The work of its processes since the last call. With `patience`, it first waits at most so long for them to rest.
+    fn effort(&mut self, _patience: Option<Duration>) -> anyhow::Result<Effort> {
+        anyhow::bail!("the processes of this cluster cannot be watched")
+    }
 
     /// Called when the window begins, and when it ends.
     fn note_edge(&mut self) {}

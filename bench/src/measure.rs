@@ -4,6 +4,7 @@
 //! | module | what it holds |
 //! |---|---|
 //! | [`load`], [`generators`] | the load, and its generators, here or on other host machines |
+//! | `turns`, `saturation` | the load in turns; the search for the closed loop with the highest throughput |
 //! | [`nemesis`], [`effects`] | faults during a measurement, and their effects on clients |
 //! | [`probes`] | figures that no client can see: the spread of writes, the errors of clocks |
 //! | [`conditions`] | the clocks and the other programs of the host machines |
@@ -25,14 +26,17 @@ pub mod load;
 pub mod nemesis;
 pub mod probes;
 pub mod row;
+pub(crate) mod saturation;
 mod sites;
 pub mod tail;
+pub(crate) mod turns;
 pub mod validity;
 mod watcher;
 
 use std::time::Duration;
 
 use qlab_host::trace::Trace;
+use qlab_loadgen::clock::nanoseconds;
 use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::run::{Outcome, Spec};
 use qlab_os::model::SeatUsage;
@@ -49,6 +53,7 @@ use self::nemesis::Strike;
 use self::probes::spread::visibility::Visibility;
 use self::probes::{Evidence, Probed};
 use self::tail::{Distances, Explained, Traced, Traces};
+use self::turns::{Line, Turned};
 use self::watcher::{Concluded, Watcher};
 use crate::cluster::used::Used;
 use crate::cluster::{self, Claims, Cluster};
@@ -92,17 +97,19 @@ pub struct Measurement {
     pub has_left_keys: bool,
     /// `None` if it was real.
     pub(crate) prediction: Option<Prediction>,
+    /// `None` if its window was undivided.
+    pub(crate) turned: Option<Turned>,
     /// Remarks for the user.
     pub remarks: Vec<String>,
 }
 
 /// Starts a cluster, puts `spec`'s load on it, judges the run, and ends the cluster. `live` shows the progress.
 pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::Result<Measurement> {
-    let Some(model) = trial.model else { return Ok(carry_out(trial, spec, live)?.0) };
+    let Some(model) = trial.model else { return Ok(carry_out(trial, spec, None, live)?.0) };
     let mut hardware = model.hardware(trial.point)?;
     trial.handicap.unwrap_or_default().apply(&mut hardware);
     let (measured, seats, leader) =
-        qlab_os::model::run(hardware.clone(), trial.seed(), || carry_out(trial, spec, live))?;
+        qlab_os::model::run(hardware.clone(), trial.seed(), || carry_out(trial, spec, None, live))?;
     let total = measured.outcome.recorder.total();
     let is_closed_loop = trial.point.has_load() && trial.point.load.rate_per_s().is_none();
     let keeps_up = !is_closed_loop
@@ -122,10 +129,39 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
     Ok(Measurement { prediction: Some(prediction), ..measured })
 }
 
+/// The same in the turns that come over `line`.
+pub(crate) fn in_turns(trial: &Trial<'_>, spec: &Spec, line: Line) -> anyhow::Result<Measurement> {
+    let hidden = indicatif::ProgressBar::hidden();
+    let (mut measured, ..) =
+        carry_out(trial, spec, Some(line), &mut Live::new(&hidden, "", false, trial.point.generators))?;
+    if let Some(turned) = &mut measured.turned {
+        // The edges of the window enclose the pauses, and by its end the replicas have long converged.
+        measured.used = std::mem::take(&mut turned.used);
+        measured
+            .claims
+            .server
+            .iter_mut()
+            .for_each(|server| (server.cpu_ns, server.syncing_ns) = (None, None));
+        let failed = turned.replaced_failures;
+        measured.remarks.extend(
+            (failed > 0)
+                .then(|| format!("{failed} further operations failed in cycles that were measured again")),
+        );
+        measured.converged_after_ns =
+            measured.converged_after_ns.and(turned.converged_after.map(nanoseconds));
+        measured.probed.visibility.iter_mut().for_each(|visibility| visibility.grows |= turned.falls_behind);
+    }
+    if trial.point.rotates_leader() {
+        measured.used.iter_mut().for_each(|used| used.leads = None);
+    }
+    Ok(measured)
+}
+
 /// In a model, it also returns what each seat has used, and which replica leads at the end, unless leaders rotate.
 fn carry_out(
     trial: &Trial<'_>,
     spec: &Spec,
+    line: Option<Line>,
     live: &mut Live<'_>,
 ) -> anyhow::Result<(Measurement, Vec<SeatUsage>, Option<usize>)> {
     let (point, generators) = (trial.point, Generators::of(trial));
@@ -141,12 +177,16 @@ fn carry_out(
 
     let why_full = if history_taker.is_some() { "the judge could not keep up" } else { "no more fit" };
     let loading = Spec { history_taker, settled: Some(is_settled), ..spec.clone() };
-    let watch = |cluster: &mut (dyn Cluster + 'static), moment| watcher.watch(cluster, moment, live);
-    let Loaded { mut outcome, by_site, clock_error_ns, interference: at_generators } = match point.has_load()
-    {
-        true => drive(&mut *cluster, &generators, &loading, trial.interrupt, watch)?,
-        false => idle(&mut *cluster, &loading, trial.interrupt, watch)?,
+    let mut watch = |cluster: &mut (dyn Cluster + 'static), moment| watcher.watch(cluster, moment, live);
+    let (loaded, turned) = match line {
+        Some(line) => turns::take(&mut *cluster, trial, &loading, line, &mut watch)
+            .map(|(loaded, turned)| (loaded, Some(turned)))?,
+        None if point.has_load() => {
+            (drive(&mut *cluster, &generators, &loading, trial.interrupt, watch)?, None)
+        }
+        None => (idle(&mut *cluster, &loading, trial.interrupt, watch)?, None),
     };
+    let Loaded { mut outcome, by_site, clock_error_ns, interference: at_generators } = loaded;
     // The judge waits for pieces as long as the specification holds a sender.
     drop(loading);
 
@@ -155,7 +195,8 @@ fn carry_out(
         let operations = outcome.history.len();
         remarks.push(format!("the load ended early with {operations} operations in memory: {why_full}"));
     }
-    let sample = sample::of(&outcome.history, outcome.recorder.window());
+    let sample =
+        if turned.is_some() { Vec::new() } else { sample::of(&outcome.history, outcome.recorder.window()) };
     let Concluded { findings, used, memory_peaks, mut strikes, probe, condition_watch } =
         watcher.conclude(&mut *cluster, &mut outcome)?;
     let Findings { mut judgement, freshness, visible_ns, converged_after_ns, remark } = findings;
@@ -209,6 +250,7 @@ fn carry_out(
         claims,
         has_left_keys,
         prediction: None,
+        turned,
         remarks,
     };
     Ok((measured, conditions.seats, leader))

@@ -16,6 +16,7 @@
 //! | `size` | whether a cell fits into stores, queues and windows |
 //! | `duration` | about how long a plan takes |
 //! | `load` | `closed:64`, `open:20000/constant`, `capacity:p99=10ms` |
+//! | `turns` | which points take turns, the memory that they need, and the limits of `saturate` |
 //! | `slo` | `p99=10ms,failed=0,throughput=20k` |
 //! | `max_rate` | the limit of all rates |
 //! | `machine` | the replicated state machine: a store or locks |
@@ -49,6 +50,7 @@ mod size;
 mod slo;
 mod subject;
 mod system;
+mod turns;
 mod workload;
 
 use std::{
@@ -149,8 +151,16 @@ pub struct Plan {
     /// Duration of each measurement.
     pub measure: Duration,
     /// Duration for which each capacity must hold once more, and at least that of a measurement. If it does not hold, the search steps down.
-    /// By default, capacities are not confirmed.
+    /// By default, only capacities that were searched in turns are confirmed.
     pub(crate) confirm: Option<Duration>,
+    /// Length of a turn, such as `200ms`: the clusters of a round are alive together, and take the load in turns until each has had `measure`.
+    /// By default, and with `off`, each has one undivided window.
+    pub(crate) turns: Option<Duration>,
+    /// Further rounds follow until the 95 % interval of every ratio is within this share of it, such as `5%`. It sets `turns` to `200ms` and
+    /// `max_time` to `10m`, unless they are given.
+    pub(crate) precision: Option<f64>,
+    /// No further round begins unless it is expected to end within this time. By default there is no limit.
+    pub(crate) max_time: Option<Duration>,
     /// Seed of the order of measurements and of the tapes.
     pub seed: u64,
     /// Whether each round has its own order; by default it has.
@@ -264,8 +274,13 @@ impl Plan {
 
     /// All measurements in order, round by round. The plan's seed shuffles each round if the plan wants that.
     pub fn schedule(&self) -> Vec<Slot> {
+        self.round_orders().take(self.rounds as usize).flatten().collect()
+    }
+
+    /// The measurements of each round, also beyond the planned ones.
+    pub(crate) fn round_orders(&self) -> impl Iterator<Item = Vec<Slot>> {
         let mut chance = Pcg64::seed_from_u64(self.seed);
-        (1..=self.rounds).flat_map(|round| self.round_order(round, &mut chance)).collect()
+        (1..).map(move |round| self.round_order(round, &mut chance))
     }
 
     fn round_order(&self, round: u32, chance: &mut Pcg64) -> Vec<Slot> {
@@ -282,7 +297,7 @@ impl Plan {
 }
 
 /// The Fisher-Yates shuffle, implemented here so that a seed gives the same order with every version of every library.
-fn shuffle(order: &mut [usize], chance: &mut Pcg64) {
+pub(crate) fn shuffle(order: &mut [usize], chance: &mut Pcg64) {
     for last in (1..order.len()).rev() {
         order.swap(last, chance.random_range(0..=last));
     }

@@ -138,7 +138,14 @@ fn run_plan(args: &RunArgs, plan: Plan, blueprint: Option<Blueprint>) -> anyhow:
     let text = if *json {
         let output = Output { run_dir: Some(summary.run_dir.clone()), cells: summary.cells.clone() };
         let slo_misses = plan.has_slo().then_some(&summary.misses[..]);
-        serde_json::to_string(&Printed { output, slo_misses, untested: &ending.untested })? + "\n"
+        serde_json::to_string(&Printed {
+            output,
+            ratios: internal::ratios(&summary.cells),
+            capacities: serde_json::to_value(internal::capacities(&summary.cells))?,
+            precision: summary.precision,
+            slo_misses,
+            untested: &ending.untested,
+        })? + "\n"
     } else {
         let brief = internal::brief(&summary.cells, console::width()).filter(|_| plan.name == MAIN_JOB);
         let tables = brief.unwrap_or_else(|| internal::tables(&summary.cells, console::width()));
@@ -157,6 +164,10 @@ fn run_plan(args: &RunArgs, plan: Plan, blueprint: Option<Blueprint>) -> anyhow:
 struct Printed<'a> {
     #[serde(flatten)]
     output: Output,
+    ratios: Vec<internal::ListedRatio>,
+    capacities: serde_json::Value,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    precision: Option<run::rounds::Precision>,
     /// Absent if the plan has no objectives.
     #[serde(skip_serializing_if = "Option::is_none")]
     slo_misses: Option<&'a [String]>,

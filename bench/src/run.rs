@@ -4,21 +4,27 @@
 //! |---|---|
 //! | [`preview`] | what a run would do, for `--dry-run` |
 //! | [`resources`] | whether memory and disk suffice for a plan |
-//! | [`search`] | the rates at which a capacity is searched |
+//! | `rounds` | how many rounds there are, and the order within each |
+//! | `turns`, `cycles` | clusters that are alive together; the order of their turns, and which of these count |
+//! | [`search`], `searches` | the rates at which a capacity is searched; the measurements of searches |
 //! | `rest` | the pause between a heavy measurement and one of latency |
 //! | [`simulated`] | gossip among simulated nodes |
 //! | `ending` | the exit code, and the last sentences |
 //! | `logs` | the logs of a program's nodes, where a verdict does not hold |
 //! | [`remarks`] | remarks on limits that change figures |
 
+pub(crate) mod cycles;
 pub(crate) mod ending;
 mod logs;
 pub mod preview;
 pub mod remarks;
 pub mod resources;
 mod rest;
+pub(crate) mod rounds;
 pub mod search;
+mod searches;
 pub mod simulated;
+mod turns;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -27,13 +33,14 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use indicatif::ProgressBar;
-use qlab_loadgen::{recorder::Recorder, window::Window};
+use qlab_loadgen::recorder::Recorder;
 use qlab_report::internal::Origin;
 use qlab_report::manifest::{FORMAT, Host};
-use qlab_report::place::Step;
 use qlab_report::{Cell, Design, EchoCosts, Health, Manifest, RunWriter, Status, Validity, Verdict, utc};
 
+use self::cycles::Dealer;
 use self::rest::Rest;
+use self::rounds::Precision;
 use self::search::Search;
 use crate::cluster::{Seen, borrowed};
 use crate::common::calibration::Calibration;
@@ -47,7 +54,7 @@ use crate::measure::generators::Generators;
 use crate::measure::live::Live;
 use crate::measure::{self, Measurement, load, row, validity};
 use crate::model::{Blueprint, Model};
-use crate::plan::{MAIN_JOB, OVERLOAD, Plan, Point, Slot, Subject};
+use crate::plan::{MAIN_JOB, Plan, Point, Slot};
 use crate::trial::Trial;
 use crate::workloads::verdict;
 
@@ -74,6 +81,8 @@ pub struct Summary {
     pub misses: Vec<String>,
     /// Each fault that has tested nothing, in words.
     pub(crate) idle_faults: Vec<String>,
+    /// `None` unless the plan wants one.
+    pub(crate) precision: Option<Precision>,
     /// Whether the user interrupted it.
     pub interrupted: bool,
 }
@@ -100,7 +109,8 @@ pub(crate) fn run(
         .map(|blueprint| calibration().map(|calibration| Model { blueprint, calibration }))
         .transpose()?;
     if model.is_none() && plan.duration() >= LONG {
-        console::note(format!("this takes about {}", preview::in_words(plan.duration())));
+        let about = if plan.precision.is_some() { "up to" } else { "about" };
+        console::note(format!("this takes {about} {}", preview::in_words(plan.duration())));
     }
     let health = HealthProbe::start();
     let manifest = manifest(plan, hosts, work.path(), health.read());
@@ -134,7 +144,10 @@ pub(crate) fn run(
         writer,
         health,
         since: Stopwatch::start(),
-        rest: Rest::default(),
+        rest: if model.is_some() { Rest::default() } else { Rest::at_start() },
+        dealer: Dealer::new(plan.seed),
+        saturating: BTreeMap::new(),
+        precision: None,
         progress,
         remarks: Vec::new(),
         misses: Vec::new(),
@@ -166,174 +179,71 @@ struct Runner<'a> {
     idle_faults: Vec<String>,
     /// The search for a capacity in each round so far, by the point's place in the plan.
     searches: BTreeMap<usize, Vec<Search>>,
+    /// The outstanding requests that `saturate` has found in the first round, by the same place.
+    saturating: BTreeMap<usize, u32>,
+    dealer: Dealer,
+    precision: Option<Precision>,
     /// The sections of the page [`VIOLATION_PAGE`].
     violations: Vec<qlab_checker::Section>,
 }
 
+/// A measurement to make. Its point is that of the slot, or one that a search has derived from it.
+struct Job {
+    slot: Slot,
+    point: Point,
+}
+
+impl Job {
+    fn step(&self) -> String {
+        step(self.slot, &self.point)
+    }
+}
+
+/// A row, and what was seen of a cluster that already runs.
+type Row = (Cell, Seen);
+
 impl<'a> Runner<'a> {
-    fn run_all(&mut self) -> anyhow::Result<()> {
-        let remarks = remarks::of_run(self.plan, self.hosts, self.work.path(), self.model);
-        remarks.into_iter().for_each(|remark| self.remark(remark));
-        for slot in self.plan.schedule() {
-            if self.interrupt.is_requested() {
-                break;
-            }
-            self.run_slot(slot)?;
-            self.progress.inc(1);
-        }
-        for (place, rounds) in std::mem::take(&mut self.searches) {
-            let point = &self.plan.points[place];
-            let repeated = point.clone().after(Step::Repeat);
-            for (round, mut search) in search::repeats(&rounds) {
-                let trial = self.trial(Slot { round: round as u32 + 1, point: place });
-                self.search(&Trial { point: &repeated, ..trial }, &mut search)?;
-            }
-        }
-        let found = qlab_report::capacity::capacities(self.writer.cells());
-        for Point { cell, system, slo, .. } in &self.plan.points {
-            let own = found.iter().find(|it| it.cell == *cell && it.system == system.to_string());
-            self.misses
-                .extend(slo.misses_of_search(own).iter().map(|miss| format!("{cell} {system}: {miss}")));
-        }
-        Ok(())
+    fn trial<'b>(&self, plan: &'b Plan, Job { slot, point }: &'b Job) -> Trial<'b>
+    where
+        'a: 'b,
+    {
+        let rate =
+            point.objective.and(point.load.rate_per_s()).map(|per_s| format!("-{per_s}")).unwrap_or_default();
+        let dir = self.work.path().join(format!("{}-{}{rate}", slot.round, slot.point));
+        let Self { program, hosts, model, interrupt, .. } = *self;
+        Trial { plan, slot: *slot, point, program, dir, hosts, model, handicap: None, interrupt }
     }
 
-    fn trial(&self, slot: Slot) -> Trial<'a> {
-        let dir = self.work.path().join(format!("{}-{}", slot.round, slot.point));
-        let Self { plan, program, hosts, model, interrupt, .. } = *self;
-        Trial {
-            plan,
-            slot,
-            point: &plan.points[slot.point],
-            program,
-            dir,
-            hosts,
-            model,
-            handicap: None,
-            interrupt,
-        }
-    }
-
-    fn run_slot(&mut self, slot: Slot) -> anyhow::Result<()> {
-        let point = &self.plan.points[slot.point];
-        let step = step(slot, point);
-        self.progress.set_message(format!("round {step}"));
+    /// Says what is measured next. The program without arguments says so without a terminal, too.
+    fn announce(&self, what: &str) {
+        self.progress.set_message(what.to_owned());
         if self.plan.name == MAIN_JOB && self.progress.is_hidden() {
-            let (done, all) = (self.progress.position(), self.progress.length().unwrap_or_default());
-            console::note(format!("{} of {all}: {} {}", done + 1, point.system, point.load));
-        }
-        if let Some(reason) = preview::left_out(point, (!self.hosts.is_empty()).then_some(self.hosts)) {
-            self.misses.extend((!point.slo.is_empty()).then(|| format!("{step}: it was not measured")));
-            self.remark(reason);
-            return Ok(());
-        }
-        let trial = self.trial(slot);
-        match (&point.subject, point.objective) {
-            (Subject::Gossip(setup), _) if point.subject.is_simulated() => {
-                let row = simulated::measure(&trial, setup).with_context(|| step.clone())?;
-                let misses = point.slo.misses(&row, &Recorder::new(Window::NONE, 1));
-                self.misses.extend(misses.iter().map(|miss| format!("{step}: {miss}")));
-                self.writer.note_order(step);
-                Ok(self.writer.append(&row, &[])?)
-            }
-            (_, Some(_)) => self.search_capacity(&trial),
-            _ if point.percent_of.is_some() => self.measure_relative(&trial, step),
-            _ => self.measure(&trial, step).map(drop),
+            console::note(what);
         }
     }
 
-    /// Measures a load that is a share of the lowest throughput in another cell of the same round.
-    fn measure_relative(&mut self, trial: &Trial<'_>, step: String) -> anyhow::Result<()> {
-        let is_reference =
-            |row: &&Cell| row.round == trial.slot.round && trial.point.percent_of.as_ref() == Some(&row.cell);
-        let throughputs =
-            self.writer.cells().iter().filter(is_reference).filter_map(|row| row.throughput_per_s);
-        let Some(lowest_per_s) = throughputs.min_by(f64::total_cmp) else {
-            self.remark(format!("{step}: left out, because the cell of percent_of has no throughput"));
-            self.misses.extend((!trial.point.slo.is_empty()).then(|| format!("{step}: it was not measured")));
-            return Ok(());
-        };
-        let point = Point { load: trial.point.load.relative_to(lowest_per_s), ..trial.point.clone() };
-        self.measure(&Trial { point: &point, dir: trial.dir.clone(), ..*trial }, step).map(drop)
-    }
-
-    /// Measures rates until the system's capacity is found, and in the first round also how it behaves when it is overloaded.
-    fn search_capacity(&mut self, trial: &Trial<'_>) -> anyhow::Result<()> {
-        let (place, max_per_s, running) = (trial.slot.point, self.plan.max_rate_per_s, &trial.point.running);
-        let last = self.searches.get(&place).and_then(|rounds| rounds.last());
-        let mut search = last.map_or_else(|| Search::new(max_per_s, running.is_some()), Search::next_round);
-        self.search(trial, &mut search)?;
-        let (passed_per_s, has_lost_leader) = (search.passed_per_s(), search.has_lost_leader());
-        self.searches.entry(place).or_default().push(search);
-        let is_wanted =
-            trial.slot.round == 1 && running.as_ref().is_none_or(|running| running.allows_overload);
-        let Some(capacity_per_s) = passed_per_s.filter(|_| is_wanted && !self.interrupt.is_requested())
-        else {
-            return Ok(());
-        };
-        let overloaded = trial.point.overloaded(capacity_per_s);
-        let is_too_high =
-            overloaded.load.rate_per_s().zip(max_per_s).is_some_and(|(per_s, max)| OVERLOAD * per_s > max);
-        let reason = match (is_too_high, has_lost_leader) {
-            (true, _) => "it would exceed --max-rate",
-            (_, true) => "the search has already cost the cluster its leader",
-            _ => return self.measure_variant(trial, &overloaded).map(drop),
-        };
-        self.remark(format!("{}: no overload is measured, because {reason}", trial.point.system));
-        Ok(())
-    }
-
-    /// Searches a capacity, and confirms it if the plan says so.
-    fn search(&mut self, trial: &Trial<'_>, search: &mut Search) -> anyhow::Result<()> {
-        self.measure_rates(trial, search)?;
-        let Some((window, mut confirmation)) = self.plan.confirm.zip(search.confirmation()) else {
-            return Ok(());
-        };
-        let (plan, point) = (&Plan { measure: window, ..self.plan.clone() }, &trial.point.confirming(window));
-        self.wait_for_rest();
-        self.measure_rates(&Trial { plan, point, dir: trial.dir.clone(), ..*trial }, &mut confirmation)?;
-        search.adopt(&confirmation);
-        Ok(())
-    }
-
-    /// Measures the rates that a search asks for.
-    fn measure_rates(&mut self, trial: &Trial<'_>, search: &mut Search) -> anyhow::Result<()> {
-        let objective = trial.point.objective.context("the point has no objective")?;
-        while let Some((rate_per_s, again)) = search.next().filter(|_| !self.interrupt.is_requested()) {
-            if again {
-                self.wait_for_rest();
-            }
-            let (cell, seen) = self.measure_variant(trial, &trial.point.at_rate(rate_per_s, again))?;
-            if seen.has_lost_leader || seen.has_lost_replica {
-                search.note_lost_leader(&cell, objective);
-            } else {
-                search.note(&cell, objective);
-            }
-        }
-        Ok(())
-    }
-
-    /// Measures a point that the plan does not list, with a cluster of its own.
-    fn measure_variant(&mut self, trial: &Trial<'_>, point: &Point) -> anyhow::Result<(Cell, Seen)> {
-        let step = step(trial.slot, point);
-        self.progress.set_message(format!("round {step}"));
-        let dir = trial.dir.with_extension(self.writer.cells().len().to_string());
-        self.measure(&Trial { point, dir, ..*trial }, step)
-    }
-
-    /// Returns the row, and what was seen of a cluster that already runs.
-    fn measure(&mut self, trial: &Trial<'_>, step: String) -> anyhow::Result<(Cell, Seen)> {
-        let spec = load::spec(trial);
-        load::warning(trial.point, &spec, &Generators::of(trial))
+    fn warn_of_load(&mut self, trial: &Trial<'_>) {
+        load::warning(trial.point, &load::spec(trial), &Generators::of(trial))
             .into_iter()
             .for_each(|warning| self.remark(warning));
-        if trial.point.load.rate_per_s().is_some() && trial.point.objective.is_none() {
-            self.wait_for_rest();
-        }
-        let started = self.since.elapsed();
+    }
+
+    /// Makes a measurement with an undivided window.
+    fn take(&self, trial: &Trial<'_>) -> anyhow::Result<Measurement> {
+        let step = step(trial.slot, trial.point);
         let mut live = Live::new(&self.progress, &step, self.is_live, trial.point.generators);
-        let measured = measure::measure(trial, &spec, &mut live).with_context(|| step.clone())?;
-        let mut cell = row::cell(trial, &measured);
+        measure::measure(trial, &load::spec(trial), &mut live).with_context(|| step.clone())
+    }
+
+    /// Writes the row of a measurement that has `started` so long after the run.
+    fn record(
+        &mut self,
+        trial: &Trial<'_>,
+        measured: &Measurement,
+        started: Duration,
+    ) -> anyhow::Result<Row> {
+        let step = step(trial.slot, trial.point);
+        let mut cell = row::cell(trial, measured);
         measured.claims.correct(&mut cell);
         let seen = measured.claims.seen.clone().unwrap_or_default();
         borrowed::note_writes(trial.point, measured.outcome.next_value_id);
@@ -348,12 +258,13 @@ impl<'a> Runner<'a> {
             console::note(format!("{} of {all}: predicted round {step}", all.min(done + 1)));
         }
         self.writer.note_order(step.clone());
-        self.keep(&cell, &measured, started)?;
+        self.progress.inc(trial.point.objective.is_none().into());
+        self.keep(&cell, measured, started)?;
         self.idle_faults
             .extend(ending::idle_faults(trial.point, &cell).iter().map(|it| format!("{step}: {it}")));
         remarks::of_other_programs(&cell, &seen).into_iter().for_each(|remark| self.remark(remark));
         let remarks = measured.remarks.iter().chain(&seen.events).cloned();
-        let remarks = remarks.chain(validity::remarks(&cell, &measured));
+        let remarks = remarks.chain(validity::remarks(&cell, measured));
         let remarks = remarks.chain(logs::keep(trial, &cell, self.writer.dir()));
         let misses = misses(trial, &cell, &measured.outcome.recorder);
         self.misses.extend(misses.iter().map(|miss| format!("{step}: {miss}")));
@@ -378,7 +289,7 @@ impl<'a> Runner<'a> {
             // The row has all that is known of a violation, and there is no load to show over time.
             return Ok(());
         }
-        self.writer.append_slices(&row::slices(cell, &measured.outcome.recorder))?;
+        self.writer.append_slices(&row::slices(cell, measured))?;
         row::course(cell, measured).map_or(Ok(()), |course| self.writer.append_course(&course))?;
         row::sample(cell, measured).map_or(Ok(()), |sample| self.writer.append_sample(&sample))?;
         row::memory(cell, measured).try_for_each(|reading| self.writer.append_memory(&reading))?;
@@ -435,6 +346,7 @@ impl<'a> Runner<'a> {
                 cells,
                 misses: self.misses,
                 idle_faults: self.idle_faults,
+                precision: self.precision,
                 interrupted,
             }),
             (Some(failure), kept) => {

@@ -10,7 +10,7 @@ use crate::common::clock::milliseconds;
 use crate::common::interrupt::Interrupt;
 use crate::hosts::Agent;
 use crate::model::{Handicap, Model};
-use crate::plan::{Fault, Plan, Point, Schedule, Slot, Subject};
+use crate::plan::{Fault, Load, Plan, Point, Schedule, Slot, Subject};
 
 /// One measurement, of a cluster of its own.
 pub struct Trial<'a> {
@@ -58,6 +58,11 @@ impl Trial<'_> {
         self.hosts.iter().skip(self.plan.replicas_max() as usize).take(count).cloned().collect()
     }
 
+    /// Whether the plan asks for the load `saturate`. The point has a closed loop instead, once that is found.
+    pub(crate) fn saturates(&self) -> bool {
+        self.plan.points[self.slot.point].load == Load::Saturate
+    }
+
     /// Duration of the measurement.
     pub fn measure(&self) -> Duration {
         self.point.measure(self.plan.measure)
@@ -80,8 +85,12 @@ impl Trial<'_> {
         let Self { plan, point, .. } = self;
         let number = |key, value| if point.has(key) { value } else { 0 };
         let text = |key, value| if point.has(key) { value } else { String::new() };
-        // The rounds of a load in percent have different rates, and are one row.
-        let load = if point.percent_of.is_some() { plan.points[self.slot.point].load } else { point.load };
+        // The rounds of a load in percent have different rates, and are one row. Saturated systems have different closed loops.
+        let load = if point.percent_of.is_some() || self.saturates() {
+            plan.points[self.slot.point].load
+        } else {
+            point.load
+        };
         Cell {
             system: point.system.name().into(),
             cell: point.cell.clone(),

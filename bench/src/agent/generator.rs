@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow};
 use qlab_host::process::CLIENT_QUEUE_BYTES;
 use qlab_kernel::{NodeId, Request};
 use qlab_loadgen::history::Operation;
-use qlab_loadgen::internal::{Audit, Job, Portion, offer_job};
+use qlab_loadgen::internal::{Audit, Job, Offer, Portion, Turns, offer_job};
 use qlab_loadgen::offer::{self, Connections, Prover};
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::targets::Reach;
@@ -26,6 +26,7 @@ use qlab_transport::{
 };
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Runtime;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
 use super::Report;
@@ -56,6 +57,8 @@ pub struct Load {
     pub portion: Portion,
     /// How its clients notice a failure.
     pub(crate) failover: Failover,
+    /// Whether it is offered in turns.
+    pub(crate) has_turns: bool,
 }
 
 /// How a load generator reaches a cluster.
@@ -148,22 +151,24 @@ impl Contact {
 
 impl Load {
     /// Offers the load, and returns when it has ended. `observe` is called at each moment with the monotonic time.
-    pub fn offer(&self, observe: Observe<'_>, stop: Stop<'_>) -> anyhow::Result<Outcome> {
+    pub fn offer(&self, turns: Turns, observe: Observe<'_>, stop: Stop<'_>) -> anyhow::Result<Outcome> {
+        let turns = self.has_turns.then_some(turns);
+        let job = Job { spec: &self.spec, audit: self.audit.clone(), portion: self.portion.clone(), turns };
         match &self.target {
             Target::Fleet(contact) => {
                 let runtime = (!model::is_active()).then(offer::runtime).transpose()?;
                 let _entered = runtime.as_ref().map(Runtime::enter);
-                Ok(offer_job(runtime.as_ref(), self.connect(contact)?, self.job(), observe, stop)?)
+                Ok(offer_job(runtime.as_ref(), self.connect(contact)?, job, observe, stop)?)
             }
             Target::Outside(contact) | Target::Program(contact, _) => {
-                self.offer_outside(contact, None, observe, stop)
+                self.offer_outside(job, contact, None, observe, stop)
             }
             Target::Running { contact, allowance, preload_writes } => {
                 let writes_max =
                     allowance.writes_max.saturating_add(if self.spec.preload { *preload_writes } else { 0 });
                 let care = Care::of(&contact.system).context("the system is no product")?;
                 let guard = Guard::new(&contact.system, care, Allowance { writes_max, ..allowance.clone() });
-                self.offer_guarded(contact, &guard, observe, stop)
+                self.offer_guarded(job, contact, &guard, observe, stop)
             }
         }
     }
@@ -171,6 +176,7 @@ impl Load {
     /// Fails if the guard ends the load.
     fn offer_guarded(
         &self,
+        job: Job<'_>,
         contact: &contact::Contact,
         guard: &Arc<Guard>,
         observe: Observe<'_>,
@@ -191,12 +197,13 @@ impl Load {
                 () = guard.ended() => {}
             }
         };
-        let outcome = self.offer_outside(contact, Some(guard.clone()), observe, pin!(stop));
+        let outcome = self.offer_outside(job, contact, Some(guard.clone()), observe, pin!(stop));
         guard.reason().map_or(outcome, |reason| Err(reason.into()))
     }
 
     fn offer_outside(
         &self,
+        job: Job<'_>,
         contact: &contact::Contact,
         guard: Option<Arc<Guard>>,
         observe: Observe<'_>,
@@ -210,13 +217,9 @@ impl Load {
             if let Target::Program(_, clients) = &self.target { Some(clients.clone() as _) } else { None };
         let typed = Typed::guarded(outsider, contact.clone(), self.connections, guard, connector);
         let errors = typed.errors();
-        let outcome = offer_job(Some(runtime), Connections::Typed(typed), self.job(), observe, stop);
+        let outcome = offer_job(Some(runtime), Connections::Typed(typed), job, observe, stop);
         let_close(runtime);
         outcome.map_err(|error| explained(error, system, &errors))
-    }
-
-    fn job(&self) -> Job<'_> {
-        Job { spec: &self.spec, audit: self.audit.clone(), portion: self.portion.clone(), turns: None }
     }
 
     fn connect(&self, contact: &Contact) -> anyhow::Result<Connections> {
@@ -269,6 +272,7 @@ fn explained(error: RunError, system: &str, errors: &Errors) -> anyhow::Error {
 pub struct Generator {
     begin: watch::Sender<Option<u64>>,
     settled: watch::Sender<bool>,
+    turns: Option<UnboundedSender<Offer>>,
     stop: Interrupt,
 }
 
@@ -282,21 +286,33 @@ impl Generator {
         load.spec.history_operations_max = load.spec.history_operations_max.min(operations_max);
         let stop = Interrupt::default();
         let stopped = stop.clone();
+        let ((turns, offers), of_turns) = (unbounded_channel(), reports.clone());
+        let report = Box::new(move |taken| _ = of_turns.send(Report::Took(Box::new(taken))));
         std::thread::spawn(move || {
             let observe = &mut |moment, now_ns| _ = reports.send(Report::Moment { moment, now_ns });
-            let mut outcome = load.offer(observe, pin!(stopped.requested()));
+            let mut outcome = load.offer(Turns { offers, report }, observe, pin!(stopped.requested()));
             if let Ok(outcome) = &mut outcome {
                 report_operations(std::mem::take(&mut outcome.history).into_operations(), &reports);
             }
             let outcome = outcome.map(Box::new).map_err(|error| format!("{error:#}"));
             let _ = reports.send(Report::LoadEnded { outcome });
         });
-        Self { begin, settled, stop }
+        Self { begin, settled, turns: Some(turns), stop }
     }
 
     /// Says when the load begins, by the clock of this host machine.
     pub fn begin(&self, at_ns: u64) {
         let _ = self.begin.send(Some(at_ns));
+    }
+
+    /// Begins a turn.
+    pub fn take_turn(&self, offer: Offer) {
+        self.turns.iter().for_each(|turns| _ = turns.send(offer));
+    }
+
+    /// Says that no further turn follows.
+    pub fn end_turns(&mut self) {
+        self.turns = None;
     }
 
     /// Says that the replicas have converged.

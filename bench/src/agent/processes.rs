@@ -13,6 +13,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::Sender;
+use std::sync::{Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ use anyhow::{Context, anyhow};
 use qlab_host::control;
 use qlab_host::internal::Sizing;
 use qlab_products::product::{Member, Site};
+use qlab_timed::effort::EffortMeter;
 use qlab_transport::Identity;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 
@@ -51,6 +53,7 @@ pub struct Processes {
     running: BTreeMap<u16, Process>,
     /// At the last [`Order::Interference`].
     counters: Option<KernelCounters>,
+    effort: EffortMeter,
     spinning: Spinning,
 }
 
@@ -74,6 +77,7 @@ impl Processes {
             reports,
             running: BTreeMap::new(),
             counters: None,
+            effort: EffortMeter::default(),
             spinning: Spinning::default(),
         }
     }
@@ -110,6 +114,12 @@ impl Processes {
                 self.counters = Some(now);
                 self.report(Report::Interference(interference.unwrap_or_default()));
             }
+            Order::Effort { patience } => {
+                let effort = self
+                    .effort
+                    .read(&Vec::from_iter(self.running.values().map(|process| process.id)), patience);
+                self.report(Report::Effort(effort));
+            }
             Order::Spin { threads } => self.spinning = Spinning::start(threads),
             // These concern the host machine, not its processes.
             Order::Continue
@@ -120,6 +130,9 @@ impl Processes {
             | Order::TakeTransfer { .. }
             | Order::Load(_)
             | Order::BeginLoad { .. }
+            | Order::Witness
+            | Order::Turn(_)
+            | Order::EndTurns
             | Order::Settled
             | Order::EndLoad => {}
         }
@@ -279,10 +292,22 @@ fn open_log(path: &Path) -> std::io::Result<File> {
     File::options().create(true).append(true).open(path)
 }
 
+/// Several clusters may start at once, and their members bind their ports only later. So recent ones are not given again.
 fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
-    let listeners: Vec<_> =
-        (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<_, _>>()?;
-    listeners.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
+    const REMEMBERED: usize = 512;
+    static GIVEN: Mutex<Vec<u16>> = Mutex::new(Vec::new());
+    let (mut given, mut listeners) = (GIVEN.lock().unwrap_or_else(PoisonError::into_inner), Vec::new());
+    given.truncate(REMEMBERED);
+    let wanted = given.len() + count;
+    while given.len() < wanted {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let port = listener.local_addr()?.port();
+        if !given.contains(&port) {
+            given.insert(0, port);
+        }
+        listeners.push(listener);
+    }
+    Ok(given[..count].to_vec())
 }
 
 /// The end of a log, for the end of an error message.

@@ -18,6 +18,7 @@ use qlab_products::maelstrom::internal::{Asker, Config, Names};
 use qlab_products::maelstrom::router::{Links, NodeState, Router, Streams};
 use qlab_products::product::is_on_path;
 use qlab_report::Durability;
+use qlab_timed::effort::{Effort, EffortMeter};
 use rustix::fs::{Access, access};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
@@ -57,6 +58,7 @@ pub(super) struct Routed {
     delay: Duration,
     router: Router,
     caller: Caller,
+    effort: EffortMeter,
     /// `None` while a node is killed.
     nodes: Vec<Option<Node>>,
     /// Whether every node has declared that it keeps its state.
@@ -125,6 +127,7 @@ impl Routed {
             delay,
             router,
             caller: Caller::new()?,
+            effort: EffortMeter::default(),
             nodes: (0..count).map(|_| None).collect(),
             is_durable: false,
         };
@@ -302,6 +305,12 @@ impl Cluster for Routed {
             first.counters.insert(BETWEEN_NODES.name.to_owned(), self.router.messages_between_nodes()?);
         }
         Ok(used)
+    }
+
+    fn effort(&mut self, patience: Option<Duration>) -> anyhow::Result<Effort> {
+        Ok(self
+            .effort
+            .read(&Vec::from_iter(self.nodes.iter().flatten().map(|node| node.child.id())), patience))
     }
 
     fn signal(&mut self, node: usize, signal: agent::Signal) -> anyhow::Result<()> {

@@ -9,6 +9,7 @@ use qlab_host::control::Status;
 use qlab_products::contact::Contact;
 use qlab_products::product::{Member, Product, State};
 use qlab_report::Interference;
+use qlab_timed::effort::Effort;
 
 use super::fleet::START_TIME_MAX;
 use super::meters::Meters;
@@ -143,6 +144,10 @@ impl Cluster for Started {
         let Some(node) = self.stations.first_ended() else { return Ok(()) };
         let how = self.stations.processes[node].end.as_deref().unwrap_or_default();
         bail!("member {node} of {} ended unexpectedly: {how}", self.contact.system)
+    }
+
+    fn effort(&mut self, patience: Option<Duration>) -> anyhow::Result<Effort> {
+        self.stations.effort(patience)
     }
 
     fn interference(&mut self) -> anyhow::Result<Interference> {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{anyhow, bail, ensure};
 use qlab_host::control;
 use qlab_report::Interference;
+use qlab_timed::effort::Effort;
 
 use crate::agent::modelled::Modelled;
 use crate::agent::processes::Processes;
@@ -180,6 +181,16 @@ impl Stations {
             .fold(Interference::default(), Interference::and))
     }
 
+    /// See [`Cluster::effort`](super::Cluster::effort).
+    pub(super) fn effort(&mut self, patience: Option<Duration>) -> anyhow::Result<Effort> {
+        let read = |answer| if let Report::Effort(effort) = answer { Some(effort) } else { None };
+        Ok(self
+            .ask_all(&Order::Effort { patience })?
+            .into_iter()
+            .filter_map(read)
+            .fold(Effort::default(), Effort::beside))
+    }
+
     /// Ends every replica and removes their folders.
     pub(super) fn stop(mut self) -> anyhow::Result<()> {
         self.order_all(&Order::End)?;
@@ -225,9 +236,11 @@ impl Stations {
                 processes.for_each(|process| process.end = Some(how.clone()));
                 self.losses.push(how);
             }
-            Report::Removed { .. } | Report::Interference(_) | Report::Ports(_) | Report::Usage(_) => {
-                self.answers.push(report)
-            }
+            Report::Removed { .. }
+            | Report::Interference(_)
+            | Report::Effort(_)
+            | Report::Ports(_)
+            | Report::Usage(_) => self.answers.push(report),
             // These answer orders that a cluster does not give.
             Report::Ready(_)
             | Report::Probed(_)
@@ -235,6 +248,8 @@ impl Stations {
             | Report::Calibrated(_)
             | Report::Transferred(_)
             | Report::Moment { .. }
+            | Report::Witnessed(_)
+            | Report::Took(_)
             | Report::Operations(_)
             | Report::LoadEnded { .. } => {}
         }

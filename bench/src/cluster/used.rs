@@ -43,54 +43,50 @@ impl Used {
     /// The growth since an earlier reading.
     #[must_use]
     pub fn since(&self, before: &Self) -> Self {
-        let growth = |of: fn(&Self) -> Option<u64>| Some(of(self)?.saturating_sub(of(before)?));
         Self {
-            cpu_us: self.cpu_us.saturating_sub(before.cpu_us),
-            // A replica that led for a part of the time counts neither as leader nor as follower.
-            leads: self.leads.filter(|leads| before.leads == Some(*leads)),
-            syncs: growth(|used| used.syncs),
             // A maximum that did not grow is from before.
             slowest_write_ns: self
                 .slowest_write_ns
                 .filter(|_| self.slowest_write_ns > before.slowest_write_ns),
-            messages: growth(|used| used.messages),
-            bytes: growth(|used| used.bytes),
-            signatures: growth(|used| used.signatures),
-            repairs: growth(|used| used.repairs),
-            decisions: growth(|used| used.decisions),
-            round_trips: growth(|used| used.round_trips),
-            replies: self.replies.saturating_sub(before.replies),
-            memory_peak_bytes: self.memory_peak_bytes,
-            activity: self
-                .activity
-                .zip(before.activity)
-                .map(|(now, before)| now.join(before, u64::saturating_sub)),
-            counters: self
-                .counters
-                .iter()
-                .map(|(name, now)| {
-                    (name.clone(), now.saturating_sub(*before.counters.get(name).unwrap_or(&0)))
-                })
-                .collect(),
+            ..self.join(before, u64::saturating_sub)
+        }
+    }
+
+    /// The sum with a later growth.
+    #[must_use]
+    pub fn plus(&self, later: &Self) -> Self {
+        Self {
+            slowest_write_ns: self.slowest_write_ns.max(later.slowest_write_ns),
+            ..later.join(self, u64::saturating_add)
         }
     }
 
     /// A share of all sums.
     #[must_use]
     pub fn scaled(&self, share: f64) -> Self {
-        let part = |sum: u64| (sum as f64 * share).round() as u64;
+        self.join(self, |sum, _| (sum as f64 * share).round() as u64)
+    }
+
+    /// Combines each sum with that of `other`.
+    fn join(&self, other: &Self, join: impl Fn(u64, u64) -> u64 + Copy) -> Self {
+        let both = |of: fn(&Self) -> Option<u64>| Some(join(of(self)?, of(other)?));
+        let counter = |(name, sum): (&String, &u64)| {
+            (name.clone(), join(*sum, *other.counters.get(name).unwrap_or(&0)))
+        };
         Self {
-            cpu_us: part(self.cpu_us),
-            syncs: self.syncs.map(part),
-            messages: self.messages.map(part),
-            bytes: self.bytes.map(part),
-            signatures: self.signatures.map(part),
-            repairs: self.repairs.map(part),
-            decisions: self.decisions.map(part),
-            round_trips: self.round_trips.map(part),
-            replies: part(self.replies),
-            activity: self.activity.map(|activity| activity.join(activity, |sum, _| part(sum))),
-            counters: self.counters.iter().map(|(name, sum)| (name.clone(), part(*sum))).collect(),
+            cpu_us: join(self.cpu_us, other.cpu_us),
+            // A replica that led for a part of the time counts neither as leader nor as follower.
+            leads: self.leads.filter(|leads| other.leads == Some(*leads)),
+            syncs: both(|used| used.syncs),
+            messages: both(|used| used.messages),
+            bytes: both(|used| used.bytes),
+            signatures: both(|used| used.signatures),
+            repairs: both(|used| used.repairs),
+            decisions: both(|used| used.decisions),
+            round_trips: both(|used| used.round_trips),
+            replies: join(self.replies, other.replies),
+            activity: self.activity.zip(other.activity).map(|(own, other)| own.join(other, join)),
+            counters: self.counters.iter().map(counter).collect(),
             ..*self
         }
     }

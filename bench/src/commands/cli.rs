@@ -303,6 +303,16 @@ pub struct MeasurementArgs {
     /// Number of rounds, each of which measures every cell once [default: 1; for several systems 3; qlab capacity: 4].
     #[arg(long, value_name = "N")]
     pub repeats: Option<String>,
+    /// Keep the clusters of a round alive together, and give them the load in turns of this length, such as 200ms. All then meet the same
+    /// machine [default: off].
+    #[arg(long, value_name = "TIME|off")]
+    pub(crate) turns: Option<String>,
+    /// Add rounds until the 95 % interval of every ratio is within this share, such as 5%. Implies --turns 200ms.
+    #[arg(long, value_name = "SHARE")]
+    pub(crate) precision: Option<String>,
+    /// Begin no further round that would end after this time [default: no limit; with --precision 10m].
+    #[arg(long, value_name = "TIME")]
+    pub(crate) max_time: Option<String>,
     /// Seed of the order of cells and of the load [default: 7].
     #[arg(long)]
     pub seed: Option<String>,
@@ -484,8 +494,17 @@ impl RunArgs {
 
     /// The given flags that describe the whole plan.
     fn plan_flags(&self) -> Vec<(&'static str, &String)> {
-        let MeasurementArgs { warmup, measure, repeats, seed, .. } = &self.measurement;
-        given([("warmup", warmup), ("measure", measure), ("rounds", repeats), ("seed", seed)])
+        let MeasurementArgs { warmup, measure, repeats, seed, turns, precision, max_time, .. } =
+            &self.measurement;
+        given([
+            ("warmup", warmup),
+            ("measure", measure),
+            ("rounds", repeats),
+            ("seed", seed),
+            ("turns", turns),
+            ("precision", precision),
+            ("max_time", max_time),
+        ])
     }
 }
 

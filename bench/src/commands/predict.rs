@@ -61,6 +61,10 @@ impl PredictArgs {
         }
         let (blueprint, mut run) =
             (Blueprint::read(self.cluster.as_deref().unwrap_or("lan"))?, self.run.clone());
+        let has_turns = run.plan().is_ok_and(|plan| plan.turns.is_some());
+        if has_turns {
+            run.measurement.turns = Some("off".to_owned());
+        }
         // Connections between regions need many round trips to reach their rates.
         let has_sites = run.cell.sites.is_some() || blueprint.sites[0].is_some();
         shorten(&mut run, ["1", if has_sites { "2s" } else { "300ms" }, "1s"]);
@@ -77,6 +81,9 @@ impl PredictArgs {
             }
         }
         let mut plan = run.plan().map_err(|error| error.to_string())?;
+        plan.notes.extend(has_turns.then(|| {
+            "a prediction takes no turns, because each cluster has a virtual time of its own".to_owned()
+        }));
         if blueprint.longest_round_trip() > NEAR_MAX {
             plan.notes.push("timeouts do not follow the round trips of a cluster file: set them with --option, or use sites".to_owned());
         }

@@ -1,6 +1,6 @@
 //! The connection to the agent on another host machine.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::process::CommandExt;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, bail};
 
 use super::{Host, PLACEHOLDER};
-use crate::agent::{CONTINUE_INTERVAL, Order, Readiness, Report, copies};
+use crate::agent::{CONTINUE_INTERVAL, Order, Readiness, Report, copies, split_berth};
 use crate::common::child;
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::log::without_backtraces;
@@ -70,7 +70,8 @@ const SCRIPT: &str = include_str!("agent.sh");
 /// Marks the lines that this script writes. Login scripts may write others.
 const MARK: &str = "qlab:";
 
-/// The agent on a host machine. Dropping it ends the agent.
+/// A berth of the agent on a host machine. Dropping the last one ends the agent.
+#[derive(Clone)]
 pub struct Agent {
     /// Name of the host machine.
     pub name: String,
@@ -78,6 +79,12 @@ pub struct Agent {
     pub address: IpAddr,
     /// What it has reported of itself.
     pub ready: Readiness,
+    berth: usize,
+    shared: Arc<Shared>,
+}
+
+/// What the berths of an agent have in common.
+struct Shared {
     /// The longest round trip from another host machine that was measured.
     longest_round_trip: Mutex<Duration>,
     launcher: Mutex<Child>,
@@ -93,7 +100,8 @@ type Reports = Arc<Mutex<Subscription>>;
 
 #[derive(Default)]
 struct Subscription {
-    subscriber: Option<Sender<Report>>,
+    /// That of each berth.
+    subscribers: BTreeMap<usize, Sender<Report>>,
     /// The last report, if the host machine is lost. Each later order is answered with it.
     loss: Option<Report>,
 }
@@ -128,11 +136,20 @@ impl Agent {
             name: name.clone(),
             address,
             ready,
-            longest_round_trip: Mutex::default(),
-            launcher: Mutex::new(launcher),
-            orders,
-            reports,
+            berth: 0,
+            shared: Arc::new(Shared {
+                longest_round_trip: Mutex::default(),
+                launcher: Mutex::new(launcher),
+                orders,
+                reports,
+            }),
         })
+    }
+
+    /// Another berth of the same agent.
+    #[must_use]
+    pub(crate) fn berth(&self, berth: usize) -> Self {
+        Self { berth, ..self.clone() }
     }
 
     /// The address that answers probes.
@@ -142,21 +159,21 @@ impl Agent {
 
     /// The longest round trip from another host machine; zero before [`reach::check`](super::reach::check).
     pub fn longest_round_trip(&self) -> Duration {
-        *lock(&self.longest_round_trip)
+        *lock(&self.shared.longest_round_trip)
     }
 
     pub(super) fn note_round_trip(&self, round_trip: Duration) {
-        let mut longest = lock(&self.longest_round_trip);
+        let mut longest = lock(&self.shared.longest_round_trip);
         *longest = round_trip.max(*longest);
     }
 
     /// Sends all further reports to `reports`.
     pub fn subscribe(&self, reports: Sender<Report>) {
-        lock(&self.reports).subscriber = Some(reports);
+        lock(&self.shared.reports).subscribers.insert(self.berth, reports);
     }
 
-    /// Sends an order, and returns the report that answers it. No replica may run there.
-    pub(super) fn ask(&self, order: &Order) -> anyhow::Result<Report> {
+    /// Sends an order, and returns the report that answers it. No replica may run in this berth.
+    pub(crate) fn ask(&self, order: &Order) -> anyhow::Result<Report> {
         let (sender, reports) = mpsc::channel();
         self.subscribe(sender);
         self.carry_out(order);
@@ -174,14 +191,14 @@ impl Agent {
 
     /// Sends an order. If the host machine is lost, that is reported.
     pub fn carry_out(&self, order: &Order) {
-        if !send(&self.orders, order) {
-            let subscription = lock(&self.reports);
-            subscription.loss.iter().cloned().for_each(|loss| subscription.send(loss));
+        if !send(&self.shared.orders, self.berth, order) {
+            let subscription = lock(&self.shared.reports);
+            subscription.loss.iter().cloned().for_each(|loss| subscription.send(self.berth, loss));
         }
     }
 }
 
-impl Drop for Agent {
+impl Drop for Shared {
     fn drop(&mut self) {
         // The agent ends when its standard input closes, and the launcher ends with the agent.
         *lock(&self.orders) = None;
@@ -290,38 +307,39 @@ fn lines_of(output: impl Read) -> impl Iterator<Item = String> {
 /// Sends an order regularly, so that the agent knows that it is needed.
 fn continue_orders(orders: Orders) {
     std::thread::spawn(move || {
-        while send(&orders, &Order::Continue) {
+        while send(&orders, 0, &Order::Continue) {
             wait(CONTINUE_INTERVAL);
         }
     });
 }
 
 /// Returns whether the agent may still receive orders.
-fn send(orders: &Orders, order: &Order) -> bool {
-    let line = serde_json::to_string(order).expect("orders are plain data");
-    lock(orders).as_mut().is_some_and(|orders| writeln!(orders, "{line}").is_ok())
+fn send(orders: &Orders, berth: usize, order: &Order) -> bool {
+    let line = format!("{berth} {}\n", serde_json::to_string(order).expect("orders are plain data"));
+    lock(orders).as_mut().is_some_and(|orders| orders.write_all(line.as_bytes()).is_ok())
 }
 
 /// Passes the reports of an agent on until it ends.
 fn pass_on(host: &str, lines: &Receiver<String>, errors: &Errors, reports: &Reports) {
     let lost = |reason| Report::Lost { host: host.to_owned(), reason };
     for line in lines {
-        let operations = qlab_timed::lines::operations(&line).map(Report::Operations);
-        match operations.map_or_else(|| serde_json::from_str(&line), Ok) {
-            Ok(Report::Lost { reason, .. }) => lock(reports).send(lost(reason)),
-            Ok(report) => lock(reports).send(report),
+        let Some((berth, line)) = split_berth(&line) else { continue };
+        let operations = qlab_timed::lines::operations(line).map(Report::Operations);
+        match operations.map_or_else(|| serde_json::from_str(line), Ok) {
+            Ok(Report::Lost { reason, .. }) => lock(reports).send(berth, lost(reason)),
+            Ok(report) => lock(reports).send(berth, report),
             Err(_) => {}
         }
     }
     let loss = lost(format!("the connection has ended{}", errors.text()));
     let mut subscription = lock(reports);
     subscription.loss = Some(loss.clone());
-    subscription.send(loss);
+    subscription.subscribers.keys().for_each(|berth| subscription.send(*berth, loss.clone()));
 }
 
 impl Subscription {
-    fn send(&self, report: Report) {
-        let _ = self.subscriber.as_ref().map(|subscriber| subscriber.send(report));
+    fn send(&self, berth: usize, report: Report) {
+        let _ = self.subscribers.get(&berth).map(|subscriber| subscriber.send(report));
     }
 }
 

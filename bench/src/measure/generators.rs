@@ -5,17 +5,18 @@
 //! compared throughout the run. In the merged history, each time becomes the earliest or the latest that it can have been, so that
 //! the order of two operations counts only if it is certain.
 
+mod offering;
 mod sited;
 
 use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::mpsc;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use qlab_clocks::sync::interval::Interval;
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::history::{Kind, NEVER, Operation};
-use qlab_loadgen::internal::{Audit, Portion};
+use qlab_loadgen::internal::{Audit, Portion, Taken, Turns};
 use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::share::Share;
@@ -23,6 +24,7 @@ use qlab_loadgen::window::Window;
 use qlab_report::Interference;
 use tokio::sync::watch;
 
+pub(super) use self::offering::Offering;
 use crate::agent::generator::{Load, Target};
 use crate::agent::{Order, Report};
 use crate::cluster::Cluster;
@@ -35,8 +37,6 @@ use crate::trial::Trial;
 
 /// Interval between checks that all replicas are alive.
 pub const WATCH_INTERVAL: Duration = Duration::from_millis(50);
-/// Time from the moment when all generators are ready until the load begins: every one must have learned it by then.
-const START_DELAY: Duration = Duration::from_millis(500);
 
 /// The load generators of a measurement.
 #[derive(Clone)]
@@ -88,7 +88,13 @@ impl Generators {
     }
 
     /// The work of each generator.
-    fn loads(&self, target: &Target, spec: &Spec, start: &watch::Receiver<Option<u64>>) -> Vec<Load> {
+    fn loads(
+        &self,
+        target: &Target,
+        spec: &Spec,
+        start: &watch::Receiver<Option<u64>>,
+        has_turns: bool,
+    ) -> Vec<Load> {
         let load = |number| {
             let share = Share { number, of: self.count };
             let is_shared = self.count > 1;
@@ -101,6 +107,7 @@ impl Generators {
                 audit: self.audit.clone(),
                 portion: Portion::default(),
                 failover: self.failover,
+                has_turns,
             }
         };
         let mut loads = Vec::from_iter((0..self.count).map(load));
@@ -121,67 +128,11 @@ pub fn drive<C: Cluster + ?Sized>(
     interrupt: &Interrupt,
     mut watch: impl FnMut(&mut C, Option<(Moment, u64)>) -> anyhow::Result<Duration>,
 ) -> anyhow::Result<Loaded> {
-    let (moment_sender, moments) = mpsc::channel();
-    let (begin, start) = watch::channel(None);
-    let ended_early = Interrupt::default();
-    let loads = generators.loads(&cluster.target(), spec, &start);
-    let mut threads = Vec::new();
-    for (number, load) in loads.into_iter().enumerate() {
-        let moments = moment_sender.clone();
-        let observe = move |moment, now_ns| {
-            qlab_os::model::catch_up();
-            let _ = moments.send((number, moment, now_ns));
-        };
-        let (start, ended, interrupt) = (start.clone(), ended_early.clone(), interrupt.clone());
-        let agent = generators.hosts.get(number).cloned();
-        let offer = move || {
-            let loaded = match &agent {
-                None => offer_here(&load, observe, [&interrupt, &ended]),
-                Some(agent) => offer_there(agent, load, observe, &start, [&interrupt, &ended]),
-            };
-            if loaded.is_err() {
-                ended.request();
-            }
-            loaded
-        };
-        let thread = qlab_os::thread::spawn("load", offer);
-        threads.push(
-            thread
-                .inspect_err(|_| ended_early.request())
-                .context("cannot start the load generator's thread")?,
-        );
-    }
-    drop(moment_sender);
-    let (mut next_call, mut ready, mut drained) = (Ok(WATCH_INTERVAL), 0, 0);
-    while let Ok(wait) = &next_call {
-        let moment = match qlab_os::sync::receive(&moments, WATCH_INTERVAL.min(*wait)) {
-            Ok((_, Moment::Ready, _)) => {
-                ready += 1;
-                let start_ns = monotonic_ns() + START_DELAY.as_nanos() as u64;
-                begin.send_replace((ready == generators.count).then_some(start_ns));
-                None
-            }
-            Ok((_, Moment::Drained, now_ns)) => {
-                drained += 1;
-                (drained == generators.count).then_some((Moment::Drained, now_ns))
-            }
-            // Each reports its own progress. Otherwise the first one is enough, because all have the same window.
-            Ok((0, moment, now_ns) | (_, moment @ Moment::Progress(_), now_ns)) => Some((moment, now_ns)),
-            Ok(_) | Err(RecvTimeoutError::Timeout) => None,
-            Err(RecvTimeoutError::Disconnected) => break,
-        };
-        next_call = cluster.expect_alive().and_then(|()| watch(cluster, moment));
-    }
-    let failure = next_call.err();
-    if failure.is_some() {
-        ended_early.request();
-    }
-    let join = |thread: qlab_os::thread::JoinHandle<_>| {
-        thread.join().unwrap_or_else(|_| Err(anyhow!("a load generator panicked")))
-    };
-    let sites = generators.placement.as_ref().map_or(0, |placement| placement.clients.len());
-    let loaded = merge(threads.into_iter().map(join).collect(), sites);
-    failure.map_or(loaded, Err)
+    Offering::start(&cluster.target(), generators, spec, false, interrupt)?.finish(
+        cluster,
+        &mut watch,
+        Vec::new(),
+    )
 }
 
 /// Lets the warm-up and the window pass without a load, for a cluster that has no clients. `watch` is called as by [`drive`].
@@ -235,6 +186,7 @@ pub(super) fn together<'a>(mut recorders: impl Iterator<Item = &'a Recorder>) ->
 /// Offers a load from this thread.
 fn offer_here(
     load: &Load,
+    turns: Turns,
     mut observe: impl FnMut(Moment, u64),
     [interrupt, ended]: [&Interrupt; 2],
 ) -> anyhow::Result<Loaded> {
@@ -244,7 +196,7 @@ fn offer_here(
             () = ended.requested() => {}
         }
     };
-    let outcome = load.offer(&mut observe, std::pin::pin!(stop))?;
+    let outcome = load.offer(turns, &mut observe, std::pin::pin!(stop))?;
     Ok(Loaded { outcome, by_site: Vec::new(), clock_error_ns: None, interference: Interference::default() })
 }
 
@@ -252,11 +204,17 @@ fn offer_here(
 fn offer_there(
     agent: &Agent,
     load: Load,
+    took: impl Fn(Taken),
     observe: impl Fn(Moment, u64),
     start: &watch::Receiver<Option<u64>>,
     interrupts: [&Interrupt; 2],
 ) -> anyhow::Result<Loaded> {
     let (is_shared, mut settled) = (load.spec.share.of > 1, load.spec.settled.clone());
+    let edges = if load.has_turns {
+        [Moment::Ready, Moment::Drained]
+    } else {
+        [Moment::MeasureStart, Moment::MeasureEnd]
+    };
     let mut clock = ClockWatch::start(agent)?;
     let ahead_ns = clock.ahead_ns();
     let (sender, reports) = mpsc::channel();
@@ -279,10 +237,14 @@ fn offer_there(
         }
         match reports.recv_timeout(EXCHANGE_INTERVAL) {
             Ok(Report::Moment { moment, now_ns }) => {
-                if matches!(moment, Moment::MeasureStart | Moment::MeasureEnd) {
+                if edges.contains(&moment) {
                     agent.carry_out(&Order::Interference);
                 }
                 observe(moment, now_ns.wrapping_sub(ahead_ns));
+            }
+            Ok(Report::Took(mut taken)) => {
+                taken.recorder.begin_at(taken.recorder.window().start_ns.wrapping_sub(ahead_ns));
+                took(*taken);
             }
             Ok(Report::Interference(reported)) => interference = reported,
             Ok(Report::Operations(next)) => operations.push(next),

@@ -27,8 +27,10 @@ const GIVE_UP: Duration = Duration::from_secs(10);
 /// The load of a measurement.
 pub fn spec(trial: &Trial<'_>) -> Spec {
     let (point, warmup) = (trial.point, trial.point.warmup(trial.plan.warmup));
-    let Load::Offered(load) = point.load else {
-        unreachable!("a capacity is searched with open loops");
+    let load = match point.load {
+        Load::Offered(load) => load,
+        Load::Saturate => Offered::Closed { outstanding: *point.outstanding_range().start() },
+        Load::Capacity(_) | Load::Relative { .. } => unreachable!("a run gives these their rates"),
     };
     let (workload, has_faults) = (point.workload(), !point.faults.is_empty());
     let mut surges = point.faults.overloads().map(|fault| Surge {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
+use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::mix::Class;
-use qlab_loadgen::recorder::Recorder;
 use qlab_report::internal::{Extras, MemoryReading, Outage, Sample};
 use qlab_report::quantiles::{is_known, samples};
 use qlab_report::tail::Course;
@@ -21,12 +21,12 @@ use crate::measure::effects::{Loop, effects, outage, silences};
 use crate::measure::expected::{expected_cost, expected_latency};
 use crate::measure::validity::{Facts, validity};
 use crate::measure::{Measurement, sites};
-use crate::plan::objective_ns;
+use crate::plan::{Load, objective_ns};
 use crate::trial::Trial;
 
 /// The row of one measurement.
 pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
-    let (point, recorder) = (trial.point, &measured.outcome.recorder);
+    let (point, recorder, turned) = (trial.point, &measured.outcome.recorder, measured.turned.as_ref());
     let kind = point.load.rate_per_s().map_or(Loop::Closed, |_| Loop::Open);
     // The load of a lost site is gone, so the throughput of all sites could not recover.
     let survivors = sites::survivors(point, measured);
@@ -34,12 +34,12 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let (validity, reasons) = validity(&Facts {
         measured,
         faults: &planned_faults,
-        measure: trial.measure(),
+        measure: turned.map_or(trial.measure(), |_| Duration::from_nanos(recorder.window().len_ns())),
         is_open_loop: point.load.rate_per_s().is_some(),
         is_service: point.is_service(),
         round_trip: point.placement.as_ref().map(|sites| sites.longest_round_trip()).unwrap_or_default(),
     });
-    let has_outage = measured.strikes.is_empty() && point.is_service();
+    let has_outage = measured.strikes.is_empty() && point.is_service() && turned.is_none();
     let mut cell = Cell {
         interference: measured.interference,
         memory_peak_bytes: measured.used.iter().filter_map(|used| used.memory_peak_bytes).max(),
@@ -67,18 +67,25 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         .map(|(client_ns, fault)| Outage::new(fault.unavailable_ns, client_ns))
         .collect();
     let (by_site, prediction) = (sites::figures(point, measured), measured.prediction.clone());
+    let turns = turned.map(|turned| turned.turns.clone()).unwrap_or_default();
+    let outstanding = match point.load {
+        Load::Offered(Offered::Closed { outstanding }) if trial.saturates() => Some(outstanding),
+        _ => turned.and_then(|turned| Some(turned.saturation.as_ref()?.outstanding())),
+    };
     Extras {
         read_ns,
         write_ns,
         server: measured.claims.server,
         by_site,
         outages,
+        turns,
+        outstanding,
         prediction,
         ..Extras::default()
     }
     .store(&mut cell);
     if cell.failed() > 0 {
-        let slices = slices(&cell, recorder);
+        let slices = slices(&cell, measured);
         qlab_report::faults::count_failures(&mut cell, &slices);
     }
     cell
@@ -214,9 +221,14 @@ pub fn latencies(cell: &Cell, measured: &Measurement, start: Duration) -> Vec<La
     measured.map(record).collect()
 }
 
-/// What happened during a measurement; `None` unless its latency is explained.
+/// What happened during an undivided window; `None` unless its latency is explained.
 pub fn course(cell: &Cell, measured: &Measurement) -> Option<Course> {
-    let course = measured.explained.as_ref().filter(|explained| explained.tail.is_some())?.course.clone();
+    let course = measured
+        .explained
+        .as_ref()
+        .filter(|explained| explained.tail.is_some() && measured.turned.is_none())?
+        .course
+        .clone();
     Some(Course { system: cell.system.clone(), cell: cell.cell.clone(), round: cell.round, ..course })
 }
 
@@ -244,12 +256,16 @@ pub(crate) fn memory(cell: &Cell, measured: &Measurement) -> impl Iterator<Item 
     })
 }
 
-/// The time series behind a row.
-pub fn slices(cell: &Cell, recorder: &Recorder) -> Vec<Slice> {
-    let (slice_ns, window_ns) = (recorder.slice_ns(), recorder.window().len_ns());
-    let slices = (0..).zip(recorder.slices()).map(|(number, slice)| {
-        let start_ns = number * slice_ns;
-        let end_ns = window_ns.min(start_ns + slice_ns);
+/// The time series behind a row. Each turn is a slice.
+pub fn slices(cell: &Cell, measured: &Measurement) -> Vec<Slice> {
+    let recorder = &measured.outcome.recorder;
+    let (mut turns, mut end_ns) = (measured.turned.iter().flat_map(|turned| turned.counted()), 0);
+    let slices = recorder.slices().iter().map(|slice| {
+        let start_ns = end_ns;
+        end_ns = recorder
+            .window()
+            .len_ns()
+            .min(start_ns + turns.next().map_or(recorder.slice_ns(), |turn| turn.length_ns));
         let quantile = |per_mille: u64| {
             let known = is_known(samples(slice.response.len(), cell.operations_per_request), per_mille);
             known.then(|| slice.response.value_at_quantile(per_mille as f64 / 1000.0))

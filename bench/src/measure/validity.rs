@@ -3,11 +3,15 @@
 //! In a cell with faults, the effects of the faults are the measurement. There, steadiness and errors are checked before the
 //! first fault. The generator's lag is checked at its median, because its tail consists of operations that waited for an
 //! unavailable system.
+//!
+//! In turns, a busy or drifting machine meets all rows alike, and widens the intervals of their ratios. There, a row is steady unless it
+//! falls behind an open loop in most turns.
 
 use std::time::Duration;
 
 use qlab_loadgen::recorder::{Recorder, Slice};
 use qlab_report::capacity::GOODPUT_MIN;
+use qlab_report::internal::Turn;
 use qlab_report::numbers::nanoseconds;
 use qlab_report::quantiles::samples;
 use qlab_report::{Cell, FaultEffect, Reason, Validity, Verdict};
@@ -53,7 +57,7 @@ pub struct Facts<'a> {
     pub measured: &'a Measurement,
     /// The effects of its faults; empty without faults.
     pub faults: &'a [FaultEffect],
-    /// Planned duration of the measurement.
+    /// Planned duration of the measurement, or that of all its turns.
     pub measure: Duration,
     /// Whether the load is an open loop.
     pub is_open_loop: bool,
@@ -66,7 +70,7 @@ pub struct Facts<'a> {
 /// The validity of a row, and the reasons for doubt.
 pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
     let outcome = &facts.measured.outcome;
-    let (total, window) = (outcome.recorder.total(), outcome.recorder.window());
+    let (total, window) = (outcome.recorder.total(), outcome.recorder.span());
     let failed = facts.failed_share();
     let generator_share = outcome.busiest_cpu_ns as f64 / facts.measure.as_nanos() as f64;
     let answered = samples(total.answered, outcome.counters.operations_per_request());
@@ -79,7 +83,8 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
         (failed > ERROR_SHARE_SUSPECT, Reason::Errors),
         (answered < SAMPLES_MIN, Reason::LowSamples),
         (
-            facts.measured.interference.foreign_share.is_some_and(|share| share > FOREIGN_SHARE_MAX),
+            facts.measured.turned.is_none()
+                && facts.measured.interference.foreign_share.is_some_and(|share| share > FOREIGN_SHARE_MAX),
             Reason::MachineBusy,
         ),
         (clock_error(facts.measured).is_some() || has_vague_clocks(facts.measured), Reason::Clock),
@@ -144,6 +149,8 @@ fn silence(measured: &Measurement) -> Option<u64> {
     let window = recorder.window();
     let end_ns =
         strikes.iter().filter_map(|strike| strike.at_ns).min().unwrap_or(window.end_ns).min(window.end_ns);
+    let end_ns =
+        end_ns - measured.turned.iter().flat_map(|it| it.counted()).map(|turn| turn.deferred_ns).sum::<u64>();
     let answers = recorder.answers().count(window.start_ns, end_ns);
     let offered: u64 = undisturbed(measured).iter().map(|slice| slice.offered).sum();
     // With fewer than `SILENCE_GAPS_MAX` answers, no silence can be that many mean gaps long.
@@ -199,6 +206,15 @@ impl Facts<'_> {
 
     /// Whether throughput was constant and kept up with the offered load, and whether the latency did not grow.
     fn is_steady(&self) -> bool {
+        if let Some(turned) = &self.measured.turned {
+            let keeps_up = |(turn, slice): &(&Turn, &Slice)| {
+                let share = 1.0 - turn.deferred_ns as f64 / turn.length_ns as f64;
+                share * (slice.completed + IN_PROGRESS_MAX) as f64 >= GOODPUT_MIN * slice.offered as f64
+            };
+            let slices = self.recorder().slices();
+            return !self.is_open_loop
+                || 2 * turned.counted().zip(slices).filter(keeps_up).count() >= slices.len();
+        }
         let (completed, offered) = if self.faults.is_empty() {
             let total = self.recorder().total();
             (total.completed, total.offered())
@@ -279,6 +295,7 @@ mod tests {
         Measurement {
             memory_peaks: Vec::new(),
             prediction: None,
+            turned: None,
             by_site: Vec::new(),
             sample: Vec::new(),
             claims: Default::default(),

@@ -22,13 +22,30 @@ const ROUNDS_MAX: i64 = 100;
 const MEASURE_DEFAULT: Duration = Duration::from_secs(5);
 /// The shortest measurement.
 const MEASURE_MIN: Duration = Duration::from_millis(100);
+/// The shortest turn, and the one that a precision implies.
+const TURN_MIN: Duration = Duration::from_millis(20);
+const TURN_DEFAULT: Duration = Duration::from_millis(200);
+/// The time that a precision may take by default.
+const MAX_TIME_DEFAULT: Duration = Duration::from_secs(600);
 /// Highest number of points of a plan after expansion.
 const POINTS_MAX: usize = 1000;
 /// Stands for the file of a plan that flags describe.
 const COMMAND_LINE: &str = "command line";
 /// The keys of a plan.
-pub const PLAN_KEYS: [&str; 9] =
-    ["name", "description", "rounds", "warmup", "measure", "confirm", "seed", "shuffle", "cell"];
+pub const PLAN_KEYS: [&str; 12] = [
+    "name",
+    "description",
+    "rounds",
+    "warmup",
+    "measure",
+    "confirm",
+    "turns",
+    "precision",
+    "max_time",
+    "seed",
+    "shuffle",
+    "cell",
+];
 
 /// Why a plan cannot run.
 #[derive(Debug, thiserror::Error)]
@@ -277,7 +294,17 @@ impl Draft {
         if confirm.is_some() && !has_search {
             self.note("confirm has no effect, because no cell searches a capacity".to_owned());
         }
+        let precision = self.header("precision", None, |value| precision(value, &points).map(Some))?;
+        let turns =
+            self.header("turns", precision.map(|_| TURN_DEFAULT), turn)?.map(|turn| turn.min(measure));
+        // A turn cannot show a queue that grows slowly.
+        let confirm = confirm.or(turns.map(|_| measure));
         Ok(Plan {
+            turns,
+            precision,
+            max_time: self.header("max_time", precision.map(|_| MAX_TIME_DEFAULT), |value| {
+                Ok(Some(qlab_input::duration(&value.to_string())?))
+            })?,
             name: self.header("name", String::new(), plan_name)?,
             description: self.header("description", String::new(), Scalar::word)?,
             rounds: self.header("rounds", 1, |value| value.whole((1, ROUNDS_MAX)))?,
@@ -421,6 +448,26 @@ fn plan_name(value: &Scalar) -> Result<String, String> {
         return Err(format!("invalid name {name:?}: use 1 to 40 lower-case letters, digits and dashes"));
     }
     Ok(name)
+}
+
+fn turn(value: &Scalar) -> Result<Option<Duration>, String> {
+    if qlab_input::switch(&value.to_string()).is_ok_and(|is_on| !is_on) {
+        return Ok(None);
+    }
+    duration(value, TURN_MIN)
+        .map(Some)
+        .map_err(|reason| format!("{reason}; for undivided windows, write off"))
+}
+
+fn precision(value: &Scalar, points: &[Point]) -> Result<f64, String> {
+    let text = value.to_string();
+    match qlab_input::share(&text)? {
+        _ if points.iter().filter(|point| point.is_service() && point.objective.is_none()).count() < 2 => {
+            Err("it applies to ratios, which need two rows that search no capacity: add a system".to_owned())
+        }
+        share if share > 0.0 && share < 1.0 => Ok(share),
+        _ => Err(format!("{text:?} is not between 0 and 100 %: write one like 5%")),
+    }
 }
 
 fn duration(value: &Scalar, min: Duration) -> Result<Duration, String> {

@@ -17,6 +17,10 @@ const SEARCH_FIRST: u32 = 14;
 const SEARCH_LATER: u32 = 6;
 /// About how many measurements confirm a capacity.
 const CONFIRMATIONS: f64 = 4.0;
+/// About how many closed loops are tried to saturate a system.
+const SATURATION_STEPS: f64 = 10.0;
+/// Seconds between two turns.
+const SWITCH_S: f64 = 0.04;
 /// Seconds to start and end a cluster and to cool down, further ones for each replica, and further ones for a system from outside.
 const START_S: f64 = 0.7;
 const REPLICA_START_S: f64 = 0.02;
@@ -56,8 +60,16 @@ impl Plan {
                     now_s += CONFIRMATIONS * (whole_s(load_s) + REST.as_secs_f64());
                 }
             } else if !point.subject.is_simulated() {
-                let is_closed = matches!(point.load, Load::Offered(Offered::Closed { .. }));
-                now_s = if is_closed { now_s } else { now_s.max(rested_s) } + one_s;
+                let turn = self.turn_of(point);
+                if point.load == Load::Saturate && slot.round == 1 {
+                    now_s += SATURATION_STEPS * turn.map_or(one_s, |turn| turn.as_secs_f64() / 2.0);
+                }
+                if let Some(turn) = turn {
+                    // Clusters start side by side, and have no cool-down.
+                    now_s += one_s - START_S + SWITCH_S * self.measure.div_duration_f64(turn);
+                    continue;
+                }
+                now_s = if point.load.is_closed() { now_s } else { now_s.max(rested_s) } + one_s;
                 let writes = (point.expected_per_s() * load_s + point.swept_keys())
                     * (1.0 - point.mix.read_fraction());
                 if writes * point.stored_bytes() >= HEAVY_BYTES {
@@ -65,7 +77,8 @@ impl Plan {
                 }
             }
         }
-        Duration::from_secs_f64(now_s)
+        let planned = Duration::from_secs_f64(now_s);
+        self.max_time.map_or(planned, |most| if self.precision.is_some() { most } else { planned.min(most) })
     }
 }
 
@@ -94,11 +107,12 @@ impl Point {
     }
 
     /// The operations per second of its load.
-    fn expected_per_s(&self) -> f64 {
+    pub(super) fn expected_per_s(&self) -> f64 {
         let saturated_per_s = self.rate_per_s(f64::MAX);
         match self.load {
             _ if !self.has_load() => 0.0,
             Load::Offered(Offered::Closed { outstanding }) => self.rate_per_s(outstanding.into()),
+            Load::Saturate => saturated_per_s,
             load => load.rate_per_s().unwrap_or(saturated_per_s / 2.0).min(saturated_per_s),
         }
     }

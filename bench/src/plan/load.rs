@@ -17,6 +17,8 @@ pub enum Load {
     Offered(Offered),
     /// Open loops at several rates, until the highest one that keeps this objective is found: `capacity:p99=10ms`.
     Capacity(Objective),
+    /// The closed loop with the highest throughput, which is searched for each system: `saturate`.
+    Saturate,
     /// An open loop at a share of the lowest throughput in the cell that `percent_of` names, in the same round: `open:10%`.
     Relative {
         /// The share, in percent.
@@ -34,6 +36,11 @@ impl Load {
         Self::Offered(Offered::Open { rate_per_s: (throughput_per_s * percent / 100.0).max(1.0), spacing })
     }
 
+    /// Whether each answer releases the next request.
+    pub(crate) const fn is_closed(self) -> bool {
+        matches!(self, Self::Saturate | Self::Offered(Offered::Closed { .. }))
+    }
+
     /// Operations per second of an open loop.
     pub fn rate_per_s(self) -> Option<f64> {
         match self {
@@ -49,14 +56,15 @@ impl FromStr for Load {
     fn from_str(text: &str) -> Result<Self, String> {
         let (kind, rest) = text.split_once(':').unwrap_or((text, ""));
         let (rate, spacing) = Spacing::split(rest);
-        match (qlab_input::name(kind, ["open", "capacity"], |name| *name), rate.trim().strip_suffix('%')) {
+        match (qlab_input::name(kind, ["open", "capacity", "saturate"], |name| *name), rate.trim().strip_suffix('%')) {
             (Some("capacity"), _) => rest.parse().map(Self::Capacity),
+            (Some("saturate"), _) if kind == text => Ok(Self::Saturate),
             (Some("open"), Some(percent)) => match qlab_input::number(percent)? {
                 percent if percent > 0.0 && percent <= PERCENT_MAX => Ok(Self::Relative { percent, spacing }),
                 _ => Err(format!("load `{text}`: the share must be above 0 and at most {PERCENT_MAX} %")),
             },
             _ => text.parse().map(Self::Offered).map_err(|error| {
-                format!("{error}, or capacity:p99=TIME (the highest rate within that time)")
+                format!("{error}, saturate (the highest throughput), or capacity:p99=TIME (the highest rate within that time)")
             }),
         }
     }
@@ -66,6 +74,7 @@ impl fmt::Display for Load {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Offered(load) => load.fmt(f),
+            Self::Saturate => f.write_str("saturate"),
             Self::Capacity(objective) => write!(f, "capacity:{objective}"),
             Self::Relative { percent, spacing } => write!(f, "open:{percent}%{}", spacing.suffix()),
         }

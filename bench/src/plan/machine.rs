@@ -23,9 +23,9 @@ pub struct Machine {
     /// The kind of state machine.
     pub kind: MachineKind,
     /// Lease of a lock owner in milliseconds, 50 to 3,600,000; ten seconds if `None`. A living owner renews it after a third of that.
-    lease_ms: Option<u64>,
+    pub(super) lease_ms: Option<u64>,
     /// Every n-th holder dies when it is granted its lock: it neither releases the lock nor renews its lease. No deaths if `None`.
-    holder_dies_every: Option<NonZeroU64>,
+    pub(super) holder_dies_every: Option<NonZeroU64>,
 }
 
 impl Machine {

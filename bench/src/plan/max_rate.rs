@@ -22,7 +22,7 @@ fn check(point: &Point, max_per_s: f64) -> Result<(), String> {
         (Load::Capacity(_), _) if max_per_s < RATE_PER_S_MIN => {
             Err(format!("a search needs at least {RATE_PER_S_MIN} per second"))
         }
-        (Load::Offered(_) | Load::Relative { .. }, None) => {
+        (Load::Offered(_) | Load::Saturate | Load::Relative { .. }, None) => {
             Err(format!("the load {load} has no fixed rate: choose one such as open:{max_per_s}"))
         }
         (_, Some(per_s)) if per_s > max_per_s => {

@@ -62,7 +62,8 @@ fn interruption(plan: &Plan, cells: &[Cell]) -> String {
     match cells.last() {
         Some(last) => format!(
             "interrupted: the figures end in round {} of {}, which may be incomplete",
-            last.round, plan.rounds
+            last.round,
+            plan.rounds.max(last.round)
         ),
         None => "interrupted: nothing was measured".to_owned(),
     }
@@ -121,6 +122,7 @@ mod tests {
             cells: cells.to_vec(),
             misses: Vec::new(),
             idle_faults: Vec::new(),
+            precision: None,
             interrupted: false,
         };
         let ending = Ending::of(&plan, &summary, are_named);

@@ -42,7 +42,8 @@ impl Preview<'_> {
 
     /// The cells, the placement and the duration, for people.
     pub fn text(&self) -> String {
-        let Plan { name, rounds, warmup, measure, confirm, .. } = self.plan;
+        let Plan { name, rounds, warmup, measure, confirm, turns, .. } = self.plan;
+        let turns = turns.map(|length| format!(" in turns of {length:?}")).unwrap_or_default();
         let confirmed = confirm.map(|window| format!(", confirmed: {window:?}")).unwrap_or_default();
         let headings =
             ["cell", "system", "replicas", "durability", "load", "values", "reads", "keys", "other"];
@@ -50,7 +51,7 @@ impl Preview<'_> {
             headings: headings.map(String::from).into(),
             rows: self.plan.points.iter().map(row).collect(),
             caption: format!(
-                "plan {name}, rounds: {rounds}, warm-up: {warmup:?}, measured: {measure:?}{confirmed}"
+                "plan {name}, rounds: {rounds}, warm-up: {warmup:?}, measured: {measure:?}{turns}{confirmed}"
             ),
         };
         let simulated = self.plan.points.iter().any(|point| point.subject.is_simulated());

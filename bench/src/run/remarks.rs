@@ -30,6 +30,8 @@ pub(super) fn of_run(plan: &Plan, hosts: &[Arc<Agent>], work: &Path, model: Opti
         let own = of_machine(&agent.ready.machine, plan, !plan.replicas_at(place, hosts.len()).is_empty());
         remarks.extend(own.iter().map(|remark| format!("host machine {}: {remark}", agent.name)));
     }
+    let undivided = plan.points.iter().filter(|_| plan.turns.is_some()).filter_map(Point::why_undivided);
+    remarks.extend(undivided.map(|kind| format!("{kind} take no turns: each has an undivided window")));
     remarks.extend(model.map(|_| ACCURACY.to_owned()));
     remarks.extend(model.filter(|model| model.calibration.is_disturbed).map(|_| {
         "the calibration lost processor time, so syncs and wake-ups may be too slow: end any other programs".to_owned()

@@ -9,6 +9,7 @@ use qlab_report::Verdict;
 use qlab_system::Eventual;
 use qlab_timed::histories::judged;
 
+pub(crate) use self::convergence::difference;
 use self::convergence::{Comparison, Wait, time_max, wall_offset_ns, wall_skew_ns};
 use self::judge::{Facts, judge};
 use super::verdict::Judgement;
@@ -87,7 +88,7 @@ impl Check for Converging {
             skew_ns: self.skew_ns.unwrap_or(0) + self.wall_offset_ns.abs_diff(wall_offset_ns()),
             comparison: &self.comparison,
             has_last_reads: outcome.verified,
-            window: outcome.recorder.window(),
+            window: outcome.recorder.span(),
         };
         let history = std::mem::take(&mut outcome.history);
         let (judgement, freshness) = judge(&history, &facts);

@@ -67,7 +67,7 @@ impl Check for Checked {
         outcome: &mut Outcome,
         replicas: &mut dyn Replicas,
     ) -> anyhow::Result<Findings> {
-        let (requests, window) = (self.program.requests, outcome.recorder.window());
+        let (requests, window) = (self.program.requests, outcome.recorder.span());
         let mut findings = Findings::from(Judgement::of(requests.verdict(), self.clients.answers()));
         let read_interval_ns = self.clients.read_interval_ns();
         if requests.has_reads() {

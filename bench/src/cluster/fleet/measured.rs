@@ -15,6 +15,7 @@ use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_report::{Activity, Interference};
 use qlab_system::Leader;
+use qlab_timed::effort::Effort;
 
 use super::{Condition, Fleet, FleetSpec, WATCH_INTERVAL, listening, ready};
 use crate::agent::generator::Target;
@@ -135,6 +136,10 @@ impl Cluster for Fleet {
         self.stations.first_ended().map_or(Ok(()), |node| Err(self.exit_error(node)))
     }
 
+    fn effort(&mut self, patience: Option<Duration>) -> anyhow::Result<Effort> {
+        self.stations.effort(patience)
+    }
+
     fn interference(&mut self) -> anyhow::Result<Interference> {
         self.stations.interference()
     }
@@ -238,6 +243,7 @@ fn sizing(trial: &Trial<'_>) -> Sizing {
         Load::Offered(Offered::Closed { outstanding }) => {
             (f64::from(outstanding) * CLIENT_PER_S).min(CLOSED_LOOP_PER_S)
         }
+        Load::Saturate => CLOSED_LOOP_PER_S,
         load => load.rate_per_s().unwrap_or_default(),
     };
     let writes = per_s * seconds * (1.0 - point.mix.read_fraction()) + f64::from(point.keys);

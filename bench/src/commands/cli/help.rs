@@ -63,6 +63,8 @@ Loads:
                         latency counts from the time at which each was due
   open:20000/constant   the same rate with equal intervals
   open:1000,open:3000   several loads, for a row each
+  saturate              more and more requests are outstanding, until the
+                        throughput of the system stops growing
   capacity:p99=10ms     rates until the highest one is found that keeps this
                         objective, as in qlab capacity
 

@@ -44,7 +44,7 @@ pub(super) fn place(loads: &mut [Load], whole: &Spec, placement: &Placement, fau
 }
 
 /// Each share gets one of `total` things. Each further thing goes to the share that lacks most.
-fn apportion(total: usize, shares: &[f64]) -> Vec<usize> {
+pub(super) fn apportion(total: usize, shares: &[f64]) -> Vec<usize> {
     let mut parts = vec![1; shares.len()];
     for _ in shares.len()..total {
         let lack = |at: &usize| shares[*at] * total as f64 - parts[*at] as f64;

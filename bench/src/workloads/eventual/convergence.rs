@@ -85,7 +85,7 @@ impl Wait {
 }
 
 /// Why the replicas are not equal; `None` if they are.
-fn difference(statuses: &[Status]) -> Option<String> {
+pub(crate) fn difference(statuses: &[Status]) -> Option<String> {
     let mut first = BTreeMap::new();
     for Status { node, content, .. } in statuses {
         let Some(ContentStatus { ranges, in_transit }) = content else {

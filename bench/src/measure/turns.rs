@@ -1,0 +1,320 @@
+//! One cluster's side of a measurement in turns. It idles until it is [called](Call), and joins the turns that count to one window.
+//!
+//! A closed loop begins a turn with empty queues, and all its operations count, over the time until the last answer. An open loop has a
+//! margin of load before its window, for the cold caches, and the window goes on while the system stalls.
+
+mod deferred;
+
+use std::sync::mpsc::{Receiver, Sender};
+use std::time::Duration;
+
+use qlab_loadgen::clock::{monotonic_ns, nanoseconds};
+use qlab_loadgen::internal::{Glance, Joined, Offer, Taken};
+use qlab_loadgen::run::{Moment, Spec};
+use qlab_report::internal::{Noise, Turn};
+use serde::{Deserialize, Serialize};
+
+use self::deferred::Deferred;
+use super::generators::{Generators, Loaded, Offering};
+use super::saturation::Saturation;
+use crate::cluster::Cluster;
+use crate::cluster::used::Used;
+use crate::common::clock::Stopwatch;
+use crate::plan::Load;
+use crate::trial::Trial;
+
+/// The shortest margin, and the least number of unqueued latencies in it.
+const MARGIN_MIN: Duration = Duration::from_millis(10);
+const MARGIN_LATENCIES: u32 = 3;
+/// Stalls may double a window, within these limits. What a turn leaves of that time goes to the next, with half its own length.
+const OVERTIME_MIN: Duration = Duration::from_secs(1);
+const OVERTIME_MAX: Duration = Duration::from_secs(10);
+/// A turn has at least so many unqueued latencies, and that of a closed loop so many median ones. Under `saturate` even the first
+/// answer has waited in a queue, and only the throughput matters, so one median latency is enough.
+const TURN_LATENCIES: u32 = 8;
+const TURN_MEDIANS: u32 = 3;
+/// A step of `saturate` lasts so many median latencies, and at most half a turn.
+const STEP_MEDIANS: u32 = 8;
+const STEP_MIN: Duration = Duration::from_millis(20);
+
+/// What a cluster is asked to do. Its load ends when no further call can come.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Call {
+    WarmUp,
+    Turn,
+    /// Says what becomes of its last turn.
+    Close(Closing),
+}
+
+/// How a cycle has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Closing {
+    /// Its number in the run.
+    pub(crate) cycle: u32,
+    pub(crate) noise: Option<Noise>,
+    /// Whether it is measured again.
+    pub(crate) is_replaced: bool,
+}
+
+/// A cluster gives one when it has started, and one for each call. It then rests.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Reply {
+    Ready,
+    /// With the length of its turns.
+    Warm(Duration),
+    /// Without what its [`Closing`] adds.
+    Took(Turn),
+}
+
+/// A cluster's line to whoever deals out the turns.
+pub(crate) struct Line {
+    /// The planned length of a turn.
+    pub(crate) length: Duration,
+    pub(crate) calls: Receiver<Call>,
+    pub(crate) replies: Sender<Reply>,
+}
+
+/// What the turns of a measurement add to its results.
+#[derive(Debug, Default)]
+pub(crate) struct Turned {
+    /// Those of all complete cycles.
+    pub(crate) turns: Vec<Turn>,
+    /// The search, if the load was `saturate`.
+    pub(crate) saturation: Option<Saturation>,
+    /// Operations that failed in the turns that were replaced.
+    pub(super) replaced_failures: u64,
+    /// Resources of each replica for the turns that count.
+    pub(super) used: Vec<Used>,
+    /// The median time from the end of a turn until the replicas were equal, and whether that is too long.
+    pub(super) converged_after: Option<Duration>,
+    pub(super) falls_behind: bool,
+}
+
+impl Turned {
+    /// The turns that make the window.
+    pub(crate) fn counted(&self) -> impl Iterator<Item = &Turn> {
+        self.turns.iter().filter(|turn| !turn.is_replaced)
+    }
+}
+
+type Watch<'a> =
+    &'a mut dyn FnMut(&mut (dyn Cluster + 'static), Option<(Moment, u64)>) -> anyhow::Result<Duration>;
+
+/// Like [`drive`](super::generators::drive), in the turns that come over `line`.
+pub(super) fn take(
+    cluster: &mut (dyn Cluster + 'static),
+    trial: &Trial<'_>,
+    spec: &Spec,
+    line: Line,
+    watch: Watch<'_>,
+) -> anyhow::Result<(Loaded, Turned)> {
+    let (generators, start_ns) = (Generators::of(trial), monotonic_ns());
+    let mut taker = Taker {
+        offering: Offering::start(&cluster.target(), &generators, spec, true, trial.interrupt)?,
+        cluster,
+        trial,
+        watch,
+        deferred: Deferred::of(trial),
+        offer: Offer {
+            length: line.length,
+            margin: Duration::ZERO,
+            overtime: Duration::ZERO,
+            outstanding: None,
+            is_warmup: false,
+        },
+        length: line.length,
+        has_begun: false,
+        joined: (0..generators.count).map(|_| Joined::new(start_ns)).collect(),
+        convergences: Vec::new(),
+        turned: Turned::default(),
+    };
+    taker.follow(line)?;
+    taker.finish()
+}
+
+struct Taker<'a> {
+    offering: Offering,
+    cluster: &'a mut (dyn Cluster + 'static),
+    trial: &'a Trial<'a>,
+    watch: Watch<'a>,
+    deferred: Deferred,
+    /// The length of each measured turn, and the order for it.
+    length: Duration,
+    offer: Offer,
+    /// Whether the warm-up is over.
+    has_begun: bool,
+    /// By generator.
+    joined: Vec<Joined>,
+    convergences: Vec<Duration>,
+    turned: Turned,
+}
+
+/// A turn whose cycle has not ended.
+struct Pending {
+    turn: Turn,
+    glance: Glance,
+    taken: Vec<Taken>,
+    used: Vec<Used>,
+    converged_after: Option<Duration>,
+}
+
+impl Taker<'_> {
+    /// Answers calls until there are no more, or until the load has ended.
+    fn follow(&mut self, line: Line) -> anyhow::Result<()> {
+        if !self.offering.await_ready(self.cluster, self.watch)? {
+            return Ok(());
+        }
+        self.deferred.await_rest(self.cluster, self.trial)?;
+        let (mut reply, mut pending) = (Some(Reply::Ready), None);
+        while reply.is_some_and(|reply| line.replies.send(reply).is_ok())
+            && let Ok(call) = line.calls.recv()
+        {
+            reply = match call {
+                Call::WarmUp => self.warm_up()?.map(Reply::Warm),
+                Call::Turn => {
+                    pending = self.turn(self.offer)?;
+                    pending.as_ref().map(|pending| Reply::Took(pending.turn))
+                }
+                Call::Close(closing) => {
+                    pending.take().into_iter().for_each(|pending| self.close(pending, closing));
+                    Some(Reply::Ready)
+                }
+            };
+        }
+        Ok(())
+    }
+
+    /// Fits the turns to the latency, and returns their length; `None` if the load has ended.
+    fn warm_up(&mut self) -> anyhow::Result<Option<Duration>> {
+        let (point, planned) = (self.trial.point, self.offer.length);
+        let (mut latencies, since) = (None, Stopwatch::start());
+        if point.load == Load::Saturate {
+            let Some(median) = self.saturate()? else { return Ok(None) };
+            latencies = Some([Duration::ZERO, median]);
+        }
+        let left = point.warmup(self.trial.plan.warmup).saturating_sub(since.elapsed());
+        if latencies.is_none() || !left.is_zero() {
+            let warm = self.turn(Offer { length: left.max(STEP_MIN), is_warmup: true, ..self.offer })?;
+            latencies = warm
+                .map(|it| [it.glance.unqueued_ns, it.glance.p50_ns.unwrap_or(0)].map(Duration::from_nanos));
+        }
+        let Some([unqueued, median]) = latencies else { return Ok(None) };
+        let needed = match point.load.is_closed() {
+            _ if self.trial.saturates() => median,
+            true => (TURN_LATENCIES * unqueued).max(TURN_MEDIANS * median),
+            // The median of an overloaded open loop grows with the turn.
+            false => TURN_LATENCIES * unqueued,
+        };
+        self.offer.length = needed.min(self.trial.measure()).max(planned);
+        self.offer.margin =
+            MARGIN_MIN.max(MARGIN_LATENCIES * unqueued).max((2 * median).min(self.offer.length / 4));
+        self.offer.overtime = self.trial.measure().clamp(OVERTIME_MIN, OVERTIME_MAX);
+        let start_ns = monotonic_ns();
+        self.joined.fill_with(|| Joined::new(start_ns));
+        (self.watch)(self.cluster, Some((Moment::MeasureStart, start_ns)))?;
+        self.has_begun = true;
+        self.cluster.effort(None)?;
+        self.length = self.offer.length;
+        if point.load.is_closed() {
+            // The last answers take the rest.
+            self.offer.length -= median.min(self.length / 2);
+        }
+        Ok(Some(self.length))
+    }
+
+    /// Searches the outstanding requests that saturate the cluster, which also warms it. Returns about their median latency; `None` if
+    /// the load has ended.
+    fn saturate(&mut self) -> anyhow::Result<Option<Duration>> {
+        let (point, planned) = (self.trial.point, self.offer.length);
+        let mut search = Saturation::new(point.outstanding_range());
+        // The last step's median latency for each outstanding request.
+        let mut each = Duration::ZERO;
+        while let Some(outstanding) = search.next() {
+            let expected = each * outstanding;
+            if search.has_levelled() && expected > point.saturated_latency_max() {
+                break;
+            }
+            let length = (STEP_MEDIANS * expected).min(planned / 2).max(STEP_MIN);
+            let offer = Offer { length, outstanding: Some(outstanding), is_warmup: true, ..self.offer };
+            let Some(Pending { turn, glance, converged_after, .. }) = self.turn(offer)? else {
+                return Ok(None);
+            };
+            let median = Duration::from_nanos(glance.p50_ns.unwrap_or(0));
+            each = median / outstanding;
+            let is_bounded = glance.failed == 0
+                && median <= point.saturated_latency_max()
+                && !self.deferred.falls_behind(converged_after, length.max(planned));
+            search.note(is_bounded.then(|| turn.operations as f64 * 1e9 / turn.length_ns as f64));
+        }
+        let outstanding = search.outstanding();
+        (self.offer.outstanding, self.turned.saturation) = (Some(outstanding), Some(search));
+        Ok(Some(each * outstanding))
+    }
+
+    /// `None` if the load has ended.
+    fn turn(&mut self, offer: Offer) -> anyhow::Result<Option<Pending>> {
+        let late = self.deferred.note_pause(self.cluster.effort(None)?, nanoseconds(self.length));
+        let before = self.cluster.used()?;
+        let Some(taken) = self.offering.turn(self.cluster, self.watch, offer)? else { return Ok(None) };
+        let during = self.cluster.effort(None)?;
+        let aftermath = self.deferred.await_rest(self.cluster, self.trial)?;
+        let after = self.cluster.used()?;
+        (self.watch)(self.cluster, None)?;
+        // The answers to the laboratory's own questions are no late work.
+        self.cluster.effort(None)?;
+
+        let (glance, deferred) = (Glance::of(&taken), late.then(aftermath.effort));
+        // Under an open loop, a system may have had the time for that work.
+        let spare_ns = match self.trial.point.load.is_closed() {
+            true => 0,
+            false => (glance.length_ns + nanoseconds(offer.margin)).saturating_sub(during.needed_ns),
+        };
+        let of_window = |whole: u64| (whole as f64 * glance.share) as u64;
+        let deferred_ns = of_window(deferred.needed_ns.saturating_sub(spare_ns));
+        let turn = Turn {
+            operations: glance.operations,
+            length_ns: glance.length_ns + deferred_ns,
+            deferred_ns,
+            cpu_ns: of_window(during.then(deferred).cpu_ns + taken.iter().map(|it| it.cpu_ns).sum::<u64>()),
+            p50_ns: glance.p50_ns,
+            max_ns: glance.max_ns,
+            ..Turn::default()
+        };
+        let late_us = late.cpu_ns / 1000 / after.len().max(1) as u64;
+        let used = after.iter().zip(&before).map(|(after, before)| after.since(before));
+        let used =
+            used.map(|used| Used { cpu_us: used.cpu_us + late_us, ..used }.scaled(glance.share)).collect();
+        Ok(Some(Pending { turn, glance, taken, used, converged_after: aftermath.converged_after }))
+    }
+
+    fn close(&mut self, pending: Pending, Closing { cycle, noise, is_replaced }: Closing) {
+        let Pending { turn, glance, taken, mut used, converged_after } = pending;
+        self.turned.turns.push(Turn { cycle, noise, is_replaced, ..turn });
+        if is_replaced {
+            self.turned.replaced_failures += glance.failed;
+        } else {
+            let Offer { length, overtime, .. } = self.offer;
+            self.offer.overtime = (overtime + length * 3 / 2)
+                .saturating_sub(Duration::from_nanos(glance.length_ns))
+                .min(OVERTIME_MAX);
+            self.joined
+                .iter_mut()
+                .zip(&taken)
+                .for_each(|(joined, taken)| joined.add(taken, glance.length_ns, turn.deferred_ns));
+            used.iter_mut().zip(&self.turned.used).for_each(|(used, before)| *used = before.plus(used));
+            self.turned.used = used;
+            self.convergences.extend(converged_after);
+        }
+    }
+
+    fn finish(mut self) -> anyhow::Result<(Loaded, Turned)> {
+        if self.has_begun {
+            (self.watch)(self.cluster, Some((Moment::MeasureEnd, monotonic_ns())))?;
+        }
+        let loaded = self.offering.finish(self.cluster, self.watch, self.joined)?;
+        self.convergences.sort_unstable();
+        let converged_after = self.convergences.get(self.convergences.len() / 2).copied();
+        let falls_behind = self.deferred.falls_behind(converged_after, self.length);
+        Ok((loaded, Turned { converged_after, falls_behind, ..self.turned }))
+    }
+}

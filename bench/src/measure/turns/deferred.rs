@@ -1,0 +1,146 @@
+//! What a cluster does after its last answer, and the time that it is charged for that.
+//!
+//! A turn lasts until all threads of the replicas sleep, and until the replicas of an eventually consistent store are equal. Work that a
+//! timer starts even later is charged to the next turn, and from then on the cluster is given more time. Heartbeats are free: see
+//! [`Deferred::beyond_idling`].
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use qlab_timed::effort::Effort;
+
+use crate::cluster::Cluster;
+use crate::common::clock::{Stopwatch, wait};
+use crate::trial::Trial;
+use crate::workloads::eventual::difference;
+
+/// Longest wait for the replicas to rest, and each part of it between two checks for an interrupt.
+const REST_TIME_MAX: Duration = Duration::from_secs(30);
+const PATIENCE: Duration = Duration::from_secs(1);
+/// Interval between two comparisons of the replicas.
+const COMPARE_INTERVAL: Duration = Duration::from_millis(10);
+/// Longest wait for equal replicas, beyond the time in which writes spread.
+const CONVERGENCE_TIME_MAX: Duration = Duration::from_secs(2);
+/// The highest share of the time that idling may take, and the shortest pause from which that share is estimated.
+const IDLE_SHARE_MAX: f64 = 0.025;
+const IDLE_NS_MIN: u64 = 100_000_000;
+/// The work of idling varies by this factor, because caches are cold while other clusters run.
+const IDLE_FACTOR: f64 = 2.0;
+/// Late work of more than a turn divided by this doubles the wait after each turn, within these limits.
+const LATE_SHARE: u64 = 3;
+const LINGER_MIN: Duration = Duration::from_millis(50);
+const LINGER_MAX: Duration = Duration::from_secs(1);
+
+/// What is known of one cluster's pauses.
+#[derive(Debug)]
+pub(super) struct Deferred {
+    /// The least share of a pause in which it has worked.
+    idle_share: f64,
+    /// The shortest wait after a turn.
+    linger: Duration,
+    /// The time in which a write reaches all replicas without a queue; `None` unless they may differ.
+    spread: Option<Duration>,
+}
+
+/// What followed the last answer of a turn.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Aftermath {
+    pub(super) effort: Effort,
+    /// The time until the replicas were equal; `None` unless they may differ.
+    pub(super) converged_after: Option<Duration>,
+}
+
+impl Deferred {
+    pub(super) fn of(Trial { point, .. }: &Trial<'_>) -> Self {
+        let round_trip = point.placement.as_ref().map(|sites| sites.longest_round_trip()).unwrap_or_default();
+        let hops = point.replicas.next_power_of_two().ilog2();
+        let spread = point.eventual().map(|eventual| hops * (eventual.spread_interval + round_trip));
+        Self { idle_share: IDLE_SHARE_MAX, linger: Duration::ZERO, spread }
+    }
+
+    /// Waits until the cluster rests.
+    pub(super) fn await_rest(
+        &self,
+        cluster: &mut dyn Cluster,
+        trial: &Trial<'_>,
+    ) -> anyhow::Result<Aftermath> {
+        let waited = Stopwatch::start();
+        let may_wait =
+            |spread| waited.elapsed() < spread + CONVERGENCE_TIME_MAX && !trial.interrupt.is_requested();
+        while self.spread.is_some_and(may_wait) && difference(&cluster.statuses()?).is_some() {
+            wait(COMPARE_INTERVAL);
+        }
+        let converged_after = self.spread.map(|_| waited.elapsed());
+        wait(self.linger.saturating_sub(waited.elapsed()));
+        let mut effort = cluster.effort(Some(PATIENCE))?;
+        while effort.goes_on && !trial.interrupt.is_requested() {
+            ensure!(
+                waited.elapsed() < REST_TIME_MAX,
+                "{} still works {REST_TIME_MAX:?} after its last answer, and would slow the turns of others: measure it with --turns off",
+                trial.point.system
+            );
+            effort = effort.then(cluster.effort(Some(PATIENCE))?);
+        }
+        Ok(Aftermath { effort: self.beyond_idling(effort), converged_after })
+    }
+
+    /// Takes the effort between two turns of this length, and returns the part that was deferred.
+    pub(super) fn note_pause(&mut self, effort: Effort, turn_ns: u64) -> Effort {
+        if effort.elapsed_ns >= IDLE_NS_MIN {
+            self.idle_share = self.idle_share.min(effort.needed_ns as f64 / effort.elapsed_ns as f64);
+        }
+        let late = self.beyond_idling(effort);
+        if late.needed_ns > turn_ns / LATE_SHARE {
+            self.linger = (2 * self.linger).clamp(LINGER_MIN, LINGER_MAX);
+        }
+        late
+    }
+
+    /// Whether replicas that were equal so long after a turn of this length would fall ever further behind without the pauses.
+    pub(super) fn falls_behind(&self, converged_after: Option<Duration>, turn: Duration) -> bool {
+        converged_after > self.spread.map(|spread| spread + 2 * COMPARE_INTERVAL + turn / 2)
+    }
+
+    /// An idle cluster would have worked meanwhile, too.
+    fn beyond_idling(&self, effort: Effort) -> Effort {
+        let needed_ns = effort
+            .needed_ns
+            .saturating_sub((IDLE_FACTOR * self.idle_share * effort.elapsed_ns as f64) as u64);
+        let cpu_ns = (effort.cpu_ns as f64 * needed_ns as f64 / effort.needed_ns.max(1) as f64) as u64;
+        Effort { needed_ns, cpu_ns, ..effort }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: u64 = 1_000_000;
+
+    fn late_ms(deferred: &mut Deferred, worked_ms: u64) -> u64 {
+        let effort = Effort { elapsed_ns: 1000 * MS, needed_ns: worked_ms * MS, ..Effort::default() };
+        deferred.note_pause(effort, 200 * MS).needed_ns / MS
+    }
+
+    #[test]
+    fn heartbeats_are_free_but_late_work_is_charged_and_awaited_from_then_on() {
+        let mut deferred = Deferred { idle_share: IDLE_SHARE_MAX, linger: Duration::ZERO, spread: None };
+        assert_eq!([4, 7].map(|ms| late_ms(&mut deferred, ms)), [0, 0]);
+        assert!(deferred.linger.is_zero());
+        assert_eq!([108, 108].map(|ms| late_ms(&mut deferred, ms)), [100, 100]);
+        assert_eq!(deferred.linger, 2 * LINGER_MIN);
+    }
+
+    #[test]
+    fn work_in_every_pause_is_not_taken_for_idling() {
+        let mut deferred = Deferred { idle_share: IDLE_SHARE_MAX, linger: Duration::ZERO, spread: None };
+        assert_eq!([300, 300].map(|ms| late_ms(&mut deferred, ms)), [250, 250]);
+    }
+
+    #[test]
+    fn a_store_falls_behind_if_it_needs_much_of_a_turn_to_catch_up() {
+        let ms = Duration::from_millis;
+        let deferred = Deferred { idle_share: 0.0, linger: Duration::ZERO, spread: Some(ms(100)) };
+        assert_eq!([150, 250].map(|after| deferred.falls_behind(Some(ms(after)), ms(200))), [false, true]);
+    }
+}

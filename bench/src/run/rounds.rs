@@ -1,0 +1,180 @@
+//! How many rounds a run has, and the order of the measurements in each.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use qlab_loadgen::{recorder::Recorder, window::Window};
+use qlab_report::place::Step;
+use qlab_report::{Cell, internal};
+use serde::Serialize;
+
+use super::{Job, Row, Runner, preview, remarks, simulated};
+use crate::plan::{Load, Plan, Point, Slot, Subject};
+
+/// What has come of a wanted precision.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(crate) struct Precision {
+    /// The largest distance of an interval's end from its ratio that was wanted, as a share.
+    wanted: f64,
+    /// The largest one that the run has; `None` if it has too few rounds.
+    reached: Option<f64>,
+    /// False if the time was over before.
+    is_met: bool,
+}
+
+impl Runner<'_> {
+    pub(super) fn run_all(&mut self) -> anyhow::Result<()> {
+        let plan = self.plan;
+        remarks::of_run(plan, self.hosts, self.work.path(), self.model)
+            .into_iter()
+            .for_each(|remark| self.remark(remark));
+        for (round, slots) in (1..).zip(plan.round_orders()) {
+            if round > plan.rounds {
+                self.writer.note_rounds(round);
+                self.progress.inc_length(slots.len() as u64);
+            }
+            let (began, rows) = (self.since.elapsed(), self.writer.cells().len());
+            self.run_round(slots)?;
+            if self.interrupt.is_requested()
+                || self.writer.cells().len() == rows
+                || self.is_last(round, self.since.elapsed() - began)
+            {
+                break;
+            }
+        }
+        self.conclude_searches()
+    }
+
+    /// Whether the run ends with a round that `took` so long. It says why, unless the plan has simply been carried out.
+    fn is_last(&mut self, round: u32, took: Duration) -> bool {
+        let (Plan { rounds, precision, max_time, .. }, cells) = (self.plan, self.writer.cells());
+        self.precision = precision.map(|wanted| Precision {
+            wanted,
+            reached: internal::reach(cells),
+            is_met: internal::is_precise(cells, wanted),
+        });
+        let is_done = round >= *rounds && self.precision.is_none_or(|precision| precision.is_met);
+        if !is_done && max_time.is_none_or(|most| self.since.elapsed() + took <= most) {
+            return false;
+        }
+        self.writer.note_rounds(round);
+        let percent = |share: f64| format!("{:.1} %", 100.0 * share);
+        let within = |reached: Option<f64>| {
+            reached.map_or("the ratios have no intervals yet".to_owned(), |it| {
+                format!("every ratio is known within {}", percent(it))
+            })
+        };
+        match self.precision {
+            Some(Precision { reached, is_met: true, .. }) => {
+                self.remark(format!("the precision is reached after round {round}: {}", within(reached)))
+            }
+            Some(Precision { wanted, reached, .. }) => self.remark(format!(
+                "--max-time is over after round {round}, before a precision of {} was certain: {}",
+                percent(wanted),
+                within(reached)
+            )),
+            None if !is_done => self.remark(format!("--max-time is over after round {round} of {rounds}")),
+            None => {}
+        }
+        true
+    }
+
+    fn run_round(&mut self, slots: Vec<Slot>) -> anyhow::Result<()> {
+        let (mut fixed, mut searched, mut relative) = (Vec::new(), Vec::new(), Vec::new());
+        for slot in slots {
+            let point = &self.plan.points[slot.point];
+            let saturated =
+                self.saturating.get(&slot.point).map(|outstanding| point.with_outstanding(*outstanding));
+            let job = Job { slot, point: saturated.unwrap_or_else(|| point.clone()) };
+            match preview::left_out(point, (!self.hosts.is_empty()).then_some(self.hosts)) {
+                Some(reason) => self.leave_out(&job, reason),
+                None if point.objective.is_some() => searched.push(job),
+                None if point.percent_of.is_some() => relative.push(job),
+                None => fixed.push(job),
+            }
+        }
+        self.measure_all(self.plan, &fixed)?;
+        self.search_capacities(searched)?;
+        if self.interrupt.is_requested() {
+            return Ok(());
+        }
+        let relative = Vec::from_iter(relative.into_iter().filter_map(|job| self.with_rate(job)));
+        self.measure_all(self.plan, &relative).map(drop)
+    }
+
+    fn leave_out(&mut self, job: &Job, remark: String) {
+        self.misses
+            .extend((!job.point.slo.is_empty()).then(|| format!("{}: it was not measured", job.step())));
+        self.remark(remark);
+        self.progress.inc(1);
+    }
+
+    /// Gives a job its share of the lowest throughput in another cell of the same round.
+    fn with_rate(&mut self, job: Job) -> Option<Job> {
+        let is_reference =
+            |row: &&Cell| row.round == job.slot.round && job.point.percent_of.as_ref() == Some(&row.cell);
+        let throughputs =
+            self.writer.cells().iter().filter(is_reference).filter_map(|row| row.throughput_per_s);
+        let Some(lowest_per_s) = throughputs.min_by(f64::total_cmp) else {
+            self.leave_out(
+                &job,
+                format!("{}: left out, because the cell of percent_of has no throughput", job.step()),
+            );
+            return None;
+        };
+        Some(Job {
+            slot: job.slot,
+            point: Point { load: job.point.load.relative_to(lowest_per_s), ..job.point },
+        })
+    }
+
+    /// The row of each job that gets one. Open loops take their turns before closed ones, whose heavy writes would reach into their tails.
+    pub(super) fn measure_all(&mut self, plan: &Plan, jobs: &[Job]) -> anyhow::Result<Vec<Option<Row>>> {
+        let mut rows = vec![None; jobs.len()];
+        for is_closed in [false, true] {
+            let takes_part = |(job, _): &(&Job, _)| {
+                plan.turn_of(&job.point).is_some() && job.point.load.is_closed() == is_closed
+            };
+            let (jobs, rows): (Vec<_>, Vec<_>) = jobs.iter().zip(&mut rows).filter(takes_part).unzip();
+            if let Some(length) = plan.turns.filter(|_| !jobs.is_empty() && !self.interrupt.is_requested()) {
+                rows.into_iter()
+                    .zip(self.measure_in_turns(&jobs, length)?)
+                    .for_each(|(row, measured)| *row = measured);
+            }
+        }
+        for (job, row) in jobs.iter().zip(&mut rows).filter(|(job, _)| plan.turn_of(&job.point).is_none()) {
+            if !self.interrupt.is_requested() {
+                *row = self.measure_undivided(plan, job)?;
+            }
+        }
+        Ok(rows)
+    }
+
+    fn measure_undivided(&mut self, plan: &Plan, job: &Job) -> anyhow::Result<Option<Row>> {
+        let (point, step, trial) = (&job.point, job.step(), self.trial(plan, job));
+        self.announce(&format!("round {step}"));
+        if let Subject::Gossip(setup) = &point.subject
+            && point.subject.is_simulated()
+        {
+            let row = simulated::measure(&trial, setup).with_context(|| step.clone())?;
+            let misses = point.slo.misses(&row, &Recorder::new(Window::NONE, 1));
+            self.misses.extend(misses.iter().map(|miss| format!("{step}: {miss}")));
+            self.writer.note_order(step);
+            self.writer.append(&row, &[])?;
+            self.progress.inc(1);
+            return Ok(Some((row, Default::default())));
+        }
+        if point.load == Load::Saturate && point.has_load() {
+            return self.saturate(job)?.map_or(Ok(None), |job| self.measure_undivided(plan, &job));
+        }
+        self.warn_of_load(&trial);
+        if point.load.rate_per_s().is_some()
+            && (point.objective.is_none() || point.place.steps.last() == Some(&Step::Again))
+        {
+            self.wait_for_rest();
+        }
+        let started = self.since.elapsed();
+        let measured = self.take(&trial)?;
+        self.record(&trial, &measured, started).map(Some)
+    }
+}

@@ -1,0 +1,169 @@
+//! The measurements of searches: for capacities, and for the closed loop that saturates a system in undivided windows.
+//!
+//! The searches for capacities of a round advance together, each by one rate at a time, so that all meet the same machine.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use qlab_report::place::Step;
+use qlab_report::{Reason, Verdict};
+
+use super::search::{self, Search};
+use super::{Job, Runner};
+use crate::cluster::borrowed;
+use crate::measure::row;
+use crate::measure::saturation::Saturation;
+use crate::plan::{OVERLOAD, Plan, Point, Schedule, Slot};
+
+/// The longest window of a step of `saturate`.
+const SATURATION_STEP_MAX: Duration = Duration::from_secs(1);
+
+impl Runner<'_> {
+    /// Finds the capacities of a round, and in the first one also how each system behaves when it is overloaded.
+    pub(super) fn search_capacities(&mut self, jobs: Vec<Job>) -> anyhow::Result<()> {
+        let begin = |job: Job| {
+            let last = self.searches.get(&job.slot.point).and_then(|rounds| rounds.last());
+            let search = last.map_or_else(
+                || Search::new(self.plan.max_rate_per_s, job.point.running.is_some()),
+                Search::next_round,
+            );
+            (job, search)
+        };
+        let mut searches = Vec::from_iter(jobs.into_iter().map(begin));
+        self.search(&mut searches)?;
+        for (job, search) in searches {
+            self.overload(&job, &search)?;
+            self.searches.entry(job.slot.point).or_default().push(search);
+            self.progress.inc(1);
+        }
+        Ok(())
+    }
+
+    /// Repeats the searches that ended far below the others, and checks the bounds of the capacities.
+    pub(super) fn conclude_searches(&mut self) -> anyhow::Result<()> {
+        for (place, rounds) in std::mem::take(&mut self.searches) {
+            for (round, search) in search::repeats(&rounds) {
+                let point = self.plan.points[place].clone().after(Step::Repeat);
+                self.search(&mut [(
+                    Job { slot: Slot { round: round as u32 + 1, point: place }, point },
+                    search,
+                )])?;
+            }
+        }
+        let found = qlab_report::capacity::capacities(self.writer.cells());
+        for Point { cell, system, slo, .. } in &self.plan.points {
+            let own = found.iter().find(|it| it.cell == *cell && it.system == system.to_string());
+            self.misses
+                .extend(slo.misses_of_search(own).iter().map(|miss| format!("{cell} {system}: {miss}")));
+        }
+        Ok(())
+    }
+
+    fn overload(&mut self, Job { slot, point }: &Job, search: &Search) -> anyhow::Result<()> {
+        let is_wanted =
+            slot.round == 1 && point.running.as_ref().is_none_or(|running| running.allows_overload);
+        let Some(capacity_per_s) = search.passed_per_s().filter(|_| is_wanted) else { return Ok(()) };
+        let overloaded = point.overloaded(capacity_per_s);
+        let is_too_high = overloaded
+            .load
+            .rate_per_s()
+            .zip(self.plan.max_rate_per_s)
+            .is_some_and(|(per_s, max)| OVERLOAD * per_s > max);
+        let reason = match (is_too_high, search.has_lost_leader()) {
+            (true, _) => "it would exceed --max-rate",
+            (_, true) => "the search has already cost the cluster its leader",
+            _ => return self.measure_all(self.plan, &[Job { slot: *slot, point: overloaded }]).map(drop),
+        };
+        self.remark(format!("{}: no overload is measured, because {reason}", point.system));
+        Ok(())
+    }
+
+    /// Searches capacities, and confirms them in undivided windows if the plan says so.
+    fn search(&mut self, searches: &mut [(Job, Search)]) -> anyhow::Result<()> {
+        self.measure_rates(self.plan, searches)?;
+        let Some(window) = self.plan.confirm else { return Ok(()) };
+        let plan = Plan { measure: window, turns: None, ..self.plan.clone() };
+        for (job, search) in searches {
+            let Some(confirmation) = search.confirmation() else { continue };
+            let mut confirming =
+                [(Job { slot: job.slot, point: job.point.confirming(window) }, confirmation)];
+            self.wait_for_rest();
+            self.measure_rates(&plan, &mut confirming)?;
+            search.adopt(&confirming[0].1);
+        }
+        Ok(())
+    }
+
+    /// Measures the rates that searches ask for.
+    fn measure_rates(&mut self, plan: &Plan, searches: &mut [(Job, Search)]) -> anyhow::Result<()> {
+        loop {
+            let (jobs, open): (Vec<Job>, Vec<&mut Search>) = searches
+                .iter_mut()
+                .filter_map(|(job, search)| {
+                    let (rate_per_s, again) = search.next()?;
+                    Some((Job { slot: job.slot, point: job.point.at_rate(rate_per_s, again) }, search))
+                })
+                .unzip();
+            if jobs.is_empty() || self.interrupt.is_requested() {
+                return Ok(());
+            }
+            for ((row, search), job) in self.measure_all(plan, &jobs)?.into_iter().zip(open).zip(&jobs) {
+                let objective = job.point.objective.context("the point has no objective")?;
+                match row {
+                    Some((cell, seen)) if seen.has_lost_leader || seen.has_lost_replica => {
+                        search.note_lost_leader(&cell, objective)
+                    }
+                    Some((cell, _)) => search.note(&cell, objective),
+                    None => {}
+                }
+            }
+        }
+    }
+
+    /// Keeps the result of a search for the later rounds.
+    pub(super) fn note_saturation(&mut self, Job { slot, point }: &Job, search: &Saturation) {
+        self.saturating.insert(slot.point, search.outstanding());
+        if !search.has_levelled() {
+            self.remark(format!(
+                "{} {}: the throughput may still grow beyond closed:{}, but more requests fail, take too long, or are not allowed",
+                point.system, point.cell, search.outstanding()
+            ));
+        }
+    }
+
+    /// The job with the closed loop that saturates its system. Each step has a cluster of its own, and no faults. `None` if a step has gone
+    /// so wrong that it has become the job's row.
+    pub(super) fn saturate(&mut self, job: &Job) -> anyhow::Result<Option<Job>> {
+        let plan = Plan {
+            measure: self.plan.measure.min(SATURATION_STEP_MAX),
+            warmup: self.plan.warmup.min(SATURATION_STEP_MAX / 2),
+            ..self.plan.clone()
+        };
+        let mut search = Saturation::new(job.point.outstanding_range());
+        while let Some(outstanding) = search.next() {
+            let step = Job {
+                slot: job.slot,
+                point: Point { faults: Schedule::default(), ..job.point.with_outstanding(outstanding) },
+            };
+            let (trial, started) = (self.trial(&plan, &step), self.since.elapsed());
+            let measured = self.take(&trial)?;
+            let (cell, seen) =
+                (row::cell(&trial, &measured), measured.claims.seen.clone().unwrap_or_default());
+            let is_harmed = seen.alarm.is_some()
+                || seen.has_lost_leader
+                || seen.has_lost_replica
+                || measured.has_left_keys;
+            if cell.verdict == Verdict::Violated || is_harmed {
+                self.note_saturation(job, &search);
+                return self.record(&trial, &measured, started).map(|_| None);
+            }
+            borrowed::note_writes(trial.point, measured.outcome.next_value_id);
+            let is_bounded = cell.failed() == 0
+                && cell.response_ns.p50.map(Duration::from_nanos) <= Some(step.point.saturated_latency_max())
+                && !cell.reasons.contains(&Reason::FallsBehind);
+            search.note(cell.throughput_per_s.filter(|_| is_bounded));
+        }
+        self.note_saturation(job, &search);
+        Ok(Some(Job { slot: job.slot, point: job.point.with_outstanding(search.outstanding()) }))
+    }
+}

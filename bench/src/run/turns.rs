@@ -1,0 +1,227 @@
+//! Measures several clusters in turns. Each has a thread that makes its [measurement](crate::measure), and waits for calls in the middle of it.
+//!
+//! Clusters start side by side, warm up one after another, take their turns, and are then judged side by side. If they do not all fit, they do so
+//! in [groups](super::resources::groups), and the first cluster stays for all of them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::thread::{Scope, ScopedJoinHandle};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, ensure};
+use indicatif::ProgressBar;
+use qlab_report::internal::{Noise, Turn};
+use qlab_report::numbers::{count, nanoseconds};
+
+use super::cycles::Table;
+use super::{Job, Row, Runner, resources};
+use crate::agent::{Order, Report};
+use crate::common::clock::wait;
+use crate::common::console;
+use crate::common::witness::Witness;
+use crate::hosts::Agent;
+use crate::measure::turns::{Call, Closing, Line, Reply};
+use crate::measure::{self, Measurement, load};
+use crate::trial::Trial;
+
+/// The pause before the warm-up, which shows what each cluster does when it is idle.
+pub(super) const IDLE_TIME: Duration = Duration::from_millis(100);
+
+/// A cluster that is alive.
+struct Seat<'scope> {
+    /// The place of its job.
+    place: usize,
+    step: String,
+    calls: Sender<Call>,
+    replies: Receiver<Reply>,
+    /// That of its turns; `None` until it is warm.
+    length: Option<Duration>,
+    thread: ScopedJoinHandle<'scope, anyhow::Result<Measurement>>,
+}
+
+impl<'scope> Seat<'scope> {
+    fn start(
+        scope: &'scope Scope<'scope, '_>,
+        place: usize,
+        trial: Trial<'scope>,
+        step: String,
+        length: Duration,
+    ) -> Self {
+        let ((calls, its_calls), (its_replies, replies)) = (mpsc::channel(), mpsc::channel());
+        let thread = scope.spawn(move || {
+            // The first berth is that of the witness.
+            let hosts = Vec::from_iter(trial.hosts.iter().map(|agent| Arc::new(agent.berth(place + 1))));
+            let trial = Trial { hosts: &hosts, ..trial };
+            measure::in_turns(
+                &trial,
+                &load::spec(&trial),
+                Line { length, calls: its_calls, replies: its_replies },
+            )
+        });
+        Self { place, step, calls, replies, length: None, thread }
+    }
+
+    /// `None` if its load has ended.
+    fn call(&self, call: Call) -> Option<Reply> {
+        self.calls.send(call).ok()?;
+        self.replies.recv().ok()
+    }
+}
+
+impl Runner<'_> {
+    /// Measures jobs in turns of this length. A job without a complete cycle has no row, unless its guarantee was violated.
+    pub(super) fn measure_in_turns(
+        &mut self,
+        jobs: &[&Job],
+        length: Duration,
+    ) -> anyhow::Result<Vec<Option<Row>>> {
+        let points = Vec::from_iter(jobs.iter().map(|job| &job.point));
+        let floor = points.iter().position(|point| point.system == point.system.floor()).unwrap_or(0);
+        let groups =
+            resources::groups(self.plan, &points, floor, &resources::of(self.hosts, self.work.path()));
+        if groups.len() > 1 {
+            let (count, shared) = (groups.len(), points[floor]);
+            self.remark(format!(
+                "the clusters take turns in {count} groups, which share {} {}: not all fit at once",
+                shared.system, shared.cell
+            ));
+        }
+        let (mut rows, started) = (vec![None; jobs.len()], self.since.elapsed());
+        std::thread::scope(|scope| {
+            let (mut seats, mut is_whole) = (Vec::new(), Ok(true));
+            for (number, group) in groups.iter().enumerate() {
+                for &place in (number == 0).then_some(&floor).into_iter().chain(group) {
+                    let trial = self.trial(self.plan, jobs[place]);
+                    self.warn_of_load(&trial);
+                    seats.push(Seat::start(scope, place, trial, jobs[place].step(), length));
+                }
+                is_whole = self.deal(&mut seats, jobs, length);
+                if number + 1 < groups.len() {
+                    is_whole = self.end(seats.split_off(1), jobs, &mut rows, started).and(is_whole);
+                }
+                if !matches!(is_whole, Ok(true)) {
+                    break;
+                }
+            }
+            self.end(seats, jobs, &mut rows, started)?;
+            ensure!(
+                is_whole?,
+                "the turns have ended early, because a history has filled the memory: choose a shorter window, and more rounds"
+            );
+            Ok(rows)
+        })
+    }
+
+    /// Ends clusters, and records the rows of all that do not fail.
+    fn end(
+        &mut self,
+        seats: Vec<Seat<'_>>,
+        jobs: &[&Job],
+        rows: &mut [Option<Row>],
+        started: Duration,
+    ) -> anyhow::Result<()> {
+        // This drops their lines.
+        let threads = BTreeMap::from_iter(seats.into_iter().map(|seat| (seat.place, seat.thread)));
+        let mut ended = Ok(());
+        for (place, thread) in threads {
+            let measured = thread.join().unwrap_or_else(|_| Err(anyhow!("the measurement panicked")));
+            let row = measured
+                .with_context(|| jobs[place].step())
+                .and_then(|it| self.record_turns(jobs[place], &it, started));
+            ended = ended.and(row.map(|row| rows[place] = row));
+        }
+        ended
+    }
+
+    /// Returns false if a load has ended early.
+    fn deal(&mut self, seats: &mut [Seat<'_>], jobs: &[&Job], planned: Duration) -> anyhow::Result<bool> {
+        self.announce(&format!(
+            "round {}: {} clusters in turns, {}",
+            jobs[0].slot.round,
+            seats.len(),
+            jobs[0].point.place.cell
+        ));
+        if !seats.iter().all(|seat| seat.length.is_some() || seat.replies.recv().is_ok()) {
+            return Ok(false);
+        }
+        wait(IDLE_TIME);
+        let mut longer = Vec::new();
+        for seat in seats.iter_mut().filter(|seat| seat.length.is_none()) {
+            self.progress.set_message(format!("warm-up of round {}", seat.step));
+            let Some(Reply::Warm(length)) = seat.call(Call::WarmUp) else { return Ok(false) };
+            seat.length = Some(length);
+            longer.extend((length > planned).then_some(jobs[seat.place].point.system));
+        }
+        for system in longer {
+            self.remark(format!(
+                "turns of {planned:?} are too short for the latency of {system}, so it gets longer ones"
+            ));
+        }
+        if !jobs[0].point.load.is_closed() {
+            self.wait_for_rest();
+        }
+        let lengths = Vec::from_iter(seats.iter().filter_map(|seat| seat.length));
+        let is_used_here = self.hosts.is_empty() || self.plan.loads_from_here(self.hosts.len());
+        let witness = is_used_here.then(|| Witness::begin(self.work.path())).transpose()?;
+        let mut table =
+            Seated { seats, witness, hosts: self.hosts, progress: &self.progress, is_live: self.is_live };
+        self.dealer.deal(&mut table, &lengths, self.plan.measure)
+    }
+
+    fn record_turns(
+        &mut self,
+        job: &Job,
+        measured: &Measurement,
+        started: Duration,
+    ) -> anyhow::Result<Option<Row>> {
+        let turned = measured.turned.as_ref().context("the measurement has no turns")?;
+        turned.saturation.iter().for_each(|search| self.note_saturation(job, search));
+        let has_row =
+            turned.counted().next().is_some() || measured.judgement.verdict == qlab_report::Verdict::Violated;
+        has_row.then(|| self.record(&self.trial(self.plan, job), measured, started)).transpose()
+    }
+}
+
+/// The clusters of a group.
+struct Seated<'a> {
+    seats: &'a [Seat<'a>],
+    /// That of this host machine, if it takes part.
+    witness: Option<Witness>,
+    hosts: &'a [Arc<Agent>],
+    progress: &'a ProgressBar,
+    is_live: bool,
+}
+
+impl Table for Seated<'_> {
+    fn turn(&mut self, place: usize) -> anyhow::Result<bool> {
+        let seat = &self.seats[place];
+        let Some(Reply::Took(Turn { operations, length_ns, p50_ns, .. })) = seat.call(Call::Turn) else {
+            return Ok(false);
+        };
+        let median = p50_ns.map(|ns| format!(", p50 {}", nanoseconds(ns as f64))).unwrap_or_default();
+        let figures = format!("{}/s{median}", count(operations as f64 * 1e9 / length_ns as f64));
+        if self.is_live {
+            self.progress.suspend(|| console::note(format!("{}: {figures}", seat.step)));
+        } else {
+            self.progress.set_message(format!("{figures} in round {}", seat.step));
+        }
+        Ok(true)
+    }
+
+    fn noise(&mut self) -> anyhow::Result<Option<Noise>> {
+        let mut noise = self.witness.as_mut().map_or(Ok(None), Witness::noise)?;
+        for agent in self.hosts {
+            if let Report::Witnessed(there) = agent.ask(&Order::Witness)? {
+                noise = noise.or(there);
+            }
+        }
+        Ok(noise)
+    }
+
+    /// A cluster that has ended says so at its next turn.
+    fn close(&mut self, closing: Closing) -> anyhow::Result<()> {
+        self.seats.iter().for_each(|seat| _ = seat.call(Call::Close(closing)));
+        Ok(())
+    }
+}
