@@ -31,6 +31,7 @@ pub use crate::pages::{
 pub use crate::tables::{
     answer::{invalid_rows, sentence},
     builder::Table,
+    capacity::listed as capacities,
     comparison::{Conclusion, conclusion, json, markdown, text},
     ratio_list::{ListedRatio, is_precise, ratios, reach},
 };

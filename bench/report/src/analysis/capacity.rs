@@ -136,6 +136,22 @@ impl<'a> Search<'a> {
         self.fail.filter(|_| self.obstacle.is_some_and(Obstacle::is_of_system))?.offered_per_s
     }
 
+    /// The rate between those two at which the logarithm of the latency crosses the objective on a straight line, or the throughput of
+    /// a failed rate that was not kept up, whichever is lower. `None` if the rate failed for another reason.
+    pub(crate) fn interpolated_per_s(&self) -> Option<f64> {
+        let fail =
+            self.fail.filter(|_| matches!(self.obstacle, Some(Obstacle::Latency | Obstacle::Goodput)))?;
+        let (low, high, objective) = (self.passed_per_s()?, self.failed_per_s()?, Objective::of(fail)?);
+        let from = objective.measured_ns(self.pass?)?.max(1) as f64;
+        let growth = |ns: u64| (ns as f64 / from).ln();
+        let late_ns = objective.measured_ns(fail).filter(|ns| *ns > objective.limit_ns());
+        let crossing = late_ns.map(|ns| low + (high - low) * growth(objective.limit_ns()) / growth(ns));
+        let reached = fail
+            .throughput_per_s
+            .filter(|it| self.obstacle == Some(Obstacle::Goodput) && *it < GOODPUT_MIN * high);
+        Some(crossing.into_iter().chain(reached).reduce(f64::min)?.max(low))
+    }
+
     /// The capacity that was known when the overload was measured.
     pub(crate) fn first_per_s(&self) -> Option<f64> {
         self.before_repeat_per_s.or(self.passed_per_s())
@@ -268,6 +284,30 @@ mod tests {
         tables::capacity::definition,
         testing::{cell_of, fault, searched as at},
     };
+
+    #[test]
+    fn a_capacity_is_interpolated_by_latency_or_by_the_throughput_of_the_failed_rate() {
+        let behind =
+            |per_s| Cell { throughput_per_s: Some(per_s), reasons: vec![Reason::NotSteady], ..at(2e3, 20) };
+        let failing = |reason| Cell { reasons: vec![reason], ..at(2e3, 20) };
+        for (fail, per_s) in [
+            (at(2e3, 20), Some(1_500.0)),
+            (behind(1_900.0), Some(1_500.0)),
+            (behind(1_200.0), Some(1_200.0)),
+            (behind(300.0), Some(1e3)),
+            (failing(Reason::GeneratorBound), None),
+            (failing(Reason::Errors), None),
+        ] {
+            let cells = [at(1e3, 5), fail];
+            assert_eq!(
+                crate::internal::capacities(&cells)[0]["interpolated_capacity_per_s"]
+                    .as_f64()
+                    .map(f64::round),
+                per_s
+            );
+            assert_eq!(layout(&cells).unwrap().row(0).get(7).copied(), per_s.map(count).as_deref());
+        }
+    }
 
     #[test]
     fn failed_operations_count_as_the_slowest_even_if_they_are_too_few_for_a_doubt() {

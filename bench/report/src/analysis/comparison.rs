@@ -20,6 +20,7 @@ mod gaps;
 mod host;
 mod omission;
 pub(crate) mod shift;
+mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -271,6 +272,7 @@ pub(crate) fn between(runs: [&Measured<'_>; 2], threshold: Option<f64>) -> Resul
     figures.sort_by_key(|figure| figure.change);
     let mut conditions = controls(&figures, &same);
     conditions.extend(changed.iter().map(|product| format!("{product}: its versions differ or are unknown")));
+    conditions.extend(turns::changed_method(runs));
     let ([old, new], origins) =
         (runs.map(|run| &run.manifest.machine), runs.map(|run| Origin::of(&run.cells)));
     let predicted = ORDINALS.iter().zip(&origins).filter(|(_, origin)| **origin != Origin::Measured);
@@ -320,7 +322,9 @@ impl Figure {
             let ratio = |(own, base): (&Option<f64>, Option<f64>)| Some((*own)? / base?);
             let ratios = [0, 1]
                 .map(|run| values[run].iter().zip(runs[run].values(base, &quantity)).map(ratio).collect());
-            Some((name_of_base(side, base).to_owned(), Shift::of(&ratios, &quantity)?))
+            let shift =
+                turns::shift(runs, [side, base], &quantity).or_else(|| Shift::of(&ratios, &quantity))?;
+            Some((name_of_base(side, base).to_owned(), shift))
         });
         // One operation at a time shares nothing, unless a store exchanges its writes in rounds. A mix is drawn by chance, and a program
         // may send messages by a timer.
@@ -350,7 +354,7 @@ impl Figure {
 
     /// Whether it is a time or a rate with enough rounds for the test.
     pub(crate) fn is_tested(&self) -> bool {
-        self.quantity.is_tested() && self.absolute.p.is_some()
+        self.quantity.is_tested() && self.absolute.p.or(self.deciding().p_of_turns).is_some()
     }
 
     /// The relative change if it has one, otherwise the absolute one.
@@ -410,9 +414,12 @@ fn decide(figures: &mut [Figure], products: &[&str], given: Option<f64>) -> Vec<
     noise
 }
 
-/// Tests together those of these shifts that have enough rounds.
+/// Tests together those of these shifts that have enough rounds. Those of turns get Bonferroni's correction instead.
 fn test<'a>(shifts: impl Iterator<Item = &'a mut Shift>) {
-    let shifts: Vec<&mut Shift> = shifts.filter(|shift| shift.estimate.is_some()).collect();
+    let (of_turns, shifts): (Vec<_>, Vec<_>) =
+        shifts.filter(|it| it.estimate.is_some()).partition(|it| it.p_of_turns.is_some());
+    let count = (of_turns.len() + shifts.len()) as f64;
+    of_turns.into_iter().for_each(|it| it.p = it.p_of_turns.map(|p| (p * count).min(1.0)));
     let p = joint_p(&Vec::from_iter(shifts.iter().map(|shift| shift.samples.clone())));
     shifts.into_iter().zip(p).for_each(|(shift, p)| shift.p = Some(p));
 }

@@ -175,3 +175,6 @@ pub fn ratio_of_turns(rounds: &[Vec<[Turn; 2]>], figure: TurnFigure, confidence:
     Mean::of(&Vec::from_iter(rounds.iter().filter_map(|it| RoundRatio::of_cycles(it, figure))))?
         .estimate(confidence)
 }
+
+#[cfg(test)]
+mod tests;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::analysis::{
-    comparison::{Change, Figure, Measured, ROUNDS_MIN, between},
+    comparison::{Change, Figure, Measured, between},
     quantity::{Nature, Quantity},
     ratios::Side,
 };
@@ -105,7 +105,7 @@ impl Series<'_> {
                 self.last_alike(run).is_some_and(|since| self.pair(since, run).rows.contains_key(&row));
             for quantity in self.measured[run].quantities(side) {
                 let values = self.measured[run].values(side, &quantity).into_iter().flatten();
-                let has_rounds = values.clone().count() >= ROUNDS_MIN;
+                let has_rounds = values.clone().count() >= self.measured[run].rounds_min(side);
                 let Some(Spread { median, .. }) = Spread::of(values) else { continue };
                 let key = (row.0.clone(), row.1.clone(), quantity);
                 let course = courses.entry(key.clone()).or_default();

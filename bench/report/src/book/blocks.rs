@@ -162,7 +162,7 @@ impl Document<'_> {
                 )
             }
             ["summary"] => (Some("load"), overview()?.table()),
-            ["capacity"] => (Some("load"), capacity::layout(cells).ok_or("the run has no capacities")?),
+            ["capacity"] => (Some("load"), capacity::table(cells, false).ok_or("the run has no capacities")?),
             ["confirmation"] => (None, confirmation::layout(cells)?),
             ["overload"] => (None, capacity::overloads(cells)),
             ["ladder", cell] => (None, ladder::layout(&run.manifest, cells, cell)?),

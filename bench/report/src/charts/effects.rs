@@ -93,7 +93,7 @@ mod tests {
     use crate::{Cell, testing::cell_of};
 
     #[test]
-    fn each_setting_has_a_row_and_a_run_with_few_rounds_has_no_chart() {
+    fn each_setting_has_a_row_and_a_run_with_one_round_has_no_chart() {
         let cell = |name: &str, round: u32, per_s: f64| cell_of("raft", round, per_s).named(name);
         let rounds = |count: u32| -> Vec<Cell> {
             (1..=count)
@@ -104,6 +104,6 @@ mod tests {
         assert!(chart.contains("raft no-batching") && chart.contains("throughput"), "{chart}");
         assert!(chart.contains("0.25×"), "the scale contains a ratio of 0.2: {chart}");
         assert_eq!(draw(&settings(&rounds(6), "default")).unwrap().unwrap(), chart);
-        assert!(draw(&settings(&rounds(3), "default")).unwrap().is_none());
+        assert!(draw(&settings(&rounds(1), "default")).unwrap().is_none());
     }
 }

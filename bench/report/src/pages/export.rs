@@ -7,6 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use serde_json::json;
+
 use crate::analysis::selection::Selection;
 use crate::charts::{self, catalogue, sheet::Sheet};
 use crate::format::{
@@ -16,13 +18,15 @@ use crate::format::{
 };
 use crate::pages::page::PageError;
 use crate::tables::{
-    capacity, fault_table, joined, latex, markdown, ratio_table, server, sites, table_csv, usage,
+    capacity, fault_table, joined, latex, markdown, notes::disturbances, ratio_list, ratio_table, server,
+    sites, table_csv, usage,
 };
 use crate::{Run, RunError};
 
 /// The first lines, by which a later export recognises its files.
 const MARKDOWN_BEGINNING: &str = "<!-- Written by qlab report. -->\n\n";
 const LATEX_BEGINNING: &str = "% Written by qlab report. It needs \\usepackage{booktabs}.\n";
+const JSON_BEGINNING: &str = "{\n  \"by\": \"qlab report\",";
 /// Longest name of a chart's file, without its number and extension.
 const STEM_BYTES_MAX: usize = 100;
 
@@ -64,7 +68,8 @@ pub fn write(selection: &Selection, dir: &Path) -> Result<Vec<PathBuf>, PageErro
 /// The files that earlier exports have left in `dir`, besides those `written`.
 pub fn others(dir: &Path, written: &[PathBuf]) -> Vec<PathBuf> {
     let is_own = |text: &str| {
-        charts::is_chart(text) || [MARKDOWN_BEGINNING, LATEX_BEGINNING].iter().any(|it| text.starts_with(it))
+        charts::is_chart(text)
+            || [MARKDOWN_BEGINNING, LATEX_BEGINNING, JSON_BEGINNING].iter().any(|it| text.starts_with(it))
     };
     let mut paths = entries_of(dir).unwrap_or_default();
     paths.retain(|path| !written.contains(path) && files::is_removable(path, is_own));
@@ -92,7 +97,24 @@ fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
     let mut tables = Vec::from_iter(tables.into_iter().filter_map(|(stem, it)| Some((stem.to_owned(), it?))));
     tables
         .extend((1..).zip(ratio_table::of_run(cells)).map(|(at, it)| (format!("ratios-{at}"), it.layout())));
-    for (stem, layout) in tables {
+    let (ratios, capacities) = (ratio_list::ratios(cells), capacity::listed(cells));
+    if !ratios.is_empty() || !capacities.is_empty() {
+        // Keys are sorted, so the first one makes the beginning.
+        let derived = json!({
+            "by": "qlab report",
+            "capacities": capacities,
+            "cluster": origin.cluster(),
+            "predicted": origin.cluster().is_some(),
+            "ratios": ratios,
+        });
+        let text = format!("{derived:#}\n");
+        add("derived.json".to_owned(), text.into(), |it| it.starts_with(JSON_BEGINNING));
+    }
+    let noise = disturbances(cells);
+    for (stem, mut layout) in tables {
+        if let Some(noise) = &noise {
+            layout.caption = format!("{}. {noise}", layout.caption.trim_end_matches('.'));
+        }
         let layout = layout.labelled(origin);
         let text = format!("{MARKDOWN_BEGINNING}{}", markdown::table_of_text(&layout));
         add(format!("{stem}.md"), text.into(), |it| it.starts_with(MARKDOWN_BEGINNING));

@@ -22,6 +22,7 @@ use crate::tables::{
     builder::{Extent, MetricTable},
     capacity, counters, fault_table, figures, joined,
     layout::{Entry, Layout, on_one_line},
+    notes::disturbances,
     ratio_table::{self, RatioTable},
     server, sites, usage,
 };
@@ -113,6 +114,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
         Escaped(&title(run)),
         Escaped(&answer::sentence(cells))
     );
+    text.extend(disturbances(cells).map(|it| paragraph(&it)));
     let origin = &Origin::of(cells);
     let table = |layout: &Layout| table(layout, origin);
     let joined = joined::layout(cells, &records.latencies);

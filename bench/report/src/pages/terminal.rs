@@ -4,7 +4,7 @@ use crate::analysis::{capacity::verdicts_in_words, objective::Objective};
 use crate::tables::{
     answer, capacity, counters, fault_table,
     layout::Layout,
-    notes::{notes, paragraph},
+    notes::{disturbances, notes, paragraph},
     ratio_table::{self, RatioTable},
     server, side_by_side, sites,
     table::render,
@@ -31,7 +31,7 @@ pub fn tables(cells: &[Cell], width: Option<u16>) -> String {
         none if none.is_empty() && listed.len() < cells.len() => paragraph(&verdicts_in_words(cells), width),
         notes => notes,
     };
-    text + &notes + &paragraph(&answer::sentence(cells), width)
+    text + &notes + &ending(cells, width)
 }
 
 /// One short row for each system instead; `None` unless the run has a saturating load and a common rate.
@@ -45,8 +45,12 @@ pub fn brief(cells: &[Cell], terminal: Option<u16>) -> Option<String> {
         render(&layout, width)
             + &String::from_iter(used)
             + &notes(cells, layout.rows.len(), width)
-            + &paragraph(&answer::sentence(cells), width),
+            + &ending(cells, width),
     )
+}
+
+fn ending(cells: &[Cell], width: Option<u16>) -> String {
+    disturbances(cells).into_iter().chain([answer::sentence(cells)]).map(|it| paragraph(&it, width)).collect()
 }
 
 #[cfg(test)]

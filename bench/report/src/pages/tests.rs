@@ -1,6 +1,7 @@
 //! A predicted run in every file, table and chart.
 
 mod equal;
+mod turns;
 
 use std::{fs, path::Path};
 

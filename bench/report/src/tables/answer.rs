@@ -6,7 +6,7 @@ use crate::analysis::{
     capacity::{Capacity, capacities, verdicts_in_words},
     causes::causes,
     objective::Objective,
-    ratios::floor_of,
+    ratios::{Basis, Compared, Metric, floor_of},
     rows::{Row, rows},
     sites::Sited,
 };
@@ -17,7 +17,7 @@ use crate::format::{
     origin::Origin,
     place::{LOAD, short_name},
 };
-use crate::tables::{layout::Entry, sites};
+use crate::tables::{layout::Entry, ratio_table::ends, sites};
 use crate::{Cell, Place, Validity, spread::Spread};
 
 /// A wrong verdict if there is one; otherwise the capacities, the longest outage, or the fastest and the slowest row under one load.
@@ -138,34 +138,55 @@ fn of_loads(cells: &[Cell]) -> Option<String> {
     let (own, others) = (figure(best)?, figure(worst)?);
     let p99 = |row: &Row<'_>| or_absent(median(row.p99_ns), nanoseconds);
     let with_p99 = |words: &str| best.p99_ns.map(|_| format!("{words}{}", p99(best))).unwrap_or_default();
+    let compared = match is_closed {
+        true => Compared::of(cells, &best.cells, &worst.cells, Metric::Throughput)?,
+        false => Compared::of(cells, &worst.cells, &best.cells, Metric::P50)?,
+    };
+    let factor = compared
+        .value()
+        .filter(|_| compared.separates())
+        .map(|it| if it < 10.0 { format!("{it:.2}") } else { count(it) });
     let text = match (is_closed, rows.len()) {
         (true, 1) => format!("{name} answers {} operations per second", count(own.median)),
-        (true, _) => format!(
-            "{name} answers {} operations per second, {} times as many as {other}",
-            count(own.median),
-            count(own.median / others.median)
-        ),
+        (true, _) => {
+            let beside = factor.map_or(format!(" and {other} {}", count(others.median)), |it| {
+                format!(", {it} times as many as {other}")
+            });
+            format!("{name} answers {} operations per second{beside}", count(own.median))
+        }
         (false, 1) => {
             let causes =
                 causes(best.cells.clone()).map(|(_, causes)| format!(": {causes}")).unwrap_or_default();
             format!("{name} has a p50 of {}{}{causes}", nanoseconds(own.median), with_p99(" and a p99 of "))
         }
         (false, _) => format!(
-            "the p50 is {} for {name} and {} for {other}",
+            "the p50 is {} for {name} and {} for {other}{}",
             nanoseconds(own.median),
-            nanoseconds(others.median)
+            nanoseconds(others.median),
+            factor.map(|it| format!(", {it} times as long")).unwrap_or_default()
         ),
     };
-    let doubt = match rows.len() {
-        1 => "",
-        _ if best.repeats == 1 => ", in a single round",
-        _ if own.overlaps(&others) => ", but their rounds overlap",
-        _ => "",
-    };
+    let doubt = if rows.len() == 1 { String::new() } else { certainty(&compared) };
     let is_one_of_many =
         best.first.cell == worst.first.cell && best.first.place().varied.keys().any(|key| key != LOAD);
     let place = if is_one_of_many { format!(" in {}", best.first.cell) } else { String::new() };
     Some(format!("With {load}{place}, {text}{doubt}"))
+}
+
+/// What the interval of a ratio allows to say, as the end of a sentence.
+fn certainty(compared: &Compared) -> String {
+    let Some(interval) = compared.interval().map(ends) else {
+        let why = if compared.ratio.pairs == 1 { "in a single round" } else { "without an interval" };
+        return format!(", {why}, which ranks nothing");
+    };
+    let luck = if compared.basis == Some(Basis::Cycles) {
+        ", from one round and without the luck of each cluster"
+    } else {
+        ""
+    };
+    let doubt = compared.doubt.name().map(|it| format!("; a round is {it}")).unwrap_or_default();
+    let tie = if compared.separates() { "" } else { "; the interval of their ratio does not separate them" };
+    format!("{tie} (95 %: {interval}{luck}{doubt})")
 }
 
 /// Leaves out the floor and the stores with a weaker guarantee, if two others remain.
@@ -232,7 +253,8 @@ mod tests {
         let mut cells = [("unreplicated", 9e4), ("gossip", 8e4), ("raft", 6e4), ("abd", 3e4), ("pbft", 2e4)]
             .map(|(system, per_s)| cell_of(system, 1, per_s));
         cells[1].freshness.promise = Some("eventual".into());
-        let expected = "raft answers 60k operations per second, 3 times as many as pbft, in a single round.";
+        let expected =
+            "raft answers 60k operations per second and pbft 20k, in a single round, which ranks nothing.";
         assert!(sentence(&cells).ends_with(expected), "{}", sentence(&cells));
         cells[3].verdict = Verdict::Violated;
         assert_eq!(
@@ -260,7 +282,10 @@ mod tests {
             });
         let said = sentence(&cells);
         assert_eq!(said.matches("=true").count() % 2, 0, "{said}");
-        assert!(said.contains(" 3 times") || said.contains(" 60 times"), "{said}");
+        assert!(
+            [["90k", "30k"], ["60k", " 1k"]].iter().any(|pair| pair.iter().all(|it| said.contains(it))),
+            "{said}"
+        );
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The capacities of a run, as a table.
 
+use serde_json::{Value, json};
+
 use crate::analysis::{
     capacity::{Capacity, GOODPUT_MIN, Obstacle, Search, capacities, is_confirmation, visible_p99_ns},
     objective::Objective,
@@ -7,7 +9,7 @@ use crate::analysis::{
     quantity::{Quantity, Round, Section},
 };
 use crate::format::{
-    metrics::{CAPACITY, CELL, DRAINED, OBSTACLE, OVERLOAD, SYSTEM},
+    metrics::{CAPACITY, CELL, DRAINED, INTERPOLATED, OBSTACLE, OVERLOAD, SYSTEM},
     numbers::{ABSENT, count, nanoseconds, or_absent},
     origin::Origin,
 };
@@ -19,8 +21,34 @@ use crate::{Cell, FaultEffect, Reason};
 
 /// The capacities as a table; `None` if the rows show none.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
+    table(cells, true)
+}
+
+/// The capacities for programs, with their rounds joined as in the table.
+pub fn listed(cells: &[Cell]) -> Vec<Value> {
+    let object = |it: &Capacity<'_>| {
+        json!({
+            "cell": it.cell,
+            "system": it.system,
+            "objective": it.objective.to_string(),
+            "capacity_per_s": it.passed_per_s(),
+            "failed_per_s": it.median().failed_per_s(),
+            "interpolated_capacity_per_s": it.interpolated_per_s(),
+        })
+    };
+    capacities(cells).iter().map(object).collect()
+}
+
+/// The book has only rates that were measured, and no estimates.
+pub(crate) fn table(cells: &[Cell], with_estimates: bool) -> Option<Layout> {
     let capacities = capacities(cells);
     let first = capacities.first()?;
+    let has_estimates = with_estimates && capacities.iter().any(|it| it.interpolated_per_s().is_some());
+    let estimates = if has_estimates {
+        " interpolated: an estimate between the rates that passed and failed."
+    } else {
+        ""
+    };
     let table = Table::of(&capacities)
         .column(CELL, |it| word(&it.cell))
         .only_if(capacities.iter().any(|it| it.cell != first.cell))
@@ -29,7 +57,9 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
         .figures(Quantity::columns(Section::Capacities, cells), Capacity::figure)
         .column(OBSTACLE, |it| word(it.beyond().unwrap_or_default()))
         .column(OVERLOAD, |it| it.figure(&Quantity::of_metric(OVERLOAD)))
-        .column(DRAINED, |it| it.drained().above(failures(it.failed_in_overload())));
+        .column(DRAINED, |it| it.drained().above(failures(it.failed_in_overload())))
+        .column(INTERPOLATED, |it| number(or_absent(it.interpolated_per_s(), count)))
+        .only_if(has_estimates);
     let obstacles = capacities.iter().flat_map(|capacity| &capacity.searches).map(|search| search.obstacle);
     let is_host_late = obstacles.into_iter().any(|obstacle| obstacle == Some(Obstacle::HostMachine));
     let late = format!(
@@ -39,7 +69,7 @@ pub fn layout(cells: &[Cell]) -> Option<Layout> {
     let caption = format!(
         "{}. at it: at the highest rate that passed. beyond it: at the end of the same search. overload, drained after: from the first round, in which clients offer \
              1.5 times its capacity for two seconds; the throughput meanwhile relative to that capacity, and the time until the backlog \
-             was answered or given up. Load: {}{}",
+             was answered or given up.{estimates} Load: {}{}",
         definition(&capacities),
         shared_parameters(cells),
         if is_host_late { &late } else { "" }
@@ -126,6 +156,10 @@ impl Capacity<'_> {
 
     fn figure(&self, quantity: &Quantity) -> Entry {
         bare(quantity, &Round::of_capacity(self))
+    }
+
+    fn interpolated_per_s(&self) -> Option<f64> {
+        Quantity::of_metric(INTERPOLATED).joined(&Round::of_capacity(self))
     }
 
     fn beyond(&self) -> Option<String> {

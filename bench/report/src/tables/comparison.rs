@@ -309,7 +309,11 @@ impl Comparison {
         let titled = |title: &str, lines: &[String]| {
             (!lines.is_empty()).then(|| format!("{title}: {}.", lines.join("; ")))
         };
+        let on_turns = format!(
+            "A ratio in turns changes by the geometric means of its rounds. Its interval holds for these two runs: another state of the {hardware} may favour another system."
+        );
         let notes = [
+            self.figures.iter().any(|it| it.deciding().p_of_turns.is_some()).then_some(on_turns),
             on_floor,
             lacks_floor.then_some(without_floor),
             titled("Conditions of the second run", &self.scope().conditions),

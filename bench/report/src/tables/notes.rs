@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Cell, Reason, analysis::causes, tables::table::wrapped};
+use crate::{Cell, Reason, analysis::causes, format::turn::Noise, tables::table::wrapped};
 
 /// The reasons for doubt, and then the causes of long tails, in fewer lines than `rows`. The reasons are named in any case.
 pub(crate) fn notes(cells: &[Cell], rows: usize, width: Option<u16>) -> String {
@@ -35,6 +35,28 @@ pub(crate) fn notes(cells: &[Cell], rows: usize, width: Option<u16>) -> String {
         }
     }
     text
+}
+
+/// The disturbed cycles in a sentence; `None` if there are none.
+pub(crate) fn disturbances(cells: &[Cell]) -> Option<String> {
+    let cycles = BTreeMap::from_iter(cells.iter().flat_map(Cell::turns).map(|it| (it.cycle, it)));
+    let counts = Noise::ALL
+        .map(|(noise, words)| (cycles.values().filter(|it| it.noise == Some(noise)).count(), words));
+    let causes = Vec::from_iter(
+        counts.iter().filter(|it| it.0 > 0).map(|(count, words)| format!("{count} by {words}")),
+    )
+    .join(", ");
+    let (disturbed, again) =
+        (counts.iter().map(|it| it.0).sum(), cycles.values().filter(|it| it.is_replaced).count());
+    let were = |count: usize| if count == 1 { "was" } else { "were" };
+    (disturbed > 0).then(|| {
+        format!(
+            "{disturbed} of {} cycles {} disturbed ({causes}), and {again} {} measured again.",
+            cycles.len(),
+            were(disturbed),
+            were(again)
+        )
+    })
 }
 
 pub(crate) fn paragraph(text: &str, width: Option<u16>) -> String {

@@ -263,12 +263,21 @@ fn entry(compared: &Compared, rounds: usize) -> Entry {
         (compared.interval().unwrap_or((spread.min, spread.max)), compared.ratio.pairs);
     let mark = if compared.separates() { "*" } else { "" };
     let gaps = if pairs < rounds { format!(" ({pairs} of {rounds})") } else { String::new() };
-    number(ratio(value) + mark).marked(compared.doubt).followed_by(&gaps).above(range(low, high, ratio))
+    let detail = match compared.basis {
+        Some(Basis::Rounds | Basis::Cycles) => ends((low, high)) + "×",
+        Some(Basis::SignFlip) | None => range(low, high, ratio),
+    };
+    number(ratio(value) + mark).marked(compared.doubt).followed_by(&gaps).above(detail)
 }
 
-/// An interval without a unit: `0.41–0.48`.
+/// An interval without a unit, rounded outwards: `0.41–0.48`.
 pub(crate) fn ends((low, high): (f64, f64)) -> String {
-    [low, high].map(|end| if end < 9.995 { format!("{end:.2}") } else { count(end) }).join("–")
+    let written = |end: f64, round: fn(f64) -> f64| match end {
+        ..10.0 => format!("{:.2}", round(100.0 * end) / 100.0),
+        10.0..100.0 => format!("{:.1}", round(10.0 * end) / 10.0),
+        _ => count(round(end)),
+    };
+    format!("{}–{}", written(low, f64::floor), written(high, f64::ceil))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::omission::{Omission, Omissions};
-use super::{Figure, Measured, ROUNDS_MIN, base::difference, side};
+use super::{Figure, Measured, base::difference, shift::Finding, side};
 use crate::analysis::doubt::Doubt;
 use crate::analysis::{
     quantity::Nature,
@@ -59,12 +59,18 @@ fn untested(side: Side<'_>, runs: [&Measured<'_>; 2], figures: &[Figure]) -> Opt
         return None;
     }
     let mut own = figures.iter().filter(|it| it.cell == side.cell && it.system == side.system);
+    // Three rounds in turns test only ratios.
+    let is_open = |it: &Figure| {
+        it.quantity.nature() <= Nature::Speed && !it.is_tested() && it.absolute.finding != Finding::NoChange
+    };
     let lacks_faults = |cell: &Cell| cell.fault_schedule.is_some() && cell.faults.is_empty();
     if own.clone().all(|it| it.quantity.nature() > Nature::Cost) {
         Some(without_figures(side, runs))
     } else if runs.iter().any(|run| run.rounds_of(side).any(lacks_faults)) {
         Some(Omission::NoFileOfFaults)
-    } else if !own.any(Figure::is_tested) {
+    } else if !own.clone().any(Figure::is_tested)
+        || own.clone().all(|it| !it.absolute.has_rounds()) && own.any(is_open)
+    {
         Some(Omission::FewRounds)
     } else {
         lost_figures(side, runs)
@@ -73,10 +79,11 @@ fn untested(side: Side<'_>, runs: [&Measured<'_>; 2], figures: &[Figure]) -> Opt
 
 /// The figures that could decide, and that most rounds of the second run no longer have.
 fn lost_figures(side: Side<'_>, runs: [&Measured<'_>; 2]) -> Option<Omission> {
+    let needed = runs[0].rounds_min(side).max(runs[1].rounds_min(side));
     let deciding = runs[0].quantities(side).into_iter().filter(|it| it.nature() <= Nature::Cost);
     let lost = deciding.filter(|quantity| {
         let [before, after] = runs.map(|run| run.values(side, quantity).iter().flatten().count());
-        before >= ROUNDS_MIN && after < ROUNDS_MIN && 2 * after <= runs[1].rounds_of(side).count()
+        before >= needed && after < needed && 2 * after <= runs[1].rounds_of(side).count()
     });
     Some(Vec::from_iter(lost)).filter(|lost| !lost.is_empty()).map(Omission::LostFigures)
 }

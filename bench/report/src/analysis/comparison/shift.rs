@@ -25,12 +25,14 @@ pub(crate) struct Shift {
     pub(super) spreads: [Spread; 2],
     /// The rounds with a value, of the run that has fewer.
     rounds: usize,
-    /// The logarithm of the ratio of the medians.
+    /// The logarithm of the ratio of the medians; for ratios in turns, that of their geometric means.
     pub(crate) value: f64,
     /// `None` with too few rounds, and for a figure that is judged by its ranges.
     pub(crate) estimate: Option<Estimate>,
     /// The probability of such a change in any figure of equal runs; `None` if it was not tested.
     pub(crate) p: Option<f64>,
+    /// The same for this figure alone, if the estimate comes from the intervals of two runs in turns.
+    pub(crate) p_of_turns: Option<f64>,
     pub(crate) finding: Finding,
 }
 
@@ -93,6 +95,7 @@ impl Shift {
             value,
             estimate,
             p: None,
+            p_of_turns: None,
             finding: Finding::CannotTell(ROUNDS_MIN),
         })
     }

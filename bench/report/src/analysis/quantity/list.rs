@@ -187,6 +187,7 @@ pub(super) static LIST: &[Definition] = &[
     figure("counter mean", "counter_mean_ns", own(Nanoseconds, "a counter `TIME_us_of_WHOLE` divided by the counter `WHOLE`"), Context, Counter(|row, name, us| divided(row, name).filter(|it| it.0.is_some()).map(|it| us / it.1 * 1e3))).better(Neither),
     figure("new leaders", "elected", ELECTED.shown("new\nleaders"), Context, Whole(|it| Some(it.cell.activity?.elected))).join(Total).on(&[Main]).if_any(|it| !it.rotates_leader() && it.activity.is_some_and(|it| it.elected > 0)),
     figure("meanwhile share", "meanwhile_share", own(Unit::Share, "`meanwhile` relative to the rate that an open loop offers"), Context, Fault(every, |it, _, row| Some(it.answered_per_s(row.measure_ms)? / row.offered_per_s?))).better(More),
+    figure("interpolated capacity", "interpolated_capacity_per_s", INTERPOLATED, Context, Searched(|it| it.interpolated_per_s())).better(More),
     // Turns.
     figure("outstanding", "outstanding", OUTSTANDING, Context, Whole(|it| it.extras.outstanding.map(u64::from))).better(Neither).on(&[Main]),
     figure("turns", "turns_kept", TURNS_KEPT, Context, Whole(|it| Some(it.extras.in_turns?.kept))).better(Neither).join(Total).compared_if(|_| false),

@@ -1,6 +1,6 @@
 //! The metrics of the [extras](crate::format::extras).
 
-use super::{Count, Metric, Nanoseconds, Number, QUANTILES, Share, Text, derived, stored};
+use super::{Count, Metric, Nanoseconds, Number, PerSecond, QUANTILES, Share, Text, derived, stored};
 
 pub(crate) const READ: Metric = stored("read", Nanoseconds, "quantiles of the response times of reads").at(&["read_ns"]).with(QUANTILES);
 pub(crate) const WRITE: Metric = stored("write", Nanoseconds, "quantiles of the response times of writes and read-modify-writes").at(&["write_ns"]).with(QUANTILES);
@@ -47,6 +47,7 @@ pub(crate) const LOST_SITE: Metric = derived("lost_site", Text, "the site that a
 pub(crate) const LEADER_AFTER: Metric = derived("leader_after", Text, "site of the leader at the end of the loss of a site", "leader\nafter");
 pub(crate) const P50_AFTER: Metric = derived("p50_after", Nanoseconds, "median response time in the last third of the loss of a site", "p50\nafter");
 pub(crate) const P99_AFTER: Metric = derived("p99_after", Nanoseconds, "p99 of the response times in the last third of the loss of a site", "p99\nafter");
+pub(crate) const INTERPOLATED: Metric = derived("interpolated_capacity", PerSecond, "an estimate between the highest rate that passed and the lowest that failed, by the latency of the objective or the throughput of the failed rate", "inter-\npolated\n/s");
 
 /// What only tables have.
-pub(super) const ADDED_SHOWN: &[Metric] = &[READ_P50, READ_P99, WRITE_P50, WRITE_P99, SYNCING_SHARE, SERVER_CORES, BUSIEST_CPU, USED_BY, LOOP_USE, JOURNAL_USE, DISK_USE, SYNC_WAIT, LINK_USE, READ_EXPECTED, WRITE_EXPECTED, SITES_MEAN, WORST_SITE, WORST_MEAN, WORST_P99, LOST_SITE, LEADER_AFTER, P50_AFTER, P99_AFTER];
+pub(super) const ADDED_SHOWN: &[Metric] = &[READ_P50, READ_P99, WRITE_P50, WRITE_P99, SYNCING_SHARE, SERVER_CORES, BUSIEST_CPU, USED_BY, LOOP_USE, JOURNAL_USE, DISK_USE, SYNC_WAIT, LINK_USE, READ_EXPECTED, WRITE_EXPECTED, SITES_MEAN, WORST_SITE, WORST_MEAN, WORST_P99, LOST_SITE, LEADER_AFTER, P50_AFTER, P99_AFTER, INTERPOLATED];

@@ -1,0 +1,64 @@
+//! The change of a ratio between two runs in turns, from the intervals of both.
+
+use super::{Measured, Quantity, ROUNDS_MIN, Shift, Side, side};
+use crate::Cell;
+use crate::analysis::{
+    interval::{Mean, RoundRatio},
+    objective::Objective,
+    ratios::within_cycles,
+};
+
+/// Fewest rounds of each run in turns with which a ratio is tested.
+const TURN_ROUNDS_MIN: usize = 3;
+
+impl Measured<'_> {
+    fn is_in_turns(&self, side: Side<'_>) -> bool {
+        self.rounds_of(side).all(|it| it.is_in_turns() && Objective::of(it).is_none())
+    }
+
+    /// Fewest rounds with which a figure of this row can be tested.
+    pub(crate) fn rounds_min(&self, side: Side<'_>) -> usize {
+        if self.is_in_turns(side) { TURN_ROUNDS_MIN } else { ROUNDS_MIN }
+    }
+
+    /// The ratio in each round in which both rows have a result.
+    fn ratios(&self, [side, base]: [Side<'_>; 2], quantity: &Quantity) -> Vec<RoundRatio> {
+        let ratio = |&own: &usize| {
+            let other =
+                *self.places(base).iter().find(|it| self.cells[**it].round == self.cells[own].round)?;
+            let of_rows =
+                RoundRatio::of_rows(self.figures[own].get(quantity)? / self.figures[other].get(quantity)?);
+            Some(
+                within_cycles(&self.cells, [&self.cells[own], &self.cells[other]], quantity)
+                    .unwrap_or(of_rows),
+            )
+        };
+        self.places(side).iter().filter_map(ratio).collect()
+    }
+}
+
+/// `None` unless both runs have enough rounds of the row and of its base in turns.
+pub(super) fn shift(runs: [&Measured<'_>; 2], sides: [Side<'_>; 2], quantity: &Quantity) -> Option<Shift> {
+    let [before, after] = runs.map(|run| {
+        let rounds = sides.iter().all(|it| run.is_in_turns(*it)).then(|| run.ratios(sides, quantity));
+        rounds.filter(|it| it.len() >= TURN_ROUNDS_MIN)
+    });
+    let rounds = [before?, after?];
+    let (estimate, p) = Mean::of(&rounds[1])?.since(Mean::of(&rounds[0])?)?;
+    let mut shift =
+        Shift::of(&rounds.map(|all| all.iter().map(|it| Some(it.value.exp())).collect()), quantity)?;
+    (shift.value, shift.estimate, shift.p_of_turns) = (estimate.value, Some(estimate), Some(p));
+    Some(shift)
+}
+
+/// In words, if only one run has measured a row in turns.
+pub(super) fn changed_method(runs: [&Measured<'_>; 2]) -> Option<String> {
+    let differs = |own: &&Cell| {
+        runs[0].rounds_of(side(own)).next().is_some_and(|it| it.is_in_turns() != own.is_in_turns())
+    };
+    let method = match runs[1].firsts().into_iter().find(differs)?.is_in_turns() {
+        true => "turns instead of undivided windows",
+        false => "undivided windows instead of turns",
+    };
+    Some(format!("{method}, which alone may change figures"))
+}
