@@ -29,7 +29,7 @@ pub(crate) fn hosts(dir: &Path, script: &str) -> String {
 }
 
 /// The program is large, so each host machine has a script in the place of its copy.
-fn some_hosts(count: usize, dir: &Path, script: &str) -> String {
+pub(crate) fn some_hosts(count: usize, dir: &Path, script: &str) -> String {
     for copy in (1..=count).map(|number| dir.join(format!("data-{number}/{}", *COPY))) {
         fs::create_dir_all(copy.parent().unwrap()).unwrap();
         fs::write(&copy, concat!("#!/bin/sh\nexec '", env!("CARGO_BIN_EXE_qlab"), "' \"$@\"")).unwrap();

@@ -36,6 +36,7 @@ mod stored_sessions;
 mod sweeps;
 mod tail;
 mod tidy;
+mod turns;
 mod typed;
 mod work;
 mod workloads;
