@@ -9,23 +9,26 @@
 //!   version would make larger batches, and their savings would hide most of its additional work.
 //! - **alone** measures latency and processor time at a low rate, with one version at a time.
 //!
-//! In the stage `together`, the versions start independently. Their windows overlap less if one starts much later. Their rows are
+//! In the stage `together`, a round counts only if the windows of the versions overlap. Their rows are
 //! `MACHINE_BUSY`, and only their ratios have a meaning.
 //!
 //! | module | what it holds |
 //! |---|---|
 //! | [`programs`] | the two programs, which are built first if they are given as git revisions |
+//! | `overlap` | how versions that run at once get the same window |
 //! | [`round`] | the measured rows |
 //! | [`figure`] | the statistics of each figure |
 //! | [`decision`] | the answer |
 
 pub mod decision;
 pub mod figure;
+mod overlap;
 pub mod programs;
 pub mod round;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
+use std::time::Duration;
 use std::{fs, thread};
 
 use anyhow::{Context, bail, ensure};
@@ -42,6 +45,7 @@ use tempfile::TempDir;
 
 use self::decision::Decision;
 use self::figure::{Answer, Figure};
+use self::overlap::{Leads, Overlap};
 use self::programs::Version;
 use self::round::{Round, Rounds};
 use crate::common::cores::Cores;
@@ -54,7 +58,7 @@ const VERSIONS: &[Arm] = &[Arm::Old, Arm::OldAgain, Arm::New];
 const IDLE: Stage<'_> = Stage {
     arms: VERSIONS,
     load: "open:100/constant",
-    warmup: "200ms",
+    warmup: Duration::from_millis(200),
     measure: "2s",
     shares_processor: false,
 };
@@ -62,7 +66,7 @@ const IDLE: Stage<'_> = Stage {
 const TOGETHER: Stage<'_> = Stage {
     arms: &[Arm::Old, Arm::OldAgain, Arm::New, Arm::Floor],
     load: "closed:128",
-    warmup: "500ms",
+    warmup: Duration::from_millis(500),
     measure: "2s",
     shares_processor: true,
 };
@@ -119,6 +123,13 @@ pub struct AbArgs {
     pub flags: Vec<String>,
 }
 
+impl AbArgs {
+    /// Whether this flag is among those for `qlab run`.
+    fn passes(&self, flag: &str) -> bool {
+        self.flags.iter().any(|given| given.split('=').next() == Some(flag))
+    }
+}
+
 /// A load in the form that every version reads.
 fn plain_load(text: &str) -> Result<String, String> {
     text.parse().map(|load: Load| load.to_string())
@@ -138,12 +149,15 @@ enum Arm {
     Floor,
 }
 
+/// A row, and when its load has ended, if that was watched.
+type Measured = (Cell, Option<Duration>);
+
 /// How the rounds of a stage are measured.
 #[derive(Clone, Copy, Debug)]
 struct Stage<'a> {
     arms: &'a [Arm],
     load: &'a str,
-    warmup: &'a str,
+    warmup: Duration,
     measure: &'a str,
     /// Whether the arms run at once on one processor, instead of one after the other on all.
     shares_processor: bool,
@@ -180,7 +194,7 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
     }
     let interrupt = Interrupt::listen()?;
     console::note(&what);
-    if args.flags.iter().any(|flag| flag.starts_with("--slo")) {
+    if args.passes("--slo") {
         console::note(
             "--slo decides nothing here, because the versions share a processor: check it with qlab run",
         );
@@ -272,7 +286,7 @@ impl Comparison<'_> {
             if self.progress.is_hidden() {
                 console::note(format!("stage {name}: measuring with {}", stage.load));
             }
-            *rounds = self.rounds(stage, wanted)?;
+            *rounds = self.rounds(stage, wanted, &mut all.apart)?;
             if Decision::early(rounds).is_some() {
                 break;
             }
@@ -281,17 +295,22 @@ impl Comparison<'_> {
     }
 
     /// Measures until this number of rounds can be compared, or until further rounds cannot change the answer.
-    fn rounds(&self, stage: Stage<'_>, wanted: u64) -> anyhow::Result<Vec<Round>> {
+    /// Rounds whose only flaw is that their windows did not overlap go to `apart`, up to the same number.
+    fn rounds(&self, stage: Stage<'_>, wanted: u64, apart: &mut Vec<Round>) -> anyhow::Result<Vec<Round>> {
         let mut rounds: Vec<Round> = Vec::new();
-        let mut comparable = 0;
-        while comparable < wanted && Decision::early(&rounds).is_none() {
-            let round = self.round(stage, rounds.len() as u64 + 1)?;
-            if round.is_comparable() {
+        let (mut comparable, mut leads) = (0, Leads::default());
+        while comparable < wanted && (apart.len() as u64) < wanted && Decision::early(&rounds).is_none() {
+            let (round, is_apart) = self.round(stage, (rounds.len() + apart.len()) as u64 + 1, &mut leads)?;
+            if round.is_comparable() && !is_apart {
                 comparable += 1;
             } else {
                 self.progress.inc_length(1);
             }
-            rounds.push(round);
+            if is_apart && round.is_comparable() && round.rows().all(|(_, row)| row.verdict.holds()) {
+                apart.push(round);
+            } else {
+                rounds.push(round);
+            }
             self.progress.inc(1);
             let (done, all) = (self.progress.position(), self.progress.length().unwrap_or_default());
             let left = self.progress.elapsed() / done as u32 * (all - done) as u32;
@@ -300,10 +319,11 @@ impl Comparison<'_> {
         Ok(rounds)
     }
 
-    fn round(&self, stage: Stage<'_>, number: u64) -> anyhow::Result<Round> {
+    /// A round, and whether windows that should overlap did not.
+    fn round(&self, stage: Stage<'_>, number: u64, leads: &mut Leads) -> anyhow::Result<(Round, bool)> {
         let mut arms = stage.arms.to_vec();
         arms.shuffle(&mut Pcg32::seed_from_u64(number));
-        let rows: Vec<Cell> = if stage.shares_processor {
+        let rows: Vec<Measured> = if stage.shares_processor {
             // Processes of the same file share their code in the processor's caches, which would favour the old version.
             let copies = tempfile::tempdir().context("cannot make a temporary folder")?;
             let copy = |arm: &Arm| copies.path().join(format!("qlab-{}", *arm as u8));
@@ -311,12 +331,18 @@ impl Comparison<'_> {
                 fs::copy(self.program(*arm), copy(arm))
                     .with_context(|| format!("cannot write {}", copy(arm).display()))?;
             }
-            on_one_processor(&arms, |arm| self.row(&copy(arm), *arm, stage, number))
+            // A run routes the messages among the nodes of a program, which would take a stop for a partition.
+            let overlap = Overlap::of(arms.len(), self.args.system != System::PROGRAM.name());
+            on_one_processor(&arms, |arm| {
+                let stage = Stage { warmup: stage.warmup + leads.delays()[*arm as usize], ..stage };
+                self.row(&copy(arm), *arm, stage, number, Some(&overlap))
+            })
         } else {
-            arms.iter().map(|arm| self.row(self.program(*arm), *arm, stage, number)).collect()
+            arms.iter().map(|arm| self.row(self.program(*arm), *arm, stage, number, None)).collect()
         }?;
-        let mut round = Round::default();
-        for (arm, row) in arms.into_iter().zip(rows) {
+        let (mut round, mut ends) = (Round::default(), [None; 4]);
+        for (arm, (row, end)) in arms.into_iter().zip(rows) {
+            ends[arm as usize] = end;
             match arm {
                 Arm::Old => round.old = row,
                 Arm::OldAgain => round.old_again = row,
@@ -324,7 +350,12 @@ impl Comparison<'_> {
                 Arm::Floor => round.floor = Some(row),
             }
         }
-        Ok(round)
+        leads.note(ends);
+        let is_pinned =
+            stage.shares_processor && !self.args.passes("--hosts") && !self.args.passes("--endpoints");
+        let is_apart = overlap::are_apart(&ends[..VERSIONS.len()])
+            || is_pinned && overlap::exceed_one_processor(round.rows().map(|(_, row)| row));
+        Ok((round, is_apart))
     }
 
     fn program(&self, arm: Arm) -> &Path {
@@ -332,21 +363,38 @@ impl Comparison<'_> {
     }
 
     /// The row that a program prints.
-    fn row(&self, program: &Path, arm: Arm, stage: Stage<'_>, seed: u64) -> anyhow::Result<Cell> {
+    fn row(
+        &self,
+        program: &Path,
+        arm: Arm,
+        stage: Stage<'_>,
+        seed: u64,
+        overlap: Option<&Overlap>,
+    ) -> anyhow::Result<Measured> {
         let system = if arm == Arm::Floor { floor_of(&self.args.system) } else { &self.args.system };
         let mut command = Command::new(program);
-        command.args(["run", "--system", system, "--load", stage.load, "--warmup", stage.warmup]);
+        if overlap.is_some() {
+            // A run that is stopped would otherwise stay forever if this program is killed.
+            command = Command::new(Version::running().program()?);
+            command.arg("die-with-parent").arg(program);
+        }
+        let warmup = format!("{}ms", stage.warmup.as_millis());
+        command.args(["run", "--system", system, "--load", stage.load, "--warmup", &warmup]);
         command.args(["--measure", stage.measure, "--seed", &seed.to_string(), "--json", "--out"]);
         command.arg(self.results.path()).args(&self.args.flags);
         command.args(self.flags[usize::from(arm == Arm::New)].iter().filter(|_| arm != Arm::Floor));
-        if !self.args.flags.iter().any(|flag| flag.starts_with("--connections")) {
+        if !self.args.passes("--connections") {
             // Release 1c894132 has another default.
             command.args(["--connections", "16"]);
         }
-        let output = command.stdin(Stdio::null()).output();
+        command.stdin(Stdio::null());
+        let output = match overlap {
+            Some(overlap) => overlap.run(&mut command),
+            None => command.output().map(|output| (output, None)),
+        };
         // Checked first: Ctrl-C also ends the program, whose row is then incomplete.
         ensure!(!self.interrupt.is_requested(), "interrupted");
-        let output = output.with_context(|| format!("cannot start {command:?}"))?;
+        let (output, end) = output.with_context(|| format!("cannot start {command:?}"))?;
         let error = String::from_utf8_lossy(&output.stderr);
         let printed: Output = serde_json::from_slice(&output.stdout)
             .with_context(|| format!("{command:?} printed no results: {}", error.trim()))?;
@@ -361,15 +409,15 @@ impl Comparison<'_> {
         let Some(row) = printed.cells.into_iter().rev().max_by_key(|row| row.verdict) else {
             bail!("{command:?} measured nothing: {}", error.trim())
         };
-        Ok(row)
+        Ok((row, end))
     }
 }
 
 /// Measures all arms at once. The processes that `measure` starts share one processor.
 fn on_one_processor(
     arms: &[Arm],
-    measure: impl Fn(&Arm) -> anyhow::Result<Cell> + Sync,
-) -> anyhow::Result<Vec<Cell>> {
+    measure: impl Fn(&Arm) -> anyhow::Result<Measured> + Sync,
+) -> anyhow::Result<Vec<Measured>> {
     let processor = Cores::current();
     thread::scope(|scope| {
         let threads: Vec<_> =

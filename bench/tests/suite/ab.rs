@@ -28,6 +28,8 @@ fn the_exit_code_of_a_comparison_is_1_only_for_a_regression_or_a_violation() {
         (vec![valid.clone(), Cell { cell: "other".into(), ..valid.clone() }], 2, "make several rows"),
         (Vec::new(), 2, "measured nothing"),
         (vec![with_verdict(Verdict::Unknown)], 3, "is unknown"),
+        // Each of four rows has used half of the processor.
+        (vec![Cell { throughput_per_s: Some(25_000.0), ..valid.clone() }], 3, "did not overlap: 8"),
         (vec![overloaded], 3, "in 3 of 3 rounds"),
     ];
     for (cells, code, message) in cases {
@@ -49,6 +51,25 @@ fn the_closed_loops_of_a_round_run_at_once_on_the_same_processor_from_different_
         esac"#;
     let row = Cell { cpu_us_per_op: Some(20.0), verdict: Verdict::Linearizable, ..Cell::default() };
     compare(script, vec![row]).exits(0);
+}
+
+#[test]
+fn a_run_whose_load_begins_early_is_stopped_until_the_others_are_as_far() {
+    // The floor begins its load at once. The others wait until it is stopped, and it waits until it is continued.
+    let script = r#"
+        case "$*" in
+        *unreplicated*)
+            trap 'sed s/linearizable/unknown/ rows.json; exit' CONT
+            echo $$ > early
+            printf load > /proc/$$/comm
+            for _ in $(seq 6000); do sleep 0.01; done
+            exit;;
+        *closed:*)
+            timeout 60 sh -c 'until [ -e seen ] || grep -q stopped /proc/$(cat early)/status; do sleep 0.01; done' || exit
+            touch seen
+        esac"#;
+    let row = Cell { verdict: Verdict::Linearizable, ..Cell::default() };
+    compare(script, vec![row]).exits(3).shows("of the old version is unknown");
 }
 
 #[test]

@@ -46,6 +46,9 @@ impl Decision {
             reason +=
                 &format!(" Rounds that were replaced because the new version did not keep up: {replaced}.");
         }
+        if let apart @ 1.. = rounds.apart.len() {
+            reason += &format!(" Rounds that do not count because the windows did not overlap: {apart}.");
+        }
         Self { answer, reason, figures }
     }
 
@@ -142,7 +145,12 @@ mod tests {
 
     /// The decision if both stages with a load have these rounds.
     fn decide(idle: &[Round], loaded: &[Round]) -> Decision {
-        Decision::of(&Rounds { idle: idle.to_vec(), together: loaded.to_vec(), alone: loaded.to_vec() })
+        Decision::of(&Rounds {
+            idle: idle.to_vec(),
+            together: loaded.to_vec(),
+            alone: loaded.to_vec(),
+            apart: Vec::new(),
+        })
     }
 
     fn answer(more: f64, noise: f64) -> Answer {

@@ -24,6 +24,8 @@ pub struct Rounds {
     pub together: Vec<Round>,
     /// One version runs at a time, with an open loop.
     pub alone: Vec<Round>,
+    /// Rounds of the stage `together` that were replaced, because their windows did not overlap.
+    pub(super) apart: Vec<Round>,
 }
 
 /// The rows of one round.
