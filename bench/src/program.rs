@@ -131,8 +131,9 @@ fn run_plan(args: &RunArgs, plan: Plan, blueprint: Option<Blueprint>) -> anyhow:
     let places: Vec<String> =
         agents.iter().map(|agent| format!("{} at {}", agent.name, agent.address)).collect();
     preview::placement(&plan, &places).iter().for_each(console::note);
+    let manner = run::Manner { is_live: *live, follows: args.measurement.follow.is_some() };
     // The running program, even if its file has been replaced meanwhile.
-    let summary = run::run(&plan, Path::new("/proc/self/exe"), &agents, blueprint, out, *live, &interrupt)?;
+    let summary = run::run(&plan, Path::new("/proc/self/exe"), &agents, blueprint, out, manner, &interrupt)?;
     let ending = Ending::of(&plan, &summary, !args.system.is_empty());
     let page = summary.run_dir.join(PAGE_FILE);
     let text = if *json {

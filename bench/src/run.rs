@@ -6,6 +6,7 @@
 //! | [`resources`] | whether memory and disk suffice for a plan |
 //! | `rounds` | how many rounds there are, and the order within each |
 //! | `turns`, `cycles` | clusters that are alive together; the order of their turns, and which of these count |
+//! | `follower` | a run whose turns another program deals out |
 //! | [`search`], `searches` | the rates at which a capacity is searched; the measurements of searches |
 //! | `rest` | the pause between a heavy measurement and one of latency |
 //! | [`simulated`] | gossip among simulated nodes |
@@ -15,6 +16,7 @@
 
 pub(crate) mod cycles;
 pub(crate) mod ending;
+pub(crate) mod follower;
 mod logs;
 pub mod preview;
 pub mod remarks;
@@ -87,15 +89,22 @@ pub struct Summary {
     pub interrupted: bool,
 }
 
+/// Whether a run shows the figures of each second, and whether it is a [`follower`].
+#[derive(Clone, Copy)]
+pub(crate) struct Manner {
+    pub(crate) is_live: bool,
+    pub(crate) follows: bool,
+}
+
 /// Runs `plan` with replicas of `program`, each on one of `hosts` or all on this host machine, and writes the results under `out`.
-/// `is_live` shows the figures of each second. With a `blueprint`, the run is predicted on that cluster.
+/// With a `blueprint`, the run is predicted on that cluster.
 pub(crate) fn run(
     plan: &Plan,
     program: &Path,
     hosts: &[Arc<Agent>],
     blueprint: Option<Blueprint>,
     out: &Path,
-    is_live: bool,
+    Manner { is_live, follows }: Manner,
     interrupt: &Interrupt,
 ) -> anyhow::Result<Summary> {
     let work = WorkDir::create(out)?;
@@ -156,7 +165,7 @@ pub(crate) fn run(
         is_live,
         violations: Vec::new(),
     };
-    let outcome = runner.run_all();
+    let outcome = if follows { runner.follow() } else { runner.run_all() };
     runner.finish(outcome)
 }
 

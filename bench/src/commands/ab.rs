@@ -19,12 +19,14 @@
 //! | [`round`] | the measured rows |
 //! | [`figure`] | the statistics of each figure |
 //! | [`decision`] | the answer |
+//! | `turns` | `--turns`, which replaces the stages |
 
 pub mod decision;
 pub mod figure;
 mod overlap;
 pub mod programs;
 pub mod round;
+mod turns;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -53,6 +55,7 @@ use crate::common::interrupt::Interrupt;
 use crate::common::{console, flags};
 use crate::plan::{Load, System};
 
+const ROUNDS_MIN: u64 = 6;
 const VERSIONS: &[Arm] = &[Arm::Old, Arm::OldAgain, Arm::New];
 /// An operation ends before the next one begins, so they share no messages and syncs.
 const IDLE: Stage<'_> = Stage {
@@ -80,6 +83,11 @@ The new version is also SLOWER if it loses half of its throughput, if it
 needs more disk syncs, messages or processor time at a low rate, or if
 only the old version keeps up with a load. Latency decides nothing.
 
+With --turns, the versions take the load in short turns instead. Throughput,
+median latency and processor time of every row then decide, and FLAGS may name
+a plan. SAME and FASTER need a loss of 5 % to be ruled out for all of them.
+A row that cannot take turns gives CANNOT TELL, unless another is SLOWER.
+
 Examples:
   qlab ab main                         a git revision against this program
   qlab ab v1 HEAD                      two git revisions; both are built first
@@ -87,6 +95,8 @@ Examples:
   qlab ab ./old.py ./new.py --system maelstrom
   qlab ab main HEAD --system pbft --rounds 12
   qlab ab main HEAD -- --value-bytes 4096 --read-fraction 0.5
+  qlab ab main --turns                 also judge throughput and latency
+  qlab ab main --turns 100ms -- quick  the same for each row of a plan
 
 Exit code: 0 for FASTER and SAME, 1 for SLOWER or a violated verdict, 2 when the
 command line is wrong or the comparison failed, such as by a failed build or an
@@ -100,18 +110,23 @@ pub struct AbArgs {
     pub old: String,
     /// The new version [default: this program].
     pub new: Option<String>,
-    /// System under test.
-    #[arg(long, value_name = "NAME", default_value = System::DEFAULT.name(), value_parser = flags::names(System::names()))]
-    pub system: String,
-    /// The load of a version that runs alone, for its latency: an open loop below the capacity.
-    #[arg(long, default_value = "open:1000/constant", value_parser = plain_load)]
-    pub load: String,
-    /// Number of rounds, 6 to 20. Each takes about 12 seconds. Up to two more replace rounds in which a version did not keep up.
-    #[arg(long, value_name = "N", default_value_t = 8, value_parser = flags::count_in(6..=DIFFERENCES_MAX as u64))]
-    pub rounds: u64,
-    /// Duration of each measurement with --load.
-    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = plain_time)]
-    pub measure: String,
+    /// System under test [default: raft].
+    #[arg(long, value_name = "NAME", value_parser = flags::names(System::names()))]
+    pub system: Option<String>,
+    /// The load of a version that runs alone, for its latency: an open loop below the capacity [default: open:1000/constant]. With --turns, any
+    /// load, by default closed:128 or that of the plan.
+    #[arg(long, value_parser = plain_load)]
+    pub load: Option<String>,
+    /// Number of rounds, 6 to 20. Each takes about 12 seconds. Further ones replace rounds that cannot be compared [default: 8]. With --turns,
+    /// by default as many as fit into two minutes, and at least 6.
+    #[arg(long, value_name = "N", value_parser = flags::count_in(ROUNDS_MIN..=DIFFERENCES_MAX as u64))]
+    pub rounds: Option<u64>,
+    /// Duration of each measurement with --load [default: 1s]. With --turns, by default 8 turns.
+    #[arg(long, value_name = "TIME", value_parser = plain_time)]
+    pub measure: Option<String>,
+    /// Give the versions the load in turns of this length, 200ms if none is given, and also judge throughput and median latency.
+    #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "200ms", value_parser = turn)]
+    pub(crate) turns: Option<Duration>,
     /// Print one JSON object with the rows of all rounds instead of the table.
     #[arg(long)]
     pub json: bool,
@@ -124,10 +139,32 @@ pub struct AbArgs {
 }
 
 impl AbArgs {
+    fn system(&self) -> &str {
+        self.system.as_deref().unwrap_or(System::DEFAULT.name())
+    }
+
+    /// The rounds of a stage.
+    fn rounds(&self) -> u64 {
+        self.rounds.unwrap_or(8)
+    }
+
+    fn alone(&self) -> Stage<'_> {
+        Stage {
+            load: self.load.as_deref().unwrap_or("open:1000/constant"),
+            measure: self.measure.as_deref().unwrap_or("1s"),
+            ..IDLE
+        }
+    }
+
     /// Whether this flag is among those for `qlab run`.
     fn passes(&self, flag: &str) -> bool {
         self.flags.iter().any(|given| given.split('=').next() == Some(flag))
     }
+}
+
+fn turn(text: &str) -> Result<Duration, String> {
+    qlab_input::duration(text)
+        .map_err(|error| format!("{error}; without a time, write --turns after the versions"))
 }
 
 /// A load in the form that every version reads.
@@ -165,7 +202,7 @@ struct Stage<'a> {
 
 /// Measures both versions, and prints the answer. Fails if they cannot be measured.
 pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
-    let (old, new) = if args.system == System::PROGRAM.name() {
+    let (old, new) = if args.system() == System::PROGRAM.name() {
         let new =
             args.new.clone().context("name two programs: qlab ab ./old.py ./new.py --system maelstrom")?;
         (Version::Node(args.old.clone()), Version::Node(new))
@@ -175,13 +212,11 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
             args.new.as_deref().map_or_else(|| Ok(Version::running()), Version::find)?,
         )
     };
-    let what = format!(
-        "{}, {} rounds: {} (old) against {} (new)",
-        args.system,
-        args.rounds,
-        old.in_words(),
-        new.in_words()
-    );
+    let how = match args.turns {
+        Some(turn) => format!("in turns of {turn:?}"),
+        None => format!("{}, {} rounds", args.system(), args.rounds()),
+    };
+    let what = format!("{how}: {} (old) against {} (new)", old.in_words(), new.in_words());
     if args.dry_run {
         check_flags(args, &new)?;
         let json = serde_json::json!({ "what": what });
@@ -196,8 +231,11 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
     console::note(&what);
     if args.passes("--slo") {
         console::note(
-            "--slo decides nothing here, because the versions share a processor: check it with qlab run",
+            "--slo decides nothing here, because the versions share a host machine: check it with qlab run",
         );
+    }
+    if let Some(turn) = args.turns {
+        return turns::run(args, turn, [old, new], &what, &interrupt);
     }
     let comparison = Comparison {
         args,
@@ -206,7 +244,7 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
         flags: [old.flags(), new.flags()],
         results: tempfile::tempdir().context("cannot make a temporary folder")?,
         interrupt,
-        progress: console::progress(2 * args.rounds + 1, "steps{msg}"),
+        progress: console::progress(2 * args.rounds() + 1, "steps{msg}"),
     };
     let rounds = comparison.stages()?;
     comparison.progress.finish_and_clear();
@@ -221,8 +259,11 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
 /// Fails if this program would refuse the flags for `qlab run`.
 fn check_flags(args: &AbArgs, version: &Version) -> anyhow::Result<()> {
     let mut command = Command::new(Version::running().program()?);
-    command.args(["run", "--dry-run", "--system", &args.system, "--load", &args.load]);
-    command.args(version.flags()).args(&args.flags);
+    command.args(["run", "--dry-run"]).args(version.flags());
+    match args.turns {
+        Some(turn) => command.args(turns::flags(args, turn)),
+        None => command.args(["--system", args.system(), "--load", args.alone().load]).args(&args.flags),
+    };
     let output = command.output().context("cannot start this program")?;
     let error = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{}", error.trim().trim_start_matches("qlab: "));
@@ -275,12 +316,11 @@ struct Comparison<'a> {
 impl Comparison<'_> {
     /// Measures one stage after the other, until further ones cannot change the answer.
     fn stages(&self) -> anyhow::Result<Rounds> {
-        let alone = Stage { load: &self.args.load, measure: &self.args.measure, ..IDLE };
         let mut all = Rounds::default();
         let stages = [
             ("idle", IDLE, 1, &mut all.idle),
-            ("alone", alone, self.args.rounds, &mut all.alone),
-            ("together", TOGETHER, self.args.rounds, &mut all.together),
+            ("alone", self.args.alone(), self.args.rounds(), &mut all.alone),
+            ("together", TOGETHER, self.args.rounds(), &mut all.together),
         ];
         for (name, stage, wanted, rounds) in stages {
             if self.progress.is_hidden() {
@@ -332,7 +372,7 @@ impl Comparison<'_> {
                     .with_context(|| format!("cannot write {}", copy(arm).display()))?;
             }
             // A run routes the messages among the nodes of a program, which would take a stop for a partition.
-            let overlap = Overlap::of(arms.len(), self.args.system != System::PROGRAM.name());
+            let overlap = Overlap::of(arms.len(), self.args.system() != System::PROGRAM.name());
             on_one_processor(&arms, |arm| {
                 let stage = Stage { warmup: stage.warmup + leads.delays()[*arm as usize], ..stage };
                 self.row(&copy(arm), *arm, stage, number, Some(&overlap))
@@ -371,7 +411,7 @@ impl Comparison<'_> {
         seed: u64,
         overlap: Option<&Overlap>,
     ) -> anyhow::Result<Measured> {
-        let system = if arm == Arm::Floor { floor_of(&self.args.system) } else { &self.args.system };
+        let system = if arm == Arm::Floor { floor_of(self.args.system()) } else { self.args.system() };
         let mut command = Command::new(program);
         if overlap.is_some() {
             // A run that is stopped would otherwise stay forever if this program is killed.

@@ -313,6 +313,9 @@ pub struct MeasurementArgs {
     /// Begin no further round that would end after this time [default: no limit; with --precision 10m].
     #[arg(long, value_name = "TIME")]
     pub(crate) max_time: Option<String>,
+    /// Take the turns that qlab ab deals out on standard input, in this version of their protocol.
+    #[arg(long, hide = true, value_parser = [crate::run::follower::VERSION])]
+    pub(crate) follow: Option<String>,
     /// Seed of the order of cells and of the load [default: 7].
     #[arg(long)]
     pub seed: Option<String>,

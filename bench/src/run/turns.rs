@@ -29,19 +29,19 @@ use crate::trial::Trial;
 pub(super) const IDLE_TIME: Duration = Duration::from_millis(100);
 
 /// A cluster that is alive.
-struct Seat<'scope> {
+pub(super) struct Seat<'scope> {
     /// The place of its job.
     place: usize,
     step: String,
     calls: Sender<Call>,
-    replies: Receiver<Reply>,
+    pub(super) replies: Receiver<Reply>,
     /// That of its turns; `None` until it is warm.
     length: Option<Duration>,
-    thread: ScopedJoinHandle<'scope, anyhow::Result<Measurement>>,
+    pub(super) thread: ScopedJoinHandle<'scope, anyhow::Result<Measurement>>,
 }
 
 impl<'scope> Seat<'scope> {
-    fn start(
+    pub(super) fn start(
         scope: &'scope Scope<'scope, '_>,
         place: usize,
         trial: Trial<'scope>,
@@ -63,7 +63,7 @@ impl<'scope> Seat<'scope> {
     }
 
     /// `None` if its load has ended.
-    fn call(&self, call: Call) -> Option<Reply> {
+    pub(super) fn call(&self, call: Call) -> Option<Reply> {
         self.calls.send(call).ok()?;
         self.replies.recv().ok()
     }
@@ -169,7 +169,7 @@ impl Runner<'_> {
         self.dealer.deal(&mut table, &lengths, self.plan.measure)
     }
 
-    fn record_turns(
+    pub(super) fn record_turns(
         &mut self,
         job: &Job,
         measured: &Measurement,

@@ -1,10 +1,10 @@
-//! `qlab ab`, with programs that measure nothing.
+//! `qlab ab`, mostly with programs that measure nothing.
 
 use std::fs;
 
 use qlab_report::{Cell, Output, Reason, Verdict};
 
-use crate::{End, Ended, program, qlab_in, shell, temp_dir};
+use crate::{End, Ended, list, processes_of, program, qlab_in, shell, temp_dir};
 
 /// Compares two programs that run a script and then print these rows.
 fn compare(script: &str, cells: Vec<Cell>) -> Ended {
@@ -120,4 +120,62 @@ fn a_dry_run_checks_versions_and_flags() {
     assert!(accepted.stdout.starts_with("this would compare raft, 8 rounds"), "{accepted}");
     dry_run("nothing").exits(2).says("\"nothing\"");
     dry_run(&format!("'{program}' -- --value-bytes 1")).exits(2).says("--value-bytes");
+}
+
+#[test]
+fn versions_in_turns_get_the_same_load_and_a_cell_with_faults_does_not_pass() {
+    let dir = temp_dir();
+    let cell =
+        |name, rest| format!("[[cell]]\nname = '{name}'\nsystem = 'unreplicated'\nkeys = 10\n{rest}\n");
+    let cells = cell("full", "load = 'saturate'\ndurability = 'memory'\nconnections = 1")
+        + &cell("faulty", "faults = 'pause:0@1s'");
+    fs::write(dir.path().join("plan.toml"), format!("name = 'two'\n{cells}")).unwrap();
+    let line = format!(
+        "ab '{}' --turns 20ms --rounds 6 --json -- plan.toml --warmup 20ms",
+        env!("CARGO_BIN_EXE_qlab")
+    );
+    let ended = program(&line).current_dir(dir.path()).env("TMPDIR", dir.path()).end();
+    let printed: serde_json::Value =
+        serde_json::from_str(&ended.stdout).unwrap_or_else(|_| panic!("{ended}"));
+    assert!(printed["not_judged"].to_string().contains("faulty: cells with faults"), "{ended}");
+    let row = &printed["rows"][0];
+    assert_eq!(list(&row["rounds"]).len(), 6);
+    for cell in list(&row["rounds"]).iter().flat_map(|round| [&round["old"], &round["new"]]) {
+        assert_eq!(cell["switches"]["(outstanding)"], row["outstanding"].to_string());
+        assert_eq!(cell["verdict"], "linearizable");
+    }
+    // Equal versions are SLOWER now and then.
+    ended.exits(if printed["answer"] == "SLOWER" { 1 } else { 3 });
+    assert_eq!(processes_of(dir.path()), 0);
+}
+
+#[test]
+fn turns_end_with_an_error_and_leave_no_process_if_a_version_lacks_them_or_fails() {
+    let dir = temp_dir();
+    let ab =
+        |rest: &str| program(&format!("ab {rest}")).current_dir(dir.path()).env("TMPDIR", dir.path()).end();
+    ab("/bin/false --turns").exits(2).says("cannot take turns");
+    ab("--turns main HEAD").exits(2).says("after the versions");
+    let script = r#"
+        echo '{"answer":"offer","rows":[{"system":"unreplicated","cell":"cell","saturates":false}],"measure_ms":100}'
+        read start; echo '{"answer":"ready"}'
+        read warm_up; echo broken >&2"#;
+    fs::write(dir.path().join("run"), script).unwrap();
+    ab("/bin/sh --turns --system unreplicated -- --keys 10 --durability memory")
+        .exits(2)
+        .says("the old version has failed: broken");
+    assert_eq!(processes_of(dir.path()), 0);
+}
+
+#[test]
+fn a_run_has_the_thread_by_which_other_releases_see_its_load() {
+    let dir = temp_dir();
+    let flags = "run --system unreplicated --durability memory --keys 10 --load open:10 --measure 200s";
+    let mut run = program(flags).current_dir(dir.path()).spawn().unwrap();
+    crate::wait_until("the thread load", || {
+        let mut threads = fs::read_dir(format!("/proc/{}/task", run.id())).unwrap().flatten();
+        threads.any(|thread| fs::read(thread.path().join("comm")).is_ok_and(|name| name == b"load\n"))
+    });
+    run.kill().unwrap();
+    run.wait().unwrap();
 }

@@ -11,9 +11,9 @@ use qlab_report::statistics::{DIFFERENCES_MAX, Estimate, percent, sign_flip};
 use super::round::{Round, Rounds};
 
 /// The change, as a logarithm, below which two versions count as the same.
-const MARGIN: f64 = 0.05;
+pub(super) const MARGIN: f64 = 0.05;
 /// A smaller change of processor time never counts: the noise between equal programs has about this size.
-const CHANGE_MIN: f64 = 0.02;
+pub(super) const CHANGE_MIN: f64 = 0.02;
 /// Counts per operation below this one count as this one: if clients hardly write, a few more syncs are no regression.
 const COUNT_MIN: f64 = 0.1;
 

@@ -10,7 +10,7 @@ use serde::Serialize;
 /// Share of the offered rate that a version must answer.
 const ANSWERED_SHARE_MIN: f64 = 0.95;
 /// A row may have twice the share of failed operations that another row of its round has, and this share more.
-const FAILED_SHARE_SLACK: f64 = 0.001;
+pub(super) const FAILED_SHARE_SLACK: f64 = 0.001;
 
 /// The reasons for doubt with which a version has not kept up.
 const FAILURES: [Reason; 4] = [Reason::GeneratorBound, Reason::Errors, Reason::Silence, Reason::Stopped];
@@ -91,7 +91,7 @@ impl Round {
 
 /// All other reasons for doubt concern latencies, or disturb both versions by chance, which the noise shows. Throughput is compared here,
 /// because versions differ in what they call `NOT_STEADY`.
-fn keeps_up(row: &Cell) -> bool {
+pub(super) fn keeps_up(row: &Cell) -> bool {
     let is_answered =
         row.throughput_per_s.zip(row.offered_per_s).is_none_or(|(answered_per_s, due_per_s)| {
             // The number of Poisson arrivals in a short window varies: three standard deviations are allowed.

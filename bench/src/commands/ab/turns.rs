@@ -1,0 +1,267 @@
+//! `qlab ab --turns`: deals out the turns of two versions.
+//!
+//! Each round gives each row two fresh runs with one cluster each, so the luck of a process averages out too. The clusters start side by side,
+//! warm up one after the other, take their turns, and are judged side by side. The version that begins alternates.
+//!
+//! Both versions get the same load: the old one alone searches for `saturate`, and its throughput is the base of loads in percent.
+
+mod process;
+mod rule;
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use clap::Args;
+use qlab_report::internal::{Noise, Turn};
+use qlab_report::{Cell, Output, Verdict};
+
+use self::process::Process;
+use self::rule::{Judgement, Pair, Row};
+use super::programs::Version;
+use super::{AbArgs, ROUNDS_MIN, TOGETHER, figure};
+use crate::cli::RunArgs;
+use crate::common::clock::Stopwatch;
+use crate::common::console;
+use crate::common::interrupt::Interrupt;
+use crate::common::witness::Witness;
+use crate::measure::turns::Closing;
+use crate::run::cycles::{Dealer, Table};
+use crate::run::follower::{self, Answer, Offered, Request};
+
+/// The versions, in the order of all pairs.
+const NAMES: [&str; 2] = ["old", "new"];
+/// By default, no round begins that would end later. The figures have no say in that, so the intervals keep their confidence.
+const TIME_MAX: Duration = Duration::from_secs(120);
+/// Cycles of a round by default. More would not reduce the luck of its clusters.
+const CYCLES: u32 = 8;
+const WARMUP: &str = "300ms";
+
+/// The flags of `qlab run` for both versions.
+pub(super) fn flags(args: &AbArgs, turn: Duration) -> Vec<String> {
+    let parser = RunArgs::augment_args(clap::Command::new("run")).no_binary_name(true).ignore_errors(true);
+    let has_plan = parser.try_get_matches_from(&args.flags).is_ok_and(|it| it.contains_id("plan"));
+    let default = |flag, value| (!has_plan && !args.passes(flag)).then_some(value);
+    let turn = qlab_input::written_duration(turn);
+    let own = [
+        ("--turns", Some(&turn[..])),
+        ("--repeats", Some("1")),
+        ("--system", args.system.as_deref().or(default("--system", args.system()))),
+        ("--load", args.load.as_deref().or(default("--load", TOGETHER.load))),
+        ("--measure", args.measure.as_deref()),
+        ("--warmup", (!args.passes("--warmup")).then_some(WARMUP)),
+    ];
+    own.into_iter()
+        .filter_map(|(flag, value)| Some(format!("{flag}={}", value?)))
+        .chain(args.flags.clone())
+        .collect()
+}
+
+/// Measures both versions, and prints the answer.
+pub(super) fn run(
+    args: &AbArgs,
+    turn: Duration,
+    versions: [Version; 2],
+    what: &str,
+    interrupt: &Interrupt,
+) -> anyhow::Result<ExitCode> {
+    let programs = [versions[0].program()?, versions[1].program()?];
+    for (program, version) in programs.iter().zip(&versions) {
+        let asked = Command::new(program).args(["run", "--follow", follower::VERSION, "--help"]).output();
+        ensure!(
+            asked.with_context(|| format!("cannot start {}", program.display()))?.status.success(),
+            "{} cannot take turns with another version: leave out --turns, or compare later versions",
+            version.in_words()
+        );
+    }
+    let results = tempfile::tempdir().context("cannot make a temporary folder")?;
+    let comparison = Comparison {
+        programs,
+        flags: versions.map(|version| flags(args, turn).into_iter().chain(version.flags()).collect()),
+        window_max: (args.measure.is_none() && !args.passes("--measure")).then_some(CYCLES * turn),
+        results: results.path(),
+        interrupt,
+    };
+    let rows = comparison.rows(args.rounds)?;
+    let judgement = Judgement::of(&rows);
+    console::print(&if args.json { judgement.json(what, &rows) } else { judgement.report() })?;
+    if judgement.answer == figure::Answer::Violated {
+        console::note(format!("the run with the violation is in {}", results.keep().display()));
+    }
+    Ok(ExitCode::from(judgement.answer.code()))
+}
+
+struct Comparison<'a> {
+    programs: [PathBuf; 2],
+    flags: [Vec<String>; 2],
+    /// `None` if the user has chosen the window.
+    window_max: Option<Duration>,
+    results: &'a Path,
+    interrupt: &'a Interrupt,
+}
+
+impl Comparison<'_> {
+    fn rows(&self, rounds: Option<u64>) -> anyhow::Result<Vec<Row>> {
+        let since = Stopwatch::start();
+        let mut rows = Row::all([self.open(0, 0)?.rows, self.open(1, 0)?.rows]);
+        let mut dealer = Dealer::new(0);
+        for round in 1.. {
+            let began = since.elapsed();
+            for place in 0..rows.len() {
+                let base_per_s = rows[place].base_per_s(&rows);
+                let row = &mut rows[place];
+                if row.offered.percent_of.is_some() && base_per_s.is_none() {
+                    row.offered.obstacle.get_or_insert("the cell of percent_of has no throughput".into());
+                }
+                if row.offered.obstacle.is_none() {
+                    console::note(format!("round {round}: {}", row.name()));
+                    self.measure(row, round, base_per_s, &mut dealer).with_context(|| row.name())?;
+                }
+                if row.cells().any(|(_, cell)| cell.verdict == Verdict::Violated) {
+                    return Ok(rows);
+                }
+            }
+            let is_late = round >= ROUNDS_MIN && 2 * since.elapsed() - began > TIME_MAX;
+            if rounds.map_or(is_late, |rounds| round >= rounds)
+                || rows.iter().all(|row| row.offered.obstacle.is_some())
+            {
+                break;
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Adds a round to a row, or an obstacle.
+    fn measure(
+        &self,
+        row: &mut Row,
+        round: u64,
+        base_per_s: Option<f64>,
+        dealer: &mut Dealer,
+    ) -> anyhow::Result<()> {
+        if row.offered.saturates && row.outstanding.is_none() {
+            let mut run = self.open(0, 0)?;
+            run.start(row, None)?;
+            run.answer()?;
+            run.ask(Request::WarmUp)?;
+            run.process.send(Request::End);
+            // A run without turns has a row only if its guarantee was violated.
+            if let old @ Some(_) = run.result()? {
+                row.rounds.push(Pair { old, ..Pair::default() });
+                return Ok(());
+            }
+            row.outstanding = Some(run.outstanding.context("the search of the old version has ended early")?);
+        }
+        let order = if round.is_multiple_of(2) { [1, 0] } else { [0, 1] };
+        let mut runs = [self.open(order[0], round)?, self.open(order[1], round)?];
+        runs.iter().try_for_each(|run| run.start(row, base_per_s))?;
+        runs.iter_mut().try_for_each(|run| run.answer().map(drop))?;
+        let mut lengths = Vec::new();
+        for run in &mut runs {
+            if let Answer::Warm { turn_ms } = run.ask(Request::WarmUp)? {
+                lengths.push(Duration::from_millis(turn_ms));
+            }
+        }
+        let window = self.window_max.into_iter().fold(runs[0].window.min(runs[1].window), Duration::min);
+        let mut table = Seated {
+            runs,
+            witness: Witness::begin(self.results)?,
+            last: Default::default(),
+            cycles: Vec::new(),
+        };
+        if lengths.len() < 2 || !dealer.deal(&mut table, &lengths, window)? {
+            row.offered.obstacle = Some("a load has ended early, so choose a shorter --measure".into());
+        }
+        table.runs.iter().for_each(|run| run.process.send(Request::End));
+        let [old, new] = order.map(|place| table.runs[place].result());
+        let cycles = table.cycles.iter().map(|turns| order.map(|place| turns[place])).collect();
+        row.rounds.push(Pair { old: old?, new: new?, cycles });
+        Ok(())
+    }
+
+    fn open(&self, version: usize, seed: u64) -> anyhow::Result<Run<'_>> {
+        let mut command = Command::new(&self.programs[version]);
+        command.args(["run", "--follow", follower::VERSION, "--seed", &seed.to_string(), "--json", "--out"]);
+        command.arg(self.results.join(NAMES[version])).args(&self.flags[version]);
+        let process = Process::start(NAMES[version], command, self.interrupt)?;
+        let Answer::Offer { rows, measure_ms } = process.read()? else {
+            bail!("the {} version offers no rows", NAMES[version])
+        };
+        Ok(Run {
+            process,
+            rows,
+            window: Duration::from_millis(measure_ms),
+            has_ended: false,
+            outstanding: None,
+        })
+    }
+}
+
+/// A run that has made its offer.
+struct Run<'a> {
+    process: Process<'a>,
+    rows: Vec<Offered>,
+    window: Duration,
+    has_ended: bool,
+    /// The result of its search, once it has ended.
+    outstanding: Option<u32>,
+}
+
+impl Run<'_> {
+    fn start(&self, row: &Row, base_per_s: Option<f64>) -> anyhow::Result<()> {
+        let place = self.rows.iter().position(|it| row.is(it)).context("the plan has changed meanwhile")?;
+        self.process.send(Request::Start { row: place, outstanding: row.outstanding, base_per_s });
+        Ok(())
+    }
+
+    fn ask(&mut self, request: Request) -> anyhow::Result<Answer> {
+        self.process.send(request);
+        self.answer()
+    }
+
+    fn answer(&mut self) -> anyhow::Result<Answer> {
+        if !self.has_ended {
+            match self.process.read()? {
+                Answer::Ended { outstanding } => (self.has_ended, self.outstanding) = (true, outstanding),
+                answer => return Ok(answer),
+            }
+        }
+        Ok(Answer::Ended { outstanding: self.outstanding })
+    }
+
+    /// The row that it prints after [`Request::End`].
+    fn result(&mut self) -> anyhow::Result<Option<Cell>> {
+        self.answer()?;
+        Ok(self.process.read::<Output>()?.cells.pop())
+    }
+}
+
+/// The two clusters of a row, in the order of their starts.
+struct Seated<'a> {
+    runs: [Run<'a>; 2],
+    witness: Witness,
+    last: [Turn; 2],
+    cycles: Vec<[Turn; 2]>,
+}
+
+impl Table for Seated<'_> {
+    fn turn(&mut self, place: usize) -> anyhow::Result<bool> {
+        let Answer::Took { operations, length_ns, cpu_ns, p50_ns } = self.runs[place].ask(Request::Turn)?
+        else {
+            return Ok(false);
+        };
+        self.last[place] = Turn { operations, length_ns, cpu_ns, p50_ns, ..Turn::default() };
+        Ok(true)
+    }
+
+    fn noise(&mut self) -> anyhow::Result<Option<Noise>> {
+        self.witness.noise()
+    }
+
+    fn close(&mut self, closing: Closing) -> anyhow::Result<()> {
+        let Closing { cycle, noise, is_replaced } = closing;
+        self.cycles.push(self.last.map(|turn| Turn { cycle, noise, is_replaced, ..turn }));
+        self.runs.iter_mut().try_for_each(|run| run.ask(Request::Close(closing)).map(drop))
+    }
+}

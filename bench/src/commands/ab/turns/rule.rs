@@ -1,0 +1,347 @@
+//! Whether the new version is slower, from the turns of both.
+//!
+//! All intervals hold together with a confidence of 95 % (Bonferroni). A change counts if its interval excludes 0 and it exceeds 2 %.
+//! The version passes only if every row was judged, and every interval rules out a loss of 5 %. No round is dropped for its figures.
+
+use qlab_report::internal::{Table, Turn, TurnFigure, ratio_of_turns};
+use qlab_report::layout::{number, word};
+use qlab_report::ratios::Metric;
+use qlab_report::statistics::{Estimate, percent};
+use qlab_report::{Cell, Verdict};
+use serde::Serialize;
+use serde_json::json;
+
+use super::NAMES;
+use crate::ab::figure::{Answer, CHANGE_MIN, MARGIN};
+use crate::ab::round::{FAILED_SHARE_SLACK, keeps_up};
+use crate::common::console;
+use crate::run::follower::Offered;
+
+/// The chance that any interval misses the truth.
+const ERROR_MAX: f64 = 0.05;
+/// Only closed loops have the first.
+const FIGURES: [(Metric, TurnFigure); 3] = [
+    (Metric::Throughput, TurnFigure::Throughput),
+    (Metric::P50, TurnFigure::P50),
+    (Metric::CpuPerOp, TurnFigure::CpuPerOp),
+];
+
+/// A row of the plan, as both versions have measured it.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Row {
+    #[serde(flatten)]
+    pub(super) offered: Offered,
+    /// What `saturate` has found.
+    pub(super) outstanding: Option<u32>,
+    pub(super) rounds: Vec<Pair>,
+}
+
+/// One round of a row. A version without a complete cycle has no result.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Pair {
+    pub(super) old: Option<Cell>,
+    pub(super) new: Option<Cell>,
+    /// The turn of the old version, and that of the new one.
+    #[serde(skip)]
+    pub(super) cycles: Vec<[Turn; 2]>,
+}
+
+impl Row {
+    /// The rows that any version offers. Loads in percent come last.
+    pub(super) fn all(offers: [Vec<Offered>; 2]) -> Vec<Self> {
+        let mut rows: Vec<Self> = Vec::new();
+        for offered in offers.iter().flatten() {
+            if !rows.iter().any(|row| row.is(offered)) {
+                let mut row = Self { offered: offered.clone(), ..Self::default() };
+                row.offered.obstacle = offers.iter().zip(NAMES).find_map(|(offer, version)| {
+                    let own = offer.iter().find(|it| row.is(it));
+                    own.map_or(Some(format!("the {version} version lacks this row")), |it| {
+                        it.obstacle.clone()
+                    })
+                });
+                rows.push(row);
+            }
+        }
+        rows.sort_by_key(|row| row.offered.percent_of.is_some());
+        rows
+    }
+
+    pub(super) fn is(&self, other: &Offered) -> bool {
+        let Offered { system, cell, saturates, percent_of, .. } = &self.offered;
+        (system, cell, saturates, percent_of)
+            == (&other.system, &other.cell, &other.saturates, &other.percent_of)
+    }
+
+    pub(super) fn name(&self) -> String {
+        format!("{} {}", self.offered.system, self.offered.cell)
+    }
+
+    /// The old version's lowest throughput in the last round of the cell to which its load refers.
+    pub(super) fn base_per_s(&self, rows: &[Self]) -> Option<f64> {
+        let bases = rows.iter().filter(|row| self.offered.percent_of.as_ref() == Some(&row.offered.cell));
+        bases.filter_map(|row| row.rounds.last()?.old.as_ref()?.throughput_per_s).min_by(f64::total_cmp)
+    }
+
+    /// All results, each with the name of its version.
+    pub(super) fn cells(&self) -> impl Iterator<Item = (&'static str, &Cell)> {
+        let all = self.rounds.iter().flat_map(|pair| NAMES.into_iter().zip([&pair.old, &pair.new]));
+        all.filter_map(|(version, cell)| Some((version, cell.as_ref()?)))
+    }
+
+    /// Its answer and the reason, if its figures cannot be compared.
+    fn flaw(&self) -> Option<(Answer, String)> {
+        let count = |applies: &dyn Fn(&Cell, &Cell) -> bool| {
+            let pairs = self.rounds.iter().filter_map(|pair| pair.old.as_ref().zip(pair.new.as_ref()));
+            pairs.filter(|(old, new)| applies(old, new)).count()
+        };
+        let fails = |own: &Cell, other: &Cell| {
+            !keeps_up(own) || own.failed_share() > 2.0 * other.failed_share() + FAILED_SHARE_SLACK
+        };
+        let (old, new, all) = (count(&fails), count(&|old, new| fails(new, old)), self.rounds.len());
+        let work = |it: &Cell| {
+            (
+                it.load.clone(),
+                it.replicas,
+                it.durability,
+                it.value_bytes,
+                it.read_fraction,
+                it.keys,
+                it.key_distribution.clone(),
+                it.connections,
+            )
+        };
+        let worst = self.cells().max_by_key(|(_, cell)| cell.verdict);
+        if let Some((version, cell)) = worst.filter(|(_, cell)| !cell.verdict.holds()) {
+            let answer =
+                if cell.verdict == Verdict::Violated { Answer::Violated } else { Answer::CannotTell };
+            Some((answer, format!("the verdict of the {version} version is {}", cell.verdict.name())))
+        } else if let Some(obstacle) = &self.offered.obstacle {
+            Some((Answer::CannotTell, obstacle.clone()))
+        } else if count(&|old, new| work(old) != work(new)) > 0 {
+            Some((
+                Answer::CannotTell,
+                "its parameters differ between the versions, so give them as flags".into(),
+            ))
+        } else {
+            let reason =
+                format!("the new version did not keep up in {new} of {all} rounds, the old one in {old}");
+            (2 * old.max(new) > all)
+                .then_some((if old == 0 { Answer::Slower } else { Answer::CannotTell }, reason))
+        }
+    }
+
+    /// New against old; `None` if a round lacks the figure.
+    fn change(&self, figure: TurnFigure, confidence: f64) -> Option<Estimate> {
+        let counted = |pair: &Pair| {
+            Vec::from_iter(
+                pair.cycles.iter().filter(|[old, _]| !old.is_replaced).map(|[old, new]| [*new, *old]),
+            )
+        };
+        let rounds = Vec::from_iter(self.rounds.iter().map(counted));
+        let has_answers =
+            |cycles: &Vec<[Turn; 2]>| cycles.iter().any(|[new, old]| new.operations.min(old.operations) > 0);
+        ratio_of_turns(&rounds, figure, confidence)
+            .filter(|_| rounds.len() > 1 && rounds.iter().all(has_answers))
+    }
+}
+
+struct Figure<'a> {
+    row: &'a Row,
+    metric: Metric,
+    change: Estimate,
+}
+
+impl Figure<'_> {
+    fn answer(&self) -> Answer {
+        let Estimate { value, interval } = &self.change;
+        let (loss, loss_max) = if self.metric == Metric::Throughput {
+            (-value, -interval.start())
+        } else {
+            (*value, *interval.end())
+        };
+        match self.change.is_significant() && loss.abs() > CHANGE_MIN {
+            true if loss > 0.0 => Answer::Slower,
+            true => Answer::Faster,
+            false if loss_max < MARGIN => Answer::Same,
+            false => Answer::CannotTell,
+        }
+    }
+
+    fn in_words(&self) -> String {
+        let Self { row, metric, change } = self;
+        let more = match self.answer() {
+            Answer::CannotTell => {
+                " A loss of 5 % is not ruled out: raise --rounds or --measure, or compare fewer rows."
+            }
+            Answer::Same => " A loss of 5 % is ruled out for every figure.",
+            _ => "",
+        };
+        format!(
+            "{} of {} changed by {} ({}).{more}",
+            metric.name(),
+            row.name(),
+            percent(change.value),
+            change.interval_in_percent()
+        )
+    }
+}
+
+/// The answer for the version.
+pub(super) struct Judgement<'a> {
+    pub(super) answer: Answer,
+    reason: String,
+    figures: Vec<Figure<'a>>,
+    not_judged: Vec<String>,
+}
+
+impl<'a> Judgement<'a> {
+    pub(super) fn of(rows: &'a [Row]) -> Self {
+        let (mut answers, mut wanted, mut figures) = (Vec::new(), Vec::new(), Vec::new());
+        for row in rows {
+            let is_open = row.cells().any(|(_, cell)| cell.offered_per_s.is_some());
+            match row.flaw() {
+                Some((answer, reason)) => answers.push((answer, format!("{}: {reason}.", row.name()))),
+                None => wanted.extend(FIGURES[usize::from(is_open)..].iter().map(|figure| (row, *figure))),
+            }
+        }
+        let confidence = 1.0 - ERROR_MAX / wanted.len() as f64;
+        for (row, (metric, figure)) in wanted {
+            match row.change(figure, confidence) {
+                Some(change) => figures.push(Figure { row, metric, change }),
+                None => answers
+                    .push((Answer::CannotTell, format!("{}: {} is unknown.", row.name(), metric.name()))),
+            }
+        }
+        let not_judged =
+            answers.iter().filter(|it| it.0 == Answer::CannotTell).map(|it| it.1.clone()).collect();
+        answers.extend(figures.iter().map(|figure| (figure.answer(), figure.in_words())));
+        let (answer, reason) =
+            [Answer::Violated, Answer::Slower, Answer::CannotTell, Answer::Faster, Answer::Same]
+                .into_iter()
+                .find_map(|answer| answers.iter().find(|it| it.0 == answer).cloned())
+                .unwrap_or((Answer::CannotTell, "the plan has no rows.".into()));
+        Self { answer, reason, figures, not_judged }
+    }
+
+    pub(super) fn report(&self) -> String {
+        let caption = "change: new against old in the same cycles. All intervals hold together with a confidence of 95 %.";
+        let layout = Table::of(&self.figures[..])
+            .titled("row", |it| word(it.row.name()))
+            .titled("figure", |it| word(it.metric.name()))
+            .titled("rounds", |it| number(it.row.rounds.len().to_string()))
+            .titled("change", |it| number(percent(it.change.value)))
+            .titled("interval", |it| number(it.change.interval_in_percent()))
+            .titled("result", |it| word(it.answer().name()))
+            .layout(caption.to_owned());
+        let table = (!self.figures.is_empty()).then(|| console::table(&layout) + "\n");
+        let lines = self.not_judged.iter().map(|gap| format!("Not judged: {gap}")).chain([format!(
+            "{}: {}",
+            self.answer.name(),
+            self.reason
+        )]);
+        table.into_iter().chain(lines.map(|line| console::paragraph(&line))).collect()
+    }
+
+    /// One line for programs. Changes are shares: 0.1 means 10 % more.
+    pub(super) fn json(&self, what: &str, rows: &[Row]) -> String {
+        let figure = |it: &Figure<'_>| {
+            json!({
+                "system": it.row.offered.system,
+                "cell": it.row.offered.cell,
+                "figure": it.metric.name(),
+                "change": it.change.value.exp_m1(),
+                "interval": [it.change.interval.start().exp_m1(), it.change.interval.end().exp_m1()],
+                "answer": it.answer().name(),
+            })
+        };
+        let object = json!({
+            "what": what,
+            "answer": self.answer.name(),
+            "reason": self.reason,
+            "figures": Vec::from_iter(self.figures.iter().map(figure)),
+            "not_judged": self.not_judged,
+            "rows": rows,
+        });
+        format!("{object}\n")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{RngExt, SeedableRng};
+    use rand_pcg::Pcg32;
+
+    use super::*;
+
+    /// The ratio of two clusters varies by 3 %, and that of a cycle by 10 %. The figures vary independently, and only the throughput
+    /// changes, which is the hardest case for both kinds of error.
+    fn row(rounds: usize, throughput: f64, chance: &mut Pcg32) -> Row {
+        let mut factors = |deviation: f64| {
+            [(); 3].map(|()| (deviation * (0..3).map(|_| chance.random_range(-1.0..1.0)).sum::<f64>()).exp())
+        };
+        let turn = |[length, cpu, p50]: [f64; 3]| Turn {
+            operations: 1000,
+            length_ns: (2e8 * length) as u64,
+            cpu_ns: (1e8 * cpu) as u64,
+            p50_ns: Some((1e6 * p50) as u64),
+            ..Turn::default()
+        };
+        let cell = || Some(Cell { verdict: Verdict::Linearizable, ..Cell::default() });
+        let pair = |_| {
+            let mut luck = factors(0.03);
+            luck[0] /= throughput;
+            let cycles = (0..super::super::CYCLES)
+                .map(|_| [(); 2].map(|()| factors(0.1 / 2f64.sqrt())))
+                .map(|[old, new]| [turn(old), turn([0, 1, 2].map(|at| luck[at] * new[at]))]);
+            Pair { old: cell(), new: cell(), cycles: cycles.collect() }
+        };
+        Row { rounds: (0..rounds).map(pair).collect(), ..Row::default() }
+    }
+
+    /// How many of 200 comparisons are SLOWER, FASTER and SAME.
+    fn answers(rows: usize, rounds: usize, throughput: f64) -> [usize; 3] {
+        let mut chance = Pcg32::seed_from_u64(1);
+        let all = [(); 200].map(|()| {
+            Judgement::of(&Vec::from_iter((0..rows).map(|_| row(rounds, throughput, &mut chance)))).answer
+        });
+        let counts = [Answer::Slower, Answer::Faster, Answer::Same]
+            .map(|it| all.iter().filter(|answer| **answer == it).count());
+        eprintln!("{rows} rows, {rounds} rounds, throughput {throughput}: {counts:?}");
+        counts
+    }
+
+    #[test]
+    fn five_percent_less_throughput_is_found_in_nine_of_ten_comparisons() {
+        assert!(answers(1, 20, 0.95)[0] >= 180);
+        let [_, faster, same] = answers(1, 12, 0.95);
+        assert!(faster + same <= 4, "with too few rounds, it does not pass either");
+    }
+
+    #[test]
+    fn equal_versions_differ_in_at_most_one_of_twenty_comparisons_however_many_rows_they_have() {
+        let ([slower, faster, same], many) = (answers(1, 20, 1.0), answers(5, 6, 1.0));
+        assert!(slower + faster <= 10 && same >= 160 && many[0] + many[1] <= 10);
+    }
+
+    #[test]
+    fn a_gain_hides_no_flaw() {
+        let answer = |change: fn(&mut Cell)| {
+            let mut row = row(60, 1.5, &mut Pcg32::seed_from_u64(1));
+            row.rounds.iter_mut().flat_map(|pair| &mut pair.new).for_each(change);
+            Judgement::of(&[row]).answer
+        };
+        assert_eq!(answer(|_| ()), Answer::Faster);
+        assert_eq!(answer(|new| (new.service_ns.count, new.errors) = (990, 10)), Answer::Slower);
+        assert_eq!(answer(|new| new.verdict = Verdict::Violated), Answer::Violated);
+        assert_eq!(answer(|new| new.verdict = Verdict::Unknown), Answer::CannotTell);
+        assert_eq!(answer(|new| new.value_bytes += 1), Answer::CannotTell);
+    }
+
+    #[test]
+    fn a_row_that_one_version_lacks_does_not_pass() {
+        let mut rows = Row::all([vec![Offered::default()], Vec::new()]);
+        rows.push(row(60, 1.5, &mut Pcg32::seed_from_u64(1)));
+        let Judgement { answer, reason, .. } = Judgement::of(&rows);
+        assert!(answer == Answer::CannotTell && reason.contains("the new version lacks"), "{reason}");
+    }
+}
