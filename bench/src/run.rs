@@ -21,7 +21,7 @@ mod logs;
 pub mod preview;
 pub mod remarks;
 pub mod resources;
-mod rest;
+pub(crate) mod rest;
 pub(crate) mod rounds;
 pub mod search;
 mod searches;

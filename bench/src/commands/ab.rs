@@ -427,7 +427,7 @@ impl Comparison<'_> {
             // Release 1c894132 has another default.
             command.args(["--connections", "16"]);
         }
-        command.stdin(Stdio::null());
+        command.stdin(Stdio::null()).env(crate::run::rest::IS_RESTED, "1");
         let output = match overlap {
             Some(overlap) => overlap.run(&mut command),
             None => command.output().map(|output| (output, None)),

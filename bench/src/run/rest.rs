@@ -14,6 +14,9 @@ use crate::plan::{HEAVY_BYTES, REST};
 /// The share of the last ten seconds, in percent, in which threads of a calm machine may have waited for a processor.
 const CALM_PRESSURE_MAX: f64 = 2.0;
 
+/// If this variable is set, a run begins at once. `qlab ab` sets it, because an earlier release would not wait either.
+pub(crate) const IS_RESTED: &str = "QLAB_IS_RESTED";
+
 /// When the host machine has rested. Times count from the beginning of the run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Rest {
@@ -23,7 +26,7 @@ pub(super) struct Rest {
 impl Rest {
     /// A program without optimisation does not wait, because its figures are not valid in any case.
     pub(super) fn at_start() -> Self {
-        if cfg!(debug_assertions) {
+        if cfg!(debug_assertions) || std::env::var_os(IS_RESTED).is_some() {
             Self::default()
         } else {
             Self::after(&std::fs::read_to_string("/proc/pressure/cpu").unwrap_or_default())
