@@ -15,7 +15,9 @@ use crate::common::flags::path;
 const HELP: &str = "\
 Each figure has its absolute change, which the host machine may have caused, and
 the change of its ratio to the floor of the same run. A test needs four rounds
-in each run. \"No change\" needs an interval within the threshold; otherwise the
+in each run, or three in turns.
+
+\"No change\" needs an interval within the threshold; otherwise the
 result is \"cannot tell\", with the rounds that would decide. Messages, bytes and
 syncs are compared without a threshold. Failed operations, unavailability,
 visibility and all other figures that --slo can bound are compared too.
