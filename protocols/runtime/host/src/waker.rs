@@ -1,7 +1,7 @@
 //! Wakes the host's loop from other threads.
 
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
 
 use qlab_os::model::Thread;
 use rustix::event::{EventfdFlags, eventfd};
@@ -11,6 +11,8 @@ use rustix::event::{EventfdFlags, eventfd};
 pub(crate) struct Waker {
     event: OwnedFd,
     sleeps: AtomicBool,
+    /// Signals that were begun, and that the loop has not cleared. Only the loop uses it.
+    uncleared: AtomicU64,
     /// The loop's thread in a model, which is unparked instead.
     modelled: Option<Thread>,
 }
@@ -19,7 +21,12 @@ impl Waker {
     /// For a loop on the calling thread.
     pub(crate) fn new() -> std::io::Result<Self> {
         let event = eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?;
-        Ok(Self { event, sleeps: AtomicBool::new(false), modelled: Thread::current() })
+        Ok(Self {
+            event,
+            sleeps: AtomicBool::new(false),
+            uncleared: AtomicU64::new(0),
+            modelled: Thread::current(),
+        })
     }
 
     /// Ends the present sleep, if there is one. The caller has made its news visible to the loop before.
@@ -53,9 +60,15 @@ impl AsFd for Sleep<'_> {
 
 impl Drop for Sleep<'_> {
     fn drop(&mut self) {
-        if !self.0.sleeps.swap(false, SeqCst) {
-            // Clears the signal. If it is not there yet, the next sleep ends early.
-            let _ = rustix::io::read(&self.0.event, &mut [0_u8; 8]);
+        let Waker { event, sleeps, uncleared, modelled } = self.0;
+        let begun = uncleared.load(Relaxed) + u64::from(!sleeps.swap(false, SeqCst));
+        if begun > 0 {
+            // A signal that is not there yet ends a later sleep early, and is cleared then.
+            let mut cleared = [0_u8; 8];
+            let _ = rustix::io::read(event, &mut cleared);
+            if modelled.is_none() {
+                uncleared.store(begun - u64::from_ne_bytes(cleared), Relaxed);
+            }
         }
     }
 }
@@ -71,6 +84,18 @@ mod tests {
     fn is_signalled(sleep: &Sleep<'_>) -> bool {
         let now = Timespec::try_from(Duration::ZERO).unwrap();
         poll(&mut [PollFd::new(sleep, PollFlags::IN)], Some(&now)).unwrap() > 0
+    }
+
+    #[test]
+    fn a_signal_that_comes_after_its_sleep_ends_only_the_next_one() {
+        let waker = Waker::new().unwrap();
+        let sleep = waker.announce_sleep();
+        // The two steps of `wake`.
+        assert!(waker.sleeps.swap(false, SeqCst));
+        drop(sleep);
+        rustix::io::write(&waker.event, &1_u64.to_ne_bytes()).unwrap();
+        drop(waker.announce_sleep());
+        assert_eq!(rustix::io::read(&waker.event, &mut [0_u8; 8]), Err(rustix::io::Errno::AGAIN));
     }
 
     #[test]
