@@ -9,7 +9,7 @@ use crate::analysis::{
     view::Line,
 };
 use crate::format::{
-    metrics::{FAILED, GUARANTEE, Metric, OPERATIONS, P50, P99, SYSTEM, VERDICT, VISIBLE_BRIEF},
+    metrics::{FAILED, GUARANTEE, Metric, OPERATIONS, P50, P99, SYSTEM, VERDICT, VISIBLE, VISIBLE_BRIEF},
     numbers::{ABSENT, count, or_absent, ratio},
 };
 use crate::tables::{
@@ -106,11 +106,12 @@ fn visible_and_failed(systems: &[&[Line<'_>]]) -> String {
         let all = systems.iter().filter_map(|it| Some(format!("{} {}", it[0].first.system, value(it)?)));
         all.reduce(|all, next| format!("{all}, {next}"))
     };
-    let visible = listed(|it| it[0].is_eventual().then(|| figure(it, VISIBLE_BRIEF).value));
+    // A short round has too few writes for a p99.
+    let visible = listed(|it| it[0].is_eventual().then(|| figure(it, VISIBLE).value));
     let failed = listed(|it| Some(failed(it)).filter(|it| *it > 0.0).map(count));
     visible
         .map(|it| {
-            format!("Eventually consistent, with the p99 until a write is visible at all replicas: {it}. ")
+            format!("Eventually consistent, with the p50 until a write is visible at all replicas: {it}. ")
         })
         .unwrap_or_default()
         + &failed.map_or("No operation failed.".to_owned(), |it| format!("Operations that failed: {it}."))
