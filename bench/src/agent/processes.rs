@@ -188,6 +188,7 @@ impl Processes {
     }
 
     fn spawn(&mut self, mut command: Command, node: u16, incarnation: u32) -> anyhow::Result<()> {
+        folder::await_pause();
         let log_path = self.log_path(node);
         // In a process group of its own: Ctrl-C is for the laboratory, which then ends its replicas in order.
         let child = command.stderr(open_log(&log_path)?).process_group(0).spawn();

@@ -149,6 +149,7 @@ impl Routed {
     }
 
     fn spawn(&mut self, node: usize) -> anyhow::Result<()> {
+        folder::await_pause();
         let data = self.data_dir(node);
         fs::create_dir_all(&data).with_context(|| format!("cannot create the folder {}", data.display()))?;
         let log = File::options().create(true).append(true).open(data.with_extension("log"))?;

@@ -2,7 +2,7 @@
 //!
 //! Some disks stall when space is freed (`mount -o discard`), and virtual ones may do so seconds later. One of these stalled all syncs
 //! for 40 to 80 ms, two seconds after 150 MB were removed. So the files of a removed folder stay open, which keeps their space. Once there
-//! is much of it, all of it is freed, and the program pauses. The system frees the rest when the program ends, however it ends.
+//! is much of it, all of it is freed, and the next replica waits for a pause. The system frees the rest when the program ends, however it ends.
 
 use std::fs::{self, File};
 use std::io;
@@ -11,20 +11,22 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::common::clock::wait;
+use crate::common::clock::{Stopwatch, wait};
 use crate::common::machine::free_disk_bytes;
 
 /// Smallest file whose space is kept.
 const FILE_BYTES_MIN: u64 = 1 << 20;
 /// Most files and bytes that are kept, and the largest share of the free space.
 const FILES_MAX: usize = 128;
-const BYTES_MAX: u64 = 4 << 30;
+const BYTES_MAX: u64 = 8 << 30;
 const FREE_BYTES_PER_KEPT: u64 = 8;
 /// The pause after the space was freed.
 const PAUSE: Duration = Duration::from_secs(4);
 
 /// Removed files whose space is not free yet, with their sizes.
 static KEPT: Mutex<Vec<(File, u64)>> = Mutex::new(Vec::new());
+/// Runs since their space was last freed.
+static FREED: Mutex<Option<Stopwatch>> = Mutex::new(None);
 
 /// Removes a folder with its content, and syncs the folder above it.
 pub fn remove(path: &Path) -> io::Result<()> {
@@ -41,9 +43,15 @@ pub fn remove(path: &Path) -> io::Result<()> {
     let is_freed = keep(&mut KEPT.lock().unwrap_or_else(PoisonError::into_inner), files, room_bytes);
     File::open(parent)?.sync_all()?;
     if is_freed {
-        wait(PAUSE);
+        *FREED.lock().unwrap_or_else(PoisonError::into_inner) = Some(Stopwatch::start());
     }
     Ok(())
+}
+
+/// Waits for the rest of the pause, if space was just freed.
+pub fn await_pause() {
+    let freed = *FREED.lock().unwrap_or_else(PoisonError::into_inner);
+    freed.into_iter().for_each(|since| wait(PAUSE.saturating_sub(since.elapsed())));
 }
 
 /// Adds `files` to those that are `kept`, and closes all if they are too many. Returns whether it has.
