@@ -15,6 +15,7 @@
 //! | [`files`] | how plans, matrices and hosts files are found and read |
 //! | [`flags`], [`exit`] | the values of flags, and exit codes |
 //! | [`child`], [`listeners`] | programs that this one starts; the local processes behind endpoints |
+//! | `huge_pages` | a start of this program whose allocator uses them |
 //! | [`console`] | output at the terminal |
 //! | [`log`] | the log of a replica or an agent |
 //! | [`echo`] | the cost of a request and its answer without any protocol |
@@ -30,6 +31,7 @@ pub mod exit;
 pub mod files;
 pub mod flags;
 pub mod folder;
+pub(crate) mod huge_pages;
 pub mod interference;
 pub mod interrupt;
 pub mod listeners;

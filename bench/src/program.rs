@@ -38,6 +38,7 @@ use crate::{ab, agent, clean, journal, results, sim, study};
 /// Runs the command line of this process with these systems. Replicas are further processes of the same program, so call this at once in
 /// `main`.
 pub fn main(registry: Registry) -> ExitCode {
+    crate::common::huge_pages::insist();
     registry.install();
     dispatch(Cli::parse()).unwrap_or_else(|error| {
         console::fail(&error);

@@ -29,13 +29,12 @@ use super::spinning::Spinning;
 use super::{Order, Report, Signal, Start};
 use crate::common::child;
 use crate::common::clock::{Stopwatch, wait};
+use crate::common::huge_pages::{SETTING as HUGE_PAGES, TUNABLES};
 use crate::common::interference::KernelCounters;
 use crate::common::log::without_backtraces;
 use crate::common::usage::Usage;
 use crate::common::{folder, machine};
 
-/// The variable that configures the GNU C library. A value that the user has set applies to replicas, too.
-pub(crate) const TUNABLES: &str = "GLIBC_TUNABLES";
 /// Freed memory that the allocator of a replica keeps.
 const KEPT_BYTES: u64 = 256 << 20;
 /// The same in a prediction, whose replicas share one allocator. Real replicas do not inherit that.
@@ -256,7 +255,7 @@ impl Process {
 /// saturated replica. Its cache has room for the small blocks that a whole burst frees.
 pub(crate) fn allocator_settings(kept_bytes: u64) -> String {
     format!(
-        "glibc.malloc.hugetlb=1:glibc.malloc.top_pad=16777216:glibc.malloc.mmap_threshold=33554432:\
+        "{HUGE_PAGES}:glibc.malloc.top_pad=16777216:glibc.malloc.mmap_threshold=33554432:\
          glibc.malloc.trim_threshold={kept_bytes}:glibc.malloc.tcache_count=8192:glibc.malloc.mxfast=0"
     )
 }

@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::agent::processes::{ALL_BYTES, TUNABLES, allocator_settings};
+use crate::agent::processes::{ALL_BYTES, allocator_settings};
 use crate::cli::RunArgs;
 use crate::common::child;
+use crate::common::huge_pages::TUNABLES;
 use crate::model::Blueprint;
 use crate::plan::{Plan, Point};
 
