@@ -318,7 +318,7 @@ fn the_results_of_each_format_are_sound_and_have_a_page() {
         "1 runs, 1 campaigns",
         "1 runs, 1 campaigns",
         "5 runs, 1 campaigns",
-        "11 runs, 0 campaigns",
+        "12 runs, 0 campaigns",
     ];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
         let dir = copy_of(&stored(release));
@@ -349,6 +349,14 @@ fn stored_figures_are_read_as_they_were_printed() {
         (gossip.visible_ns.p50, gossip.convergence.after_fault_ns),
         (Some(79_298_559), Some(61_266_251))
     );
+}
+
+#[test]
+fn stored_turns_give_ratios_within_their_cycles() {
+    let runs = Run::read_all(&stored("later").join("results")).unwrap();
+    let run = runs.iter().find(|run| run.dir.join("turns.csv").exists()).unwrap();
+    let ratios = serde_json::to_value(qlab_report::internal::ratios(&run.cells)).unwrap();
+    assert!(ratios[0]["cycles"] == 8 && ratios[0]["interval_from"] == "rounds", "{ratios}");
 }
 
 #[test]
