@@ -280,8 +280,11 @@ fn compare_and_trend_keep_the_keys_and_figures_of_the_last_release() {
 #[test]
 fn ab_reads_the_rows_of_a_release_and_keeps_its_keys() {
     let dir = copy_of(&stored(RELEASES[1]));
-    // The shell stands in for both versions, and executes the script `run`. A round with a silence would not count.
-    fs::write(dir.path().join("run"), "sed s/SILENCE/LOW_SAMPLES/ json/run.json").unwrap();
+    // The shell stands in for both versions, and executes the script `run`. A round with a silence would not count, nor one whose
+    // rows have used more than their one processor.
+    let script =
+        r#"sed 's/SILENCE/LOW_SAMPLES/; s/"cpu_us_per_op": *[0-9.]*/"cpu_us_per_op":1/' json/run.json"#;
+    fs::write(dir.path().join("run"), script).unwrap();
     let printed = printed_in(dir.path(), "ab /bin/sh /bin/sh --rounds 6 --json");
     RELEASES[2..].iter().for_each(|release| assert_has_keys(&printed, &stored(release).join("json/ab.json")));
 }
