@@ -25,7 +25,7 @@ use crate::measure::turns::{Call, Closing, Line, Reply};
 use crate::measure::{self, Measurement, load};
 use crate::trial::Trial;
 
-/// The pause before the warm-up, which shows what each cluster does when it is idle.
+/// The pause before the warm-up, which shows what each cluster does when it is idle. A second one after it shows late work.
 pub(super) const IDLE_TIME: Duration = Duration::from_millis(100);
 
 /// A cluster that is alive.
@@ -153,6 +153,7 @@ impl Runner<'_> {
             seat.length = Some(length);
             longer.extend((length > planned).then_some(jobs[seat.place].point.system));
         }
+        wait(IDLE_TIME);
         for system in longer {
             self.remark(format!(
                 "turns of {planned:?} are too short for the latency of {system}, so it gets longer ones"
