@@ -5,7 +5,7 @@
 //! unavailable system.
 //!
 //! In turns, a busy or drifting machine meets all rows alike, and widens the intervals of their ratios. There, a row is steady unless it
-//! falls behind an open loop in most turns.
+//! falls behind an open loop in most turns. Late requests and silences of disturbed cycles stay in its figures, and give it no mark.
 
 use std::time::Duration;
 
@@ -63,6 +63,8 @@ pub struct Facts<'a> {
     pub is_open_loop: bool,
     /// Whether the row measures how a system serves its clients.
     pub is_service: bool,
+    /// Whether the row is a step of a search, which must know if the load generator was delayed.
+    pub(crate) is_searched: bool,
     /// The longest round trip between its sites. A system that orders one batch in each may be silent for so long.
     pub(crate) round_trip: Duration,
 }
@@ -76,9 +78,13 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
     let answered = samples(total.answered, outcome.counters.operations_per_request());
     let verdict = facts.measured.judgement.verdict;
     let is_silent = silence(facts.measured).is_some_and(|ns| Duration::from_nanos(ns) > facts.round_trip);
+    let turns = || facts.measured.turned.iter().flat_map(|turned| turned.counted());
+    let is_noisy = !facts.is_searched && turns().any(|turn| turn.noise.is_some());
+    let stalls_by_itself =
+        !is_noisy || turns().any(|turn| turn.noise.is_none() && turn.max_ns >= Some(SILENCE_NS_MAX));
     let doubts = [
         (generator_share > GENERATOR_CPU_SHARE_MAX, Reason::GeneratorBound),
-        (facts.is_late(), Reason::LateSend),
+        (facts.is_late() && !is_noisy, Reason::LateSend),
         (!facts.is_steady(), Reason::NotSteady),
         (failed > ERROR_SHARE_SUSPECT, Reason::Errors),
         (answered < SAMPLES_MIN, Reason::LowSamples),
@@ -90,7 +96,7 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
         (clock_error(facts.measured).is_some() || has_vague_clocks(facts.measured), Reason::Clock),
         (facts.faults.iter().any(is_missed), Reason::FaultMissed),
         (matches!(verdict, Verdict::Unknown | Verdict::Unchecked), Reason::Unchecked),
-        (is_silent && facts.has_waiting_clients(), Reason::Silence),
+        (is_silent && stalls_by_itself && facts.has_waiting_clients(), Reason::Silence),
         (outcome.stopped, Reason::Stopped),
         (outcome.handed_over_ns.is_some_and(|at_ns| at_ns < window.end_ns), Reason::JudgeBusy),
         (facts.measured.probed.visibility.as_ref().is_some_and(|it| it.grows), Reason::FallsBehind),
@@ -329,6 +335,7 @@ mod tests {
             measure,
             is_open_loop: true,
             is_service: true,
+            is_searched: false,
             round_trip: Duration::ZERO,
         }
     }
@@ -343,6 +350,24 @@ mod tests {
         let mut slices = vec![(200, 200); 6];
         slices.extend([(200, 0); 6]);
         slices
+    }
+
+    #[test]
+    fn a_silence_in_turns_is_a_doubt_unless_the_witness_saw_noise_in_its_cycle() {
+        let is_doubted = |stalled_noise, other_noise| {
+            let turn = |max_ns, noise| Turn { max_ns: Some(max_ns), length_ns: 1, noise, ..Turn::default() };
+            let turned = crate::measure::turns::Turned {
+                turns: vec![turn(SILENCE_NS_MAX, stalled_noise), turn(1, other_noise)],
+                ..Default::default()
+            };
+            let silent = Measurement { turned: Some(turned), ..measured(&[(0, 0); 6], None) };
+            validity(&Facts { is_open_loop: false, ..facts(&silent) }).1.contains(&Reason::Silence)
+        };
+        let noise = Some(qlab_report::internal::Noise::Hypervisor);
+        assert_eq!(
+            [is_doubted(None, None), is_doubted(None, noise), is_doubted(noise, None)],
+            [true, true, false]
+        );
     }
 
     #[test]
