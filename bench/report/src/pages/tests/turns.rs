@@ -117,7 +117,8 @@ fn the_brief_table_has_ratios_to_raft_within_80_columns_and_one_sentence_on_nois
         cells.clone().into_iter().map(|it| in_turns(it.named("latency").offered(2e3), 10..16, |_| 2e3)),
     );
     for cell in &mut cells {
-        (cell.response_ns.p50, cell.visible_ns) = (cell.response_ns.p99, cell.response_ns);
+        cell.response_ns.p50 = cell.response_ns.p99;
+        cell.visible_ns = cell.response_ns;
         cell.freshness.promise = (cell.system == "gossip").then(|| "eventual".into());
     }
     (cells[0].validity, cells[3].errors) = (crate::Validity::Suspect, 4);
