@@ -66,7 +66,7 @@ pub(crate) enum Reply {
     Took(Turn),
 }
 
-/// A cluster's line to whoever deals out the turns.
+/// The channels on which a cluster receives calls and sends replies.
 pub(crate) struct Line {
     /// The planned length of a turn.
     pub(crate) length: Duration,

@@ -21,7 +21,7 @@ const SLEEP_MAX: Duration = Duration::from_secs(1);
 /// Checks for the end of a stall in the time of a margin.
 const CHECKS: u32 = 8;
 
-/// A generator's line to whoever deals out the turns.
+/// Where a generator receives its turns and reports their results.
 pub struct Turns {
     /// The load ends when this closes.
     pub offers: UnboundedReceiver<Offer>,
