@@ -71,6 +71,16 @@ pub trait Cluster {
         anyhow::bail!("the processes of this cluster cannot be watched")
     }
 
+    /// Stops the time of its replicas, if they are the laboratory's own. Nothing may be outstanding.
+    fn stand_still(&mut self) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    /// Lets that time go on. All replicas have done so once they have answered the next question.
+    fn resume(&mut self) -> anyhow::Result<()> {
+        Ok(())
+    }
+
     /// Called when the window begins, and when it ends.
     fn note_edge(&mut self) {}
 

@@ -94,6 +94,8 @@ pub struct Fleet {
     /// Number of replicas, the last ones, that clients are not told of.
     hidden: usize,
     disturbed: Disturbed,
+    /// Since when the time of all replicas stands still.
+    still_since: Option<Stopwatch>,
 }
 
 impl Fleet {
@@ -114,6 +116,7 @@ impl Fleet {
             is_tracing: false,
             hidden: 0,
             disturbed: Disturbed::default(),
+            still_since: None,
         };
         for (node, identity) in identities.iter().enumerate() {
             fleet.spawn(node, Some(identity.to_pem()))?;
@@ -129,8 +132,9 @@ impl Fleet {
     }
 
     /// Sends an order to every replica that serves.
-    fn order_all(&mut self, order: &Order) -> anyhow::Result<()> {
-        self.stations.serving().into_iter().try_for_each(|node| self.order(node, order))
+    fn order_all(&mut self, order: &impl serde::Serialize) -> anyhow::Result<()> {
+        let line = serde_json::to_string(order).context("cannot encode an order")?;
+        self.stations.serving().into_iter().try_for_each(|node| self.write(node, line.clone()))
     }
 
     /// What a client must know of the cluster.

@@ -165,6 +165,7 @@ impl Taker<'_> {
             return Ok(());
         }
         self.deferred.await_rest(self.cluster, self.trial)?;
+        self.cluster.stand_still()?;
         let (mut reply, mut pending) = (Some(Reply::Ready), None);
         while reply.is_some_and(|reply| line.replies.send(reply).is_ok())
             && let Ok(call) = line.calls.recv()
@@ -254,12 +255,14 @@ impl Taker<'_> {
     /// `None` if the load has ended.
     fn turn(&mut self, offer: Offer) -> anyhow::Result<Option<Pending>> {
         let late = self.deferred.note_pause(self.cluster.effort(None)?, nanoseconds(self.length));
+        self.cluster.resume()?;
         let before = self.cluster.used()?;
         let Some(taken) = self.offering.turn(self.cluster, self.watch, offer)? else { return Ok(None) };
         let during = self.cluster.effort(None)?;
         let aftermath = self.deferred.await_rest(self.cluster, self.trial)?;
         let after = self.cluster.used()?;
         (self.watch)(self.cluster, None)?;
+        self.cluster.stand_still()?;
         // The answers to the laboratory's own questions are no late work.
         self.cluster.effort(None)?;
 
@@ -308,6 +311,8 @@ impl Taker<'_> {
     }
 
     fn finish(mut self) -> anyhow::Result<(Loaded, Turned)> {
+        self.cluster.resume()?;
+        self.cluster.used()?;
         if self.has_begun {
             (self.watch)(self.cluster, Some((Moment::MeasureEnd, monotonic_ns())))?;
         }

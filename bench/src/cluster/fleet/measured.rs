@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use qlab_host::control::{Observation, Order, Report, Status};
-use qlab_host::internal::{Sizing, touch_memory};
+use qlab_host::internal::{ClockOrder, Sizing, touch_memory};
 use qlab_host::trace::Trace;
 use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
 use qlab_loadgen::arrivals::Load as Offered;
+use qlab_loadgen::clock::nanoseconds;
 use qlab_report::{Activity, Interference};
 use qlab_system::Leader;
 use qlab_timed::effort::Effort;
@@ -23,6 +24,7 @@ use crate::agent::{self, Signal};
 use crate::cluster::disturbance::Disturbance;
 use crate::cluster::used::Used;
 use crate::cluster::{Cluster, Instruction, until};
+use crate::common::clock::Stopwatch;
 use crate::common::interrupt::Interrupt;
 use crate::common::machine;
 use crate::hosts::clock::ClockWatches;
@@ -138,6 +140,19 @@ impl Cluster for Fleet {
 
     fn effort(&mut self, patience: Option<Duration>) -> anyhow::Result<Effort> {
         self.stations.effort(patience)
+    }
+
+    fn stand_still(&mut self) -> anyhow::Result<()> {
+        self.order_all(&ClockOrder::Stop)?;
+        // Replicas answer in order.
+        self.statuses()?;
+        self.still_since = Some(Stopwatch::start());
+        Ok(())
+    }
+
+    fn resume(&mut self) -> anyhow::Result<()> {
+        let Some(since) = self.still_since.take() else { return Ok(()) };
+        self.order_all(&ClockOrder::Resume { skip_ns: nanoseconds(since.elapsed()) })
     }
 
     fn interference(&mut self) -> anyhow::Result<Interference> {

@@ -20,6 +20,7 @@ use crate::clock::{self, Oscillator};
 use crate::control::{JournalStatus, Order, Report, Status, report};
 use crate::hosted::Hosted;
 use crate::observed::Observations;
+use crate::standstill::{ClockOrder, Standstill};
 use crate::trace::Tracer;
 use crate::usage::{self, Memory};
 use crate::waker::Waker;
@@ -53,6 +54,19 @@ impl Durability {
     }
 }
 
+/// A line of standard input.
+#[derive(Debug)]
+pub(crate) enum Line {
+    Order(Order),
+    Clock(ClockOrder),
+}
+
+impl Line {
+    pub(crate) fn parse(text: &str) -> serde_json::Result<Self> {
+        serde_json::from_str(text).map(Self::Clock).or_else(|_| serde_json::from_str(text).map(Self::Order))
+    }
+}
+
 const JOURNAL_FAILED: &str = "the journal failed; a replica that cannot write its journal must stop";
 
 /// A replica with its journal, connections and clock.
@@ -65,7 +79,7 @@ pub(crate) struct Host<'a> {
     pub(crate) journal_counters: Arc<Counters>,
     pub(crate) durability: Arc<Durability>,
     pub(crate) link: Option<LinkControl>,
-    pub(crate) orders: Receiver<Order>,
+    pub(crate) orders: Receiver<Line>,
     pub(crate) waker: Arc<Waker>,
     pub(crate) pressure: Pressure,
     pub(crate) counts: Status,
@@ -77,6 +91,7 @@ pub(crate) struct Host<'a> {
     pub(crate) backlog_max: usize,
     /// The clock that the core reads.
     pub(crate) oscillator: Oscillator,
+    pub(crate) standstill: Standstill,
     pub(crate) memory: Memory,
 }
 
@@ -86,13 +101,14 @@ impl Host<'_> {
         let mut arrivals = Vec::with_capacity(BURST_INPUTS_MAX);
         loop {
             match self.wait(&mut arrivals) {
-                Some(Order::Stop) => return self.stop(),
-                Some(order) => self.execute_order(order)?,
+                Some(Line::Order(Order::Stop)) => return self.stop(),
+                Some(Line::Order(order)) => self.execute_order(order)?,
+                Some(Line::Clock(order)) => self.standstill.carry_out(order, clock::now()),
                 None => {}
             }
             // The clock is read after the burst has been received: a lease that holds now covers every read in it.
             let host_now = clock::now();
-            let now = self.oscillator.read(host_now);
+            let now = self.core_time(host_now);
             let durable = self.durability.lsn();
             self.tracer.begin_burst(host_now, durable);
             if let Some(reason) = self.durability.failure.get() {
@@ -106,7 +122,7 @@ impl Host<'_> {
     }
 
     /// Sends what the last burst has queued, then waits for an input, a deadline or an order. Returns the order, if there is one.
-    fn wait(&mut self, arrivals: &mut Vec<Arrival>) -> Option<Order> {
+    fn wait(&mut self, arrivals: &mut Vec<Arrival>) -> Option<Line> {
         let began = clock::now();
         let holds_clients = self.replica.backlog() >= self.backlog_max;
         self.endpoint.hold_clients(holds_clients);
@@ -121,7 +137,7 @@ impl Host<'_> {
             match self.orders.try_recv() {
                 Ok(order) => return Some(order),
                 // Standard input is closed: no parent process is left to report to.
-                Err(TryRecvError::Disconnected) => return Some(Order::Stop),
+                Err(TryRecvError::Disconnected) => return Some(Line::Order(Order::Stop)),
                 Err(TryRecvError::Empty) => {}
             }
             let time_max = self.time_to_deadline();
@@ -139,11 +155,14 @@ impl Host<'_> {
         self.replica.has_news(self.durability.lsn()) || self.durability.failure.get().is_some()
     }
 
+    fn core_time(&self, host: Time) -> Time {
+        self.oscillator.read(self.standstill.read(host))
+    }
+
     fn time_to_deadline(&self) -> Duration {
-        // Without a deadline, the replica is stepped once a minute.
-        let deadline = self.replica.deadline();
-        deadline
-            .map_or(Duration::from_secs(60), |deadline| deadline.since(self.oscillator.read(clock::now())))
+        let left = self.replica.deadline().map(|deadline| deadline.since(self.core_time(clock::now())));
+        // Without a deadline that can come, the replica is stepped once a minute.
+        left.filter(|left| left.is_zero() || !self.standstill.lasts()).unwrap_or(Duration::from_secs(60))
     }
 
     fn take_arrival(&mut self, arrival: Arrival) {
@@ -259,7 +278,7 @@ impl Host<'_> {
     fn status(&self) -> Status {
         let (chain, now) = (self.replica.chain(), clock::now());
         let mut status = self.counts.clone();
-        let counters = self.replica.describe(self.oscillator.read(now), &mut status);
+        let counters = self.replica.describe(self.core_time(now), &mut status);
         Status {
             node: self.endpoint.node().0,
             at_ns: now.0,

@@ -38,6 +38,7 @@ pub mod keys;
 mod observed;
 pub mod process;
 mod records;
+mod standstill;
 mod tamper;
 pub mod trace;
 mod usage;

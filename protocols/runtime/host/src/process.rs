@@ -26,11 +26,12 @@ use crate::clients::Clients;
 use crate::config::{Config, Distances};
 use crate::control::{Order, Report, Status, report};
 use crate::disk::AnyDisk;
-use crate::host::{self, Host};
+use crate::host::{self, Host, Line};
 use crate::hosted::{Hosted, Typed};
 use crate::internal::Sizing;
 use crate::observed::Observations;
 use crate::records::decode;
+use crate::standstill::Standstill;
 use crate::tamper::Tamper;
 use crate::trace::{JournalTrace, Tracer};
 use crate::usage::Memory;
@@ -127,6 +128,7 @@ fn serve_any(
         spin: Duration::from_micros(config.spin_us),
         backlog_max: BACKLOG_MAX + (config.round_trip_us / BACKLOG_GAP_US) as usize,
         oscillator: config.oscillator,
+        standstill: Standstill::default(),
         memory,
     };
     // Restores the state machine.
@@ -147,7 +149,7 @@ fn pin(core: usize) -> anyhow::Result<()> {
 struct Connected {
     endpoint: Endpoint,
     link: Option<LinkControl>,
-    orders: Receiver<Order>,
+    orders: Receiver<Line>,
     waker: Arc<Waker>,
 }
 
@@ -165,7 +167,7 @@ fn connect(
     let waker = Arc::new(Waker::new().context("cannot create an event: too few file descriptors?")?);
     let orders = read_orders(takes, Arc::clone(&waker))?;
     let addresses = match qlab_os::sync::receive(&orders, Duration::MAX) {
-        Ok(Order::Start { addresses }) => addresses,
+        Ok(Line::Order(Order::Start { addresses })) => addresses,
         Ok(other) => bail!("the first order must be start, not {other:?}"),
         Err(_) => return Ok(None),
     };
@@ -281,14 +283,14 @@ fn emulated_link(config: &Config, sizing: &Sizing, addresses: &[SocketAddr]) -> 
 fn read_orders(
     mut takes: impl FnMut(&str) -> bool + Send + 'static,
     waker: Arc<Waker>,
-) -> anyhow::Result<Receiver<Order>> {
+) -> anyhow::Result<Receiver<Line>> {
     let (sender, receiver) = channel();
     let read = move || {
         while let Some(line) = qlab_os::process::read_line() {
             if takes(&line) {
                 continue;
             }
-            match serde_json::from_str(&line) {
+            match Line::parse(&line) {
                 Ok(order) => {
                     if sender.send(order).is_err() {
                         return;
