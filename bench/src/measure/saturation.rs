@@ -1,104 +1,115 @@
-//! The search for the closed loop that saturates a system: the outstanding requests are doubled until the throughput stops growing.
+//! The search for the closed loop that saturates a system: the outstanding requests are doubled until further ones would only wait.
 //!
-//! Steps are short and noisy. Too few requests cost much throughput, and too many cost little, so the search rather goes too far:
+//! Steps are short and noisy. Too few requests cost much throughput, and too many cost little. So no small gain ends the search:
 //!
-//! - The last two steps are compared with the one before them, because one may have met a stall.
-//! - The latency must also show a long queue, which noise can hardly fake.
-//! - Without one, only a fall ends the search. The step before it is measured again, because the machine may have become slower.
+//! - It ends with a long queue. The last step is fitted to that queue, so that a little noise cannot halve or double the result.
+//! - It ends earlier if the throughput falls. Both ends of a fall are measured again, because a stall or a slower machine look the same.
 
 use std::ops::RangeInclusive;
 
-/// The throughput still grows if two doublings multiply it by this.
-const GROWTH_MIN: f64 = 1.15;
-/// A queue is long if it multiplies the lowest latency by this.
-const QUEUE_FACTOR: f64 = 40.0;
+/// Throughputs differ if one is the other multiplied by this.
+const CLEAR_FACTOR: f64 = 1.15;
+/// A queue is long if the mean latency is so many seconds, and so many times the lowest. With a longer one, a turn would be mostly
+/// filling and draining it.
+const QUEUE_S: f64 = 0.04;
+const QUEUE_FACTOR: f64 = 20.0;
 
 /// The steps so far.
 #[derive(Clone, Debug)]
 pub(crate) struct Saturation {
-    /// The outstanding requests of all steps that may be measured, in ascending order.
-    ladder: Vec<u32>,
-    /// The throughputs of the first ones.
-    per_s: Vec<f64>,
-    /// Whether the third last of these was measured again.
-    is_confirmed: bool,
+    range: RangeInclusive<u32>,
+    /// Those within bounds, in ascending order.
+    steps: Vec<Step>,
     /// Whether the next step has been out of bounds once.
     has_failed: bool,
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Step {
+    outstanding: u32,
+    per_s: f64,
+    is_repeated: bool,
+}
+
 impl Saturation {
-    pub(crate) fn new(range: RangeInclusive<u32>) -> Self {
-        let (first, last) = range.into_inner();
-        let ladder =
-            std::iter::successors(Some(first), |step| (*step < last).then(|| last.min(2 * step))).collect();
-        Self { ladder, per_s: Vec::new(), is_confirmed: false, has_failed: false }
+    pub(crate) const fn new(range: RangeInclusive<u32>) -> Self {
+        Self { range, steps: Vec::new(), has_failed: false }
     }
 
     /// The outstanding requests to measure next; `None` if the search is over.
     pub(crate) fn next(&self) -> Option<u32> {
-        self.step().map(|step| self.ladder[step])
+        let Some(peak) = self.peak() else { return self.higher() };
+        [self.steps.last()?, peak].into_iter().find(|step| !step.is_repeated).map(|step| step.outstanding)
     }
 
     /// Takes the throughput of the next step; `None` if operations failed, or if their latency or visibility was out of bounds.
     pub(crate) fn note(&mut self, per_s: Option<f64>) {
-        let Some(step) = self.step() else { return };
-        let has_failed_before = std::mem::replace(&mut self.has_failed, per_s.is_none());
-        self.is_confirmed = step < self.per_s.len();
-        if self.is_confirmed {
-            self.per_s[step] = per_s.unwrap_or(self.per_s[step]);
-        } else if per_s.is_none() && has_failed_before {
-            self.ladder.truncate(step.max(1));
-        } else {
-            self.per_s.extend(per_s);
+        let Some(outstanding) = self.next() else { return };
+        let per_s = per_s.filter(|per_s| *per_s > 0.0);
+        let has_failed_before = std::mem::take(&mut self.has_failed);
+        match (self.steps.iter_mut().find(|step| step.outstanding == outstanding), per_s) {
+            (Some(step), _) => {
+                *step = Step { outstanding, per_s: per_s.unwrap_or(step.per_s), is_repeated: true }
+            }
+            (None, Some(per_s)) => self.steps.push(Step { outstanding, per_s, is_repeated: false }),
+            (None, None) if has_failed_before => self.range = *self.range.start()..=self.highest(),
+            (None, None) => self.has_failed = true,
         }
     }
 
-    /// The result so far: the last step but one, unless two earlier ones were clearly faster, or the throughput still grew.
+    /// The result so far.
     pub(crate) fn outstanding(&self) -> u32 {
-        let pairs = Vec::from_iter(self.per_s.windows(2).map(|pair| pair[0] + pair[1]).enumerate());
-        let step = match pairs.iter().max_by(|a, b| a.1.total_cmp(&b.1)).zip(pairs.last()) {
-            Some((&(best, per_s), last)) if per_s > GROWTH_MIN * last.1 => {
-                best + usize::from(self.per_s[best] < self.per_s[best + 1])
-            }
-            Some((_, last)) => last.0 + usize::from(self.growth().is_none_or(|growth| growth >= GROWTH_MIN)),
-            None => 0,
-        };
-        self.ladder[step]
+        self.peak().map_or(self.highest(), |peak| peak.outstanding)
     }
 
     /// Whether further requests would only wait. If not, a limit has ended the search.
     pub(crate) fn has_levelled(&self) -> bool {
-        self.growth().is_some_and(|growth| growth < GROWTH_MIN) || self.queue_factor() >= QUEUE_FACTOR / 4.0
+        let is_flat =
+            |[first, middle, last]: &[Step; 3]| middle.per_s.max(last.per_s) < CLEAR_FACTOR * first.per_s;
+        self.peak().is_some()
+            || self.steps.last_chunk().is_some_and(is_flat)
+            || self
+                .queue_of(QUEUE_FACTOR / 2.0 * self.unqueued_s())
+                .is_some_and(|long| self.has_reached(long))
     }
 
-    /// By the last two doublings.
-    fn growth(&self) -> Option<f64> {
-        self.per_s.last_chunk().map(|[first, middle, last]| middle.max(*last) / first)
+    fn highest(&self) -> u32 {
+        self.steps.last().map_or(*self.range.start(), |step| step.outstanding)
     }
 
-    /// The last latency divided by the lowest. Both follow from Little's law.
-    fn queue_factor(&self) -> f64 {
-        let latencies =
-            self.ladder.iter().zip(&self.per_s).map(|(outstanding, per_s)| f64::from(*outstanding) / per_s);
-        latencies
-            .clone()
-            .next_back()
-            .zip(latencies.reduce(f64::min))
-            .map_or(1.0, |(last, lowest)| last / lowest)
+    fn has_reached(&self, outstanding: u32) -> bool {
+        CLEAR_FACTOR * f64::from(self.highest()) >= f64::from(outstanding)
     }
 
-    fn is_flat(&self) -> bool {
-        let growth_max = if self.queue_factor() >= QUEUE_FACTOR { GROWTH_MIN } else { GROWTH_MIN.recip() };
-        self.growth().is_some_and(|growth| growth < growth_max)
+    /// The step above all so far, if there is one.
+    fn higher(&self) -> Option<u32> {
+        let (highest, limit) = (self.highest(), *self.range.end());
+        let next = match self.queue_of(QUEUE_S.max(QUEUE_FACTOR * self.unqueued_s())) {
+            None => highest,
+            Some(long) if self.has_reached(long) => return None,
+            Some(long) => long.min(2 * highest).min(limit),
+        };
+        (highest < limit).then_some(next)
     }
 
-    fn step(&self) -> Option<usize> {
-        let next = self.per_s.len();
-        if self.is_flat() {
-            (!self.is_confirmed && self.queue_factor() < QUEUE_FACTOR).then(|| next - 3)
-        } else {
-            (self.ladder.len() > next.max(1)).then_some(next)
-        }
+    fn fastest(&self) -> Option<&Step> {
+        self.steps.iter().max_by(|a, b| a.per_s.total_cmp(&b.per_s))
+    }
+
+    /// The fastest step, if the last two are clearly slower. If no higher one follows, the last alone decides.
+    fn peak(&self) -> Option<&Step> {
+        let mut recent = self.steps.iter().rev().take(if self.higher().is_some() { 2 } else { 1 });
+        self.fastest().filter(|fastest| recent.all(|step| fastest.per_s > CLEAR_FACTOR * step.per_s))
+    }
+
+    /// The requests that make this latency at the highest throughput, by Little's law.
+    fn queue_of(&self, latency_s: f64) -> Option<u32> {
+        self.fastest().map(|step| (step.per_s * latency_s).round() as u32)
+    }
+
+    /// The lowest latency.
+    fn unqueued_s(&self) -> f64 {
+        self.steps.iter().map(|step| f64::from(step.outstanding) / step.per_s).fold(f64::INFINITY, f64::min)
     }
 }
 
@@ -117,12 +128,12 @@ mod tests {
     }
 
     fn up_to_1024(outstanding: u32) -> f64 {
-        f64::from(outstanding.min(1024)).sqrt()
+        5000.0 * f64::from(outstanding.min(1024)).sqrt()
     }
 
     #[test]
     fn it_ends_where_the_throughput_stops_growing_or_at_the_limit() {
-        assert_eq!(found(|outstanding, _| Some(up_to_1024(outstanding))), 4096);
+        assert_eq!(found(|outstanding, _| Some(up_to_1024(outstanding))), 6400);
         assert_eq!(found(|outstanding, _| Some(outstanding.into())), 50_000);
         assert_eq!(found(|outstanding, _| Some(1.0 / f64::from(outstanding))), 16);
         let declines = |outstanding: u32, _| {
@@ -144,13 +155,38 @@ mod tests {
                 [true; 2],
                 "at {at}"
             );
-            assert_eq!(found(|outstanding, before| (before != at).then(|| up_to_1024(outstanding))), 4096);
+            assert_eq!(found(|outstanding, before| (before != at).then(|| up_to_1024(outstanding))), 6400);
         }
+    }
+
+    #[test]
+    fn noise_moves_the_result_only_a_little() {
+        for pattern in 0..1 << 10 {
+            let noisy = found(|outstanding, before| {
+                Some(up_to_1024(outstanding) * [0.94, 1.06][pattern >> before & 1])
+            });
+            assert!((6000..6800).contains(&noisy), "{noisy} with {pattern:b}");
+        }
+    }
+
+    #[test]
+    fn the_last_step_is_given_up_for_a_collapse_but_not_for_a_stall() {
+        let halved_if = |is_halved: fn(u32, usize) -> bool| {
+            found(|outstanding, before| {
+                Some(up_to_1024(outstanding) / if is_halved(outstanding, before) { 2.0 } else { 1.0 })
+            })
+        };
+        assert_eq!(halved_if(|outstanding, _| outstanding > 4096), 4096);
+        assert_eq!(halved_if(|_, before| before == 9), 6400);
     }
 
     #[test]
     fn it_stays_below_a_step_that_is_out_of_bounds() {
         assert_eq!(found(|outstanding, _| (outstanding < 512).then_some(outstanding.into())), 256);
         assert_eq!(found(|_, _| None), 16);
+        assert_eq!(
+            found(|outstanding, before| Some(if before == 0 { 0.0 } else { up_to_1024(outstanding) })),
+            6400
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! One cluster's side of a measurement in turns. It idles until it is [called](Call), and joins the turns that count to one window.
+//! One cluster's side of a measurement in turns. It rests until it is [called](Call), and joins the turns that count to one window.
 //!
 //! A closed loop begins a turn with empty queues, and all its operations count, over the time until the last answer. An open loop has a
 //! margin of load before its window, for the cold caches, and the window goes on while the system stalls.
@@ -195,18 +195,14 @@ impl Taker<'_> {
         }
         let left = point.warmup(self.trial.plan.warmup).saturating_sub(since.elapsed());
         if latencies.is_none() || !left.is_zero() {
-            let warm = self.turn(Offer { length: left.max(STEP_MIN), is_warmup: true, ..self.offer })?;
-            latencies = warm
-                .map(|it| [it.glance.unqueued_ns, it.glance.p50_ns.unwrap_or(0)].map(Duration::from_nanos));
+            latencies = self.latencies(left.max(STEP_MIN))?;
+        }
+        // One stall may have filled a short warm-up.
+        if left < planned && latencies.is_some_and(|it| self.needed_for(it) > planned) {
+            latencies = self.latencies(planned)?;
         }
         let Some([unqueued, median]) = latencies else { return Ok(None) };
-        let needed = match point.load.is_closed() {
-            _ if self.trial.saturates() => median,
-            true => (TURN_LATENCIES * unqueued).max(TURN_MEDIANS * median),
-            // The median of an overloaded open loop grows with the turn.
-            false => TURN_LATENCIES * unqueued,
-        };
-        self.offer.length = needed.min(self.trial.measure()).max(planned);
+        self.offer.length = self.needed_for([unqueued, median]).min(self.trial.measure()).max(planned);
         self.offer.margin =
             MARGIN_MIN.max(MARGIN_LATENCIES * unqueued).max((2 * median).min(self.offer.length / 4));
         self.offer.overtime = self.trial.measure().clamp(OVERTIME_MIN, OVERTIME_MAX);
@@ -221,6 +217,22 @@ impl Taker<'_> {
             self.offer.length -= median.min(self.length / 2);
         }
         Ok(Some(self.length))
+    }
+
+    /// The unqueued and the median latency in a warm-up of this length; `None` if the load has ended.
+    fn latencies(&mut self, length: Duration) -> anyhow::Result<Option<[Duration; 2]>> {
+        let warm = self.turn(Offer { length, is_warmup: true, ..self.offer })?;
+        Ok(warm.map(|it| [it.glance.unqueued_ns, it.glance.p50_ns.unwrap_or(0)].map(Duration::from_nanos)))
+    }
+
+    /// The shortest turn for these latencies.
+    fn needed_for(&self, [unqueued, median]: [Duration; 2]) -> Duration {
+        match self.trial.point.load.is_closed() {
+            _ if self.trial.saturates() => median,
+            true => (TURN_LATENCIES * unqueued).max(TURN_MEDIANS * median),
+            // The median of an overloaded open loop grows with the turn.
+            false => TURN_LATENCIES * unqueued,
+        }
     }
 
     /// Searches the outstanding requests that saturate the cluster, which also warms it. Returns about their median latency; `None` if
