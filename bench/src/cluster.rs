@@ -76,7 +76,7 @@ pub trait Cluster {
         Ok(())
     }
 
-    /// Lets that time go on. All replicas have done so once they have answered the next question.
+    /// Lets that time go on.
     fn resume(&mut self) -> anyhow::Result<()> {
         Ok(())
     }

@@ -267,14 +267,14 @@ impl Taker<'_> {
     /// `None` if the load has ended.
     fn turn(&mut self, offer: Offer) -> anyhow::Result<Option<Pending>> {
         let late = self.deferred.note_pause(self.cluster.effort(None)?, nanoseconds(self.length));
-        self.cluster.resume()?;
         let before = self.cluster.used()?;
+        self.cluster.resume()?;
         let Some(taken) = self.offering.turn(self.cluster, self.watch, offer)? else { return Ok(None) };
         let during = self.cluster.effort(None)?;
         let aftermath = self.deferred.await_rest(self.cluster, self.trial)?;
+        self.cluster.stand_still()?;
         let after = self.cluster.used()?;
         (self.watch)(self.cluster, None)?;
-        self.cluster.stand_still()?;
         // The answers to the laboratory's own questions are no late work.
         self.cluster.effort(None)?;
 
@@ -324,7 +324,6 @@ impl Taker<'_> {
 
     fn finish(mut self) -> anyhow::Result<(Loaded, Turned)> {
         self.cluster.resume()?;
-        self.cluster.used()?;
         if self.has_begun {
             (self.watch)(self.cluster, Some((Moment::MeasureEnd, monotonic_ns())))?;
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use laboratory::cluster::Cluster;
 use laboratory::cluster::fleet::{CLIENT, Fleet, FleetSpec};
 use laboratory::common::clock::wait;
 use laboratory::common::interrupt::Interrupt;
@@ -214,4 +215,26 @@ fn a_run_with_locks_has_a_verdict_and_records_hand_overs_and_deaths() {
         // A third of its lease may have passed when a holder dies.
         assert!(cell["freed_ns"]["max"].as_u64().unwrap() > 60_000_000, "{cell}");
     }
+}
+
+#[test]
+fn no_timer_runs_while_a_cluster_stands_still_and_leases_go_on_afterwards() {
+    let (dir, ttl) = (temp_dir(), Duration::from_secs(3));
+    let spec = FleetSpec { machine: MachineKind::Locks, ..cluster("raft", REPLICAS, &dir) };
+    let mut fleet = Fleet::start(spec, &Interrupt::default()).unwrap();
+    let mut next = Owner::open(&fleet, 1, Duration::from_secs(600));
+    assert_eq!(Owner::open(&fleet, 2, ttl).acquire().0, lock::GRANTED);
+
+    fleet.stand_still().unwrap();
+    let mut sent = || fleet.statuses().unwrap().iter().map(|it| it.transport.peer_frames_out).sum::<u64>();
+    // A tick may have been under way.
+    wait_until("a pause without any message", || {
+        let before = sent();
+        wait(ttl);
+        sent() == before
+    });
+    fleet.resume().unwrap();
+    // If each tick had to wait as long as the pause, this would take minutes.
+    wait_until("the end of the lease", || next.acquire().0 == lock::GRANTED);
+    fleet.stop().unwrap();
 }

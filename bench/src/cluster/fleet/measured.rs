@@ -154,7 +154,8 @@ impl Cluster for Fleet {
 
     fn resume(&mut self) -> anyhow::Result<()> {
         let Some(since) = self.still_since.take() else { return Ok(()) };
-        self.order_all(&ClockOrder::Resume { skip_ns: nanoseconds(since.elapsed()) })
+        self.order_all(&ClockOrder::Resume { skip_ns: nanoseconds(since.elapsed()) })?;
+        self.statuses().map(drop)
     }
 
     fn interference(&mut self) -> anyhow::Result<Interference> {

@@ -1,8 +1,8 @@
 //! What a cluster does after its last answer, and the time that it is charged for that.
 //!
-//! A turn lasts until all threads of the replicas sleep, and until the replicas of an eventually consistent store are equal. Work that a
-//! timer starts even later is charged to the next turn, and from then on the cluster is given more time. Heartbeats are free: see
-//! [`Deferred::beyond_idling`].
+//! A turn lasts until all threads of the replicas sleep, and until the replicas of an eventually consistent store are equal. The timers of
+//! products and programs also run in pauses. Work that they start is charged to the next turn, and from then on the cluster is given more
+//! time. Their heartbeats are free: see [`Deferred::beyond_idling`].
 
 use std::time::Duration;
 

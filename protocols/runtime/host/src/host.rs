@@ -16,11 +16,11 @@ use qlab_kernel::{Event, Index, Lsn, NodeId, NodeSet, Refusal, Request, Sink, Ti
 use qlab_transport::{Arrival, Endpoint, LinkControl, LinkId, LinkRule};
 
 use crate::clients::Clients;
-use crate::clock::{self, Oscillator};
+use crate::clock;
 use crate::control::{JournalStatus, Order, Report, Status, report};
+use crate::core_clock::{ClockOrder, CoreClock};
 use crate::hosted::Hosted;
 use crate::observed::Observations;
-use crate::standstill::{ClockOrder, Standstill};
 use crate::trace::Tracer;
 use crate::usage::{self, Memory};
 use crate::waker::Waker;
@@ -89,9 +89,7 @@ pub(crate) struct Host<'a> {
     pub(crate) spin: Duration,
     /// The [backlog](qlab_kernel::Protocol::backlog) from which no further requests are read.
     pub(crate) backlog_max: usize,
-    /// The clock that the core reads.
-    pub(crate) oscillator: Oscillator,
-    pub(crate) standstill: Standstill,
+    pub(crate) core_clock: CoreClock,
     pub(crate) memory: Memory,
 }
 
@@ -103,12 +101,12 @@ impl Host<'_> {
             match self.wait(&mut arrivals) {
                 Some(Line::Order(Order::Stop)) => return self.stop(),
                 Some(Line::Order(order)) => self.execute_order(order)?,
-                Some(Line::Clock(order)) => self.standstill.carry_out(order, clock::now()),
+                Some(Line::Clock(order)) => self.core_clock.carry_out(order, clock::now()),
                 None => {}
             }
             // The clock is read after the burst has been received: a lease that holds now covers every read in it.
             let host_now = clock::now();
-            let now = self.core_time(host_now);
+            let now = self.core_clock.read(host_now);
             let durable = self.durability.lsn();
             self.tracer.begin_burst(host_now, durable);
             if let Some(reason) = self.durability.failure.get() {
@@ -155,14 +153,11 @@ impl Host<'_> {
         self.replica.has_news(self.durability.lsn()) || self.durability.failure.get().is_some()
     }
 
-    fn core_time(&self, host: Time) -> Time {
-        self.oscillator.read(self.standstill.read(host))
-    }
-
     fn time_to_deadline(&self) -> Duration {
-        let left = self.replica.deadline().map(|deadline| deadline.since(self.core_time(clock::now())));
+        let left = self.replica.deadline().map(|deadline| deadline.since(self.core_clock.read(clock::now())));
         // Without a deadline that can come, the replica is stepped once a minute.
-        left.filter(|left| left.is_zero() || !self.standstill.lasts()).unwrap_or(Duration::from_secs(60))
+        left.filter(|left| left.is_zero() || !self.core_clock.stands_still())
+            .unwrap_or(Duration::from_secs(60))
     }
 
     fn take_arrival(&mut self, arrival: Arrival) {
@@ -213,16 +208,17 @@ impl Host<'_> {
         self.replica.observe(now, &mut self.tracer, &mut self.observations);
         self.clients.note_queues(|client| self.endpoint.queued_bytes(client));
         let elected_before = self.counts.elected;
-        let Self { counts, observations, tracer, .. } = self;
-        let served = self.replica.serve(&mut self.clients, &mut |news, _| {
-            count(counts, &news);
-            tracer.note(&news);
-            if let News::Event(event) = news
-                && !observations.note(&event, now)
-            {
-                tracing::info!(?event);
-            }
-        });
+        let Self { counts, observations, tracer, core_clock, .. } = self;
+        let served =
+            self.replica.serve(&|| core_clock.read(clock::now()), &mut self.clients, &mut |news, _| {
+                count(counts, &news);
+                tracer.note(&news);
+                if let News::Event(event) = news
+                    && !observations.note(&event, now)
+                {
+                    tracing::info!(?event);
+                }
+            });
         served.context("a snapshot cannot be restored")?;
         if self.counts.elected > elected_before && self.replica.leads() {
             self.clients.announce(self.endpoint.node());
@@ -278,7 +274,7 @@ impl Host<'_> {
     fn status(&self) -> Status {
         let (chain, now) = (self.replica.chain(), clock::now());
         let mut status = self.counts.clone();
-        let counters = self.replica.describe(self.core_time(now), &mut status);
+        let counters = self.replica.describe(self.core_clock.read(now), &mut status);
         Status {
             node: self.endpoint.node().0,
             at_ns: now.0,

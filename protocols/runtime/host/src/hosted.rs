@@ -28,6 +28,7 @@ pub(crate) trait Hosted {
     fn observe(&mut self, now: Time, tracer: &mut Tracer, observations: &mut Observations);
     fn serve(
         &mut self,
+        now: &dyn Fn() -> Time,
         clients: &mut Clients,
         watch: &mut dyn FnMut(News<'_>, &Chain),
     ) -> Result<(), RestoreError>;
@@ -95,10 +96,11 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
 
     fn serve(
         &mut self,
+        now: &dyn Fn() -> Time,
         clients: &mut Clients,
         watch: &mut dyn FnMut(News<'_>, &Chain),
     ) -> Result<(), RestoreError> {
-        self.replica.serve(clock::now, clients, watch)
+        self.replica.serve(now, clients, watch)
     }
 
     fn has_news(&self, durable: Lsn) -> bool {

@@ -6,7 +6,7 @@ use anyhow::{Context, ensure};
 use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
 use serde::{Deserialize, Serialize};
 
-pub use crate::standstill::ClockOrder;
+pub use crate::core_clock::ClockOrder;
 pub use crate::usage::touch_memory;
 
 /// How a replica is fitted to a measurement. It reads this as JSON from the environment variable [`Sizing::VARIABLE`], if that is set.

@@ -25,13 +25,13 @@ use qlab_transport::{Endpoint, Identity, LinkControl, Options, ReplicaEntry, Ros
 use crate::clients::Clients;
 use crate::config::{Config, Distances};
 use crate::control::{Order, Report, Status, report};
+use crate::core_clock::CoreClock;
 use crate::disk::AnyDisk;
 use crate::host::{self, Host, Line};
 use crate::hosted::{Hosted, Typed};
 use crate::internal::Sizing;
 use crate::observed::Observations;
 use crate::records::decode;
-use crate::standstill::Standstill;
 use crate::tamper::Tamper;
 use crate::trace::{JournalTrace, Tracer};
 use crate::usage::Memory;
@@ -127,8 +127,7 @@ fn serve_any(
         tracer,
         spin: Duration::from_micros(config.spin_us),
         backlog_max: BACKLOG_MAX + (config.round_trip_us / BACKLOG_GAP_US) as usize,
-        oscillator: config.oscillator,
-        standstill: Standstill::default(),
+        core_clock: CoreClock::new(config.oscillator),
         memory,
     };
     // Restores the state machine.

@@ -1,4 +1,4 @@
-//! The time of a core stands still between the turns of its cluster.
+//! The clock that a core and its state machine read. It stands still between the turns of its cluster.
 //!
 //! No timer expires meanwhile. So the cluster sends no heartbeats during the turns of others, and the work of its timers falls into its own.
 //! Connections and the journal keep the host's time, and messages are still handled.
@@ -9,6 +9,8 @@
 
 use qlab_kernel::Time;
 use serde::{Deserialize, Serialize};
+
+use crate::clock::Oscillator;
 
 /// An order on a replica's standard input, beside those of [`control`](crate::control).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,29 +25,34 @@ pub enum ClockOrder {
     },
 }
 
-/// The host's time without the pauses.
-#[derive(Debug, Default)]
-pub(crate) struct Standstill {
-    /// In the host's time; `None` while the clock runs.
-    since: Option<Time>,
+/// An oscillator that follows the host's time without the pauses.
+#[derive(Debug)]
+pub(crate) struct CoreClock {
+    oscillator: Oscillator,
+    /// The host's time at which it has stopped; `None` while the clock runs.
+    stopped: Option<Time>,
     skipped_ns: u64,
 }
 
-impl Standstill {
+impl CoreClock {
+    pub(crate) const fn new(oscillator: Oscillator) -> Self {
+        Self { oscillator, stopped: None, skipped_ns: 0 }
+    }
+
     pub(crate) fn carry_out(&mut self, order: ClockOrder, host: Time) {
-        let since = self.since.take().unwrap_or(host);
+        let stopped = self.stopped.take().unwrap_or(host);
         match order {
-            ClockOrder::Stop => self.since = Some(since),
-            ClockOrder::Resume { skip_ns } => self.skipped_ns += skip_ns.min(host.0 - since.0),
+            ClockOrder::Stop => self.stopped = Some(stopped),
+            ClockOrder::Resume { skip_ns } => self.skipped_ns += skip_ns.min(host.0 - stopped.0),
         }
     }
 
-    pub(crate) const fn lasts(&self) -> bool {
-        self.since.is_some()
+    pub(crate) const fn stands_still(&self) -> bool {
+        self.stopped.is_some()
     }
 
     pub(crate) fn read(&self, host: Time) -> Time {
-        Time(self.since.unwrap_or(host).0 - self.skipped_ns)
+        self.oscillator.read(Time(self.stopped.unwrap_or(host).0 - self.skipped_ns))
     }
 }
 
@@ -55,7 +62,7 @@ mod tests {
 
     /// The time that a clock shows when the host's shows 1000.
     fn after_pause(stop: u64, resume: u64, skip_ns: u64) -> u64 {
-        let mut clock = Standstill::default();
+        let mut clock = CoreClock::new(Oscillator::default());
         clock.carry_out(ClockOrder::Stop, Time(stop));
         assert_eq!(clock.read(Time(resume)), Time(stop));
         clock.carry_out(ClockOrder::Resume { skip_ns }, Time(resume));
