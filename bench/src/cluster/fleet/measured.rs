@@ -37,8 +37,8 @@ const TRANSFER_TIME_MAX: Duration = Duration::from_secs(30);
 /// Operations per second that one client of a closed loop is expected to make. Memory that is warmed for nothing must be freed again,
 /// which can stall the next measurement.
 const CLIENT_PER_S: f64 = 1000.0;
-/// About the seconds of full load in the search of `saturate`.
-const SEARCH_S: f64 = 0.7;
+/// The queues and the search of `saturate` need about as much memory as so many further seconds of a log.
+const SATURATION_S: f64 = 0.35;
 /// Bytes of an operation besides its value.
 const OPERATION_BYTES: u64 = 64;
 /// Most memory that a replica warms: a log at its longest. The allocator keeps 256 MiB.
@@ -256,11 +256,9 @@ fn emulated(trial: &Trial<'_>) -> Handicap {
 /// Fits the replicas to the load.
 fn sizing(trial: &Trial<'_>) -> Sizing {
     let point = trial.point;
-    // The search must not use up the pages of the window. An eventual store has no log that would.
-    let search_s = if point.load == Load::Saturate && point.eventual().is_none() { SEARCH_S } else { 0.0 };
-    let seconds = search_s + (point.warmup(trial.plan.warmup) + trial.measure()).as_secs_f64();
+    let further_s = if trial.saturates() && point.system.has_leader() { SATURATION_S } else { 0.0 };
+    let seconds = further_s + (point.warmup(trial.plan.warmup) + trial.measure()).as_secs_f64();
     let per_s = match point.load {
-        _ if trial.saturates() && point.replicas == 1 => 2.0 * CLOSED_LOOP_PER_S,
         Load::Offered(Offered::Closed { outstanding }) => {
             (f64::from(outstanding) * CLIENT_PER_S).min(CLOSED_LOOP_PER_S)
         }
