@@ -145,7 +145,13 @@ impl Runner<'_> {
         if !seats.iter().all(|seat| seat.length.is_some() || seat.replies.recv().is_ok()) {
             return Ok(false);
         }
-        wait(IDLE_TIME);
+        if !jobs[0].point.load.is_closed() {
+            self.wait_for_rest();
+        }
+        // The laboratory's own replicas stand still instead.
+        let any_idles = jobs.iter().any(|job| !job.point.system.capabilities().instructions);
+        let idle_time = if any_idles { IDLE_TIME } else { Duration::ZERO };
+        wait(idle_time);
         let mut longer = Vec::new();
         for seat in seats.iter_mut().filter(|seat| seat.length.is_none()) {
             self.progress.set_message(format!("warm-up of round {}", seat.step));
@@ -153,14 +159,11 @@ impl Runner<'_> {
             seat.length = Some(length);
             longer.extend((length > planned).then_some(jobs[seat.place].point.system));
         }
-        wait(IDLE_TIME);
+        wait(idle_time);
         for system in longer {
             self.remark(format!(
                 "turns of {planned:?} are too short for the latency of {system}, so it gets longer ones"
             ));
-        }
-        if !jobs[0].point.load.is_closed() {
-            self.wait_for_rest();
         }
         let lengths = Vec::from_iter(seats.iter().filter_map(|seat| seat.length));
         let is_used_here = self.hosts.is_empty() || self.plan.loads_from_here(self.hosts.len());
