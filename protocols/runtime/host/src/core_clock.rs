@@ -14,7 +14,7 @@ use crate::clock::Oscillator;
 
 /// An order on a replica's standard input, beside those of [`control`](crate::control).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "clock", rename_all = "snake_case")]
+#[serde(tag = "time", rename_all = "snake_case")]
 pub enum ClockOrder {
     /// Stops the time of the core.
     Stop,

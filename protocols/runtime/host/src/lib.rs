@@ -17,6 +17,7 @@
 //! | `clients` | the connections of clients, their sessions, and answers to be sent |
 //! | `tamper` | changes a correct replica into a Byzantine one |
 //! | [`clock`] | the only place that reads clocks, and clock errors for experiments |
+//! | `core_clock` | the time that a core sees, which stands still between turns |
 //! | `observed` | observations of a replica that wait to be requested |
 //! | [`trace`] | the way of sampled commands through the replica, and its stalls |
 //! | `usage` | processor time and memory |
