@@ -279,13 +279,11 @@ impl Taker<'_> {
         self.cluster.effort(None)?;
 
         let (glance, deferred) = (Glance::of(&taken), late.then(aftermath.effort));
-        // Under an open loop, a system may have had the time for that work.
-        let spare_ns = match self.trial.point.load.is_closed() {
-            true => 0,
-            false => (glance.length_ns + nanoseconds(offer.margin)).saturating_sub(during.needed_ns),
-        };
         let of_window = |whole: u64| (whole as f64 * glance.share) as u64;
-        let deferred_ns = of_window(deferred.needed_ns.saturating_sub(spare_ns));
+        let deferred_ns = match self.trial.point.load.is_closed() {
+            true => of_window(deferred.needed_ns),
+            false => deferred::beyond_window(during.then(deferred), glance.share, glance.length_ns),
+        };
         let turn = Turn {
             operations: glance.operations,
             length_ns: glance.length_ns + deferred_ns,

@@ -111,6 +111,12 @@ impl Deferred {
     }
 }
 
+/// The time that is added to the window of an open loop, which has answered this `share` of the turn's operations: what their part of
+/// the `whole` work needs beyond it. Work between the window's end and the last answer is deferred, too.
+pub(super) fn beyond_window(whole: Effort, share: f64, window_ns: u64) -> u64 {
+    ((whole.needed_ns as f64 * share) as u64).saturating_sub(window_ns)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -120,6 +126,16 @@ mod tests {
     fn late_ms(deferred: &mut Deferred, worked_ms: u64) -> u64 {
         let effort = Effort { elapsed_ns: 1000 * MS, needed_ns: worked_ms * MS, ..Effort::default() };
         deferred.note_pause(effort, 200 * MS).needed_ns / MS
+    }
+
+    #[test]
+    fn an_open_loop_is_charged_the_work_that_its_window_cannot_hold() {
+        let charged_ms = |worked_ms, share| {
+            beyond_window(Effort { needed_ns: worked_ms * MS, ..Effort::default() }, share, 50 * MS) / MS
+        };
+        assert_eq!(charged_ms(60, 0.75), 0, "it had the time");
+        assert_eq!(charged_ms(100, 0.5), 0, "it is overloaded, and its late answers do not count");
+        assert_eq!(charged_ms(280, 0.75), 160);
     }
 
     #[test]
