@@ -61,7 +61,7 @@ impl Plan {
                 }
             } else if !point.subject.is_simulated() {
                 let turn = self.turn_of(point);
-                if point.load == Load::Saturate && slot.round == 1 {
+                if point.load == Load::Saturate && (slot.round == 1 || self.precision.is_some()) {
                     now_s += SATURATION_STEPS * turn.map_or(one_s, |turn| turn.as_secs_f64() / 2.0);
                 }
                 if let Some(turn) = turn {

@@ -33,6 +33,10 @@ impl Runner<'_> {
                 self.writer.note_rounds(round);
                 self.progress.inc_length(slots.len() as u64);
             }
+            if plan.precision.is_some() {
+                // The error of a search that all rounds share would be in no interval, and would not shrink.
+                self.saturating.clear();
+            }
             let (began, rows) = (self.since.elapsed(), self.writer.cells().len());
             self.run_round(slots)?;
             if self.interrupt.is_requested()

@@ -125,8 +125,8 @@ impl Runner<'_> {
         self.saturating.insert(slot.point, search.outstanding());
         if !search.has_levelled() {
             self.remark(format!(
-                "{} {}: the throughput may still grow beyond closed:{}, but more requests fail, take too long, or are not allowed",
-                point.system, point.cell, search.outstanding()
+                "{} {}: the throughput may still grow with more outstanding requests, but they fail, take too long, or are not allowed",
+                point.system, point.cell
             ));
         }
     }
