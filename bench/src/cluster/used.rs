@@ -21,6 +21,8 @@ pub struct Used {
     pub messages: Option<u64>,
     /// Their bytes.
     pub bytes: Option<u64>,
+    /// UDP datagrams that it received.
+    pub datagrams: Option<u64>,
     /// Signatures that it made and verified; `None` for systems without signatures.
     pub signatures: Option<u64>,
     /// States that it sent to repair other replicas, by any mechanism.
@@ -80,6 +82,7 @@ impl Used {
             syncs: both(|used| used.syncs),
             messages: both(|used| used.messages),
             bytes: both(|used| used.bytes),
+            datagrams: both(|used| used.datagrams),
             signatures: both(|used| used.signatures),
             repairs: both(|used| used.repairs),
             decisions: both(|used| used.decisions),

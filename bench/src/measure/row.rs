@@ -81,6 +81,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         outages,
         turns,
         outstanding,
+        ops_per_datagram: ops_per_datagram(measured),
         prediction,
         ..Extras::default()
     }
@@ -90,6 +91,13 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         qlab_report::faults::count_failures(&mut cell, &slices);
     }
     cell
+}
+
+/// `None` unless all replicas have counted their datagrams. It is rounded, so that JSON keeps it exactly.
+fn ops_per_datagram(measured: &Measurement) -> Option<f64> {
+    let datagrams: u64 = measured.used.iter().map(|used| used.datagrams).sum::<Option<_>>()?;
+    let operations = measured.outcome.recorder.total().completed;
+    (datagrams > 0 && operations > 0).then(|| (1e6 * operations as f64 / datagrams as f64).round() / 1e6)
 }
 
 /// A row with the figures of the load.

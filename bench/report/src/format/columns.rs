@@ -292,6 +292,7 @@ mod tests {
             by_site,
             turns: vec![Default::default()],
             outstanding: Some(1),
+            ops_per_datagram: Some(1.5),
             ..Extras::default()
         }
         .store(&mut cell);

@@ -22,9 +22,10 @@ const GROUPS: [&str; 5] = ["read_ns", "write_ns", "server", "in_turns", "outage"
 /// The switches that hold JSON.
 const BY_SITE: &str = "by_site";
 const PREDICTED: &str = "predicted";
-/// The switches that hold a line for each turn, and a number. No option has such a name.
+/// The switches that hold a line for each turn, and numbers. No option has such a name.
 const TURNS: &str = "(turns)";
 const OUTSTANDING: &str = "(outstanding)";
+const PER_DATAGRAM: &str = "(ops_per_datagram)";
 
 /// What rows have gained since format 7.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -52,6 +53,9 @@ pub struct Extras {
     /// The outstanding requests that the load `saturate` has found.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outstanding: Option<u32>,
+    /// Operations for each UDP datagram that a replica has received; `None` for products and programs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ops_per_datagram: Option<f64>,
     /// `None` if the row was measured.
     #[serde(skip)]
     pub prediction: Option<Prediction>,
@@ -96,6 +100,7 @@ impl Extras {
             outages: (0..cell.faults.len()).map(outage).collect(),
             prediction: cell.prediction(),
             outstanding: cell.switches.get(OUTSTANDING).and_then(|it| it.parse().ok()),
+            ops_per_datagram: cell.switches.get(PER_DATAGRAM).and_then(|it| it.parse().ok()),
             ..serde_json::from_value(groups.into()).unwrap_or_default()
         }
     }
@@ -122,6 +127,7 @@ impl Extras {
         for (key, text) in [
             (BY_SITE, (!self.by_site.is_empty()).then(|| serde_json::to_string(&self.by_site))),
             (OUTSTANDING, self.outstanding.map(|it| serde_json::to_string(&it))),
+            (PER_DATAGRAM, self.ops_per_datagram.map(|it| serde_json::to_string(&it))),
             (PREDICTED, self.prediction.map(|it| serde_json::to_string(&it.rounded()))),
         ] {
             match text {
@@ -134,7 +140,10 @@ impl Extras {
     /// Takes them out of the fields of a line of `cells.csv`, in which lists are JSON in a text.
     pub(super) fn take(fields: &mut Map<String, Value>) -> Result<Self, serde_json::Error> {
         let numbers = Map::from_iter(
-            GROUPS.iter().chain(&["outstanding"]).filter_map(|group| fields.remove_entry(*group)),
+            GROUPS
+                .iter()
+                .chain(&["outstanding", "ops_per_datagram"])
+                .filter_map(|group| fields.remove_entry(*group)),
         );
         let text = |name: &str| fields.get(name).and_then(Value::as_str);
         let prediction = Prediction {
@@ -194,7 +203,7 @@ impl Cell {
         let plain = self
             .switches
             .iter()
-            .filter(|(key, _)| ![PREDICTED, BY_SITE, TURNS, OUTSTANDING].contains(&&key[..]));
+            .filter(|(key, _)| ![PREDICTED, BY_SITE, TURNS, OUTSTANDING, PER_DATAGRAM].contains(&&key[..]));
         plain.map(|(key, value)| (key.clone(), value.clone())).collect()
     }
 

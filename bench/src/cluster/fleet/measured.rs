@@ -292,6 +292,7 @@ fn used(status: &Status) -> Used {
         syncs: Some(status.journal.syncs),
         slowest_write_ns: Some(status.journal.commit_ns_max),
         messages: Some(transport.peer_frames_out + transport.client_frames_in + transport.client_frames_out),
+        datagrams: Some(transport.udp_datagrams_in),
         signatures: readings.signatures,
         repairs: readings.repairs,
         decisions: readings.decisions.map(|decisions| decisions.values),

@@ -188,6 +188,8 @@ pub(super) static LIST: &[Definition] = &[
     figure("new leaders", "elected", ELECTED.shown("new\nleaders"), Context, Whole(|it| Some(it.cell.activity?.elected))).join(Total).on(&[Main]).if_any(|it| !it.rotates_leader() && it.activity.is_some_and(|it| it.elected > 0)),
     figure("meanwhile share", "meanwhile_share", own(Unit::Share, "`meanwhile` relative to the rate that an open loop offers"), Context, Fault(every, |it, _, row| Some(it.answered_per_s(row.measure_ms)? / row.offered_per_s?))).better(More),
     figure("interpolated capacity", "interpolated_capacity_per_s", INTERPOLATED, Context, Searched(|it| it.interpolated_per_s())).better(More),
+    // How much travels together.
+    figure("ops/datagram", "ops_per_datagram", PER_DATAGRAM, Context, Real(|it| it.extras.ops_per_datagram)).better(Neither).on(&[Main]),
     // Turns.
     figure("outstanding", "outstanding", OUTSTANDING, Context, Whole(|it| it.extras.outstanding.map(u64::from))).better(Neither).on(&[Main]),
     figure("turns", "turns_kept", TURNS_KEPT, Context, Whole(|it| Some(it.extras.in_turns?.kept))).better(Neither).join(Total).compared_if(|_| false),

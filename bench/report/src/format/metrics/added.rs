@@ -20,9 +20,10 @@ pub(crate) const OUTSTANDING: Metric = stored("outstanding", Count, "the outstan
 pub(crate) const TURNS_KEPT: Metric = stored("turns_kept", Count, "turns from which the figures of a row come; absent if its window was undivided").at(&["in_turns", "kept"]);
 pub(crate) const TURNS_REPLACED: Metric = stored("turns_replaced", Count, "turns whose cycles were disturbed and measured again").at(&["in_turns", "replaced"]);
 const TURNS_LENGTH: Metric = stored("turns_length_ns", Nanoseconds, "length of the kept turns together; `measure_ms` is the planned one").at(&["in_turns", "length_ns"]);
+pub(crate) const PER_DATAGRAM: Metric = stored("ops_per_datagram", Number, "operations for each UDP datagram that a replica received, from clients or from other replicas; empty for products and programs").shown("ops/\ndatagram");
 
 /// The columns of format 7, from `PREDICTED` on those of format 8, and from `OUTSTANDING` on those of format 10.
-pub(crate) const ADDED: &[Metric] = &[READ, WRITE, SYNC_MEAN, SYNC_P99, SYNCING, COMMIT_MEAN, COMMIT_P99, SERVER_CPU, LEADER_CHANGES, PREDICTED, CLUSTER, BOTTLENECK, USE, BY_SITE, OUTSTANDING, TURNS_KEPT, TURNS_REPLACED, TURNS_LENGTH];
+pub(crate) const ADDED: &[Metric] = &[READ, WRITE, SYNC_MEAN, SYNC_P99, SYNCING, COMMIT_MEAN, COMMIT_P99, SERVER_CPU, LEADER_CHANGES, PREDICTED, CLUSTER, BOTTLENECK, USE, BY_SITE, OUTSTANDING, TURNS_KEPT, TURNS_REPLACED, TURNS_LENGTH, PER_DATAGRAM];
 
 pub(crate) const READ_P50: Metric = READ.part("p50", "read\np50");
 pub(crate) const READ_P99: Metric = READ.part("p99", "read\np99");
