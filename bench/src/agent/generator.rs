@@ -1,6 +1,7 @@
 //! A load generator on this host machine: one thread with a runtime of its own.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::num::NonZeroU64;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
@@ -55,6 +56,8 @@ pub struct Load {
     pub audit: Audit,
     /// Its arrivals, if its clients have a site.
     pub portion: Portion,
+    /// The interval for which it gathers them.
+    pub(crate) gather_ns: Option<NonZeroU64>,
     /// How its clients notice a failure.
     pub(crate) failover: Failover,
     /// Whether it is offered in turns.
@@ -153,7 +156,13 @@ impl Load {
     /// Offers the load, and returns when it has ended. `observe` is called at each moment with the monotonic time.
     pub fn offer(&self, turns: Turns, observe: Observe<'_>, stop: Stop<'_>) -> anyhow::Result<Outcome> {
         let turns = self.has_turns.then_some(turns);
-        let job = Job { spec: &self.spec, audit: self.audit.clone(), portion: self.portion.clone(), turns };
+        let job = Job {
+            spec: &self.spec,
+            audit: self.audit.clone(),
+            portion: self.portion.clone(),
+            gather_ns: self.gather_ns,
+            turns,
+        };
         match &self.target {
             Target::Fleet(contact) => {
                 let runtime = (!model::is_active()).then(offer::runtime).transpose()?;

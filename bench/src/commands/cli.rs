@@ -267,6 +267,9 @@ pub struct CellArgs {
     /// Most operations in one request: clients pack what waits [default: 1].
     #[arg(long, value_name = "N")]
     pub pack: Option<String>,
+    /// Interval whose arrivals an open loop sends together, on one connection; the wait counts as latency [default: 0].
+    #[arg(long, value_name = "MICROSECONDS")]
+    pub(crate) gather_us: Option<String>,
     /// Time for which idle replicas look for news before they sleep; each needs a processor of its own [default: 0].
     #[arg(long, value_name = "MICROSECONDS")]
     pub spin_us: Option<String>,
@@ -487,6 +490,7 @@ impl RunArgs {
             ("keys", &cell.keys),
             ("key_distribution", &cell.key_distribution),
             ("pack", &cell.pack),
+            ("gather_us", &cell.gather_us),
             ("spin_us", &cell.spin_us),
             ("generators", &cell.generators),
             ("sites", &cell.sites),

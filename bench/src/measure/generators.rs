@@ -8,6 +8,7 @@
 mod offering;
 mod sited;
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::sync::mpsc;
 use std::time::Duration;
@@ -51,6 +52,7 @@ pub struct Generators {
     pub audit: Audit,
     placement: Option<Placement>,
     faults: Schedule,
+    gather_ns: Option<NonZeroU64>,
     /// How their clients notice a failure.
     pub(crate) failover: Failover,
 }
@@ -78,6 +80,7 @@ impl Generators {
             audit: trial.point.audit(trial.point.warmup(trial.plan.warmup)),
             placement: trial.point.placement.clone(),
             faults: trial.point.faults.clone(),
+            gather_ns: NonZeroU64::new(1000 * trial.point.gather_us),
             failover: trial.point.failover(),
         }
     }
@@ -106,6 +109,7 @@ impl Generators {
                 spec,
                 audit: self.audit.clone(),
                 portion: Portion::default(),
+                gather_ns: self.gather_ns,
                 failover: self.failover,
                 has_turns,
             }

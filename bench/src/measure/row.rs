@@ -37,6 +37,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         measure: turned.map_or(trial.measure(), |_| Duration::from_nanos(recorder.window().len_ns())),
         is_open_loop: point.load.rate_per_s().is_some(),
         is_service: point.is_service(),
+        gather_ns: 1000 * point.gather_us,
         is_searched: point.objective.is_some(),
         round_trip: point.placement.as_ref().map(|sites| sites.longest_round_trip()).unwrap_or_default(),
     });

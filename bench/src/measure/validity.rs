@@ -67,6 +67,8 @@ pub struct Facts<'a> {
     pub(crate) is_searched: bool,
     /// The longest round trip between its sites. A system that orders one batch in each may be silent for so long.
     pub(crate) round_trip: Duration,
+    /// The longest time for which the load holds an arrival back on purpose.
+    pub(crate) gather_ns: u64,
 }
 
 /// The validity of a row, and the reasons for doubt.
@@ -206,8 +208,8 @@ impl Facts<'_> {
     fn is_late(&self) -> bool {
         let total = self.recorder().total();
         let quantile = if self.faults.is_empty() { 0.99 } else { 0.5 };
-        self.is_open_loop
-            && total.lag.value_at_quantile(quantile) * 2 > total.response.value_at_quantile(quantile)
+        let lag_ns = total.lag.value_at_quantile(quantile).saturating_sub(self.gather_ns);
+        self.is_open_loop && lag_ns * 2 > total.response.value_at_quantile(quantile)
     }
 
     /// Whether throughput was constant and kept up with the offered load, and whether the latency did not grow.
@@ -337,6 +339,7 @@ mod tests {
             is_service: true,
             is_searched: false,
             round_trip: Duration::ZERO,
+            gather_ns: 0,
         }
     }
 

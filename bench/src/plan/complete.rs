@@ -45,6 +45,9 @@ impl Point {
         if !self.has("datagram_bytes") {
             self.datagram_bytes = None;
         }
+        if self.objective.is_none() && self.load.is_closed() || !self.has("gather_us") {
+            self.gather_us = 0;
+        }
         self.check_generators()?;
         self.check_faults()?;
         self.machine.check(self)?;

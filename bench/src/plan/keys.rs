@@ -16,6 +16,8 @@ pub(super) const TOLERATE: &str = "tolerate";
 const KEYS_MAX: i64 = 1 << 31;
 /// Highest number of operations in one request.
 const PACK_MAX: i64 = 4096;
+/// Longest interval for which arrivals are gathered: half of the margin of a turn.
+const GATHER_US_MAX: i64 = 5000;
 /// Longest time that idle replicas may look for news. A longer one keeps a processor busy for nothing.
 const SPIN_US_MAX: i64 = 1000;
 /// Sizes of datagrams, from the least that QUIC needs to what a jumbo frame carries.
@@ -27,7 +29,7 @@ const GENERATORS_MAX: i64 = 64;
 
 impl Point {
     /// The keys of a cell besides its name and the tables of switches.
-    pub const KEYS: [&'static str; 28] = [
+    pub const KEYS: [&'static str; 29] = [
         "system",
         "program",
         "replicas",
@@ -43,6 +45,7 @@ impl Point {
         "connections",
         "client_timeout_ms",
         "pack",
+        "gather_us",
         "spin_us",
         "datagram_bytes",
         "generators",
@@ -98,6 +101,7 @@ impl Point {
             "connections" => self.connections = value.whole((1, CONNECTIONS_MAX.into()))?,
             "client_timeout_ms" => self.client_timeout_ms = Some(value.whole(CLIENT_TIMEOUT_MS)?),
             "pack" => self.pack = value.whole((1, PACK_MAX))?,
+            "gather_us" => self.gather_us = value.whole((0, GATHER_US_MAX))?,
             "spin_us" => self.spin_us = value.whole((0, SPIN_US_MAX))?,
             "datagram_bytes" => self.datagram_bytes = Some(value.whole(DATAGRAM_BYTES)?),
             "generators" => self.generators = value.whole((1, GENERATORS_MAX))?,

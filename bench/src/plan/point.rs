@@ -70,6 +70,8 @@ pub struct Point {
     pub(crate) client_timeout_ms: Option<u64>,
     /// Most operations in one request.
     pub pack: u32,
+    /// Microseconds for which an open loop gathers arrivals.
+    pub(crate) gather_us: u64,
     /// Microseconds for which idle replicas look for news before they sleep.
     pub spin_us: u64,
     /// The largest datagram; `None` for all that the path carries.
@@ -173,6 +175,7 @@ impl Point {
             connections: 16,
             client_timeout_ms: None,
             pack: 1,
+            gather_us: 0,
             spin_us: 0,
             datagram_bytes: None,
             generators: 1,
@@ -271,6 +274,7 @@ impl Point {
             .chain(self.objective.map(|objective| (OBJECTIVE.to_owned(), objective.to_string())))
             .chain(self.client_timeout_ms.map(|ms| ("client_timeout_ms".to_owned(), ms.to_string())))
             .chain((self.pack > 1).then(|| ("pack".to_owned(), self.pack.to_string())))
+            .chain((self.gather_us > 0).then(|| ("gather_us".to_owned(), self.gather_us.to_string())))
             .chain((self.spin_us > 0).then(|| ("spin_us".to_owned(), self.spin_us.to_string())))
             .chain(self.datagram_bytes.map(|bytes| ("datagram_bytes".to_owned(), bytes.to_string())))
             .chain((self.generators > 1).then(|| ("generators".to_owned(), self.generators.to_string())))

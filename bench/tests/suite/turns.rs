@@ -183,3 +183,15 @@ fn products_take_turns_with_built_in_systems() {
         "{printed}"
     );
 }
+
+#[test]
+fn a_load_that_gathers_says_so_and_its_operations_share_datagrams() {
+    let flags =
+        "--system unreplicated --load open:4000,closed:1 --gather-us 5000 --connections 2 --value-bytes 8";
+    for cell in cells(&run(&format!("{flags} {SHORT}"), temp_dir().path())) {
+        let gathers = cell["load"] != "closed:1";
+        assert_eq!(cell["switches"]["gather_us"] == "5000", gathers, "{cell}");
+        assert_eq!(cell["ops_per_datagram"].as_f64().unwrap() > 3.0, gathers, "{cell}");
+        assert!(!gathers || ms(&cell["response_ns"]["p50"]) >= 2, "{cell}");
+    }
+}
