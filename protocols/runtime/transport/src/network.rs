@@ -24,7 +24,9 @@ use crate::connection::{CloseReason, Connection};
 use crate::counters::{Counts, Refused};
 use crate::device::Device;
 use crate::link::LinkControl;
-use crate::tuning::{HANDSHAKES_MAX, TRANSMITS_PER_TURN, UNVALIDATED_HANDSHAKES_MAX, connections_per_turn};
+use crate::tuning::{
+    HANDSHAKES_MAX, RECEIVES_PER_TURN, TRANSMITS_PER_TURN, UNVALIDATED_HANDSHAKES_MAX, connections_per_turn,
+};
 use crate::udp::{Received, Udp};
 use crate::{Dropped, FrameSink, Identity, Socket, quic};
 
@@ -146,9 +148,14 @@ impl Network {
     pub(crate) fn receive(&mut self) {
         let (now, end) = (clock(), self.active.len() + connections_per_turn(self.quic.open_connections()));
         self.take_received(end, now);
-        self.is_drained =
-            self.received.is_empty() && self.udp.receive(now, &mut self.received, &mut self.counts);
-        self.take_received(end, now);
+        for _ in 0..RECEIVES_PER_TURN {
+            self.is_drained =
+                self.received.is_empty() && self.udp.receive(now, &mut self.received, &mut self.counts);
+            self.take_received(end, now);
+            if self.is_drained || self.active.len() >= end {
+                break;
+            }
+        }
         self.is_drained &= self.received.is_empty();
         self.expire(now);
         for at in 0..self.active.len() {

@@ -17,7 +17,8 @@
 //! | shared bytes by reference from 128 B on | 41 µs | 0.042 M/s | 313 MiB/s |
 //! | shared bytes always copied | 40 µs | 1.2 M/s | 300 MiB/s |
 //!
-//! The acknowledgement frequency made no difference, so that extension is not used. The initial window made no difference on a
+//! The extension for rarer acknowledgements is not used. It gave Raft 7 % with one request on each of 64 connections, but after losses a
+//! congestion window can be smaller than its threshold, and would wait for a timer each time. The initial window made no difference on a
 //! connection that has run for a while. It matters at the start of a connection and on a link with delay.
 
 use std::net::SocketAddr;
@@ -114,6 +115,9 @@ pub(crate) const DATAGRAM_BLOCK_BYTES: usize = 1280;
 pub(crate) const RECEIVE_BLOCK_BYTES: usize = 64 << 10;
 /// Frames taken from one connection before it is the turn of others.
 pub(crate) const FRAMES_PER_READ: usize = 128;
+/// Calls of up to 32 buffers each that one turn receives. With one call, bursts stop growing at 32 requests of an open loop, and the rest
+/// waits in the socket, ahead of the votes. The bound keeps a flood from starving the owner.
+pub(crate) const RECEIVES_PER_TURN: usize = 8;
 /// Calls of up to 64 KiB each that one connection sends before it is the turn of others.
 pub(crate) const TRANSMITS_PER_TURN: usize = 20;
 /// Time that the host may wait for room in the socket's send buffer. Then a datagram is lost.
