@@ -24,8 +24,9 @@ use crate::{Disk, Journal, JournalError};
 /// Time without a commit after which the mark is synced.
 const MARK_DELAY: Duration = Duration::from_millis(10);
 
-/// A replica commits a group itself only if the last commit took at most this time.
-const QUICK_COMMIT_MAX: Duration = Duration::from_millis(1);
+/// A replica commits a group itself only if the last commit took at most this time. Reads and votes wait as long. With 200 µs, a single
+/// client of Raft lost 7 % on a virtual disk.
+const QUICK_COMMIT_MAX: Duration = Duration::from_micros(500);
 /// A replica commits a group itself only if it has at most this size. Larger groups come from a load under which further messages
 /// would wait for the sync.
 const SMALL_GROUP_BYTES_MAX: usize = 4 << 10;
