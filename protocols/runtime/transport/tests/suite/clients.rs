@@ -169,3 +169,23 @@ fn requests_wait_while_the_host_holds_its_clients() {
     host.with(|endpoint| endpoint.hold_clients(false));
     assert_eq!(host.request().1[..], [7; 50_000]);
 }
+
+#[test]
+fn one_turn_takes_more_datagrams_than_one_system_call() {
+    let mut cluster = TestCluster::new(1);
+    let host = cluster.start(0, Options::default());
+    let (client, link) = cluster.connect(0);
+    // The host receives nothing while it runs this.
+    let (burst, _client) = host.with(move |endpoint| {
+        client.with(move |endpoint| {
+            for _ in 0..100 {
+                endpoint.send(link, |sink| sink.put(b"request")).unwrap();
+                endpoint.flush();
+            }
+        });
+        let mut burst = Vec::new();
+        endpoint.receive(&mut burst, 1000);
+        (burst, client)
+    });
+    assert!(burst.len() > 64, "{}", burst.len());
+}
