@@ -10,6 +10,7 @@
 #![forbid(unsafe_code)]
 
 mod coefficients;
+mod fixed_key;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod prover;
@@ -25,12 +26,14 @@ use qlab_kernel::{NodeId, mutant};
 use serde::Deserialize;
 
 use coefficients::Coefficients;
+use fixed_key::FixedKey;
 
 pub use prover::{MAC_BYTES, Prover};
 use prover::{is_equal, mac};
 pub use statement::{Digest, Hasher, SIGNATURE_BYTES, Signature, Statement, request_statement};
 
-/// Number of signatures from which verifying a batch is cheaper than verifying each by itself.
+/// Number of clients' signatures from which verifying a batch is cheaper than verifying each by itself. The tables of replicas' keys are
+/// cheaper than a batch.
 const BATCH_MIN: usize = 4;
 
 /// How clients authenticate their requests.
@@ -96,7 +99,7 @@ enum Scheme {
     Ed25519 {
         me: NodeId,
         secret: Box<SigningKey>,
-        replicas: Vec<VerificationKey>,
+        replicas: Vec<FixedKey>,
         clients: Vec<(VerificationKey, [u8; 32])>,
     },
     Simulated {
@@ -139,7 +142,7 @@ impl Keyring {
             me,
             secret: Box::new(SigningKey::from_bytes(secret)),
             replicas: replicas
-                .map(|(place, bytes)| key("replica", place, bytes))
+                .map(|(place, bytes)| key("replica", place, bytes).map(FixedKey::new))
                 .collect::<Result<_, _>>()?,
             clients: clients
                 .map(|(place, keys)| Ok((key("client", place, &keys.public)?, keys.mac)))
@@ -197,10 +200,14 @@ impl Keyring {
     #[must_use]
     pub fn verify(&self, claim: &Claim) -> bool {
         match &*self.0 {
-            Scheme::Ed25519 { replicas, clients, .. } => {
-                let key = public(replicas, clients, claim.signer);
-                key.is_some_and(|key| key.verify(&claim.signature.0.into(), &claim.statement.0).is_ok())
-            }
+            Scheme::Ed25519 { replicas, clients, .. } => match claim.signer {
+                Signer::Replica(node) => replicas
+                    .get(usize::from(node.0))
+                    .is_some_and(|key| key.verify(&claim.statement, &claim.signature)),
+                Signer::Client(client) => clients.get(usize::from(client)).is_some_and(|(key, _)| {
+                    key.verify(&claim.signature.0.into(), &claim.statement.0).is_ok()
+                }),
+            },
             Scheme::Simulated { replicas, clients } => {
                 let secret = match claim.signer {
                     Signer::Replica(node) => replicas.get(usize::from(node.0)),
@@ -215,7 +222,8 @@ impl Keyring {
     #[must_use]
     pub fn verify_all(&self, claims: &[Claim]) -> Vec<bool> {
         mutant!(FIRST_SIGNATURE, { return crate::mutants::verify_first(self, claims) });
-        if claims.len() >= BATCH_MIN && self.verify_batch(claims) {
+        let of_clients = claims.iter().filter(|claim| matches!(claim.signer, Signer::Client(_)));
+        if of_clients.count() >= BATCH_MIN && self.verify_batch(claims) {
             return vec![true; claims.len()];
         }
         claims.iter().map(|claim| self.verify(claim)).collect()
@@ -275,12 +283,12 @@ impl Keyring {
 }
 
 fn public<'a>(
-    replicas: &'a [VerificationKey],
+    replicas: &'a [FixedKey],
     clients: &'a [(VerificationKey, [u8; 32])],
     signer: Signer,
 ) -> Option<&'a VerificationKey> {
     match signer {
-        Signer::Replica(node) => replicas.get(usize::from(node.0)),
+        Signer::Replica(node) => replicas.get(usize::from(node.0)).map(|key| &key.public),
         Signer::Client(client) => clients.get(usize::from(client)).map(|(key, _)| key),
     }
 }

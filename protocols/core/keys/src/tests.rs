@@ -41,10 +41,18 @@ const fn middle(first: u8, last: u8) -> [u8; 32] {
 const SECRETS: [[u8; 32]; 3] = [[1; 32], [2; 32], [3; 32]];
 
 /// A keyring with three ordinary replicas and one for each key of `EDGE_CASES` that is a point; and the number of replicas in it.
+/// Its clients have the same keys.
 fn ring() -> (Keyring, usize) {
     let edge_cases = EDGE_CASES.into_iter().filter(|bytes| VerificationKey::try_from(*bytes).is_ok());
     let keys: Vec<[u8; 32]> = SECRETS.iter().map(public_key).chain(edge_cases).collect();
-    (Keyring::new(NodeId(0), &SECRETS[0], &keys, &[]).unwrap(), keys.len())
+    let clients = Vec::from_iter(keys.iter().map(|public| ClientKeys { public: *public, mac: [0; 32] }));
+    (Keyring::new(NodeId(0), &SECRETS[0], &keys, &clients).unwrap(), keys.len())
+}
+
+/// The claim for the client with the same key, which is verified without tables.
+fn of_client(claim: &Claim) -> Claim {
+    let (Signer::Replica(NodeId(place)) | Signer::Client(place)) = claim.signer;
+    Claim { signer: Signer::Client(place), ..*claim }
 }
 
 fn signature() -> impl Strategy<Value = Option<Signature>> {
@@ -75,6 +83,7 @@ proptest! {
         let claims: Vec<Claim> = claims.into_iter().map(claim).collect();
         let single: Vec<bool> = claims.iter().map(|claim| ring.verify(claim)).collect();
         prop_assert_eq!(ring.verify_batch(&claims), single.iter().all(|good| *good));
+        prop_assert_eq!(&ring.verify_all(&Vec::from_iter(claims.iter().map(of_client))), &single);
         prop_assert_eq!(ring.verify_all(&claims), single);
     }
 }
@@ -91,6 +100,19 @@ fn edge_cases_are_verified_alike_alone_and_in_a_batch() {
         accepted += usize::from(ring.verify(&claim));
     }
     assert!(accepted > 0, "some edge cases are valid signatures if cofactors are cleared");
+}
+
+#[test]
+fn a_signature_is_invalid_if_the_order_of_the_group_is_added_to_its_scalar() {
+    let ((ring, _), statement) = (ring(), Digest([9; 32]));
+    let mut claim =
+        Claim { signer: Signer::Replica(NodeId(0)), statement, signature: ring.sign(NodeId(0), &statement) };
+    assert!(ring.verify(&claim));
+    let (below_order, mut carry) = (-curve25519_dalek::Scalar::ONE, 1);
+    for (byte, added) in claim.signature.0[32..].iter_mut().zip(below_order.to_bytes()) {
+        [*byte, carry] = (u16::from(*byte) + u16::from(added) + u16::from(carry)).to_le_bytes();
+    }
+    assert!(!ring.verify(&claim) && !ring.verify(&of_client(&claim)));
 }
 
 fn request() -> Request {
