@@ -23,7 +23,8 @@ impl Jolteon {
 
     /// An empty block is no entry of the state machine, unless it is a checkpoint: snapshots are known by their entries.
     fn execute(&mut self, now: Time, block: Block, effects: &mut Effects<Self>) {
-        self.tree.advance(block.id, self.applied);
+        let archived = self.tree.advance(block.id, self.applied);
+        self.voting.replace_block(archived);
         let is_checkpoint = self.checkpoints.count(block.bytes(), self.config.checkpoint_bytes);
         let Block { id, requests, .. } = block;
         if is_checkpoint || !requests.is_empty() {
@@ -33,7 +34,7 @@ impl Jolteon {
         if !requests.is_empty() {
             self.proposing.unannounced = Some(self.safety.certificates.high.round());
             answer_reads(&requests, effects);
-            self.retire(now, requests);
+            self.retire(now, &requests);
         }
         if is_checkpoint {
             self.reach(Checkpoint { index: self.applied, block: id }, effects);

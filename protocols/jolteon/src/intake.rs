@@ -123,7 +123,7 @@ impl Jolteon {
     }
 
     /// Ends the wait for executed requests. A rotating leader need only remember those that have yet to arrive.
-    pub(crate) fn retire(&mut self, now: Time, requests: Requests) {
+    pub(crate) fn retire(&mut self, now: Time, requests: &Requests) {
         let rotates = self.config.leader == Leader::Rotating;
         for digest in requests.iter().map(ClientRequest::digest) {
             if !self.mempool.remove(digest) && rotates {

@@ -72,16 +72,17 @@ impl Tree {
         Some(branch)
     }
 
-    /// Makes a child of the root the new root. The state machine was at entry `after` before it.
-    pub(crate) fn advance(&mut self, child: BlockId, after: Index) {
-        let (block, record) = self.pending.remove(&child).expect("an executed block is pending");
+    /// Makes a child of the root the new root. The state machine was at entry `after` before it. Returns the block as it is archived.
+    pub(crate) fn advance(&mut self, child: BlockId, after: Index) -> &Block {
+        let (mut block, record) = self.pending.remove(&child).expect("an executed block is pending");
         assert_eq!(block.parent(), self.root, "blocks are executed in the order of their chain");
         self.root = child;
         while self.pending.first_key_value().is_some_and(|(id, _)| id.round <= child.round) {
             self.pending.pop_first();
         }
         self.history_bytes += block.bytes();
-        self.history.push_back(Executed { block, record, after });
+        block.requests = block.requests.archived();
+        &self.history.push_back_mut(Executed { block, record, after }).block
     }
 
     /// The blocks after `ancestor` up to `tip`, executed or not; `None` if there is none, or if one is missing.

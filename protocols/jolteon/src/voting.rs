@@ -32,6 +32,13 @@ struct Proposal {
 }
 
 impl Voting {
+    /// Puts another form of a block in its place.
+    pub(crate) fn replace_block(&mut self, block: &Block) {
+        if let Some(proposal) = self.proposals.get_mut(&block.id.round).filter(|it| it.block.id == block.id) {
+            proposal.block = block.clone();
+        }
+    }
+
     pub(crate) fn add_own(&mut self, block: Block, tc: Option<Arc<Tc>>) {
         self.proposals.insert(block.id.round, Proposal { block, tc, doubted: Some(Vec::new()) });
     }

@@ -211,6 +211,11 @@ impl Slot {
         self.bodies.push(requests);
     }
 
+    /// Puts another form of a body in its place.
+    pub(crate) fn replace_body(&mut self, requests: &Requests) {
+        self.bodies.iter_mut().filter(|body| *body == requests).for_each(|body| body.clone_from(requests));
+    }
+
     /// Keeps a body from the journal, and discards none: a later record may state that any of them is prepared or executed.
     pub(crate) fn restore_body(&mut self, requests: Requests) {
         if self.body(requests.digest()).is_none() {

@@ -16,7 +16,7 @@ const REQUESTS_MAX: Knob = Knob { usual: 1 << 16, tiny: 16 };
 #[derive(Debug, Default)]
 pub struct Lately {
     /// Whole entries, oldest first. Their requests are indexed when the set is first asked, which a backup rarely does while all is well.
-    entries: VecDeque<(Time, Requests)>,
+    entries: VecDeque<(Time, Vec<Digest>)>,
     requests_in_entries: usize,
     /// The indexed requests, oldest first.
     order: VecDeque<(Time, Digest)>,
@@ -38,9 +38,9 @@ impl Lately {
     }
 
     /// Adds the requests of an entry, and forgets the entries that were added at least `memory` ago.
-    pub fn add_entry(&mut self, now: Time, requests: Requests, memory: Duration) {
+    pub fn add_entry(&mut self, now: Time, requests: &Requests, memory: Duration) {
         self.requests_in_entries += requests.len();
-        self.entries.push_back((now, requests));
+        self.entries.push_back((now, requests.iter().map(ClientRequest::digest).copied().collect()));
         while let Some((_, oldest)) = self
             .entries
             .pop_front_if(|(at, _)| *at + memory <= now || self.requests_in_entries > REQUESTS_MAX.get())
@@ -57,7 +57,7 @@ impl Lately {
     /// Whether the request was added less than `memory` ago.
     pub fn contains(&mut self, now: Time, digest: &Digest, memory: Duration) -> bool {
         while let Some((at, requests)) = self.entries.pop_front() {
-            requests.iter().map(ClientRequest::digest).for_each(|digest| self.add(at, *digest));
+            requests.into_iter().for_each(|digest| self.add(at, digest));
         }
         self.requests_in_entries = 0;
         self.added_at.get(digest).is_some_and(|at| now < *at + memory)

@@ -3,7 +3,7 @@
 //! A proof never expires, so a Byzantine replica can have an old request ordered again. The [table of sessions](qlab_parts::session) keeps
 //! its writes from being executed twice.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use qlab_kernel::fields::ShortList;
@@ -18,6 +18,10 @@ pub const REQUESTS_MAX: usize = 4096;
 pub const BODY_BYTES_MAX: usize = BATCH_BYTES_MAX + 2048;
 /// Bytes of a request's encoding besides its commands and proof: its kind and two lengths.
 const REQUEST_OVERHEAD_BYTES: usize = 9;
+/// Bytes of a body's encoding before its requests: their number.
+const COUNT_BYTES: usize = 2;
+/// Bytes of a body that no packet holds. A smaller one may be a slice of a buffer with many other packets.
+const OWN_BUFFER_BYTES_MIN: usize = 16 << 10;
 
 /// A request as its client sent it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -138,11 +142,20 @@ impl Wire for ClientRequest {
 }
 
 /// The body of an entry: its requests in order. A null request has none.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Requests {
-    list: Arc<[ClientRequest]>,
+    forms: Arc<Forms>,
     digest: Digest,
     bytes: usize,
+}
+
+#[derive(Debug)]
+struct Forms {
+    /// Shared by the journal and the messages to all peers.
+    encoding: Bytes,
+    /// An archived body decodes it on demand.
+    list: OnceLock<Vec<ClientRequest>>,
+    len: usize,
 }
 
 impl Requests {
@@ -166,14 +179,29 @@ impl Requests {
     }
 
     fn trusted(list: Vec<ClientRequest>) -> Self {
-        let mut hasher = Hasher::new("requests");
-        for request in &list {
-            // The digest covers the proofs, so that all replicas check the same ones.
-            request.digest.encode(&mut hasher);
-            put_bytes(&mut hasher, &request.proof);
-        }
-        let bytes = list.iter().map(ClientRequest::len).sum();
-        Self { list: list.into(), digest: hasher.finish(), bytes }
+        let mut encoding =
+            Vec::with_capacity(COUNT_BYTES + list.iter().map(ClientRequest::len).sum::<usize>());
+        ShortList::<REQUESTS_MAX>::encode(&list, &mut encoding);
+        Self::with_encoding(list, encoding.into())
+    }
+
+    fn with_encoding(list: Vec<ClientRequest>, encoding: Bytes) -> Self {
+        let (digest, bytes, len) = (digest_of(&list), encoding.len() - COUNT_BYTES, list.len());
+        Self { forms: Arc::new(Forms { encoding, list: list.into(), len }), digest, bytes }
+    }
+
+    /// The same body, to be kept for peers after its execution. It holds only its encoding, and none of the buffers in which its requests
+    /// arrived. So a limit on the [`bytes`](Self::bytes) of such bodies limits their memory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn archived(&self) -> Self {
+        let Forms { encoding, len, .. } = &*self.forms;
+        let encoding = if encoding.len() < OWN_BUFFER_BYTES_MIN {
+            Bytes::copy_from_slice(encoding)
+        } else {
+            encoding.clone()
+        };
+        Self { forms: Arc::new(Forms { encoding, list: OnceLock::new(), len: *len }), ..*self }
     }
 
     /// The digest that replicas agree on for the entry.
@@ -184,19 +212,20 @@ impl Requests {
 
     /// The requests in order.
     pub fn iter(&self) -> std::slice::Iter<'_, ClientRequest> {
-        self.list.iter()
+        let decode = || ShortList::<REQUESTS_MAX>::decode(&mut Reader::new(self.forms.encoding.clone()));
+        self.forms.list.get_or_init(|| decode().expect("the encoding is that of a valid list")).iter()
     }
 
     /// Number of requests.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.list.len()
+        self.forms.len
     }
 
     /// Whether it is the null request.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.list.is_empty()
+        self.len() == 0
     }
 
     /// Encoded bytes of all requests.
@@ -206,19 +235,42 @@ impl Requests {
     }
 }
 
+impl PartialEq for Requests {
+    fn eq(&self, other: &Self) -> bool {
+        self.digest == other.digest
+    }
+}
+
+impl Eq for Requests {}
+
 impl Wire for Requests {
     fn encode(&self, sink: &mut impl Sink) {
-        ShortList::<REQUESTS_MAX>::encode(&self.list, sink);
+        sink.put_shared(&self.forms.encoding);
     }
 
     fn decode(r: &mut Reader) -> Result<Self, WireError> {
+        let mut start = r.clone();
         let list: Vec<ClientRequest> = ShortList::<REQUESTS_MAX>::decode(r)?;
         if !fits(&list) {
             let bytes = list.iter().map(ClientRequest::len).sum();
             return Err(WireError::TooLong { what: "entry", bytes, limit_bytes: BODY_BYTES_MAX });
         }
-        Ok(Self::trusted(list))
+        Ok(Self::with_encoding(list, start.take(start.left() - r.left())?))
     }
+}
+
+/// The digest covers the proofs, so that all replicas check the same ones.
+fn digest_of(list: &[ClientRequest]) -> Digest {
+    let bytes = list.iter().map(|request| size_of::<Digest>() + size_of::<u32>() + request.proof.len());
+    // BLAKE3 hashes up to 16 chunks in parallel, but only if it gets them at once.
+    let mut fields = Vec::with_capacity(bytes.sum());
+    for request in list {
+        request.digest.encode(&mut fields);
+        put_bytes(&mut fields, &request.proof);
+    }
+    let mut hasher = Hasher::new("requests");
+    hasher.put(&fields);
+    hasher.finish()
 }
 
 /// Whether the requests fit an entry: their commands must fit one batch, and all of it one frame.
@@ -226,4 +278,46 @@ fn fits(list: &[ClientRequest]) -> bool {
     let batches: usize = list.iter().map(|request| request.batch.len()).sum();
     let all: usize = list.iter().map(ClientRequest::len).sum();
     list.len() <= REQUESTS_MAX && batches <= BATCH_BYTES_MAX && all <= BODY_BYTES_MAX
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use qlab_kernel::{Sequence, SessionId};
+
+    use super::*;
+
+    pub(crate) fn request(client: u16, sequence: u64) -> ClientRequest {
+        let batch = Batch::of(SessionId::owned(client, 1), Sequence(sequence), &[b"command"]);
+        ClientRequest::new(Request::Write(batch), vec![7; 64].into()).unwrap()
+    }
+
+    #[test]
+    fn every_form_of_a_body_has_the_encoding_and_the_digest_of_stored_journals() {
+        for count in [0_u16, 1, 500] {
+            let list = Vec::from_iter((1..=count).map(|sequence| request(0, sequence.into())));
+            let (mut encoding, mut hasher) = (count.to_bytes(), Hasher::new("requests"));
+            for request in &list {
+                request.encode(&mut encoding);
+                put_bytes(hasher.field(request.digest()), request.proof());
+            }
+            let (decoded, _) = <(Requests, u8)>::decode_all([&encoding[..], &[9]].concat().into()).unwrap();
+            for body in [Requests::new(list.clone()), decoded.archived(), decoded] {
+                assert_eq!(
+                    (&body.to_bytes(), body.digest(), body.len()),
+                    (&encoding, &hasher.finish(), list.len())
+                );
+                assert_eq!(body.bytes(), list.iter().map(ClientRequest::len).sum());
+                assert!(body.iter().eq(&list));
+            }
+        }
+    }
+
+    #[test]
+    fn an_archived_body_releases_the_buffer_in_which_it_arrived() {
+        let buffer = Bytes::from(Requests::new(vec![request(0, 1)]).to_bytes());
+        let mut body = Requests::decode_all(buffer.clone()).unwrap();
+        assert!(!buffer.is_unique());
+        body = body.archived();
+        assert!(buffer.is_unique() && body.iter().eq([&request(0, 1)]));
+    }
 }
