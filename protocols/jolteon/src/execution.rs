@@ -29,7 +29,7 @@ impl Jolteon {
         let Block { id, requests, .. } = block;
         if is_checkpoint || !requests.is_empty() {
             self.applied = self.applied.next();
-            effects.commit(Commit::Apply { index: self.applied, batch: writes(&mut self.packer, &requests) });
+            effects.commit(Commit::Apply { index: self.applied, batch: writes(&requests) });
         }
         if !requests.is_empty() {
             self.proposing.unannounced = Some(self.safety.certificates.high.round());

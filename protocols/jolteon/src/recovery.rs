@@ -75,7 +75,6 @@ pub(crate) fn recover(
         safety,
         tree,
         applied: base.index,
-        packer: Default::default(),
         mempool: Default::default(),
         intake: Default::default(),
         proposing: Default::default(),

@@ -39,7 +39,6 @@ pub struct Jolteon {
     pub(crate) tree: Tree,
     /// The last entry of the state machine.
     pub(crate) applied: Index,
-    pub(crate) packer: qlab_parts::Intake,
 
     pub(crate) mempool: Mempool,
     pub(crate) intake: Intake,
