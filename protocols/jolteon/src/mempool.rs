@@ -30,10 +30,10 @@
 //!
 //! None of this is durable. A replica that has restarted lacks the earlier vouches and may refuse a relay, which can cost a view.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use hashbrown::HashMap;
+use qlab_bft::pool::{Place, Pool};
 use qlab_bft::request::ClientRequest;
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{NodeId, NodeSet, Time};
@@ -42,25 +42,17 @@ use qlab_keys::Digest;
 /// Number of clients that can use their whole share at the same time.
 const FULL_SHARES: Knob = Knob { usual: 8, tiny: 1 };
 
-/// A client, and the number of the request's arrival.
-type Place = (u16, u64);
-
 #[derive(Debug, Default)]
 pub(crate) struct Mempool {
-    /// Nothing may depend on the order of this map: it differs from run to run.
-    places: HashMap<Digest, Place>,
-    queues: BTreeMap<u16, Queue>,
-    /// Confirmed requests for which a timer may start.
-    awaitable: BTreeSet<Place>,
+    /// All of them are queued.
+    requests: Pool<Waiting>,
+    /// The bytes that each client has sent itself, if any.
+    client_bytes: BTreeMap<u16, usize>,
+    /// Confirmed requests for which a timer may start, by client and arrival.
+    awaitable: BTreeMap<(u16, u64), Place>,
     /// The latest relay of each peer, and the request of this replica's latest timer.
     awaited_by: BTreeMap<NodeId, Digest>,
     arrivals: u64,
-    bytes: usize,
-}
-
-#[derive(Debug, Default)]
-struct Queue {
-    requests: BTreeMap<u64, Waiting>,
     bytes: usize,
 }
 
@@ -68,23 +60,31 @@ struct Queue {
 pub(crate) struct Waiting {
     pub(crate) request: ClientRequest,
     pub(crate) since: Time,
+    /// The number of its arrival.
+    arrival: u64,
     pub(crate) is_relayed: bool,
     pub(crate) is_confirmed: bool,
     /// When this replica first vouched or the request was last confirmed, and the peers that have vouched since.
     vouched: Option<(Time, NodeSet)>,
 }
 
+impl AsRef<ClientRequest> for Waiting {
+    fn as_ref(&self) -> &ClientRequest {
+        &self.request
+    }
+}
+
 impl Mempool {
     /// Returns false if there is no room. The first request of a client always has room, so faulty clients cannot exclude it.
     pub(crate) fn add(&mut self, now: Time, request: ClientRequest, client_bytes_max: usize) -> bool {
-        let queue = self.queues.entry(request.client()).or_default();
-        if queue.bytes >= client_bytes_max
-            || queue.bytes > 0 && self.bytes >= client_bytes_max.saturating_mul(FULL_SHARES.get())
+        let of_client = self.client_bytes.entry(request.client()).or_default();
+        if *of_client >= client_bytes_max
+            || *of_client > 0 && self.bytes >= client_bytes_max.saturating_mul(FULL_SHARES.get())
         {
             return false;
         }
         self.bytes += request.len();
-        queue.bytes += request.len();
+        *of_client += request.len();
         if let Some(waiting) = self.get_mut(request.digest()) {
             assert!(waiting.is_relayed, "a client's copy is added only once");
             (waiting.request, waiting.is_relayed) = (request, false);
@@ -113,51 +113,57 @@ impl Mempool {
 
     fn insert(&mut self, now: Time, request: ClientRequest, is_relayed: bool) {
         self.arrivals += 1;
-        self.places.insert(*request.digest(), (request.client(), self.arrivals));
-        let queue = self.queues.entry(request.client()).or_default();
-        let waiting = Waiting { request, since: now, is_relayed, is_confirmed: false, vouched: None };
-        queue.requests.insert(self.arrivals, waiting);
+        let arrival = self.arrivals;
+        self.requests.insert(Waiting {
+            request,
+            since: now,
+            arrival,
+            is_relayed,
+            is_confirmed: false,
+            vouched: None,
+        });
     }
 
     /// Returns whether the request was here.
     pub(crate) fn remove(&mut self, digest: &Digest) -> bool {
-        let Some((client, arrival)) = self.places.remove(digest) else { return false };
-        let queue = self.queues.get_mut(&client).expect("a place is in a queue");
-        let waiting = queue.requests.remove(&arrival).expect("a place has a request");
-        let bytes = if waiting.is_relayed { 0 } else { waiting.request.len() };
-        self.bytes -= bytes;
-        queue.bytes -= bytes;
-        if queue.requests.is_empty() {
-            self.queues.remove(&client);
+        let Some(place) = self.requests.find(digest) else { return false };
+        let Waiting { request, arrival, is_relayed, .. } = self.requests.remove(place);
+        if !is_relayed {
+            let of_client = self.client_bytes.get_mut(&request.client()).expect("a client's copy is counted");
+            self.bytes -= request.len();
+            *of_client -= request.len();
+            if *of_client == 0 {
+                self.client_bytes.remove(&request.client());
+            }
         }
-        self.awaitable.remove(&(client, arrival));
+        self.awaitable.remove(&(request.client(), arrival));
         true
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.places.len()
+        self.requests.len()
     }
 
     /// The bytes that each client has sent itself.
     #[cfg(feature = "simulation")]
     pub(crate) fn client_bytes(&self) -> impl Iterator<Item = usize> {
-        self.queues.values().map(|queue| queue.bytes)
+        self.client_bytes.values().copied()
     }
 
     pub(crate) fn contains(&self, digest: &Digest) -> bool {
-        self.places.contains_key(digest)
+        self.requests.find(digest).is_some()
     }
 
     pub(crate) fn get(&self, digest: &Digest) -> Option<&ClientRequest> {
-        self.waiting(digest).map(|waiting| &waiting.request)
+        self.requests.get(digest).map(|waiting| &waiting.request)
     }
 
     pub(crate) fn is_confirmed(&self, digest: &Digest) -> bool {
-        self.waiting(digest).is_some_and(|waiting| waiting.is_confirmed)
+        self.requests.get(digest).is_some_and(|waiting| waiting.is_confirmed)
     }
 
     pub(crate) fn has_from_client(&self, digest: &Digest) -> bool {
-        self.waiting(digest).is_some_and(|waiting| !waiting.is_relayed)
+        self.requests.get(digest).is_some_and(|waiting| !waiting.is_relayed)
     }
 
     /// The requests that `qualify`, one of each client in turn, beginning after client `last`. A client's oldest comes first.
@@ -166,8 +172,8 @@ impl Mempool {
         last: u16,
         qualify: impl Fn(&Waiting) -> bool,
     ) -> impl Iterator<Item = &ClientRequest> {
-        let mut turns: VecDeque<_> = self.queues.values().map(|queue| queue.requests.values()).collect();
-        turns.rotate_left(self.queues.range(..=last).count());
+        let mut turns: VecDeque<_> =
+            self.requests.fronts_after(last).map(|front| self.requests.queue_from(front)).collect();
         std::iter::from_fn(move || {
             loop {
                 let mut queue = turns.pop_front()?;
@@ -186,9 +192,9 @@ impl Mempool {
         mut is_fresh: impl FnMut(&Digest) -> bool,
     ) -> Option<&ClientRequest> {
         loop {
-            let (client, arrival) =
-                *self.awaitable.range((last, u64::MAX)..).next().or(self.awaitable.first())?;
-            let request = &self.queues[&client].requests[&arrival].request;
+            let (&(client, arrival), &place) =
+                self.awaitable.range((last, u64::MAX)..).next().or(self.awaitable.first_key_value())?;
+            let request = &self.requests[place].request;
             if is_fresh(request.digest()) {
                 return Some(request);
             }
@@ -204,13 +210,16 @@ impl Mempool {
 
     /// Counts the vouches of peers, if this replica has vouched itself. `needed` of them confirm the request.
     pub(crate) fn count(&mut self, now: Time, digest: &Digest, peers: NodeSet, needed: usize) {
-        let Some(Waiting { vouched: Some((at, vouchers)), is_confirmed, .. }) = self.get_mut(digest) else {
+        let Some(place) = self.requests.find(digest) else { return };
+        let Waiting { request, arrival, vouched: Some((at, vouchers)), is_confirmed, .. } =
+            &mut self.requests[place]
+        else {
             return;
         };
         *vouchers = vouchers.union(peers);
         if vouchers.len() >= needed {
             (*at, *vouchers, *is_confirmed) = (now, NodeSet::EMPTY, true);
-            self.awaitable.insert(self.places[digest]);
+            self.awaitable.insert((request.client(), *arrival), place);
         }
     }
 
@@ -221,13 +230,7 @@ impl Mempool {
         old.iter().for_each(|digest| _ = self.remove(digest));
     }
 
-    fn waiting(&self, digest: &Digest) -> Option<&Waiting> {
-        let (client, arrival) = self.places.get(digest)?;
-        Some(&self.queues[client].requests[arrival])
-    }
-
     fn get_mut(&mut self, digest: &Digest) -> Option<&mut Waiting> {
-        let (client, arrival) = self.places.get(digest)?;
-        self.queues.get_mut(client)?.requests.get_mut(arrival)
+        self.requests.find(digest).map(|place| &mut self.requests[place])
     }
 }

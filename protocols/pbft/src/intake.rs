@@ -1,7 +1,8 @@
 //! Requests that wait for execution. Each client's requests are proposed in order of arrival, and clients take turns.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::BTreeMap;
 
+use qlab_bft::pool::Pool;
 use qlab_kernel::Time;
 use qlab_keys::Digest;
 
@@ -22,29 +23,32 @@ pub(crate) enum Added {
 /// Requests that this replica has from their clients and has not executed yet, with a limit in bytes for each client and in total.
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
-    /// Nothing may depend on the order of this map: it differs from run to run.
-    known: HashMap<Digest, Known>,
-    /// Requests to propose, by client.
-    queues: BTreeMap<u16, VecDeque<Digest>>,
+    /// Those in proposals or demands are not queued.
+    known: Pool<Known>,
     client_bytes: BTreeMap<u16, usize>,
     bytes: usize,
     /// The client whose request was taken last.
     turn: u16,
-    /// Oldest first. Executed requests may remain here, and are skipped.
-    arrivals: VecDeque<(Time, Digest)>,
+    arrivals: u64,
 }
 
 #[derive(Debug)]
 struct Known {
     request: ClientRequest,
     at: Time,
-    /// Whether it is in its client's queue, and not in a proposal or demand.
-    queued: bool,
+    /// The number of its arrival.
+    arrival: u64,
+}
+
+impl AsRef<ClientRequest> for Known {
+    fn as_ref(&self) -> &ClientRequest {
+        &self.request
+    }
 }
 
 impl Backlog {
     pub(crate) fn add(&mut self, now: Time, request: ClientRequest, config: &Config) -> Added {
-        if self.known.contains_key(request.digest()) {
+        if self.known.find(request.digest()).is_some() {
             return Added::Known;
         }
         let bytes = request.len();
@@ -57,10 +61,8 @@ impl Backlog {
         }
         *of_client += bytes;
         self.bytes += bytes;
-        self.arrivals.push_back((now, *request.digest()));
-        self.queues.entry(request.client()).or_default().push_back(*request.digest());
-        let known = Known { request, at: now, queued: true };
-        self.known.insert(*known.request.digest(), known);
+        self.arrivals += 1;
+        self.known.insert(Known { request, at: now, arrival: self.arrivals });
         Added::New
     }
 
@@ -80,7 +82,7 @@ impl Backlog {
 
     /// Whether no request waits to be proposed.
     pub(crate) fn is_idle(&self) -> bool {
-        self.queues.is_empty()
+        self.waiting() == 0
     }
 
     /// The bytes of each client's requests.
@@ -91,13 +93,12 @@ impl Backlog {
 
     /// Number of requests that wait to be proposed.
     pub(crate) fn waiting(&self) -> usize {
-        self.queues.values().map(VecDeque::len).sum()
+        self.known.queued()
     }
 
     /// When the oldest of them arrived.
     pub(crate) fn oldest_waiting(&self) -> Option<Time> {
-        let fronts = self.queues.values().filter_map(VecDeque::front);
-        fronts.filter_map(|digest| self.known.get(digest)).map(|known| known.at).min()
+        self.known.fronts().map(|place| self.known[place].at).min()
     }
 
     /// The requests for the next entry, one from each client in turn: at least one, and as many as fit into `bytes_max`.
@@ -114,62 +115,38 @@ impl Backlog {
 
     /// Takes the oldest queued request of the next client from its queue, if it `fits`.
     pub(crate) fn take_next_if(&mut self, fits: impl Fn(&ClientRequest) -> bool) -> Option<ClientRequest> {
-        let (client, digest) = self.front()?;
-        let known = self.known.get_mut(&digest).expect("every queued request is known");
-        let request = fits(&known.request).then(|| known.request.clone())?;
-        known.queued = false;
-        self.turn = client;
-        self.unqueue(client, &digest);
+        let place = self.known.fronts_after(self.turn).next()?;
+        let request = Some(&self.known[place].request).filter(|request| fits(request))?.clone();
+        self.turn = request.client();
+        self.known.unqueue(place);
         Some(request)
     }
 
     /// Whether a request is in a proposal or demand.
     pub(crate) fn is_taken(&self, digest: &Digest) -> bool {
-        self.known.get(digest).is_some_and(|known| !known.queued)
+        self.known.find(digest).is_some_and(|place| !self.known.is_queued(place))
     }
 
-    /// The requests in proposals or demands, oldest first.
+    /// The requests in proposals or demands.
     pub(crate) fn taken(&self) -> impl Iterator<Item = &ClientRequest> {
-        let known = self.arrivals.iter().filter_map(|(_, digest)| self.known.get(digest));
-        known.filter(|known| !known.queued).map(|known| &known.request)
-    }
-
-    /// The oldest queued request of the next client.
-    fn front(&self) -> Option<(u16, Digest)> {
-        let after = self.turn.checked_add(1).and_then(|next| self.queues.range(next..).next());
-        let (client, queue) = after.or_else(|| self.queues.iter().next())?;
-        Some((*client, *queue.front().expect("empty queues are removed")))
+        self.known
+            .places()
+            .filter(|place| !self.known.is_queued(*place))
+            .map(|place| &self.known[place].request)
     }
 
     /// Removes a request from its queue, because it is in a proposal.
     pub(crate) fn proposed(&mut self, digest: &Digest) {
-        let Some(known) = self.known.get_mut(digest).filter(|known| known.queued) else { return };
-        known.queued = false;
-        let client = known.request.client();
-        self.unqueue(client, digest);
-    }
-
-    fn unqueue(&mut self, client: u16, digest: &Digest) {
-        if let Some(queue) = self.queues.get_mut(&client) {
-            // Mostly the oldest one.
-            queue.iter().position(|waiting| waiting == digest).and_then(|place| queue.remove(place));
-            if queue.is_empty() {
-                self.queues.remove(&client);
-            }
+        if let Some(place) = self.known.find(digest) {
+            self.known.unqueue(place);
         }
     }
 
     /// Removes a request that was executed, or will not be.
     pub(crate) fn remove(&mut self, digest: &Digest) {
-        if self.known.is_empty() {
-            // A backup usually holds no request, and need not hash the digest.
-            return;
-        }
-        let Some(Known { request, queued, .. }) = self.known.remove(digest) else { return };
+        let Some(place) = self.known.find(digest) else { return };
+        let Known { request, .. } = self.known.remove(place);
         let client = request.client();
-        if queued {
-            self.unqueue(client, digest);
-        }
         self.bytes -= request.len();
         if let Some(bytes) = self.client_bytes.get_mut(&client) {
             *bytes -= request.len();
@@ -177,17 +154,11 @@ impl Backlog {
                 self.client_bytes.remove(&client);
             }
         }
-        let known = &self.known;
-        while self
-            .arrivals
-            .pop_front_if(|(at, digest)| known.get(digest).is_none_or(|k| k.at != *at))
-            .is_some()
-        {}
     }
 
     /// Removes and returns the queued requests for which `is_match` is true, each client's oldest first.
     pub(crate) fn withdraw(&mut self, is_match: impl Fn(&ClientRequest) -> bool) -> Vec<ClientRequest> {
-        let waiting = self.queues.values().flatten().filter_map(|digest| self.get(digest));
+        let waiting = self.known.fronts().flat_map(|front| self.known.queue_from(front)).map(Known::as_ref);
         let withdrawn: Vec<ClientRequest> = waiting.filter(|request| is_match(request)).cloned().collect();
         withdrawn.iter().for_each(|request| self.remove(request.digest()));
         withdrawn
@@ -195,16 +166,9 @@ impl Backlog {
 
     /// Queues all requests again, in order of arrival: proposals and demands of the old view no longer count.
     pub(crate) fn requeue(&mut self) {
-        self.queues.clear();
-        self.known.values_mut().for_each(|known| known.queued = false);
-        for (at, digest) in &self.arrivals {
-            // A request that was removed and added again in the same burst is in `arrivals` twice.
-            let is_open = |known: &&mut Known| known.at == *at && !known.queued;
-            if let Some(known) = self.known.get_mut(digest).filter(is_open) {
-                known.queued = true;
-                self.queues.entry(known.request.client()).or_default().push_back(*digest);
-            }
-        }
+        let mut places = Vec::from_iter(self.known.places());
+        places.sort_unstable_by_key(|place| self.known[*place].arrival);
+        places.into_iter().for_each(|place| self.known.enqueue(place));
     }
 
     pub(crate) fn check(&self) {
@@ -214,7 +178,6 @@ impl Backlog {
             "{queued} requests are queued, but only {} are known",
             self.known.len()
         );
-        assert!(self.arrivals.len() >= self.known.len(), "a known request has no time of arrival");
         assert_eq!(
             self.bytes,
             self.client_bytes.values().sum::<usize>(),

@@ -8,6 +8,7 @@
 //! | [`authentication`] | signatures and proofs, and their count |
 //! | `execution` | the work that a body gives the state machine |
 //! | `quorum` | the leader of a view, and quorum sizes |
+//! | `pool` | requests that wait, by digest and in a queue for each client |
 //! | `lately` | requests that were executed, vouched for or doubted a short time ago |
 //! | `state_transfer` | snapshots from peers of which none is trusted |
 //! | `budget` | limits on the work that one peer can ask for |
@@ -24,6 +25,8 @@ pub mod byzantine;
 pub mod execution;
 #[doc(hidden)]
 pub mod lately;
+#[doc(hidden)]
+pub mod pool;
 #[doc(hidden)]
 pub mod quorum;
 pub mod request;
