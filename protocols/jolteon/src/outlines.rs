@@ -62,12 +62,15 @@ impl Jolteon {
         for mut unfilled in std::mem::take(&mut self.outlines) {
             let missing = unfilled.outline.requests[unfilled.found.len()..].iter();
             unfilled.found.extend(missing.map_while(|digest| self.mempool.get(digest).cloned()));
-            if unfilled.found.len() < unfilled.outline.requests.len() && now < unfilled.until {
+            let is_filled = unfilled.found.len() == unfilled.outline.requests.len();
+            if !is_filled && now < unfilled.until {
                 self.outlines.push(unfilled);
                 continue;
             }
             let Unfilled { from, outline, found, .. } = unfilled;
-            let block = Requests::fitting(found)
+            let block = is_filled
+                .then_some(found)
+                .and_then(Requests::fitting)
                 .map(|body| Block::new(outline.block.round, Arc::clone(&outline.qc), body));
             let Some(block) = block.filter(|block| block.id == outline.block) else {
                 self.tell(from, Message::WantProposal(outline.block.round), effects);

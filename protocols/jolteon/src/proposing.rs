@@ -103,7 +103,9 @@ impl Jolteon {
     /// The requests for a block that extends `branch`.
     fn requests_after(&self, branch: &[&Block]) -> Vec<ClientRequest> {
         let earlier = branch.iter().flat_map(|block| block.requests.iter());
-        let ordered: HashSet<&Digest> = earlier.map(ClientRequest::digest).collect();
+        let mut ordered: HashSet<&Digest> =
+            HashSet::with_capacity(branch.iter().map(|block| block.requests.len()).sum());
+        ordered.extend(earlier.map(ClientRequest::digest));
         let qualifies = |Waiting { request, is_relayed, is_confirmed, .. }: &Waiting| {
             !ordered.contains(request.digest())
                 && (!is_relayed && !self.intake.needs_vouches(request) || *is_confirmed)

@@ -1,8 +1,10 @@
 //! What has happened to requests a short time ago: their execution, or a peer's opinion of their proofs.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
+use hashbrown::DefaultHashBuilder;
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{NodeId, NodeSet, Time};
 use qlab_keys::Digest;
@@ -12,19 +14,19 @@ use crate::request::{ClientRequest, Requests};
 /// Maximum number of requests that are remembered, of those that are indexed and of the others.
 const REQUESTS_MAX: Knob = Knob { usual: 1 << 16, tiny: 16 };
 
-/// The latest requests of some kind, each with its time.
+/// The latest requests of some kind, each with its time. The default hash is for digests that this replica has computed itself.
 #[derive(Debug, Default)]
-pub struct Lately {
+pub struct Lately<S = DefaultHashBuilder> {
     /// Whole entries, oldest first. Their requests are indexed when the set is first asked, which a backup rarely does while all is well.
     entries: VecDeque<(Time, Vec<Digest>)>,
     requests_in_entries: usize,
     /// The indexed requests, oldest first.
     order: VecDeque<(Time, Digest)>,
     /// Nothing may depend on the order of this map: it differs from run to run.
-    added_at: HashMap<Digest, Time>,
+    added_at: HashMap<Digest, Time, S>,
 }
 
-impl Lately {
+impl<S: BuildHasher> Lately<S> {
     /// Adds one request.
     pub fn add(&mut self, now: Time, digest: Digest) {
         self.order.push_back((now, digest));
@@ -65,8 +67,9 @@ impl Lately {
 }
 
 /// The latest copies of requests that each peer has vouched for, or has doubted. No peer displaces the opinions of another.
+/// Peers can choose these digests freely, so they are hashed with SipHash.
 #[derive(Debug, Default)]
-pub struct Opinions(BTreeMap<NodeId, Lately>);
+pub struct Opinions(BTreeMap<NodeId, Lately<RandomState>>);
 
 impl Opinions {
     pub fn add(&mut self, now: Time, peer: NodeId, copy: Digest) {
