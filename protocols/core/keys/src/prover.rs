@@ -46,7 +46,9 @@ impl Prover {
     pub fn prove(&self, request: &Request) -> Bytes {
         let statement = request_statement(request);
         match &self.0 {
-            Proving::Macs(keys) => keys.iter().flat_map(|key| mac(key, &statement)).collect(),
+            Proving::Macs(keys) => {
+                Vec::from_iter(keys.iter().map(|key| mac(key, &statement))).into_flattened().into()
+            }
             Proving::Ed25519(secret) => Bytes::copy_from_slice(&secret.sign(&statement.0).to_bytes()),
             Proving::Simulated(secret) => Bytes::copy_from_slice(&simulated_signature(secret, &statement).0),
         }

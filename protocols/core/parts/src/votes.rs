@@ -23,9 +23,10 @@
 mod frames;
 mod slot;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
+use hashbrown::HashMap;
 use qlab_kernel::knob::Knob;
 
 use self::frames::Frames;
@@ -45,7 +46,8 @@ const VOTED_SESSIONS_KNOB: Knob = Knob { usual: VOTED_SESSIONS_MAX, tiny: 4 };
 pub struct Votes {
     replicas: usize,
     matching: usize,
-    sessions: BTreeMap<SessionId, Ring>,
+    /// Nothing may depend on the order of this map: it differs from run to run.
+    sessions: HashMap<SessionId, Ring>,
     /// The sessions in the order in which they were begun.
     begun: VecDeque<SessionId>,
     /// The leader that each replica named last.
@@ -69,7 +71,7 @@ impl Votes {
         Self {
             replicas,
             matching,
-            sessions: BTreeMap::new(),
+            sessions: HashMap::new(),
             begun: VecDeque::new(),
             named_leaders: vec![None; replicas],
             leader: None,

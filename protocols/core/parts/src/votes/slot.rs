@@ -131,7 +131,8 @@ impl Slot {
         let results = || self.first.iter().chain(&self.others);
         let newest =
             results().find(|counted| counted.newest_of.contains(from)).expect("its vote was counted");
-        let agreeing = || results().filter(|counted| counted.agrees_with(newest));
+        let agreeing =
+            || results().filter(|counted| std::ptr::eq(*counted, newest) || counted.agrees_with(newest));
         let committed = agreeing().find(|counted| counted.view.is_none());
         let committed = committed.map_or(0, |counted| counted.voters.len());
         // A replica that reports the command as committed also supports those that executed it tentatively, in whatever view.
