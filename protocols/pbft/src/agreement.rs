@@ -1,4 +1,8 @@
 //! The three phases: pre-prepare, prepare, commit (OSDI '99 §4.2).
+//!
+//! An entry costs the same signatures, syncs and messages however few requests it has. So while entries are in flight, the next one waits
+//! for requests: see `batch_deadline`. That decides only when a primary proposes, on which no point of the safety argument depends. The wait
+//! ends at the latest when the entries in flight are executed, as with a window of one entry.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,8 +16,10 @@ use crate::record::Record;
 use crate::request::Requests;
 use crate::slots::{Acceptance, Accepted, Validity};
 
-/// Requests that are enough to share an entry: with as many, pipelining helps more than waiting for others.
-const SHARING_REQUESTS: usize = 16;
+/// An entry waits until it has as many requests as all those in flight together, within these bounds. A host stops reading requests at the
+/// upper one.
+const SHARING_REQUESTS_MIN: usize = 16;
+const SHARING_REQUESTS_MAX: usize = 512;
 /// How long after its pre-prepare the commit of an entry may wait for the messages of the next entry.
 const COMMIT_DELAY: Duration = Duration::from_millis(2);
 
@@ -62,8 +68,12 @@ impl Pbft {
     /// Until when the next entry waits for more requests; `None` if it does not wait.
     pub(crate) fn batch_deadline(&self) -> Option<Time> {
         let is_in_flight = self.next > self.answered().next();
-        let gathers = self.config.batching && is_in_flight && self.backlog.waiting() < SHARING_REQUESTS;
-        let oldest = self.backlog.oldest_waiting().filter(|_| gathers && self.may_propose());
+        let enough = self.backlog.in_flight().clamp(SHARING_REQUESTS_MIN, SHARING_REQUESTS_MAX);
+        let gathers = self.config.batching && is_in_flight && self.backlog.waiting() < enough;
+        let oldest = self
+            .backlog
+            .oldest_waiting()
+            .filter(|_| gathers && self.may_propose() && !self.backlog.fills(self.config.entry_bytes));
         oldest.map(|at| at + self.config.batch_delay)
     }
 

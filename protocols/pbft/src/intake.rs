@@ -96,6 +96,11 @@ impl Backlog {
         self.known.queued()
     }
 
+    /// Whether their commands have at least so many bytes.
+    pub(crate) fn fills(&self, bytes: usize) -> bool {
+        self.known.queued_bytes() >= bytes
+    }
+
     /// When the oldest of them arrived.
     pub(crate) fn oldest_waiting(&self) -> Option<Time> {
         self.known.fronts().map(|place| self.known[place].at).min()
@@ -125,6 +130,11 @@ impl Backlog {
     /// Whether a request is in a proposal or demand.
     pub(crate) fn is_taken(&self, digest: &Digest) -> bool {
         self.known.find(digest).is_some_and(|place| !self.known.is_queued(place))
+    }
+
+    /// Number of requests in proposals or demands.
+    pub(crate) fn in_flight(&self) -> usize {
+        self.known.len() - self.waiting()
     }
 
     /// The requests in proposals or demands.

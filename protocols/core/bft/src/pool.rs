@@ -28,6 +28,7 @@ pub struct Pool<T> {
     /// The queues that are not empty, by client.
     queues: BTreeMap<u16, Ends>,
     queued: usize,
+    queued_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -94,6 +95,7 @@ impl<T: AsRef<ClientRequest>> Pool<T> {
         }
         self.node_mut(place).neighbours = Some(Neighbours { older, newer: None });
         self.queued += 1;
+        self.queued_bytes += self[place].as_ref().batch().len();
     }
 
     /// Takes an item out of its queue, if it is in it. It stays in the pool.
@@ -110,6 +112,7 @@ impl<T: AsRef<ClientRequest>> Pool<T> {
             (Some(_), Some(_)) => {}
         }
         self.queued -= 1;
+        self.queued_bytes -= self[place].as_ref().batch().len();
     }
 }
 
@@ -125,6 +128,11 @@ impl<T> Pool<T> {
     /// Number of items in all queues.
     pub const fn queued(&self) -> usize {
         self.queued
+    }
+
+    /// Bytes of their commands.
+    pub const fn queued_bytes(&self) -> usize {
+        self.queued_bytes
     }
 
     pub fn is_queued(&self, place: Place) -> bool {
@@ -175,7 +183,7 @@ fn hash(hasher: &DefaultHashBuilder, digest: &Digest) -> u64 {
 impl<T> Default for Pool<T> {
     fn default() -> Self {
         let (nodes, free, places, hasher, queues) = Default::default();
-        Self { nodes, free, places, hasher, queues, queued: 0 }
+        Self { nodes, free, places, hasher, queues, queued: 0, queued_bytes: 0 }
     }
 }
 
@@ -230,6 +238,7 @@ mod tests {
             let last = chance.random_range(0..3);
             let mut queued =
                 Vec::from_iter(list.iter().filter(|(_, is_queued)| *is_queued).map(|(it, _)| it));
+            assert_eq!(pool.queued_bytes(), queued.iter().map(|it| it.batch().len()).sum());
             queued.sort_by_key(|it| (it.client() <= last, it.client()));
             assert_eq!(
                 (pool.len(), pool.places().count(), pool.queued()),

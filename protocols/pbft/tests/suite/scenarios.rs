@@ -42,6 +42,18 @@ fn requests_wait_for_others_only_while_an_entry_is_in_flight_and_only_for_the_ba
     (0..16).for_each(|_| world.write_to(0, 3));
     world.settle();
     assert_eq!(proposed(&world), 3, "enough requests do not wait");
+    world.write_in_turn(0, [3; 18]);
+    assert_eq!(proposed(&world), 3, "19 requests are in flight");
+    world.write_in_turn(0, [3]);
+    assert_eq!(proposed(&world), 4);
+}
+
+#[test]
+fn a_full_entry_does_not_wait() {
+    let mut world = World::new(Config { batch_delay: SECOND, entry_bytes: 1, ..config() });
+    world.disconnected = [NodeId(2), NodeId(3)].into_iter().collect();
+    world.write_in_turn(0, [0; 3]);
+    assert!(world.core(0).accepted_at(Index(3)).is_some());
 }
 
 /// Signatures that all replicas have made and verified.
