@@ -7,7 +7,7 @@ use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
-use qlab_kernel::{NodeId, Request, Wire};
+use qlab_kernel::{NodeId, Request, Sink, Wire};
 use qlab_transport::{ClientEndpoint, ClientEvent, Dropped, FrameSink, LinkId};
 use rustc_hash::FxHashMap;
 use tokio::io::Interest;
@@ -148,6 +148,11 @@ impl Wires {
     fn subscribe(&mut self, link: usize) {
         self.send(link, |_| {});
         self.expect_nothing(link);
+    }
+
+    /// Queues a frame that is not answered. Returns false if there is no connection or no room.
+    pub(super) fn notify(&mut self, link: usize, frame: &[u8]) -> bool {
+        self.present[link].is_some_and(|id| self.endpoint.send(id, |sink| sink.put(frame)).is_ok())
     }
 
     /// Queues a frame on a link. If there is no connection or no room, the frame is lost until the driver's timeout.

@@ -9,18 +9,23 @@
 //! Answers of all bundles are counted together, because a replica may answer over any of them.
 //!
 //! Replicas that lead in turn name no primary. Every request then goes to all of them, and a change of the leader sends nothing again.
+//!
+//! On request, a busy target takes answers from only f + 1 replicas: see `qlab_parts::votes::responders`. All bundles share that choice.
 
 use std::collections::BTreeSet;
 use std::io;
 
 use bytes::Bytes;
 use qlab_kernel::client::AnswerBuilder;
-use qlab_kernel::{NodeId, NodeSet, Request, SessionId, Sink, Wire};
+use qlab_kernel::{NodeId, NodeSet, Request, SessionId, Sink, Time, Wire};
 use qlab_parts::Votes;
+use qlab_parts::votes::responders::Responders;
+use qlab_parts::votes::withholding::Delivery;
 use qlab_transport::ClientEndpoint;
 
 use super::links::{Links, Reach, Redial};
 use super::quic::Wires;
+use crate::clock::monotonic_ns;
 use crate::driver::Retry;
 use crate::target::{Event, Target};
 
@@ -45,6 +50,10 @@ pub struct Voting<P> {
     bundles: Vec<Bundle>,
     prover: P,
     votes: Votes,
+    /// `None` if all replicas always answer.
+    responders: Option<Responders>,
+    /// The replicas that were last told to withhold their answers.
+    withholding: NodeSet,
     /// Index of the primary; while it is unknown, requests go to all replicas.
     primary: Option<usize>,
     /// Events of the connections that are not processed yet.
@@ -98,6 +107,8 @@ impl<P: Prove> Voting<P> {
             ],
             prover,
             votes,
+            responders: None,
+            withholding: NodeSet::EMPTY,
             primary: None,
             received: Vec::new(),
             output: Vec::new(),
@@ -111,6 +122,39 @@ impl<P: Prove> Voting<P> {
         self.links.connections.keep_alive();
     }
 
+    /// Lets all but f + 1 replicas withhold their answers under load.
+    #[doc(hidden)]
+    pub fn choose_responders(&mut self) {
+        self.responders.get_or_insert_default();
+    }
+
+    /// Changes the responders, and tells the replicas that this concerns.
+    fn update_responders(&mut self, change: impl FnOnce(&mut Responders)) {
+        let Some(responders) = &mut self.responders else { return };
+        change(responders);
+        let all = NodeSet::first(self.replicas.len());
+        let after = all.difference(responders.chosen().unwrap_or(all));
+        let before = std::mem::replace(&mut self.withholding, after);
+        for (replicas, delivery) in
+            [(before.difference(after), Delivery::Send), (after.difference(before), Delivery::Withhold)]
+        {
+            for replica in replicas.iter() {
+                tracing::debug!(%replica, ?delivery, "the responders change");
+                (0..self.bundles.len()).for_each(|link| self.order(link, replica.0.into(), delivery));
+            }
+        }
+    }
+
+    /// An order that finds the queue full would be lost for good, so that connection starts anew.
+    fn order(&mut self, link: usize, place: usize, delivery: Delivery) {
+        let connection = link * self.replicas.len() + place;
+        if self.bundles[link].connected[place]
+            && !self.links.connections.notify(connection, &delivery.frame())
+        {
+            self.links.redial(connection);
+        }
+    }
+
     /// Index of the only replica that gets the request; `None` if it goes to all replicas.
     fn receiver(&mut self, link: usize, request: &Request) -> Option<usize> {
         let (Request::Write(batch) | Request::Read(batch)) = request;
@@ -120,13 +164,13 @@ impl<P: Prove> Voting<P> {
         (new_sessions == 0 && !batch.opens_session()).then_some(primary)
     }
 
-    fn on_event(&mut self, event: Event) {
+    fn on_event(&mut self, now: Time, event: Event) {
         let (Event::Up { link } | Event::Down { link } | Event::Frame { link, .. }) = event;
         let (bundle, place) = (link / self.replicas.len(), link % self.replicas.len());
         match event {
             Event::Up { .. } => self.connected(bundle, place),
-            Event::Down { .. } => self.disconnected(bundle, place),
-            Event::Frame { frame, .. } => self.on_frame(bundle, place, &frame),
+            Event::Down { .. } => self.disconnected(now, bundle, place),
+            Event::Frame { frame, .. } => self.on_frame(now, bundle, place, &frame),
         }
     }
 
@@ -140,9 +184,16 @@ impl<P: Prove> Voting<P> {
             bundle.up = true;
             self.output.push(Event::Up { link });
         }
+        if self.withholding.contains(self.replicas[place]) {
+            self.order(link, place, Delivery::Withhold);
+        }
     }
 
-    fn disconnected(&mut self, link: usize, place: usize) {
+    fn disconnected(&mut self, now: Time, link: usize, place: usize) {
+        let has_responder = |responders: &&mut Responders| {
+            responders.chosen().is_some_and(|chosen| chosen.contains(self.replicas[place]))
+        };
+        self.responders.iter_mut().filter(has_responder).for_each(|responders| responders.recall(now));
         let bundle = &mut self.bundles[link];
         bundle.connected[place] = false;
         if bundle.up && bundle.connections() < self.votes.matching() {
@@ -154,9 +205,12 @@ impl<P: Prove> Voting<P> {
         }
     }
 
-    fn on_frame(&mut self, link: usize, place: usize, frame: &[u8]) {
+    fn on_frame(&mut self, now: Time, link: usize, place: usize, frame: &[u8]) {
         if let Err(error) = self.votes.take(self.replicas[place], frame, &mut self.agreed) {
             tracing::debug!(place, %error, "a replica sent a frame that cannot be decoded");
+        }
+        if let Some(responders) = &mut self.responders {
+            responders.answered(now, self.replicas[place], &mut self.votes);
         }
         self.output.extend(self.agreed.drain(..).map(|frame| Event::Frame { link, frame }));
         let Some(leader) = self.votes.leader().filter(|leader| usize::from(leader.0) < self.replicas.len())
@@ -196,6 +250,9 @@ impl<P: Prove> Target for Voting<P> {
 
     fn send(&mut self, link: usize, request: Request) {
         let is_unordered = self.votes.asked(&request);
+        if let Some(responders) = &mut self.responders {
+            responders.asked(&request, || Time(monotonic_ns()));
+        }
         let proof = if is_unordered { Bytes::new() } else { self.prover.prove(&request) };
         let receiver = self.receiver(link, &request).filter(|_| !is_unordered);
         let places = receiver.map_or(0..self.replicas.len(), |place| place..place + 1);
@@ -210,6 +267,7 @@ impl<P: Prove> Target for Voting<P> {
     /// Makes no new connection. Without a leader, requests go to all replicas from now on, and outstanding commands are sent
     /// again. A given leader is the one that this target reported, so it is the primary already.
     fn redirect(&mut self, link: usize, leader: Option<NodeId>) {
+        self.update_responders(|responders| responders.recall(Time(monotonic_ns())));
         if leader.is_none() {
             self.votes.forget_leader();
             self.primary = None;
@@ -221,10 +279,13 @@ impl<P: Prove> Target for Voting<P> {
 
     async fn receive(&mut self, events: &mut Vec<Event>) {
         while self.output.is_empty() {
-            self.links.receive(&mut self.received, None).await;
+            let deadline = self.responders.as_ref().and_then(Responders::deadline);
+            self.links.receive(&mut self.received, deadline.map(|deadline| deadline.0)).await;
+            let now = Time(monotonic_ns());
             let mut received = std::mem::take(&mut self.received);
-            received.drain(..).for_each(|event| self.on_event(event));
+            received.drain(..).for_each(|event| self.on_event(now, event));
             self.received = received;
+            self.update_responders(|responders| responders.advance(now));
         }
         events.append(&mut self.output);
     }

@@ -32,7 +32,10 @@ impl Replicas {
     }
 
     pub(crate) fn stop(&mut self, me: u16) {
-        self.0[usize::from(me)].take().into_iter().for_each(Endpoint::close);
+        if let Some(endpoint) = self.0[usize::from(me)].take() {
+            // Closing waits for the peers, and the other replicas must go on meanwhile.
+            qlab_os::thread::spawn("closing", move || endpoint.close()).unwrap();
+        }
     }
 
     fn turn(&mut self, server: &mut impl Serve, burst: &mut Vec<Arrival>) {

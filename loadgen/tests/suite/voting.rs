@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_kernel::client::{AnswerBody, AnswerBuilder, answers, split_request};
-use qlab_kernel::{NodeId, Outcome as Written, Refusal, Request, SessionId};
+use qlab_kernel::{NodeId, Outcome as Written, Refusal, Request, SessionId, Time};
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::run::{Moment, Outcome, Spec, run};
 use qlab_loadgen::targets::memory::{Engine, Store};
 use qlab_loadgen::targets::voting::Voting;
 use qlab_machines::answers::Frames;
 use qlab_parts::Votes;
+use qlab_parts::votes::withholding::{Delivery, Withheld};
 use qlab_transport::{Arrival, LinkId};
 
 use crate::replicas::{self, Replicas, Serve};
@@ -32,6 +33,7 @@ struct Replica {
     connections: Vec<LinkId>,
     /// The connection over which each session sent its last request.
     routes: HashMap<SessionId, LinkId>,
+    withheld: HashMap<LinkId, Withheld>,
 }
 
 #[derive(Default)]
@@ -52,6 +54,11 @@ struct State {
     introduced: HashSet<SessionId>,
     /// A replica that is to stop.
     stopping: Option<u16>,
+    chooses_responders: bool,
+    /// A replica that gives no results.
+    mute: Option<u16>,
+    /// Frames with results that were sent at once.
+    answers: u64,
 }
 
 /// The replicas. The test shares their state.
@@ -90,6 +97,15 @@ impl State {
             Arrival::ClientDown(client) => {
                 replica.connections.retain(|other| *other != client);
                 replica.routes.retain(|_, other| *other != client);
+            }
+            Arrival::Client { from, frame } if let Some(delivery) = Delivery::of_frame(&frame) => {
+                match delivery {
+                    Delivery::Withhold => _ = replica.withheld.entry(from).or_default(),
+                    Delivery::Send => {
+                        let kept = replica.withheld.remove(&from).unwrap_or_default();
+                        kept.into_frames().for_each(|frame| replicas.reply(me, from, &frame));
+                    }
+                }
             }
             Arrival::Client { from, frame } => {
                 let (request, proof) = split_request(frame).expect("the generator sends only requests");
@@ -146,7 +162,13 @@ impl State {
             let route = replica.routes.get(&session).or(replica.connections.last()).copied();
             for frame in frames.take() {
                 let frame = if self.byzantine == Some(me) { alter(&frame) } else { frame };
-                route.into_iter().for_each(|client| replicas.reply(me, client, &frame));
+                let Some(client) = route.filter(|_| self.mute != Some(me)) else { continue };
+                if let Some(withheld) = replica.withheld.get_mut(&client) {
+                    withheld.push(Time(monotonic_ns()), frame);
+                } else {
+                    self.answers += 1;
+                    replicas.reply(me, client, &frame);
+                }
             }
         }
     }
@@ -185,7 +207,10 @@ fn execute(spec: Spec, prepare: fn(&mut State), observe: fn(Moment, &mut State))
     virtually(async move || {
         let client = replicas::start(REPLICAS, cluster.clone());
         let votes = Votes::new(REPLICAS.into(), MATCHING);
-        let target = Voting::start(client, votes, 2, prove).unwrap();
+        let mut target = Voting::start(client, votes, 2, prove).unwrap();
+        if cluster.0.lock().unwrap().chooses_responders {
+            target.choose_responders();
+        }
         let observe = |moment, _| observe(moment, &mut cluster.0.lock().unwrap());
         let outcome = run(target, &spec, observe, pending()).await.unwrap();
         (outcome, std::mem::take(&mut *cluster.0.lock().unwrap()))
@@ -250,4 +275,41 @@ fn the_loss_of_a_primary_disconnects_no_client() {
 #[test]
 fn a_run_can_start_with_three_of_four_replicas() {
     assert_successful(&execute(spec("closed:8"), |state| state.stopping = Some(3), |_, _| {}).0);
+}
+
+impl State {
+    fn responding_backup(&self) -> Option<u16> {
+        let responders =
+            Vec::from_iter((0..REPLICAS).filter(|me| self.replicas[usize::from(*me)].withheld.is_empty()));
+        assert!(responders.len() == MATCHING && responders.contains(&self.primary), "{responders:?}");
+        responders.into_iter().find(|me| *me != self.primary)
+    }
+}
+
+#[test]
+fn a_busy_client_gets_fewer_answers_and_repeats_no_request_if_a_responder_falls_silent_or_stops() {
+    let faults: [fn(Moment, &mut State); 2] = [
+        |moment, state| {
+            if moment == Moment::MeasureStart {
+                state.mute = state.responding_backup();
+            }
+        },
+        |moment, state| {
+            if moment == Moment::MeasureStart {
+                state.stopping = state.responding_backup();
+                state.mute = state.stopping;
+            }
+        },
+    ];
+    for fault in faults {
+        let (outcome, state) = execute(spec("open:12000"), |state| state.chooses_responders = true, fault);
+        assert_successful(&outcome);
+        assert_eq!((outcome.counters.retries, outcome.counters.timeouts), (0, 0));
+        assert!(
+            2 * state.answers < 5 * state.requests,
+            "{} answers to {} requests",
+            state.answers,
+            state.requests
+        );
+    }
 }

@@ -21,7 +21,11 @@
 //! grow.
 
 mod frames;
+#[doc(hidden)]
+pub mod responders;
 mod slot;
+#[doc(hidden)]
+pub mod withholding;
 
 use std::collections::VecDeque;
 
@@ -54,6 +58,8 @@ pub struct Votes {
     named_leaders: Vec<Option<NodeId>>,
     leader: Option<NodeId>,
     unordered_reads: bool,
+    /// Whether a replica has ever given an answer that needs 2f + 1 votes.
+    has_tentative: bool,
     frames: Frames,
 }
 
@@ -76,6 +82,7 @@ impl Votes {
             named_leaders: vec![None; replicas],
             leader: None,
             unordered_reads: false,
+            has_tentative: false,
             frames: Frames::default(),
         }
     }
@@ -139,6 +146,16 @@ impl Votes {
         self.leader = None;
     }
 
+    /// Whether f + 1 correct replicas may be too few: for tentative answers, or to name a leader, who does not name itself.
+    fn needs_all(&self) -> bool {
+        self.has_tentative || self.leader.is_none() && self.named_leaders.iter().any(Option::is_some)
+    }
+
+    /// The replicas that have returned a result for a command; `None` if it is not awaited.
+    fn voters(&mut self, session: SessionId, number: Sequence) -> Option<NodeSet> {
+        self.sessions.get_mut(&session)?.slot(number)?.voters()
+    }
+
     fn ring(&mut self, session: SessionId) -> &mut Ring {
         if !self.sessions.contains_key(&session) {
             if self.begun.len() == VOTED_SESSIONS_KNOB.get()
@@ -152,6 +169,7 @@ impl Votes {
     }
 
     fn count_answer(&mut self, from: NodeId, answer: &Answer<'_>) {
+        self.has_tentative |= answer.tentative_in.is_some();
         match answer.body {
             AnswerBody::Moved(leader) | AnswerBody::Refused(Refusal::NotLeader(leader)) => {
                 self.count_leader(from, leader);

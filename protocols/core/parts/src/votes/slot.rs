@@ -113,6 +113,12 @@ impl Slot {
         true
     }
 
+    /// The replicas that have returned a result; `None` once one is accepted.
+    pub(super) fn voters(&self) -> Option<NodeSet> {
+        let voters = self.first.iter().chain(&self.others).map(|counted| counted.voters);
+        (!self.is_answered).then(|| voters.fold(NodeSet::EMPTY, NodeSet::union))
+    }
+
     /// Counts a replica that is busy. Returns true when `matching` replicas are busy, and then starts to count again.
     pub(super) fn is_busy(&mut self, from: NodeId, matching: usize) -> bool {
         if self.is_answered {
