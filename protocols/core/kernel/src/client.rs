@@ -17,6 +17,8 @@
 //!
 //! `refused` names commands that were not executed: the client sends them again with the same numbers, to the leader or later.
 //! `moved` says that this replica does not lead any more: the client sends its unanswered commands to another replica.
+//!
+//! Where every replica answers, a frame of the single byte 2 asks one to withhold its answers, and 3 to send them again.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

@@ -13,7 +13,9 @@ use qlab_journal::{Counters, JournalThread, Pressure};
 use qlab_kernel::client::split_request;
 use qlab_kernel::limits::BURST_INPUTS_MAX;
 use qlab_kernel::{Event, Index, Lsn, NodeId, NodeSet, Refusal, Request, Sink, Ticket, Time};
+use qlab_parts::votes::withholding::{Delivery, KEPT_BYTES_MAX, Withheld};
 use qlab_transport::{Arrival, Endpoint, LinkControl, LinkId, LinkRule};
+use rustc_hash::FxHashMap;
 
 use crate::clients::Clients;
 use crate::clock;
@@ -21,6 +23,7 @@ use crate::control::{JournalStatus, Order, Report, Status, report};
 use crate::core_clock::{ClockOrder, CoreClock};
 use crate::hosted::Hosted;
 use crate::observed::Observations;
+use crate::process::CLIENT_QUEUE_BYTES;
 use crate::trace::Tracer;
 use crate::usage::{self, Memory};
 use crate::waker::Waker;
@@ -67,6 +70,9 @@ impl Line {
     }
 }
 
+// Withheld answers fit the part of a queue that `clients` leaves free.
+const _: () = assert!(KEPT_BYTES_MAX <= CLIENT_QUEUE_BYTES / 16);
+
 const JOURNAL_FAILED: &str = "the journal failed; a replica that cannot write its journal must stop";
 
 /// A replica with its journal, connections and clock.
@@ -74,6 +80,8 @@ pub(crate) struct Host<'a> {
     pub(crate) replica: Box<dyn Hosted + 'a>,
     pub(crate) every_replica_answers: bool,
     pub(crate) clients: Clients,
+    /// The connections whose clients take their answers from other replicas.
+    pub(crate) withheld: FxHashMap<LinkId, Withheld>,
     pub(crate) endpoint: Endpoint,
     pub(crate) journal: JournalThread,
     pub(crate) journal_counters: Arc<Counters>,
@@ -170,9 +178,22 @@ impl Host<'_> {
             }
             // An empty frame is a subscription. It also opens the stream, without which a client can be sent nothing.
             Arrival::Client { from, frame } if frame.is_empty() => self.clients.subscribe(from),
-            Arrival::Client { from, frame } => self.take_request(from, frame),
+            Arrival::Client { from, frame } => {
+                match Delivery::of_frame(&frame).filter(|_| self.every_replica_answers) {
+                    None => self.take_request(from, frame),
+                    Some(Delivery::Withhold) => _ = self.withheld.entry(from).or_default(),
+                    Some(Delivery::Send) => {
+                        for frame in self.withheld.remove(&from).unwrap_or_default().into_frames() {
+                            let _ = self.endpoint.reply(from, |sink| sink.put_shared(&frame));
+                        }
+                    }
+                }
+            }
             Arrival::ClientUp { client, index } => self.clients.connect(client, index),
-            Arrival::ClientDown(client) => self.clients.disconnect(client),
+            Arrival::ClientDown(client) => {
+                self.withheld.remove(&client);
+                self.clients.disconnect(client);
+            }
             Arrival::PeerUp(node) => tracing::info!(%node, "peer connected"),
             Arrival::PeerDown(node) => tracing::info!(%node, "peer disconnected"),
         }
@@ -230,6 +251,10 @@ impl Host<'_> {
                 *answered_at.get_or_insert_with(clock::now),
                 self.every_replica_answers,
             );
+            if let Some(withheld) = self.withheld.get_mut(&client) {
+                withheld.push(now, frame);
+                continue;
+            }
             // If the client has disconnected or does not read, the answer is lost. The client then retries, here or at another
             // replica.
             let _ = self.endpoint.reply(client, |sink| sink.put_shared(&frame));

@@ -114,6 +114,7 @@ fn serve_any(
         replica,
         every_replica_answers,
         clients,
+        withheld: Default::default(),
         endpoint,
         journal_counters: thread.counters(),
         journal: thread,
