@@ -256,6 +256,10 @@ impl Load {
                 if self.failover.has_keepalive {
                     voting.keep_alive();
                 }
+                // Among distant replicas, the first answers come from other ones as the leader changes.
+                if reach == Reach::Near {
+                    voting.choose_responders();
+                }
                 Connections::Voting(voting)
             }
         })
