@@ -20,6 +20,8 @@ use crate::slots::{Acceptance, Accepted, Validity};
 /// upper one.
 const SHARING_REQUESTS_MIN: usize = 16;
 const SHARING_REQUESTS_MAX: usize = 512;
+/// An entry waits one batch delay for each of so many parts of the window that is in use.
+const WINDOW_PARTS: usize = 8;
 /// How long after its pre-prepare the commit of an entry may wait for the messages of the next entry.
 const COMMIT_DELAY: Duration = Duration::from_millis(2);
 
@@ -67,14 +69,16 @@ impl Pbft {
 
     /// Until when the next entry waits for more requests; `None` if it does not wait.
     pub(crate) fn batch_deadline(&self) -> Option<Time> {
-        let is_in_flight = self.next > self.answered().next();
+        let in_flight = self.next.0.saturating_sub(self.answered().next().0);
         let enough = self.backlog.in_flight().clamp(SHARING_REQUESTS_MIN, SHARING_REQUESTS_MAX);
-        let gathers = self.config.batching && is_in_flight && self.backlog.waiting() < enough;
+        let gathers = self.config.batching && in_flight > 0 && self.backlog.waiting() < enough;
         let oldest = self
             .backlog
             .oldest_waiting()
             .filter(|_| gathers && self.may_propose() && !self.backlog.fills(self.config.entry_bytes));
-        oldest.map(|at| at + self.config.batch_delay)
+        // Entries pile up because processors are busy, or because replicas are distant. Only the latter have a large window.
+        let delays = in_flight.div_ceil(self.config.window_entries.div_ceil(WINDOW_PARTS) as u64);
+        oldest.map(|at| at + self.config.batch_delay * delays as u32)
     }
 
     fn has_window(&self) -> bool {

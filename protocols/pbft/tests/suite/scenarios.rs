@@ -49,6 +49,23 @@ fn requests_wait_for_others_only_while_an_entry_is_in_flight_and_only_for_the_ba
 }
 
 #[test]
+fn the_batch_delay_grows_with_the_part_of_the_window_that_is_in_flight() {
+    let batch_delay = Duration::from_millis(2);
+    for (window_entries, expected) in [(8, [0, 1, 2, 3]), (1024, [0, 1, 1, 1])] {
+        let mut world = World::new(Config { batch_delay, window_entries, ..config() });
+        world.disconnected = [NodeId(2), NodeId(3)].into_iter().collect();
+        for (seq, delays) in (1..).map(Index).zip(expected) {
+            world.write_in_turn(0, [0]);
+            for _ in 0..delays {
+                assert_eq!(world.core(0).accepted_at(seq), None);
+                world.pass(batch_delay);
+            }
+            assert!(world.core(0).accepted_at(seq).is_some());
+        }
+    }
+}
+
+#[test]
 fn a_full_entry_does_not_wait() {
     let mut world = World::new(Config { batch_delay: SECOND, entry_bytes: 1, ..config() });
     world.disconnected = [NodeId(2), NodeId(3)].into_iter().collect();
