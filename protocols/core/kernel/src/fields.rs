@@ -34,6 +34,7 @@ macro_rules! wire {
             fn encode(&self, sink: &mut impl $crate::Sink) {
                 $($crate::wire!(@encode &self.$field, sink $(, $encoding)?);)*
             }
+            #[inline]
             fn decode(reader: &mut $crate::Reader) -> Result<Self, $crate::WireError> {
                 Ok(Self { $($field: $crate::wire!(@decode reader $(, $encoding)?)),* })
             }
@@ -96,6 +97,7 @@ impl Key {
     }
 
     /// Decodes a key, without copying it.
+    #[inline]
     pub fn decode(reader: &mut Reader) -> Result<Bytes, WireError> {
         let bytes = usize::from(reader.u16()?);
         if bytes > KEY_BYTES_MAX {
@@ -116,6 +118,7 @@ impl Value {
     }
 
     /// Decodes a value, without copying it.
+    #[inline]
     pub fn decode(reader: &mut Reader) -> Result<Bytes, WireError> {
         reader.take_bytes("value", VALUE_BYTES_MAX)
     }
@@ -135,6 +138,7 @@ impl OptionalValue {
     }
 
     /// Decodes a value that may be missing, without copying it.
+    #[inline]
     pub fn decode(reader: &mut Reader) -> Result<Option<Bytes>, WireError> {
         if reader.bool("presence of a value")? { Value::decode(reader).map(Some) } else { Ok(None) }
     }

@@ -26,6 +26,7 @@ impl NodeSet {
     }
 
     /// Adds a node; true if it was not in the set before.
+    #[inline]
     pub fn insert(&mut self, node: NodeId) -> bool {
         let before = self.0;
         self.0 |= Self::bit(node);
@@ -33,12 +34,14 @@ impl NodeSet {
     }
 
     /// Removes a node.
+    #[inline]
     pub fn remove(&mut self, node: NodeId) {
         self.0 &= !Self::bit(node);
     }
 
     /// The same set without `node`.
     #[must_use]
+    #[inline]
     pub fn without(mut self, node: NodeId) -> Self {
         self.remove(node);
         self
@@ -58,6 +61,7 @@ impl NodeSet {
 
     /// Whether `node` is a member.
     #[must_use]
+    #[inline]
     pub fn contains(self, node: NodeId) -> bool {
         usize::from(node.0) < Self::CAPACITY && self.0 & Self::bit(node) != 0
     }
@@ -96,6 +100,7 @@ impl NodeSet {
         })
     }
 
+    #[inline]
     fn bit(node: NodeId) -> u64 {
         assert!(usize::from(node.0) < Self::CAPACITY, "node {node} does not fit a node set");
         1 << node.0

@@ -6,7 +6,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 
 use crate::{Index, Lsn, NodeId, Sequence, SessionId, Term, wire};
 
@@ -59,14 +59,16 @@ pub trait Sink {
 }
 
 impl Sink for Vec<u8> {
+    #[inline]
     fn put(&mut self, bytes: &[u8]) {
         self.extend_from_slice(bytes);
     }
 }
 
 impl Sink for BytesMut {
+    #[inline]
     fn put(&mut self, bytes: &[u8]) {
-        self.put_slice(bytes);
+        self.extend_from_slice(bytes);
     }
 }
 
@@ -114,6 +116,7 @@ impl Reader {
     }
 
     /// The next `len` bytes, without copying them.
+    #[inline]
     pub fn take(&mut self, len: usize) -> Result<Bytes, WireError> {
         self.need(len)?;
         Ok(self.bytes.split_to(len))
@@ -125,6 +128,7 @@ impl Reader {
     }
 
     /// A length of at most `limit_bytes`, then that many bytes: the counterpart of [`put_bytes`].
+    #[inline]
     pub fn take_bytes(&mut self, what: &'static str, limit_bytes: usize) -> Result<Bytes, WireError> {
         let bytes = self.u32()? as usize;
         if bytes > limit_bytes {
@@ -134,30 +138,35 @@ impl Reader {
     }
 
     /// One byte.
+    #[inline]
     pub fn u8(&mut self) -> Result<u8, WireError> {
         self.need(1)?;
         Ok(self.bytes.get_u8())
     }
 
     /// Two bytes.
+    #[inline]
     pub fn u16(&mut self) -> Result<u16, WireError> {
         self.need(2)?;
         Ok(self.bytes.get_u16_le())
     }
 
     /// Four bytes.
+    #[inline]
     pub fn u32(&mut self) -> Result<u32, WireError> {
         self.need(4)?;
         Ok(self.bytes.get_u32_le())
     }
 
     /// Eight bytes.
+    #[inline]
     pub fn u64(&mut self) -> Result<u64, WireError> {
         self.need(8)?;
         Ok(self.bytes.get_u64_le())
     }
 
     /// One byte that must be 0 or 1.
+    #[inline]
     pub fn bool(&mut self, what: &'static str) -> Result<bool, WireError> {
         match self.u8()? {
             0 => Ok(false),
@@ -171,6 +180,7 @@ impl Reader {
         if self.bytes.is_empty() { Ok(()) } else { Err(WireError::Trailing(self.bytes.len())) }
     }
 
+    #[inline]
     fn need(&self, wanted: usize) -> Result<(), WireError> {
         let left = self.bytes.len();
         if left < wanted { Err(WireError::Short { wanted, left }) } else { Ok(()) }
@@ -200,6 +210,7 @@ macro_rules! wire_integer {
             fn encode(&self, sink: &mut impl Sink) {
                 sink.put(&self.to_le_bytes());
             }
+            #[inline]
             fn decode(reader: &mut Reader) -> Result<Self, WireError> {
                 reader.$read()
             }

@@ -31,6 +31,7 @@ pub struct FrameSink<'a> {
 }
 
 impl Sink for FrameSink<'_> {
+    #[inline]
     fn put(&mut self, bytes: &[u8]) {
         self.queue.gathered.extend_from_slice(bytes);
     }
