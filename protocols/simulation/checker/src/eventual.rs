@@ -174,7 +174,7 @@ impl History {
             let (of_writes, of_reads);
             (of_writes, writes) = writes.split_at(writes.iter().take_while(|write| write.key == key).count());
             (of_reads, reads) = reads.split_at(reads.iter().take_while(|read| read.key == key).count());
-            let key = Key::new(of_writes, &order);
+            let mut key = Key::new(of_writes, &order);
             key.check(of_reads, &self.found, &mut findings);
             for read in of_reads {
                 let Some(lag) = key.lag(read.sent_ns, read.values(&self.found)) else { continue };
@@ -223,6 +223,11 @@ struct Key<'a> {
     acknowledged: &'a [Write],
     /// Each value with the time by which it had taken effect, sorted. The last pairs are the deletions.
     values: Vec<(u64, u64)>,
+    /// With siblings, for each acknowledged write: the sorted replacements, from those of this write on.
+    replaced_by: Vec<&'a [(u64, u64)]>,
+    /// The values that the present read is known to reflect, and those that a search has reached.
+    reflected: Vec<u64>,
+    reached: Vec<u64>,
 }
 
 impl<'a> Key<'a> {
@@ -231,7 +236,13 @@ impl<'a> Key<'a> {
             writes.iter().map(|write| (write.value, write.acknowledged_ns.min(write.seen_ns))).collect();
         values.sort_unstable();
         let acknowledged = &writes[..writes.partition_point(|write| write.acknowledged_ns != NEVER_NS)];
-        Self { order, acknowledged, values }
+        let replaced_by = match order {
+            Order::Time { .. } => Vec::new(),
+            Order::Replacements { forward, .. } => {
+                acknowledged.iter().map(|write| from(forward, write.value)).collect()
+            }
+        };
+        Self { order, acknowledged, values, replaced_by, reflected: Vec::new(), reached: Vec::new() }
     }
 
     fn check(&self, reads: &[Read], found: &[u64], findings: &mut Findings) {
@@ -261,46 +272,63 @@ impl<'a> Key<'a> {
             let mut next = found.to_vec();
             while let Some(value) = next.pop() {
                 if followed.insert(value) {
-                    next.extend(partners(backward, value));
+                    next.extend(partners(from(backward, value), value));
                 }
             }
         }
+        let latest_ns = self.latest_ns(found);
         self.acknowledged.iter().filter(move |write| match self.order {
-            Order::Time { .. } => !self.is_reflected(write, found),
+            Order::Time { skew_ns } => !may_follow(latest_ns, write, *skew_ns),
             Order::Replacements { .. } => !followed.contains(&write.value),
         })
     }
 
-    /// Whether a read found a write, or one that may follow it.
-    fn is_reflected(&self, write: &Write, found: &[u64]) -> bool {
-        match self.order {
-            Order::Time { skew_ns } => {
-                let winners = if found.is_empty() { &[ABSENT] } else { found };
-                let mut times = winners.iter().filter_map(|value| self.effective_ns(*value));
-                times.any(|effective_ns| effective_ns.saturating_add(*skew_ns) >= write.sent_ns)
-            }
-            Order::Replacements { forward, .. } => {
-                let mut next = vec![write.value];
-                for _ in 0..=STEPS_MAX {
-                    let Some(value) = next.pop() else { return false };
-                    if found.contains(&value) {
-                        return true;
-                    }
-                    next.extend(partners(forward, value));
-                }
-                // A write with so many successors is old, and counts as replaced.
-                true
-            }
-        }
+    /// By when all writes that a read found had taken effect.
+    fn latest_ns(&self, found: &[u64]) -> Option<u64> {
+        let winners = if found.is_empty() { &[ABSENT] } else { found };
+        winners.iter().filter_map(|value| self.effective_ns(*value)).max()
     }
 
     /// `None` before the first acknowledged write.
-    fn lag(&self, sent_ns: u64, found: &[u64]) -> Option<Lag> {
-        let before =
-            &self.acknowledged[..self.acknowledged.partition_point(|it| it.acknowledged_ns < sent_ns)];
-        let last = before.last()?;
-        let missed = before.iter().rev().take(WRITES_MAX).filter(|it| !self.is_reflected(it, found)).count();
-        Some(Lag { age_ns: sent_ns - last.acknowledged_ns, missed: missed as u64 })
+    fn lag(&mut self, sent_ns: u64, found: &[u64]) -> Option<Lag> {
+        let before = self.acknowledged.partition_point(|it| it.acknowledged_ns < sent_ns);
+        let age_ns = sent_ns - self.acknowledged[..before].last()?.acknowledged_ns;
+        // The newest first: most searches then end after one step, at a write that is known to be reflected.
+        let latest = (0..before).rev().take(WRITES_MAX);
+        let missed = match self.order {
+            Order::Time { skew_ns } => {
+                let latest_ns = self.latest_ns(found);
+                latest.filter(|at| !may_follow(latest_ns, &self.acknowledged[*at], *skew_ns)).count()
+            }
+            Order::Replacements { forward, .. } => {
+                found.clone_into(&mut self.reflected);
+                latest.filter(|at| !self.is_reflected(*at, forward)).count()
+            }
+        };
+        Some(Lag { age_ns, missed: missed as u64 })
+    }
+
+    /// Whether the acknowledged write `at`, or one that follows it, is in `reflected`. If so, the write is added there.
+    fn is_reflected(&mut self, at: usize, forward: &[(u64, u64)]) -> bool {
+        let Self { reflected, reached, .. } = self;
+        let value = self.acknowledged[at].value;
+        if reflected.contains(&value) {
+            return true;
+        }
+        reached.clear();
+        let (mut next, mut visited) = (partners(self.replaced_by[at], value), 0);
+        loop {
+            for later in next {
+                reached.push(later);
+                // A write with so many successors is old, and counts as replaced.
+                if reached.len() == STEPS_MAX || reflected.contains(&later) {
+                    reflected.push(value);
+                    return true;
+                }
+            }
+            let Some(&later) = reached.get(visited) else { return false };
+            (next, visited) = (partners(from(forward, later), later), visited + 1);
+        }
     }
 }
 
@@ -311,8 +339,17 @@ impl Cases {
     }
 }
 
-/// The second values of the sorted pairs whose first one is `value`.
+/// Whether a write that had taken effect by `effective_ns` may have a later timestamp than `write`.
+fn may_follow(effective_ns: Option<u64>, write: &Write, skew_ns: u64) -> bool {
+    effective_ns.is_some_and(|effective_ns| effective_ns.saturating_add(skew_ns) >= write.sent_ns)
+}
+
+/// The sorted pairs without those whose first value is below `value`.
+fn from(pairs: &[(u64, u64)], value: u64) -> &[(u64, u64)] {
+    &pairs[pairs.partition_point(|(other, _)| *other < value)..]
+}
+
+/// The second values of the leading pairs whose first one is `value`.
 fn partners(pairs: &[(u64, u64)], value: u64) -> impl Iterator<Item = u64> {
-    let first = pairs.partition_point(|(other, _)| *other < value);
-    pairs[first..].iter().take_while(move |(other, _)| *other == value).map(|(_, partner)| *partner)
+    pairs.iter().take_while(move |(other, _)| *other == value).map(|(_, partner)| *partner)
 }

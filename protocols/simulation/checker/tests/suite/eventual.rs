@@ -96,3 +96,21 @@ fn a_read_is_stale_if_it_finds_neither_an_earlier_write_nor_one_that_may_follow_
         assert_eq!(staleness.by_age, [(3, 1), (0, 0), (0, 0), (1, 0), (0, 0), (0, 0)]);
     }
 }
+
+#[test]
+fn a_read_misses_exactly_the_writes_from_which_no_replacements_lead_to_its_values() {
+    let writes = [1, 2, 3, 4].map(|value| (value, 0, value));
+    // Write 4 is acknowledged last, although writes 2 and 3 may replace it.
+    let pairs = [(2, 3), (4, 2), (4, 3), (1, 2), (1, 3), (1, 4)];
+    for (chosen, found) in (0..64).flat_map(|chosen| (1..=4).map(move |found| (chosen, found))) {
+        let pairs: Vec<_> = (0..6).filter(|at| chosen >> at & 1 == 1).map(|at| pairs[at]).collect();
+        let mut reflected = std::collections::BTreeSet::from([found]);
+        for (earlier, later) in &pairs {
+            if reflected.contains(later) {
+                reflected.insert(*earlier);
+            }
+        }
+        let missed = check(&siblings(&pairs), &writes, &[(9, &[found])]).staleness.missed;
+        assert_eq!(missed, 4 - reflected.len() as u64, "{pairs:?}, {found}");
+    }
+}
