@@ -22,6 +22,7 @@ use qlab_kernel::{
 
 use crate::ConfigError;
 use crate::config::in_range;
+use crate::internal::AHEAD;
 use crate::own_sessions::Client;
 pub use crate::own_sessions::ClientWrite;
 use crate::rewriting::RECORD_BYTES;
@@ -95,6 +96,10 @@ pub trait Coordinator: Protocol {
         false
     }
 
+    /// The next commands have these keys.
+    #[doc(hidden)]
+    fn prefetch_keys<'a>(&self, _keys: impl Iterator<Item = &'a [u8]>) {}
+
     /// Takes a request, or refuses it as busy.
     fn on_request(&mut self, now: Time, ticket: Ticket, request: Request, effects: &mut Effects<Self>) {
         let is_write = matches!(request, Request::Write(_));
@@ -108,12 +113,22 @@ pub trait Coordinator: Protocol {
             effects.refuse(ticket, batch, Refusal::Busy);
             return;
         }
+        let mut ahead =
+            batch.bursts().filter(|burst| !burst.opens_session()).flat_map(|burst| burst.commands());
+        let mut taken = 0_usize;
         for burst in batch.bursts() {
             if is_write && burst.opens_session() {
                 self.open_session(burst.session, effects);
                 continue;
             }
             for (sequence, command) in burst.commands() {
+                if taken.is_multiple_of(AHEAD) {
+                    let group = ahead.by_ref().take(AHEAD);
+                    self.prefetch_keys(
+                        group.filter_map(|(_, command)| Some(Command::parse(command).ok()?.key())),
+                    );
+                }
+                taken += 1;
                 let client = (burst.session, sequence);
                 if is_write {
                     self.take_write(now, ClientWrite { client, settled: burst.settled, command }, effects);

@@ -24,6 +24,7 @@
 //! | [`steps`], [`outbox`] | messages that carry steps about many keys |
 //! | [`alarms`] | timers of operations in progress |
 //! | [`votes`] | voting on answers, for clients of Byzantine replicas |
+//! | `internal` | for the built-in stores: prefetching, copies of keys and values, operations by round |
 
 #![forbid(unsafe_code)]
 
@@ -35,6 +36,8 @@ pub mod handover;
 pub mod images;
 pub mod incarnation;
 pub mod intake;
+#[doc(hidden)]
+pub mod internal;
 #[cfg(feature = "mutants")]
 mod mutants;
 pub mod outbox;

@@ -8,10 +8,14 @@ use std::hash::{BuildHasher, RandomState};
 
 use hashbrown::HashTable;
 
+use crate::internal::{AHEAD, Group, prefetch};
+
 /// Number of hash tables. Each has about a thousandth of the keys.
 const SHARDS: usize = 1024;
 /// Items in a piece.
 const PIECE_ITEMS: usize = 1024;
+/// A table with fewer places stays in the processor's caches.
+const PREFETCHED_PLACES_MIN: usize = 256;
 
 /// An item with a key.
 pub trait Keyed {
@@ -53,6 +57,27 @@ impl<T: Keyed> Table<T> {
     #[must_use]
     pub fn find(&self, key: &[u8]) -> Option<&T> {
         self.place(key).map(|place| self.get(place))
+    }
+
+    /// Prefetches the items of a group of keys, and returns each with the note of its key, so that the caller can prefetch what
+    /// they point to. No keys are compared: an item may be missing, or belong to another key.
+    #[doc(hidden)]
+    pub fn prefetch<'a, N>(&self, keys: impl Iterator<Item = (&'a [u8], N)>) -> Group<(&T, N)> {
+        if self.places() < PREFETCHED_PLACES_MIN {
+            return Group::new();
+        }
+        let hashes = keys.take(AHEAD).map(|(key, note)| (self.hasher.hash_one(key), note));
+        let hashes: Group<_> = hashes.inspect(|(hash, _)| prefetch(&self.shards[shard(*hash)])).collect();
+        let guess = |(hash, note)| Some((*self.shards[shard(hash)].find(hash, |_| true)? as usize, note));
+        let places: Group<_> =
+            hashes.into_iter().filter_map(guess).inspect(|(place, _)| self.prefetch_place(*place)).collect();
+        places.into_iter().map(|(place, note)| (self.get(place), note)).collect()
+    }
+
+    /// Prefetches the item at `place`.
+    #[doc(hidden)]
+    pub fn prefetch_place(&self, place: usize) {
+        prefetch(&self.pieces[place / PIECE_ITEMS][place % PIECE_ITEMS]);
     }
 
     /// The item at `place`, which must be in use.

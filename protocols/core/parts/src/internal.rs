@@ -1,0 +1,11 @@
+//! Parts that only the crates of this workspace use.
+
+mod copies;
+mod prefetch;
+mod rounds;
+
+pub use copies::{Scratch, ShortKey, keep};
+/// These have a fast hash function with a random seed. No output may depend on their order.
+pub use hashbrown::{HashMap, HashSet};
+pub use prefetch::{AHEAD, Group, next_group, prefetch, prefetch_value};
+pub use rounds::Rounds;
