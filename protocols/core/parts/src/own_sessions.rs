@@ -5,8 +5,7 @@
 //! send it again, and a client must instead open another session if the answer is late: two replicas could otherwise own the same session.
 //! The latest evicted sessions are listed all the same.
 
-use std::collections::HashSet;
-
+use hashbrown::HashSet;
 use qlab_kernel::{Effects, Outcome, Protocol, ReplyBody, Sequence, SessionId};
 
 use crate::{Sessions, SharedTable};

@@ -4,9 +4,9 @@
 //! takes longer than the timeout of a connection. Here the keys are spread over many small hash tables, and the items over pieces
 //! of fixed size.
 
-use std::hash::{BuildHasher, RandomState};
+use std::hash::BuildHasher;
 
-use hashbrown::HashTable;
+use hashbrown::{DefaultHashBuilder, HashTable};
 
 use crate::internal::{AHEAD, Group, prefetch};
 
@@ -26,8 +26,9 @@ pub trait Keyed {
 /// Items by key, and by place in the order of insertion. The places of removed items are used again.
 #[derive(Clone, Debug)]
 pub struct Table<T> {
-    // Clients choose the keys, so they are hashed with a random key that no client knows. Nothing depends on the order of the hashes.
-    hasher: RandomState,
+    // Clients choose the keys, so they are hashed with a random seed. The function is not cryptographic, but no output
+    // shows a hash: nothing depends on the order of the hashes.
+    hasher: DefaultHashBuilder,
     shards: Vec<HashTable<u32>>,
     pieces: Vec<Vec<Option<T>>>,
     vacant: Vec<u32>,
@@ -36,7 +37,7 @@ pub struct Table<T> {
 impl<T> Default for Table<T> {
     fn default() -> Self {
         Self {
-            hasher: RandomState::new(),
+            hasher: DefaultHashBuilder::default(),
             shards: vec![HashTable::new(); SHARDS],
             pieces: Vec::new(),
             vacant: Vec::new(),
