@@ -18,16 +18,16 @@ pub struct Outbox<S> {
 struct ToPeer<S> {
     peer: NodeId,
     /// Steps that may be sent at once.
-    early: Vec<S>,
+    early: Packer<S>,
     /// Steps that wait until the records of this burst are durable.
-    gated: Vec<S>,
+    gated: Packer<S>,
 }
 
 impl<S: Step> Outbox<S> {
     /// An outbox without steps.
     #[must_use]
     pub fn new(peers: NodeSet) -> Self {
-        let to_peer = |peer| ToPeer { peer, early: Vec::new(), gated: Vec::new() };
+        let to_peer = |peer| ToPeer { peer, early: Packer::new(), gated: Packer::new() };
         Self { peers: peers.iter().map(to_peer).collect() }
     }
 
@@ -48,14 +48,14 @@ impl<S: Step> Outbox<S> {
         effects: &mut Effects<P>,
     ) {
         for ToPeer { peer, early, gated } in &mut self.peers {
-            for message in messages(early) {
+            for message in early.take() {
                 if is_incarnation_durable {
                     effects.send_early(*peer, message);
                 } else {
                     effects.send(*peer, message);
                 }
             }
-            messages(gated).into_iter().for_each(|message| effects.send(*peer, message));
+            gated.take().for_each(|message| effects.send(*peer, message));
         }
     }
 
@@ -65,22 +65,42 @@ impl<S: Step> Outbox<S> {
 }
 
 /// Packs steps into messages, in order.
-fn messages<S: Step>(steps: &mut Vec<S>) -> Vec<Steps<S>> {
-    let mut packed: Vec<Steps<S>> = Vec::new();
-    let mut bytes = 0;
-    for step in steps.drain(..) {
-        bytes += step.bytes_max();
-        match packed.last_mut() {
-            Some(last) if bytes <= MESSAGE_BYTES.get() && last.steps.len() < STEPS_MAX => {
+#[derive(Clone, Debug)]
+struct Packer<S> {
+    messages: Vec<Steps<S>>,
+    /// Upper bound of the size of the last message.
+    bytes: usize,
+    /// Steps in the first message of the last burst. The next message probably has as many.
+    expected_steps: usize,
+}
+
+impl<S: Step> Packer<S> {
+    const fn new() -> Self {
+        Self { messages: Vec::new(), bytes: 0, expected_steps: 1 }
+    }
+
+    fn push(&mut self, step: S) {
+        let bytes = step.bytes_max();
+        self.bytes += bytes;
+        match self.messages.last_mut() {
+            Some(last) if self.bytes <= MESSAGE_BYTES.get() && last.steps.len() < STEPS_MAX => {
                 last.steps.push(step)
             }
             _ => {
-                bytes = step.bytes_max();
-                packed.push(Steps { steps: vec![step] });
+                let mut steps = Vec::with_capacity(self.expected_steps.next_power_of_two());
+                steps.push(step);
+                self.messages.push(Steps { steps });
+                self.bytes = bytes;
             }
         }
     }
-    packed
+
+    fn take(&mut self) -> impl Iterator<Item = Steps<S>> {
+        if let Some(first) = self.messages.first() {
+            self.expected_steps = first.steps.len();
+        }
+        self.messages.drain(..)
+    }
 }
 
 #[cfg(test)]
@@ -107,21 +127,22 @@ mod tests {
         }
     }
 
+    fn messages(steps: Vec<Write>) -> Vec<Steps<Write>> {
+        let mut packer = Packer::new();
+        steps.into_iter().for_each(|step| packer.push(step));
+        packer.take().collect()
+    }
+
     #[test]
     fn steps_are_packed_in_order_into_messages_of_limited_size() {
         let write = |number, bytes| Write { number, value: vec![0; bytes].into() };
         let (big, small) = (100 << 10, 1);
-        let packed = messages(&mut vec![
-            write(1, big),
-            write(2, small),
-            write(3, big),
-            write(4, big),
-            write(5, small),
-        ]);
+        let packed =
+            messages(vec![write(1, big), write(2, small), write(3, big), write(4, big), write(5, small)]);
         let numbers: Vec<Vec<u64>> =
             packed.iter().map(|message| message.steps.iter().map(|step| step.number).collect()).collect();
         assert_eq!(numbers, [vec![1, 2, 3], vec![4, 5]]);
-        let many = messages(&mut vec![write(0, small); STEPS_MAX + 1]);
+        let many = messages(vec![write(0, small); STEPS_MAX + 1]);
         assert!(many.iter().all(|message| message.steps.len() <= STEPS_MAX));
         assert_eq!(many.iter().map(|message| message.steps.len()).sum::<usize>(), STEPS_MAX + 1);
     }
