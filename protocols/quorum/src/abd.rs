@@ -56,6 +56,7 @@
 //! | `replica` | answers to coordinators |
 //! | `journal` | writing to the journal, and compaction |
 //! | `recovery` | restart from the journal |
+//! | `prefetch` | the memory that the next steps need |
 //! | `invariant` | invariants of one replica, checked after every burst |
 //!
 //! # Trade-offs
@@ -74,6 +75,7 @@ mod invariant;
 mod journal;
 pub mod message;
 mod operation;
+mod prefetch;
 pub mod record;
 mod recovery;
 mod registers;
@@ -81,7 +83,7 @@ mod replica;
 mod requests;
 pub mod tag;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, Protocol, Seat, Time};
 
@@ -92,6 +94,7 @@ pub use tag::{Tag, Version};
 
 use crate::quorums::Quorums;
 use operation::Operation;
+use qlab_parts::internal::{AHEAD, Rounds, Scratch, next_group};
 use qlab_parts::rewriting::Rewriting;
 use qlab_parts::{Alarms, Coordinator, Incarnation, Outbox, OwnSessions};
 use registers::Registers;
@@ -114,7 +117,8 @@ pub struct Abd {
 
     sessions: OwnSessions,
     /// Operations in progress, by their current round.
-    operations: BTreeMap<u64, Operation>,
+    operations: Rounds<Operation>,
+    scratch: Scratch,
     alarms: Alarms,
     /// Number of round trips, and of reads that had to write back.
     round_trips: u64,
@@ -156,7 +160,7 @@ impl Protocol for Abd {
         self.incarnation.write(|incarnation| Record::Life { incarnation }, effects);
         self.outbox.emit(self.incarnation.is_durable(self.durable), effects);
         self.rewrite(effects);
-        self.alarms.forget_ended(|round| self.operations.contains_key(&round));
+        self.alarms.forget_ended(|round| self.operations.contains(round));
     }
 
     fn deadline(&self) -> Option<Time> {
@@ -188,8 +192,10 @@ impl Abd {
             effects.event(Event::Misbehaved(from));
             return;
         }
-        for step in message.steps {
-            self.on_step(now, from, step, effects);
+        let mut steps = message.steps.into_iter();
+        while let Some(group) = next_group(&steps) {
+            self.prefetch_steps(group);
+            steps.by_ref().take(AHEAD).for_each(|step| self.on_step(now, from, step, effects));
         }
     }
 
@@ -197,7 +203,7 @@ impl Abd {
         match step {
             Step::AskTag { round, key } => self.on_ask_tag(from, round, &key),
             Step::Ask { round, key } => self.on_ask(from, round, &key),
-            Step::Store { round, key, version } => self.on_store(from, round, &key, &version, effects),
+            Step::Store { round, key, version } => self.on_store(from, round, key, version, effects),
             Step::ToldTag { round, tag } => self.on_tag(now, from, round, tag, effects),
             Step::Told { round, version } => self.on_version(now, from, round, version, effects),
             Step::Stored { round, .. } => self.on_stored(from, round, effects),

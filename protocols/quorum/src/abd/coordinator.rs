@@ -1,6 +1,5 @@
 //! The coordinator: the two phases of a write, the one or two of a read (Lynch, Shvartsman 1997, §4).
 
-use bytes::Bytes;
 use qlab_kernel::{Effects, NodeId, NodeSet, Time, mutant};
 use qlab_parts::own_sessions::Client;
 
@@ -19,9 +18,9 @@ impl Abd {
         value: Option<&[u8]>,
         effects: &mut Effects<Self>,
     ) {
-        let key = Bytes::copy_from_slice(key);
+        let key = self.scratch.copy(key);
         let kind = CommandKind::of_write(value);
-        let value = value.map(Bytes::copy_from_slice);
+        let value = value.map(|value| self.scratch.copy(value));
         let phase = Phase::AskingTag { value, answered: NodeSet::EMPTY, highest: Tag::ZERO };
         let own = self.registers.tag(&key);
         let round = self.begin(now, Operation { client, key, kind, phase });
@@ -37,7 +36,7 @@ impl Abd {
         tag: Tag,
         effects: &mut Effects<Self>,
     ) {
-        let Some(operation) = self.operations.get_mut(&asked) else { return };
+        let Some(operation) = self.operations.get_mut(asked) else { return };
         let Phase::AskingTag { value, answered, highest } = &mut operation.phase else { return };
         answered.insert(from);
         *highest = tag.max(*highest);
@@ -54,7 +53,7 @@ impl Abd {
 
     /// First phase of a read.
     pub(super) fn begin_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
-        let key = Bytes::copy_from_slice(key);
+        let key = self.scratch.copy(key);
         let (own, lsn) = self.held(&key);
         let phase =
             Phase::Asking { answered: NodeSet::EMPTY, highest: Version::default(), holders: NodeSet::EMPTY };
@@ -74,7 +73,7 @@ impl Abd {
         version: Version,
         effects: &mut Effects<Self>,
     ) {
-        let Some(operation) = self.operations.get_mut(&asked) else { return };
+        let Some(operation) = self.operations.get_mut(asked) else { return };
         let Phase::Asking { answered, highest, holders } = &mut operation.phase else { return };
         answered.insert(from);
         if version.tag > highest.tag {
@@ -108,11 +107,11 @@ impl Abd {
         holders: NodeSet,
         effects: &mut Effects<Self>,
     ) {
-        let Some(operation) = self.operations.remove(&asked) else { return };
-        let key = operation.key.clone();
+        let Some(operation) = self.operations.remove(asked) else { return };
+        let tag = version.tag;
         let phase = Phase::Storing { version: version.clone(), stored: holders };
         // The own replica stores the version first, so that the next write of this incarnation to the key chooses a higher tag.
-        let lsn = self.hold(&key, &version, effects);
+        let lsn = self.hold(operation.key.clone(), version, effects);
         let round = self.begin(now, Operation { phase, ..operation });
         if holders.contains(self.seat.me) {
             return;
@@ -120,14 +119,14 @@ impl Abd {
         if lsn <= self.durable {
             self.on_stored(self.seat.me, round, effects);
         } else {
-            self.own.push_back((lsn, Step::Stored { round, tag: version.tag }));
+            self.own.push_back((lsn, Step::Stored { round, tag }));
         }
     }
 
     /// **When a write is acknowledged**: a write quorum has stored its version durably. A read that writes back its version ends by
     /// the same rule.
     pub(super) fn on_stored(&mut self, from: NodeId, asked: u64, effects: &mut Effects<Self>) {
-        let Some(operation) = self.operations.get_mut(&asked) else { return };
+        let Some(operation) = self.operations.get_mut(asked) else { return };
         let Phase::Storing { version, stored } = &mut operation.phase else { return };
         stored.insert(from);
         let enough =
@@ -139,7 +138,7 @@ impl Abd {
     }
 
     fn conclude(&mut self, round: u64, version: Version, effects: &mut Effects<Self>) {
-        let Some(operation) = self.operations.remove(&round) else { return };
+        let Some(operation) = self.operations.remove(round) else { return };
         let (session, sequence) = operation.client;
         self.sessions.complete(operation.client);
         // Early: a write quorum holds the version durably, or the read found no version. This replica's own disk does not matter.
@@ -157,8 +156,8 @@ impl Abd {
     }
 
     fn ask(&mut self, round: u64) {
-        let Some(Operation { key, phase, .. }) = self.operations.get(&round) else { return };
-        let step = match phase {
+        let Some(Operation { key, phase, .. }) = self.operations.get(round) else { return };
+        let step = || match phase {
             Phase::AskingTag { .. } => Step::AskTag { round, key: key.clone() },
             Phase::Asking { .. } => Step::Ask { round, key: key.clone() },
             Phase::Storing { version, .. } => {
@@ -169,14 +168,14 @@ impl Abd {
         for peer in self.seat.peers().iter().filter(|peer| !answered.contains(*peer)) {
             // Early: a request promises nothing. A tag in it contains the incarnation, so it is never given to another value,
             // even if this replica loses its own record of it.
-            self.outbox.early(peer, step.clone());
+            self.outbox.early(peer, step());
         }
     }
 
     /// Sends the requests again whose timers have expired.
     pub(super) fn on_timeout(&mut self, now: Time) {
         while let Some(alarm) = self.alarms.take_due(now) {
-            if self.operations.contains_key(&alarm.round) {
+            if self.operations.contains(alarm.round) {
                 self.ask(alarm.round);
                 self.alarms.set_again(now, alarm);
             }

@@ -1,13 +1,14 @@
 //! Restart from the journal. The highest incarnation and the latest version of each key are kept, so neither the order of these
 //! records nor their repetition matters.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use qlab_kernel::{Effects, Lsn, Seat, mutant};
 
 use super::record::{Record, item_bytes};
 use super::registers::Registers;
 use super::{Abd, Config};
+use qlab_parts::internal::{Rounds, Scratch};
 use qlab_parts::rewriting::Rewriting;
 use qlab_parts::{Alarms, Incarnation, Outbox, OwnSessions};
 
@@ -46,7 +47,8 @@ pub(crate) fn recover(
         outbox: Outbox::new(seat.peers()),
         rewriting,
         sessions,
-        operations: BTreeMap::new(),
+        operations: Rounds::default(),
+        scratch: Scratch::default(),
         alarms: Alarms::new(config.retry_interval),
         round_trips: 0,
         write_backs: 0,

@@ -1,7 +1,7 @@
 //! The registers of a replica.
 
-use bytes::Bytes;
 use qlab_kernel::{Lsn, mutant};
+use qlab_parts::internal::{ShortKey, keep, prefetch_value};
 use qlab_parts::{Keyed, Table};
 
 use super::tag::{Tag, Version};
@@ -11,7 +11,7 @@ const REGISTER_BYTES: usize = 160;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Register {
-    pub(crate) key: Bytes,
+    pub(crate) key: ShortKey,
     pub(crate) version: Version,
     /// Journal record of the version; zero if recovery found the version.
     pub(crate) lsn: Lsn,
@@ -47,26 +47,26 @@ impl Registers {
         self.get(key).map_or(Tag::ZERO, |register| register.version.tag)
     }
 
-    /// Stores a version unless the same or a later one is held. Returns whether it was stored.
-    pub(crate) fn hold(&mut self, key: &[u8], version: &Version) -> bool {
+    /// Stores a version unless the same or a later one is held. Returns whether it was stored, and the register's journal
+    /// record, which the caller then sets.
+    pub(crate) fn hold(&mut self, key: &[u8], version: &Version) -> (bool, &mut Lsn) {
         let place = self.all.place(key).unwrap_or_else(|| self.add(key));
         let register = self.all.get_mut(place);
         let is_later = version.tag > register.version.tag;
         mutant!(OLDER_REPLACES, is_later = version.tag != register.version.tag);
         if is_later {
             self.weight_bytes -= register.weight_bytes();
-            // Copied, because a slice would keep the whole received frame in memory.
-            let value = version.value.as_ref().map(|value| Bytes::copy_from_slice(value));
+            let value = version.value.as_ref().map(|value| keep(value, register.version.value.take()));
             register.version = Version { tag: version.tag, value };
             self.weight_bytes += register.weight_bytes();
         }
-        is_later
+        (is_later, &mut register.lsn)
     }
 
-    /// Sets the journal record of the version held.
-    pub(crate) fn set_lsn(&mut self, key: &[u8], lsn: Lsn) {
-        if let Some(place) = self.all.place(key) {
-            self.all.get_mut(place).lsn = lsn;
+    /// Prefetches the registers of a group of keys. The flag of a key says whether its value is needed, too.
+    pub(crate) fn prefetch<'a>(&self, keys: impl Iterator<Item = (&'a [u8], bool)>) {
+        for (register, needs_value) in self.all.prefetch(keys) {
+            prefetch_value(register.version.value.as_ref().filter(|_| needs_value));
         }
     }
 
@@ -85,7 +85,7 @@ impl Registers {
     }
 
     fn add(&mut self, key: &[u8]) -> usize {
-        let key = Bytes::copy_from_slice(key);
+        let key = ShortKey::from_slice(key);
         let register = Register { key, version: Version::default(), lsn: Lsn::ZERO };
         self.weight_bytes += register.weight_bytes();
         self.all.insert(register)
@@ -104,10 +104,10 @@ mod tests {
             tag: Tag { timestamp, writer: NodeId(1), incarnation: 1 },
             value: Some(vec![7; bytes].into()),
         };
-        assert!(registers.hold(b"key", &version(2, 10)));
-        assert!(!registers.hold(b"key", &version(1, 99)) && !registers.hold(b"key", &version(2, 10)));
+        assert!(registers.hold(b"key", &version(2, 10)).0);
+        assert!(!registers.hold(b"key", &version(1, 99)).0 && !registers.hold(b"key", &version(2, 10)).0);
         assert_eq!((registers.weight_bytes(), registers.len()), (REGISTER_BYTES + 13, 1));
-        assert!(registers.hold(b"key", &Version { value: None, ..version(3, 0) }));
+        assert!(registers.hold(b"key", &Version { value: None, ..version(3, 0) }).0);
         assert_eq!((registers.weight_bytes(), registers.tag(b"key").timestamp), (REGISTER_BYTES + 3, 3));
     }
 }

@@ -23,22 +23,23 @@ impl Abd {
         &mut self,
         from: NodeId,
         round: u64,
-        key: &Bytes,
-        version: &Version,
+        key: Bytes,
+        version: Version,
         effects: &mut Effects<Self>,
     ) {
+        let tag = version.tag;
         let lsn = self.hold(key, version, effects);
-        self.send_after(from, lsn, Step::Stored { round, tag: version.tag });
+        self.send_after(from, lsn, Step::Stored { round, tag });
     }
 
     /// Stores a version unless the same or a later one is held. Returns the journal record of the version held afterwards.
-    pub(super) fn hold(&mut self, key: &Bytes, version: &Version, effects: &mut Effects<Self>) -> Lsn {
-        if self.registers.hold(key, version) {
-            self.rewriting.grew(item_bytes(key, version));
-            let lsn = effects.persist(Record::Stored { key: key.clone(), version: version.clone() });
-            self.registers.set_lsn(key, lsn);
+    pub(super) fn hold(&mut self, key: Bytes, version: Version, effects: &mut Effects<Self>) -> Lsn {
+        let (is_stored, lsn) = self.registers.hold(&key, &version);
+        if is_stored {
+            self.rewriting.grew(item_bytes(&key, &version));
+            *lsn = effects.persist(Record::Stored { key, version });
         }
-        self.registers.get(key).map_or(Lsn::ZERO, |register| register.lsn)
+        *lsn
     }
 
     /// The version held for a key, and its journal record.

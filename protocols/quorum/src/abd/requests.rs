@@ -37,6 +37,10 @@ impl Coordinator for Abd {
         deletes || self.sessions.is_retry(write.client)
     }
 
+    fn prefetch_keys<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        self.registers.prefetch(keys.map(|key| (key, true)));
+    }
+
     fn take_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
         if self.sessions.admit_read(client) {
             self.begin_read(now, client, key, effects);
