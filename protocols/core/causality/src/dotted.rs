@@ -8,9 +8,10 @@
 //! writes through one replica from two successive writes; dots can.
 
 use qlab_kernel::{NodeId, Reader, Sink, Wire, WireError, mutant};
+use smallvec::SmallVec;
 
 use crate::varint;
-use crate::vector::VectorClock;
+use crate::vector::{Order, VectorClock};
 
 /// Maximum number of siblings after a write. Clients that write without reading accumulate siblings.
 pub const SIBLINGS_MAX: usize = 256;
@@ -38,13 +39,13 @@ pub struct TooManySiblings;
 pub struct Siblings<V> {
     /// Covers the dot of every known write.
     context: VectorClock,
-    /// In the order of their dots, each of which `context` covers.
-    values: Vec<(Dot, V)>,
+    /// In the order of their dots, each of which `context` covers. Most keys have one.
+    values: SmallVec<[(Dot, V); 1]>,
 }
 
 impl<V> Default for Siblings<V> {
     fn default() -> Self {
-        Self { context: VectorClock::new(), values: Vec::new() }
+        Self { context: VectorClock::new(), values: SmallVec::new() }
     }
 }
 
@@ -107,7 +108,6 @@ impl<V> Siblings<V> {
             let is_new = !covers(&self.context, *dot);
             mutant!(RESTORES_REPLACED, is_new = self.values.iter().all(|(held, _)| held != dot));
             if is_new {
-                self.reserve();
                 self.values.push((*dot, value.clone()));
             }
         }
@@ -115,19 +115,39 @@ impl<V> Siblings<V> {
         self.context.merge(&other.context);
     }
 
+    /// Whether joining `other` would change nothing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn includes(&self, other: &Self) -> bool {
+        matches!(other.context.compare(&self.context), Order::Before | Order::Equal)
+            && self.values.iter().all(|(dot, _)| !other.knows(*dot) || other.holds(*dot))
+    }
+
+    /// Becomes equal to `other`. Values whose dots both hold stay. `copy` makes each of the others, and may use up a replaced one.
+    #[doc(hidden)]
+    pub fn copy_from(&mut self, other: &Self, mut copy: impl FnMut(&V, Option<V>) -> V) {
+        let mut replaced = None;
+        for at in (0..self.values.len()).rev() {
+            if !other.holds(self.values[at].0) {
+                replaced = Some(self.values.remove(at).1);
+            }
+        }
+        for (at, (dot, value)) in other.values.iter().enumerate() {
+            if self.values.get(at).is_none_or(|(held, _)| held != dot) {
+                self.values.insert(at, (*dot, copy(value, replaced.take())));
+            }
+        }
+        if self.values.len() == 1 {
+            self.values.shrink_to_fit();
+        }
+        self.context.clone_from(&other.context);
+    }
+
     fn add(&mut self, node: NodeId, value: V) -> Dot {
         let dot = Dot { node, count: self.context.tick(node) };
-        self.reserve();
         let at = self.values.partition_point(|(before, _)| *before < dot);
         self.values.insert(at, (dot, value));
         dot
-    }
-
-    /// Reserves memory for one more value. Most keys have one value, and a vector that grows by itself has room for four.
-    fn reserve(&mut self) {
-        if self.values.is_empty() {
-            self.values.reserve_exact(1);
-        }
     }
 
     fn holds(&self, dot: Dot) -> bool {
@@ -135,6 +155,7 @@ impl<V> Siblings<V> {
     }
 }
 
+#[inline]
 fn covers(context: &VectorClock, dot: Dot) -> bool {
     dot.count <= context.get(dot.node)
 }
@@ -154,8 +175,8 @@ impl<V: Wire> Wire for Siblings<V> {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let context = VectorClock::decode(reader)?;
         let count = varint::take(reader, "number of siblings")?;
-        // Memory is reserved for one value at most, because the input may claim any number. Most keys have one.
-        let mut values = Vec::with_capacity(count.min(1) as usize);
+        // No memory is reserved, because the input may claim any number.
+        let mut values = SmallVec::new();
         let mut before = None;
         for _ in 0..count {
             let dot = Dot { node: NodeId::decode(reader)?, count: varint::take(reader, "dot")? };
@@ -230,6 +251,25 @@ mod tests {
         uncovered.values[1].0.count = 2;
         for wrong in [disordered, uncovered] {
             assert!(Siblings::<u64>::decode_all(wrong.to_bytes().into()).is_err(), "{wrong:?}");
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn includes_agrees_with_join_and_copies_are_equal(steps in proptest::collection::vec((0_usize..3, 0_usize..3, 0..4), 0..30)) {
+            let mut states: [Siblings<u64>; 3] = Default::default();
+            for (value, (at, other, action)) in (0..).zip(steps) {
+                let (other, state) = (states[other].clone(), &mut states[at]);
+                let (mut joined, mut copy) = (state.clone(), state.clone());
+                joined.join(&other);
+                copy.copy_from(&other, |value, _| *value);
+                assert_eq!((state.includes(&other), &copy), (joined == *state, &other));
+                match (action, state.values.last()) {
+                    (0, Some(&(last, _))) => state.keep_only(last),
+                    (1, _) => *state = joined,
+                    _ => _ = state.write(NodeId(at as u16), other.context(), value).unwrap(),
+                }
+            }
         }
     }
 }

@@ -23,6 +23,7 @@ pub(crate) fn put(sink: &mut impl Sink, mut value: u64) {
     sink.put(&bytes[..=len]);
 }
 
+#[inline]
 pub(crate) fn take(reader: &mut Reader, what: &'static str) -> Result<u64, WireError> {
     let mut value = 0;
     for place in 0..BYTES_MAX {

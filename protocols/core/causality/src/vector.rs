@@ -7,6 +7,7 @@
 use std::cmp::Ordering;
 
 use qlab_kernel::{NodeId, Reader, Sink, Wire, WireError, mutant};
+use smallvec::SmallVec;
 
 use crate::varint;
 
@@ -50,11 +51,18 @@ impl Order {
 ///
 /// Equal clocks are equal as values and have equal encodings. A process keeps its number for good. A process that comes back
 /// without its memory needs another number.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Debug, Default, PartialEq, Eq, Hash)]
 pub struct VectorClock {
-    /// Missing entries are zero; the last entry is not. Stores keep a clock for each key, and a
-    /// slice takes less memory than a vector.
-    entries: Box<[u64]>,
+    /// Missing entries are zero; the last entry is not. Stores keep a clock for each key, so one of
+    /// three replicas needs no allocation.
+    entries: SmallVec<[u64; 3]>,
+}
+
+impl Clone for VectorClock {
+    /// Copies all entries at once, which a derived clone does not.
+    fn clone(&self) -> Self {
+        Self { entries: SmallVec::from_slice(&self.entries) }
+    }
 }
 
 impl VectorClock {
@@ -66,6 +74,7 @@ impl VectorClock {
 
     /// Number of known events of `process`.
     #[must_use]
+    #[inline]
     pub fn get(&self, process: NodeId) -> u64 {
         self.entries.get(usize::from(process.0)).copied().unwrap_or(0)
     }
@@ -101,8 +110,8 @@ impl VectorClock {
     /// Adds entries until there are `len`.
     fn extend(&mut self, len: usize) {
         if len > self.entries.len() {
-            let before = std::mem::take(&mut self.entries);
-            self.entries = before.into_iter().chain(std::iter::repeat(0)).take(len).collect();
+            self.entries.reserve_exact(len - self.entries.len());
+            self.entries.resize(len, 0);
         }
     }
 
@@ -132,12 +141,14 @@ impl VectorClock {
 
     /// Number of entries: one more than the highest process that has an event.
     #[must_use]
+    #[inline]
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
     /// Whether no event is known.
     #[must_use]
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
@@ -164,7 +175,7 @@ impl Wire for VectorClock {
 
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let len = decode_length(reader)?;
-        let mut entries = Vec::with_capacity(len);
+        let mut entries = SmallVec::with_capacity(len);
         let mut before = 0_u64;
         for _ in 0..len {
             let difference = varint::unzigzag(varint::take(reader, "vector clock entry")?);
@@ -177,7 +188,7 @@ impl Wire for VectorClock {
         if entries.last() == Some(&0) {
             return Err(WireError::Invalid { what: "last entry of a vector clock", value: 0 });
         }
-        Ok(Self { entries: entries.into() })
+        Ok(Self { entries })
     }
 }
 
