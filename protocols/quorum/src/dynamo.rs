@@ -163,7 +163,9 @@ pub struct Dynamo {
     spent: BTreeMap<u16, full_homes::Spent>,
 
     /// Hinted handoff: keys that some home may lack, each with the time at which its state is sent again.
-    handoffs: VecDeque<(Time, Bytes)>,
+    handoffs: VecDeque<handoff::Timer>,
+    /// Number of such timers so far.
+    handoff_timers: u64,
     /// No handoff takes place before this time.
     handoffs_at: Time,
     /// The tombstones held, each with the end of its grace period, its key and its digest. A key that was deleted again has a new
@@ -243,7 +245,7 @@ impl Protocol for Dynamo {
     fn deadline(&self) -> Option<Time> {
         let alarm = self.alarms.next();
         let uncompared = (!self.uncompared.is_empty()).then_some(self.uncompared_at);
-        let handoff = self.handoffs.front().map(|(at, _)| self.handoffs_at.max(*at));
+        let handoff = self.handoffs.front().map(|timer| self.handoffs_at.max(timer.at));
         let tombstone = self.tombstones.front().map(|(at, ..)| *at);
         let compare = (!self.pairs.is_empty()).then_some(self.compare_at);
         [alarm, uncompared, handoff, tombstone, compare].into_iter().flatten().min()
@@ -334,7 +336,7 @@ impl Dynamo {
                 Step::Same { round } => self.on_same(now, from, round, effects),
                 Step::Told { round, state } => self.on_state(now, from, round, &state, effects),
                 Step::Store { round, key, state } => self.on_store(now, from, (round, key), &state, effects),
-                Step::Stored { round, key } => self.on_stored(now, from, round, &key, effects),
+                Step::Stored { round, key } => self.on_stored(from, round, &key, effects),
                 Step::Root { range, root } => self.on_root(from, range, root),
                 Step::Branch { range, level, index, children } => {
                     self.on_branch(from, range, (level, index), &children);

@@ -6,39 +6,63 @@
 use bytes::Bytes;
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Time, mutant};
+use qlab_parts::internal::ShortKey;
 
 use super::Dynamo;
 use super::message::Step;
 use super::record::Record;
+use super::store::Store;
+use super::tombstones::SPARE_TIMERS;
 
 /// Maximum number of keys that are handed off at a time.
 const HANDOFFS_MAX: Knob = Knob { usual: 64, tiny: 1 };
 /// Number of such batches in a retry interval.
 const BATCHES_PER_INTERVAL: u32 = 4;
 
+/// When the state of a key is sent again.
+#[derive(Clone, Debug)]
+pub(super) struct Timer {
+    pub(super) at: Time,
+    key: ShortKey,
+    number: u64,
+}
+
+impl Timer {
+    /// False once the key was forgotten, even if it is held again.
+    fn is_valid(&self, store: &Store) -> bool {
+        store.get(&self.key).is_some_and(|entry| entry.timer == Some(self.number))
+    }
+}
+
 impl Dynamo {
     /// Called after a restart, and when a key changed other than by a write that this replica coordinates. A replica that is not
     /// a home of the key hands the new state off to all homes.
-    pub(super) fn renew_handoff(&mut self, now: Time, key: &Bytes) {
+    pub(super) fn renew_handoff(&mut self, now: Time, key: &[u8]) {
         let (homes, me) = (self.homes_of(key), self.seat.me);
-        let round = self.incarnation.next_round();
         let Some(entry) = self.store.get_mut(key) else { return };
         if !homes.contains(me) {
             entry.unacknowledged = homes;
         }
         if !entry.unacknowledged.is_empty() {
-            entry.round = round;
+            entry.round = self.incarnation.next_round();
             self.schedule_handoff(now, key);
         }
     }
 
     /// Schedules the handoff of a key if some home has not acknowledged its state.
-    pub(super) fn schedule_handoff(&mut self, now: Time, key: &Bytes) {
+    pub(super) fn schedule_handoff(&mut self, now: Time, key: &[u8]) {
         let Some(entry) = self.store.get_mut(key) else { return };
-        if !entry.unacknowledged.is_empty() && !entry.is_scheduled {
-            entry.is_scheduled = true;
-            self.handoffs.push_back((now + self.config.retry_interval, key.clone()));
+        if entry.unacknowledged.is_empty() || entry.timer.is_some() {
+            return;
         }
+        self.handoff_timers += 1;
+        entry.timer = Some(self.handoff_timers);
+        if self.handoffs.len() >= 2 * self.store.len() + SPARE_TIMERS {
+            // Keys of other homes are forgotten much faster than timers expire.
+            self.handoffs.retain(|timer| timer.is_valid(&self.store));
+        }
+        let at = now + self.config.retry_interval;
+        self.handoffs.push_back(Timer { at, key: ShortKey::from_slice(key), number: self.handoff_timers });
     }
 
     /// Hands off the next batch of keys that are due.
@@ -47,15 +71,16 @@ impl Dynamo {
             return;
         }
         for _ in 0..HANDOFFS_MAX.get() {
-            let Some((_, key)) = self.handoffs.pop_front_if(|(at, _)| *at <= now) else { break };
-            self.send_handoff(now, &key, effects);
+            let mut due = std::iter::from_fn(|| self.handoffs.pop_front_if(|timer| timer.at <= now));
+            let Some(timer) = due.find(|timer| timer.is_valid(&self.store)) else { break };
+            self.send_handoff(now, &Bytes::copy_from_slice(&timer.key), effects);
         }
         self.handoffs_at = now + self.config.retry_interval / BATCHES_PER_INTERVAL;
     }
 
     fn send_handoff(&mut self, now: Time, key: &Bytes, effects: &mut Effects<Self>) {
         let Some(entry) = self.store.get_mut(key) else { return };
-        entry.is_scheduled = false;
+        entry.timer = None;
         let (round, state, lsn, unacknowledged) =
             (entry.round, entry.state.clone(), entry.lsn, entry.unacknowledged);
         for peer in unacknowledged.iter() {
@@ -70,9 +95,10 @@ impl Dynamo {
     /// Forgets a key that this replica is not a home of, once all homes hold its state. The key stays while a write here learns
     /// its state from a home: the answer on its way may be older than the state that would be forgotten.
     pub(super) fn forget_if_handed_off(&mut self, key: &[u8], effects: &mut Effects<Self>) {
-        let is_home = self.homes_of(key).contains(self.seat.me);
-        let Some(entry) = self.store.get(key) else { return };
-        if !is_home && entry.unacknowledged.is_empty() && !self.learning.contains_key(key) {
+        if !self.homes_of(key).contains(self.seat.me)
+            && self.store.get(key).is_some_and(|entry| entry.unacknowledged.is_empty())
+            && !self.learning.contains_key(key)
+        {
             self.forget(key, effects);
         }
     }

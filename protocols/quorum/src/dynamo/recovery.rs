@@ -43,6 +43,7 @@ pub(crate) fn recover(
         learning: HashMap::new(),
         spent: BTreeMap::new(),
         handoffs: VecDeque::new(),
+        handoff_timers: 0,
         handoffs_at: now,
         tombstones: VecDeque::new(),
         pairs: pairs(ring, seat),

@@ -58,7 +58,8 @@ impl Dynamo {
         self.rewriting.grew(item_bytes(key, &state));
         let lsn = effects.persist(Record::Held { key: key.clone(), state: state.clone() });
         if is_tombstone(&state) {
-            self.keep_tombstone(now, key.clone(), Digest::of(key, &state));
+            // Copied, because a slice would keep the whole received frame in memory for the grace period.
+            self.keep_tombstone(now, Bytes::copy_from_slice(key), Digest::of(key, &state));
         }
         self.report_holding(key, &state, effects);
         self.store.set(key, state, lsn);

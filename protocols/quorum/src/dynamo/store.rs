@@ -22,8 +22,8 @@ pub(crate) struct Entry {
     pub(crate) unacknowledged: NodeSet,
     /// Round of the handoff. It changes with the state, so that the acknowledgement of an older state does not count for this one.
     pub(crate) round: u64,
-    /// Whether the handoff of the key is scheduled.
-    pub(crate) is_scheduled: bool,
+    /// The number of the timer of its handoff, if one is scheduled.
+    pub(crate) timer: Option<u64>,
 }
 
 impl Keyed for Entry {

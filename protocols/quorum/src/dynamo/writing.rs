@@ -83,7 +83,7 @@ impl Dynamo {
         let outcome = Outcome { number: dot_number(dot), ..outcome };
         self.config.conflicts.resolve(&mut state);
         let round = self.store_at_homes(now, client, key, state, outcome, effects);
-        self.progress_store(now, round, effects);
+        self.progress_store(round, effects);
     }
 
     /// The timestamp of a write: the reading of the wall clock, or the next timestamp above `last` if the clock is not ahead of it.
@@ -131,7 +131,7 @@ impl Dynamo {
             match self.operations.get(&round).map(|operation| &operation.task) {
                 Some(Task::Store { .. }) => {
                     self.add_holder(round, self.seat.me);
-                    self.progress_store(now, round, effects);
+                    self.progress_store(round, effects);
                 }
                 Some(Task::Read(_)) => self.on_same(now, self.seat.me, round, effects),
                 Some(Task::Learn(_) | Task::ConfirmTombstone { .. }) | None => {}
@@ -145,17 +145,10 @@ impl Dynamo {
         }
     }
 
-    pub(super) fn on_stored(
-        &mut self,
-        now: Time,
-        from: NodeId,
-        round: u64,
-        key: &[u8],
-        effects: &mut Effects<Self>,
-    ) {
+    pub(super) fn on_stored(&mut self, from: NodeId, round: u64, key: &[u8], effects: &mut Effects<Self>) {
         self.renew_credit(round);
         self.add_holder(round, from);
-        self.progress_store(now, round, effects);
+        self.progress_store(round, effects);
         if let Some(entry) = self.store.get_mut(key).filter(|entry| entry.round == round) {
             entry.unacknowledged.remove(from);
             self.forget_if_handed_off(key, effects);
@@ -163,7 +156,7 @@ impl Dynamo {
     }
 
     /// Acknowledges the write when a write quorum holds it. Ends the operation when all homes do.
-    pub(super) fn progress_store(&mut self, now: Time, round: u64, effects: &mut Effects<Self>) {
+    pub(super) fn progress_store(&mut self, round: u64, effects: &mut Effects<Self>) {
         let Some(operation) = self.operations.get_mut(&round) else { return };
         let Task::Store { holders, outcome, .. } = &operation.task else { return };
         let (held, outcome, homes) = (*holders, *outcome, operation.homes);
@@ -176,9 +169,9 @@ impl Dynamo {
             // Early: a write quorum holds the write durably, whether this replica does or not.
             effects.reply_early(client.0, client.1, ReplyBody::Written(outcome));
         }
-        let operation = &self.operations[&round];
         if operation.client.is_none() && homes.iter().all(|home| held.contains(home)) {
-            self.end_store(now, round);
+            // No handoff is needed. A later state of the key has an operation or a timer of its own.
+            self.operations.remove(&round);
         }
     }
 
