@@ -2,10 +2,13 @@
 //! a few messages whether and where their states differ.
 //!
 //! A tree node is the exclusive or of the digests below it, not their hash. A change therefore costs one operation on each level
-//! and no hashing, and equal content has equal trees, whatever its history. Digests are 128 bits of a strong hash, so they do not
+//! and no hashing, and equal content has equal trees, whatever its history. Digests are 128 bits of SipHash, so they do not
 //! cancel out by chance. Keys can be chosen so that they do, but the protocol does not tolerate Byzantine participants anyway.
 
-use qlab_kernel::{Reader, Sink, Wire, WireError};
+use std::hash::Hasher;
+
+use qlab_kernel::{NodeId, Reader, Sink, Wire, WireError};
+use siphasher::sip128::{Hasher128, SipHasher13};
 
 use super::content::{State, is_tombstone};
 use super::ring::BUCKETS;
@@ -18,17 +21,15 @@ impl Digest {
     /// The digest of a key's state. It includes the dots and not the values, because a dot identifies its value.
     #[must_use]
     pub fn of(key: &[u8], state: &State) -> Self {
-        let mut bytes = Vec::with_capacity(key.len() + 64);
-        bytes.extend_from_slice(&(key.len() as u32).to_le_bytes());
-        bytes.extend_from_slice(key);
-        state.context().encode(&mut bytes);
+        let context = state.context();
+        let mut hasher = SipHasher13::new_with_keys(key.len() as u64, context.len() as u64);
+        (0..context.len()).for_each(|node| hasher.write_u64(context.get(NodeId(node as u16))));
         for (dot, _) in state.dotted() {
-            dot.node.encode(&mut bytes);
-            dot.count.encode(&mut bytes);
+            hasher.write_u64(dot.node.0.into());
+            hasher.write_u64(dot.count);
         }
-        let hash = blake3::hash(&bytes);
-        let (half, _) = hash.as_bytes().split_first_chunk::<16>().expect("a hash has 32 bytes");
-        Self(u128::from_le_bytes(*half))
+        hasher.write(key);
+        Self(hasher.finish128().as_u128())
     }
 
     /// The digest that a key adds to a tree. It is zero for a deleted key, because replicas remove tombstones at different times.
