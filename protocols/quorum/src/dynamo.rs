@@ -66,6 +66,7 @@
 //! | `anti_entropy` | comparison of Merkle trees |
 //! | `tombstones` | removal of tombstones |
 //! | `journal`, `recovery` | writing to the journal, compaction, restart |
+//! | `prefetch` | the memory that the next steps need |
 //! | `invariant` | invariants of one replica, checked after every burst |
 //!
 //! # Trade-offs
@@ -94,6 +95,7 @@ mod invariant;
 mod journal;
 pub mod message;
 mod operation;
+mod prefetch;
 mod reading;
 pub mod record;
 mod recovery;
@@ -104,7 +106,7 @@ pub(crate) mod store;
 pub(crate) mod tombstones;
 mod writing;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use bytes::Bytes;
 use qlab_kernel::{
@@ -119,6 +121,7 @@ pub use record::{Forgotten, Record};
 
 use crate::quorums::Quorums;
 use operation::{Operation, Task};
+use qlab_parts::internal::{AHEAD, HashSet, Rounds, Scratch, ShortKey, next_group};
 use qlab_parts::rewriting::Rewriting;
 use qlab_parts::{Alarms, Coordinator, Incarnation, Outbox, OwnSessions};
 use ring::Ring;
@@ -150,12 +153,14 @@ pub struct Dynamo {
 
     sessions: OwnSessions,
     /// Operations in progress, by round.
-    operations: BTreeMap<u64, Operation>,
+    operations: Rounds<Operation>,
+    scratch: Scratch,
     alarms: Alarms,
     /// Bytes of the values in the answers of this burst.
     answer_bytes: usize,
-    /// Keys that were read from this replica alone, and the time at which they are compared with the other homes.
-    uncompared: BTreeSet<Bytes>,
+    /// Keys that were read from this replica alone, in order and as a set, and the time at which they are compared with the other homes.
+    uncompared: Vec<ShortKey>,
+    uncompared_set: HashSet<ShortKey>,
     uncompared_at: Time,
     /// Keys whose state is being learnt from a home, with the number of writes that wait for it. Only looked up, never iterated.
     learning: HashMap<Bytes, u32>,
@@ -239,7 +244,7 @@ impl Protocol for Dynamo {
         self.write_incarnation(effects);
         self.outbox.emit(self.incarnation.is_durable(self.durable), effects);
         self.rewrite(effects);
-        self.alarms.forget_ended(|round| self.operations.contains_key(&round));
+        self.alarms.forget_ended(|round| self.operations.contains(round));
     }
 
     fn deadline(&self) -> Option<Time> {
@@ -309,7 +314,7 @@ impl Dynamo {
     /// The homes of a key: the replicas that store it permanently.
     #[must_use]
     pub fn homes_of(&self, key: &[u8]) -> NodeSet {
-        self.ring.homes(self.ring.place(key).range)
+        self.ring.homes_of(key)
     }
 
     /// Number of writes that this replica coordinates, including acknowledged ones that some home still lacks.
@@ -330,20 +335,26 @@ impl Dynamo {
             effects.event(Event::Misbehaved(from));
             return;
         }
-        for step in message.steps {
-            match step {
-                Step::Ask { round, key, known } => self.on_ask(from, round, &key, known),
-                Step::Same { round } => self.on_same(now, from, round, effects),
-                Step::Told { round, state } => self.on_state(now, from, round, &state, effects),
-                Step::Store { round, key, state } => self.on_store(now, from, (round, key), &state, effects),
-                Step::Stored { round, key } => self.on_stored(from, round, &key, effects),
-                Step::Root { range, root } => self.on_root(from, range, root),
-                Step::Branch { range, level, index, children } => {
-                    self.on_branch(from, range, (level, index), &children);
-                }
-                Step::Bucket { range, bucket, is_answer, keys } => {
-                    self.on_bucket(from, (range, bucket), is_answer, &keys);
-                }
+        let mut steps = message.steps.into_iter();
+        while let Some(group) = next_group(&steps) {
+            self.prefetch_steps(group);
+            steps.by_ref().take(AHEAD).for_each(|step| self.on_step(now, from, step, effects));
+        }
+    }
+
+    fn on_step(&mut self, now: Time, from: NodeId, step: Step, effects: &mut Effects<Self>) {
+        match step {
+            Step::Ask { round, key, known } => self.on_ask(from, round, &key, known),
+            Step::Same { round } => self.on_same(now, from, round, effects),
+            Step::Told { round, state } => self.on_state(now, from, round, &state, effects),
+            Step::Store { round, key, state } => self.on_store(now, from, (round, key), state, effects),
+            Step::Stored { round, key } => self.on_stored(from, round, &key, effects),
+            Step::Root { range, root } => self.on_root(from, range, root),
+            Step::Branch { range, level, index, children } => {
+                self.on_branch(from, range, (level, index), &children);
+            }
+            Step::Bucket { range, bucket, is_answer, keys } => {
+                self.on_bucket(from, (range, bucket), is_answer, &keys);
             }
         }
     }

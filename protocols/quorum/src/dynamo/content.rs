@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use qlab_causality::{HybridTime, Siblings};
 use qlab_kernel::fields::OptionalValue;
-use qlab_kernel::{Reader, Sink, Wire, WireError, wire};
+use qlab_kernel::wire;
+use qlab_parts::internal::{keep, prefetch};
 
 /// A value or a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,7 +19,7 @@ pub struct Content {
     pub value: Option<Bytes>,
 }
 
-/// Everything that a replica knows of a key. Clones share their memory until one of them changes, so the store, the journal and
+/// Everything that a replica knows of a key. Clones share their memory until one of them changes, so the journal and
 /// the messages to all peers use one copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State(Arc<Siblings<Content>>);
@@ -61,12 +62,25 @@ impl Content {
 impl State {
     /// Merges the state of another replica.
     pub(crate) fn join(&mut self, other: &Self) {
-        if self.context().is_empty() {
-            // Nothing is known yet, so the merged state is `other`, whose memory can be shared.
+        if other.includes(self) {
+            // The merged state is `other`, whose memory can be shared.
             self.clone_from(other);
-        } else {
+        } else if !self.includes(other) {
             Siblings::join(self, other);
         }
+    }
+
+    /// Becomes a copy of `other` that keeps no received frame in memory.
+    pub(crate) fn keep(&mut self, other: &Self) {
+        self.copy_from(other, |content, replaced| Content {
+            written_at: content.written_at,
+            value: content.value.as_ref().map(|value| keep(value, replaced.and_then(|it| it.value))),
+        });
+    }
+
+    pub(crate) fn prefetch(&self) {
+        prefetch(&*self.0);
+        std::hint::black_box(Arc::strong_count(&self.0));
     }
 
     /// The latest timestamp of its values and tombstones; zero if there are none.
@@ -93,27 +107,14 @@ pub fn is_tombstone(state: &State) -> bool {
     state.values().len() > 0 && state.values().all(Content::is_deletion)
 }
 
-impl Wire for Content {
-    fn encode(&self, sink: &mut impl Sink) {
-        self.written_at.encode(sink);
-        OptionalValue::encode(&self.value, sink);
-    }
-
-    fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let written_at = HybridTime::decode(reader)?;
-
-        // Copied, because a slice would keep the whole received frame in memory.
-        let value = OptionalValue::decode(reader)?.map(|value| Bytes::copy_from_slice(&value));
-        Ok(Self { written_at, value })
-    }
-}
+wire!(struct Content { written_at, value: OptionalValue });
 
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
     use proptest::prelude::*;
     use qlab_causality::VectorClock;
-    use qlab_kernel::NodeId;
+    use qlab_kernel::{NodeId, Wire};
 
     pub(crate) fn any_state() -> impl Strategy<Value = State> {
         let value = prop::option::of(prop::collection::vec(any::<u8>(), 0..20).prop_map(Bytes::from));

@@ -20,7 +20,7 @@ impl Dynamo {
     }
 
     pub(super) fn ask(&mut self, peer: NodeId, round: u64, key: &Bytes) {
-        let known = match self.operations.get(&round).map(|operation| &operation.task) {
+        let known = match self.operations.get(round).map(|operation| &operation.task) {
             Some(Task::Read(read)) => read.known,
             Some(Task::ConfirmTombstone { deletion, .. }) => *deletion,
             _ => Digest::default(),
@@ -30,7 +30,7 @@ impl Dynamo {
     }
 
     pub(super) fn on_same(&mut self, now: Time, from: NodeId, round: u64, effects: &mut Effects<Self>) {
-        let Some(operation) = self.operations.get_mut(&round) else { return };
+        let Some(operation) = self.operations.get_mut(round) else { return };
         match &mut operation.task {
             Task::Read(read) => {
                 read.add_same_report(from);
@@ -50,7 +50,7 @@ impl Dynamo {
         state: &State,
         effects: &mut Effects<Self>,
     ) {
-        let Some(operation) = self.operations.get_mut(&round) else { return };
+        let Some(operation) = self.operations.get_mut(round) else { return };
         match &mut operation.task {
             Task::Read(read) => {
                 read.add_report(from, Digest::of(&operation.key, state), state);
@@ -70,7 +70,7 @@ impl Dynamo {
     pub(super) fn check_timeouts(&mut self, now: Time, effects: &mut Effects<Self>) {
         while let Some(alarm) = self.alarms.take_due(now) {
             let round = alarm.round;
-            let Some(operation) = self.operations.get(&round) else { continue };
+            let Some(operation) = self.operations.get(round) else { continue };
             match &operation.task {
                 Task::Store { .. } if operation.client.is_none() => self.end_store(now, round),
                 Task::Read(_) if operation.client.is_none() => self.end_read(now, round, effects),
@@ -85,7 +85,7 @@ impl Dynamo {
 
     fn resend(&mut self, round: u64) {
         self.counts.repeats += 1;
-        let Some(operation) = self.operations.get_mut(&round) else { return };
+        let Some(operation) = self.operations.get_mut(round) else { return };
         let (key, homes) = (operation.key.clone(), operation.homes);
         let stand_ins: NodeSet = self.ring.stand_ins(&key).filter(|_| self.config.sloppy).collect();
         let all: NodeSet = homes.iter().chain(stand_ins.iter()).collect();

@@ -8,6 +8,7 @@
 use std::hash::Hasher;
 
 use qlab_kernel::{NodeId, Reader, Sink, Wire, WireError};
+use qlab_parts::internal::prefetch;
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 use super::content::{State, is_tombstone};
@@ -79,6 +80,10 @@ impl Tree {
             level[index].0 ^= digest.0;
             index /= CHILDREN;
         }
+    }
+
+    pub(crate) fn prefetch(&self, bucket: u16) {
+        prefetch(&self.levels[usize::from(LEVELS)][usize::from(bucket)]);
     }
 
     /// The children of a node; `None` if there is no such node, or if it is a bucket.

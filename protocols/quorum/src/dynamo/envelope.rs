@@ -2,19 +2,20 @@
 
 use bytes::Bytes;
 use qlab_kernel::Wire;
+use qlab_parts::internal::Scratch;
 
 use super::content::{Content, State};
 
 pub use crate::compat::*;
 
 /// Encodes a state as the result of a get command.
-pub(crate) fn reading(state: &State) -> Bytes {
-    let mut bytes = Vec::with_capacity(super::content::state_bytes(state));
-    state.context().encode(&mut bytes);
-    for value in state.values().filter_map(|content: &Content| content.value.as_ref()) {
-        qlab_kernel::wire::put_bytes(&mut bytes, value);
-    }
-    bytes.into()
+pub(crate) fn reading(state: &State, scratch: &mut Scratch) -> Bytes {
+    scratch.write(super::content::state_bytes(state), |bytes| {
+        state.context().encode(bytes);
+        for value in state.values().filter_map(|content: &Content| content.value.as_ref()) {
+            qlab_kernel::wire::put_bytes(bytes, value);
+        }
+    })
 }
 
 #[cfg(test)]
@@ -27,7 +28,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_reading_contains_all_current_values_and_their_context(state in any_state()) {
-            let reading = Reading::decode(reading(&state)).unwrap();
+            let reading = Reading::decode(reading(&state, &mut Scratch::default())).unwrap();
             let current: Vec<Bytes> = state.values().filter_map(|content| content.value.clone()).collect();
             prop_assert_eq!(reading.values, current);
             prop_assert_eq!(&reading.context, state.context());

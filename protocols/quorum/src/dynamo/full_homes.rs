@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use qlab_kernel::Batch;
 
 use super::Dynamo;
@@ -49,7 +50,7 @@ impl Dynamo {
         let mut has_credit = true;
         for burst in writes.bursts() {
             for (sequence, command) in burst.commands() {
-                let Ok((key, write)) = self.parse_write(command) else { continue };
+                let Ok((key, write)) = self.parse_write(&Bytes::copy_from_slice(command)) else { continue };
                 has_credit &= self.has_credit(&key)
                     || write.value.is_none()
                     || self.sessions.is_retry((burst.session, sequence));

@@ -53,37 +53,51 @@ pub(crate) struct Read {
     /// The coordinator's own state when the read began, and its digest.
     pub(crate) base: State,
     pub(crate) known: Digest,
-    /// The join of all reported states.
-    pub(crate) joined: State,
-    pub(crate) reports: Vec<(NodeId, Digest)>,
+    /// The replicas that have reported `base`, and the others with their digests.
+    same: NodeSet,
+    others: Vec<(NodeId, Digest)>,
+    /// The join of all reported states; `None` while there are no `others`.
+    joined: Option<State>,
     pub(crate) asked: NodeSet,
 }
 
 impl Read {
+    pub(crate) const fn new(base: State, known: Digest, asked: NodeSet) -> Self {
+        Self { base, known, same: NodeSet::EMPTY, others: Vec::new(), joined: None, asked }
+    }
+
     pub(crate) fn answered(&self) -> NodeSet {
-        self.reports.iter().map(|(node, _)| *node).collect()
+        self.same.union(self.others.iter().map(|(node, _)| *node).collect())
+    }
+
+    pub(crate) fn reports(&self) -> impl Iterator<Item = (NodeId, Digest)> {
+        self.same.iter().map(|node| (node, self.known)).chain(self.others.iter().copied())
+    }
+
+    /// The join of all reported states, of which there must be one.
+    pub(crate) fn joined(&mut self) -> &mut State {
+        self.joined.as_mut().unwrap_or(&mut self.base)
     }
 
     /// Adds the state that a replica reports. Repeated reports are ignored.
     pub(crate) fn add_report(&mut self, from: NodeId, digest: Digest, state: &State) {
-        if self.answered().contains(from) {
-            return;
+        if !self.answered().contains(from) {
+            let first = if self.same.is_empty() { state } else { &self.base };
+            self.joined.get_or_insert_with(|| first.clone()).join(state);
+            self.others.push((from, digest));
         }
-        if self.reports.is_empty() {
-            self.joined = state.clone();
-        } else if self.reports.iter().all(|(_, known)| *known != digest) {
-            self.joined.join(state);
-        }
-        self.reports.push((from, digest));
     }
 
     /// A replica reports the same state as `base`.
     pub(crate) fn add_same_report(&mut self, from: NodeId) {
-        self.add_report(from, self.known, &self.base.clone());
+        if !self.answered().contains(from) {
+            self.joined.iter_mut().for_each(|joined| joined.join(&self.base));
+            self.same.insert(from);
+        }
     }
 
     /// Whether all reported states are equal.
     pub(crate) fn is_unanimous(&self) -> bool {
-        self.reports.windows(2).all(|reports| reports[0].1 == reports[1].1)
+        self.others.first().is_none_or(|(_, first)| self.reports().all(|(_, digest)| digest == *first))
     }
 }

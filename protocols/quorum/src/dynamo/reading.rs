@@ -1,9 +1,9 @@
 //! Reads: they join the states that a read quorum reports. Read repair then updates stale homes (DeCandia et al. 2007, §5).
 
-use bytes::Bytes;
 use qlab_kernel::command::{ABSENT, FOUND};
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, NodeSet, ReplyBody, Time};
+use qlab_parts::internal::{AHEAD, Scratch, ShortKey};
 use qlab_parts::own_sessions::Client;
 
 use super::content::{Content, State};
@@ -11,6 +11,7 @@ use super::coordinator::counted;
 use super::digest::Digest;
 use super::message::Step;
 use super::operation::{Operation, Read, Task};
+use super::prefetch::Needs;
 use super::{Dynamo, envelope};
 
 /// Maximum number of keys that wait to be compared. Anti-entropy repairs the others.
@@ -21,20 +22,19 @@ const BURST_ANSWER_BYTES_MAX: Knob = Knob { usual: 256 << 20, tiny: 500 };
 impl Dynamo {
     pub(super) fn begin_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
         self.counts.reads += 1;
-        let key = Bytes::copy_from_slice(key);
-        if self.can_answer_alone(&key) {
-            self.answer(client, &self.held(&key).0, effects);
+        if let Some(state) = self.read_alone(key) {
+            self.answer(client, &state, effects);
             self.compare_later(now, key);
         } else {
-            let asked = self.first_asked(&key);
-            self.read(now, Some(client), key, asked, effects);
+            self.read(now, Some(client), key, self.first_asked(key), effects);
         }
     }
 
-    /// Whether this replica can answer a read alone: R is 1, and it is a home of the key with a durable state.
-    fn can_answer_alone(&self, key: &[u8]) -> bool {
-        let is_durable = self.store.get(key).is_none_or(|entry| entry.lsn <= self.durable);
-        self.quorums.read == 1 && self.homes_of(key).contains(self.seat.me) && is_durable
+    /// The state held, if this replica can answer a read alone: R is 1, and it is a home of the key with a durable state.
+    fn read_alone(&self, key: &[u8]) -> Option<State> {
+        let is_quorum = self.quorums.read == 1 && self.homes_of(key).contains(self.seat.me);
+        let (state, _, lsn) = is_quorum.then(|| self.held(key))?;
+        (lsn <= self.durable).then_some(state)
     }
 
     /// The replicas that a read asks first: all homes with read repair, otherwise R of them.
@@ -53,13 +53,14 @@ impl Dynamo {
         &mut self,
         now: Time,
         client: Option<Client>,
-        key: Bytes,
+        key: &[u8],
         asked: NodeSet,
         effects: &mut Effects<Self>,
     ) {
+        let key = self.scratch.copy(key);
         let (me, homes) = (self.seat.me, self.homes_of(&key));
         let (base, known, lsn) = self.held(&key);
-        let read = Read { base, known, joined: State::default(), reports: Vec::new(), asked };
+        let read = Read::new(base, known, asked);
         let has_state = homes.contains(me) || self.store.get(&key).is_some();
         let round = self.begin(now, Operation { key: key.clone(), homes, client, task: Task::Read(read) });
         for peer in asked.without(me).iter() {
@@ -76,15 +77,17 @@ impl Dynamo {
     }
 
     /// Schedules read repair for a key that was read from this replica alone. One later comparison serves many reads and delays none.
-    fn compare_later(&mut self, now: Time, key: Bytes) {
+    fn compare_later(&mut self, now: Time, key: &[u8]) {
         if !self.config.read_repair {
             return;
         }
         if self.uncompared.is_empty() {
             self.uncompared_at = now + self.config.read_repair_interval;
         }
-        if self.uncompared.len() < UNCOMPARED_MAX.get() {
-            self.uncompared.insert(key);
+        if self.uncompared.len() < UNCOMPARED_MAX.get()
+            && self.uncompared_set.insert(ShortKey::from_slice(key))
+        {
+            self.uncompared.push(ShortKey::from_slice(key));
         }
     }
 
@@ -93,24 +96,25 @@ impl Dynamo {
         if now < self.uncompared_at {
             return;
         }
-        for key in std::mem::take(&mut self.uncompared) {
-            let homes = self.homes_of(&key);
-            self.read(now, None, key, homes, effects);
+        self.uncompared_set.clear();
+        for keys in std::mem::take(&mut self.uncompared).chunks(AHEAD) {
+            self.prefetch(keys.iter().map(|key| (&key[..], Needs::State)));
+            keys.iter().for_each(|key| self.read(now, None, key, self.homes_of(key), effects));
         }
     }
 
     /// Answers the client when a read quorum has reported. Ends the read when all replicas in `asked` have.
     pub(super) fn progress_read(&mut self, now: Time, round: u64, effects: &mut Effects<Self>) {
-        let Some(operation) = self.operations.get_mut(&round) else { return };
+        let Some(operation) = self.operations.get_mut(round) else { return };
         let Task::Read(read) = &mut operation.task else { return };
-        self.config.conflicts.resolve(&mut read.joined);
+        self.config.conflicts.resolve(read.joined());
         let answered = read.answered();
         let is_enough = counted(answered, operation.homes, self.config.sloppy) >= self.quorums.read;
-        let is_all = read.asked.iter().all(|node| answered.contains(node));
+        let is_all = read.asked.difference(answered).is_empty();
         let client = operation.client.take_if(|_| is_enough);
         let is_complete = is_all && operation.client.is_none();
         if let Some(client) = client {
-            let joined = read.joined.clone();
+            let joined = read.joined().clone();
             self.answer(client, &joined, effects);
         }
         if is_complete {
@@ -126,37 +130,40 @@ impl Dynamo {
         }
         self.answer_bytes += state.values().map(Content::value_bytes).sum::<usize>();
         // Early: the state is durable on the replicas that reported it.
-        effects.reply_early(client.0, client.1, found(state));
+        effects.reply_early(client.0, client.1, found(state, &mut self.scratch));
     }
 
     /// Read repair (§5): sends the joined state to the homes that reported a different one.
     pub(super) fn end_read(&mut self, now: Time, round: u64, effects: &mut Effects<Self>) {
-        let Some(Operation { key, homes, task: Task::Read(read), .. }) = self.operations.remove(&round)
+        let Some(Operation { key, homes, task: Task::Read(mut read), .. }) = self.operations.remove(round)
         else {
             return;
         };
         if read.is_unanimous() || !self.config.read_repair {
             return;
         }
-        let joined = Digest::of(&key, &read.joined);
-        let behind = read.reports.iter().filter(|(node, digest)| homes.contains(*node) && *digest != joined);
-        let behind: NodeSet = behind.map(|(node, _)| *node).collect();
+        let joined = Digest::of(&key, read.joined());
+        let behind = read.reports().filter(|(node, digest)| homes.contains(*node) && *digest != joined);
+        let behind: NodeSet = behind.map(|(node, _)| node).collect();
         if behind.contains(self.seat.me) {
             self.counts.repairs += 1;
-            self.absorb(now, &key, &read.joined, effects);
+            self.absorb(now, &key, read.joined().clone(), effects);
         }
         for peer in behind.without(self.seat.me).iter() {
             self.counts.repairs += 1;
             // Early: the state is durable on the replicas that reported it. The answer is not awaited: if the message is lost,
             // anti-entropy repairs the home.
-            let (key, state) = (key.clone(), read.joined.clone());
+            let (key, state) = (key.clone(), read.joined().clone());
             self.outbox.early(peer, Step::Store { round, key, state });
         }
     }
 }
 
 /// The reply to a client that reads this state.
-fn found(state: &State) -> ReplyBody {
+fn found(state: &State, scratch: &mut Scratch) -> ReplyBody {
     let has_value = state.values().any(|content: &Content| !content.is_deletion());
-    ReplyBody::Found { status: if has_value { FOUND } else { ABSENT }, value: envelope::reading(state) }
+    ReplyBody::Found {
+        status: if has_value { FOUND } else { ABSENT },
+        value: envelope::reading(state, scratch),
+    }
 }

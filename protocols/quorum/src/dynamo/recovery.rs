@@ -1,6 +1,6 @@
 //! Restart from the journal. The last record about each key is valid.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use bytes::Bytes;
 use qlab_kernel::{Effects, Lsn, Seat, Time, WallTime};
@@ -10,6 +10,7 @@ use super::record::{Forgotten, Record, item_bytes};
 use super::ring::Ring;
 use super::store::Store;
 use super::{Config, Counts, Dynamo};
+use qlab_parts::internal::{HashSet, Rounds, Scratch};
 use qlab_parts::rewriting::Rewriting;
 use qlab_parts::{Alarms, Incarnation, Outbox, OwnSessions};
 
@@ -35,10 +36,12 @@ pub(crate) fn recover(
         outbox: Outbox::new(seat.peers()),
         rewriting: Rewriting::default(),
         sessions: OwnSessions::new(config.limits.sessions_max),
-        operations: BTreeMap::new(),
+        operations: Rounds::default(),
+        scratch: Scratch::default(),
         alarms: Alarms::new(config.retry_interval),
         answer_bytes: 0,
-        uncompared: BTreeSet::new(),
+        uncompared: Vec::new(),
+        uncompared_set: HashSet::new(),
         uncompared_at: now,
         learning: HashMap::new(),
         spent: BTreeMap::new(),
@@ -77,7 +80,7 @@ impl Dynamo {
             Record::Opened { sessions } => self.sessions.expire(sessions),
             Record::Held { key, state } => {
                 self.rewriting.grew(item_bytes(&key, &state));
-                self.store.set(&key, state, lsn);
+                self.store.set(&key, &state, lsn);
             }
             Record::Forgotten { key, forgotten } => {
                 self.store.remove(&key);
@@ -85,7 +88,7 @@ impl Dynamo {
             }
             Record::Images { images } => {
                 for (key, state) in images.iter() {
-                    self.store.set(&key, state, lsn);
+                    self.store.set(&key, &state, lsn);
                 }
             }
         }

@@ -26,52 +26,56 @@ impl Dynamo {
         now: Time,
         from: NodeId,
         (round, key): (u64, Bytes),
-        state: &State,
+        state: State,
         effects: &mut Effects<Self>,
     ) {
         if state.context().is_empty() && self.store.weight_bytes() >= self.config.limits.store_bytes_max {
             // See `full_homes`.
             return;
         }
-        self.absorb(now, &key, state, effects);
-        let (_, _, lsn) = self.held(&key);
+        let lsn = self.absorb(now, &key, state, effects);
         self.send_after(lsn, from, Step::Stored { round, key });
     }
 
-    /// Joins the state of another replica to the one held.
-    pub(super) fn absorb(&mut self, now: Time, key: &Bytes, state: &State, effects: &mut Effects<Self>) {
-        if state.context().is_empty() {
-            return;
+    /// Joins the state of another replica to the one held. Returns the journal record of the state held afterwards.
+    pub(super) fn absorb(
+        &mut self,
+        now: Time,
+        key: &Bytes,
+        mut state: State,
+        effects: &mut Effects<Self>,
+    ) -> Lsn {
+        match self.store.get(key) {
+            Some(entry) if entry.state.includes(&state) => return entry.lsn,
+            Some(entry) => state.join(&entry.state),
+            None if state.context().is_empty() => return Lsn::ZERO,
+            None => {}
         }
-        let (mut joined, before, _) = self.held(key);
-        joined.join(state);
-        self.config.conflicts.resolve(&mut joined);
-        if Digest::of(key, &joined) == before {
-            return;
-        }
-        self.hold(now, key, joined, effects);
+        self.config.conflicts.resolve(&mut state);
+        let lsn = self.hold(now, key, state, effects);
         self.renew_handoff(now, key);
+        lsn
     }
 
     /// Replaces the state held for a key. Returns the journal record of the new state.
     pub(super) fn hold(&mut self, now: Time, key: &Bytes, state: State, effects: &mut Effects<Self>) -> Lsn {
         self.rewriting.grew(item_bytes(key, &state));
-        let lsn = effects.persist(Record::Held { key: key.clone(), state: state.clone() });
+        let digest = self.store.set(key, &state, effects.last().next()).digest;
         if is_tombstone(&state) {
             // Copied, because a slice would keep the whole received frame in memory for the grace period.
-            self.keep_tombstone(now, Bytes::copy_from_slice(key), Digest::of(key, &state));
+            self.keep_tombstone(now, Bytes::copy_from_slice(key), digest);
         }
         self.report_holding(key, &state, effects);
-        self.store.set(key, state, lsn);
-        lsn
+        effects.persist(Record::Held { key: key.clone(), state })
     }
 
     /// Tells observers which writes of a key this replica reflects, if it is a home of the key.
     fn report_holding(&self, key: &[u8], state: &State, effects: &mut Effects<Self>) {
-        let is_home = self.config.copies.is_none() || self.homes_of(key).contains(self.seat.me);
+        let is_home = self.homes_of(key).contains(self.seat.me);
+        let key = KeyTag::of(key);
         for writer in self.seat.members.iter().take(if is_home { state.context().len() } else { 0 }) {
             let version = Version { writer, count: state.context().get(writer) };
-            effects.holds(Holding { key: KeyTag::of(key), version });
+            effects.holds(Holding { key, version });
         }
     }
 

@@ -10,6 +10,7 @@ use qlab_parts::{Coordinator, Limits};
 
 use super::Dynamo;
 use super::operation::Write;
+use super::prefetch::Needs;
 use super::record::Record;
 
 impl Coordinator for Dynamo {
@@ -26,7 +27,8 @@ impl Coordinator for Dynamo {
     }
 
     fn take_write(&mut self, now: Time, write: ClientWrite<'_>, effects: &mut Effects<Self>) {
-        let parsed = self.parse_write(write.command);
+        let command = self.scratch.copy(write.command);
+        let parsed = self.parse_write(&command);
         let parsed_or_rejected = parsed.as_ref().map_err(|rejected| *rejected);
         let expected_outcome = parsed_or_rejected.and_then(|(key, write)| self.expected_outcome(key, write));
         let is_new = self.sessions.admit(write, expected_outcome, effects);
@@ -37,7 +39,12 @@ impl Coordinator for Dynamo {
 
     fn fits_full_store(&self, write: ClientWrite<'_>) -> bool {
         let deletes = |(key, write): (Bytes, Write)| write.value.is_none() && self.store.get(&key).is_some();
-        self.parse_write(write.command).is_ok_and(deletes) || self.sessions.is_retry(write.client)
+        self.parse_write(&Bytes::copy_from_slice(write.command)).is_ok_and(deletes)
+            || self.sessions.is_retry(write.client)
+    }
+
+    fn prefetch_keys<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        self.prefetch(keys.map(|key| (key, Needs::Values)));
     }
 
     fn take_read(&mut self, now: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
@@ -49,11 +56,11 @@ impl Coordinator for Dynamo {
 
 impl Dynamo {
     /// Parses a put with its context. Any other command yields the outcome that rejects it.
-    pub(super) fn parse_write(&self, command: &[u8]) -> Result<(Bytes, Write), Outcome> {
+    pub(super) fn parse_write(&self, command: &Bytes) -> Result<(Bytes, Write), Outcome> {
         // Only a put carries a context. Compare-and-set, append and delete commands do not.
         let malformed = || Outcome::of(Outcome::MALFORMED);
         let Ok(Command::Put { key, value }) = Command::parse(command) else { return Err(malformed()) };
-        let update = Update::decode(Bytes::copy_from_slice(value)).map_err(|_| malformed())?;
+        let update = Update::decode(command.slice_ref(value)).map_err(|_| malformed())?;
         if !update.has_valid_context(self.seat.members.len()) {
             return Err(malformed());
         }
@@ -62,6 +69,6 @@ impl Dynamo {
             return Err(Outcome::of(TOO_LARGE));
         }
         let outcome = Outcome::of(if update.value.is_some() { STORED } else { DELETED });
-        Ok((Bytes::copy_from_slice(key), Write { seen: update.context, value: update.value, outcome }))
+        Ok((command.slice_ref(key), Write { seen: update.context, value: update.value, outcome }))
     }
 }

@@ -43,6 +43,15 @@ impl Ring {
         self.after(range, 0).take(self.copies).collect()
     }
 
+    /// The replicas that store a key.
+    pub(crate) fn homes_of(self, key: &[u8]) -> NodeSet {
+        if self.copies == self.replicas {
+            NodeSet::first(self.replicas)
+        } else {
+            self.homes(self.place(key).range)
+        }
+    }
+
     /// The replicas that store a key, in the order of its preference list.
     pub(crate) fn homes_in_order(self, key: &[u8]) -> impl Iterator<Item = NodeId> {
         self.after(self.place(key).range, 0).take(self.copies)

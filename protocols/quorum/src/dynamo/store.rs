@@ -1,6 +1,7 @@
 //! The keys and states that a replica holds, and the Merkle trees of its ranges.
 
 use qlab_kernel::{Lsn, NodeId, NodeSet};
+use qlab_parts::internal::{Group, ShortKey};
 use qlab_parts::{Keyed, Table};
 
 use super::content::{State, values_bytes};
@@ -12,7 +13,7 @@ pub(super) const ENTRY_BYTES: usize = 320;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Entry {
-    pub(crate) key: Box<[u8]>,
+    pub(crate) key: ShortKey,
     pub(crate) place: Place,
     pub(crate) state: State,
     pub(crate) digest: Digest,
@@ -82,20 +83,26 @@ impl Store {
         self.entries.place(key).map(|slot| self.entries.get_mut(slot))
     }
 
-    /// Replaces the state of a key. `lsn` is the journal record of the new state.
-    pub(crate) fn set(&mut self, key: &[u8], state: State, lsn: Lsn) {
+    /// Replaces the state of a key by a copy of `state`. `lsn` is the journal record of the new state.
+    pub(crate) fn set(&mut self, key: &[u8], state: &State, lsn: Lsn) -> &Entry {
         let slot = self.entries.place(key).unwrap_or_else(|| self.add(key));
         let entry = self.entries.get_mut(slot);
         self.weight_bytes -= entry.weight_bytes();
         let before = entry.digest.in_tree(&entry.state);
-        (entry.state, entry.lsn) = (state, lsn);
+        entry.state.keep(state);
+        entry.lsn = lsn;
         entry.digest = Digest::of(&entry.key, &entry.state);
         let after = entry.digest.in_tree(&entry.state);
         self.weight_bytes += entry.weight_bytes();
         if let Some(range) = &mut self.ranges[usize::from(entry.place.range)] {
-            range.tree.toggle(entry.place.bucket, before);
-            range.tree.toggle(entry.place.bucket, after);
+            range.tree.toggle(entry.place.bucket, Digest(before.0 ^ after.0));
         }
+        entry
+    }
+
+    /// See [`Table::prefetch`].
+    pub(crate) fn prefetch<'a, N>(&self, keys: impl Iterator<Item = (&'a [u8], N)>) -> Group<(&Entry, N)> {
+        self.entries.prefetch(keys)
     }
 
     pub(crate) fn remove(&mut self, key: &[u8]) {
@@ -182,18 +189,18 @@ mod tests {
         let range = ring.place(b"key").range;
         let root = |store: &Store| store.tree(range).unwrap().root();
         let one = written(&State::default(), Some(b"one"));
-        store.set(b"key", one.clone(), Lsn(1));
+        store.set(b"key", &one, Lsn(1));
         let with_one = root(&store);
         assert_ne!(with_one, Digest::default());
         assert_eq!(store.weight_bytes(), ENTRY_BYTES + 6);
-        store.set(b"key", written(&one, None), Lsn(2));
+        store.set(b"key", &written(&one, None), Lsn(2));
         assert_eq!(root(&store), Digest::default());
         assert_eq!(store.bucket(range, ring.place(b"key").bucket).count(), 1);
-        store.set(b"key", one, Lsn(3));
+        store.set(b"key", &one, Lsn(3));
         assert_eq!(root(&store), with_one);
         store.remove(b"key");
         assert_eq!((root(&store), store.weight_bytes(), store.iter().count()), (Digest::default(), 0, 0));
-        store.set(b"other", State::default(), Lsn(4));
+        store.set(b"other", &State::default(), Lsn(4));
         assert_eq!(store.len(), 1, "the free slot was not reused");
     }
 

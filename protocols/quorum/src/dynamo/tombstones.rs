@@ -52,7 +52,7 @@ impl Dynamo {
     ) {
         let me = self.seat.me;
         let Some(Operation { key, homes, task: Task::ConfirmTombstone { deletion, agreeing }, .. }) =
-            self.operations.get_mut(&round)
+            self.operations.get_mut(round)
         else {
             return;
         };
@@ -64,7 +64,7 @@ impl Dynamo {
         let is_unchanged =
             self.store.get(&key).is_some_and(|entry| entry.digest == deletion && entry.lsn <= self.durable);
         if is_unchanged {
-            self.operations.remove(&round);
+            self.operations.remove(round);
             self.counts.buried += 1;
             self.forget(&key, effects);
         } else {
@@ -81,21 +81,21 @@ impl Dynamo {
         state: &State,
         effects: &mut Effects<Self>,
     ) {
-        let Some(operation) = self.operations.get(&round) else { return };
+        let Some(operation) = self.operations.get(round) else { return };
         let (key, before) = (operation.key.clone(), self.held(&operation.key).1);
-        self.absorb(now, &key, state, effects);
+        self.absorb(now, &key, state.clone(), effects);
         if self.held(&key).1 == before {
             self.examine_again(now, round);
         } else {
             // The joined state is new. If it is a tombstone, it has a grace period of its own.
-            self.operations.remove(&round);
+            self.operations.remove(round);
         }
     }
 
     /// Examines the tombstone again after another grace period: it cannot be removed yet.
     pub(super) fn examine_again(&mut self, now: Time, round: u64) {
         if let Some(Operation { key, task: Task::ConfirmTombstone { deletion, .. }, .. }) =
-            self.operations.remove(&round)
+            self.operations.remove(round)
         {
             self.keep_tombstone(now, key, deletion);
         }

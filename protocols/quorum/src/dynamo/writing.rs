@@ -128,7 +128,7 @@ impl Dynamo {
     /// Continues the operations that waited for records of this replica which are durable now.
     pub(super) fn process_own_answers(&mut self, now: Time, effects: &mut Effects<Self>) {
         while let Some((_, round)) = self.own.pop_front_if(|(lsn, _)| *lsn <= self.durable) {
-            match self.operations.get(&round).map(|operation| &operation.task) {
+            match self.operations.get(round).map(|operation| &operation.task) {
                 Some(Task::Store { .. }) => {
                     self.add_holder(round, self.seat.me);
                     self.progress_store(round, effects);
@@ -140,7 +140,7 @@ impl Dynamo {
     }
 
     fn add_holder(&mut self, round: u64, holder: NodeId) {
-        if let Some(Operation { task: Task::Store { holders, .. }, .. }) = self.operations.get_mut(&round) {
+        if let Some(Operation { task: Task::Store { holders, .. }, .. }) = self.operations.get_mut(round) {
             holders.insert(holder);
         }
     }
@@ -157,7 +157,7 @@ impl Dynamo {
 
     /// Acknowledges the write when a write quorum holds it. Ends the operation when all homes do.
     pub(super) fn progress_store(&mut self, round: u64, effects: &mut Effects<Self>) {
-        let Some(operation) = self.operations.get_mut(&round) else { return };
+        let Some(operation) = self.operations.get_mut(round) else { return };
         let Task::Store { holders, outcome, .. } = &operation.task else { return };
         let (held, outcome, homes) = (*holders, *outcome, operation.homes);
         let enough =
@@ -171,13 +171,13 @@ impl Dynamo {
         }
         if operation.client.is_none() && homes.iter().all(|home| held.contains(home)) {
             // No handoff is needed. A later state of the key has an operation or a timer of its own.
-            self.operations.remove(&round);
+            self.operations.remove(round);
         }
     }
 
     /// Ends a write. Homes that have not acknowledged it receive it through hinted handoff.
     pub(super) fn end_store(&mut self, now: Time, round: u64) {
-        if let Some(operation) = self.operations.remove(&round) {
+        if let Some(operation) = self.operations.remove(round) {
             self.schedule_handoff(now, &operation.key);
         }
     }
@@ -191,15 +191,15 @@ impl Dynamo {
         state: &State,
         effects: &mut Effects<Self>,
     ) {
-        let Some(key) = self.operations.get(&round).map(|operation| operation.key.clone()) else { return };
-        self.absorb(now, &key, state, effects);
+        let Some(key) = self.operations.get(round).map(|operation| operation.key.clone()) else { return };
+        self.absorb(now, &key, state.clone(), effects);
         let Some(Operation { client: Some(client), task: Task::Learn(write), .. }) =
-            self.operations.get(&round)
+            self.operations.get(round)
         else {
             return;
         };
         let (client, write) = (*client, write.clone());
-        self.operations.remove(&round);
+        self.operations.remove(round);
         self.end_learning(&key);
         // The tombstone of an unknown key frees nothing.
         let lacks_room = write.value.is_none() && self.store.get(&key).is_none() && !self.has_credit(&key);
