@@ -1,8 +1,11 @@
 //! Attempts to answer commands, one for each register that has any: the phase of the proposer, and the time of its next timeout.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 
 use qlab_kernel::{NodeId, NodeSet, Time};
+use qlab_parts::internal::{HashMap, prefetch};
+use smallvec::SmallVec;
 
 use crate::Ballot;
 use crate::message::Step;
@@ -28,7 +31,7 @@ pub(crate) struct Attempt<V, C> {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Phase<V> {
     /// Asks what the acceptors have accepted.
-    Reading { round: u64, answers: Vec<(NodeId, Option<Accepted<V>>)> },
+    Reading { round: u64, answers: SmallVec<[(NodeId, Option<Accepted<V>>); 2]> },
     /// Phase 1. `round` identifies it like a read's question, because its promises can answer reads too.
     Preparing {
         ballot: Ballot,
@@ -51,8 +54,8 @@ impl<V, C> Attempt<V, C> {
 }
 
 impl<V: Stored> Phase<V> {
-    pub(crate) const fn reading(round: u64) -> Self {
-        Self::Reading { round, answers: Vec::new() }
+    pub(crate) fn reading(round: u64) -> Self {
+        Self::Reading { round, answers: SmallVec::new() }
     }
 
     pub(crate) const fn preparing(ballot: Ballot, round: u64) -> Self {
@@ -64,17 +67,19 @@ impl<V: Stored> Phase<V> {
         Self::Accepting { ballot, value, accepted: NodeSet::EMPTY, rejected: NodeSet::EMPTY }
     }
 
-    /// What the phase asks of the acceptors, and which of them have agreed.
-    pub(crate) fn question(&self) -> Option<(Step<V>, NodeSet)> {
+    /// What the phase asks of an acceptor; `None` if that has agreed.
+    pub(crate) fn question(&self, to: NodeId) -> Option<Step<V>> {
         match self {
-            Self::Reading { round, answers } => {
-                Some((Step::Ask { round: *round }, answers.iter().map(|(node, _)| *node).collect()))
+            Self::Reading { round, answers } if answers.iter().all(|(node, _)| *node != to) => {
+                Some(Step::Ask { round: *round })
             }
-            Self::Preparing { ballot, promised, .. } => Some((Step::Prepare { ballot: *ballot }, *promised)),
-            Self::Accepting { ballot, value, accepted, .. } => {
-                Some((Step::Accept { ballot: *ballot, value: value.clone() }, *accepted))
+            Self::Preparing { ballot, promised, .. } if !promised.contains(to) => {
+                Some(Step::Prepare { ballot: *ballot })
             }
-            Self::BackingOff => None,
+            Self::Accepting { ballot, value, accepted, .. } if !accepted.contains(to) => {
+                Some(Step::Accept { ballot: *ballot, value: value.clone() })
+            }
+            _ => None,
         }
     }
 
@@ -119,58 +124,96 @@ impl<V: Stored> Phase<V> {
 /// Attempts by the place of their registers.
 #[derive(Clone, Debug)]
 pub(crate) struct Attempts<V, C> {
-    all: BTreeMap<Place, (Time, Attempt<V, C>)>,
-    alarms: BTreeSet<(Time, Place)>,
+    /// The slot and the timeout of each attempt.
+    index: HashMap<Place, (usize, Option<Time>)>,
+    slots: Vec<Option<Attempt<V, C>>>,
+    vacant: Vec<usize>,
+    /// The timeouts, and some that were replaced. The earliest one is valid.
+    alarms: BinaryHeap<Reverse<(Time, Place)>>,
 }
+
+/// Alarms for each slot, above which the replaced ones are dropped.
+const ALARMS_PER_SLOT_MAX: usize = 4;
 
 impl<V, C> Default for Attempts<V, C> {
     fn default() -> Self {
-        Self { all: BTreeMap::new(), alarms: BTreeSet::new() }
+        Self { index: HashMap::new(), slots: Vec::new(), vacant: Vec::new(), alarms: BinaryHeap::new() }
     }
 }
 
 impl<V, C> Attempts<V, C> {
     pub(crate) fn get(&self, place: Place) -> Option<&Attempt<V, C>> {
-        self.all.get(&place).map(|(_, attempt)| attempt)
+        self.slots[self.index.get(&place)?.0].as_ref()
     }
 
     pub(crate) fn get_mut(&mut self, place: Place) -> Option<&mut Attempt<V, C>> {
-        self.all.get_mut(&place).map(|(_, attempt)| attempt)
+        self.slots[self.index.get(&place)?.0].as_mut()
     }
 
-    /// Begins an attempt, with a timeout at once: the caller replaces it when it sends the first question.
-    pub(crate) fn begin(&mut self, now: Time, place: Place, commands: C) {
-        self.alarms.insert((now, place));
-        self.all.insert(place, (now, Attempt::new(commands)));
+    pub(crate) fn prefetch(&self, place: Place) {
+        if let Some((slot, _)) = self.index.get(&place) {
+            prefetch(&self.slots[*slot]);
+        }
+    }
+
+    /// Begins an attempt. The caller sets its timeout when it sends the first question.
+    pub(crate) fn begin(&mut self, place: Place, commands: C) {
+        let slot = self.vacant.pop().unwrap_or_else(|| {
+            self.slots.push(None);
+            self.slots.len() - 1
+        });
+        self.slots[slot] = Some(Attempt::new(commands));
+        assert!(self.index.insert(place, (slot, None)).is_none(), "a register has one attempt at a time");
     }
 
     pub(crate) fn remove(&mut self, place: Place) -> Option<Attempt<V, C>> {
-        let (at, attempt) = self.all.remove(&place)?;
-        self.alarms.remove(&(at, place));
-        Some(attempt)
+        let (slot, _) = self.index.remove(&place)?;
+        self.vacant.push(slot);
+        self.drop_replaced_alarms();
+        self.slots[slot].take()
     }
 
     /// Replaces the timeout of an attempt.
     pub(crate) fn set_alarm(&mut self, place: Place, at: Time) {
-        if let Some((before, _)) = self.all.get_mut(&place) {
-            self.alarms.remove(&(*before, place));
-            *before = at;
-            self.alarms.insert((at, place));
+        if let Some((_, timeout)) = self.index.get_mut(&place)
+            && timeout.replace(at) != Some(at)
+        {
+            self.alarms.push(Reverse((at, place)));
+            self.drop_replaced_alarms();
+        }
+    }
+
+    fn drop_replaced_alarms(&mut self) {
+        let is_valid = |Reverse((at, place)): &Reverse<(Time, Place)>| {
+            self.index.get(place).is_some_and(|(_, timeout)| *timeout == Some(*at))
+        };
+        if self.alarms.len() > ALARMS_PER_SLOT_MAX * self.slots.len() {
+            self.alarms =
+                self.index.iter().filter_map(|(place, (_, at))| Some(Reverse(((*at)?, *place)))).collect();
+        }
+        while self.alarms.peek().is_some_and(|alarm| !is_valid(alarm)) {
+            self.alarms.pop();
         }
     }
 
     /// The earliest timeout.
     pub(crate) fn deadline(&self) -> Option<Time> {
-        self.alarms.first().map(|(at, _)| *at)
+        self.alarms.peek().map(|Reverse((at, _))| *at)
     }
 
     /// The attempt with the earliest timeout, if that has passed. The caller sets another timeout.
     pub(crate) fn due(&self, now: Time) -> Option<Place> {
-        self.alarms.first().filter(|(at, _)| *at <= now).map(|(_, place)| *place)
+        self.alarms.peek().and_then(|Reverse((at, place))| (*at <= now).then_some(*place))
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.index.len()
     }
 
     /// The attempts, in the order of their registers.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Place, &Attempt<V, C>)> {
-        self.all.iter().map(|(place, (_, attempt))| (*place, attempt))
+        let mut places: Vec<Place> = self.index.keys().copied().collect();
+        places.sort_unstable();
+        places.into_iter().filter_map(|place| Some((place, self.get(place)?)))
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use qlab_kernel::readings::{Decisions, Readings};
 use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, Protocol, Seat, Time};
+use qlab_parts::internal::{AHEAD, Scratch, next_group};
 use qlab_parts::{Coordinator, Limits, Outbox};
 use rand::RngExt;
 use rand_pcg::Pcg32;
@@ -34,6 +35,7 @@ pub(crate) struct Instances<V, C> {
     pub(crate) journal: Journal<V>,
     pub(crate) own: OwnReplies<Step<V>>,
     outbox: Outbox<KeyedStep<V>>,
+    pub(crate) scratch: Scratch,
 
     pub(crate) attempts: Attempts<V, C>,
     /// Number of decisions that this proposer has reached, and the round trips that they took.
@@ -64,6 +66,7 @@ impl<V: Stored, C> Instances<V, C> {
             journal,
             own: OwnReplies::default(),
             outbox: Outbox::new(seat.peers()),
+            scratch: Scratch::default(),
             attempts: Attempts::default(),
             decisions: 0,
             round_trips: 0,
@@ -95,21 +98,21 @@ impl<V: Stored, C> Instances<V, C> {
     }
 
     fn send(&mut self, to: NodeId, place: Place, step: Step<V>, send: SendStep<V>) {
-        let key = self.registers.get(place).key.clone();
+        let key = self.scratch.copy(&self.registers.get(place).key);
         send(&mut self.outbox, to, KeyedStep { key, step });
     }
 
     /// The acceptor promises `ballot`.
     pub(crate) fn promise(&mut self, place: Place, ballot: Ballot) {
         self.registers.promise(place, ballot);
-        self.journal.change(self.registers.get(place).key.clone(), Change::Promise { ballot });
+        self.journal.change(self.scratch.copy(&self.registers.get(place).key), Change::Promise { ballot });
     }
 
     /// The acceptor accepts `value`.
-    pub(crate) fn accept(&mut self, place: Place, ballot: Ballot, value: &V) {
-        self.registers.accept(place, ballot, value);
-        let change = Change::Accept { ballot, value: value.clone() };
-        self.journal.change(self.registers.get(place).key.clone(), change);
+    pub(crate) fn accept(&mut self, place: Place, ballot: Ballot, value: V) {
+        self.registers.accept(place, ballot, &value);
+        let change = Change::Accept { ballot, value };
+        self.journal.change(self.scratch.copy(&self.registers.get(place).key), change);
     }
 
     /// Sends a reply of the acceptor once the records that it depends on are durable. This includes replies to this replica's own
@@ -136,13 +139,23 @@ impl<V: Stored, C> Instances<V, C> {
         }
     }
 
-    /// Sends the question of the current phase to the peers that have not agreed yet. Returns the question.
-    fn ask(&mut self, place: Place, send: SendStep<V>) -> Option<Step<V>> {
-        let (step, agreed) = self.attempts.get(place)?.phase.question()?;
-        for peer in self.seat.peers().iter().filter(|peer| !agreed.contains(*peer)) {
-            self.send(peer, place, step.clone(), send);
+    /// Sends the question of the current phase to the peers that have not agreed yet.
+    fn ask(&mut self, place: Place, send: SendStep<V>) {
+        for peer in self.seat.peers().iter() {
+            if let Some(step) = self.attempts.get(place).and_then(|attempt| attempt.phase.question(peer)) {
+                self.send(peer, place, step, send);
+            }
         }
-        Some(step)
+    }
+
+    /// Prefetches the registers and attempts of a group of steps.
+    fn prefetch_steps(&self, steps: &[KeyedStep<V>]) {
+        let needs_value = |step: &Step<V>| !matches!(step, Step::Accepted { .. } | Step::Told { .. });
+        self.registers.prefetch(steps.iter().map(|KeyedStep { key, step }| (&key[..], needs_value(step))));
+        let answers = steps.iter().filter(|keyed| !keyed.step.is_question());
+        answers
+            .filter_map(|keyed| self.registers.place(&keyed.key))
+            .for_each(|place| self.attempts.prefetch(place));
     }
 
     /// Sends a question again that has not enough answers.
@@ -271,15 +284,14 @@ pub(crate) trait RegisterProtocol:
             effects.event(Event::Misbehaved(from));
             return;
         }
-        for KeyedStep { key, step } in message.steps {
-            match step {
-                Step::Prepare { .. } | Step::Accept { .. } | Step::Ask { .. } => {
+        let mut steps = message.steps.into_iter();
+        while let Some(group) = next_group(&steps) {
+            self.instances().prefetch_steps(group);
+            for KeyedStep { key, step } in steps.by_ref().take(AHEAD) {
+                if step.is_question() {
                     self.on_question(from, &key, step);
-                }
-                answer => {
-                    if let Some(place) = self.instances().registers.place(&key) {
-                        self.on_answer(now, from, place, answer, effects);
-                    }
+                } else if let Some(place) = self.instances().registers.place(&key) {
+                    self.on_answer(now, from, place, step, effects);
                 }
             }
         }
@@ -319,11 +331,13 @@ pub(crate) trait RegisterProtocol:
     fn begin(&mut self, now: Time, place: Place, phase: Phase<Self::Value>, send: SendStep<Self::Value>) {
         let instances = self.instances();
         let Some(attempt) = instances.attempts.get_mut(place) else { return };
+        let (me, question) = (instances.seat.me, phase.question(instances.seat.me));
         attempt.phase = phase;
         attempt.round_trips += 1;
         instances.attempts.set_alarm(place, now + instances.retry_interval);
-        let (me, key) = (instances.seat.me, instances.registers.get(place).key.clone());
-        if let Some(question) = instances.ask(place, send) {
+        instances.ask(place, send);
+        if let Some(question) = question {
+            let key = instances.scratch.copy(&instances.registers.get(place).key);
             self.on_question(me, &key, question);
         }
     }
@@ -352,11 +366,12 @@ pub(crate) trait RegisterProtocol:
             instances.journal.write(effects);
             instances.own.wrote(effects.last());
             let (me, durable) = (instances.seat.me, instances.journal.durable());
-            let replies = instances.own.take(durable);
-            if replies.is_empty() {
+            if instances.own.written().next().is_none_or(|(lsn, ..)| *lsn > durable) {
                 return;
             }
-            for (place, step) in replies {
+            while let Some((place, step)) = self.instances().own.take(durable) {
+                let Instances { own, attempts, .. } = self.instances();
+                own.written().nth(AHEAD / 2).inspect(|(_, later, _)| attempts.prefetch(*later));
                 self.on_answer(now, me, place, step, effects);
             }
         }

@@ -15,8 +15,10 @@ pub(crate) struct Journal<V> {
     pub(crate) incarnation: Incarnation,
     /// Every record up to this one is durable.
     durable: Lsn,
-    /// Changes of the acceptor that have no record yet.
+    /// Changes of the acceptor that have no record yet: those of each full record, the others, and the bytes of the others.
+    full: Vec<Vec<(Bytes, Change<V>)>>,
     changes: Vec<(Bytes, Change<V>)>,
+    changes_bytes: usize,
     /// Bytes at which a record is complete.
     record_bytes: usize,
     rewriting: Rewriting,
@@ -48,7 +50,18 @@ impl<V: Stored> Journal<V> {
                 }
             }
         }
-        (Self { incarnation, durable, changes: Vec::new(), record_bytes, rewriting }, registers)
+        (
+            Self {
+                incarnation,
+                durable,
+                full: Vec::new(),
+                changes: Vec::new(),
+                changes_bytes: 0,
+                record_bytes,
+                rewriting,
+            },
+            registers,
+        )
     }
 
     /// Whether the record of this incarnation is durable. Every message waits for that.
@@ -67,24 +80,26 @@ impl<V: Stored> Journal<V> {
 
     /// Adds a change to the next record.
     pub(crate) fn change(&mut self, key: Bytes, change: Change<V>) {
+        self.changes_bytes += change_bytes(&key, &change);
         self.changes.push((key, change));
+        if self.changes_bytes >= self.record_bytes {
+            self.end_record();
+        }
+    }
+
+    fn end_record(&mut self) {
+        self.rewriting.grew(std::mem::take(&mut self.changes_bytes));
+        let next = Vec::with_capacity(self.changes.len().next_power_of_two());
+        self.full.push(std::mem::replace(&mut self.changes, next));
     }
 
     /// Writes the new changes.
     pub(crate) fn write<P: Protocol<Record: From<Record<V>>>>(&mut self, effects: &mut Effects<P>) {
         self.incarnation.write(|incarnation| Record::Life { incarnation }.into(), effects);
-        let mut bytes = 0;
-        let mut changes = Vec::new();
-        for (key, change) in self.changes.drain(..) {
-            bytes += change_bytes(&key, &change);
-            changes.push((key, change));
-            if bytes >= self.record_bytes {
-                self.rewriting.grew(std::mem::take(&mut bytes));
-                effects.persist(Record::Changes { changes: std::mem::take(&mut changes) }.into());
-            }
+        if !self.changes.is_empty() {
+            self.end_record();
         }
-        if !changes.is_empty() {
-            self.rewriting.grew(bytes);
+        for changes in self.full.drain(..) {
             effects.persist(Record::Changes { changes }.into());
         }
     }

@@ -81,6 +81,11 @@ impl<V: Stored> Step<V> {
         }
     }
 
+    /// Whether the step is for an acceptor.
+    pub(crate) const fn is_question(&self) -> bool {
+        matches!(self, Self::Prepare { .. } | Self::Accept { .. } | Self::Ask { .. })
+    }
+
     /// Whether a correct replica `from` can have sent this step to `me`.
     pub(crate) fn is_sound(&self, from: NodeId, me: NodeId) -> bool {
         mutant!("paxos: two proposers use the same ballot", { return true });

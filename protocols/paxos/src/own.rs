@@ -31,10 +31,9 @@ impl<S> OwnReplies<S> {
         self.written.extend(self.new.drain(..).map(|(place, step)| (last, place, step)));
     }
 
-    /// Takes the replies whose records are durable.
-    pub(crate) fn take(&mut self, durable: Lsn) -> Vec<(Place, S)> {
-        let count = self.written.iter().take_while(|(lsn, _, _)| *lsn <= durable).count();
-        self.written.drain(..count).map(|(_, place, step)| (place, step)).collect()
+    /// Takes the next reply if its records are durable.
+    pub(crate) fn take(&mut self, durable: Lsn) -> Option<(Place, S)> {
+        self.written.pop_front_if(|(lsn, _, _)| *lsn <= durable).map(|(_, place, step)| (place, step))
     }
 
     /// The replies whose records are written, each with the last of these records.

@@ -17,6 +17,18 @@ pub trait Stored: Wire + Clone + Debug + Eq {
     /// A copy that does not keep the received frame in memory.
     #[must_use]
     fn copied(&self) -> Self;
+
+    /// Becomes such a copy of `other`.
+    #[doc(hidden)]
+    fn copy_from(&mut self, other: &Self) {
+        if self != other {
+            *self = other.copied();
+        }
+    }
+
+    /// Prefetches what a group of values point to.
+    #[doc(hidden)]
+    fn prefetch(_values: &[&Self]) {}
 }
 
 /// A value and the ballot it was accepted in.

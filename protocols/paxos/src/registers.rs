@@ -1,6 +1,7 @@
 //! The registers that a replica knows: what its acceptor has promised and accepted in each. Each register is an instance of its own.
 
 use bytes::Bytes;
+use qlab_parts::internal::{Group, prefetch};
 use qlab_parts::{Keyed, Table};
 
 use crate::Ballot;
@@ -74,6 +75,16 @@ impl<V: Stored> Registers<V> {
         self.all.place(key)
     }
 
+    /// Prefetches the registers of a group of keys. The flag of a key says whether its value is needed, too.
+    pub(crate) fn prefetch<'a>(&self, keys: impl Iterator<Item = (&'a [u8], bool)>) {
+        let registers = self.all.prefetch(keys);
+        registers.iter().for_each(|(register, _)| prefetch(&register.key[..]));
+        let needed = registers
+            .iter()
+            .filter_map(|(register, needs_value)| register.accepted.as_ref().filter(|_| *needs_value));
+        V::prefetch(&needed.map(|accepted| &accepted.value).collect::<Group<_>>());
+    }
+
     /// The place of a key's register, which is created if there is none.
     pub(crate) fn get_or_create(&mut self, key: &[u8]) -> Place {
         if let Some(place) = self.place(key) {
@@ -113,9 +124,12 @@ impl<V: Stored> Registers<V> {
             register.promised = ballot.max(register.promised);
         }
         self.weight_bytes -= register.weight_bytes();
-        let unchanged = register.accepted.take().filter(|accepted| accepted.value == *value);
-        let value = unchanged.map_or_else(|| value.copied(), |accepted| accepted.value);
-        register.accepted = Some(Accepted { ballot, value });
+        if let Some(accepted) = &mut register.accepted {
+            accepted.ballot = ballot;
+            accepted.value.copy_from(value);
+        } else {
+            register.accepted = Some(Accepted { ballot, value: value.copied() });
+        }
         self.weight_bytes += register.weight_bytes();
     }
 

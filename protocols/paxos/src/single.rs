@@ -161,7 +161,7 @@ impl Protocol for Paxos {
         self.instances.check();
         let attempts = &self.instances.attempts;
         assert!(
-            self.waiting >= attempts.iter().count(),
+            self.waiting >= attempts.count(),
             "every attempt must have a waiting command that is counted"
         );
         assert!(

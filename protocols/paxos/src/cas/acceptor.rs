@@ -22,9 +22,9 @@ impl CasPaxos {
         self.instances.answer(from, place, promise);
     }
 
-    pub(super) fn on_accept(&mut self, from: NodeId, key: &[u8], ballot: Ballot, state: &State) {
+    pub(super) fn on_accept(&mut self, from: NodeId, key: &[u8], ballot: Ballot, state: State) {
         // Even a full replica accepts, because the proposer has admitted the commands and waits for a quorum.
-        mutant!(FULL_ACCEPTOR if self.instances.refuses_peer(from, state, &self.config.limits), { return });
+        mutant!(FULL_ACCEPTOR if self.instances.refuses_peer(from, &state, &self.config.limits), { return });
         let place = self.instances.registers.get_or_create(key);
         let register = self.instances.registers.get(place);
         // A repeated proposal is confirmed again, although a higher ballot is promised since.

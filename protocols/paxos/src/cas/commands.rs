@@ -1,10 +1,9 @@
 //! Commands on the same register that wait for an answer.
 
-use std::collections::VecDeque;
-
 use bytes::Bytes;
 use qlab_kernel::knob::Knob;
 use qlab_parts::own_sessions::Client;
+use smallvec::SmallVec;
 
 use super::State;
 use super::change::CHANGE_COMMANDS_MAX;
@@ -16,7 +15,7 @@ const CHANGE_COMMANDS_KNOB: Knob = Knob { usual: CHANGE_COMMANDS_MAX, tiny: 2 };
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Commands {
     /// The commands, in order of arrival.
-    pub(crate) waiting: VecDeque<Waiting>,
+    pub(crate) waiting: SmallVec<[Waiting; 1]>,
     /// Number of commands, from the first on, that the question or the change in progress answers. Later ones wait for the next.
     pub(crate) covered: usize,
     /// The change in progress: the ballot in which it was first proposed. It stays the same until it is chosen.
@@ -32,6 +31,15 @@ pub(crate) struct Waiting {
 }
 
 impl Commands {
+    /// Removes the first `count` commands.
+    pub(crate) fn take(&mut self, count: usize) -> SmallVec<[Waiting; 1]> {
+        if count == self.waiting.len() {
+            std::mem::take(&mut self.waiting)
+        } else {
+            self.waiting.drain(..count).collect()
+        }
+    }
+
     /// The state to propose in `ballot`, on top of `base`. The first proposal fixes the commands of the change: a later one must not
     /// have other commands, because the first may have been accepted.
     pub(crate) fn change(&mut self, ballot: Ballot, base: State) -> State {

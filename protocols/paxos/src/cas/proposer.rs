@@ -23,7 +23,7 @@ impl RegisterProtocol for CasPaxos {
     fn on_question(&mut self, from: NodeId, key: &Bytes, question: Step) {
         match question {
             Step::Prepare { ballot } => self.on_prepare(from, key, ballot),
-            Step::Accept { ballot, value } => self.on_accept(from, key, ballot, &value),
+            Step::Accept { ballot, value } => self.on_accept(from, key, ballot, value),
             Step::Ask { round } => self.instances.answer_reader(from, key, round),
             _ => unreachable!("{question:?} is an answer"),
         }
@@ -62,13 +62,13 @@ impl RegisterProtocol for CasPaxos {
     fn on_accepted(&mut self, now: Time, place: Place, effects: &mut Effects<Self>) {
         let quorum = self.instances.quorum;
         let Some(attempt) = self.instances.attempts.get_mut(place) else { return };
-        let Phase::Accepting { value: state, accepted, .. } = &attempt.phase else { return };
+        let Phase::Accepting { value: state, accepted, .. } = &mut attempt.phase else { return };
         if accepted.len() < mutant!(quorum, "caspaxos: half of the accepts are enough", quorum - 1) {
             return;
         }
-        let (state, commands) = (state.clone(), &mut attempt.commands);
+        let (state, commands) = (std::mem::take(state), &mut attempt.commands);
         let change = commands.change.take().expect("a change was proposed");
-        let answered: Vec<Waiting> = commands.waiting.drain(..commands.covered).collect();
+        let answered = commands.take(commands.covered);
         commands.covered = 0;
         self.instances.decisions += 1;
         self.instances.round_trips += std::mem::take(&mut attempt.round_trips);

@@ -35,7 +35,7 @@ impl CasPaxos {
         if let Some(state) = agreed(answers, quorum) {
             let commands = &mut attempt.commands;
             let covered = mutant!(commands.covered, STALE_READ_REPLIES, commands.waiting.len());
-            let answered: Vec<_> = commands.waiting.drain(..covered).collect();
+            let answered = commands.take(covered);
             attempt.repeats = 0;
             answered.iter().for_each(|waiting| self.answer_read(waiting, &state, effects));
             self.continue_attempt(now, place);

@@ -1,6 +1,5 @@
 //! Client requests. A write needs a session that was opened at this replica; a read needs none.
 
-use bytes::Bytes;
 use qlab_kernel::command::{KEY_BYTES_MAX, STORED, TOO_LARGE, VALUE_BYTES_MAX};
 use qlab_kernel::{Command, Effects, Outcome, SessionId, Time};
 use qlab_parts::coordinator::ClientWrite;
@@ -30,7 +29,7 @@ impl Coordinator for CasPaxos {
         // The outcome is known when the write completes.
         let is_new = self.sessions.admit(write, key.map(|_| Outcome::of(STORED)), effects);
         if is_new && let Ok(key) = key {
-            let command = Bytes::copy_from_slice(write.command);
+            let command = self.instances.scratch.copy(write.command);
             self.add(now, key, Waiting { client: write.client, write: Some(command) });
         }
     }
@@ -38,6 +37,10 @@ impl Coordinator for CasPaxos {
     fn fits_full_store(&self, write: ClientWrite<'_>) -> bool {
         let deletes = matches!(Command::parse(write.command), Ok(Command::Delete { key }) if self.instances.registers.place(key).is_some());
         deletes || self.sessions.is_retry(write.client)
+    }
+
+    fn prefetch_keys<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        self.instances.registers.prefetch(keys.map(|key| (key, true)));
     }
 
     fn take_read(&mut self, now: Time, client: Client, key: &[u8], _: &mut Effects<Self>) {
@@ -54,10 +57,10 @@ impl CasPaxos {
         let is_read = waiting.write.is_none();
         let Some(attempt) = self.instances.attempts.get_mut(place) else {
             let commands = Commands { waiting: [waiting].into(), ..Commands::default() };
-            self.instances.attempts.begin(now, place, commands);
+            self.instances.attempts.begin(place, commands);
             return self.continue_attempt(now, place);
         };
-        attempt.commands.waiting.push_back(waiting);
+        attempt.commands.waiting.push(waiting);
         // A write does not wait for the answer to a question. The reads that wait for it take part in the change.
         if !is_read && matches!(attempt.phase, Phase::Reading { .. }) {
             self.propose(now, place);

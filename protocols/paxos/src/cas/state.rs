@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use qlab_kernel::fields::{OptionalValue, ShortList};
 use qlab_kernel::{Outcome, wire};
+use qlab_parts::internal::{keep, prefetch, prefetch_value};
 
 use super::change::CHANGE_COMMANDS_MAX;
 use crate::Ballot;
@@ -44,6 +45,23 @@ impl Stored for State {
     fn copied(&self) -> Self {
         let value = self.value.as_ref().map(|value| Bytes::copy_from_slice(value));
         Self { value, applied: self.applied.clone() }
+    }
+
+    fn copy_from(&mut self, other: &Self) {
+        self.value = other.value.as_ref().map(|value| keep(value, self.value.take()));
+        self.applied.truncate(other.applied.len());
+        for (mine, theirs) in self.applied.iter_mut().zip(&other.applied) {
+            mine.change = theirs.change;
+            mine.outcomes.clone_from(&theirs.outcomes);
+            mine.outcomes.shrink_to_fit();
+        }
+        self.applied.extend_from_slice(&other.applied[self.applied.len()..]);
+    }
+
+    fn prefetch(states: &[&Self]) {
+        states.iter().for_each(|state| prefetch(&state.applied[..]));
+        states.iter().for_each(|state| prefetch_value(state.value.as_ref()));
+        states.iter().flat_map(|state| &state.applied).for_each(|applied| prefetch(&applied.outcomes[..]));
     }
 }
 

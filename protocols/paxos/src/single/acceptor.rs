@@ -27,9 +27,9 @@ impl Paxos {
         self.instances.answer(from, place, promise);
     }
 
-    pub(super) fn on_accept(&mut self, from: NodeId, key: &[u8], ballot: Ballot, value: &Value) {
+    pub(super) fn on_accept(&mut self, from: NodeId, key: &[u8], ballot: Ballot, value: Value) {
         // Even a full replica accepts: only its own register shows that it has used the first ballot.
-        mutant!(FULL_PROPOSER if self.instances.refuses_own(from, value, &self.config.limits), { return });
+        mutant!(FULL_PROPOSER if self.instances.refuses_own(from, &value, &self.config.limits), { return });
         let place = self.instances.registers.get_or_create(key);
         let register = self.instances.registers.get(place);
         if let Some(value) = register.decided() {

@@ -23,7 +23,7 @@ impl RegisterProtocol for Paxos {
     fn on_question(&mut self, from: NodeId, key: &Bytes, question: Step) {
         match question {
             Step::Prepare { ballot } => self.on_prepare(from, key, ballot),
-            Step::Accept { ballot, value } => self.on_accept(from, key, ballot, &value),
+            Step::Accept { ballot, value } => self.on_accept(from, key, ballot, value),
             Step::Ask { round } => self.on_ask(from, key, round),
             _ => unreachable!("{question:?} is an answer"),
         }

@@ -97,7 +97,7 @@ impl Paxos {
             return;
         }
         self.waiting += 1;
-        self.instances.attempts.begin(now, place, Commands { claim, waiting: vec![waiting] });
+        self.instances.attempts.begin(place, Commands { claim, waiting: vec![waiting] });
         if value.is_some() {
             self.propose(now, place);
         } else {
