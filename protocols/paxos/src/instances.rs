@@ -112,7 +112,8 @@ impl<V: Stored, C> Instances<V, C> {
     pub(crate) fn accept(&mut self, place: Place, ballot: Ballot, value: V) {
         self.registers.accept(place, ballot, &value);
         let change = Change::Accept { ballot, value };
-        self.journal.change(self.scratch.copy(&self.registers.get(place).key), change);
+        let number = self.journal.change(self.scratch.copy(&self.registers.get(place).key), change);
+        self.registers.set_accept_number(place, number);
     }
 
     /// Sends a reply of the acceptor once the records that it depends on are durable. This includes replies to this replica's own

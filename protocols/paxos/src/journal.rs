@@ -1,6 +1,8 @@
 //! The journal of an acceptor. The changes since the last flush share a record, and all registers are rewritten from time to time,
 //! so that older records can be released.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use qlab_kernel::{Effects, Lsn, Protocol, mutant};
 use qlab_parts::Incarnation;
@@ -19,6 +21,11 @@ pub(crate) struct Journal<V> {
     full: Vec<Vec<(Bytes, Change<V>)>>,
     changes: Vec<(Bytes, Change<V>)>,
     changes_bytes: usize,
+    /// Number of changes in this incarnation, and of durable ones.
+    changed: u64,
+    durably_changed: u64,
+    /// Records that are not durable, each with the number of changes that are durable with it.
+    unsynced: VecDeque<(Lsn, u64)>,
     /// Bytes at which a record is complete.
     record_bytes: usize,
     rewriting: Rewriting,
@@ -57,6 +64,9 @@ impl<V: Stored> Journal<V> {
                 full: Vec::new(),
                 changes: Vec::new(),
                 changes_bytes: 0,
+                changed: 0,
+                durably_changed: 0,
+                unsynced: VecDeque::new(),
                 record_bytes,
                 rewriting,
             },
@@ -76,15 +86,25 @@ impl<V: Stored> Journal<V> {
 
     pub(crate) fn set_durable(&mut self, lsn: Lsn) {
         self.durable = lsn.max(self.durable);
+        while let Some((_, changed)) = self.unsynced.pop_front_if(|(record, _)| *record <= lsn) {
+            self.durably_changed = changed;
+        }
     }
 
-    /// Adds a change to the next record.
-    pub(crate) fn change(&mut self, key: Bytes, change: Change<V>) {
+    /// Whether the change with this number is durable.
+    pub(crate) const fn is_change_durable(&self, number: u64) -> bool {
+        number <= self.durably_changed
+    }
+
+    /// Adds a change to the next record. Returns its number, from 1.
+    pub(crate) fn change(&mut self, key: Bytes, change: Change<V>) -> u64 {
         self.changes_bytes += change_bytes(&key, &change);
         self.changes.push((key, change));
         if self.changes_bytes >= self.record_bytes {
             self.end_record();
         }
+        self.changed += 1;
+        self.changed
     }
 
     fn end_record(&mut self) {
@@ -100,7 +120,9 @@ impl<V: Stored> Journal<V> {
             self.end_record();
         }
         for changes in self.full.drain(..) {
-            effects.persist(Record::Changes { changes }.into());
+            let changed = self.unsynced.back().map_or(self.durably_changed, |(_, changed)| *changed)
+                + changes.len() as u64;
+            self.unsynced.push_back((effects.persist(Record::Changes { changes }.into()), changed));
         }
     }
 

@@ -52,7 +52,7 @@ pub enum Step<V> {
     Told {
         /// `round` of the question.
         round: u64,
-        /// The accepted value of the highest ballot, if any. It is durable.
+        /// The accepted value of the highest ballot, if any. It is durable. CASPaxos reports only the clients' value of a state.
         accepted: Option<Accepted<V>>,
     },
     /// Single-decree Paxos: the value accepted in this ballot is chosen. An acceptor that accepted a value in this ballot now

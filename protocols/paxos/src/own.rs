@@ -26,6 +26,11 @@ impl<S> OwnReplies<S> {
         self.new.push((place, step));
     }
 
+    /// Adds a reply that depends only on durable records. It overtakes the others.
+    pub(crate) fn add_durable(&mut self, place: Place, step: S) {
+        self.written.push_front((Lsn::ZERO, place, step));
+    }
+
     /// The records that the new replies depend on are written, the last one as `last`.
     pub(crate) fn wrote(&mut self, last: Lsn) {
         self.written.extend(self.new.drain(..).map(|(place, step)| (last, place, step)));

@@ -20,6 +20,8 @@ pub(crate) struct Register<V> {
     pub(crate) promised: Ballot,
     /// Its ballot is [`Ballot::CHOSEN`] once a value that cannot change any more is known to be chosen.
     pub(crate) accepted: Option<Accepted<V>>,
+    /// The journal's number for the last accept; zero if this incarnation has accepted nothing here.
+    pub(crate) accept_number: u64,
 }
 
 impl<V> Keyed for Register<V> {
@@ -92,7 +94,7 @@ impl<V: Stored> Registers<V> {
         }
         // Copy the key, so that the register does not keep the received frame in memory.
         let key = Bytes::copy_from_slice(key);
-        let register = Register { key, promised: Ballot::ZERO, accepted: None };
+        let register = Register { key, promised: Ballot::ZERO, accepted: None, accept_number: 0 };
         self.weight_bytes += register.weight_bytes();
         self.all.insert(register)
     }
@@ -131,6 +133,10 @@ impl<V: Stored> Registers<V> {
             register.accepted = Some(Accepted { ballot, value: value.copied() });
         }
         self.weight_bytes += register.weight_bytes();
+    }
+
+    pub(crate) fn set_accept_number(&mut self, place: Place, number: u64) {
+        self.all.get_mut(place).accept_number = number;
     }
 
     /// Applies a change from the journal. The highest ballot counts.

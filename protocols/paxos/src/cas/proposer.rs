@@ -24,7 +24,7 @@ impl RegisterProtocol for CasPaxos {
         match question {
             Step::Prepare { ballot } => self.on_prepare(from, key, ballot),
             Step::Accept { ballot, value } => self.on_accept(from, key, ballot, value),
-            Step::Ask { round } => self.instances.answer_reader(from, key, round),
+            Step::Ask { round } => self.on_ask(from, key, round),
             _ => unreachable!("{question:?} is an answer"),
         }
     }

@@ -6,11 +6,15 @@
 //!
 //! If the answers differ, a change is under way. Then the read takes part in a change of its own, like a command that changes
 //! nothing (§2.2).
+//!
+//! An answer waits for the journal only if the accept that it reports is not durable yet. It promises nothing, so the argument above
+//! needs no other record. It leaves out [`State::applied`]: only proposers use that, and they take their states from promises.
 
+use bytes::Bytes;
 use qlab_kernel::{Effects, NodeId, Time, mutant};
 use qlab_parts::Outbox;
 
-use super::{Accepted, CasPaxos, State};
+use super::{Accepted, CasPaxos, State, Step};
 use crate::Ballot;
 use crate::attempts::Phase;
 use crate::instances::RegisterProtocol;
@@ -24,6 +28,28 @@ impl CasPaxos {
         attempt.commands.covered = attempt.commands.waiting.len();
         // Early: a read request contains no promise. Its round contains the incarnation, so it is not reused after a restart.
         self.begin(now, place, Phase::reading(round), Outbox::early);
+    }
+
+    /// The acceptor reports the ballot and the value that it has accepted.
+    pub(super) fn on_ask(&mut self, from: NodeId, key: &Bytes, round: u64) {
+        let instances = &mut self.instances;
+        let Some(place) = instances.registers.place(key) else {
+            return instances.answer_reader(from, key, round);
+        };
+        let register = instances.registers.get(place);
+        let accepted = register.accepted.as_ref().map(|Accepted { ballot, value: state }| Accepted {
+            ballot: *ballot,
+            value: State { value: state.value.clone(), applied: Vec::new() },
+        });
+        let told = Step::Told { round, accepted };
+        if !instances.journal.is_change_durable(register.accept_number) {
+            instances.answer(from, place, told);
+        } else if from == instances.seat.me {
+            instances.own.add_durable(place, told);
+        } else {
+            // Early: the accept is durable.
+            instances.send_early(from, place, told);
+        }
     }
 
     /// Another acceptor has answered.
