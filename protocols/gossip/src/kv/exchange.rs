@@ -1,8 +1,10 @@
 //! Rounds and exchanges: a replica sends its feed in batches, and takes in the feeds of its peers.
 
+use bytes::Bytes;
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, NodeId, Time, mutant};
-use qlab_parts::rewriting::ItemsBuilder;
+use qlab_parts::internal::{AHEAD, Group};
+use qlab_parts::rewriting::{Items, ItemsBuilder};
 
 use super::feed::Position;
 use super::message::{Cursor, Deltas, Digest};
@@ -73,13 +75,20 @@ impl GossipStore {
         let after = self.cursor_at(self.peers[usize::from(to.0)].sent);
         let peer = &mut self.peers[usize::from(to.0)];
         let examined_max = if peer.has_room(&self.config) { EXAMINED_MAX.get() } else { 0 };
-        let (mut writes, mut until) = (ItemsBuilder::default(), self.registers.end());
-        for (examined, register) in self.registers.after(after.position).enumerate() {
+        let mut until = self.registers.end();
+        let expected_bytes =
+            examined_max.min(until.saturating_sub(after.position) as usize) * self.registers.mean_bytes();
+        // The last write of a full batch exceeds its size.
+        let mut writes = ItemsBuilder::with_capacity(
+            expected_bytes.min(self.config.batch_bytes + self.registers.mean_bytes()),
+        );
+        let lacks = |write: &Write| !write.is_covered_by(&peer.knowledge);
+        for (examined, register) in self.registers.after(after.position, lacks).enumerate() {
             if examined == examined_max || writes.bytes() >= self.config.batch_bytes {
                 until = register.position - 1;
                 break;
             }
-            if !register.write.is_covered_by(&peer.knowledge) {
+            if lacks(&register.write) {
                 writes.push(&register.key, &register.write);
                 self.counts.exchanged += 1;
             }
@@ -93,7 +102,7 @@ impl GossipStore {
 
     pub(super) fn on_deltas(&mut self, from: NodeId, deltas: &Deltas, effects: &mut Effects<Self>) {
         // Writes count even after a gap: the order in which they arrive does not matter.
-        deltas.writes.iter().for_each(|(key, write)| self.take_in(&key, &write, effects));
+        self.take_in_all(&deltas.writes, effects);
         let Deltas { after, until, attempt, .. } = *deltas;
         let peer = self.peer(from);
         let is_current = peer.note_batch(after.life, attempt);
@@ -114,11 +123,25 @@ impl GossipStore {
         }
     }
 
+    fn take_in_all(&mut self, writes: &Items<Write>, effects: &mut Effects<Self>) {
+        let (mut writes, mut group) = (writes.iter(), Group::<(Bytes, Write)>::new());
+        loop {
+            group.clear();
+            group.extend(writes.by_ref().take(AHEAD));
+            if group.is_empty() {
+                return;
+            }
+            let unknown = group.iter().filter(|(_, write)| !write.is_covered_by(&self.knowledge));
+            self.registers.prefetch(unknown.map(|(key, _)| &key[..]));
+            group.iter().for_each(|(key, write)| self.take_in(key, write, effects));
+        }
+    }
+
     fn take_in(&mut self, key: &[u8], write: &Write, effects: &mut Effects<Self>) {
         let is_new = self.seat.members.contains(write.origin) && !write.is_covered_by(&self.knowledge);
         if is_new && self.registers.join(key, write) {
             mutant!(self.observe(write.written_at), "gossip: the clock ignores the timestamps of peers", ());
-            self.note_winner(key, write, effects);
+            self.journal.note_winner(key, write, &self.config, effects);
         } else {
             self.counts.redundant += 1;
         }

@@ -53,22 +53,31 @@ impl Journal {
         self.life.is_some_and(|(_, lsn)| lsn <= self.durable)
     }
 
+    /// A write wins in its register: it is recorded in this burst, and observers are told.
+    pub(super) fn note_winner(
+        &mut self,
+        key: &[u8],
+        write: &Write,
+        config: &Config,
+        effects: &mut Effects<GossipStore>,
+    ) {
+        if self.unrecorded.bytes() >= config.limits.record_bytes() {
+            self.record_writes(effects);
+        }
+        self.unrecorded.push(key, write);
+        effects.holds(Holding { key: KeyTag::of(key), version: write.version() });
+    }
+
     fn record_writes(&mut self, effects: &mut Effects<GossipStore>) -> Lsn {
-        self.rewriting.grew(self.unrecorded.bytes());
-        effects.persist(Record::Store(Change::Written { writes: self.unrecorded.finish() }))
+        let writes = self.unrecorded.finish();
+        self.rewriting.grew(writes.bytes());
+        // The next record is probably as long, and should not be copied while it grows.
+        self.unrecorded = ItemsBuilder::with_capacity(writes.bytes().next_power_of_two());
+        effects.persist(Record::Store(Change::Written { writes }))
     }
 }
 
 impl GossipStore {
-    /// A write wins in its register: it is recorded in this burst, and observers are told.
-    pub(super) fn note_winner(&mut self, key: &[u8], write: &Write, effects: &mut Effects<Self>) {
-        if self.journal.unrecorded.bytes() >= self.config.limits.record_bytes() {
-            self.journal.record_writes(effects);
-        }
-        self.journal.unrecorded.push(key, write);
-        effects.holds(Holding { key: KeyTag::of(key), version: write.version() });
-    }
-
     /// Merges the knowledge of a peer whose whole feed this replica has taken in.
     pub(super) fn learn(&mut self, knowledge: &VectorClock) {
         if matches!(knowledge.compare(&self.knowledge), Order::After | Order::Concurrent) {

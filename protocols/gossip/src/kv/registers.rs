@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 use std::hash::Hasher;
 
-use bytes::Bytes;
 use qlab_kernel::{NodeId, mutant};
+use qlab_parts::internal::{AHEAD, Group, ShortKey, keep, prefetch, prefetch_value};
 use qlab_parts::{Keyed, Table};
 use siphasher::sip::SipHasher13;
-use smallvec::SmallVec;
 
 use super::Write;
-use super::feed::{Feed, Position};
+use super::feed::{Feed, Position, Slot};
 
 /// Estimated memory of a register besides its key and its value, in bytes.
 const REGISTER_BYTES: usize = 200;
@@ -28,9 +27,10 @@ pub(super) struct Registers {
 
 #[derive(Debug)]
 pub(super) struct Register {
-    pub(super) key: SmallVec<[u8; 16]>,
+    pub(super) key: ShortKey,
     pub(super) write: Write,
     pub(super) position: Position,
+    slot: Slot,
     hash: u64,
 }
 
@@ -47,47 +47,41 @@ impl Registers {
         let wins = place.is_none_or(|place| write.wins_against(&self.table.get(place).write));
         mutant!("gossip: the write that arrives last wins", wins = true);
         if wins {
-            self.store(
-                place,
-                key,
-                Write { value: write.value.as_deref().map(Bytes::copy_from_slice), ..*write },
-            );
+            self.store(place, key, write, write.value.as_deref());
         }
         wins
     }
 
-    /// Stores a client's write, which has a later timestamp than all that this replica has seen.
-    pub(super) fn overwrite(&mut self, key: &[u8], write: Write) {
+    /// Stores a client's write, which has a later timestamp than all that this replica has seen, with a copy of `value`.
+    pub(super) fn overwrite(&mut self, key: &[u8], write: &Write, value: Option<&[u8]>) -> &Write {
         let place = self.table.place(key);
         let wins = place.is_none_or(|place| write.wins_against(&self.table.get(place).write));
         assert!(wins, "a client's write is older than the one that it replaces");
-        self.store(place, key, write);
+        self.store(place, key, write, value)
     }
 
-    fn store(&mut self, place: Option<usize>, key: &[u8], write: Write) {
-        let hash = hash(key, &write);
-        let place = match place {
-            None => self.table.insert(Register { key: SmallVec::from_slice(key), write, position: 0, hash }),
-            Some(place) => {
-                self.leave_out(place);
-                let register = self.table.get_mut(place);
-                (register.write, register.hash) = (write, hash);
-                place
-            }
-        };
+    fn store(&mut self, place: Option<usize>, key: &[u8], write: &Write, value: Option<&[u8]>) -> &Write {
+        let place = place.inspect(|place| self.leave_out(*place)).unwrap_or_else(|| {
+            let (key, write) = (ShortKey::from_slice(key), Write { value: None, ..*write });
+            self.table.insert(Register { key, write, position: 0, slot: 0, hash: 0 })
+        });
         let register = self.table.get_mut(place);
-        register.position = self.feed.push(place);
+        register.write =
+            Write { value: value.map(|value| keep(value, register.write.value.take())), ..*write };
+        register.hash = hash(key, &register.write);
+        (register.position, register.slot) = self.feed.push(place);
         if register.write.value.is_none() {
             self.tombstones.insert((register.write.origin, register.write.count), place as u32);
         }
-        self.content ^= hash;
+        self.content ^= register.hash;
         self.weight_bytes += register.weight_bytes();
+        &register.write
     }
 
     /// Takes a register's write out of the feed and of all sums.
     fn leave_out(&mut self, place: usize) {
         let register = self.table.get(place);
-        self.feed.remove(register.position);
+        self.feed.remove(register.position, register.slot);
         if register.write.value.is_none() {
             self.tombstones.remove(&(register.write.origin, register.write.count));
         }
@@ -109,9 +103,28 @@ impl Registers {
         self.feed.end()
     }
 
-    /// The registers that have changed after a position, in the order of the feed.
-    pub(super) fn after(&self, position: Position) -> impl Iterator<Item = &Register> {
-        self.feed.after(position).map(|place| self.table.get(place))
+    /// The registers that have changed after a position, in the order of the feed. The values of the `needed` writes are prefetched.
+    pub(super) fn after(
+        &self,
+        position: Position,
+        needed: impl Fn(&Write) -> bool,
+    ) -> impl Iterator<Item = &Register> {
+        let mut places = self.feed.after(position).inspect(|place| self.table.prefetch_place(*place));
+        let groups = std::iter::from_fn(move || {
+            let group: Group<usize> = places.by_ref().take(AHEAD).collect();
+            let writes =
+                group.iter().map(|place| &self.table.get(*place).write).filter(|write| needed(write));
+            writes.filter_map(|write| write.value.as_deref()).for_each(prefetch);
+            (!group.is_empty()).then_some(group)
+        });
+        groups.flatten().map(|place| self.table.get(place))
+    }
+
+    /// Prefetches the registers and values of a group of keys.
+    pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        for (register, ()) in self.table.prefetch(keys.map(|key| (key, ()))) {
+            prefetch_value(register.write.value.as_ref());
+        }
     }
 
     /// The registers from a place of the table on: place, key and write.
@@ -136,6 +149,11 @@ impl Registers {
     /// Estimated memory of all registers, in bytes.
     pub(super) const fn weight_bytes(&self) -> usize {
         self.weight_bytes
+    }
+
+    /// Estimated memory of an average register, in bytes.
+    pub(super) fn mean_bytes(&self) -> usize {
+        self.weight_bytes / self.table.places().max(1)
     }
 
     pub(super) fn check(&self) {

@@ -36,14 +36,19 @@ impl Coordinator for GossipStore {
             written_at: self.clock.tick(self.wall.0),
             origin,
             count: self.knowledge.get(origin) + 1,
-            value: value.map(Bytes::copy_from_slice),
+            // The register adds its copy of the value.
+            value: None,
         };
         let status = if value.is_some() { STORED } else { DELETED };
         let outcome = Outcome { status, number: write.version().count };
         if self.sessions.admit(request, Ok(outcome), effects) {
             self.knowledge.raise(origin, write.count);
-            self.note_winner(key, &write, effects);
-            self.registers.overwrite(key, write);
+            self.journal.note_winner(
+                key,
+                self.registers.overwrite(key, &write, value),
+                &self.config,
+                effects,
+            );
             let position = self.registers.end();
             mutant!("gossip: a write is acknowledged before it is durable", position = 0);
             self.unacknowledged.push_back((position, request.client, outcome));
@@ -54,6 +59,10 @@ impl Coordinator for GossipStore {
     fn fits_full_store(&self, write: ClientWrite<'_>) -> bool {
         let deletes = matches!(Command::parse(write.command), Ok(Command::Delete { key }) if self.registers.get(key).is_some());
         deletes || self.sessions.is_retry(write.client)
+    }
+
+    fn prefetch_keys<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        self.registers.prefetch(keys);
     }
 
     fn take_read(&mut self, _: Time, client: Client, key: &[u8], effects: &mut Effects<Self>) {
