@@ -28,8 +28,9 @@
 //!    without a gap, up to the end that the feed had when the peer read its knowledge. Only then are the two merged. A register
 //!    only moves towards the end, so batches leave none out if each was made after those before it in the feed. Therefore a batch
 //!    from before the sender last went back does not count. The record of the knowledge follows those of the writes.
-//! 3. A sender skips only writes that the receiver's reported knowledge covers, and a receiver ignores only those that its own
-//!    knowledge covers. By points 1 and 2, neither changes the winner of a register.
+//! 3. A sender skips only writes that the receiver's reported knowledge covers, and the receiver's own writes, which were durable
+//!    there before they spread. A receiver ignores only those that its own knowledge covers.
+//!    By points 1 and 2, neither changes the winner of a register.
 //! 4. A cursor is valid for one life of the sender and one of the receiver. After either restarts, the feed is read from its start.
 //! 5. A tombstone is removed when it is durable, the knowledge of every replica covers it, and this replica's knowledge covers all
 //!    that each replica had written by then. Later writes have higher timestamps, and earlier ones are ignored by point 3.

@@ -82,7 +82,7 @@ impl GossipStore {
         let mut writes = ItemsBuilder::with_capacity(
             expected_bytes.min(self.config.batch_bytes + self.registers.mean_bytes()),
         );
-        let lacks = |write: &Write| !write.is_covered_by(&peer.knowledge);
+        let lacks = |write: &Write| write.origin != to && !write.is_covered_by(&peer.knowledge);
         for (examined, register) in self.registers.after(after.position, lacks).enumerate() {
             if examined == examined_max || writes.bytes() >= self.config.batch_bytes {
                 until = register.position - 1;
