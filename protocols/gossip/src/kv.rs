@@ -45,6 +45,7 @@
 //! | `registers`, `feed` | the registers, and the order of their changes |
 //! | `requests` | client requests |
 //! | `exchange`, `peer` | sending and receiving feeds |
+//! | `pulls` | requests for exchanges that wait for a long one |
 //! | `throttle` | client writes that wait for a slow peer |
 //! | `tombstones` | removal of tombstones |
 //! | `journal` | writing to the journal, compaction, restart |
@@ -62,6 +63,7 @@ mod feed;
 mod journal;
 pub mod message;
 mod peer;
+mod pulls;
 pub mod record;
 mod registers;
 mod requests;
@@ -87,6 +89,7 @@ pub use self::write::Write;
 use self::feed::Position;
 use self::journal::Journal;
 use self::peer::Peer;
+use self::pulls::Pulls;
 use self::registers::Registers;
 use self::throttle::Throttle;
 use self::tombstones::Horizon;
@@ -115,6 +118,7 @@ pub struct GossipStore {
 
     /// By replica number; the place of this replica is not used.
     peers: Vec<Peer>,
+    pulls: Pulls,
     /// Messages that wait for the records of this burst.
     outbox: Vec<(NodeId, Message)>,
 
@@ -179,6 +183,7 @@ impl Protocol for GossipStore {
 
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.release_throttled(now, effects);
+        self.continue_pulls(now);
         self.continue_exchanges();
         self.record_changes(effects);
         for ((session, sequence), body) in self.late_reads.drain(..) {
@@ -193,7 +198,12 @@ impl Protocol for GossipStore {
         if self.peers.iter().any(|peer| peer.may_send(&self.config)) {
             return Some(Time::default());
         }
-        Some(self.throttle_deadline().into_iter().fold(self.node.deadline(), Time::min))
+        Some(
+            self.throttle_deadline()
+                .into_iter()
+                .chain(self.pulls.deadline())
+                .fold(self.node.deadline(), Time::min),
+        )
     }
 
     fn counters(&self, _: Time) -> Vec<(&'static str, u64)> {
@@ -271,7 +281,7 @@ impl GossipStore {
             let digests =
                 self.node_outbox[first..].iter().filter(|(_, it)| matches!(it.body, Body::Digest(_)));
             let chosen: Vec<NodeId> = digests.map(|(peer, _)| *peer).collect();
-            chosen.into_iter().for_each(|peer| self.begin_round(peer));
+            chosen.into_iter().for_each(|peer| self.begin_round(now, peer));
         }
     }
 

@@ -16,10 +16,11 @@ use crate::Exchange;
 const EXAMINED_MAX: Knob = Knob { usual: 4096, tiny: 2 };
 
 impl GossipStore {
-    pub(super) fn begin_round(&mut self, to: NodeId) {
+    pub(super) fn begin_round(&mut self, now: Time, to: NodeId) {
         let exchange = self.config.node.exchange;
         let offer = (exchange != Exchange::Pull).then(|| self.cursor_at(self.registers.end()));
-        let round = Message::Round { digest: self.digest_for(to), pulls: exchange != Exchange::Push, offer };
+        let pulls = exchange != Exchange::Push && self.try_pull(now, to);
+        let round = Message::Round { digest: self.digest_for(to), pulls, offer };
         self.outbox.push((to, round));
     }
 
@@ -34,10 +35,14 @@ impl GossipStore {
         if self.note_digest(now, from, digest) < self.registers.end() && pulls {
             self.peer(from).open();
         }
-        if offer.is_some_and(|end| self.peer(from).cursor < end) {
-            self.outbox
-                .push((from, Message::Round { digest: self.digest_for(from), pulls: true, offer: None }));
+        if offer.is_some_and(|end| self.peer(from).cursor < end) && self.try_pull(now, from) {
+            self.pull(from);
         }
+    }
+
+    /// Asks a peer for an exchange.
+    pub(super) fn pull(&mut self, peer: NodeId) {
+        self.outbox.push((peer, Message::Round { digest: self.digest_for(peer), pulls: true, offer: None }));
     }
 
     pub(super) fn on_received(&mut self, now: Time, from: NodeId, digest: &Digest, gap: Option<u32>) {
@@ -105,6 +110,7 @@ impl GossipStore {
         self.take_in_all(&deltas.writes, effects);
         let Deltas { after, until, attempt, .. } = *deltas;
         let peer = self.peer(from);
+        peer.received_bytes += deltas.writes.bytes();
         let is_current = peer.note_batch(after.life, attempt);
         if !mutant!(is_current, "gossip: a batch of an earlier attempt counts", true) {
             return;
@@ -114,6 +120,7 @@ impl GossipStore {
             peer.cursor.position = peer.cursor.position.max(until);
             if let Some(knowledge) = &deltas.knowledge {
                 self.learn(knowledge);
+                self.pulls.note_end(from);
             }
         }
         if has_gap || !deltas.writes.is_empty() {
@@ -155,7 +162,7 @@ impl GossipStore {
         Cursor { life: self.life, position }
     }
 
-    fn peer(&mut self, node: NodeId) -> &mut Peer {
+    pub(super) fn peer(&mut self, node: NodeId) -> &mut Peer {
         &mut self.peers[usize::from(node.0)]
     }
 }

@@ -14,6 +14,7 @@ use qlab_parts::{Configuration, OwnSessions};
 
 use super::feed::Position;
 use super::peer::Peer;
+use super::pulls::Pulls;
 use super::record::Change;
 use super::registers::Registers;
 use super::throttle::Throttle;
@@ -193,6 +194,7 @@ pub(super) fn recover(
         journal: Journal { durable: effects.last(), ..Journal::default() },
         horizon: None,
         peers: seat.members.iter().map(|_| Peer::default()).collect(),
+        pulls: Pulls::default(),
         outbox: Vec::new(),
         sessions: OwnSessions::new(config.limits.sessions_max),
         unacknowledged: VecDeque::new(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_causality::{HybridTime, VectorClock};
-use qlab_gossip::kv::message::{Cursor, Deltas};
+use qlab_gossip::kv::message::{Cursor, Deltas, Digest};
 use qlab_gossip::kv::{Config, GossipStore, Message, Record, Write};
 use qlab_gossip::{Exchange, Life};
 use qlab_kernel::command::{ABSENT, DELETED, FOUND, STORED};
@@ -353,4 +353,42 @@ fn the_journal_of_a_node_without_a_store_opens() {
     let stored = qlab_gossip::Record(Life(7)).to_bytes();
     assert_eq!(stored[..], [7, 0, 0, 0]);
     assert_eq!(Record::decode_all(stored.into()), Ok(Record::Life(Life(7))));
+}
+
+#[test]
+fn a_request_waits_for_a_long_exchange_with_another_peer_but_only_for_half_a_round() {
+    let at = |position| Cursor { life: Life::FIRST, position };
+    let batch = |count| {
+        let write = Write { written_at: HybridTime::default(), origin: NodeId(1), count, value: None };
+        let writes = [(Bytes::new(), write)].into_iter().collect();
+        Message::Deltas(Deltas {
+            after: at(0),
+            until: count,
+            attempt: 0,
+            writes,
+            knowledge: Some(VectorClock::new()),
+        })
+    };
+    let digest = Digest { knowledge: VectorClock::new(), cursor: at(0) };
+    let offer = Message::Round { digest, pulls: false, offer: Some(at(9)) };
+    for (batch_bytes, ends) in [(1, true), (1, false), (1000, true)] {
+        let config = Config { batch_bytes, ..Config::default() };
+        let member = &mut Cluster::new(3, &config).members[0];
+        let mut asked_after = |wait, from, message| -> Vec<u16> {
+            member.now = member.now + wait;
+            member.give_and_sync(Input::Message { from: NodeId(from), message });
+            let pulls =
+                member.sends.drain(..).filter(|it| matches!(it.message, Message::Round { pulls: true, .. }));
+            pulls.map(|it| it.to.0).collect()
+        };
+        asked_after(Duration::ZERO, 1, batch(1));
+        assert_eq!(asked_after(Duration::ZERO, 1, offer.clone()), [1]);
+        let at_once = asked_after(Duration::ZERO, 2, offer.clone());
+        let later = if ends {
+            asked_after(Duration::ZERO, 1, batch(2))
+        } else {
+            asked_after(config.node.round_interval / 2, 2, offer.clone())
+        };
+        assert_eq!((at_once, later), if batch_bytes == 1 { (vec![], vec![2]) } else { (vec![2], vec![]) });
+    }
 }
