@@ -10,8 +10,8 @@ use hashbrown::{DefaultHashBuilder, HashTable};
 
 use crate::internal::{AHEAD, Group, prefetch};
 
-/// Number of hash tables. Each has about a thousandth of the keys.
-const SHARDS: usize = 1024;
+/// Number of hash tables. Each grows without reading an item, so few suffice, and their headers stay in the caches.
+const SHARDS: usize = 64;
 /// Items in a piece.
 const PIECE_ITEMS: usize = 1024;
 /// A table with fewer places stays in the processor's caches.
@@ -29,7 +29,8 @@ pub struct Table<T> {
     // Clients choose the keys, so they are hashed with a random seed. The function is not cryptographic, but no output
     // shows a hash: nothing depends on the order of the hashes.
     hasher: DefaultHashBuilder,
-    shards: Vec<HashTable<u32>>,
+    /// The low half of each hash, and the place.
+    shards: Vec<HashTable<(u32, u32)>>,
     pieces: Vec<Vec<Option<T>>>,
     vacant: Vec<u32>,
 }
@@ -50,8 +51,9 @@ impl<T: Keyed> Table<T> {
     #[must_use]
     pub fn place(&self, key: &[u8]) -> Option<usize> {
         let hash = self.hasher.hash_one(key);
-        let found = self.shards[shard(hash)].find(hash, |place| item(&self.pieces, *place).key() == key);
-        found.map(|place| *place as usize)
+        let found = self.shards[shard(hash)]
+            .find(spread(hash as u32), |(_, place)| item(&self.pieces, *place).key() == key);
+        found.map(|(_, place)| *place as usize)
     }
 
     /// The item with this key.
@@ -67,12 +69,24 @@ impl<T: Keyed> Table<T> {
         if self.places() < PREFETCHED_PLACES_MIN {
             return Group::new();
         }
-        let hashes = keys.take(AHEAD).map(|(key, note)| (self.hasher.hash_one(key), note));
-        let hashes: Group<_> = hashes.inspect(|(hash, _)| prefetch(&self.shards[shard(*hash)])).collect();
-        let guess = |(hash, note)| Some((*self.shards[shard(hash)].find(hash, |_| true)? as usize, note));
-        let places: Group<_> =
-            hashes.into_iter().filter_map(guess).inspect(|(place, _)| self.prefetch_place(*place)).collect();
-        places.into_iter().map(|(place, note)| (self.get(place), note)).collect()
+        // Short loops, so that the processor runs ahead of their misses.
+        let (mut hashes, mut notes) = ([0; AHEAD], Group::new());
+        for (hash, (key, note)) in hashes.iter_mut().zip(keys) {
+            *hash = self.hasher.hash_one(key);
+            notes.push(note);
+        }
+        let mut slots = [None; AHEAD];
+        for (slot, hash) in slots.iter_mut().zip(&hashes[..notes.len()]) {
+            *slot = self.shards[shard(*hash)]
+                .find(spread(*hash as u32), |_| true)
+                .inspect(|slot| prefetch(*slot));
+        }
+        slots.iter().flatten().for_each(|(_, place)| self.prefetch_place(*place as usize));
+        notes
+            .into_iter()
+            .zip(slots)
+            .filter_map(|(note, slot)| Some((item(&self.pieces, slot?.1), note)))
+            .collect()
     }
 
     /// Prefetches the item at `place`.
@@ -98,17 +112,17 @@ impl<T: Keyed> Table<T> {
         let hash = self.hasher.hash_one(item.key());
         let place = self.vacant.pop().unwrap_or_else(|| self.add_place());
         self.pieces[place as usize / PIECE_ITEMS][place as usize % PIECE_ITEMS] = Some(item);
-        let (hasher, pieces) = (&self.hasher, &self.pieces);
-        let hash_of = |place: &u32| hasher.hash_one(self::item(pieces, *place).key());
-        self.shards[shard(hash)].insert_unique(hash, place, hash_of);
+        self.shards[shard(hash)]
+            .insert_unique(spread(hash as u32), (hash as u32, place), |(low, _)| spread(*low));
         place as usize
     }
 
     /// Removes the item with this key.
     pub fn remove(&mut self, key: &[u8]) -> Option<T> {
         let hash = self.hasher.hash_one(key);
-        let has_key = |place: &u32| item(&self.pieces, *place).key() == key;
-        let (place, _) = self.shards[shard(hash)].find_entry(hash, has_key).ok()?.remove();
+        let has_key = |(_, place): &(u32, u32)| item(&self.pieces, *place).key() == key;
+        let ((_, place), _) =
+            self.shards[shard(hash)].find_entry(spread(hash as u32), has_key).ok()?.remove();
         self.vacant.push(place);
         self.pieces[place as usize / PIECE_ITEMS][place as usize % PIECE_ITEMS].take()
     }
@@ -138,6 +152,11 @@ impl<T: Keyed> Table<T> {
 /// Chooses a hash table by bits of the hash that the hash tables themselves do not use.
 const fn shard(hash: u64) -> usize {
     (hash >> 40) as usize % SHARDS
+}
+
+/// The hash within a hash table, which uses its lowest and its highest bits.
+const fn spread(low: u32) -> u64 {
+    (low as u64) << 32 | low as u64
 }
 
 fn item<T>(pieces: &[Vec<Option<T>>], place: u32) -> &T {
