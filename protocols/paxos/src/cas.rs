@@ -37,7 +37,8 @@
 //!
 //! - Each state names the last change of each replica, with its outcomes. A replica makes one change of a register at a time. After
 //!   a conflict it looks for its change in the latest state, and applies it only if it is missing. So a register needs to remember
-//!   one change for each replica, however many clients there are.
+//!   one change for each replica, however many clients there are. If a change has only puts and reads, the next one drops its outcomes
+//!   and keeps its name: a put is `STORED` in any state, and a read is answered from the state that is chosen.
 //! - A session belongs to the replica that opened it, as in ABD. That replica remembers the answers, however often the client
 //!   retries. At every other replica, and after a restart, the session is `EXPIRED`: the request was not executed now, and whether
 //!   it ever was is unknown. Reads need no session and may be sent to any replica.

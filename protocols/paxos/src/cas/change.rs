@@ -37,9 +37,18 @@ impl State {
             let outcomes = outcomes.collect();
             // The replica knows the outcomes of its earlier changes: it makes one change of a register at a time.
             self.applied.retain(|applied| applied.change.node != change.node);
+            self.applied.iter_mut().for_each(Applied::drop_implied_outcomes);
             self.applied.push(Applied { change, outcomes });
         }
         self
+    }
+}
+
+impl Applied {
+    fn drop_implied_outcomes(&mut self) {
+        if self.outcomes.iter().all(|outcome| matches!(outcome.status, STORED | FOUND)) {
+            self.outcomes = Vec::new();
+        }
     }
 }
 
@@ -117,5 +126,14 @@ mod tests {
         assert_eq!(with(second.clone(), change(1, 0), put(b"first")), second);
         let third = with(second, change(3, 0), put(b"third"));
         assert!(third.outcomes(change(1, 0)).is_none() && third.outcomes(change(2, 1)).is_some());
+    }
+
+    #[test]
+    fn a_later_change_drops_only_outcomes_that_do_not_depend_on_the_state() {
+        let (put, delete) = (Command::Put { key: b"key", value: b"" }, Command::Delete { key: b"key" });
+        let mixed = [put, delete].map(|command| Bytes::from(command.to_bytes()));
+        let state = State::default().with(change(1, 0), mixed.iter().map(Some));
+        let state = with(with(state, change(2, 1), put), change(3, 2), put);
+        assert_eq!(state.applied.iter().map(|it| it.outcomes.len()).collect::<Vec<_>>(), [2, 0, 1]);
     }
 }

@@ -1,7 +1,7 @@
 //! The proposer of every register that has an attempt (§2.2): phase 1 and phase 2.
 
 use bytes::Bytes;
-use qlab_kernel::command::{ABSENT, FOUND};
+use qlab_kernel::command::{ABSENT, FOUND, STORED};
 use qlab_kernel::{Effects, NodeId, Outcome, ReplyBody, Time, mutant};
 use qlab_parts::Outbox;
 
@@ -74,11 +74,12 @@ impl RegisterProtocol for CasPaxos {
         self.instances.round_trips += std::mem::take(&mut attempt.round_trips);
         (attempt.phase, attempt.rejections, attempt.repeats) = (Phase::BackingOff, 0, 0);
         let outcomes = state.outcomes(change).expect("the proposal contains the change");
-        for (waiting, outcome) in answered.iter().zip(outcomes) {
+        for (at, waiting) in answered.iter().enumerate() {
             if waiting.write.is_none() {
                 self.answer_read(waiting, &state, effects);
             } else {
-                self.answer_write(waiting, *outcome, effects);
+                let outcome = if outcomes.is_empty() { Outcome::of(STORED) } else { outcomes[at] };
+                self.answer_write(waiting, outcome, effects);
             }
         }
         self.continue_attempt(now, place);

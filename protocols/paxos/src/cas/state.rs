@@ -32,7 +32,7 @@ pub struct State {
 pub struct Applied {
     /// Identifies the change: the ballot in which it was first proposed.
     pub change: Ballot,
-    /// The outcome of each command of the change.
+    /// The outcome of each command of the change. A later change empties the list if all commands are puts and reads.
     pub outcomes: Vec<Outcome>,
 }
 

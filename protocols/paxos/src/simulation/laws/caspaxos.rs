@@ -22,6 +22,7 @@ use super::registers::{Names, Registers};
 use crate::CasPaxos;
 use crate::cas::{Config, Record, State, Step, successor};
 use crate::message::KeyedStep;
+use crate::record::{self, Change};
 
 const PROPOSER: &str = "K1 proposers use only ballots with their own number";
 const NEXT: &str = "K2 an accept also promises the proposer's next ballot";
@@ -87,6 +88,12 @@ impl Laws<CasPaxos> for CasPaxosLaws {
         for (lsn, record) in &burst.output.records {
             if let Record::Acceptor(record) = record {
                 self.registers.write(burst.process, *lsn, record)?;
+            }
+            let Record::Acceptor(record::Record::Changes { changes }) = record else { continue };
+            for (key, change) in changes {
+                if let Change::Accept { value: state, .. } = change {
+                    self.chosen.note_accept(key, state);
+                }
             }
         }
         for KeyedStep { key, step } in steps() {

@@ -17,6 +17,8 @@ pub(crate) struct Chosen {
     states: HashMap<Bytes, BTreeMap<Ballot, State>>,
     /// The changes in these states.
     changes: HashSet<(Bytes, Ballot)>,
+    /// Number of commands in each change that was accepted.
+    commands: HashMap<(Bytes, Ballot), usize>,
     /// Number of commands that each node has executed in each register, in these changes.
     executed: HashMap<(NodeId, Bytes), usize>,
 }
@@ -45,6 +47,13 @@ impl Chosen {
         self.below(key, ballot).map_or(Ok(()), |(_, earlier)| check(key, earlier, ballot, state))
     }
 
+    /// An acceptor has accepted a state. Its newest change has an outcome for each command.
+    pub(crate) fn note_accept(&mut self, key: &Bytes, state: &State) {
+        if let Some(newest) = state.applied.last() {
+            self.commands.insert((key.clone(), newest.change), newest.outcomes.len());
+        }
+    }
+
     /// A majority has accepted a state in one ballot.
     pub(crate) fn add(&mut self, key: &Bytes, accepted: Accepted) -> Verdict {
         let Accepted { ballot, value: state } = accepted;
@@ -61,7 +70,7 @@ impl Chosen {
         for applied in &state.applied {
             if self.changes.insert((key.clone(), applied.change)) {
                 let executed = self.executed.entry((applied.change.node, key.clone())).or_default();
-                *executed += applied.outcomes.len();
+                *executed += self.commands[&(key.clone(), applied.change)];
             }
         }
         states.insert(ballot, state);
