@@ -282,7 +282,12 @@ impl Taker<'_> {
         let of_window = |whole: u64| (whole as f64 * glance.share) as u64;
         let deferred_ns = match self.trial.point.load.is_closed() {
             true => of_window(deferred.needed_ns),
-            false => deferred::beyond_window(during.then(deferred), glance.share, glance.length_ns),
+            false => deferred::beyond_window(
+                during.then(deferred),
+                glance.share,
+                nanoseconds(offer.margin),
+                glance.length_ns,
+            ),
         };
         let turn = Turn {
             operations: glance.operations,

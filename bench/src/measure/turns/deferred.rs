@@ -112,9 +112,11 @@ impl Deferred {
 }
 
 /// The time that is added to the window of an open loop, which has answered this `share` of the turn's operations: what their part of
-/// the `whole` work needs beyond it. Work between the window's end and the last answer is deferred, too.
-pub(super) fn beyond_window(whole: Effort, share: f64, window_ns: u64) -> u64 {
-    ((whole.needed_ns as f64 * share) as u64).saturating_sub(window_ns)
+/// the `whole` work needs beyond it. Work between the window's end and the last answer is deferred, too. Work that fits into the margin
+/// and the window is not, however few arrivals the margin has had.
+pub(super) fn beyond_window(whole: Effort, share: f64, margin_ns: u64, window_ns: u64) -> u64 {
+    let part = |ns: u64| (ns as f64 * share) as u64;
+    part(whole.needed_ns).saturating_sub(window_ns.max(part(margin_ns + window_ns)))
 }
 
 #[cfg(test)]
@@ -131,9 +133,10 @@ mod tests {
     #[test]
     fn an_open_loop_is_charged_the_work_that_its_window_cannot_hold() {
         let charged_ms = |worked_ms, share| {
-            beyond_window(Effort { needed_ns: worked_ms * MS, ..Effort::default() }, share, 50 * MS) / MS
+            beyond_window(Effort { needed_ns: worked_ms * MS, ..Effort::default() }, share, 10 * MS, 50 * MS)
+                / MS
         };
-        assert_eq!(charged_ms(60, 0.75), 0, "it had the time");
+        assert_eq!(charged_ms(60, 0.95), 0, "it had the time");
         assert_eq!(charged_ms(100, 0.5), 0, "it is overloaded, and its late answers do not count");
         assert_eq!(charged_ms(280, 0.75), 160);
     }
