@@ -208,8 +208,9 @@ impl Facts<'_> {
     fn is_late(&self) -> bool {
         let total = self.recorder().total();
         let quantile = if self.faults.is_empty() { 0.99 } else { 0.5 };
-        let lag_ns = total.lag.value_at_quantile(quantile).saturating_sub(self.gather_ns);
-        self.is_open_loop && lag_ns * 2 > total.response.value_at_quantile(quantile)
+        let [lag_ns, response_ns] = [&total.lag, &total.response]
+            .map(|times| times.value_at_quantile(quantile).saturating_sub(self.gather_ns));
+        self.is_open_loop && lag_ns * 2 > response_ns
     }
 
     /// Whether throughput was constant and kept up with the offered load, and whether the latency did not grow.
