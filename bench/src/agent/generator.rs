@@ -35,6 +35,9 @@ use crate::common::interrupt::Interrupt;
 use crate::plan::{Failover, Placement};
 use crate::workloads::program::Clients;
 
+/// Largest values with which Byzantine replicas may withhold answers. Of larger ones they could not keep all that are in flight.
+const WITHHELD_VALUE_BYTES_MAX: u32 = 1000;
+
 /// Operations in one report.
 const OPERATIONS_REPORTED: usize = 64 << 10;
 /// Sockets that a client opens at most to get a port of its site. With 64 sites, all fail once in 10²⁸ times.
@@ -257,7 +260,7 @@ impl Load {
                     voting.keep_alive();
                 }
                 // Among distant replicas, the first answers come from other ones as the leader changes.
-                if reach == Reach::Near {
+                if reach == Reach::Near && self.spec.values.largest() <= WITHHELD_VALUE_BYTES_MAX {
                     voting.choose_responders();
                 }
                 Connections::Voting(voting)

@@ -145,11 +145,12 @@ impl<P: Prove> Voting<P> {
         }
     }
 
-    /// An order that finds the queue full would be lost for good, so that connection starts anew.
+    /// An order to send that finds the queue full would be lost for good, so that connection starts anew.
     fn order(&mut self, link: usize, place: usize, delivery: Delivery) {
         let connection = link * self.replicas.len() + place;
         if self.bundles[link].connected[place]
             && !self.links.connections.notify(connection, &delivery.frame())
+            && delivery == Delivery::Send
         {
             self.links.redial(connection);
         }
@@ -251,7 +252,7 @@ impl<P: Prove> Target for Voting<P> {
     fn send(&mut self, link: usize, request: Request) {
         let is_unordered = self.votes.asked(&request);
         if let Some(responders) = &mut self.responders {
-            responders.asked(&request, || Time(monotonic_ns()));
+            responders.asked(Time(monotonic_ns()), &request);
         }
         let proof = if is_unordered { Bytes::new() } else { self.prover.prove(&request) };
         let receiver = self.receiver(link, &request).filter(|_| !is_unordered);

@@ -4,6 +4,7 @@
 //!
 //! 1. The client times one command after the other, the *probe*. If it sends enough other requests meanwhile, it chooses the f + 1
 //!    replicas that answered the probe first. The leader replaces the last of them, because its answers carry the acknowledgements of requests.
+//!    It loses that preference while choices keep ending early.
 //! 2. After the first answer to a probe, the others may take half as long again. Any excess adds to the *lag*, and the rest reduces it.
 //! 3. The client *recalls* all replicas once the lag reaches [`LAG_MAX`], or if a probe gets no answer at all. It also does after a *fault*: a
 //!    timeout, a change of the leader, or the loss of a responder's connection. The replicas then send what they have kept.
@@ -50,6 +51,8 @@ pub struct Responders {
     /// `None` while all replicas answer.
     choice: Option<Choice>,
     probe: Option<Probe>,
+    /// The last request after the probe. It becomes the next one, so that responders are also watched when the load ends.
+    latest: Option<Probe>,
     /// The requests beside earlier probes. Each probe reduces it by a quarter; at zero, the choice ends.
     load: u64,
     pause_after_lag: Duration,
@@ -83,18 +86,20 @@ impl Responders {
     }
 
     /// The client sends a request.
-    pub fn asked(&mut self, request: &Request, clock: impl FnOnce() -> Time) {
+    pub fn asked(&mut self, now: Time, request: &Request) {
         let (Request::Write(batch) | Request::Read(batch)) = request;
+        let probe = batch.bursts().next().map(|burst| Probe {
+            session: burst.session,
+            number: burst.first,
+            sent: now,
+            due: None,
+            voters: NodeSet::EMPTY,
+        });
         if self.probe.is_some() {
             self.load += 1;
-        } else if let Some(burst) = batch.bursts().next() {
-            self.probe = Some(Probe {
-                session: burst.session,
-                number: burst.first,
-                sent: clock(),
-                due: None,
-                voters: NodeSet::EMPTY,
-            });
+            self.latest = probe;
+        } else {
+            (self.probe, self.latest) = (probe, None);
         }
     }
 
@@ -105,7 +110,9 @@ impl Responders {
         }
         let Some(mut probe) = self.probe.take() else { return };
         let Some(voters) = votes.voters(probe.session, probe.number) else {
-            return self.conclude(now, &probe, from, votes);
+            self.conclude(now, &probe, from, votes);
+            self.probe = self.latest.take().filter(|it| votes.voters(it.session, it.number).is_some());
+            return;
         };
         probe.voters = voters;
         if !voters.is_empty() {
@@ -146,7 +153,8 @@ impl Responders {
             *lag = (*lag + now.since(due).min(LAG_MAX / 4)).saturating_sub(due.since(now));
         } else if self.load >= LOAD_MIN && (self.paused_until..probe.sent + SILENCE_MAX).contains(&now) {
             let others = NodeSet::first(votes.replicas()).difference(probe.voters);
-            let last = others.iter().find(|other| Some(*other) == votes.leader()).unwrap_or(last);
+            let leader = votes.leader().filter(|_| self.pause_after_lag <= PAUSE_MIN);
+            let last = others.iter().find(|other| Some(*other) == leader).unwrap_or(last);
             let replicas: NodeSet = probe.voters.iter().chain([last]).collect();
             // With more voters, one of them has disagreed.
             self.choice = (replicas.len() == votes.matching()).then_some(Choice {
@@ -196,7 +204,7 @@ mod tests {
             let (session, number) = (SessionId(1), Sequence(self.now.0));
             let request = Request::Write(Batch::of(session, number, &[b"x"]));
             self.votes.asked(&request);
-            (0..requests).for_each(|_| self.responders.asked(&request, || self.now));
+            (0..requests).for_each(|_| self.responders.asked(self.now, &request));
             for &(from, wait_ms) in waits_ms {
                 self.now = self.now + MILLISECOND * wait_ms;
                 self.responders.advance(self.now);
@@ -236,6 +244,30 @@ mod tests {
         assert_eq!(client.round(30, TIMELY), [0, 3]);
         client.tentative_in = Some(Term(0));
         assert_eq!(client.round(30, TIMELY), []);
+    }
+
+    #[test]
+    fn a_leader_that_does_not_answer_is_chosen_only_twice() {
+        let mut client = Client::new();
+        (1..3).for_each(|from| client.receive(from, None, |answer| answer.moved(Some(NodeId(0)))));
+        for expected in [[0, 3], [0, 3], [1, 3]] {
+            let chosen = (0..100).map(|_| client.round(30, TIMELY)).find(|chosen| !chosen.is_empty());
+            assert_eq!(chosen.unwrap(), expected);
+            client.round(30, &[(3, 4), (1, 27)]);
+        }
+    }
+
+    #[test]
+    fn the_last_request_of_a_load_has_a_deadline() {
+        let mut client = Client::new();
+        client.round(30, TIMELY);
+        client.round(1, &[]);
+        let last = Request::Write(Batch::of(SessionId(2), Sequence(1), &[b"x"]));
+        client.votes.asked(&last);
+        client.responders.asked(client.now, &last);
+        let deadline = client.now + SILENCE_MAX;
+        client.round(0, TIMELY);
+        assert_eq!(client.responders.deadline(), Some(deadline));
     }
 
     #[test]
