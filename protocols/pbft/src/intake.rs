@@ -96,7 +96,7 @@ impl Backlog {
         self.known.queued()
     }
 
-    /// Whether their commands have at least so many bytes.
+    /// Whether their encodings have at least so many bytes.
     pub(crate) fn fills(&self, bytes: usize) -> bool {
         self.known.queued_bytes() >= bytes
     }

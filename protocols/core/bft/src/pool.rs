@@ -95,7 +95,7 @@ impl<T: AsRef<ClientRequest>> Pool<T> {
         }
         self.node_mut(place).neighbours = Some(Neighbours { older, newer: None });
         self.queued += 1;
-        self.queued_bytes += self[place].as_ref().batch().len();
+        self.queued_bytes += self[place].as_ref().len();
     }
 
     /// Takes an item out of its queue, if it is in it. It stays in the pool.
@@ -112,7 +112,7 @@ impl<T: AsRef<ClientRequest>> Pool<T> {
             (Some(_), Some(_)) => {}
         }
         self.queued -= 1;
-        self.queued_bytes -= self[place].as_ref().batch().len();
+        self.queued_bytes -= self[place].as_ref().len();
     }
 }
 
@@ -130,7 +130,7 @@ impl<T> Pool<T> {
         self.queued
     }
 
-    /// Bytes of their commands.
+    /// Bytes of their encodings.
     pub const fn queued_bytes(&self) -> usize {
         self.queued_bytes
     }
@@ -238,7 +238,7 @@ mod tests {
             let last = chance.random_range(0..3);
             let mut queued =
                 Vec::from_iter(list.iter().filter(|(_, is_queued)| *is_queued).map(|(it, _)| it));
-            assert_eq!(pool.queued_bytes(), queued.iter().map(|it| it.batch().len()).sum());
+            assert_eq!(pool.queued_bytes(), queued.iter().map(|it| it.len()).sum());
             queued.sort_by_key(|it| (it.client() <= last, it.client()));
             assert_eq!(
                 (pool.len(), pool.places().count(), pool.queued()),
