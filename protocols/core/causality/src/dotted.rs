@@ -8,7 +8,6 @@
 //! writes through one replica from two successive writes; dots can.
 
 use qlab_kernel::{NodeId, Reader, Sink, Wire, WireError, mutant};
-use smallvec::SmallVec;
 
 use crate::varint;
 use crate::vector::{Order, VectorClock};
@@ -39,13 +38,14 @@ pub struct TooManySiblings;
 pub struct Siblings<V> {
     /// Covers the dot of every known write.
     context: VectorClock,
-    /// In the order of their dots, each of which `context` covers. Most keys have one.
-    values: SmallVec<[(Dot, V); 1]>,
+    /// In the order of their dots, each of which `context` covers.
+    /// None lies in place, so that a `V` can contain siblings itself.
+    values: Vec<(Dot, V)>,
 }
 
 impl<V> Default for Siblings<V> {
     fn default() -> Self {
-        Self { context: VectorClock::new(), values: SmallVec::new() }
+        Self { context: VectorClock::new(), values: Vec::new() }
     }
 }
 
@@ -146,6 +146,7 @@ impl<V> Siblings<V> {
     fn add(&mut self, node: NodeId, value: V) -> Dot {
         let dot = Dot { node, count: self.context.tick(node) };
         let at = self.values.partition_point(|(before, _)| *before < dot);
+        self.values.reserve_exact(1);
         self.values.insert(at, (dot, value));
         dot
     }
@@ -175,8 +176,8 @@ impl<V: Wire> Wire for Siblings<V> {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let context = VectorClock::decode(reader)?;
         let count = varint::take(reader, "number of siblings")?;
-        // No memory is reserved, because the input may claim any number.
-        let mut values = SmallVec::new();
+        // The input may claim any number, and most keys have one value.
+        let mut values = Vec::with_capacity(1);
         let mut before = None;
         for _ in 0..count {
             let dot = Dot { node: NodeId::decode(reader)?, count: varint::take(reader, "dot")? };

@@ -1,6 +1,6 @@
 //! Prefetches the memory that the next steps need.
 
-use qlab_parts::internal::prefetch_value;
+use qlab_parts::internal::{prefetch, prefetch_value};
 
 use super::operation::Task;
 use super::{Dynamo, Step};
@@ -40,6 +40,7 @@ impl Dynamo {
         let needing =
             |least| entries.iter().filter(move |(_, needs)| *needs >= least).map(|(entry, _)| entry);
         needing(Needs::State).for_each(|entry| entry.state.prefetch());
+        needing(Needs::Values).filter_map(|entry| entry.state.values().next()).for_each(prefetch);
         for entry in needing(Needs::Values) {
             prefetch_value(entry.state.values().next().and_then(|content| content.value.as_ref()));
             self.store.tree(entry.place.range).inspect(|tree| tree.prefetch(entry.place.bucket));
