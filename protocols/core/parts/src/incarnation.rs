@@ -55,6 +55,6 @@ impl Incarnation {
     /// Number of the round that was begun last.
     #[must_use]
     pub fn last_round(&self) -> u64 {
-        u64::from(self.number) << ROUND_BITS | self.rounds
+        (u64::from(self.number) << ROUND_BITS) + self.rounds
     }
 }
