@@ -1,187 +1,50 @@
-//! The cost of the protocol cores alone: all replicas run in one thread, without disk and network, with commands of 64 bytes.
+//! The time of an operation in the core of every system, side by side. [`qlab_cores`] says what it includes.
+//!
+//! `cargo bench --bench core -- raft paxos` measures only the systems whose names contain one of these words.
 
-use std::hint::black_box;
-use std::ops::Range;
 use std::time::Duration;
 
-use bytes::Bytes;
-use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use qlab_causality::context::Update;
-use qlab_engine::Pump;
-use qlab_gossip::kv::GossipStore;
-use qlab_kernel::{
-    Batch, BatchBuilder, Command, Input, NodeId, Protocol, Request, Sequence, SessionId, Ticket,
-};
-use qlab_keys::{Authentication, Keyring};
-use qlab_paxos::single::{self, FirstBallot};
-use qlab_paxos::{CasPaxos, MultiPaxos, Paxos, multi};
-use qlab_pbft::Pbft;
-use qlab_quorum::{Abd, Dynamo, dynamo};
-use qlab_raft::Raft;
+use qlab_cores::{Harness, systems};
+use qlab_os::clock::monotonic_ns;
 
-const COMMAND_BYTES: usize = 64;
-const BURSTS: [u64; 5] = [1, 16, 256, 1024, 4096];
-/// Keys of the stores without a log. No two puts of a burst have the same key.
-const KEYS: u64 = 4096;
-const VALUE: [u8; COMMAND_BYTES] = [7; COMMAND_BYTES];
+const KEYS: u32 = 10_000;
+const OUTSTANDING: [u32; 3] = [1, 64, 4096];
+/// The systems take turns, so that all meet the same machine.
+const TURN: Duration = Duration::from_millis(100);
+/// Cycles of the warm-up, and of the measurement.
+const CYCLES: u32 = 10;
 
-/// One request for each command, because the measurement includes the packing of requests.
-fn requests<M>(sequences: Range<u64>, prove: impl Fn(&Request) -> Bytes) -> Vec<Input<M>> {
-    let mut builder = BatchBuilder::new();
-    sequences
-        .map(|sequence| {
-            builder.begin(SessionId(1), Sequence(sequence), Sequence(1));
-            builder.push_bytes(&VALUE);
-            let request = Request::Write(builder.finish());
-            let proof = prove(&request);
-            Input::Request { ticket: Ticket(1), request, proof }
-        })
-        .collect()
-}
-
-fn commits<P: Protocol>(
-    criterion: &mut Criterion,
-    config: &P::Config,
-    nodes: usize,
-    prove: impl Fn(&Request) -> Bytes,
-) {
-    let mut group = criterion.benchmark_group(format!("commits/{}", P::NAME));
-    for burst in BURSTS {
-        let mut pump = Pump::<P>::new(nodes, config);
-        let leader = pump.leader();
-        let mut next = 1;
-        group.throughput(Throughput::Elements(burst));
-        group.bench_function(BenchmarkId::from_parameter(burst), |bencher| {
-            // New requests in each iteration: a replica does not execute a request twice.
-            let new_requests = || {
-                next += burst;
-                requests(next - burst..next, &prove)
-            };
-            let commit = |requests: Vec<Input<P::Message>>| {
-                requests.into_iter().for_each(|request| pump.give(leader, request));
-                let before = pump.applied(leader);
-                pump.settle();
-                assert!(black_box(pump.applied(leader)) > before, "nothing was committed");
-            };
-            bencher.iter_batched(new_requests, commit, BatchSize::LargeInput);
-        });
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
+fn main() {
+    let (flags, words): (Vec<_>, Vec<_>) = std::env::args().skip(1).partition(|it| it.starts_with('-'));
+    let has = |flag| flags.iter().any(|it| it == flag);
+    let cycles = if has("--bench") && !has("--test") { CYCLES } else { 1 };
+    let is_chosen = |name: &&str| words.is_empty() || words.iter().any(|word| name.contains(word));
+    let names = Vec::from_iter(systems().filter(is_chosen));
+    println!("Mean µs per operation in all replicas together: values of 256 B, half reads, {KEYS} keys.\n");
+    let titles = OUTSTANDING.map(|it| format!("{:>13}", format!("closed:{it}")));
+    println!("{:<13}{}", "system", titles.concat());
+    let columns = OUTSTANDING.map(|outstanding| times_us(&names, outstanding, cycles));
+    for (row, name) in names.iter().enumerate() {
+        println!("{name:<13}{}", columns.each_ref().map(|times| format!("{:>13.2}", times[row])).concat());
     }
-    group.finish();
 }
 
-/// One put in each request, each to another key.
-fn puts(sequences: Range<u64>, value: &[u8]) -> Vec<Batch> {
-    let (mut builder, settled) = (BatchBuilder::new(), Sequence(sequences.start));
-    sequences
-        .map(|sequence| {
-            builder.begin(SessionId(1), Sequence(sequence), settled);
-            builder.push_bytes(&Command::Put { key: &(sequence % KEYS).to_le_bytes(), value }.to_bytes());
-            builder.finish()
-        })
-        .collect()
-}
-
-/// Gives the requests to the first replica, and runs until it has answered each.
-fn write<P: Protocol>(pump: &mut Pump<P>, requests: &[Batch]) {
-    let node = pump.leader();
-    let before = pump.replies(node);
-    for batch in requests {
-        let (ticket, request) = (Ticket(1), Request::Write(batch.clone()));
-        pump.give(node, Input::Request { ticket, request, proof: Bytes::new() });
-    }
-    pump.settle();
-    assert_eq!(black_box(pump.replies(node)) - before, requests.len() as u64, "a request has no answer");
-}
-
-/// Puts to a store without a log. `spread` brings them to the replicas that the acknowledgements have not waited for.
-fn writes<P: Protocol>(
-    criterion: &mut Criterion,
-    config: &P::Config,
-    value: &[u8],
-    spread: impl Fn(&mut Pump<P>),
-) {
-    let mut group = criterion.benchmark_group(format!("writes/{}", P::NAME));
-    for burst in BURSTS {
-        let mut pump = Pump::<P>::new(3, config);
-        write(&mut pump, &[Batch::of(SessionId(1), Sequence::ZERO, &[])]);
-        let mut next = 1;
-        group.throughput(Throughput::Elements(burst));
-        group.bench_function(BenchmarkId::from_parameter(burst), |bencher| {
-            let new_requests = || {
-                next += burst;
-                puts(next - burst..next, value)
-            };
-            let replicate = |requests: Vec<Batch>| {
-                write(&mut pump, &requests);
-                spread(&mut pump);
-            };
-            bencher.iter_batched(new_requests, replicate, BatchSize::LargeInput);
-        });
-    }
-    group.finish();
-}
-
-/// Each iteration has a new cluster, because a register is decided only once.
-fn decisions(criterion: &mut Criterion, name: &str, config: &single::Config) {
-    let mut group = criterion.benchmark_group(format!("decisions/{name}"));
-    for burst in BURSTS {
-        let requests = puts(1..burst + 1, &VALUE);
-        group.throughput(Throughput::Elements(burst));
-        group.bench_function(BenchmarkId::from_parameter(burst), |bencher| {
-            let cluster = || Pump::<Paxos>::new(3, config);
-            let decide = |mut pump: Pump<Paxos>| {
-                write(&mut pump, &requests);
-                pump
-            };
-            bencher.iter_batched(cluster, decide, BatchSize::LargeInput);
-        });
-    }
-    group.finish();
-}
-
-fn paxos(criterion: &mut Criterion) {
-    let config = single::Config::default();
-    decisions(criterion, Paxos::NAME, &config);
-    let promised = single::Config { first_ballot: FirstBallot::Promised, ..config };
-    decisions(criterion, "paxos-promised", &promised);
-}
-
-fn logs(criterion: &mut Criterion) {
-    commits::<Raft>(criterion, &qlab_raft::Config::default(), 3, |_| Bytes::new());
-    commits::<MultiPaxos>(criterion, &multi::Config::default(), 3, |_| Bytes::new());
-    // With simulated keys, which cost almost nothing: this is the cost of agreement alone. The example `commits_per_second` of the
-    // crate measures both.
-    let keys = Keyring::simulated(4, 1, 1);
-    let prover = keys.prover(0, Authentication::Macs);
-    commits::<Pbft>(criterion, &qlab_pbft::Config::new(keys), 4, |request| prover.prove(request));
-}
-
-fn stores(criterion: &mut Criterion) {
-    writes::<Abd>(criterion, &Default::default(), &VALUE, |_| {});
-    writes::<CasPaxos>(criterion, &Default::default(), &VALUE, |_| {});
-    // These clients read nothing. With siblings, each of their writes would add one.
-    let config = dynamo::Config { conflicts: dynamo::Conflicts::LastWriterWins, ..Default::default() };
-    let update = Update { context: Default::default(), value: Some(Bytes::from_static(&VALUE)) };
-    writes::<Dynamo>(criterion, &config, &update.encoded(), |_| {});
-    // Each burst is followed by rounds until all replicas have it.
-    let config = qlab_gossip::kv::Config::default();
-    writes::<GossipStore>(criterion, &config, &VALUE, |pump| {
-        let is_behind =
-            |pump: &Pump<GossipStore>, node| pump.core(node).content() != pump.core(NodeId(0)).content();
-        while is_behind(pump, NodeId(1)) || is_behind(pump, NodeId(2)) {
-            pump.pass(config.node.round_interval);
+fn times_us(names: &[&str], outstanding: u32, cycles: u32) -> Vec<f64> {
+    let mut harnesses =
+        Vec::from_iter(names.iter().map(|name| Harness::start(name, KEYS, outstanding, monotonic_ns)));
+    let [_warmup, times] = [(); 2].map(|()| {
+        for _ in 0..cycles {
+            harnesses.iter_mut().for_each(|harness| take_turn(harness, outstanding));
         }
+        harnesses.iter_mut().map(|harness| harness.take_cost().per_operation() / 1000.0).collect()
     });
+    times
 }
 
-criterion_group! {
-    name = benches;
-    // Two seconds for each of 45 benchmarks. Options on the command line take precedence.
-    config = Criterion::default()
-        .warm_up_time(Duration::from_millis(400))
-        .measurement_time(Duration::from_millis(1_600))
-        .sample_size(20)
-        .nresamples(20_000);
-    targets = logs, paxos, stores
+fn take_turn(harness: &mut Harness, outstanding: u32) {
+    let end_ns = monotonic_ns() + TURN.as_nanos() as u64;
+    while monotonic_ns() < end_ns {
+        harness.run(outstanding.into());
+    }
 }
-criterion_main!(benches);

@@ -1,0 +1,161 @@
+//! Replicas that advance in steps. A message takes one step, and so does a sync.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::hint::black_box;
+
+use bytes::{Bytes, BytesMut};
+use qlab_driver::{Clients, Replica};
+use qlab_kernel::client::{ANSWER_HEADER_BYTES, AnswerBuilder};
+use qlab_kernel::limits::{BURST_INPUTS_MAX, SESSIONS_MAX};
+use qlab_kernel::{
+    Batch, Input, Lsn, NodeId, NodeSet, Outgoing, Refusal, Request, Seat, SessionId, Ticket, Time, WallTime,
+    Wire,
+};
+use qlab_machines::answers::Frames;
+use qlab_machines::{Answers, Application, MachineKind};
+use qlab_system::System;
+
+use crate::keys;
+
+/// Connections of the client.
+pub(crate) const LINKS: usize = 16;
+pub(crate) const SEED: u64 = 7;
+/// Messages share blocks of this size, as received datagrams do.
+const BLOCK_BYTES: usize = 64 << 10;
+
+/// The replicas of any system.
+pub(crate) trait Cluster {
+    fn leader(&self) -> Option<NodeId>;
+
+    /// Queues a request at the replicas in `to`.
+    fn request(&mut self, link: usize, to: NodeSet, request: &Request, proof: &Bytes);
+
+    /// Runs one burst of each replica that has work.
+    fn step(&mut self, now: Time);
+
+    /// Passes each frame of answers to `take`, with its replica and its connection.
+    fn take_answers(&mut self, take: &mut dyn FnMut(NodeId, usize, &[u8]));
+}
+
+pub(crate) struct Typed<S: System> {
+    nodes: Vec<Node<S>>,
+    /// Sender, receiver and frame of the messages of the last step.
+    in_flight: Vec<(NodeId, NodeId, Bytes)>,
+    block: BytesMut,
+    journal: Vec<u8>,
+}
+
+struct Node<S: System> {
+    id: NodeId,
+    replica: Replica<S>,
+    inputs: VecDeque<Input<S::Message>>,
+    links: Links,
+}
+
+/// The client's connections to one replica.
+#[derive(Default)]
+struct Links {
+    routes: BTreeMap<SessionId, usize>,
+    frames: [Frames; LINKS],
+}
+
+impl<S: System> Typed<S> {
+    pub(crate) fn new(members: NodeSet, now: Time) -> Self {
+        let node = |id| {
+            let mut config = S::Config::default();
+            if S::ABOUT.tolerates_byzantine {
+                S::set_keys(&mut config, keys::keyring(id, members));
+            }
+            let seat = Seat { me: id, members, seed: SEED };
+            let application = Application::new(MachineKind::Kv, SEED, SESSIONS_MAX);
+            let replica = Replica::recover(seat, &config, application, now, std::iter::empty(), Lsn::ZERO);
+            let mut node = Node { id, replica, inputs: VecDeque::new(), links: Links::default() };
+            node.serve(now);
+            node
+        };
+        let nodes = members.iter().map(node).collect();
+        Self { nodes, in_flight: Vec::new(), block: BytesMut::new(), journal: Vec::new() }
+    }
+}
+
+impl<S: System> Cluster for Typed<S> {
+    fn leader(&self) -> Option<NodeId> {
+        self.nodes[0].replica.driver().core().leader()
+    }
+
+    fn request(&mut self, link: usize, to: NodeSet, request: &Request, proof: &Bytes) {
+        let (Request::Write(batch) | Request::Read(batch)) = request;
+        for Node { id, inputs, links, .. } in &mut self.nodes {
+            if to.contains(*id) {
+                let ticket = Ticket(link as u64);
+                inputs.push_back(Input::Request { ticket, request: request.clone(), proof: proof.clone() });
+            }
+            if to.contains(*id) || S::EVERY_REPLICA_ANSWERS {
+                links.routes.extend(batch.bursts().map(|burst| (burst.session, link)));
+            }
+        }
+    }
+
+    fn step(&mut self, now: Time) {
+        for (from, to, frame) in self.in_flight.drain(..) {
+            let message = S::Message::decode_all(frame).expect("a replica has encoded it");
+            self.nodes[usize::from(to.0)].inputs.push_back(Input::Message { from, message });
+        }
+        for node in self.nodes.iter_mut().filter(|node| node.has_work(now)) {
+            let Node { id, replica, inputs, .. } = node;
+            let burst = inputs.drain(..inputs.len().min(BURST_INPUTS_MAX));
+            replica.burst((now, WallTime(now.0)), replica.driver().last(), burst, |_| {});
+            replica.driver().records().for_each(|(_, record)| record.encode(&mut self.journal));
+            black_box(&mut self.journal).clear();
+            for Outgoing { to, message, .. } in replica.driver_mut().take_sends() {
+                if self.block.capacity() < BLOCK_BYTES / 8 {
+                    self.block.reserve(BLOCK_BYTES);
+                }
+                message.encode(&mut self.block);
+                self.in_flight.push((*id, to, self.block.split().freeze()));
+            }
+            node.serve(now);
+        }
+    }
+
+    fn take_answers(&mut self, take: &mut dyn FnMut(NodeId, usize, &[u8])) {
+        for Node { id, links, .. } in &mut self.nodes {
+            for (link, frames) in links.frames.iter_mut().enumerate() {
+                frames.take().for_each(|frame| take(*id, link, &frame));
+            }
+        }
+    }
+}
+
+impl<S: System> Node<S> {
+    fn has_work(&self, now: Time) -> bool {
+        let Self { replica, inputs, .. } = self;
+        !inputs.is_empty()
+            || replica.driver().last() > replica.driver().durable()
+            || replica.has_image()
+            || replica.deadline().is_some_and(|deadline| deadline <= now)
+    }
+
+    fn serve(&mut self, now: Time) {
+        self.replica.serve(|| now, &mut self.links, |_, _| {}).expect("no snapshot is damaged");
+    }
+}
+
+impl Answers for Links {
+    fn room(&mut self, session: SessionId, bytes: usize) -> Option<&mut AnswerBuilder> {
+        self.frames[*self.routes.get(&session)?].room(session, bytes)
+    }
+}
+
+impl Clients for Links {
+    fn refuse(&mut self, _: Ticket, batch: &Batch, refusal: Refusal) {
+        for burst in batch.bursts() {
+            if let Some(answer) = self.room(burst.session, 2 * ANSWER_HEADER_BYTES) {
+                answer.refuse(&burst, refusal);
+            }
+        }
+    }
+
+    /// The client asks [`Cluster::leader`] before each request.
+    fn moved(&mut self, _: Option<NodeId>) {}
+}

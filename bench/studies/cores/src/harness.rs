@@ -1,0 +1,215 @@
+//! A closed loop on a cluster, in virtual time.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use qlab_kernel::limits::SESSION_WINDOW;
+use qlab_kernel::{NodeId, NodeSet, Time};
+use qlab_keys::Prover;
+use qlab_loadgen::arrivals::Load;
+use qlab_loadgen::driver::{Action, Counters, Driver, DriverConfig, Retry};
+use qlab_loadgen::keys::KeyDistribution;
+use qlab_loadgen::mix::{Class, Mix};
+use qlab_loadgen::share::Share;
+use qlab_loadgen::tape::Tape;
+use qlab_loadgen::values::ValueSizes;
+use qlab_loadgen::window::Window;
+use qlab_loadgen::workload::Workload;
+use qlab_node::systems::NAMES;
+use qlab_node::with_system;
+use qlab_parts::Votes;
+use qlab_system::{Keys, System};
+
+use crate::cluster::{Cluster, LINKS, SEED, Typed};
+use crate::keys;
+
+/// The time of a message, and of a sync.
+const STEP: Duration = Duration::from_micros(100);
+/// Each request lengthens its step. That limits the rate to 200,000 per second, so timers fire about as often per operation as in a run.
+const REQUEST: Duration = Duration::from_micros(5);
+/// Enough for the first election, and for any answer.
+const TIMEOUT: Duration = Duration::from_secs(1);
+const VALUE_BYTES: u32 = 256;
+const SWEEP_OUTSTANDING: u32 = 256;
+const TAPE_ENTRIES: usize = 1 << 16;
+
+/// The built-in systems that take a load.
+pub fn systems() -> impl Iterator<Item = &'static str> {
+    NAMES.iter().copied().filter(|name| with_system!(*name, S => S::ABOUT.keys) != Some(Keys::Nothing))
+}
+
+/// What a meter has counted while the replicas ran, and the operations that were answered meanwhile.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Cost {
+    metered: u64,
+    operations: u64,
+}
+
+impl Cost {
+    /// In the unit of the meter.
+    #[must_use]
+    pub fn per_operation(self) -> f64 {
+        self.metered as f64 / self.operations as f64
+    }
+}
+
+/// One system under load.
+pub struct Harness {
+    system: &'static str,
+    cluster: Box<dyn Cluster>,
+    members: NodeSet,
+    rotates_leader: bool,
+    client: Driver,
+    /// Only if the system tolerates Byzantine replicas.
+    voting: Option<(Votes, Prover)>,
+    now: Time,
+    meter: fn() -> u64,
+    cost: Cost,
+}
+
+impl Harness {
+    /// Starts one of the [`systems`], writes all keys, and begins the load. Registers that are written once get fresh keys instead.
+    /// `meter` reads a quantity that never falls.
+    #[must_use]
+    pub fn start(system: &str, keys: u32, outstanding: u32, meter: fn() -> u64) -> Self {
+        with_system!(system, S => Self::of::<S>(keys, outstanding, meter)).expect("the system is built in")
+    }
+
+    /// Runs until at least so many further operations are answered.
+    ///
+    /// # Panics
+    /// If an operation fails or times out, or reads a value that was never written.
+    pub fn run(&mut self, operations: u64) {
+        let wanted = self.client.counters().completed + operations;
+        self.run_until(|client| client.counters().completed >= wanted);
+    }
+
+    /// The cost since the last call, or since the load began.
+    pub fn take_cost(&mut self) -> Cost {
+        std::mem::take(&mut self.cost)
+    }
+
+    fn of<S: System + 'static>(keys: u32, outstanding: u32, meter: fn() -> u64) -> Self {
+        let (config, members, now) =
+            (S::Config::default(), NodeSet::first(S::ABOUT.replicas as usize), Time(1));
+        let voting = S::client_rules(&config, members.len()).map(|rules| {
+            let votes = Votes::new(members.len(), rules.matching).with_unordered_reads(rules.unordered_reads);
+            (votes, keys::prover(rules.authentication, members))
+        });
+        let mut harness = Self {
+            system: S::ABOUT.name,
+            cluster: Box::new(Typed::<S>::new(members, now)),
+            members,
+            rotates_leader: S::rotates_leader(&config),
+            client: client(S::ABOUT.keys, keys, outstanding),
+            voting,
+            now,
+            meter,
+            cost: Cost::default(),
+        };
+        harness.begin_load(S::ABOUT.keys);
+        harness
+    }
+
+    fn begin_load(&mut self, kind: Keys) {
+        let elected = self.now + TIMEOUT;
+        while self.now < elected {
+            self.now = self.now + STEP;
+            self.cluster.step(self.now);
+        }
+        self.client.advance(self.now.0);
+        (0..LINKS).for_each(|link| self.client.link_up(link));
+        self.run_until(Driver::is_ready);
+        if kind != Keys::WriteOnce {
+            self.client.begin_sweep(Class::Write, SWEEP_OUTSTANDING);
+            self.run_until(Driver::is_done);
+        }
+        // No latency is needed, so the window is empty.
+        self.client.begin_load(self.now.0, Window { start_ns: self.now.0, end_ns: self.now.0 }, 1);
+        self.take_cost();
+    }
+
+    fn run_until(&mut self, is_done: impl Fn(&Driver) -> bool) {
+        let mut answered_at = self.now;
+        while !is_done(&self.client) {
+            let completed_before = self.client.counters().completed;
+            self.step();
+            let counters @ Counters { completed, errors, unknown, timeouts, foreign, malformed, .. } =
+                *self.client.counters();
+            if completed > completed_before {
+                self.cost.operations += completed - completed_before;
+                answered_at = self.now;
+            }
+            let has_failed = errors + unknown + timeouts + foreign + malformed > 0;
+            assert!(
+                !has_failed && self.now < answered_at + TIMEOUT,
+                "{} does not serve the load: {counters:?}",
+                self.system
+            );
+        }
+    }
+
+    fn step(&mut self) {
+        self.send();
+        self.now = self.now + STEP;
+        let before = (self.meter)();
+        self.cluster.step(self.now);
+        self.cost.metered += (self.meter)() - before;
+        self.receive();
+    }
+
+    fn send(&mut self) {
+        self.client.advance(self.now.0);
+        for action in self.client.actions() {
+            let Action::Send { link, request } = action else {
+                panic!("{} redirects its client without a fault", self.system)
+            };
+            let is_unordered = self.voting.as_mut().is_some_and(|(votes, _)| votes.asked(&request));
+            let proof = match &self.voting {
+                Some((_, prover)) if !is_unordered => prover.prove(&request),
+                _ => Bytes::new(),
+            };
+            let server = self.cluster.leader().unwrap_or(NodeId((link % self.members.len()) as u16));
+            let to =
+                if is_unordered || self.rotates_leader { self.members } else { NodeSet::from_iter([server]) };
+            self.cluster.request(link, to, &request, &proof);
+            self.now = self.now + REQUEST;
+        }
+    }
+
+    fn receive(&mut self) {
+        let mut agreed = Vec::new();
+        self.cluster.take_answers(&mut |from, link, frame| match &mut self.voting {
+            None => self.client.frame(link, frame, self.now.0),
+            Some((votes, _)) => {
+                votes.take(from, frame, &mut agreed).expect("a replica has encoded it");
+                agreed.drain(..).for_each(|frame| self.client.frame(link, &frame, self.now.0));
+            }
+        });
+    }
+}
+
+fn client(kind: Keys, keys: u32, outstanding: u32) -> Driver {
+    let (load, mix) = (Load::Closed { outstanding }, Mix::reads(0.5).expect("that is a share"));
+    let distribution =
+        if kind == Keys::WriteOnce { KeyDistribution::Fresh } else { KeyDistribution::Uniform };
+    let config = DriverConfig {
+        client: 0,
+        links: LINKS,
+        sessions: LINKS,
+        window: SESSION_WINDOW,
+        pack: 1,
+        workload: Workload::Store,
+        keys,
+        values: ValueSizes::fixed(VALUE_BYTES).expect("that is a valid size"),
+        first_value_id: 1,
+        timeout: TIMEOUT,
+        give_up: 2 * TIMEOUT,
+        retry: Retry::SameNumber,
+        contexts: kind == Keys::Siblings,
+        share: Share::WHOLE,
+        seed: SEED,
+        entropy: SEED,
+    };
+    Driver::new(config, load, Tape::draw(load, mix, distribution, keys, TAPE_ENTRIES, SEED))
+}
