@@ -91,7 +91,7 @@ use crate::common::files::{is_path, read_file};
 pub const MAIN_JOB: &str = "comparison";
 
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 40] = [
+const EMBEDDED: [(&str, &str); 41] = [
     (MAIN_JOB, include_str!("../plans/comparison.toml")),
     ("quick", include_str!("../plans/quick.toml")),
     ("floor", include_str!("../plans/floor.toml")),
@@ -107,6 +107,7 @@ const EMBEDDED: [(&str, &str); 40] = [
     ("scaling", include_str!("../plans/scaling.toml")),
     ("connections", include_str!("../plans/connections.toml")),
     ("regions", include_str!("../plans/regions.toml")),
+    ("slowdown", include_str!("../plans/slowdown.toml")),
     ("pipelining", include_str!("../plans/pipelining.toml")),
     ("ablation", include_str!("../plans/ablation.toml")),
     ("ablation-capacity", include_str!("../plans/ablation-capacity.toml")),
@@ -190,9 +191,14 @@ impl Plan {
         EMBEDDED.into_iter().map(|(name, _)| name)
     }
 
+    /// The name and the text of a plan inside the program.
+    pub(crate) fn embedded(typed: &str) -> Option<(&'static str, &'static str)> {
+        qlab_input::name(typed, EMBEDDED, |(name, _)| *name)
+    }
+
     /// Reads a plan by name, or from a file.
     pub fn draft(name_or_path: &str) -> Result<Draft, PlanError> {
-        if let Some((name, text)) = qlab_input::name(name_or_path, EMBEDDED, |(name, _)| *name) {
+        if let Some((name, text)) = Self::embedded(name_or_path) {
             return Draft::parse(&format!("plans/{name}.toml"), text);
         }
         match draft::earlier_plans::plan(name_or_path) {
@@ -374,7 +380,7 @@ pub(crate) mod tests {
             error,
             "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, \
              headline, headline-capacity, headline-faults, headline-machines, long-windows, endurance, scaling, connections, regions, \
-             pipelining, ablation, ablation-capacity, \
+             slowdown, pipelining, ablation, ablation-capacity, \
              quorum, wan, locks, faults, quorum-faults, outages, partitions, membership, random-faults, byzantine, \
              bft, bft-regions, bft-small, \
              products, products-faults, products-control, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \

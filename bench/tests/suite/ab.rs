@@ -168,6 +168,30 @@ fn turns_end_with_an_error_and_leave_no_process_if_a_version_lacks_them_or_fails
 }
 
 #[test]
+fn a_version_gets_a_built_in_plan_as_a_file() {
+    let dir = temp_dir();
+    let script =
+        r#"for word; do case $word in --help) exit;; *.toml) cp "$word" given;; esac; done; echo "$@" >&2"#;
+    fs::write(dir.path().join("run"), script).unwrap();
+    let ended =
+        program("ab /bin/sh --turns -- --system gossip gossip --keys 10").current_dir(dir.path()).end();
+    ended.exits(2).says("--system gossip /").says("/gossip.toml --keys 10");
+    assert_eq!(
+        fs::read_to_string(dir.path().join("given")).unwrap(),
+        include_str!("../../plans/gossip.toml")
+    );
+}
+
+#[test]
+fn every_cell_of_the_plan_slowdown_has_every_built_in_store() {
+    let plan = laboratory::plan::Plan::draft("slowdown").unwrap().finish().unwrap();
+    for points in plan.points.chunk_by(|one, next| one.cell == next.cell) {
+        let systems = Vec::from_iter(points.iter().map(|point| point.system.name()));
+        assert_eq!(systems, Vec::from_iter(qlab_cores::systems()), "{}", points[0].cell);
+    }
+}
+
+#[test]
 fn a_run_has_the_thread_by_which_other_releases_see_its_load() {
     let dir = temp_dir();
     let flags = "run --system unreplicated --durability memory --keys 10 --load open:10 --measure 200s";

@@ -27,6 +27,7 @@ use crate::common::console;
 use crate::common::interrupt::Interrupt;
 use crate::common::witness::Witness;
 use crate::measure::turns::Closing;
+use crate::plan::Plan;
 use crate::run::cycles::{Dealer, Table};
 use crate::run::follower::{self, Answer, Offered, Request};
 
@@ -40,8 +41,7 @@ const WARMUP: &str = "300ms";
 
 /// The flags of `qlab run` for both versions.
 pub(super) fn flags(args: &AbArgs, turn: Duration) -> Vec<String> {
-    let parser = RunArgs::augment_args(clap::Command::new("run")).no_binary_name(true).ignore_errors(true);
-    let has_plan = parser.try_get_matches_from(&args.flags).is_ok_and(|it| it.contains_id("plan"));
+    let has_plan = place_of_plan(&args.flags).is_some();
     let default = |flag, value| (!has_plan && !args.passes(flag)).then_some(value);
     let turn = qlab_input::written_duration(turn);
     let own = [
@@ -56,6 +56,26 @@ pub(super) fn flags(args: &AbArgs, turn: Duration) -> Vec<String> {
         .filter_map(|(flag, value)| Some(format!("{flag}={}", value?)))
         .chain(args.flags.clone())
         .collect()
+}
+
+/// Which of these arguments of `qlab run` names a plan.
+fn place_of_plan(flags: &[String]) -> Option<usize> {
+    let mut parser =
+        RunArgs::augment_args(clap::Command::new("run")).no_binary_name(true).ignore_errors(true);
+    (0..flags.len())
+        .find(|last| parser.try_get_matches_from_mut(&flags[..=*last]).is_ok_and(|it| it.contains_id("plan")))
+}
+
+/// Replaces the name of a plan inside this program by a file in `dir`. A version may lack that plan, or have other cells under its name.
+fn with_plan_as_file(mut flags: Vec<String>, dir: &Path) -> anyhow::Result<Vec<String>> {
+    if let Some(place) = place_of_plan(&flags)
+        && let Some((name, text)) = Plan::embedded(&flags[place])
+    {
+        let path = dir.join(format!("{name}.toml"));
+        std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
+        flags[place] = path.display().to_string();
+    }
+    Ok(flags)
 }
 
 /// Measures both versions, and prints the answer.
@@ -76,9 +96,10 @@ pub(super) fn run(
         );
     }
     let results = tempfile::tempdir().context("cannot make a temporary folder")?;
+    let common = with_plan_as_file(flags(args, turn), results.path())?;
     let comparison = Comparison {
         programs,
-        flags: versions.map(|version| flags(args, turn).into_iter().chain(version.flags()).collect()),
+        flags: versions.map(|version| common.iter().cloned().chain(version.flags()).collect()),
         window_max: (args.measure.is_none() && !args.passes("--measure")).then_some(CYCLES * turn),
         results: results.path(),
         interrupt,
