@@ -1,7 +1,10 @@
 //! Whether the new version is slower, from the turns of both.
 //!
 //! All intervals hold together with a confidence of 95 % (Bonferroni). A change counts if its interval excludes 0 and it exceeds 2 %.
-//! The version passes only if every row was judged, and every interval rules out a loss of 5 %. No round is dropped for its figures.
+//! The version passes only if every row was judged, and a loss of 5 % is ruled out for every figure. No round is dropped for its figures.
+//!
+//! A loss is ruled out by the interval that the figure would have if its row were compared alone. Further rows need no correction: a
+//! version with such a loss passes only if the interval of that one figure misses it (an intersection-union test).
 
 use qlab_report::internal::{Table, Turn, TurnFigure, ratio_of_turns};
 use qlab_report::layout::{number, word};
@@ -149,16 +152,23 @@ struct Figure<'a> {
     row: &'a Row,
     metric: Metric,
     change: Estimate,
+    /// The same with the interval that holds for its row alone.
+    alone: Estimate,
 }
 
 impl Figure<'_> {
-    fn answer(&self) -> Answer {
-        let Estimate { value, interval } = &self.change;
-        let (loss, loss_max) = if self.metric == Metric::Throughput {
-            (-value, -interval.start())
+    /// The worst change that is not ruled out.
+    fn worst(&self) -> f64 {
+        *if self.metric == Metric::Throughput {
+            self.alone.interval.start()
         } else {
-            (*value, *interval.end())
-        };
+            self.alone.interval.end()
+        }
+    }
+
+    fn answer(&self) -> Answer {
+        let sign = if self.metric == Metric::Throughput { -1.0 } else { 1.0 };
+        let (loss, loss_max) = (sign * self.change.value, sign * self.worst());
         match self.change.is_significant() && loss.abs() > CHANGE_MIN {
             true if loss > 0.0 => Answer::Slower,
             true => Answer::Faster,
@@ -168,11 +178,9 @@ impl Figure<'_> {
     }
 
     fn in_words(&self) -> String {
-        let Self { row, metric, change } = self;
+        let Self { row, metric, change, .. } = self;
         let more = match self.answer() {
-            Answer::CannotTell => {
-                " A loss of 5 % is not ruled out: raise --rounds or --measure, or compare fewer rows."
-            }
+            Answer::CannotTell => " A loss of 5 % is not ruled out: raise --rounds or --measure.",
             Answer::Same => " A loss of 5 % is ruled out for every figure.",
             _ => "",
         };
@@ -199,15 +207,16 @@ impl<'a> Judgement<'a> {
         let (mut answers, mut wanted, mut figures) = (Vec::new(), Vec::new(), Vec::new());
         for row in rows {
             let is_open = row.cells().any(|(_, cell)| cell.offered_per_s.is_some());
+            let own = &FIGURES[usize::from(is_open)..];
             match row.flaw() {
                 Some((answer, reason)) => answers.push((answer, format!("{}: {reason}.", row.name()))),
-                None => wanted.extend(FIGURES[usize::from(is_open)..].iter().map(|figure| (row, *figure))),
+                None => wanted.extend(own.iter().map(|figure| (row, *figure, own.len()))),
             }
         }
-        let confidence = 1.0 - ERROR_MAX / wanted.len() as f64;
-        for (row, (metric, figure)) in wanted {
-            match row.change(figure, confidence) {
-                Some(change) => figures.push(Figure { row, metric, change }),
+        for &(row, (metric, figure), in_row) in &wanted {
+            let among = |figures: usize| row.change(figure, 1.0 - ERROR_MAX / figures as f64);
+            match among(wanted.len()).zip(among(in_row)) {
+                Some((change, alone)) => figures.push(Figure { row, metric, change, alone }),
                 None => answers
                     .push((Answer::CannotTell, format!("{}: {} is unknown.", row.name(), metric.name()))),
             }
@@ -224,13 +233,15 @@ impl<'a> Judgement<'a> {
     }
 
     pub(super) fn report(&self) -> String {
-        let caption = "change: new against old in the same cycles. All intervals hold together with a confidence of 95 %.";
+        let caption = "change: new against old in the same cycles. All intervals hold together with a confidence of 95 %. \
+                       at worst: with that confidence for its row alone.";
         let layout = Table::of(&self.figures[..])
             .titled("row", |it| word(it.row.name()))
             .titled("figure", |it| word(it.metric.name()))
             .titled("rounds", |it| number(it.row.rounds.len().to_string()))
             .titled("change", |it| number(percent(it.change.value)))
             .titled("interval", |it| number(it.change.interval_in_percent()))
+            .titled("at worst", |it| number(percent(it.worst())))
             .titled("result", |it| word(it.answer().name()))
             .layout(caption.to_owned());
         let table = (!self.figures.is_empty()).then(|| console::table(&layout) + "\n");
@@ -251,6 +262,7 @@ impl<'a> Judgement<'a> {
                 "figure": it.metric.name(),
                 "change": it.change.value.exp_m1(),
                 "interval": [it.change.interval.start().exp_m1(), it.change.interval.end().exp_m1()],
+                "at_worst": it.worst().exp_m1(),
                 "answer": it.answer().name(),
             })
         };
@@ -321,6 +333,19 @@ mod tests {
     fn equal_versions_differ_in_at_most_one_of_twenty_comparisons_however_many_rows_they_have() {
         let ([slower, faster, same], many) = (answers(1, 20, 1.0), answers(5, 6, 1.0));
         assert!(slower + faster <= 10 && same >= 160 && many[0] + many[1] <= 10);
+    }
+
+    #[test]
+    fn among_many_rows_a_loss_is_ruled_out_as_in_its_row_alone() {
+        let mut chance = Pcg32::seed_from_u64(1);
+        let rows =
+            Vec::from_iter((0..55).map(|place| row(20, if place == 0 { 0.95 } else { 1.0 }, &mut chance)));
+        let worst = |rows| Vec::from_iter(Judgement::of(rows).figures.iter().map(Figure::worst));
+        assert_eq!(worst(&rows), Vec::from_iter(rows.chunks(1).flat_map(worst)));
+        let Judgement { answer, figures, .. } = Judgement::of(&rows);
+        assert!(matches!(answer, Answer::Slower | Answer::CannotTell));
+        assert!(figures[0].answer() != Answer::Same);
+        assert!(figures.iter().filter(|it| it.answer() == Answer::Same).count() >= 155);
     }
 
     #[test]
