@@ -91,7 +91,7 @@ use crate::common::files::{is_path, read_file};
 pub const MAIN_JOB: &str = "comparison";
 
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 41] = [
+const EMBEDDED: [(&str, &str); 42] = [
     (MAIN_JOB, include_str!("../plans/comparison.toml")),
     ("quick", include_str!("../plans/quick.toml")),
     ("floor", include_str!("../plans/floor.toml")),
@@ -125,6 +125,7 @@ const EMBEDDED: [(&str, &str); 41] = [
     ("bft-regions", include_str!("../plans/bft-regions.toml")),
     ("bft-small", include_str!("../plans/bft-small.toml")),
     ("products", include_str!("../plans/products.toml")),
+    ("products-tuned", include_str!("../plans/products-tuned.toml")),
     ("products-faults", include_str!("../plans/products-faults.toml")),
     ("products-control", include_str!("../plans/products-control.toml")),
     ("gossip", include_str!("../plans/gossip.toml")),
@@ -383,7 +384,7 @@ pub(crate) mod tests {
              slowdown, pipelining, ablation, ablation-capacity, \
              quorum, wan, locks, faults, quorum-faults, outages, partitions, membership, random-faults, byzantine, \
              bft, bft-regions, bft-small, \
-             products, products-faults, products-control, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \
+             products, products-tuned, products-faults, products-control, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \
              clock-quick, or give the path of a .toml file"
         );
         assert!(Plan::draft("./none.toml").unwrap_err().to_string().starts_with("./none.toml: "));

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use clap::Args;
 use qlab_products::contact::{Access, Contact, Endpoint};
-use qlab_products::internal::DATABASE;
+use qlab_products::internal::{Care, DATABASE};
 use qlab_products::product::Product;
 use qlab_products::valkey::VALKEY;
 
@@ -106,6 +106,14 @@ impl RunningArgs {
             return Err(
                 "qlab injects no faults into a cluster that it has not started: leave them out".into()
             );
+        }
+        let mut tuning = Care::of(system.name()).into_iter().flat_map(|care| care.tuning);
+        if let Some(option) =
+            tuning.find(|it| plan.points.iter().any(|point| point.own_switches().contains_key(**it)))
+        {
+            return Err(format!(
+                "qlab cannot tune a cluster that it has not started: leave out {system}.{option}"
+            ));
         }
         let running = Arc::new(Running {
             contact: Contact { prefix: format!("{}{:016x}", contact.prefix, random()?), ..contact },

@@ -1,5 +1,6 @@
 //! Products that the laboratory starts.
 
+use qlab_products::product::{Member, Site};
 use serde_json::Value;
 
 use crate::hosts::{LOGIN, hosts};
@@ -15,6 +16,59 @@ fn a_request_for_a_missing_product_says_how_to_install_it() {
     ] {
         let ended = qlab(&format!("run --system {system}"), out.path()).env("PATH", out.path()).end();
         ended.fails().says(&format!("{system} is not installed")).says(advice);
+    }
+}
+
+#[test]
+fn tuning_that_would_have_no_effect_is_refused() {
+    let out = temp_dir();
+    let run = |flags| {
+        qlab(
+            &format!("run --dry-run --system valkey --option valkey.rewrite_min_bytes=1GiB {flags}"),
+            out.path(),
+        )
+        .end()
+    };
+    run("--endpoints 127.0.0.1:1").exits(2).says("leave out valkey.rewrite_min_bytes");
+    run("--option valkey.settings=defaults").exits(2).says("members keep no log");
+}
+
+#[test]
+#[ignore = "needs the products"]
+fn tuning_only_adds_its_flags_and_rows_record_it() {
+    let dir = temp_dir();
+    for (system, options, added) in [
+        ("valkey", "rewrite_min_bytes=1000000", "--auto-aof-rewrite-min-size 1000000"),
+        ("etcd", "gc_percent=400 snapshot_count=500", "env GOGC=400 --snapshot-count=500"),
+        (
+            "zookeeper",
+            "warmup_ms=0 quick_compiler=true parallel_gc=true worker_threads=0 commit_batch_max=3",
+            "-XX:TieredStopAtLevel=1 -XX:+UseParallelGC -Dzookeeper.nio.numWorkerThreads=0 \
+             -Dzookeeper.commitProcessor.numWorkerThreads=0 -Dzookeeper.commitProcessor.maxCommitBatchSize=3",
+        ),
+    ] {
+        let launch = qlab_products::find(system).unwrap().product().unwrap().launch;
+        let [usual, tuned] = ["", options].map(|options| {
+            let addresses = vec![vec![([127, 0, 0, 1], 1).into(); 3]];
+            let member = Member {
+                system: system.into(),
+                options: options.replace(' ', "\n").parse().unwrap(),
+                number: 0,
+                addresses,
+            };
+            launch(&member, &Site { dir: dir.path(), free_bytes: 0 }).unwrap()
+        });
+        let (kept, new): (Vec<_>, Vec<_>) =
+            tuned.command.into_iter().partition(|word| usual.command.contains(word));
+        assert_eq!((kept, tuned.files, &new.join(" ")[..]), (usual.command, usual.files, added));
+
+        let flags =
+            String::from_iter(options.split(' ').map(|option| format!(" --option {system}.{option}")));
+        let cell =
+            row(&format!("--system {system}{flags} --load closed:4 --keys 10 --warmup 0s --measure 500ms"));
+        for (name, value) in options.split(' ').filter_map(|option| option.split_once('=')) {
+            assert_eq!(cell["switches"][format!("{system}.{name}")], value, "{cell}");
+        }
     }
 }
 

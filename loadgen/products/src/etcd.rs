@@ -9,6 +9,7 @@ mod metrics;
 mod steward;
 mod token;
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use qlab_system::{About, Keys, Leader, Options};
@@ -63,26 +64,42 @@ pub(crate) static CARE: Care = Care {
     no_space: "database space exceeded",
     recovery: "To make room, discard the history of all keys: `etcdctl compact REVISION` with the revision that `etcdctl endpoint status \
                -w json` shows, then `etcdctl defrag --cluster`, and after an alarm `etcdctl alarm disarm`",
+    tuning: &["snapshot_count", "gc_percent"],
     meters: Some(|contact, member| {
         Box::pin(async move { Ok(metrics::Metrics::read(&contact, member).await.reading()) })
     }),
     open: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
 };
 
-/// The options of etcd.
+/// All options of etcd.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct FullConfig {
+    /// The comparable settings differ from the defaults in the quota: the members may fill half of the free disk, each 2 to 64 GiB.
+    settings: Settings,
+    /// Entries between two snapshots: `--snapshot-count`, by default 100,000 in versions 3.2 to 3.5. Fewer leave the garbage collector less
+    /// to scan, but a slow follower needs a snapshot sooner.
+    snapshot_count: Option<NonZeroU32>,
+    /// Growth of the heap after which Go collects garbage: `GOGC`, by default 100. More trades memory for processor time.
+    gc_percent: Option<NonZeroU32>,
+}
+
+/// The options of etcd, without those that tune its members.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// The comparable settings differ from the defaults in the quota: the members may fill half of the free disk, each 2 to 64 GiB.
+    /// Whether it has the comparable settings or its defaults.
     pub settings: Settings,
 }
 
 fn setup(options: &Options) -> Result<Setup, String> {
-    read::<Config>(options)?;
+    read::<FullConfig>(options)?;
     Ok(Setup { guarantee: Guarantee::Linearizable, is_synced: true, warmup: Duration::ZERO })
 }
 
 fn launch(member: &Member, site: &Site<'_>) -> Result<Launch, String> {
+    let options: FullConfig = read(&member.options)?;
     let Member { number, addresses, .. } = member;
     let (client, peer) = (addresses[*number][0], addresses[*number][1]);
     let peers: Vec<String> =
@@ -94,11 +111,15 @@ fn launch(member: &Member, site: &Site<'_>) -> Result<Launch, String> {
         peers.join(",")
     ));
     command.push(format!("--data-dir={}", site.dir.join("data").display()));
-    if read::<Config>(&member.options)?.settings == Settings::Comparable {
+    if options.settings == Settings::Comparable {
         // Half of the disk is left for the members' logs, and for other programs.
         let share_bytes = site.free_bytes / 2 / addresses.len() as u64;
         command
             .push(format!("--quota-backend-bytes={}", share_bytes.clamp(QUOTA_BYTES_MIN, QUOTA_BYTES_MAX)));
+    }
+    command.extend(options.snapshot_count.map(|count| format!("--snapshot-count={count}")));
+    if let Some(percent) = options.gc_percent {
+        command = [words(&format!("env GOGC={percent}")), command].concat();
     }
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let hidden_variables =

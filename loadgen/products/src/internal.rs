@@ -42,6 +42,8 @@ pub struct Care {
     pub no_space: &'static str,
     /// What an operator does then, in a sentence.
     pub recovery: &'static str,
+    /// The options that tune a member when it starts. A cluster that already runs cannot have them.
+    pub tuning: &'static [&'static str],
     /// Reads the meters of the endpoint with this index, which may not serve them; `None` if the product has none.
     pub meters: Option<ReadMeters>,
     /// Opens a connection to the endpoint with this index.

@@ -5,6 +5,7 @@ mod link;
 mod resp;
 mod steward;
 
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use qlab_system::{About, Keys, Leader, Options};
@@ -53,22 +54,46 @@ pub(crate) static CARE: Care = Care {
     connection_bytes: Some(48 << 10),
     no_space: "OOM ",
     recovery: "To make room, raise its maxmemory or remove keys",
+    tuning: &["rewrite_min_bytes"],
     meters: None,
     open: |contact, member| {
         Box::pin(async move { Ok(Connection::to_administer(contact, member).await? as _) })
     },
 };
 
-/// The options of Valkey.
+/// All options of Valkey.
+#[doc(hidden)]
+#[derive(Clone, Debug, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct FullConfig {
+    /// With the comparable settings, members sync every write, and a client waits with `WAITAOF` until a majority has. With the defaults,
+    /// members keep no log, and the primary answers without waiting for replicas.
+    settings: Settings,
+    /// The member that answers reads.
+    reads: Reads,
+    /// What the history is checked for. Valkey does not promise linearizable reads.
+    guarantee: Guarantee,
+    /// Size below which a member does not rewrite its log: `auto-aof-rewrite-min-size`, by default 64 MiB. A larger log needs fewer
+    /// rewrites, but more disk, and a restart takes longer.
+    rewrite_min_bytes: Option<NonZeroU64>,
+}
+
+impl Default for FullConfig {
+    fn default() -> Self {
+        let Config { settings, reads, guarantee } = Config::default();
+        Self { settings, reads, guarantee, rewrite_min_bytes: None }
+    }
+}
+
+/// The options of Valkey, without those that tune its members.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// With the comparable settings, members sync every write, and a client waits with `WAITAOF` until a majority has. With the defaults,
-    /// members keep no log, and the primary answers without waiting for replicas.
+    /// Whether it has the comparable settings or its defaults.
     pub settings: Settings,
     /// The member that answers reads.
     pub reads: Reads,
-    /// What the history is checked for. Valkey does not promise linearizable reads.
+    /// What the history is checked for.
     pub guarantee: Guarantee,
 }
 
@@ -88,7 +113,7 @@ impl Default for Config {
     }
 }
 
-impl Config {
+impl FullConfig {
     /// The options in a contact, which may also name a database.
     fn of(contact: &Contact) -> Result<Self, Failure> {
         let mut options = contact.options.clone();
@@ -98,12 +123,16 @@ impl Config {
 }
 
 fn setup(options: &Options) -> Result<Setup, String> {
-    let Config { settings, guarantee, .. } = read(options)?;
+    let FullConfig { settings, guarantee, rewrite_min_bytes, .. } = read(options)?;
+    if settings == Settings::Defaults && rewrite_min_bytes.is_some() {
+        return Err("with the default settings, members keep no log: leave out rewrite_min_bytes".into());
+    }
     Ok(Setup { guarantee, is_synced: settings == Settings::Comparable, warmup: Duration::ZERO })
 }
 
 /// The first member is the primary.
 fn launch(member: &Member, site: &Site<'_>) -> Result<Launch, String> {
+    let options: FullConfig = read(&member.options)?;
     let (own, primary) = (member.addresses[member.number][0], member.addresses[0][0]);
     // By default, a primary accepts clients of its own host machine only, and waits 5 s before it sends its state to a replica.
     let mut command = words(&format!(
@@ -115,9 +144,12 @@ fn launch(member: &Member, site: &Site<'_>) -> Result<Launch, String> {
     if member.number > 0 {
         command.extend(words(&format!("--replicaof {} {}", primary.ip(), primary.port())));
     }
-    if read::<Config>(&member.options)?.settings == Settings::Comparable {
+    if options.settings == Settings::Comparable {
         command.extend(words("--appendonly yes --appendfsync always --save"));
         command.push(String::new());
+    }
+    if let Some(bytes) = options.rewrite_min_bytes {
+        command.extend(words(&format!("--auto-aof-rewrite-min-size {bytes}")));
     }
     Ok(Launch { command, ..Launch::default() })
 }

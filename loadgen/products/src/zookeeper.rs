@@ -6,6 +6,7 @@ mod client;
 mod session;
 mod steward;
 
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -58,20 +59,58 @@ pub(crate) static CARE: Care = Care {
     connection_bytes: None,
     no_space: "quota exceeded",
     recovery: "To make room, remove nodes, or raise its heap or the quota of the path",
+    tuning: &["quick_compiler", "parallel_gc", "worker_threads", "commit_batch_max"],
     meters: None,
     open: |contact, member| Box::pin(async move { Ok(Administration::new(contact, member) as _) }),
 };
 
-/// The options of ZooKeeper.
+/// All options of ZooKeeper.
+#[doc(hidden)]
+#[derive(Clone, Debug, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct FullConfig {
+    /// With the comparable settings, a client sends `sync` before each read, and members notice a silent leader after 1 s. With the
+    /// defaults, a member answers reads from its own state, and notices a silent leader after 10 s.
+    settings: Settings,
+    /// What the history is checked for. ZooKeeper does not promise linearizable reads, even after `sync`.
+    guarantee: Guarantee,
+    /// Additional warm-up of members that the laboratory starts, in which Java compiles their code.
+    warmup_ms: u32,
+    /// Whether Java uses only its quick compiler: `-XX:TieredStopAtLevel=1`. Members are warm sooner, but their final code is slower.
+    quick_compiler: bool,
+    /// Whether Java uses the collector that favours throughput over short pauses: `-XX:+UseParallelGC`.
+    parallel_gc: bool,
+    /// Threads for sockets, and for committed requests: `nio.numWorkerThreads` and `commitProcessor.numWorkerThreads`. The defaults assume
+    /// that a member has all processors. With 0, the calling threads do that work.
+    worker_threads: Option<u8>,
+    /// Most commits that a member processes before it turns to reads: `commitProcessor.maxCommitBatchSize`, by default 1.
+    commit_batch_max: Option<NonZeroU32>,
+}
+
+impl Default for FullConfig {
+    fn default() -> Self {
+        let Config { settings, guarantee, warmup_ms } = Config::default();
+        Self {
+            settings,
+            guarantee,
+            warmup_ms,
+            quick_compiler: false,
+            parallel_gc: false,
+            worker_threads: None,
+            commit_batch_max: None,
+        }
+    }
+}
+
+/// The options of ZooKeeper, without those that tune its members.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// With the comparable settings, a client sends `sync` before each read, and members notice a silent leader after 1 s. With the
-    /// defaults, a member answers reads from its own state, and notices a silent leader after 10 s.
+    /// Whether it has the comparable settings or its defaults.
     pub settings: Settings,
-    /// What the history is checked for. ZooKeeper does not promise linearizable reads, even after `sync`.
+    /// What the history is checked for.
     pub guarantee: Guarantee,
-    /// Additional warm-up of members that the laboratory starts, in which Java compiles their code.
+    /// Additional warm-up of members that the laboratory starts.
     pub warmup_ms: u32,
 }
 
@@ -82,7 +121,7 @@ impl Default for Config {
 }
 
 fn setup(options: &Options) -> Result<Setup, String> {
-    let Config { guarantee, warmup_ms, .. } = read(options)?;
+    let FullConfig { guarantee, warmup_ms, .. } = read(options)?;
     Ok(Setup { guarantee, is_synced: true, warmup: Duration::from_millis(warmup_ms.into()) })
 }
 
@@ -96,7 +135,8 @@ fn class_path() -> Option<String> {
 }
 
 fn launch(member: &Member, site: &Site<'_>) -> Result<Launch, String> {
-    let ticks = match read::<Config>(&member.options)?.settings {
+    let options: FullConfig = read(&member.options)?;
+    let ticks = match options.settings {
         Settings::Comparable => "tickTime=200\ninitLimit=100\nmaxSessionTimeout=40000",
         // Those of zoo_sample.cfg.
         Settings::Defaults => "tickTime=2000\ninitLimit=10",
@@ -111,13 +151,30 @@ fn launch(member: &Member, site: &Site<'_>) -> Result<Launch, String> {
         (1..).zip(&member.addresses).map(|(id, own)| format!("server.{id}={}:{}\n", own[1], own[2].port())),
     );
     // The size of the heap is that of zkServer.sh. Performance data would stay in /tmp after a kill.
-    let mut command =
-        words("java -Xmx1000m -XX:-UsePerfData -Dorg.slf4j.simpleLogger.defaultLogLevel=warn -cp");
+    let mut command = words("java -Xmx1000m -XX:-UsePerfData -Dorg.slf4j.simpleLogger.defaultLogLevel=warn");
+    command.extend(tuning(&options));
     command.extend([
+        "-cp".to_owned(),
         class_path().ok_or("it is not installed")?,
         "org.apache.zookeeper.server.quorum.QuorumPeerMain".to_owned(),
         site.dir.join("zoo.cfg").display().to_string(),
     ]);
     let files = vec![("zoo.cfg", config), ("data/myid", format!("{}\n", member.number + 1))];
     Ok(Launch { command, files, ..Launch::default() })
+}
+
+/// Flags of Java.
+fn tuning(options: &FullConfig) -> impl Iterator<Item = String> {
+    let workers =
+        |pool| options.worker_threads.map(|count| format!("-Dzookeeper.{pool}.numWorkerThreads={count}"));
+    let flags = [
+        options.quick_compiler.then(|| "-XX:TieredStopAtLevel=1".to_owned()),
+        options.parallel_gc.then(|| "-XX:+UseParallelGC".to_owned()),
+        workers("nio"),
+        workers("commitProcessor"),
+        options
+            .commit_batch_max
+            .map(|count| format!("-Dzookeeper.commitProcessor.maxCommitBatchSize={count}")),
+    ];
+    flags.into_iter().flatten()
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::Config;
+use super::FullConfig;
 use super::client::{Connection, NO_CAS};
 use super::link::checked;
 use super::resp::{Commands, Reply};
@@ -154,7 +154,7 @@ impl Connection {
         if is_logged && policy.as_deref() == Some("always") && skips.as_deref() == Some("no") {
             return Ok((Some(true), None));
         }
-        let waits = Config::of(&self.contact)?.settings == Settings::Comparable;
+        let waits = FullConfig::of(&self.contact)?.settings == Settings::Comparable;
         let note = policy.filter(|policy| waits && policy != "always").map(|policy| {
             format!("with appendfsync {policy}, WAITAOF can return before a write is synced: set appendfsync always")
         });
