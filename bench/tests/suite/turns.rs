@@ -195,3 +195,10 @@ fn a_load_that_gathers_says_so_and_its_operations_share_datagrams() {
         assert!(!gathers || ms(&cell["response_ns"]["p50"]) >= 2, "{cell}");
     }
 }
+
+#[test]
+fn a_busy_client_of_byzantine_replicas_gets_fewer_than_four_copies_of_a_value() {
+    let flags = format!("--system pbft --durability memory --read-fraction 1 --value-bytes 1000 {SHORT}");
+    let has_all = |cell: &Value| cell["bytes_per_op"].as_f64().unwrap() > 4000.0;
+    run_until(&format!("{flags} --load closed:64 --connections 2"), temp_dir().path(), |cell| !has_all(cell));
+}
