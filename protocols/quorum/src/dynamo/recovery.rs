@@ -60,14 +60,19 @@ pub(crate) fn recover(
 }
 
 /// The partners of anti-entropy: every other home of each range that this replica is a home of.
+///
+/// Each pass compares every range with its next home, so no range waits for all homes of the others. Comparisons only join states, which is
+/// safe in any order.
 fn pairs(ring: Ring, seat: Seat) -> Vec<(qlab_kernel::NodeId, u16)> {
     let ranges = (0..ring.ranges() as u16).filter(|range| ring.homes(*range).contains(seat.me));
-    let mut pairs: Vec<_> = ranges
-        .flat_map(|range| ring.homes(range).without(seat.me).iter().map(move |peer| (peer, range)))
-        .collect();
-    // All homes of a range in turn, then those of the next range.
-    pairs.sort_by_key(|(peer, range)| (*range, *peer));
-    pairs
+    let of_range = |range| {
+        let mut peers = Vec::from_iter(ring.homes(range).without(seat.me).iter());
+        peers.sort_by_key(|peer| (*peer < seat.me, *peer));
+        peers.into_iter().enumerate().map(move |(pass, peer)| (pass, range, peer))
+    };
+    let mut pairs = Vec::from_iter(ranges.flat_map(of_range));
+    pairs.sort_unstable();
+    pairs.into_iter().map(|(_, range, peer)| (peer, range)).collect()
 }
 
 impl Dynamo {

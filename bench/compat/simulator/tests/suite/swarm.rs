@@ -373,3 +373,9 @@ fn check_equal_seeds<S: Subject>() {
         assert!(first.trace.len() > 100 || schedule.nodes == 1);
     }
 }
+
+#[test]
+fn thirteen_homes_of_dynamo_compare_every_range_in_time() {
+    use qlab_quorum::Dynamo;
+    expect_no_violation::<Dynamo>(&[campaign::schedule::<Dynamo>(1_736_633_283_275, Choice::Swarm)]);
+}
