@@ -17,7 +17,7 @@
 //! replica before it has spread. A write has a higher timestamp than every write that its replica has received. Unless a wall clock
 //! is set back, it also has a higher one than every write that was acknowledged earlier by more than the difference between the wall
 //! clocks. Reads may be stale, and a client that changes its replica may miss its own writes. A read returns nothing that a crash
-//! can undo. Nobody sends a replica its own writes, so one that has lost its disk needs a new identity, on which the host insists.
+//! can undo. Peers do not send a replica its own writes, so it must keep its journal. The host refuses a restart without one.
 //!
 //! # Why it is safe
 //!
