@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use qlab_kernel::{Batch, Index, Lsn, Term, mutant};
+use qlab_parts::internal::LogMemory;
 
 use crate::message::{Entry, Place};
 
@@ -12,6 +13,8 @@ pub(crate) struct Log {
     /// Index and term of the entry before the first one in memory.
     base: Place,
     entries: VecDeque<Stored>,
+    /// For the entries that come from a leader.
+    pub(crate) memory: LogMemory,
     bytes: usize,
     /// Bytes of all entries that were ever put.
     put_bytes: u64,

@@ -172,6 +172,7 @@ impl Raft {
             return;
         }
         assert!(index > self.commit, "entry {index} is committed and would be overwritten");
+        let entry = Entry { batch: self.log.memory.keep(entry.batch), ..entry };
         self.write_entry(index, entry, membership, effects);
     }
 

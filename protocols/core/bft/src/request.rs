@@ -11,6 +11,7 @@ use qlab_kernel::limits::{BATCH_BYTES_MAX, PROOF_BYTES_MAX};
 use qlab_kernel::wire::put_bytes;
 use qlab_kernel::{Batch, NodeId, Reader, Request, Sink, Wire, WireError};
 use qlab_keys::{Digest, Hasher, MAC_BYTES, request_statement};
+use qlab_parts::internal::OWN_BUFFER_BYTES_MIN;
 
 /// Maximum number of requests in one entry.
 pub const REQUESTS_MAX: usize = 4096;
@@ -20,8 +21,6 @@ pub const BODY_BYTES_MAX: usize = BATCH_BYTES_MAX + 2048;
 const REQUEST_OVERHEAD_BYTES: usize = 9;
 /// Bytes of a body's encoding before its requests: their number.
 const COUNT_BYTES: usize = 2;
-/// Bytes of a body that no packet holds. A smaller one may be a slice of a buffer with many other packets.
-const OWN_BUFFER_BYTES_MIN: usize = 16 << 10;
 
 /// A request as its client sent it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,25 +2,19 @@
 
 use std::collections::VecDeque;
 
-use bytes::{BufMut, BytesMut};
-use qlab_kernel::knob::Knob;
-
 use qlab_kernel::limits::BATCH_BYTES_MAX;
 use qlab_kernel::{Batch, Effects, Protocol, Refusal, Request, Ticket};
 
 use crate::WaitingReads;
+use crate::internal::LogMemory;
 
 /// Writes that have arrived and are not in the log yet.
 #[derive(Debug, Default)]
 pub struct Intake {
     waiting: VecDeque<(Ticket, Batch)>,
     bytes: usize,
-    /// Block in which entries are packed. Many entries share it, so that an entry costs less than one allocation.
-    block: BytesMut,
+    memory: LogMemory,
 }
-
-/// Bytes of a block. A block stays in memory as long as any entry in it.
-const BLOCK_BYTES: Knob = Knob { usual: 1 << 20, tiny: 100 };
 
 impl Intake {
     /// Adds a request at the end.
@@ -41,7 +35,7 @@ impl Intake {
         self.waiting.is_empty()
     }
 
-    /// Packs the next entry: as many requests as fit into `bytes_max`, at least one. A single request is shared, not copied.
+    /// Packs the next entry: as many requests as fit into `bytes_max`, at least one. A single large request is shared, not copied.
     ///
     /// `None` if no request waits.
     pub fn pack(&mut self, bytes_max: usize) -> Option<Batch> {
@@ -56,15 +50,9 @@ impl Intake {
         }
         self.bytes -= bytes;
         if count <= 1 {
-            return self.waiting.pop_front().map(|(_, batch)| batch);
+            return self.waiting.pop_front().map(|(_, batch)| self.memory.keep(batch));
         }
-        if self.block.capacity() < bytes {
-            self.block = BytesMut::with_capacity(BLOCK_BYTES.get().max(bytes));
-        }
-        for (_, batch) in self.waiting.drain(..count) {
-            self.block.put_slice(batch.bytes());
-        }
-        Some(Batch::trusted(self.block.split().freeze()))
+        Some(self.memory.join(bytes, self.waiting.drain(..count).map(|(_, batch)| batch)))
     }
 
     /// Refuses all waiting requests.
@@ -140,10 +128,12 @@ mod tests {
     }
 
     #[test]
-    fn single_request_is_packed_without_a_copy() {
-        let mut intake = Intake::default();
-        let batch = request(1, 100);
-        intake.push(Ticket(1), batch.clone());
-        assert_eq!(intake.pack(1000).map(|b| b.bytes().as_ptr()), Some(batch.bytes().as_ptr()));
+    fn a_single_request_is_copied_only_if_it_may_share_its_buffer() {
+        for (bytes, is_copied) in [(100, true), (10_000, false)] {
+            let (mut intake, batch) = (Intake::default(), request(1, bytes));
+            intake.push(Ticket(1), batch.clone());
+            let entry = intake.pack(1000).unwrap();
+            assert_eq!((&entry, batch.bytes().is_unique()), (&batch, is_copied));
+        }
     }
 }

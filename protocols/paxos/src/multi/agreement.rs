@@ -201,6 +201,7 @@ impl MultiPaxos {
                 self.following.has_ignored = true;
                 return;
             }
+            let batch = self.slots.memory.keep(batch);
             let lsn = effects.persist(Record::Accept { ballot, index, batch: batch.clone() });
             self.slots.accept(index, ballot, batch, lsn);
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use qlab_kernel::{Batch, Index, Lsn};
+use qlab_parts::internal::LogMemory;
 
 use super::message::Run;
 use crate::Ballot;
@@ -13,6 +14,8 @@ pub(crate) struct Slots {
     /// Slots up to here are no longer in memory.
     base: Index,
     slots: BTreeMap<Index, Slot>,
+    /// For the values that come from peers.
+    pub(crate) memory: LogMemory,
     /// Bytes of all values.
     bytes: usize,
 }
@@ -31,8 +34,8 @@ pub(crate) struct Slot {
 impl Slots {
     /// Empty slots after `base`.
     #[allow(dead_code, reason = "a seeded bug uses it, whenever any crate turns those on")]
-    pub(crate) const fn after(base: Index) -> Self {
-        Self { base, slots: BTreeMap::new(), bytes: 0 }
+    pub(crate) fn after(base: Index) -> Self {
+        Self { base, ..Self::default() }
     }
 
     /// The last slot that is no longer in memory.
@@ -67,6 +70,7 @@ impl Slots {
     /// Stores a value that a peer sent as chosen.
     pub(crate) fn learn(&mut self, index: Index, batch: Batch) {
         let lsn = self.get(index).and_then(|slot| slot.lsn);
+        let batch = self.memory.keep(batch);
         self.put(index, Slot { ballot: Ballot::CHOSEN, batch, lsn });
     }
 

@@ -364,3 +364,12 @@ fn an_acceptor_with_a_gap_limits_its_slots_and_accepts_again_once_the_gap_is_fil
     assert!((2..100).filter(|index| accepts(*index)).eq(2..=8));
     assert!(accepts(1) && accepts(9));
 }
+
+#[test]
+fn an_accepted_value_releases_the_buffer_in_which_it_arrived() {
+    let (mut replica, batch, index) = (SingleReplica::new(), value("a"), Index(1));
+    let accept = Message::Accept { ballot: ballot(1, FIRST), index, commit: index, batch: batch.clone() };
+    replica.receive(FIRST, accept);
+    assert!(batch.bytes().is_unique());
+    assert_eq!(replica.applied(), [(index, batch)]);
+}

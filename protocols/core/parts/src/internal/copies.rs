@@ -1,10 +1,17 @@
-//! Copies of keys and values. A slice of a received frame would keep the whole frame in memory.
+//! Copies of keys, values and entries. A slice of a received frame would keep the whole frame in memory.
 
 use bytes::{Bytes, BytesMut};
+use qlab_kernel::Batch;
+use qlab_kernel::knob::Knob;
 use smallvec::SmallVec;
 
 /// Size of a block of [`Scratch`].
 const BLOCK_BYTES: usize = 4 << 10;
+
+/// Size of a block of [`LogMemory`].
+const LOG_BLOCK_BYTES: Knob = Knob { usual: 1 << 20, tiny: 100 };
+/// More than any packet holds, so such a frame has a buffer of its own. A smaller one may be a slice of a buffer with many other packets.
+pub const OWN_BUFFER_BYTES_MIN: usize = 9000;
 
 /// A stored key. A short one lies within its register.
 pub type ShortKey = SmallVec<[u8; 16]>;
@@ -29,6 +36,29 @@ impl Scratch {
         }
         write(&mut self.block);
         self.block.split().freeze()
+    }
+}
+
+/// Memory for the entries of a log. Neighbours share a block, so an entry costs less than one allocation. A block holds nothing else, so a
+/// limit on the bytes of a log limits its memory, however many reads and heartbeats arrive between its entries.
+#[derive(Debug, Default)]
+pub struct LogMemory {
+    block: BytesMut,
+}
+
+impl LogMemory {
+    /// The entry with the commands of a received batch.
+    pub fn keep(&mut self, batch: Batch) -> Batch {
+        if (1..OWN_BUFFER_BYTES_MIN).contains(&batch.len()) { self.join(batch.len(), [batch]) } else { batch }
+    }
+
+    /// The entry with the commands of several batches, which have so many bytes together.
+    pub(crate) fn join(&mut self, bytes: usize, batches: impl IntoIterator<Item = Batch>) -> Batch {
+        if self.block.capacity() < bytes {
+            self.block = BytesMut::with_capacity(LOG_BLOCK_BYTES.get().max(bytes));
+        }
+        batches.into_iter().for_each(|batch| self.block.extend_from_slice(batch.bytes()));
+        Batch::trusted(self.block.split().freeze())
     }
 }
 
