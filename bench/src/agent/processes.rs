@@ -252,11 +252,14 @@ impl Process {
 }
 
 /// Makes the allocator keep so much freed memory, and take new memory in large pieces of huge pages. That saves page faults in a
-/// saturated replica. Its cache has room for the small blocks that a whole burst frees.
+/// saturated replica.
+///
+/// A thread's cache holds about 1 MiB at most. A larger one acts as a slow leak: it takes the small pieces that `realloc` leaves, and never
+/// merges them. The many small blocks that a burst frees go to the fast bins, which are merged.
 pub(crate) fn allocator_settings(kept_bytes: u64) -> String {
     format!(
         "{HUGE_PAGES}:glibc.malloc.top_pad=16777216:glibc.malloc.mmap_threshold=33554432:\
-         glibc.malloc.trim_threshold={kept_bytes}:glibc.malloc.tcache_count=8192:glibc.malloc.mxfast=0"
+         glibc.malloc.trim_threshold={kept_bytes}:glibc.malloc.tcache_count=32:glibc.malloc.mxfast=160"
     )
 }
 
