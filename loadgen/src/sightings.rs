@@ -4,10 +4,9 @@
 //! ([`qlab_causality::context`]). A generator acts as one application: its context of a key covers what all its
 //! sessions have read and written.
 
-use std::collections::HashMap;
-
 use bytes::Bytes;
 use qlab_causality::context::{ClientContext, Reading, put_update};
+use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
 use crate::history::FOREIGN;
@@ -82,7 +81,7 @@ impl Sightings {
 /// The context of each key, and all reads and writes so far.
 #[derive(Debug, Default)]
 pub(crate) struct Contexts {
-    keys: HashMap<u32, Known>,
+    keys: FxHashMap<u32, Known>,
     sightings: Sightings,
 }
 
