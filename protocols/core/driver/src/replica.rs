@@ -6,6 +6,7 @@ use qlab_kernel::{
     Request, Seat, Ticket, Time, WallTime,
 };
 use qlab_machines::{Answers, Application, RestoreError, answers};
+use qlab_parts::internal::AHEAD;
 
 use crate::Driver;
 
@@ -110,9 +111,18 @@ impl<P: Protocol> Replica<P> {
         clients: &mut impl Clients,
         mut watch: impl FnMut(News<'_>, &Chain),
     ) -> Result<(), RestoreError> {
-        for commit in self.driver.take_commits() {
-            self.images.extend(execute(&mut self.application, commit, &clock, clients, &mut watch)?);
+        let mut commits = self.driver.take_commits();
+        while let Some(group) = commits.as_slice().chunks(AHEAD).next() {
+            // Reads outside the log have a commit each.
+            self.application.prefetch(group.iter().filter_map(|commit| match commit {
+                Commit::Query { batch, .. } => Some(batch),
+                _ => None,
+            }));
+            for commit in commits.by_ref().take(AHEAD) {
+                self.images.extend(execute(&mut self.application, commit, &clock, clients, &mut watch)?);
+            }
         }
+        drop(commits);
         self.application.conclude(clock(), clients);
         let chain = self.application.chain();
         answers::pack(self.driver.take_replies().inspect(|_| watch(News::Replied, &chain)), clients);

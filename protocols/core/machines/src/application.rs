@@ -7,6 +7,7 @@ use qlab_kernel::{Batch, Chain, Image, Index, Term, Time};
 
 use crate::lock::Metronome;
 use crate::lock::lease::TICK_INTERVAL;
+use crate::lookahead::{commands, prefetch_group};
 use crate::parked::Parked;
 use crate::{Answers, Kv, Locks, RestoreError, Service};
 
@@ -146,6 +147,14 @@ impl Application {
                 let now = state.common_time().unwrap_or(now);
                 state.parked.query(&state.service, batch, now, answers);
             }
+        }
+    }
+
+    /// Asks the processor for the memory that the first few of these queries need.
+    #[doc(hidden)]
+    pub fn prefetch<'a>(&self, queries: impl Iterator<Item = &'a Batch>) {
+        if let Some(kv) = self.kv() {
+            prefetch_group(queries.flat_map(commands), kv);
         }
     }
 

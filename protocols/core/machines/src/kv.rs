@@ -73,6 +73,10 @@ impl Machine for Kv {
         }
     }
 
+    fn prefetch_commands(&self, commands: &[&[u8]]) {
+        self.values.prefetch(commands.iter().filter_map(|command| Some(Command::parse(command).ok()?.key())));
+    }
+
     fn capture(&self) -> Image {
         let mut header = Vec::new();
         self.revision.encode(&mut header);

@@ -25,6 +25,7 @@ pub mod answers;
 pub mod application;
 pub mod kv;
 pub mod lock;
+mod lookahead;
 pub mod machine;
 mod pages;
 pub mod parked;

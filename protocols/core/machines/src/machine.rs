@@ -43,6 +43,10 @@ pub trait Machine: Clone {
     /// Answers a query from the current state. The answer to a query that it cannot parse is [`Value::MALFORMED`].
     fn query(&self, command: &[u8]) -> Value<'_>;
 
+    /// Asks the processor for the memory that the next few commands or queries need.
+    #[doc(hidden)]
+    fn prefetch_commands(&self, _commands: &[&[u8]]) {}
+
     /// Takes a snapshot of the state, of at most [`MACHINE_BYTES_MAX`] bytes. State machines that executed the same commands
     /// return equal snapshots.
     fn capture(&self) -> Image;

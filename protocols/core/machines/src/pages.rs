@@ -11,11 +11,11 @@ use std::ops::Range;
 
 use qlab_kernel::command::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use qlab_kernel::{Image, Section, Sections, WireError};
+use qlab_parts::internal::{Group, prefetch};
 use siphasher::sip::SipHasher13;
 
 /// Average bytes of a page. Larger pages take longer to search and to copy, smaller ones need more pointers.
 const PAGE_BYTES: usize = 1024;
-const CACHE_LINE_BYTES: usize = 64;
 /// Bytes of an entry before its key: a part of the key's hash, then the lengths of key and value.
 pub(crate) const HEADER_BYTES: usize = 8;
 
@@ -56,6 +56,27 @@ impl Pages {
         let hash = self.hash(key);
         let page = self.pages.get(page_of(hash, self.pages.len()));
         find(page, tag(hash), key).map(|place| &page[place.value])
+    }
+
+    /// Asks for the entries of a few keys. Their searches advance together, so they wait for memory at the same time.
+    pub(crate) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        let (hashes, count) = (Group::from_iter(keys.map(|key| self.hash(key))), self.pages.len());
+        let mut searches = Group::from_iter(
+            hashes.iter().map(|hash| (tag(*hash).to_le_bytes(), self.pages.get(page_of(*hash, count)))),
+        );
+        while !searches.is_empty() {
+            searches.iter().filter_map(|(_, rest)| rest.first()).for_each(prefetch);
+            searches.retain(|(tag, rest)| {
+                let Some(entry) = place(rest, 0).and_then(|it| rest.split_off(..it.value.end)) else {
+                    return false;
+                };
+                let is_found = entry.starts_with(tag);
+                if is_found {
+                    prefetch(entry);
+                }
+                !is_found
+            });
+        }
     }
 
     /// Sets the value of `key`.
@@ -173,7 +194,6 @@ const fn tag(hash: u64) -> u16 {
 }
 
 fn find(page: &[u8], tag: u16, key: &[u8]) -> Option<Place> {
-    prefetch(page);
     let mut begin = 0;
     while begin < page.len() {
         let place = place(page, begin).expect("a page contains only complete entries");
@@ -185,14 +205,6 @@ fn find(page: &[u8], tag: u16, key: &[u8]) -> Option<Place> {
         begin = place.value.end;
     }
     None
-}
-
-/// Asks the processor for a page all at once. Otherwise a search waits for the memory of one entry after the other.
-fn prefetch(page: &[u8]) {
-    page.iter()
-        .take(2 * PAGE_BYTES)
-        .step_by(CACHE_LINE_BYTES)
-        .for_each(|line| branches::prefetch_read_data::<u8, 0>(line));
 }
 
 /// The entry that begins at `begin`, if the page contains all of it.

@@ -11,6 +11,7 @@ use qlab_kernel::{
 use qlab_parts::{SavedSessions, Sessions};
 
 use crate::answers::{item_bytes, outcomes_bytes, value_bytes};
+use crate::lookahead::{Lookahead, commands};
 use crate::{Answers, Machine};
 
 /// The session of the commands that replicas send themselves. It belongs to no client, because no roster is that long, and hosts
@@ -108,10 +109,12 @@ impl<M: Machine> Service<M> {
 
     fn extend(&mut self, index: Index, batch: &Batch, answers: &mut impl Answers) {
         self.chain.extend(index, batch);
+        let mut ahead = Lookahead::new(commands(batch));
         for burst in batch.bursts() {
             if burst.opens_session() {
                 self.open(&burst, answers);
             } else {
+                ahead.cover(&burst, &self.machine);
                 self.execute(&burst, answers);
             }
         }
@@ -120,7 +123,9 @@ impl<M: Machine> Service<M> {
     /// Answers queries from the current state. Queries need no open session, because it is harmless to execute one twice. For
     /// `unordered_in` see [`Commit::Query`](qlab_kernel::Commit::Query).
     pub fn query(&self, batch: &Batch, unordered_in: Option<Term>, answers: &mut impl Answers) {
+        let mut ahead = Lookahead::new(commands(batch));
         for burst in batch.bursts() {
+            ahead.cover(&burst, &self.machine);
             self.look_up(burst.session, burst.commands(), unordered_in, answers);
         }
     }
