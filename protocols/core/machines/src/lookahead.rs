@@ -1,6 +1,6 @@
 //! Lets a state machine prefetch for a group of commands before it executes them. No result depends on this.
 
-use qlab_kernel::{Batch, Burst};
+use qlab_kernel::Batch;
 use qlab_parts::internal::{AHEAD, Group};
 
 use crate::Machine;
@@ -17,13 +17,13 @@ impl<'a, I: Iterator<Item = &'a [u8]>> Lookahead<I> {
         Self { commands, lead: 0 }
     }
 
-    /// The commands of this burst are executed next.
-    pub(crate) fn cover(&mut self, burst: &Burst<'_>, machine: &impl Machine) {
-        while self.lead < burst.count as usize {
+    /// Call this before each command.
+    pub(crate) fn step(&mut self, machine: &impl Machine) {
+        if self.lead == 0 {
             prefetch_group(&mut self.commands, machine);
-            self.lead += AHEAD;
+            self.lead = AHEAD;
         }
-        self.lead -= burst.count as usize;
+        self.lead -= 1;
     }
 }
 

@@ -114,8 +114,7 @@ impl<M: Machine> Service<M> {
             if burst.opens_session() {
                 self.open(&burst, answers);
             } else {
-                ahead.cover(&burst, &self.machine);
-                self.execute(&burst, answers);
+                self.execute(&burst, |machine| ahead.step(machine), answers);
             }
         }
     }
@@ -125,8 +124,8 @@ impl<M: Machine> Service<M> {
     pub fn query(&self, batch: &Batch, unordered_in: Option<Term>, answers: &mut impl Answers) {
         let mut ahead = Lookahead::new(commands(batch));
         for burst in batch.bursts() {
-            ahead.cover(&burst, &self.machine);
-            self.look_up(burst.session, burst.commands(), unordered_in, answers);
+            let queries = burst.commands().inspect(|_| ahead.step(&self.machine));
+            self.look_up(burst.session, queries, unordered_in, answers);
         }
     }
 
@@ -179,7 +178,7 @@ impl<M: Machine> Service<M> {
         }
     }
 
-    fn execute(&mut self, burst: &Burst<'_>, answers: &mut impl Answers) {
+    fn execute(&mut self, burst: &Burst<'_>, mut look_ahead: impl FnMut(&M), answers: &mut impl Answers) {
         let mut commands = burst.commands();
         let is_internal = burst.session == INTERNAL_SESSION;
         // The session is entered for each piece, whether its client is connected here or not: the table counts uses, and the
@@ -188,6 +187,7 @@ impl<M: Machine> Service<M> {
             let mut answer = self.begin_outcomes(burst.session, first, count, answers);
             let mut session = self.sessions.enter(burst.session, burst.settled);
             for (sequence, command) in commands.by_ref().take(count) {
+                look_ahead(&self.machine);
                 let outcome = match &mut session {
                     Some(_) if !is_internal && M::is_internal(command) => Outcome::of(Outcome::MALFORMED),
                     Some(session) => session.once(sequence, || self.machine.apply(command)),
