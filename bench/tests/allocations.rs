@@ -42,7 +42,7 @@ fn allocations_of(burst: u64) -> usize {
 
 #[test]
 fn steps_allocate_nothing_and_batches_at_most_once_after_warm_up() {
-    assert_eq!(allocations_of(1), 0, "a single request is shared, not packed");
+    assert_eq!(allocations_of(1), 0, "these entries fit the second block of each log");
     let packed = allocations_of(64);
     assert!(packed <= BATCHES, "{packed} allocations for {BATCHES} batches");
 }

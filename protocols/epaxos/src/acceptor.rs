@@ -4,6 +4,7 @@
 //! has committed an instance never votes for it again: it answers with the commit, or not at all once the instance is discarded.
 
 use qlab_kernel::{Batch, Lsn, NodeId, mutant};
+use qlab_parts::internal::detached;
 
 use crate::ids::{Ballot, Id, Prefix};
 use crate::instances::Write;
@@ -16,7 +17,8 @@ impl EPaxos {
     pub(crate) fn on_proposal(&mut self, id: Id, proposal: Proposal, effects: &mut Effects) {
         let instance = self.instances.entry(id);
         if instance.proposal.is_none() && instance.decision.is_none() {
-            self.change(id, Change::Proposal(proposal), effects);
+            let writes = Batch::trusted(detached(proposal.writes.bytes()));
+            self.change(id, Change::Proposal(Proposal { writes, ..proposal }), effects);
         }
     }
 

@@ -11,7 +11,7 @@ use qlab_kernel::limits::{BATCH_BYTES_MAX, PROOF_BYTES_MAX};
 use qlab_kernel::wire::put_bytes;
 use qlab_kernel::{Batch, NodeId, Reader, Request, Sink, Wire, WireError};
 use qlab_keys::{Digest, Hasher, MAC_BYTES, request_statement};
-use qlab_parts::internal::OWN_BUFFER_BYTES_MIN;
+use qlab_parts::internal::detached;
 
 /// Maximum number of requests in one entry.
 pub const REQUESTS_MAX: usize = 4096;
@@ -195,11 +195,7 @@ impl Requests {
     #[must_use]
     pub fn archived(&self) -> Self {
         let Forms { encoding, len, .. } = &*self.forms;
-        let encoding = if encoding.len() < OWN_BUFFER_BYTES_MIN {
-            Bytes::copy_from_slice(encoding)
-        } else {
-            encoding.clone()
-        };
+        let encoding = detached(encoding);
         Self { forms: Arc::new(Forms { encoding, list: OnceLock::new(), len: *len }), ..*self }
     }
 

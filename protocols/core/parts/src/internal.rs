@@ -4,7 +4,7 @@ mod copies;
 mod prefetch;
 mod rounds;
 
-pub use copies::{LogMemory, OWN_BUFFER_BYTES_MIN, Scratch, ShortKey, keep};
+pub use copies::{LogMemory, Scratch, ShortKey, detached, keep};
 /// These have a fast hash function with a random seed. No output may depend on their order.
 pub use hashbrown::{HashMap, HashSet};
 pub use prefetch::{AHEAD, Group, next_group, prefetch, prefetch_value};

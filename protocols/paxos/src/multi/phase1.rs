@@ -209,7 +209,7 @@ impl MultiPaxos {
         let Role::Preparing(candidacy) = &mut self.role else { return };
         let is_wanted = candidacy.highest(index).is_some_and(|(ballot, _)| ballot <= accepted_in);
         if candidacy.closed && candidacy.fetching.remove(&index) && is_wanted {
-            self.fetched.insert(index, (accepted_in, batch));
+            self.fetched.insert(index, (accepted_in, self.slots.memory.keep(batch)));
             self.election_timer.restart(now);
         }
     }

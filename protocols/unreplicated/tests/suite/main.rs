@@ -75,9 +75,9 @@ fn requests_of_a_burst_share_an_entry_that_is_executed_when_durable() {
 }
 
 #[test]
-fn a_single_request_is_persisted_without_a_copy() {
+fn a_single_large_request_is_persisted_without_a_copy() {
     let mut server = server(&Config::default());
-    let batch = batch(1, b"x");
+    let batch = batch(1, &[7; 10_000]);
     let request = Request::Write(batch.clone());
     burst(&mut server, 0, vec![Input::Request { ticket: Ticket(1), request, proof: Bytes::new() }]);
     let Some((_, Record::Append { batch: persisted, .. })) = server.records().next() else { panic!() };

@@ -10,8 +10,9 @@ const BLOCK_BYTES: usize = 4 << 10;
 
 /// Size of a block of [`LogMemory`].
 const LOG_BLOCK_BYTES: Knob = Knob { usual: 1 << 20, tiny: 100 };
-/// More than any packet holds, so such a frame has a buffer of its own. A smaller one may be a slice of a buffer with many other packets.
-pub const OWN_BUFFER_BYTES_MIN: usize = 9000;
+/// More than a jumbo packet holds, so such a frame was put together in another buffer. A smaller one may be a slice of a block with many
+/// other packets.
+const OWN_BUFFER_BYTES_MIN: usize = 9000;
 
 /// A stored key. A short one lies within its register.
 pub type ShortKey = SmallVec<[u8; 16]>;
@@ -49,7 +50,12 @@ pub struct LogMemory {
 impl LogMemory {
     /// The entry with the commands of a received batch.
     pub fn keep(&mut self, batch: Batch) -> Batch {
-        if (1..OWN_BUFFER_BYTES_MIN).contains(&batch.len()) { self.join(batch.len(), [batch]) } else { batch }
+        match batch.len() {
+            // Even an empty slice may refer to its buffer.
+            0 => Batch::default(),
+            bytes @ 1..OWN_BUFFER_BYTES_MIN => self.join(bytes, [batch]),
+            _ => batch,
+        }
     }
 
     /// The entry with the commands of several batches, which have so many bytes together.
@@ -60,6 +66,12 @@ impl LogMemory {
         batches.into_iter().for_each(|batch| self.block.extend_from_slice(batch.bytes()));
         Batch::trusted(self.block.split().freeze())
     }
+}
+
+/// The same bytes, without a reference to a block of received packets.
+#[must_use]
+pub fn detached(bytes: &Bytes) -> Bytes {
+    if bytes.len() < OWN_BUFFER_BYTES_MIN { Bytes::copy_from_slice(bytes) } else { bytes.clone() }
 }
 
 /// A copy of `value` for a store. It takes over the memory of the value that it replaces, if nothing else refers to that and the
