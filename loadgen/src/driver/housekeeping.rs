@@ -11,12 +11,16 @@ use qlab_kernel::NodeId;
 
 use super::session::{Opening, backoff_ns};
 use super::{Action, Driver, Progress, Retry, Source, nanoseconds};
+use crate::mix::Class;
 
 /// Interval between checks of timeouts.
 const HOUSEKEEPING_NS: u64 = 10_000_000;
 
 /// Shortest time after which a command of a sweep is given up. It is long, because one missing answer spoils the whole run.
 const SWEEP_GIVE_UP: Duration = Duration::from_secs(60);
+/// Shortest timeout of a sweep's writes, unless a replica may censor them. Where a session belongs to one replica, leaving it during a stall
+/// would lose their outcomes.
+const SWEEP_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Outstanding operations from which a late answer may be due to the queue that they form.
 pub(super) const QUEUE_MIN: u64 = 1024;
@@ -171,7 +175,12 @@ impl Driver {
         };
         let give_up_before_ns = now_ns.saturating_sub(nanoseconds(give_up));
         let timeout_before_ns = self.timeout_before_ns(self.sessions[number].link, now_ns);
+        let is_patient = matches!(self.source, Source::Sweep { class: Class::Write, end: 1.., .. })
+            && !self.may_be_censored;
         let writes_before_ns = match self.config.retry {
+            Retry::SameNumber if is_patient => {
+                timeout_before_ns.min(now_ns.saturating_sub(nanoseconds(SWEEP_WRITE_TIMEOUT)))
+            }
             Retry::SameNumber => timeout_before_ns,
             Retry::ReadsOnly => 0,
         };

@@ -317,6 +317,18 @@ fn a_connection_is_redirected_when_its_replica_stops_leading() {
 }
 
 #[test]
+fn the_writes_of_a_sweep_wait_out_a_stall_but_leave_a_dead_replica() {
+    let mut world = World::open(driver("closed:1", "0", config(1, 1, 64)));
+    world.driver.begin_sweep(Class::Write, 5);
+    assert!(!world.sent().is_empty());
+    for redirects in [0, 1] {
+        world.pass(3000);
+        world.sent();
+        assert_eq!(world.redirects.len(), redirects);
+    }
+}
+
+#[test]
 fn a_timeout_redirects_the_connection_and_giving_up_leaves_an_unknown_outcome() {
     let mut world = World::open(driver("closed:1", "0", config(1, 1, 64)));
     let first = world.sent();
