@@ -9,6 +9,7 @@ mod metrics;
 mod steward;
 mod token;
 
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
 use std::time::Duration;
 
@@ -46,7 +47,7 @@ pub static ETCD: Outsider = Outsider {
         ports: 2,
         serves_at_leader: true,
         leftover: "every write stays as a revision and counts towards the quota, until the cluster is compacted",
-        launch,
+        launch: |member, site| CARE.launch_without_nat(member, site),
         administer: |contact, member| CARE.administer(contact, member),
     }),
     setup,
@@ -68,6 +69,7 @@ pub(crate) static CARE: Care = Care {
     meters: Some(|contact, member| {
         Box::pin(async move { Ok(metrics::Metrics::read(&contact, member).await.reading()) })
     }),
+    launch,
     open: |contact, member| Box::pin(async move { Ok(Connection::open(contact, member).await? as _) }),
 };
 
@@ -98,16 +100,17 @@ fn setup(options: &Options) -> Result<Setup, String> {
     Ok(Setup { guarantee: Guarantee::Linearizable, is_synced: true, warmup: Duration::ZERO })
 }
 
-fn launch(member: &Member, site: &Site<'_>) -> Result<Launch, String> {
+fn launch(member: &Member, site: &Site<'_>, listen: IpAddr) -> Result<Launch, String> {
     let options: FullConfig = read(&member.options)?;
     let Member { number, addresses, .. } = member;
     let (client, peer) = (addresses[*number][0], addresses[*number][1]);
+    let [own_client, own_peer] = [client, peer].map(|it| SocketAddr::new(listen, it.port()));
     let peers: Vec<String> =
         (0..).zip(addresses).map(|(it, own)| format!("m{it}=http://{}", own[1])).collect();
     let mut command = words(&format!(
         "etcd --name m{number} --initial-cluster {} --initial-cluster-state new \
-         --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{peer} \
-         --listen-client-urls http://{client} --advertise-client-urls http://{client}",
+         --listen-peer-urls http://{own_peer} --initial-advertise-peer-urls http://{peer} \
+         --listen-client-urls http://{own_client} --advertise-client-urls http://{client}",
         peers.join(",")
     ));
     command.push(format!("--data-dir={}", site.dir.join("data").display()));

@@ -5,10 +5,12 @@ mod guard;
 mod reading;
 mod stepped;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use tokio::runtime::Runtime;
 
 pub use self::gauge::{Ceiling, STEPS_PER_ROOM};
@@ -16,7 +18,7 @@ pub use self::guard::{Allowance, Guard};
 pub use self::reading::{Reading, Times};
 use crate::client::Pending;
 use crate::contact::Contact;
-use crate::product::{Administrator, State};
+use crate::product::{Administrator, Launch, Member, Site, State};
 
 /// The key among [`Contact::options`] that holds the number of Valkey's database.
 pub const DATABASE: &str = "database";
@@ -46,11 +48,18 @@ pub struct Care {
     pub tuning: &'static [&'static str],
     /// Reads the meters of the endpoint with this index, which may not serve them; `None` if the product has none.
     pub meters: Option<ReadMeters>,
+    /// How a member is started that listens at this address. Behind NAT, the others reach it at another one.
+    pub launch: fn(&Member, &Site<'_>, IpAddr) -> Result<Launch, String>,
     /// Opens a connection to the endpoint with this index.
     pub open: fn(Arc<Contact>, usize) -> Pending<Arc<dyn Steward>>,
 }
 
 impl Care {
+    /// The [`launch`](crate::product::Product::launch) of the product.
+    pub(crate) fn launch_without_nat(&self, member: &Member, site: &Site<'_>) -> Result<Launch, String> {
+        (self.launch)(member, site, member.addresses[member.number][0].ip())
+    }
+
     /// The [`administer`](crate::product::Product::administer) of the product.
     pub(crate) fn administer(&self, contact: Arc<Contact>, member: usize) -> Pending<Arc<dyn Administrator>> {
         let opened = (self.open)(contact, member);
@@ -60,10 +69,29 @@ impl Care {
 
 /// See [`Care::meters`].
 pub type ReadMeters = fn(Arc<Contact>, usize) -> Pending<Option<Reading>>;
-/// Chooses keys. It gets them without the prefix.
-pub type Choice = fn(&[u8]) -> bool;
 /// Returns the length of the first part of a key that names a run, if the key has one. It gets the key without the prefix.
 pub type Naming = fn(&[u8]) -> Option<usize>;
+
+/// Some of the keys under a prefix.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum Choice {
+    /// Every key.
+    All,
+    /// Those that continue with exactly so many hexadecimal digits, in lower case.
+    Digits(usize),
+}
+
+impl Choice {
+    /// Whether a key is chosen. It is without the prefix.
+    pub fn has(self, key: &[u8]) -> bool {
+        match self {
+            Self::All => true,
+            Self::Digits(count) => {
+                key.len() == count && key.iter().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'))
+            }
+        }
+    }
+}
 
 /// A connection to a member of a cluster that already runs. "The prefix" is that of its [`Contact`].
 pub trait Steward: Send + Sync {
@@ -90,14 +118,14 @@ pub trait Steward: Send + Sync {
     fn unmark(self: Arc<Self>) -> Pending<()>;
 
     /// Removes the chosen keys under the prefix, but not the marker. Returns how many there were.
-    fn remove(self: Arc<Self>, is_chosen: Choice) -> Pending<u64>;
+    fn remove(self: Arc<Self>, choice: Choice) -> Pending<u64>;
 
     /// The names of the runs that have keys under the prefix, each at least once.
     fn runs(self: Arc<Self>, naming: Naming) -> Pending<Vec<Vec<u8>>>;
 }
 
 /// What a member says about itself and its cluster. `None` is what it does not say, or not to this user.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Survey {
     /// Its condition before the load.
     pub condition: Condition,
@@ -126,7 +154,7 @@ pub struct Survey {
 }
 
 /// The state of a member at one moment.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Condition {
     /// Whether it says that it leads.
     pub leads: bool,
@@ -145,7 +173,7 @@ pub struct Condition {
 }
 
 /// What a member says about the links between a primary and its replicas.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Replication {
     /// Whether it is a replica without a link to its primary.
     pub is_cut_off: bool,
@@ -172,7 +200,7 @@ impl Administrator for AsAdministrator {
     /// Removes all keys under the prefix of a connection, and then its marker. Returns their number.
     fn remove_keys(self: Arc<Self>) -> Pending<u64> {
         Box::pin(async move {
-            let count = self.0.clone().remove(|_| true).await?;
+            let count = self.0.clone().remove(Choice::All).await?;
             let is_marked = self.0.clone().marker().await?.is_some();
             self.0.clone().unmark().await?;
             Ok(count + u64::from(is_marked))

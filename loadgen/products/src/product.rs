@@ -81,7 +81,7 @@ pub trait Administrator: Send + Sync {
 }
 
 /// What a member reports about itself.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// Whether it leads.
     pub leads: bool,

@@ -5,6 +5,7 @@ mod link;
 mod resp;
 mod steward;
 
+use std::net::IpAddr;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
@@ -37,7 +38,7 @@ pub static VALKEY: Outsider = Outsider {
         ports: 1,
         serves_at_leader: true,
         leftover: "every write stays in the append-only files, until they are rewritten",
-        launch,
+        launch: |member, site| CARE.launch_without_nat(member, site),
         administer: |contact, member| CARE.administer(contact, member),
     }),
     setup,
@@ -56,6 +57,7 @@ pub(crate) static CARE: Care = Care {
     recovery: "To make room, raise its maxmemory or remove keys",
     tuning: &["rewrite_min_bytes"],
     meters: None,
+    launch,
     open: |contact, member| {
         Box::pin(async move { Ok(Connection::to_administer(contact, member).await? as _) })
     },
@@ -131,13 +133,12 @@ fn setup(options: &Options) -> Result<Setup, String> {
 }
 
 /// The first member is the primary.
-fn launch(member: &Member, site: &Site<'_>) -> Result<Launch, String> {
+fn launch(member: &Member, site: &Site<'_>, listen: IpAddr) -> Result<Launch, String> {
     let options: FullConfig = read(&member.options)?;
     let (own, primary) = (member.addresses[member.number][0], member.addresses[0][0]);
     // By default, a primary accepts clients of its own host machine only, and waits 5 s before it sends its state to a replica.
     let mut command = words(&format!(
-        "valkey-server --bind {} --port {} --protected-mode no --repl-diskless-sync-delay 0 --set-proc-title no --dir",
-        own.ip(),
+        "valkey-server --bind {listen} --port {} --protected-mode no --repl-diskless-sync-delay 0 --set-proc-title no --dir",
         own.port()
     ));
     command.push(site.dir.display().to_string());

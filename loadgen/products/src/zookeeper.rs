@@ -6,6 +6,7 @@ mod client;
 mod session;
 mod steward;
 
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -43,7 +44,7 @@ pub static ZOOKEEPER: Outsider = Outsider {
         ports: 3,
         serves_at_leader: false,
         leftover: "every write stays in the transaction logs, until they are purged",
-        launch,
+        launch: |member, site| CARE.launch_without_nat(member, site),
         administer: |contact, member| CARE.administer(contact, member),
     }),
     setup,
@@ -61,6 +62,7 @@ pub(crate) static CARE: Care = Care {
     recovery: "To make room, remove nodes, or raise its heap or the quota of the path",
     tuning: &["quick_compiler", "parallel_gc", "worker_threads", "commit_batch_max"],
     meters: None,
+    launch,
     open: |contact, member| Box::pin(async move { Ok(Administration::new(contact, member) as _) }),
 };
 
@@ -134,7 +136,7 @@ fn class_path() -> Option<String> {
     }
 }
 
-fn launch(member: &Member, site: &Site<'_>) -> Result<Launch, String> {
+fn launch(member: &Member, site: &Site<'_>, listen: IpAddr) -> Result<Launch, String> {
     let options: FullConfig = read(&member.options)?;
     let ticks = match options.settings {
         Settings::Comparable => "tickTime=200\ninitLimit=100\nmaxSessionTimeout=40000",
@@ -143,13 +145,14 @@ fn launch(member: &Member, site: &Site<'_>) -> Result<Launch, String> {
     };
     let client = member.addresses[member.number][0];
     let mut config = format!(
-        "{ticks}\nsyncLimit=5\ndataDir=./data\nclientPortAddress={}\nclientPort={}\nmaxClientCnxns=0\nadmin.enableServer=false\n",
-        client.ip(),
+        "{ticks}\nsyncLimit=5\ndataDir=./data\nclientPortAddress={listen}\nclientPort={}\nmaxClientCnxns=0\nadmin.enableServer=false\n",
         client.port()
     );
-    config.extend(
-        (1..).zip(&member.addresses).map(|(id, own)| format!("server.{id}={}:{}\n", own[1], own[2].port())),
-    );
+    for (number, own) in member.addresses.iter().enumerate() {
+        // A member listens at the address of its own entry.
+        let quorum = if number == member.number { SocketAddr::new(listen, own[1].port()) } else { own[1] };
+        config += &format!("server.{}={quorum}:{}\n", number + 1, own[2].port());
+    }
     // The size of the heap is that of zkServer.sh. Performance data would stay in /tmp after a kill.
     let mut command = words("java -Xmx1000m -XX:-UsePerfData -Dorg.slf4j.simpleLogger.defaultLogLevel=warn");
     command.extend(tuning(&options));

@@ -6,11 +6,15 @@
 use std::time::Duration;
 
 use qlab_loadgen::history::KEY_BYTES;
+use qlab_products::internal::Choice;
 
 /// Interval at which a measurement writes its marker again.
 pub(super) const BEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// A marker that stays the same for this time belongs to a run that has ended.
 pub(crate) const SILENCE_MIN: Duration = Duration::from_secs(6);
+
+/// The keys under a prefix that a load writes.
+pub(super) const KEYS_OF_LOAD: Choice = Choice::Digits(KEY_BYTES);
 
 /// Hexadecimal digits of the random part.
 const RANDOM_DIGITS: usize = 16;
@@ -36,16 +40,7 @@ pub(crate) fn run_len(key: &[u8]) -> Option<usize> {
     let run = &key[..key.iter().position(|byte| *byte == b'/')?];
     let (random, number) = run.split_at_checked(RANDOM_DIGITS)?;
     let number = number.strip_prefix(b"-").filter(|number| !number.is_empty())?;
-    (is_hexadecimal(random) && number.iter().all(u8::is_ascii_digit)).then_some(run.len())
-}
-
-/// Whether a key without its prefix is one that a load writes.
-pub(super) fn is_key_of_load(key: &[u8]) -> bool {
-    key.len() == KEY_BYTES && is_hexadecimal(key)
-}
-
-fn is_hexadecimal(digits: &[u8]) -> bool {
-    digits.iter().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
+    (Choice::Digits(RANDOM_DIGITS).has(random) && number.iter().all(u8::is_ascii_digit)).then_some(run.len())
 }
 
 #[cfg(test)]
@@ -70,7 +65,7 @@ mod tests {
         {
             assert_eq!(run_len(key.as_bytes()), None, "{key}");
         }
-        assert!(is_key_of_load(&key_bytes(u32::MAX)));
-        assert!(!is_key_of_load(b"settings") && !is_key_of_load(b"000000001"));
+        assert!(KEYS_OF_LOAD.has(&key_bytes(u32::MAX)));
+        assert!(!KEYS_OF_LOAD.has(b"settings") && !KEYS_OF_LOAD.has(b"000000001"));
     }
 }

@@ -115,7 +115,7 @@ impl Members {
     fn remove_once(&self, count: &mut u64) -> Result<(), Failure> {
         let members = self.writable()?;
         for member in &members {
-            let removed = self.call(*member, WALK_TIME_MAX, |it| it.remove(marker::is_key_of_load))?;
+            let removed = self.call(*member, WALK_TIME_MAX, |it| it.remove(marker::KEYS_OF_LOAD))?;
             *count += removed;
             if removed > 0 {
                 return Err(Failure::Busy("new ones keep arriving".into()));

@@ -130,13 +130,13 @@ impl Steward for Connection {
         })
     }
 
-    fn remove(self: Arc<Self>, is_chosen: Choice) -> Pending<u64> {
+    fn remove(self: Arc<Self>, choice: Choice) -> Pending<u64> {
         Box::pin(async move {
             let (mut start, mut count) = (Vec::new(), 0);
             loop {
                 let keys = self.list(&start).await?;
                 let Some(last) = keys.last() else { return Ok(count) };
-                for chosen in keys.split(|key| key == MARKER || !is_chosen(key)) {
+                for chosen in keys.split(|key| key == MARKER || !choice.has(key)) {
                     if let (Some(first), Some(last)) = (chosen.first(), chosen.last()) {
                         count += self.delete(first, last).await?;
                     }

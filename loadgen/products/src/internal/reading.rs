@@ -1,7 +1,9 @@
 //! What a member of a product has counted since it started.
 
+use serde::{Deserialize, Deserializer, Serialize};
+
 /// The meters of one member at one moment, or their growth.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Reading {
     /// The syncs of its log.
     pub syncs: Times,
@@ -16,11 +18,12 @@ pub struct Reading {
 }
 
 /// A histogram of Prometheus.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Times {
     /// All times together, in seconds.
     pub sum_s: f64,
     /// Ascending bounds in seconds, each with the number of times up to it. The last bound is infinite.
+    #[serde(deserialize_with = "buckets")]
     pub buckets: Vec<(f64, u64)>,
 }
 
@@ -62,4 +65,10 @@ impl Times {
         let buckets = self.buckets.iter().zip(&earlier.buckets).map(grown).collect::<Option<_>>()?;
         Some(Self { sum_s: self.sum_s - earlier.sum_s, buckets })
     }
+}
+
+/// JSON has `null` for an infinite bound.
+fn buckets<'a, D: Deserializer<'a>>(stored: D) -> Result<Vec<(f64, u64)>, D::Error> {
+    let buckets = Vec::<(Option<f64>, u64)>::deserialize(stored)?;
+    Ok(buckets.into_iter().map(|(bound_s, count)| (bound_s.unwrap_or(f64::INFINITY), count)).collect())
 }

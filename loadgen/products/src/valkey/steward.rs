@@ -258,12 +258,12 @@ impl Steward for Connection {
         })
     }
 
-    fn remove(self: Arc<Self>, is_chosen: Choice) -> Pending<u64> {
+    fn remove(self: Arc<Self>, choice: Choice) -> Pending<u64> {
         Box::pin(async move {
             let (mut cursor, mut count) = (0, 0);
             loop {
                 let (next, mut keys) = self.scan(cursor).await?;
-                keys.retain(|key| key != MARKER && is_chosen(key));
+                keys.retain(|key| key != MARKER && choice.has(key));
                 (cursor, count) = (next, count + self.delete(&keys).await?);
                 if cursor == 0 {
                     return Ok(count);

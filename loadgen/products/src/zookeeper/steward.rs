@@ -149,10 +149,10 @@ impl Steward for Administration {
         })
     }
 
-    fn remove(self: Arc<Self>, is_chosen: Choice) -> Pending<u64> {
+    fn remove(self: Arc<Self>, choice: Choice) -> Pending<u64> {
         self.in_session(move |it| async move {
             let (mut keys, mut count) = (it.children(it.parent.as_bytes()).await?, 0);
-            keys.retain(|key| is_chosen(key));
+            keys.retain(|key| choice.has(key));
             for keys in keys.chunks(DELETIONS_MAX) {
                 let paths: Vec<_> = keys.iter().map(|key| it.path(key)).collect();
                 count += in_time(REMOVAL_STEP_MAX, it.delete(paths.into_iter())).await?;
