@@ -2,7 +2,8 @@
 //!
 //! Such stores return several values of a key side by side. A write carries a context, which covers the values that it replaces
 //! ([`qlab_causality::context`]). A generator acts as one application: its context of a key covers what all its
-//! sessions have read and written.
+//! sessions have read and written. A context cannot cover a write without the earlier ones of its replica, which another generator may
+//! have made. So generators that share such a load divide its keys, and each takes the arrivals of its own.
 
 use bytes::Bytes;
 use qlab_causality::context::{ClientContext, Reading, put_update};
@@ -57,6 +58,15 @@ impl Sightings {
     #[doc(hidden)]
     pub fn convert_times(&mut self, convert: impl Fn(u64) -> u64) {
         self.reads.iter_mut().for_each(|read| read.sent_ns = convert(read.sent_ns));
+    }
+
+    /// Adds those of a generator that has other keys.
+    pub(crate) fn append(&mut self, other: &Self) {
+        other
+            .reads
+            .iter()
+            .for_each(|read| self.saw(read.key, read.sent_ns, other.values(read).iter().copied()));
+        self.replacements.extend(&other.replacements);
     }
 
     /// All reads, in the order in which they were answered.

@@ -70,6 +70,11 @@ impl Point {
         if self.generators == 1 {
             self.generators = sites;
         }
+        self.check_division(sites)
+    }
+
+    /// The same for generators at so many sites.
+    pub(super) fn check_division(&self, sites: u32) -> Result<(), String> {
         let generators = self.generators;
         let reason = match self.load {
             _ if generators == 1 => return Ok(()),
@@ -82,8 +87,8 @@ impl Point {
             Load::Offered(Offered::Closed { outstanding }) if outstanding < generators => {
                 format!("the load {} is less than one operation for each", self.load)
             }
-            _ if self.system.has_contexts() => {
-                format!("in {}, each write carries what the same generator has read", self.system)
+            _ if self.system.has_contexts() && self.keys < generators => {
+                format!("in {} they divide the keys, and there are {}", self.system, self.keys)
             }
             _ => return Ok(()),
         };

@@ -149,8 +149,8 @@ impl Spec {
             load,
             // Connections are divided in the same way, so each has a session.
             sessions: share.part(u32::try_from(self.sessions).unwrap_or(u32::MAX)) as usize,
-            // One generator writes the keys; the others wait for it.
-            preload: self.preload && share.number == 0,
+            // One generator writes the keys, and the others wait for it. With contexts, each writes its own.
+            preload: self.preload && (share.number == 0 || self.contexts),
             entropy: stream_seed(self.entropy, share.number.into()),
             history_operations_max: self.history_operations_max / share.of as usize,
             share,

@@ -108,7 +108,7 @@ fn contradictory_parameters_are_refused() {
     for (load, reason) in [
         ("load = \"closed:2\"", "the load closed:2 is less than one operation for each"),
         ("connections = 2", "each needs a connection, and there are 2"),
-        ("system = \"dynamo\"", "in dynamo, each write carries what the same generator has read"),
+        ("system = \"dynamo\"\nkeys = 2", "in dynamo they divide the keys, and there are 2"),
     ] {
         let error = error(&format!("generators = 3\n{load}"));
         assert!(error.contains(&format!("generators is 3, but {reason}")), "{error}");
