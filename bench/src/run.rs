@@ -126,6 +126,7 @@ pub(crate) fn run(
     let origin = model.as_ref().map_or(Origin::Measured, |it| Origin::Predicted(it.blueprint.name.clone()));
     let writer = RunWriter::with_origin(
         &origin,
+        None,
         out,
         manifest,
         &plan.source,

@@ -19,6 +19,7 @@ pub(crate) mod lines;
 pub mod manifest;
 pub(crate) mod memory;
 pub mod metrics;
+pub(crate) mod network;
 pub mod numbers;
 pub(crate) mod operations;
 pub(crate) mod origin;

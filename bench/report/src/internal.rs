@@ -1,7 +1,7 @@
 //! What only the laboratory uses. This may change in any release.
 
 pub use crate::analysis::{
-    comparison::within,
+    comparison::{of_stored as compare_stored, within},
     interval::{TurnFigure, paired_turns, ratio_of_turns},
     quantity::{Better, Quantity, Round},
     selection::select,
@@ -12,6 +12,7 @@ pub use crate::format::{
     faults::has_struck,
     lines::TableLine,
     memory::MemoryReading,
+    network::{Hardware, Network, NetworkHost},
     operations::{Kind, Outcome, Sample, Sampled},
     origin::Origin,
     outage::Outage,
@@ -19,6 +20,7 @@ pub use crate::format::{
     run_dir::{
         compressed::compress,
         stored::{of_contents, read_any},
+        writer::resume::{Mark, Unfinished},
     },
     turn::{Noise, Turn},
 };

@@ -38,6 +38,7 @@ use crate::analysis::{
     ratios::{FLOOR, Side, floor_of},
     rows::order,
 };
+use crate::format::network::{Hardware, Network};
 use crate::format::origin::Origin;
 use crate::{
     Cell, Manifest, Run,
@@ -124,6 +125,7 @@ impl Comparison {
 /// A run with one row for each search.
 pub(crate) struct Measured<'a> {
     manifest: &'a Manifest,
+    network: Option<&'a Network>,
     cells: Vec<Cell>,
     /// The figures of each of these; none for a round that is no result.
     figures: Vec<BTreeMap<Quantity, f64>>,
@@ -145,12 +147,28 @@ impl<'a> Measured<'a> {
         Self::with(&run.manifest, cells, figures)
     }
 
+    /// The same on a cluster with this network.
+    pub(crate) fn on(self, network: Option<&'a Network>) -> Self {
+        Self { network, ..self }
+    }
+
+    pub(crate) const fn hardware(&self) -> Hardware<'a> {
+        Hardware { manifest: self.manifest, network: self.network }
+    }
+
     fn with(manifest: &'a Manifest, cells: Vec<Cell>, figures: Vec<BTreeMap<Quantity, f64>>) -> Self {
         let mut rows = BTreeMap::<_, Vec<_>>::new();
         for (place, cell) in cells.iter().enumerate() {
             rows.entry((cell.cell.clone(), cell.system.clone())).or_default().push(place);
         }
-        Self { manifest, rounds: cells.iter().map(|cell| cell.round).collect(), cells, figures, rows }
+        Self {
+            manifest,
+            network: None,
+            rounds: cells.iter().map(|cell| cell.round).collect(),
+            cells,
+            figures,
+            rows,
+        }
     }
 
     /// This run with the names that `other` has for the same rows; `None` if no name differs. The name of a cell changes when its plan gains
@@ -172,7 +190,7 @@ impl<'a> Measured<'a> {
                 (cells[*place].cell, cells[*place].place) = (other.cell.clone(), other.place.clone());
             }
         }
-        Some(Self::with(self.manifest, cells?, self.figures.clone()))
+        Some(Self::with(self.manifest, cells?, self.figures.clone()).on(self.network))
     }
 
     /// The first round of each cell and system, in the order of tables.
@@ -234,7 +252,14 @@ pub fn compare(before: &Run, after: &Run) -> Result<Comparison, String> {
 /// The same with a threshold, as a share. For the crates of the laboratory only.
 #[doc(hidden)]
 pub fn within(before: &Run, after: &Run, threshold: Option<f64>) -> Result<Comparison, String> {
-    between([&Measured::of(before), &Measured::of(after)], threshold)
+    let network = |run: &Run| Network::read(&run.dir).map_err(|error| error.to_string());
+    of_stored([(before, network(before)?.as_ref()), (after, network(after)?.as_ref())], threshold)
+}
+
+/// The same for runs that have no folder, each with its network.
+#[doc(hidden)]
+pub fn of_stored(runs: [(&Run, Option<&Network>); 2], threshold: Option<f64>) -> Result<Comparison, String> {
+    between(runs.map(|(run, network)| Measured::of(run).on(network)).each_ref(), threshold)
 }
 
 pub(crate) fn between(runs: [&Measured<'_>; 2], threshold: Option<f64>) -> Result<Comparison, String> {
@@ -273,17 +298,12 @@ pub(crate) fn between(runs: [&Measured<'_>; 2], threshold: Option<f64>) -> Resul
     let mut conditions = controls(&figures, &same);
     conditions.extend(changed.iter().map(|product| format!("{product}: its versions differ or are unknown")));
     conditions.extend(turns::changed_method(runs));
-    let ([old, new], origins) =
-        (runs.map(|run| &run.manifest.machine), runs.map(|run| Origin::of(&run.cells)));
+    let ([old, new], origins) = (runs.map(Measured::hardware), runs.map(|run| Origin::of(&run.cells)));
     let predicted = ORDINALS.iter().zip(&origins).filter(|(_, origin)| **origin != Origin::Measured);
     let predicted =
         Vec::from_iter(predicted.map(|(run, origin)| format!("the {run} run is {}", origin.words())));
-    if predicted.is_empty() && old.cores.min(new.cores) > 0 && old.key() != new.key() {
-        conditions.push(format!(
-            "another host machine: {} instead of {}",
-            new.processors(),
-            old.processors()
-        ));
+    if predicted.is_empty() && old.manifest.machine.cores.min(new.manifest.machine.cores) > 0 {
+        conditions.extend(new.change(&old));
     }
     let controls = [conditions.clone(), predicted].concat();
     let scope = Arc::new(Scope { origins, conditions, gaps: gaps::all(runs, &figures) });

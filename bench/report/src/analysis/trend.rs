@@ -12,6 +12,7 @@ use crate::analysis::{
     quantity::{Nature, Quantity},
     ratios::Side,
 };
+use crate::format::network::Network;
 use crate::{Run, spread::Spread};
 
 /// A cell, a system and a figure.
@@ -58,7 +59,6 @@ pub(crate) struct Courses {
 
 /// The runs, and those comparisons of two that were needed.
 struct Series<'a> {
-    runs: &'a [&'a Run],
     measured: Vec<Measured<'a>>,
     pairs: RefCell<BTreeMap<[usize; 2], Rc<Pair>>>,
 }
@@ -73,10 +73,10 @@ struct Pair {
 }
 
 impl Courses {
-    /// Of runs, oldest first.
-    pub(crate) fn of(runs: &[&Run]) -> Self {
-        let measured = runs.iter().map(|run| Measured::of(run)).collect();
-        let series = Series { runs, measured, pairs: RefCell::default() };
+    /// Of runs with their networks, oldest first.
+    pub(crate) fn of(runs: &[(&Run, Option<&Network>)]) -> Self {
+        let measured = runs.iter().map(|(run, network)| Measured::of(run).on(*network)).collect();
+        let series = Series { measured, pairs: RefCell::default() };
         let mut points = BTreeMap::new();
         (0..runs.len()).for_each(|run| series.add(run, &mut points));
         for (key, course) in points.iter_mut().filter(|(key, _)| key.2.nature() != Nature::Context) {
@@ -169,7 +169,7 @@ impl Series<'_> {
 
     /// Whether two runs are of the same kind of host machine.
     fn are_alike(&self, a: usize, b: usize) -> bool {
-        self.runs[a].manifest.machine_key == self.runs[b].manifest.machine_key
+        self.measured[a].hardware().is_like(&self.measured[b].hardware())
     }
 
     fn pair(&self, since: usize, run: usize) -> Rc<Pair> {

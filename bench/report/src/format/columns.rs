@@ -145,11 +145,23 @@ impl<W: io::Write> CellsWriter<W> {
         switch_names: &[String],
         manifest: &Manifest,
     ) -> Result<Self, ColumnsError> {
+        let mut writer = Self::continuing(output, systems, switch_names, manifest);
+        writer.csv.write_record(writer.columns.iter().map(|column| &column.name))?;
+        writer.csv.flush().map_err(csv::Error::from)?;
+        Ok(writer)
+    }
+
+    /// The same for a file that has its heading.
+    pub(crate) fn continuing(
+        output: W,
+        systems: &[&str],
+        switch_names: &[String],
+        manifest: &Manifest,
+    ) -> Self {
         let counters: BTreeSet<&String> = manifest.counters.values().flat_map(|own| own.keys()).collect();
         let varied = manifest.varied.iter().map(|key| VARIED.column(key));
         let last = varied.chain(counters.into_iter().map(|name| COUNTERS.column(name)));
 
-        let mut csv = csv::Writer::from_writer(output);
         // A group of figures that not every row holds is named after the system that has it.
         let in_every_row = Cell::default().to_json();
         let is_used = |column: &Column| {
@@ -163,9 +175,7 @@ impl<W: io::Write> CellsWriter<W> {
             .chain(last)
             .chain(ADDED.iter().flat_map(columns))
             .collect();
-        csv.write_record(columns.iter().map(|column| &column.name))?;
-        csv.flush().map_err(csv::Error::from)?;
-        Ok(Self { csv, columns, switch_names: switch_names.to_vec() })
+        Self { csv: csv::Writer::from_writer(output), columns, switch_names: switch_names.to_vec() }
     }
 
     /// Writes one row and flushes it to the kernel.

@@ -117,6 +117,11 @@ impl<W: io::Write> HlogWriter<W> {
         Ok(Self { output })
     }
 
+    /// Appends to a log that has its header.
+    pub(crate) const fn continuing(output: W) -> Self {
+        Self { output }
+    }
+
     /// Writes a line that readers skip.
     pub(crate) fn comment(&mut self, line: &str) -> Result<(), HlogError> {
         Ok(writeln!(self.output, "#[{line}]")?)

@@ -42,7 +42,8 @@ pub struct Manifest {
     /// That of etcd again; `None` if it was not measured. Format 1 may lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_version: Option<String>,
-    /// A hash of the architecture, the processors and the memory nodes of `machine`, which identifies a class of host machines.
+    /// A hash of the architecture, the processors and the memory nodes of `machine`, which identifies a class of host machines. Since
+    /// format 10, a run with `hosts` has a hash of those and of their MTUs instead.
     pub machine_key: String,
     /// The host machine on which `qlab` was started.
     pub machine: Machine,
@@ -96,7 +97,7 @@ impl Manifest {
     }
 
     /// The host machines of replicas and load generators in words. Those with the same words are counted.
-    fn machines(&self, describe: fn(&Machine) -> String) -> String {
+    pub(crate) fn machines(&self, describe: fn(&Machine) -> String) -> String {
         let mut counts: Vec<(String, u32)> = Vec::new();
         let others = self.hosts.iter().map(|host| &host.machine);
         for words in others.chain(self.hosts.is_empty().then_some(&self.machine)).map(describe) {

@@ -6,7 +6,7 @@
 
 pub(crate) mod compressed;
 pub(crate) mod stored;
-mod writer;
+pub(crate) mod writer;
 
 use std::{
     collections::BTreeMap,
@@ -324,7 +324,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, RunError> {
     Ok(bytes)
 }
 
-fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>, RunError> {
+pub(super) fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>, RunError> {
     match read(path) {
         Err(RunError::Io { reason, .. }) if reason.kind() == io::ErrorKind::NotFound => Ok(None),
         found => found.map(Some),
@@ -349,7 +349,7 @@ pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> RunError {
     |reason| RunError::Io { path: path.to_owned(), reason }
 }
 
-fn json_error(path: &Path) -> impl FnOnce(serde_json::Error) -> RunError {
+pub(super) fn json_error(path: &Path) -> impl FnOnce(serde_json::Error) -> RunError {
     |reason| RunError::Json { path: path.to_owned(), reason }
 }
 

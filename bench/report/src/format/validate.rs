@@ -16,6 +16,7 @@ use crate::format::{
     campaign::CAMPAIGNS,
     extras::Extras,
     manifest::{FORMAT, Summary},
+    network::{Hardware, Network},
     quantiles::samples,
     run_dir::{
         CELLS_FILE, HLOG_FILE, MANIFEST_FILE, PAGE_FILE, PLAN_FILE,
@@ -139,7 +140,7 @@ pub fn validate(dir: &Path) -> Vec<Problem> {
 }
 
 fn problems(run: &Run) -> Result<Vec<String>, RunError> {
-    let mut problems = manifest_problems(run);
+    let mut problems = manifest_problems(run, Network::read(&run.dir)?.as_ref());
     problems.extend(file_problems(run)?);
     problems.extend(key_problems(run));
     problems.extend(run.cells.iter().flat_map(cell_problems));
@@ -149,7 +150,7 @@ fn problems(run: &Run) -> Result<Vec<String>, RunError> {
     Ok(problems)
 }
 
-fn manifest_problems(run: &Run) -> Vec<String> {
+fn manifest_problems(run: &Run, network: Option<&Network>) -> Vec<String> {
     let manifest = &run.manifest;
     let above = names_upwards(&run.dir);
     // A run that was copied out of its folder of results may have any name.
@@ -160,7 +161,11 @@ fn manifest_problems(run: &Run) -> Vec<String> {
         (is_named(0, &manifest.run), "run is not the folder's name"),
         (is_named(1, &manifest.machine_key), "machine_key is not the name of the folder above"),
         (is_named(2, &manifest.plan), "plan is not the name of the folder two above"),
-        (manifest.machine_key == manifest.machine.key(), "machine_key does not match the machine"),
+        (
+            manifest.machine_key == Hardware { manifest, network }.key(),
+            "machine_key does not match the machine",
+        ),
+        (network.is_none_or(|it| it.describes(manifest)), "hosts does not match network.json"),
         (manifest.started <= manifest.finished, "finished is before started"),
         (manifest.summary == Summary::of(&run.cells), "summary does not match the rows of cells.csv"),
     ];

@@ -39,7 +39,8 @@ fn write(results: &Path) -> Run {
     let (cells, slices) = fault_run();
     let cells = all_predicted(cells, "lan");
     let origin = Origin::Predicted("lan".into());
-    let mut writer = RunWriter::with_origin(&origin, results, manifest("faults"), "", &[], &[]).unwrap();
+    let mut writer =
+        RunWriter::with_origin(&origin, None, results, manifest("faults"), "", &[], &[]).unwrap();
     cells.iter().for_each(|cell| writer.append(cell, &latencies(cell)).unwrap());
     writer.append_slices(&slices).unwrap();
     let course = Course { system: "raft".into(), cell: "faults".into(), round: 1, ..Course::default() };
@@ -116,7 +117,7 @@ fn every_file_table_and_chart_of_a_prediction_names_its_cluster() {
     let both = ["raft", "pbft"].map(|system| [cell_of(system, 1, 5e3), at_rate(system)]).concat();
     assert_eq!(brief(&all_predicted(both, "lan"), None).unwrap().matches(LABEL).count(), 4);
     assert!(!tables(&sample_run(), None).contains("redicted"));
-    let stored = [Stored { commit: String::new(), is_cut_off: false, run }];
+    let stored = [Stored { commit: String::new(), is_cut_off: false, network: None, run }];
     assert!(Trend::of("plan", &stored, false).text(None).contains(LABEL));
 }
 
@@ -134,7 +135,7 @@ fn a_predicted_cell_keeps_its_name_in_every_output() {
         let mut files = export(&select(run.clone(), &[]).unwrap(), &root.path("out")).unwrap();
         files.push(write_page(&run).unwrap());
         let compared = within(&run, &run, None).unwrap();
-        let stored = [Stored { commit: String::new(), is_cut_off: false, run: run.clone() }];
+        let stored = [Stored { commit: String::new(), is_cut_off: false, network: None, run: run.clone() }];
         let trend = Trend::of("a", &stored, false).text(None);
         let texts =
             [tables(&run.cells, None), text(&compared, None, false), json(&compared).to_string(), trend];

@@ -11,6 +11,7 @@ use crate::analysis::{
     rows::order,
     trend::{Courses, Key, Move, Point},
 };
+use crate::format::network::{Hardware, Network};
 use crate::format::{origin::Origin, run_dir::at};
 use crate::pages::page::{self, PageError};
 use crate::tables::{
@@ -47,6 +48,15 @@ pub struct Stored {
     pub is_cut_off: bool,
     /// The run.
     pub run: Run,
+    /// That of its cluster.
+    pub network: Option<Network>,
+}
+
+impl Stored {
+    /// What it was measured on.
+    pub fn hardware(&self) -> Hardware<'_> {
+        Hardware { manifest: &self.run.manifest, network: self.network.as_ref() }
+    }
 }
 
 /// The course of each figure.
@@ -56,8 +66,8 @@ pub struct Trend<'a> {
     /// Oldest first.
     stored: &'a [Stored],
     is_shallow: bool,
-    /// The kinds of host machines: their keys, and in words.
-    machines: Vec<(&'a str, String)>,
+    /// The kinds of host machines: the places of their runs, and in words.
+    machines: Vec<(Vec<usize>, String)>,
     courses: Courses,
 }
 
@@ -67,12 +77,15 @@ type Course<'a> = (&'a Key, &'a Vec<Point>);
 impl<'a> Trend<'a> {
     /// Of the runs of a plan, oldest first, in a clone that may be shallow.
     pub fn of(plan: &'a str, stored: &'a [Stored], is_shallow: bool) -> Self {
-        let runs = Vec::from_iter(stored.iter().map(|it| &it.run));
-        let mut machines = Vec::new();
-        for manifest in stored.iter().map(|it| &it.run.manifest) {
-            let key = &manifest.machine_key[..];
-            if machines.iter().all(|(known, _)| *known != key) {
-                machines.push((key, format!("{}, {key}", manifest.machine.processors())));
+        let runs = Vec::from_iter(stored.iter().map(|it| (&it.run, it.network.as_ref())));
+        let mut machines = Vec::<(Vec<usize>, String)>::new();
+        for (place, hardware) in stored.iter().map(Stored::hardware).enumerate() {
+            match machines.iter_mut().find(|(runs, _)| stored[runs[0]].hardware().is_like(&hardware)) {
+                Some((runs, _)) => runs.push(place),
+                None => machines.push((
+                    vec![place],
+                    format!("{}, {}", hardware.in_words(), hardware.manifest.machine_key),
+                )),
             }
         }
         Self { plan, stored, is_shallow, machines, courses: Courses::of(&runs) }
@@ -149,7 +162,7 @@ impl<'a> Trend<'a> {
     /// A row for each figure on each host machine.
     fn layout(&self, courses: &[Course<'_>]) -> Layout {
         let mut rows = Vec::from_iter(courses.iter().flat_map(|((_, system, figure), course)| {
-            self.machines.iter().map(move |(key, name)| (system, name, figure, self.on_machine(key, course)))
+            self.machines.iter().map(move |(runs, name)| (system, name, figure, on_machine(runs, course)))
         }));
         rows.retain(|(.., points)| !points.is_empty());
         Table::of(&rows)
@@ -183,7 +196,7 @@ impl<'a> Trend<'a> {
     /// All points, for programs. A change is a share: 1 means twice as much. A change from 0 has only its `result`.
     pub fn json(&self) -> Value {
         let point = |point: &Point, quantity: &Quantity| {
-            let Stored { commit, run, is_cut_off } = &self.stored[point.run];
+            let Stored { commit, run, is_cut_off, .. } = &self.stored[point.run];
             let result = |it: Move| if quantity.loss(it.value) > 0.0 { "worse" } else { "better" };
             let drift = |it: Move| json!({ "since": self.stored[it.since].commit, "change": it.value.exp_m1(), "is_relative": it.is_relative, "result": result(it) });
             json!({
@@ -235,8 +248,8 @@ impl<'a> Trend<'a> {
 
     fn figure(&self, system: &str, quantity: &Quantity, course: &[Point]) -> Figure {
         let place = |point: &Point| (point.run as f64, point.median);
-        let of_machine = |(machine, (key, name)): (usize, &(&str, String))| {
-            let points = self.on_machine(key, course);
+        let of_machine = |(machine, (runs, name)): (usize, &(Vec<usize>, String))| {
+            let points = on_machine(runs, course);
             let lines = points
                 .chunk_by(|_, next| next.continues)
                 .map(|piece| piece.iter().map(|it| place(it)).collect());
@@ -293,10 +306,6 @@ impl<'a> Trend<'a> {
         courses
     }
 
-    fn on_machine<'b>(&self, key: &str, course: &'b [Point]) -> Vec<&'b Point> {
-        course.iter().filter(|point| self.stored[point.run].run.manifest.machine_key == key).collect()
-    }
-
     fn commit(&self, run: usize) -> String {
         let Stored { commit, is_cut_off, .. } = &self.stored[run];
         format!("{}{}", if *is_cut_off { "≤" } else { "" }, commit.get(..COMMIT_DIGITS).unwrap_or(commit))
@@ -311,6 +320,10 @@ fn line(points: &[&Point]) -> String {
     let pieces =
         points.chunk_by(|_, next| next.continues).map(|piece| String::from_iter(piece.iter().map(level)));
     Vec::from_iter(pieces).join(" ")
+}
+
+fn on_machine<'a>(runs: &[usize], course: &'a [Point]) -> Vec<&'a Point> {
+    course.iter().filter(|point| runs.contains(&point.run)).collect()
 }
 
 #[cfg(test)]
@@ -328,6 +341,7 @@ mod tests {
             Stored {
                 commit: format!("c{number}"),
                 is_cut_off: false,
+                network: None,
                 run: Run { dir: "run".into(), manifest, cells: cells.collect() },
             }
         });
@@ -369,6 +383,16 @@ mod tests {
         let after_gain = answer(&stored(&[&creep[5..], &creep].concat()));
         assert!(after_gain.ends_with(&format!("{words} c2 to c7).")), "{after_gain}");
         assert!(answer(&stored(&[creep[0], creep[1], creep[0]])).ends_with("changed between two of them."));
+    }
+
+    #[test]
+    fn clusters_of_the_same_host_machines_with_other_round_trips_are_two_kinds() {
+        let mut stored = stored(&[("a", 1e5, 5e4); 3]);
+        for (stored, round_trip_us) in stored.iter_mut().zip([70_000, 160_000, 71_000]) {
+            stored.network = Some(crate::format::network::tests::cluster([2, 2], round_trip_us, 1500).1);
+        }
+        let kinds = Trend::of("floor", &stored, false).machines;
+        assert_eq!(Vec::from_iter(kinds.iter().map(|(runs, _)| &runs[..])), [&[0, 2][..], &[1]]);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use qlab_report::internal::{self, Conclusion, read_any};
+use qlab_report::internal::{self, Conclusion, Network, read_any};
 use serde_json::json;
 
 use super::{check_is_run, history, is_unchanged};
@@ -60,19 +60,21 @@ pub struct CompareArgs {
 
 /// Prints the differences between two runs. Fails if something became worse.
 pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
-    let [before, after] = match &args.plan {
+    let [(before, old_network), (after, new_network)] = match &args.plan {
         None => {
             [&args.before, &args.after]
                 .into_iter()
                 .filter(|it| it.is_dir())
                 .try_for_each(|it| check_is_run(it))?;
-            [read_any(&args.before)?, read_any(&args.after)?]
+            let read =
+                |path| read_any(path).and_then(|run| Network::read(&run.dir).map(|network| (run, network)));
+            [read(&args.before)?, read(&args.after)?]
         }
         Some(plan) => match history::pair(
             plan,
             [&args.before, &args.after].map(|it| it.to_string_lossy()).each_ref().map(|it| &it[..]),
         ) {
-            Ok(runs) => runs,
+            Ok(runs) => runs.map(|it| (it.run, it.network)),
             Err(error) => return Ok(exit::usage(format!("{error:#}"))),
         },
     };
@@ -89,7 +91,8 @@ pub fn compare(args: &CompareArgs) -> anyhow::Result<ExitCode> {
     if before.cells == after.cells {
         console::note("both runs have the same rows, so this compares a run with itself");
     }
-    let comparison = match internal::within(&before, &after, args.threshold) {
+    let runs = [(&before, old_network.as_ref()), (&after, new_network.as_ref())];
+    let comparison = match internal::compare_stored(runs, args.threshold) {
         Ok(comparison) => comparison,
         Err(reason) => {
             console::note(reason);

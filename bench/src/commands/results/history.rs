@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use anyhow::{Context, anyhow, bail, ensure};
-use qlab_report::Run;
-use qlab_report::internal::{Stored, of_contents};
+use anyhow::{Context, anyhow, ensure};
+use qlab_report::internal::{Hardware, Network, Stored, of_contents};
 use qlab_report::run_dir::MANIFEST_FILE;
 use rayon::prelude::*;
 
@@ -41,23 +40,25 @@ impl Folder {
         self.parts()[2] == plan
     }
 
-    fn read(&self) -> anyhow::Result<Run> {
+    fn read(&self) -> anyhow::Result<Stored> {
         let place = format!("{}:{}", self.commit, self.path);
         let read = |file: &str| {
             git_bytes(&["cat-file", "blob", &format!("{place}/{file}")]).map_err(std::io::Error::other)
         };
-        Ok(of_contents(Path::new(&place), &read)?)
+        let run = of_contents(Path::new(&place), &read)?;
+        let network = (!run.manifest.hosts.is_empty()).then(|| Network::of_contents(&read)).flatten();
+        Ok(Stored { commit: self.commit.clone(), is_cut_off: false, run, network })
     }
 }
 
-/// The newest run of a plan in each of two revisions. The first is of the same host machine as the second, if there is such a run.
-pub(super) fn pair(plan: &str, [before, after]: [&str; 2]) -> anyhow::Result<[Run; 2]> {
+/// The newest run of a plan in each of two revisions. The first is of the same host machine or cluster as the second, if there is such a run.
+pub(super) fn pair(plan: &str, [before, after]: [&str; 2]) -> anyhow::Result<[Stored; 2]> {
     check_repository()?;
     let after = newest(plan, after, None)?;
-    Ok([newest(plan, before, Some(&after.manifest.machine_key))?, after])
+    Ok([newest(plan, before, Some(after.hardware()))?, after])
 }
 
-fn newest(plan: &str, revision: &str, machine: Option<&str>) -> anyhow::Result<Run> {
+fn newest(plan: &str, revision: &str, like: Option<Hardware<'_>>) -> anyhow::Result<Stored> {
     let commit =
         git(&["rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{revision}^{{commit}}")]);
     let commit =
@@ -65,14 +66,22 @@ fn newest(plan: &str, revision: &str, machine: Option<&str>) -> anyhow::Result<R
     let files = git(&["ls-tree", "-r", "-z", "--full-tree", "--name-only", &commit])?;
     let folders = files.split('\0').filter_map(|file| Folder::of(&commit, file));
     let mut folders = Vec::from_iter(folders.filter(|folder| folder.is_of(plan)));
-    folders.sort_by_cached_key(|folder| (Some(folder.parts()[1]) == machine, folder.parts()[0].to_owned()));
+    let has_key = |folder: &Folder| like.is_some_and(|like| like.manifest.machine_key == folder.parts()[1]);
+    folders.sort_by_cached_key(|folder| (has_key(folder), folder.parts()[0].to_owned()));
+    let mut other = None;
     for folder in folders.iter().rev() {
-        let run = folder.read()?;
-        if run.manifest.is_usable() {
-            return Ok(run);
+        if other.is_some() && !has_key(folder) {
+            break;
+        }
+        match folder.read()? {
+            stored if !stored.run.manifest.is_usable() => {}
+            stored if like.is_some_and(|like| like.is_like(&stored.hardware())) => return Ok(stored),
+            stored => other = other.or(Some(stored)),
         }
     }
-    bail!("{revision} has no complete run of the plan {plan:?}; {}", what_there_is(plan))
+    other.ok_or_else(|| {
+        anyhow!("{revision} has no complete run of the plan {plan:?}; {}", what_there_is(plan))
+    })
 }
 
 /// All complete runs of a plan that were not withdrawn, in the order of the commits that added them.
@@ -83,15 +92,15 @@ pub(super) fn all(plan: &str) -> anyhow::Result<Vec<Stored>> {
     ensure!(!folders.is_empty(), "no commit has a run of the plan {plan:?}; {}", what_there_is(plan));
     let read: Vec<_> = folders.par_iter().map(Folder::read).collect();
     // A later version of a manifest may withdraw its run.
-    let unusable = read.iter().flatten().filter(|run| !run.manifest.is_usable());
+    let unusable = read.iter().flatten().map(|it| &it.run).filter(|run| !run.manifest.is_usable());
     let mut passed = BTreeSet::from_iter(unusable.map(|run| run.manifest.run.clone()));
     let cut_off =
         if is_shallow() { git(&["rev-list", "--max-parents=0", "HEAD", "--"])? } else { String::new() };
     let mut stored = Vec::new();
-    for (Folder { commit, .. }, run) in folders.into_iter().zip(read) {
-        match run {
-            Ok(run) if passed.insert(run.manifest.run.clone()) => {
-                stored.push(Stored { is_cut_off: cut_off.lines().any(|it| it == commit), commit, run })
+    for found in read {
+        match found {
+            Ok(found) if passed.insert(found.run.manifest.run.clone()) => {
+                stored.push(Stored { is_cut_off: cut_off.lines().any(|it| it == found.commit), ..found })
             }
             Ok(_) => {}
             Err(error) => console::note(format!("left out: {error:#}")),

@@ -44,7 +44,8 @@ pub enum Reason {
     /// Fewer than 1,000 of the requests that were due in the window were answered: too few for a p99.
     LowSamples,
     /// Other programs and the hypervisor took more than 5 % of the time of the processors that the run may use, on any host machine.
-    /// The kernel threads that write the replicas' data count as other programs.
+    /// The kernel threads that write the replicas' data count as other programs. Or, without faults, a kernel that limits socket buffers to
+    /// less than the transport asks for has dropped datagrams.
     MachineBusy,
     /// The clocks of several host machines are uncertain by more than a tenth of the median latency. In studies, it is a tenth of the
     /// median time to reach half of the nodes, or of the median bound of a clock.

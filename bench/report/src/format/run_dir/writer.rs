@@ -1,7 +1,9 @@
 //! Writes a run's folder row by row, and gives it its final name.
 
+pub(crate) mod resume;
+
 use std::{
-    fs::{self, File},
+    fs::{self, File, TryLockError},
     hash::{BuildHasher, Hasher, RandomState},
     io::Write,
     path::{Path, PathBuf},
@@ -22,6 +24,7 @@ use crate::format::{
     hlog::HlogWriter,
     manifest::{Summary, to_sorted_json},
     memory::MemoryReading,
+    network::{Hardware, NETWORK_FILE, Network},
     operations::Sample,
     origin::Origin,
     turn, utc,
@@ -38,11 +41,10 @@ pub struct RunWriter {
     rows: Vec<Cell>,
     cells: CellsWriter<File>,
     hlog: HlogWriter<File>,
-    slices: Option<csv::Writer<File>>,
-    turns: Option<csv::Writer<File>>,
-    faults: Option<csv::Writer<File>>,
     /// `None` if the run is measured.
     label: Option<Label>,
+    /// Keeps other programs from continuing the run.
+    _lock: Option<File>,
 }
 
 /// The fields that follow those of each record of a predicted run.
@@ -50,6 +52,12 @@ pub struct RunWriter {
 struct Label {
     predicted: bool,
     cluster: String,
+}
+
+impl Label {
+    const fn new(cluster: String) -> Self {
+        Self { predicted: true, cluster }
+    }
 }
 
 /// A JSON object, with the fields of the label if it has one.
@@ -72,22 +80,23 @@ impl RunWriter {
         systems: &[&str],
         switch_names: &[String],
     ) -> Result<Self, RunError> {
-        Self::with_origin(&Origin::Measured, results, manifest, plan_toml, systems, switch_names)
+        Self::with_origin(&Origin::Measured, None, results, manifest, plan_toml, systems, switch_names)
     }
 
-    /// The same for any origin. A prediction has the plan `PLAN-predicted-CLUSTER`. For the crates of the laboratory only.
+    /// The same for any origin, and for the `network` of other host machines. A prediction has the plan `PLAN-predicted-CLUSTER`. For the crates of the laboratory only.
     #[doc(hidden)]
     pub fn with_origin(
         origin: &Origin,
+        network: Option<&Network>,
         results: &Path,
         mut manifest: Manifest,
         plan_toml: &str,
         systems: &[&str],
         switch_names: &[String],
     ) -> Result<Self, RunError> {
-        let label = origin.cluster().map(|it| Label { predicted: true, cluster: it.to_owned() });
+        let label = origin.cluster().map(|it| Label::new(it.to_owned()));
         manifest.plan += &origin.plan_suffix();
-        manifest.machine_key = manifest.machine.key();
+        manifest.machine_key = Hardware { manifest: &manifest, network }.key();
         manifest.run = run_name(&manifest);
         let parent = results.join("runs").join(&manifest.plan).join(&manifest.machine_key);
         let (complete, partial) =
@@ -95,8 +104,7 @@ impl RunWriter {
         fs::create_dir_all(&parent).map_err(at(&parent))?;
         fs::create_dir(&partial).map_err(at(&partial))?;
         write_file(&partial.join(PLAN_FILE), plan_toml.as_bytes())?;
-        let record = &Manifest { status: Status::Interrupted, ..manifest.clone() };
-        write_json(&partial.join(BEGUN_FILE), &Labelled { record, label: label.as_ref() })?;
+        network.map_or(Ok(()), |network| write_json(&partial.join(NETWORK_FILE), network))?;
         let cells =
             CellsWriter::of_run(new_file(&partial.join(CELLS_FILE))?, systems, switch_names, &manifest)
                 .map_err(columns(&partial))?;
@@ -104,18 +112,23 @@ impl RunWriter {
         if label.is_some() {
             log.comment(&origin.words()).map_err(hlog(&partial))?;
         }
-        Ok(Self {
+        let writer = Self {
+            _lock: lock(&partial)?,
             partial,
             complete,
             manifest,
             rows: Vec::new(),
             cells,
             hlog: log,
-            slices: None,
-            turns: None,
-            faults: None,
             label,
-        })
+        };
+        writer.write_begun()?;
+        Ok(writer)
+    }
+
+    fn write_begun(&self) -> Result<(), RunError> {
+        let manifest = Manifest { status: Status::Interrupted, ..self.manifest.clone() };
+        write_json(&self.partial.join(BEGUN_FILE), &self.labelled(&manifest))
     }
 
     fn labelled<'a, T>(&'a self, record: &'a T) -> Labelled<'a, T> {
@@ -125,13 +138,13 @@ impl RunWriter {
     /// Appends one row, its histograms and the effects of its faults, and flushes them to the kernel.
     pub fn append(&mut self, cell: &Cell, latencies: &[LatencyRecord]) -> Result<(), RunError> {
         // The turns come first, so that a killed run has no row with only some of them.
-        append_rows(&mut self.turns, &self.partial.join(TURNS_FILE), turn::lines(cell))?;
+        append_rows(&self.partial.join(TURNS_FILE), turn::lines(cell))?;
         self.cells.write(cell).map_err(columns(&self.partial))?;
         latencies.iter().try_for_each(|record| self.hlog.write(record)).map_err(hlog(&self.partial))?;
         // The columns of a prediction are older than those of an outage, and keep their places.
         let faults = FaultRow::of(cell).into_iter().zip(Extras::without_turns(cell).outages);
         let lines = faults.map(|(row, outage)| (row, self.label.as_slice(), outage));
-        append_rows(&mut self.faults, &self.partial.join(FAULTS_FILE), lines)?;
+        append_rows(&self.partial.join(FAULTS_FILE), lines)?;
         self.rows.push(cell.clone());
         Ok(())
     }
@@ -139,7 +152,7 @@ impl RunWriter {
     /// Appends slices of a time series. The first slice creates the file.
     pub fn append_slices(&mut self, slices: &[Slice]) -> Result<(), RunError> {
         let lines = slices.iter().map(|slice| (slice, self.label.as_slice()));
-        append_rows(&mut self.slices, &self.partial.join(SLICES_FILE), lines)
+        append_rows(&self.partial.join(SLICES_FILE), lines)
     }
 
     /// Appends the course of a measurement. The first one creates the file.
@@ -196,14 +209,17 @@ impl RunWriter {
         self.manifest.finished = utc::now();
         self.manifest.health_after = health_after;
         self.manifest.summary = Summary::of(&self.rows);
-        let begun = self.partial.join(BEGUN_FILE);
+        let (begun, checkpoint) = (self.partial.join(BEGUN_FILE), self.partial.join(resume::RESUME_FILE));
+        let spent = (status == Status::Complete).then_some(checkpoint);
         fs::remove_file(&begun).map_err(at(&begun))?;
         // `qlab report` may have made a page meanwhile.
-        for path in files_of(&self.partial)?.into_iter().filter(|path| !path.ends_with(PAGE_FILE)) {
+        let is_kept = |path: &PathBuf| !path.ends_with(PAGE_FILE) && Some(path) != spent.as_ref();
+        for path in files_of(&self.partial)?.into_iter().filter(is_kept) {
             File::open(&path).and_then(|file| file.sync_all()).map_err(at(&path))?;
             self.manifest.files.insert(file_name(&path), hash_file(&path)?);
         }
         write_json(&self.partial.join(MANIFEST_FILE), &self.labelled(&self.manifest))?;
+        spent.as_deref().map_or(Ok(()), resume::remove)?;
         fs::rename(&self.partial, &self.complete).map_err(at(&self.partial))?;
         sync_parent(&self.complete)?;
         Ok(self.complete)
@@ -222,15 +238,13 @@ fn append_line(path: &Path, value: &impl Serialize) -> Result<(), RunError> {
 }
 
 /// Appends rows to a file, which the first row creates.
-fn append_rows(
-    file: &mut Option<csv::Writer<File>>,
-    path: &Path,
-    mut rows: impl ExactSizeIterator<Item: Serialize>,
-) -> Result<(), RunError> {
-    if file.is_none() && rows.len() > 0 {
-        *file = Some(csv::Writer::from_writer(new_file(path)?));
+fn append_rows(path: &Path, mut rows: impl ExactSizeIterator<Item: Serialize>) -> Result<(), RunError> {
+    if rows.len() == 0 {
+        return Ok(());
     }
-    let Some(file) = file else { return Ok(()) };
+    let is_new = !path.exists();
+    let file = File::options().append(true).create(true).open(path).map_err(at(path))?;
+    let mut file = csv::WriterBuilder::new().has_headers(is_new).from_writer(file);
     let written = rows.try_for_each(|row| file.serialize(row));
     written.and_then(|()| Ok(file.flush()?)).map_err(csv_error(path))
 }
@@ -244,7 +258,15 @@ fn run_name(manifest: &Manifest) -> String {
 }
 
 fn new_file(path: &Path) -> Result<File, RunError> {
-    File::create_new(path).map_err(at(path))
+    File::options().append(true).create_new(true).open(path).map_err(at(path))
+}
+
+/// Locks a run for this process; `None` if another one has. A file system without locks lets every process have it.
+fn lock(dir: &Path) -> Result<Option<File>, RunError> {
+    let path = dir.join(PLAN_FILE);
+    // NFS locks only files that are open for writing.
+    let file = File::options().append(true).open(&path).map_err(at(&path))?;
+    Ok((!matches!(file.try_lock(), Err(TryLockError::WouldBlock))).then_some(file))
 }
 
 fn write_file(path: &Path, bytes: &[u8]) -> Result<(), RunError> {

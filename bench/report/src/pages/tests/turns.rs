@@ -172,7 +172,9 @@ fn three_rounds_in_turns_decide_a_comparison_unless_something_else_needs_a_test(
         &text(&compare(&before, &undivided).unwrap(), None, false),
         &["undivided windows instead of turns"],
     );
-    let courses = crate::analysis::trend::Courses::of(&[&before, &run(3, 9e4, 5.5e4), &run(3, 9e4, 5.1e4)]);
+    let courses = crate::analysis::trend::Courses::of(
+        &[&before, &run(3, 9e4, 5.5e4), &run(3, 9e4, 5.1e4)].map(|run| (run, None)),
+    );
     assert!(courses.points.values().flatten().any(|it| it.drift.is_some_and(|it| it.is_own)));
     for (after, expected) in [
         (run(3, 9e4, 4e4), Conclusion::Worse),
