@@ -4,20 +4,22 @@
 //! from standard input and writes reports to standard output, one JSON value on each line. It ends, with everything that it has
 //! started, when its standard input closes or stays silent. So no process is left behind, whichever side fails.
 //!
-//! Clusters that take turns are alive together. Each has a *berth* with its own processes and load generator, whose number begins its lines.
-//! Only the first report, which says that the agent is ready, has none.
+//! Each cluster, load generator and question has a *berth* with a thread of its own, whose number begins its lines. Only the first report,
+//! which says that the agent is ready, has none.
 
 mod berth;
 pub(crate) mod copies;
 pub mod generator;
 pub(crate) mod modelled;
+pub mod paths;
 pub mod processes;
 mod spinning;
+pub mod steward;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
@@ -25,29 +27,59 @@ use anyhow::{Context, bail, ensure};
 use qlab_host::config::Config;
 use qlab_host::control;
 use qlab_host::internal::Sizing;
-use qlab_loadgen::history::Operation;
+use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::internal::{Offer, Taken};
 use qlab_loadgen::run::{Moment, Outcome};
+use qlab_products::client::Failure;
+use qlab_products::contact::Contact;
 use qlab_products::product::Member;
 use qlab_report::internal::Noise;
 use qlab_report::{Interference, Machine};
 use qlab_timed::effort::Effort;
-use qlab_timed::path;
+use qlab_timed::packed::Chunk;
+use qlab_timed::path::{Exchange, Responder};
 use serde::{Deserialize, Serialize};
 
 use self::generator::Load;
+use self::paths::{Destination, Path};
+use self::steward::Call;
 use crate::common::calibration::Calibration;
 use crate::common::cores::Cores;
 use crate::common::doctor::Diagnosis;
-use crate::common::machine;
+use crate::common::ports::{self, Ports};
 use crate::common::resources::Resources;
 use crate::common::usage::Usage;
 use crate::common::work::WorkDir;
+use crate::common::{code, machine};
 
 /// Interval at which the laboratory sends [`Order::Continue`].
-pub const CONTINUE_INTERVAL: Duration = Duration::from_secs(2);
-/// Time without an order after which an agent ends.
-const SILENCE_MAX: Duration = Duration::from_secs(15);
+pub const CONTINUE_INTERVAL: Duration = Duration::from_millis(500);
+/// Time without an order after which an agent ends, and without a report after which the laboratory gives it up.
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(15);
+/// Longest time for which an agent outlives its connection.
+pub(crate) const LINGER_MAX: Duration = Duration::from_secs(30);
+
+/// Flags of `agent`.
+#[derive(clap::Args, Debug)]
+pub struct AgentArgs {
+    /// The folder for journals.
+    data: PathBuf,
+    /// The processors that replicas and load generators use, such as 0-3,8; by default all.
+    #[arg(long)]
+    cores: Option<Cores>,
+    /// The address at which the others reach this host machine.
+    #[arg(long)]
+    address: Option<IpAddr>,
+    /// The address at which it listens.
+    #[arg(long)]
+    listen: Option<IpAddr>,
+    /// The ports of all its sockets.
+    #[arg(long)]
+    ports: Option<Ports>,
+    /// The commit of the laboratory, which must be that of this program.
+    #[arg(long)]
+    commit: Option<String>,
+}
 
 /// An order to a host machine. It may contain secret keys, so it cannot be printed.
 #[derive(Clone, Serialize, Deserialize)]
@@ -58,11 +90,15 @@ pub enum Order {
     Launch {
         /// The member.
         member: Box<Member>,
+        /// The address at which it listens.
+        listen: IpAddr,
         /// Number of its starts, with this one.
         incarnation: u32,
     },
-    /// Report ports that are free at this moment, for products that cannot choose their own.
+    /// Report free ports, for products that cannot choose their own. They stay with the berth.
     FindPorts {
+        /// The address at which they are free.
+        listen: IpAddr,
         /// How many.
         count: usize,
     },
@@ -82,6 +118,8 @@ pub enum Order {
         /// The signal.
         signal: Signal,
     },
+    /// Report the end of each replica's log.
+    Logs,
     /// Stop every replica and remove their folder.
     End,
     /// Report what the kernel has done to the measurement since the last such order.
@@ -98,20 +136,34 @@ pub enum Order {
         /// The number of threads, which replaces the last one.
         threads: u32,
     },
-    /// Report how long datagrams take to an address and back.
-    Probe {
-        /// The address, which answers probes.
-        address: SocketAddr,
+    /// Answer probes and accept connections, and report the ports.
+    Listen,
+    /// Report what passes to host machines that listen.
+    Probe(Vec<Destination>),
+    /// Probe the clocks at these addresses, each at its interval, and report the first exchanges.
+    WatchClocks(Vec<(SocketAddr, Duration)>),
+    /// Report all exchanges so far.
+    ReadClocks,
+    /// Make the later calls at a member of a product.
+    Administer {
+        /// Its cluster.
+        contact: Box<Contact>,
+        /// Its number.
+        member: usize,
+    },
+    /// Make such a call.
+    Call(Call),
+    /// Report when an earlier agent has ended.
+    AwaitEnd {
+        /// Its [folder](Readiness::work).
+        work: PathBuf,
     },
     /// Report whether the host machine is suitable for measurements.
     Examine,
     /// Report what its kernel and its disk take.
     Calibrate,
     /// Report a port from which zeros can be fetched once.
-    OfferTransfer {
-        /// Its own address.
-        address: IpAddr,
-    },
+    OfferTransfer,
     /// Fetch them.
     TakeTransfer {
         /// Where they are offered.
@@ -132,8 +184,13 @@ pub enum Order {
     Settled,
     /// Stop the load. What was measured so far is reported.
     EndLoad,
+    /// End what runs in this berth. It gets no further order.
+    Close,
     /// The laboratory still needs this host machine.
-    Continue,
+    Continue {
+        /// The time of the laboratory.
+        sent_ns: u64,
+    },
 }
 
 /// A replica's process to start.
@@ -198,12 +255,27 @@ pub enum Report {
     Witnessed(Option<Noise>),
     /// Answers [`Order::Turn`].
     Took(Box<Taken>),
-    /// Answers [`Order::FindPorts`] and [`Order::OfferTransfer`].
+    /// Answers [`Order::Logs`], for each replica that has written any.
+    Logs(Vec<(u16, String)>),
+    /// Answers [`Order::WatchClocks`] and [`Order::ReadClocks`], for each address.
+    Exchanges(Vec<Vec<Exchange>>),
+    /// Answers [`Order::Call`].
+    Answered(Result<serde_json::Value, Failure>),
+    /// Answers [`Order::AwaitEnd`].
+    Alone,
+    /// Answers [`Order::Continue`].
+    Continued {
+        /// The time in the order.
+        sent_ns: u64,
+        /// The time of this host machine.
+        now_ns: u64,
+    },
+    /// Answers [`Order::FindPorts`], [`Order::Listen`] and [`Order::OfferTransfer`].
     Ports(Vec<u16>),
     /// Answers [`Order::Usage`], for each member that runs.
     Usage(Vec<(u16, Usage)>),
-    /// Answers [`Order::Probe`]: the shortest round trip, if any probe was answered.
-    Probed(Option<Duration>),
+    /// Answers [`Order::Probe`], for each destination.
+    Probed(Vec<Path>),
     /// Answers [`Order::Examine`].
     Examined(Box<Diagnosis>),
     /// Answers [`Order::Calibrate`].
@@ -219,7 +291,9 @@ pub enum Report {
     },
     /// The next operations of the history of the load. They are reported when it has ended, each time as a bare array.
     #[serde(skip)]
-    Operations(Vec<Operation>),
+    Operations(Chunk),
+    /// The [sightings](qlab_timed::packed::pack_sightings) of that history.
+    Sightings(String),
     /// The load has ended, and its whole history was reported.
     LoadEnded {
         /// The results without the history, or the error message.
@@ -237,8 +311,10 @@ pub enum Report {
 /// What an agent reports when it is ready.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Readiness {
-    /// The address at which other host machines reach this one, as far as it is known.
-    pub address: Option<IpAddr>,
+    /// The address at which its replicas listen.
+    pub listen: IpAddr,
+    /// The folder that it keeps locked.
+    pub work: PathBuf,
     /// The port that answers probes.
     pub probe_port: u16,
     /// Properties of the host machine.
@@ -249,26 +325,46 @@ pub struct Readiness {
     pub products: Vec<String>,
 }
 
-/// Carries out orders from standard input until it closes. Journals are kept under `data`. Replicas and load generators use only the
-/// processors `cores`, if there are any.
-pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
-    cores.map_or(Ok(()), Cores::pin)?;
+/// Carries out orders from standard input until it closes.
+pub fn serve(AgentArgs { data, cores, address, listen, ports, commit }: &AgentArgs) -> anyhow::Result<()> {
+    let own = code::commit_and_changes();
+    if let Some(commit) = commit.as_ref().filter(|commit| **commit != own) {
+        bail!("this program is of {own}, and the laboratory of {commit}: build the same commit for both");
+    }
+    cores.as_ref().map_or(Ok(()), Cores::pin)?;
+    ports.iter().copied().for_each(Ports::restrict);
     copies::remove_old(data);
     let work = WorkDir::create(data)?;
+    let is_own = |address: &IpAddr| UdpSocket::bind((*address, 0)).is_ok();
+    let listen = listen.or(address.filter(is_own)).or_else(own_address).context(
+        "it has no default route for IPv4, and IPv6 is not supported: name an IPv4 address of one of its interfaces in a hosts file",
+    )?;
+    let socket = ports::udp(listen)
+        .with_context(|| format!("cannot listen at {listen}: check `listen` in the hosts file"))?;
+    let (probe_port, _responder) = (socket.local_addr()?.port(), Responder::start(socket)?);
     let ready = Readiness {
-        address: own_address(),
-        probe_port: path::answer_probes().context("cannot open a UDP socket")?,
+        listen,
+        work: std::path::absolute(work.path())?,
+        probe_port,
         machine: machine::machine(work.path()),
         resources: Resources::here(work.path()),
         products: installed_products(),
     };
     let ready = serde_json::to_string(&Report::Ready(Box::new(ready)))?;
     writeln!(std::io::stdout(), "{ready}").context("cannot write to standard output")?;
-    let (orders, work) = (read_orders()?, work.path());
+    let (orders, work, own_reports) = (read_orders()?, work.path(), berth::reports(0));
     std::thread::scope(|scope| {
         let mut berths = BTreeMap::new();
         loop {
             let (number, order) = match orders.recv_timeout(SILENCE_MAX) {
+                Ok((_, Order::Continue { sent_ns })) => {
+                    let _ = own_reports.send(Report::Continued { sent_ns, now_ns: monotonic_ns() });
+                    continue;
+                }
+                Ok((number, Order::Close)) => {
+                    berths.remove(&number);
+                    continue;
+                }
                 Ok(next) => next,
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),
                 Err(RecvTimeoutError::Timeout) => {
@@ -277,7 +373,7 @@ pub fn serve(data: &Path, cores: Option<&Cores>) -> anyhow::Result<()> {
             };
             let berth = berths.entry(number).or_insert_with(|| {
                 let (berth, orders) = mpsc::channel();
-                scope.spawn(move || berth::serve(number, work, &orders));
+                scope.spawn(move || berth::serve(number, work, listen, &orders));
                 berth
             });
             ensure!(berth.send(order).is_ok(), "the thread of berth {number} has failed");

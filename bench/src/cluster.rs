@@ -6,11 +6,13 @@
 //! | `started` | the members of a product that the laboratory starts |
 //! | `borrowed` | a product that already runs |
 //! | `routed` | the nodes of a program that speaks Maelstrom's protocol |
+//! | `administration` | calls to the members of a product, from the host machine of the load |
 //! | `meters` | what the members of a product count themselves |
 //! | `stations` | the host machines of replicas and members |
 //! | [`disturbance`] | what faults do to links and disks |
 //! | [`used`] | the resources that a replica has used |
 
+pub(crate) mod administration;
 pub(crate) mod borrowed;
 pub mod disturbance;
 pub mod fleet;
@@ -43,7 +45,7 @@ use crate::agent::Signal;
 use crate::agent::generator::Target;
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::interrupt::Interrupt;
-use crate::hosts::clock::ClockWatches;
+use crate::hosts::clock::Clocks;
 use crate::plan::Point;
 use crate::trial::Trial;
 use crate::workloads::program::Clients;
@@ -224,7 +226,7 @@ impl Claims {
 /// check.
 pub fn start(
     trial: &Trial<'_>,
-    clocks: &ClockWatches,
+    clocks: &Clocks,
     clients: Option<Arc<Clients>>,
 ) -> anyhow::Result<Box<dyn Cluster>> {
     let point = trial.point;

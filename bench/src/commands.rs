@@ -7,5 +7,6 @@ pub mod cli;
 pub mod journal;
 pub(crate) mod predict;
 pub mod results;
+pub(crate) mod run;
 pub mod sim;
 pub mod study;

@@ -37,6 +37,7 @@ pub mod interrupt;
 pub mod listeners;
 pub mod log;
 pub mod machine;
+pub mod ports;
 pub mod processors;
 pub mod resources;
 pub mod usage;

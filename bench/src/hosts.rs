@@ -3,27 +3,39 @@
 //! The laboratory reaches them with any program that starts a command on another machine and connects its standard input and output:
 //! `ssh`, `srun`, `kubectl exec`, `ip netns exec`. It starts [`qlab agent`](crate::agent) there, and copies this program to host
 //! machines that lack it.
+//!
+//! Nothing else passes between this host machine, the *controller*, and the others, unless it also offers the load.
 
 mod agent;
 pub mod clock;
 mod file;
+mod launcher;
+mod link;
 pub mod reach;
 pub(crate) mod survey;
 
 use std::collections::HashMap;
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 
-pub use self::agent::Agent;
+pub(crate) use self::agent::Dialogue;
+pub use self::agent::{Agent, Berth};
+use self::launcher::Launcher;
+use crate::common::console;
 use crate::common::cores::Cores;
 use crate::common::files::is_file;
-use crate::plan::{Plan, Point};
+use crate::common::interrupt::Interrupt;
+use crate::common::ports::Ports;
+use crate::plan::{CONTROLLER, Plan, Point};
 
-/// Starts a command on another machine unless the user names another launcher. It never asks for a password, and ends within eight
-/// seconds when the host machine no longer answers.
-pub const LAUNCHER: &str = "ssh -o BatchMode=yes -o ConnectTimeout=8 -o ServerAliveInterval=2 {host}";
+/// Starts a command on another machine unless the user names another launcher. It never asks for a password.
+pub const LAUNCHER: &str = "ssh -o BatchMode=yes -o ConnectTimeout=8 {host}";
+/// Longest wait for a host machine, unless the user names another one.
+const PATIENCE: Duration = Duration::from_secs(300);
 /// What a launcher has in place of the name of a host machine.
 const PLACEHOLDER: &str = "{host}";
 /// Launchers that start at the same time. An SSH server, such as a jump host, begins to refuse logins at ten.
@@ -36,18 +48,26 @@ pub struct Hosts {
     /// The command that starts a command on one of them.
     #[serde(default = "default_launcher")]
     pub launcher: String,
+    /// The ports of all their sockets; by default any.
+    pub ports: Option<Ports>,
     /// The host machines. Replica N runs on the one at place N, and load generators on those after the replicas.
     pub host: Vec<Host>,
 }
 
 /// One host machine.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Host {
     /// Its name for the launcher.
     pub name: String,
-    /// The address at which the others reach it; by default that of the interface with the default route.
-    pub address: Option<std::net::Ipv4Addr>,
+    /// The address at which the others reach it; by default the one that is its name, or else that at which it listens.
+    pub address: Option<Ipv4Addr>,
+    /// The address at which it listens; by default `address` if an interface has that, or else that of the interface with the default route.
+    pub listen: Option<Ipv4Addr>,
+    /// Its region or zone.
+    pub site: Option<String>,
+    /// The path of its own build of this program, which is then not copied there.
+    pub program: Option<PathBuf>,
     /// Folder for journals and for copies of this program; by default one under `/var/tmp`. `~` is the home folder
     /// on that host machine.
     pub data: Option<PathBuf>,
@@ -64,7 +84,14 @@ impl Host {
             !name.is_empty() && !name.starts_with('-') && name.chars().all(is_allowed),
             "{name:?} is no name of a host machine"
         );
-        Ok(Self { name: name.to_owned(), address: None, data: None, cores: None })
+        Ok(Self { name: name.to_owned(), ..Self::default() })
+    }
+
+    /// The address at which the others reach it, if the user has named one.
+    fn reached_at(&self) -> Option<Ipv4Addr> {
+        let named = self.name.rsplit('@').next().and_then(|name| name.parse::<Ipv4Addr>().ok());
+        // A loopback address is the end of a tunnel.
+        self.address.or(named.filter(|address| !address.is_loopback() && self.listen.is_none()))
     }
 }
 
@@ -80,7 +107,7 @@ fn words(launcher: &str) -> anyhow::Result<Vec<String>> {
 
 impl Hosts {
     /// The host machines that `--hosts` names: a list of names, or a file.
-    pub fn parse(hosts: &str, launcher: Option<&str>) -> anyhow::Result<Self> {
+    pub fn parse(hosts: &str, launcher: Option<&str>, ports: Option<Ports>) -> anyhow::Result<Self> {
         // Names may contain a slash, as in pod/a.
         let is_file = hosts.starts_with(['/', '.', '~']) || is_file(hosts);
         let mut hosts = if is_file {
@@ -89,12 +116,13 @@ impl Hosts {
             Self::named(hosts.split(',').map(Host::named).collect::<anyhow::Result<_>>().context("--hosts")?)
         };
         hosts.launcher = launcher.map_or(hosts.launcher, str::to_owned);
+        hosts.ports = ports.or(hosts.ports);
         hosts.check()?;
         Ok(hosts)
     }
 
     fn named(host: Vec<Host>) -> Self {
-        Self { launcher: default_launcher(), host }
+        Self { launcher: default_launcher(), ports: None, host }
     }
 
     fn check(&self) -> anyhow::Result<()> {
@@ -115,12 +143,24 @@ impl Hosts {
                 self.host[..place].iter().all(|earlier| earlier.name != *name),
                 "host machine {name} is named twice: each replica needs one of its own"
             );
+            ensure!(
+                host.site.is_some() == self.host[0].site.is_some(),
+                "only one of the host machines {} and {name} names its site: name the site of all, or of none",
+                self.host[0].name
+            );
+            if let Some(site) = &host.site {
+                let is_allowed = |c: char| c.is_alphanumeric() || "-_.".contains(c);
+                ensure!(
+                    !site.is_empty() && site != CONTROLLER && site.chars().all(is_allowed),
+                    "host machine {name}: {site:?} is no name of a site: write one like us-east-1"
+                );
+            }
         }
         Ok(())
     }
 
-    /// Checks that the plan can run on these host machines.
-    pub fn check_plan(&self, plan: &Plan) -> anyhow::Result<()> {
+    /// Checks that the plan can run on these host machines, and places its load generators.
+    pub fn place(&self, plan: &mut Plan) -> anyhow::Result<()> {
         ensure!(
             plan.points.iter().any(Point::can_use_hosts),
             "the plan {} runs on one host machine only: leave --hosts out, or choose another plan",
@@ -134,24 +174,22 @@ impl Hosts {
                 point.processes()
             );
         }
-        let (replicas, generators) = (plan.replicas_max() as usize, plan.generators_max() as usize);
-        let left = self.host.len().saturating_sub(replicas);
-        ensure!(
-            left == 0 || left >= generators,
-            "--hosts names {left} host machines besides those of the replicas, but the plan has {generators} load generators: name {} \
-             host machines, or {replicas} to run the generators on this one",
-            replicas + generators
-        );
-        Ok(())
+        let sites = Vec::from_iter(self.host.iter().map(|host| host.site.as_deref()));
+        plan.place_generators(&sites).map_err(anyhow::Error::msg)
     }
 
-    /// Starts an agent on every host machine. A failure names the host machine.
-    pub fn connect(&self) -> anyhow::Result<Vec<Arc<Agent>>> {
-        let program = std::fs::read("/proc/self/exe").context("cannot read this program")?;
-        let (launcher, mut agents) = (words(&self.launcher)?, Vec::new());
+    /// Starts an agent on every host machine, and waits for each with `patience`. A failure names the host machine.
+    pub fn connect(
+        &self,
+        patience: Option<Duration>,
+        interrupt: &Interrupt,
+    ) -> anyhow::Result<Vec<Arc<Agent>>> {
+        self.ports.into_iter().for_each(Ports::restrict);
+        let launcher = Launcher::new(words(&self.launcher)?, self.ports, patience.unwrap_or(PATIENCE))?;
+        let (launcher, mut agents) = (Arc::new(launcher), Vec::new());
         for hosts in self.host.chunks(STARTS_MAX) {
             let started: Vec<_> = std::thread::scope(|scope| {
-                let start = |host| Agent::start(host, &launcher, &program);
+                let start = |host| Agent::start(host, &launcher, interrupt);
                 let starts: Vec<_> = hosts.iter().map(|host| scope.spawn(move || start(host))).collect();
                 starts
                     .into_iter()
@@ -162,6 +200,7 @@ impl Hosts {
                 agents.push(Arc::new(agent?));
             }
         }
+        avoid_closed_nat(&mut agents)?;
         let mut names = HashMap::new();
         for agent in &agents {
             if let Some(other) = names.insert(agent.address, &agent.name) {
@@ -176,31 +215,63 @@ impl Hosts {
     }
 }
 
+/// Host machines of one cloud network are often named by their public addresses, which their firewall opens only for SSH. They then use
+/// the addresses at which they listen.
+fn avoid_closed_nat(agents: &mut [Arc<Agent>]) -> anyhow::Result<()> {
+    let is_guessed = |agent: &Agent| agent.host.address.is_none() && agent.address != agent.ready.listen;
+    if agents.iter().any(|agent| is_guessed(agent))
+        && reach::Listeners::start(agents, 0)?.between(false)?.missing_rules().is_some()
+    {
+        console::note(
+            "no datagrams pass between the addresses by which the host machines are named, so they use their own",
+        );
+        for agent in agents.iter_mut().filter_map(Arc::get_mut).filter(|agent| is_guessed(agent)) {
+            agent.address = agent.ready.listen;
+        }
+    }
+    Ok(())
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn refusal(hosts: &str, launcher: Option<&str>) -> String {
-        format!("{:#}", Hosts::parse(hosts, launcher).unwrap_err())
+        format!("{:#}", Hosts::parse(hosts, launcher, None).unwrap_err())
     }
 
     #[test]
     fn hosts_are_a_list_of_names_or_a_file() {
-        let hosts = Hosts::parse("a, b", None).unwrap();
+        let hosts = Hosts::parse("a, b", None, None).unwrap();
         assert_eq!(hosts.launcher, LAUNCHER);
         assert_eq!(hosts.host.iter().map(|host| &host.name[..]).collect::<Vec<_>>(), ["a", "b"]);
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("hosts.toml");
-        let file = "[[host]]\nname = \"a\"\naddress = \"10.0.0.1\"\ndata = \"/data\"\ncores = \"0-3\"\n";
+        let file = "ports = \"7000-7100\"\n[[host]]\nname = \"a\"\naddress = \"10.0.0.1\"\ndata = \"/data\"\ncores = \"0-3\"\n";
         std::fs::write(&path, file).unwrap();
-        let hosts = Hosts::parse(path.to_str().unwrap(), Some("run {host}")).unwrap();
+        let hosts = Hosts::parse(path.to_str().unwrap(), Some("run {host}"), None).unwrap();
         let host = Host {
             name: "a".into(),
             address: Some([10, 0, 0, 1].into()),
             data: Some("/data".into()),
             cores: Some("0-3".parse().unwrap()),
+            ..Host::default()
         };
-        assert_eq!(hosts, Hosts { launcher: "run {host}".into(), host: vec![host] });
+        assert_eq!(
+            hosts,
+            Hosts { launcher: "run {host}".into(), ports: "7000-7100".parse().ok(), host: vec![host] }
+        );
+    }
+
+    #[test]
+    fn a_host_machine_that_is_named_by_an_address_is_reached_there() {
+        let reached =
+            ["me@10.0.0.7", "10.0.0.7", "127.0.0.1", "node7"].map(|it| Host::named(it).unwrap().reached_at());
+        assert_eq!(reached, [Some([10, 0, 0, 7].into()), Some([10, 0, 0, 7].into()), None, None]);
     }
 
     #[test]

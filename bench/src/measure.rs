@@ -42,12 +42,11 @@ use qlab_loadgen::run::{Outcome, Spec};
 use qlab_os::model::SeatUsage;
 use qlab_report::capacity::{GOODPUT_MIN, Obstacle};
 use qlab_report::internal::{Prediction, Sampled};
-use qlab_report::{Convergence, Freshness, Interference};
-use qlab_timed::sample;
+use qlab_report::{Convergence, Freshness, Interference, Verdict};
 use tokio::sync::watch;
 
 use self::conditions::{ConditionWatch, Conditions};
-use self::generators::{Generators, Loaded, drive, idle};
+use self::generators::{Gathered, Generators, Loaded, drive, gather, idle};
 use self::live::Live;
 use self::nemesis::Strike;
 use self::probes::spread::visibility::Visibility;
@@ -57,6 +56,7 @@ use self::turns::{Line, Turned};
 use self::watcher::{Concluded, Watcher};
 use crate::cluster::used::Used;
 use crate::cluster::{self, Claims, Cluster};
+use crate::hosts::clock::Readings;
 use crate::trial::Trial;
 use crate::workloads::verdict::Judgement;
 use crate::workloads::{Findings, Setting};
@@ -67,7 +67,7 @@ pub struct Measurement {
     pub outcome: Outcome,
     /// The measurements at each site of clients; none without sites.
     pub by_site: Vec<Recorder>,
-    /// Largest error of a time in the history; `None` if all load generators read the same clock.
+    /// The order of two operations is unknown if they are closer than this; `None` if all load generators read the same clock.
     pub clock_error_ns: Option<u64>,
     /// Resources that each replica used for the window; empty if the window was never reached, or if a replica was killed or the voters changed in it.
     pub used: Vec<Used>,
@@ -164,13 +164,16 @@ fn carry_out(
     line: Option<Line>,
     live: &mut Live<'_>,
 ) -> anyhow::Result<(Measurement, Vec<SeatUsage>, Option<usize>)> {
-    let (point, generators) = (trial.point, Generators::of(trial));
-    let check = point
-        .workload()
-        .check(Setting { generators: generators.count, is_one_host: trial.hosts.is_empty() })?;
+    let (point, are_generators_here) = (trial.point, trial.point.generator_places.is_empty());
+    // The histories of other host machines are merged before they are judged.
+    let histories = if are_generators_here { point.generators } else { 1 };
+    let check =
+        point.workload().check(Setting { generators: histories, is_one_host: trial.hosts.is_empty() })?;
     let condition_watch = ConditionWatch::watch(trial)?;
+    let generators = Generators::of(trial, &condition_watch.clocks);
     let mut cluster = cluster::start(trial, &condition_watch.clocks, check.clients())?;
-    let history_taker = check.taker().filter(|_| generators.are_here());
+    let taker = check.taker();
+    let history_taker = taker.clone().filter(|_| are_generators_here);
     let (settled, is_settled) = watch::channel(false);
     let mut watcher = Watcher::new(trial, check, condition_watch, settled);
     watcher.prepare(&mut *cluster)?;
@@ -179,24 +182,29 @@ fn carry_out(
     let loading = Spec { history_taker, settled: Some(is_settled), ..spec.clone() };
     let mut watch = |cluster: &mut (dyn Cluster + 'static), moment| watcher.watch(cluster, moment, live);
     let (loaded, turned) = match line {
-        Some(line) => turns::take(&mut *cluster, trial, &loading, line, &mut watch)
+        Some(line) => turns::take(&mut *cluster, trial, &generators, &loading, line, &mut watch)
             .map(|(loaded, turned)| (loaded, Some(turned)))?,
         None if point.has_load() => {
             (drive(&mut *cluster, &generators, &loading, trial.interrupt, watch)?, None)
         }
         None => (idle(&mut *cluster, &loading, trial.interrupt, watch)?, None),
     };
-    let Loaded { mut outcome, by_site, clock_error_ns, interference: at_generators } = loaded;
+    let Loaded { mut outcome, by_site, packed, interference: at_generators } = loaded;
     // The judge waits for pieces as long as the specification holds a sender.
     drop(loading);
+    let places = &point.generator_places;
+    let readings = if are_generators_here { Readings::new() } else { watcher.clocks().read()? };
+    let take_keys = &mut |outcome: &mut Outcome| watcher.take_keys(&mut *cluster, outcome);
+    let Gathered { sample, clock_errors_ns } =
+        gather(&mut outcome, packed, places, &readings, taker, take_keys)?;
 
     let mut remarks = Vec::new();
     if outcome.stopped && !trial.interrupt.is_requested() {
-        let operations = outcome.history.len();
+        let operations =
+            if are_generators_here { outcome.history.len() as u64 } else { outcome.counters.completed };
         remarks.push(format!("the load ended early with {operations} operations in memory: {why_full}"));
     }
-    let sample =
-        if turned.is_some() { Vec::new() } else { sample::of(&outcome.history, outcome.recorder.window()) };
+    let sample = if turned.is_some() { Vec::new() } else { sample };
     let Concluded { findings, used, memory_peaks, mut strikes, probe, condition_watch } =
         watcher.conclude(&mut *cluster, &mut outcome)?;
     let Findings { mut judgement, freshness, visible_ns, converged_after_ns, remark } = findings;
@@ -206,6 +214,9 @@ fn carry_out(
     }
     if point.has_load() {
         evidence::require(point, outcome.recorder.tally(), &mut judgement);
+        // The generators have the sites in turn.
+        let recorders = by_site.iter().cycle().chain(std::iter::repeat(&outcome.recorder));
+        evidence::require_order(point, recorders.zip(clock_errors_ns.iter().copied()), &mut judgement);
     }
     let full = outcome.counters.full;
     remarks.extend((full > 0).then(|| format!("{full} writes were refused: {}", point.limit_of_stores())));
@@ -215,8 +226,12 @@ fn carry_out(
         }),
     );
     let is_traced = point.has_load() && point.system.capabilities().instructions;
-    let traces = is_traced.then(|| cluster.traces()).transpose()?;
-    let conditions = condition_watch.finish(at_generators)?;
+    // A violation gets its row even if a host machine is lost now.
+    let is_violated = judgement.verdict == Verdict::Violated;
+    let traces = is_traced.then(|| cluster.traces()).filter(|it| it.is_ok() || !is_violated).transpose()?;
+    let clocks = &condition_watch.clocks;
+    let readings = clocks.read().or_else(|error| is_violated.then(|| clocks.first()).ok_or(error))?;
+    let conditions = condition_watch.finish(at_generators, readings);
     let statuses = if trial.model.is_some() { cluster.statuses()? } else { Vec::new() };
     let leader = nemesis::leader(&statuses, cluster.replicas()).filter(|_| !point.rotates_leader());
     let claims = cluster.claims();
@@ -236,7 +251,7 @@ fn carry_out(
         explained: traces.map(|traces| explain(trial, &outcome, traces, &conditions, &strikes)),
         outcome,
         by_site,
-        clock_error_ns,
+        clock_error_ns: clock_errors_ns.into_iter().max().filter(|error_ns| *error_ns > 0),
         sample,
         used,
         memory_peaks,

@@ -21,6 +21,7 @@
 //! | `max_rate` | the limit of all rates |
 //! | `machine` | the replicated state machine: a store or locks |
 //! | `sites`, `distances` | the sites of replicas and clients, and the round-trip times between them |
+//! | `hosts` | the host machines of the load generators, and the real distances |
 //! | `gossip`, `clocks` | the tables `[cell.gossip]` and `[cell.clock]` |
 //! | `earlier` | names that options had in earlier releases |
 //! | `faults` | `kill-leader@2s/1s,pause-follower@4s` |
@@ -35,6 +36,7 @@ mod earlier;
 mod failover;
 mod faults;
 mod gossip;
+mod hosts;
 mod keys;
 mod load;
 mod machine;
@@ -70,6 +72,7 @@ pub(crate) use duration::{HEAVY_BYTES, REST};
 pub(crate) use failover::Failover;
 pub use faults::{Change, End, Fault, Kind, OVERLOAD, Random, Schedule, Victim};
 pub use gossip::GossipSetup;
+pub(crate) use hosts::CONTROLLER;
 pub(crate) use load::CLOSED_LOOP_PER_S;
 pub use load::Load;
 pub use machine::Machine;
@@ -248,16 +251,6 @@ impl Plan {
     /// The largest number of replicas that are started to serve clients.
     pub fn replicas_max(&self) -> u32 {
         self.services().map(Point::started_replicas).max().unwrap_or_default()
-    }
-
-    /// The largest number of load generators of a point; 0 if no clients are served.
-    pub fn generators_max(&self) -> u32 {
-        self.services().map(|point| point.generators).max().unwrap_or_default()
-    }
-
-    /// Whether the load generators run on this host machine because `hosts` others suffice only for the replicas.
-    pub fn loads_from_here(&self, hosts: usize) -> bool {
-        hosts > 0 && self.generators_max() > 0 && self.replicas_max() as usize == hosts
     }
 
     fn services(&self) -> impl Iterator<Item = &Point> {

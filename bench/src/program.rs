@@ -12,33 +12,31 @@ use qlab_host::config::Config;
 use qlab_node::entry::Entry;
 use qlab_products::maelstrom::floor;
 use qlab_report::book::{self, Mode};
-use qlab_report::page::PAGE_FILE;
-use qlab_report::{Output, internal};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
 
 use crate::check::{self, CheckArgs};
-use crate::cli::{
-    BookArgs, Cli, DoctorArgs, InspectArgs, JournalVerb, MeasurementArgs, ResultsVerb, RunArgs, Verb, manual,
-};
-use crate::commands::predict::{self, PredictArgs};
+use crate::cli::{BookArgs, Cli, DoctorArgs, InspectArgs, JournalVerb, ResultsVerb, Verb, manual};
+use crate::commands::{self, predict};
 use crate::common::console::{self, print};
 use crate::common::exit::{self, FAILED, USAGE};
 use crate::common::interrupt::Interrupt;
 use crate::common::log;
 use crate::doctor::{self, Diagnosis};
 use crate::hosts::{Hosts, reach, survey};
-use crate::model::Blueprint;
-use crate::plan::{MAIN_JOB, Plan, System};
+use crate::plan::System;
 use crate::registry::Registry;
-use crate::run::preview::{self, Preview};
-use crate::run::{self, ending::Ending};
 use crate::workloads::program::Requests;
 use crate::{ab, agent, clean, journal, results, sim, study};
+
+/// Enough for any plan. Some programs take long to start under a limit of millions.
+const OPEN_FILES: u64 = 1 << 16;
 
 /// Runs the command line of this process with these systems. Replicas are further processes of the same program, so call this at once in
 /// `main`.
 pub fn main(registry: Registry) -> ExitCode {
     crate::common::huge_pages::insist();
+    raise_limit_of_open_files();
     registry.install();
     dispatch(Cli::parse()).unwrap_or_else(|error| {
         console::fail(&error);
@@ -46,12 +44,23 @@ pub fn main(registry: Registry) -> ExitCode {
     })
 }
 
+/// A product needs a file for each connection, and so does its load generator. The processes that this one starts inherit the limit.
+fn raise_limit_of_open_files() {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let wanted = maximum.unwrap_or(u64::MAX).min(OPEN_FILES);
+    if current.is_some_and(|current| current < wanted) {
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum });
+    }
+}
+
 fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
-    let Some(verb) = cli.verb else { return run(&RunArgs::main_job()) };
+    let Some(verb) = cli.verb else { return commands::run::run(None) };
     match verb {
-        Verb::Run(args) => run(&args),
-        Verb::Capacity(args) => run(&args.into_run()),
-        Verb::Predict(args) => predict(&args),
+        Verb::Predict(args) if args.validate => {
+            predict::tune_allocator();
+            predict::validation::run(&args)
+        }
+        Verb::Run(_) | Verb::Capacity(_) | Verb::Predict(_) => commands::run::run(Some(verb)),
         Verb::Clean(args) => clean::run(&args),
         Verb::Ab(args) => Ok(ab::run(&args).unwrap_or_else(|error| {
             console::fail(&error);
@@ -65,7 +74,7 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         }
         Verb::Sim(args) => sim::run(&args),
         Verb::Study(args) => study::run(&args),
-        Verb::Agent { data, cores } => child(|| agent::serve(&data, cores.as_ref())),
+        Verb::Agent(args) => child(|| agent::serve(&args)),
         Verb::Replica { config } => replica(&config, |entry, config| (entry.serve)(config)),
         Verb::ByzantineReplica { config } => {
             replica(&config, |entry, config| (entry.serve_byzantine)(config))
@@ -87,95 +96,6 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::Completions { shell } => Ok(print(&manual::completions(shell)).map(|()| ExitCode::SUCCESS)?),
         Verb::Man => Ok(print(&manual::page()?).map(|()| ExitCode::SUCCESS)?),
     }
-}
-
-fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
-    args.plan().map_or_else(|error| Ok(exit::usage(error)), |plan| run_plan(args, plan, None))
-}
-
-fn predict(args: &PredictArgs) -> anyhow::Result<ExitCode> {
-    predict::tune_allocator();
-    if args.validate {
-        return predict::validation::run(args);
-    }
-    args.plan().map_or_else(
-        |error| Ok(exit::usage(error)),
-        |(plan, blueprint)| run_plan(&args.run, plan, Some(blueprint)),
-    )
-}
-
-/// With a `blueprint`, the plan is predicted on that cluster.
-fn run_plan(args: &RunArgs, plan: Plan, blueprint: Option<Blueprint>) -> anyhow::Result<ExitCode> {
-    plan.notes.iter().for_each(console::note);
-    let MeasurementArgs { hosts, launcher, out, live, open, json, dry_run, .. } = &args.measurement;
-    let hosts = match hosts.as_deref().map(|hosts| Hosts::parse(hosts, launcher.as_deref())) {
-        None => None,
-        Some(hosts) => match hosts.and_then(|hosts| hosts.check_plan(&plan).map(|()| hosts)) {
-            Ok(hosts) => Some(hosts),
-            Err(error) => return Ok(exit::usage(format!("{error:#}"))),
-        },
-    };
-    if *dry_run {
-        let preview = Preview {
-            plan: &plan,
-            hosts: hosts.as_ref(),
-            cluster: blueprint.as_ref().map(|it| &it.name[..]),
-            out,
-        };
-        preview.check()?;
-        print(&if *json { preview.json() } else { preview.text() })?;
-        return Ok(ExitCode::SUCCESS);
-    }
-    let interrupt = Interrupt::listen()?;
-    let agents = hosts.map_or(Ok(Vec::new()), |hosts| hosts.connect())?;
-    reach::check(&agents)?;
-    let places: Vec<String> =
-        agents.iter().map(|agent| format!("{} at {}", agent.name, agent.address)).collect();
-    preview::placement(&plan, &places).iter().for_each(console::note);
-    let manner = run::Manner { is_live: *live, follows: args.measurement.follow.is_some() };
-    // The running program, even if its file has been replaced meanwhile.
-    let summary = run::run(&plan, Path::new("/proc/self/exe"), &agents, blueprint, out, manner, &interrupt)?;
-    let ending = Ending::of(&plan, &summary, !args.system.is_empty());
-    let page = summary.run_dir.join(PAGE_FILE);
-    let text = if *json {
-        let output = Output { run_dir: Some(summary.run_dir.clone()), cells: summary.cells.clone() };
-        let slo_misses = plan.has_slo().then_some(&summary.misses[..]);
-        serde_json::to_string(&Printed {
-            output,
-            ratios: internal::ratios(&summary.cells),
-            capacities: serde_json::to_value(internal::capacities(&summary.cells))?,
-            precision: summary.precision,
-            slo_misses,
-            untested: &ending.untested,
-        })? + "\n"
-    } else {
-        let brief = internal::brief(&summary.cells, console::width()).filter(|_| plan.name == MAIN_JOB);
-        let tables = brief.unwrap_or_else(|| internal::tables(&summary.cells, console::width()));
-        format!("{tables}{}\n", page.display())
-    };
-    print(&text)?;
-    if *open {
-        results::show(&page);
-    }
-    ending.notes.iter().for_each(console::note);
-    Ok(ending.code)
-}
-
-/// The output of `--json`.
-#[derive(Serialize)]
-struct Printed<'a> {
-    #[serde(flatten)]
-    output: Output,
-    ratios: Vec<internal::ListedRatio>,
-    capacities: serde_json::Value,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    precision: Option<run::rounds::Precision>,
-    /// Absent if the plan has no objectives.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    slo_misses: Option<&'a [String]>,
-    /// Absent if everything was tested.
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    untested: &'a [String],
 }
 
 /// Runs the replica that a file describes, with the function of its system that `serve` calls.
@@ -206,12 +126,14 @@ fn examine(args: &DoctorArgs) -> anyhow::Result<ExitCode> {
         print_result(&diagnosis, args.json, |diagnosis| console::table(&diagnosis.layout()))?;
         return Ok(ExitCode::SUCCESS);
     };
-    let agents = Hosts::parse(hosts, args.launcher.as_deref())?.connect()?;
-    let found = reach::examine(&agents)?;
+    let agents = Hosts::parse(hosts, args.launcher.as_deref(), args.ports)?
+        .connect(args.wait_for_hosts, &Interrupt::default())?;
+    let (found, rules) = reach::examine(&agents)?;
     let table = |(host, diagnosis): &(String, Diagnosis)| {
         format!("{host}\n{}\n", console::table(&diagnosis.layout()))
     };
     print_result(&found, args.json, |found| found.iter().map(table).collect())?;
+    rules.iter().for_each(|rules| console::note(format!("the firewalls lack these rules:{rules}")));
     console::note(match survey::write(&agents, &args.out) {
         Ok(path) => format!("to predict for these host machines: qlab predict --cluster {}", path.display()),
         Err(error) => format!("no cluster file was written: {error:#}"),

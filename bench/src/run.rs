@@ -8,6 +8,7 @@
 //! | `turns`, `cycles` | clusters that are alive together; the order of their turns, and which of these count |
 //! | `follower` | a run whose turns another program deals out |
 //! | [`search`], `searches` | the rates at which a capacity is searched; the measurements of searches |
+//! | `survival` | the repetition of a measurement after a broken connection; a run that continues |
 //! | `rest` | the pause between a heavy measurement and one of latency |
 //! | [`simulated`] | gossip among simulated nodes |
 //! | `ending` | the exit code, and the last sentences |
@@ -26,6 +27,7 @@ pub(crate) mod rounds;
 pub mod search;
 mod searches;
 pub mod simulated;
+pub(crate) mod survival;
 mod turns;
 
 use std::collections::BTreeMap;
@@ -36,14 +38,17 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use indicatif::ProgressBar;
 use qlab_loadgen::recorder::Recorder;
-use qlab_report::internal::Origin;
+use qlab_report::internal::{Network, Origin};
 use qlab_report::manifest::{FORMAT, Host};
-use qlab_report::{Cell, Design, EchoCosts, Health, Manifest, RunWriter, Status, Validity, Verdict, utc};
+use qlab_report::{
+    Cell, CellKey, Design, EchoCosts, Health, Manifest, RunWriter, Status, Validity, Verdict, utc,
+};
 
 use self::cycles::Dealer;
 use self::rest::Rest;
 use self::rounds::Precision;
 use self::search::Search;
+use self::survival::{Carried, Resumed, Start, State};
 use crate::cluster::{Seen, borrowed};
 use crate::common::calibration::Calibration;
 use crate::common::clock::{Stopwatch, milliseconds, wait};
@@ -51,12 +56,11 @@ use crate::common::interrupt::Interrupt;
 use crate::common::machine::{self, HealthProbe};
 use crate::common::work::WorkDir;
 use crate::common::{code, console, echo};
-use crate::hosts::{Agent, reach};
-use crate::measure::generators::Generators;
+use crate::hosts::Agent;
 use crate::measure::live::Live;
 use crate::measure::{self, Measurement, load, row, validity};
 use crate::model::{Blueprint, Model};
-use crate::plan::{MAIN_JOB, Plan, Point, Slot};
+use crate::plan::{CONTROLLER, MAIN_JOB, Plan, Point, Slot};
 use crate::trial::Trial;
 use crate::workloads::verdict;
 
@@ -89,53 +93,56 @@ pub struct Summary {
     pub interrupted: bool,
 }
 
-/// Whether a run shows the figures of each second, and whether it is a [`follower`].
+/// Where and how a plan runs.
 #[derive(Clone, Copy)]
-pub(crate) struct Manner {
+pub(crate) struct Setting<'a> {
+    /// The program of the replicas.
+    pub(crate) program: &'a Path,
+    /// None if everything runs on this host machine.
+    pub(crate) hosts: &'a [Arc<Agent>],
+    pub(crate) network: Option<&'a Network>,
+    /// What follows from those for the plan.
+    pub(crate) remarks: &'a [String],
+    /// The folder of results.
+    pub(crate) out: &'a Path,
+    /// Whether each second of a measurement is shown.
     pub(crate) is_live: bool,
+    /// Whether the run is a [`follower`].
     pub(crate) follows: bool,
+    pub(crate) interrupt: &'a Interrupt,
 }
 
-/// Runs `plan` with replicas of `program`, each on one of `hosts` or all on this host machine, and writes the results under `out`.
-/// With a `blueprint`, the run is predicted on that cluster.
+/// Runs `plan`, or the rest of a run that is `resumed`. With a `blueprint`, the run is predicted on that cluster.
 pub(crate) fn run(
     plan: &Plan,
-    program: &Path,
-    hosts: &[Arc<Agent>],
     blueprint: Option<Blueprint>,
-    out: &Path,
-    Manner { is_live, follows }: Manner,
-    interrupt: &Interrupt,
+    resumed: Option<Resumed>,
+    setting: Setting<'_>,
 ) -> anyhow::Result<Summary> {
+    let Setting { program, hosts, out, is_live, interrupt, .. } = setting;
     let work = WorkDir::create(out)?;
     resources::check(plan, hosts, work.path())?;
     if plan.name == MAIN_JOB {
         // It often follows a build, whose files would otherwise reach the disk during the first measurement.
         let _ = std::fs::File::open(work.path()).map(rustix::fs::syncfs);
     }
-    let calibration = || Calibration::measure(work.path()).context("cannot calibrate this host machine");
-    let model = blueprint
-        .map(|blueprint| calibration().map(|calibration| Model { blueprint, calibration }))
-        .transpose()?;
-    if model.is_none() && plan.duration() >= LONG {
+    let model = |blueprint| match &resumed {
+        Some(resumed) => resumed.model(blueprint),
+        None => Ok(Model {
+            blueprint,
+            calibration: Calibration::measure(work.path()).context("cannot calibrate this host machine")?,
+        }),
+    };
+    let model = blueprint.map(model).transpose()?;
+    if model.is_none() && resumed.is_none() && plan.duration() >= LONG {
         let about = if plan.precision.is_some() { "up to" } else { "about" };
         console::note(format!("this takes {about} {}", preview::in_words(plan.duration())));
     }
-    let health = HealthProbe::start();
-    let manifest = manifest(plan, hosts, work.path(), health.read());
-    let origin = model.as_ref().map_or(Origin::Measured, |it| Origin::Predicted(it.blueprint.name.clone()));
-    let writer = RunWriter::with_origin(
-        &origin,
-        None,
-        out,
-        manifest,
-        &plan.source,
-        &plan.system_names(),
-        &plan.switch_names(),
-    )?;
-    if let Some(model) = &model {
-        std::fs::write(writer.dir().join(CLUSTER_FILE), model.text())?;
-    }
+    let (health, is_resumed) = (HealthProbe::start(), resumed.is_some());
+    let (writer, State { start, carried, elapsed, cycles }) = match resumed {
+        Some(Resumed { run, state }) => (run.resume(&plan.system_names(), &plan.switch_names())?, state),
+        None => begin(plan, model.as_ref(), manifest(plan, hosts, work.path(), health.read()), setting)?,
+    };
     // A place for the picture of the last minute.
     let rest = if is_live { "{wide_msg}\n{prefix}" } else { "{wide_msg}" };
     let progress = console::progress(plan.schedule().len() as u64, rest);
@@ -151,23 +158,67 @@ pub(crate) fn run(
         model: model.as_ref(),
         work,
         interrupt,
+        earlier_rows: writer.cells().iter().map(|cell| (cell.key(), cell.clone())).collect(),
+        violation_page: violation_page(writer.dir()),
         writer,
         health,
+        start,
+        earlier: elapsed,
         since: Stopwatch::start(),
         rest: if model.is_some() { Rest::default() } else { Rest::at_start() },
-        dealer: Dealer::new(plan.seed),
-        saturating: BTreeMap::new(),
+        dealer: Dealer::new(plan.seed).after(cycles),
         precision: None,
         progress,
-        remarks: Vec::new(),
-        misses: Vec::new(),
-        idle_faults: Vec::new(),
+        carried,
         searches: BTreeMap::new(),
         is_live,
         violations: Vec::new(),
     };
-    let outcome = if follows { runner.follow() } else { runner.run_all() };
-    runner.finish(outcome)
+    if is_resumed {
+        runner.remark(format!("the run was resumed after {} rows", runner.earlier_rows.len()));
+    }
+    setting.remarks.iter().for_each(|remark| runner.remark(remark.clone()));
+    let outcome =
+        if setting.follows { runner.follow() } else { runner.checkpoint().and_then(|()| runner.run_all()) };
+    runner.finish(outcome, !setting.follows)
+}
+
+/// Makes the folder of a new run.
+fn begin(
+    plan: &Plan,
+    model: Option<&Model>,
+    manifest: Manifest,
+    setting: Setting<'_>,
+) -> anyhow::Result<(RunWriter, State)> {
+    let origin = model.map_or(Origin::Measured, |it| Origin::Predicted(it.blueprint.name.clone()));
+    let start = Start::of_this_program(model.map(|model| model.calibration.clone()))?;
+    let (systems, switches) = (plan.system_names(), plan.switch_names());
+    let writer = RunWriter::with_origin(
+        &origin,
+        setting.network,
+        setting.out,
+        manifest,
+        &plan.source,
+        &systems,
+        &switches,
+    )?;
+    if let Some(model) = model {
+        std::fs::write(writer.dir().join(CLUSTER_FILE), model.text())?;
+    }
+    Ok((writer, State { start, carried: Carried::default(), elapsed: Duration::ZERO, cycles: 0 }))
+}
+
+/// [`VIOLATION_PAGE`], with a number if the run has had such a page before it was resumed.
+fn violation_page(run_dir: &Path) -> String {
+    let mut names =
+        [VIOLATION_PAGE.to_owned()].into_iter().chain((2..).map(|number| format!("violation-{number}.html")));
+    names.find(|name| !run_dir.join(name).exists()).expect("the range has no end")
+}
+
+/// The command that continues a run, in a sentence.
+pub(crate) fn how_to_continue(run_dir: &Path) -> String {
+    let dir = run_dir.to_string_lossy();
+    format!("to continue: qlab run --resume {}", shlex::try_quote(&dir).unwrap_or(dir.clone()))
 }
 
 struct Runner<'a> {
@@ -179,21 +230,22 @@ struct Runner<'a> {
     interrupt: &'a Interrupt,
     writer: RunWriter,
     health: HealthProbe,
+    start: Start,
+    /// The time that the run has taken before it was resumed, and its rows from then that the plan has not come to yet.
+    earlier: Duration,
+    earlier_rows: BTreeMap<CellKey, Cell>,
     since: Stopwatch,
     rest: Rest,
     progress: ProgressBar,
     /// Whether each second of a measurement is shown.
     is_live: bool,
-    remarks: Vec<String>,
-    misses: Vec<String>,
-    idle_faults: Vec<String>,
+    carried: Carried,
     /// The search for a capacity in each round so far, by the point's place in the plan.
     searches: BTreeMap<usize, Vec<Search>>,
-    /// The outstanding requests that `saturate` has found in the first round, by the same place.
-    saturating: BTreeMap<usize, u32>,
     dealer: Dealer,
     precision: Option<Precision>,
-    /// The sections of the page [`VIOLATION_PAGE`].
+    /// The name of a page, and its sections.
+    violation_page: String,
     violations: Vec<qlab_checker::Section>,
 }
 
@@ -233,9 +285,7 @@ impl<'a> Runner<'a> {
     }
 
     fn warn_of_load(&mut self, trial: &Trial<'_>) {
-        load::warning(trial.point, &load::spec(trial), &Generators::of(trial))
-            .into_iter()
-            .for_each(|warning| self.remark(warning));
+        load::warning(trial.point, &load::spec(trial)).into_iter().for_each(|warning| self.remark(warning));
     }
 
     /// Makes a measurement with an undivided window.
@@ -268,23 +318,34 @@ impl<'a> Runner<'a> {
             console::note(format!("{} of {all}: predicted round {step}", all.min(done + 1)));
         }
         self.writer.note_order(step.clone());
+        self.carried.harmed.extend(
+            (seen.has_lost_leader || seen.has_lost_replica || seen.alarm.is_some()).then(|| step.clone()),
+        );
         self.progress.inc(trial.point.objective.is_none().into());
         self.keep(&cell, measured, started)?;
-        self.idle_faults
+        self.carried
+            .idle_faults
             .extend(ending::idle_faults(trial.point, &cell).iter().map(|it| format!("{step}: {it}")));
         remarks::of_other_programs(&cell, &seen).into_iter().for_each(|remark| self.remark(remark));
         let remarks = measured.remarks.iter().chain(&seen.events).cloned();
         let remarks = remarks.chain(validity::remarks(&cell, measured));
         let remarks = remarks.chain(logs::keep(trial, &cell, self.writer.dir()));
         let misses = misses(trial, &cell, &measured.outcome.recorder);
-        self.misses.extend(misses.iter().map(|miss| format!("{step}: {miss}")));
+        self.carried.misses.extend(misses.iter().map(|miss| format!("{step}: {miss}")));
         let remarks = remarks.chain(misses);
-        let round_trip = reach::longest_round_trip(self.hosts, trial.point.placement.as_ref());
-        for remark in remarks.chain(remarks::of_row(&cell, round_trip)) {
+        for remark in remarks.chain(remarks::of_row(&cell, trial.point.round_trip())) {
             self.remark(format!("{step}: {remark}"));
+        }
+        if cell.verdict == Verdict::Violated {
+            // The rest of its step may take long.
+            self.checkpoint()?;
         }
         ensure!(!measured.has_left_keys, "the run ends here, so that it leaves no further keys");
         seen.alarm.clone().map_or(Ok((cell, seen)), |alarm| Err(anyhow!("{step}: {alarm}")))
+    }
+
+    fn elapsed(&self) -> Duration {
+        self.earlier + self.since.elapsed()
     }
 
     fn wait_for_rest(&self) {
@@ -294,7 +355,7 @@ impl<'a> Runner<'a> {
     }
 
     fn keep(&mut self, cell: &Cell, measured: &Measurement, started: Duration) -> anyhow::Result<()> {
-        self.writer.append(cell, &row::latencies(cell, measured, started))?;
+        self.writer.append(cell, &row::latencies(cell, measured, self.earlier + started))?;
         if cell.clock.is_some() {
             // The row has all that is known of a violation, and there is no load to show over time.
             return Ok(());
@@ -320,19 +381,19 @@ impl<'a> Runner<'a> {
         let heading = format!("round {round}, {cell}, {system}");
         self.violations.push(verdict::section(heading, &measured.judgement));
         let page = qlab_checker::page(&format!("Violations: {}", self.plan.name), &self.violations);
-        Ok(std::fs::write(self.writer.dir().join(VIOLATION_PAGE), page)?)
+        Ok(std::fs::write(self.writer.dir().join(&self.violation_page), page)?)
     }
 
     fn remark(&mut self, remark: String) {
-        if !self.remarks.contains(&remark) {
+        if !self.carried.remarks.contains(&remark) {
             self.progress.suspend(|| console::note(&remark));
             self.writer.note_remark(remark.clone());
-            self.remarks.push(remark);
+            self.carried.remarks.push(remark);
         }
     }
 
     /// Completes the run's folder, also after a failure: the rows measured before are kept.
-    fn finish(self, outcome: anyhow::Result<()>) -> anyhow::Result<Summary> {
+    fn finish(self, outcome: anyhow::Result<()>, can_continue: bool) -> anyhow::Result<Summary> {
         self.progress.finish_and_clear();
         let interrupted = self.interrupt.is_requested();
         // A measurement that an interrupt cut short is not a failure.
@@ -354,16 +415,17 @@ impl<'a> Runner<'a> {
             (None, kept) => Ok(Summary {
                 run_dir: kept?,
                 cells,
-                misses: self.misses,
-                idle_faults: self.idle_faults,
+                misses: self.carried.misses,
+                idle_faults: self.carried.idle_faults,
                 precision: self.precision,
                 interrupted,
             }),
             (Some(failure), kept) => {
-                let rows = kept
-                    .ok()
-                    .filter(|_| !cells.is_empty())
-                    .map(|dir| format!("\nthe rows measured before are in {}", dir.display()));
+                let rows = kept.ok().filter(|_| !cells.is_empty()).map(|dir| {
+                    let how =
+                        if can_continue { format!("\n{}", how_to_continue(&dir)) } else { String::new() };
+                    format!("\nthe rows measured before are in {}{how}", dir.display())
+                });
                 let logs = logs.map(|logs| format!("\nthe replicas' logs are in {}", logs.display()));
                 Err(anyhow!("{failure:#}{}{}", rows.unwrap_or_default(), logs.unwrap_or_default()))
             }
@@ -399,11 +461,17 @@ fn echo_costs(plan: &Plan) -> Option<EchoCosts> {
     (plan.rounds > 1 && serves_clients).then(echo::costs)?.ok()
 }
 
-fn manifest(plan: &Plan, hosts: &[Arc<Agent>], work: &Path, health_before: Health) -> Manifest {
+/// A manifest that has only the host machines of a plan. Journals on this one are under `work`.
+pub(crate) fn machines(plan: &Plan, hosts: &[Arc<Agent>], work: &Path) -> Manifest {
     let machine = machine::machine(work);
     let others =
         hosts.iter().map(|agent| Host { name: agent.name.clone(), machine: agent.ready.machine.clone() });
-    let here = Host { name: "localhost".into(), machine: machine.clone() };
+    let here = Host { name: CONTROLLER.into(), machine: machine.clone() };
+    let is_used_here = !hosts.is_empty() && plan.loads_from_here();
+    Manifest { machine, hosts: others.chain(is_used_here.then_some(here)).collect(), ..Manifest::default() }
+}
+
+fn manifest(plan: &Plan, hosts: &[Arc<Agent>], work: &Path, health_before: Health) -> Manifest {
     Manifest {
         format: FORMAT,
         plan: plan.name.clone(),
@@ -412,8 +480,6 @@ fn manifest(plan: &Plan, hosts: &[Arc<Agent>], work: &Path, health_before: Healt
         started: utc::now(),
         finished: utc::now(),
         code: code::code(),
-        machine,
-        hosts: others.chain(plan.loads_from_here(hosts.len()).then_some(here)).collect(),
         health_before,
         health_after: health_before,
         echo: echo_costs(plan),
@@ -427,6 +493,6 @@ fn manifest(plan: &Plan, hosts: &[Arc<Agent>], work: &Path, health_before: Healt
         },
         varied: plan.varied(),
         counters: plan.counters(),
-        ..Manifest::default()
+        ..machines(plan, hosts, work)
     }
 }

@@ -1,13 +1,16 @@
 //! One measurement of a plan: what is measured, with which program, where, and when it must end.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use qlab_report::Cell;
+use qlab_transport::SOCKET_BUFFER_BYTES;
 
 use crate::common::clock::milliseconds;
 use crate::common::interrupt::Interrupt;
+use crate::common::machine;
 use crate::hosts::Agent;
 use crate::model::{Handicap, Model};
 use crate::plan::{Fault, Load, Plan, Point, Schedule, Slot, Subject};
@@ -54,8 +57,30 @@ impl Trial<'_> {
 
     /// The host machine of each load generator; none if all are threads of this program.
     pub fn generator_hosts(&self) -> Vec<Arc<Agent>> {
-        let count = if self.point.is_study() { 0 } else { self.point.generators as usize };
-        self.hosts.iter().skip(self.plan.replicas_max() as usize).take(count).cloned().collect()
+        self.point.generator_places.iter().map(|place| Arc::clone(&self.hosts[*place])).collect()
+    }
+
+    /// The places of the host machines of its replicas.
+    pub(crate) fn replica_places(&self) -> BTreeSet<usize> {
+        (0..self.point.started_replicas() as usize).filter_map(|node| self.place(node)).collect()
+    }
+
+    /// The longest time of an order and its answer; zero if everything runs on this host machine.
+    pub(crate) fn control_round_trip(&self) -> Duration {
+        self.used_hosts().map(Agent::round_trip).max().unwrap_or_default()
+    }
+
+    /// Whether a kernel grants its sockets smaller buffers than the transport asks for.
+    pub(crate) fn has_small_buffers(&self) -> bool {
+        let here = (self.model.is_none() && self.point.generator_places.is_empty())
+            .then(|| machine::socket_buffer_bytes().ok().map(|[receive, _]| receive));
+        let there = self.used_hosts().map(|agent| agent.ready.machine.limits.receive_buffer_bytes);
+        there.chain(here).flatten().any(|granted| granted < SOCKET_BUFFER_BYTES as u64)
+    }
+
+    fn used_hosts(&self) -> impl Iterator<Item = &Agent> {
+        let places = self.replica_places().into_iter().chain(self.point.generator_places.iter().copied());
+        places.map(|place| &*self.hosts[place])
     }
 
     /// Whether the plan asks for the load `saturate`. The point has a closed loop instead, once that is found.

@@ -100,7 +100,7 @@ pub enum Probing {
 /// What a check must know of its measurement.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
-    /// Number of load generators.
+    /// Number of load generators that hand over pieces of their own.
     pub generators: u32,
     /// Whether all replicas read the same wall clock.
     pub is_one_host: bool,
@@ -128,6 +128,12 @@ pub trait Check {
         Ok(Settling::AskAfter(Duration::MAX))
     }
 
+    /// Takes the history out of `outcome` and judges it. It has all operations on some keys, and the others follow. Only a check without a
+    /// taker is asked, for a long history from other host machines.
+    fn take_keys(&mut self, _outcome: &mut Outcome, _replicas: &mut dyn Replicas) -> anyhow::Result<()> {
+        anyhow::bail!("the check of this workload needs the whole history at once")
+    }
+
     /// Judges the run. It may take the history out of `outcome`.
     fn finish(
         self: Box<Self>,
@@ -152,6 +158,11 @@ pub trait Replicas {
     /// Whether the user has interrupted the run.
     fn is_interrupted(&self) -> bool {
         false
+    }
+
+    /// An upper bound of the present difference between the wall clocks of two replicas, in nanoseconds.
+    fn wall_skew_ns(&mut self) -> anyhow::Result<u64> {
+        Ok(0)
     }
 
     /// The status of every replica that serves and must have the common state.

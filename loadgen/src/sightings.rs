@@ -54,12 +54,6 @@ impl Sightings {
         self.replacements.push(Replacement { replaced, by });
     }
 
-    /// Converts the times to another clock.
-    #[doc(hidden)]
-    pub fn convert_times(&mut self, convert: impl Fn(u64) -> u64) {
-        self.reads.iter_mut().for_each(|read| read.sent_ns = convert(read.sent_ns));
-    }
-
     /// Adds those of a generator that has other keys.
     pub(crate) fn append(&mut self, other: &Self) {
         other

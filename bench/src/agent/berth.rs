@@ -1,58 +1,110 @@
-//! What an agent runs for one cluster. Each berth has a thread, because some orders take seconds.
+//! What an agent runs for one cluster, load generator or question. Each berth has a thread, because some orders take seconds.
 
 use std::io::Write;
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::mpsc;
 
-use qlab_timed::{lines, path, transfer};
+use anyhow::{Context, ensure};
+use qlab_timed::path::ClockWatch;
+use qlab_timed::{lines, transfer};
 
 use super::generator::Generator;
+use super::paths::{self, Listening};
 use super::processes::Processes;
-use super::{Order, Report};
+use super::steward::Proxy;
+use super::{CONTINUE_INTERVAL, LINGER_MAX, Order, Report};
 use crate::common::calibration::Calibration;
+use crate::common::clock::{Stopwatch, wait};
 use crate::common::witness::Witness;
-use crate::common::{doctor, machine, resources};
+use crate::common::{doctor, ports, work};
 
 /// Carries out orders until there are no more, and then ends what still runs.
-pub(super) fn serve(number: usize, work: &Path, orders: &mpsc::Receiver<Order>) {
+pub(super) fn serve(number: usize, work: &Path, listen: IpAddr, orders: &mpsc::Receiver<Order>) {
     let mut berth = Berth::new(number, work);
     for order in orders {
-        if let Err(error) = berth.carry_out(order, work) {
+        if let Err(error) = berth.carry_out(order, work, listen) {
             berth.report(Report::Lost { host: String::new(), reason: format!("{error:#}") });
         }
     }
+}
+
+/// Writes the reports of a berth on a thread of its own, because a connection that has broken takes none.
+pub(super) fn reports(berth: usize) -> mpsc::Sender<Report> {
+    let (reports, written) = mpsc::channel();
+    std::thread::spawn(move || write_reports(berth, &written));
+    reports
 }
 
 struct Berth {
     generator: Option<Generator>,
     processes: Processes,
     witness: Option<Witness>,
+    listening: Option<Listening>,
+    clocks: Option<ClockWatch>,
+    proxy: Option<Proxy>,
     reports: mpsc::Sender<Report>,
 }
 
 impl Berth {
     fn new(number: usize, work: &Path) -> Self {
-        let (reports, written) = mpsc::channel();
-        std::thread::spawn(move || write_reports(number, &written));
+        let reports = reports(number);
         let processes =
             Processes::new("/proc/self/exe".into(), work.join(format!("replicas-{number}")), reports.clone());
-        Self { generator: None, processes, witness: None, reports }
+        Self {
+            generator: None,
+            processes,
+            witness: None,
+            listening: None,
+            clocks: None,
+            proxy: None,
+            reports,
+        }
     }
 
     fn report(&self, report: Report) {
         let _ = self.reports.send(report);
     }
 
-    fn carry_out(&mut self, order: Order, work: &Path) -> anyhow::Result<()> {
+    fn carry_out(&mut self, order: Order, work: &Path, listen: IpAddr) -> anyhow::Result<()> {
         match order {
-            Order::Probe { address } => self.report(Report::Probed(path::round_trip(address))),
+            Order::Listen => {
+                let listening =
+                    Listening::at(listen).with_context(|| format!("cannot listen at {listen}"))?;
+                self.report(Report::Ports(listening.ports.clone()));
+                self.listening = Some(listening);
+            }
+            Order::Probe(destinations) => self.report(Report::Probed(paths::try_all(&destinations)?)),
+            Order::WatchClocks(targets) => {
+                self.clocks = Some(paths::watch_clocks(targets)?);
+                self.carry_out(Order::ReadClocks, work, listen)?;
+            }
+            Order::ReadClocks => {
+                self.clocks.iter().for_each(|it| self.report(Report::Exchanges(it.exchanges())))
+            }
+            Order::Administer { contact, member } => {
+                self.proxy = Some(Proxy::start(*contact, member, self.reports.clone())?);
+            }
+            Order::Call(call) => self.proxy.as_ref().context("no member is administered")?.call(call),
+            Order::AwaitEnd { work } => {
+                let waited = Stopwatch::start();
+                while work::is_owned(&work) {
+                    ensure!(
+                        waited.elapsed() < LINGER_MAX,
+                        "an earlier agent still runs in {}",
+                        work.display()
+                    );
+                    wait(CONTINUE_INTERVAL);
+                }
+                self.report(Report::Alone);
+            }
             Order::Examine => self.report(Report::Examined(Box::new(doctor::examine(work)))),
             Order::Calibrate => {
                 let found = Calibration::measure(work).map(Box::new);
                 self.report(Report::Calibrated(found.map_err(|error| error.to_string())));
             }
-            Order::OfferTransfer { address } => {
-                self.report(Report::Ports(Vec::from_iter(transfer::offer(address))))
+            Order::OfferTransfer => {
+                self.report(Report::Ports(Vec::from_iter(ports::tcp(listen).and_then(transfer::offer))))
             }
             Order::TakeTransfer { address } => self.report(Report::Transferred(transfer::take(address).ok())),
             Order::Witness => {
@@ -60,10 +112,7 @@ impl Berth {
                 self.report(Report::Witnessed(witness.noise()?));
                 self.witness = Some(witness);
             }
-            Order::Load(load) => {
-                let operations_max = resources::operations_max(machine::memory_limit_bytes());
-                self.generator = Some(Generator::start(*load, operations_max, self.reports.clone()));
-            }
+            Order::Load(load) => self.generator = Some(Generator::start(*load, self.reports.clone())),
             Order::BeginLoad { at_ns } => self.generator.iter().for_each(|generator| generator.begin(at_ns)),
             Order::Turn(offer) => self.generator.iter().for_each(|generator| generator.take_turn(offer)),
             Order::EndTurns => self.generator.iter_mut().for_each(Generator::end_turns),
@@ -79,7 +128,7 @@ fn write_reports(berth: usize, reports: &mpsc::Receiver<Report>) {
     let mut output = std::io::stdout();
     for report in reports {
         let line = match report {
-            Report::Operations(operations) => lines::of_operations(&operations),
+            Report::Operations(chunk) => lines::of_chunk(&chunk),
             report => serde_json::to_string(&report).expect("reports are plain data"),
         };
         if writeln!(output, "{berth} {line}").and_then(|()| output.flush()).is_err() {

@@ -2,6 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroU64;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
@@ -10,7 +11,6 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use qlab_host::process::CLIENT_QUEUE_BYTES;
 use qlab_kernel::{NodeId, Request};
-use qlab_loadgen::history::Operation;
 use qlab_loadgen::internal::{Audit, Job, Offer, Portion, Turns, offer_job};
 use qlab_loadgen::offer::{self, Connections, Prover};
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
@@ -22,6 +22,7 @@ use qlab_node::keys::Credentials;
 use qlab_os::model;
 use qlab_products::contact;
 use qlab_products::internal::{Allowance, Care, Guard, let_close};
+use qlab_timed::packed;
 use qlab_transport::{
     ClientEndpoint, Fingerprint, Identity, LinkControl, Options, ReplicaEntry, Roster, RosterError, Socket,
 };
@@ -32,16 +33,12 @@ use tokio::sync::watch;
 
 use super::Report;
 use crate::common::interrupt::Interrupt;
+use crate::common::ports;
 use crate::plan::{Failover, Placement};
 use crate::workloads::program::Clients;
 
 /// Largest values with which Byzantine replicas may withhold answers. Of larger ones they could not keep all that are in flight.
 const WITHHELD_VALUE_BYTES_MAX: u32 = 1000;
-
-/// Operations in one report.
-const OPERATIONS_REPORTED: usize = 64 << 10;
-/// Sockets that a client opens at most to get a port of its site. With 64 sites, all fail once in 10²⁸ times.
-const PORT_TRIES_MAX: usize = 4096;
 
 type Observe<'a> = &'a mut dyn FnMut(Moment, u64);
 type Stop<'a> = Pin<&'a mut dyn Future<Output = ()>>;
@@ -120,15 +117,15 @@ impl Contact {
     pub fn open_socket(&self) -> anyhow::Result<Socket> {
         let is_here = self.replicas.iter().all(|(_, address)| address.ip().is_loopback());
         let address = if is_here { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
-        for _ in 0..PORT_TRIES_MAX {
-            let mut socket = Socket::bind((address, 0).into()).context("cannot open the client's socket")?;
-            let port = socket.local_address().port();
-            if self.placement.as_ref().is_none_or(|placement| placement.is_own_port(port)) {
-                self.datagram_bytes.into_iter().for_each(|bytes| socket.limit_datagrams(bytes));
-                return Ok(socket);
-            }
-        }
-        Err(anyhow!("no free port suits the site of these clients: widen net.ipv4.ip_local_port_range"))
+        let bind = |port| {
+            Socket::bind((address, port).into())
+                .map(|it| (it.local_address().port(), it))
+                .map(|(port, it)| (it, port))
+        };
+        let suits = |port| self.placement.as_ref().is_none_or(|placement| placement.is_own_port(port));
+        let mut socket = ports::open(bind, suits).context("cannot open the client's socket")?;
+        self.datagram_bytes.into_iter().for_each(|bytes| socket.limit_datagrams(bytes));
+        Ok(socket)
     }
 
     /// The replicas in the order in which clients try them. Clients with a site connect to the nearest one, unless another one
@@ -146,7 +143,7 @@ impl Contact {
 
     /// The link of the clients, on which datagrams take half a round trip to each replica. A model has the distances itself.
     fn emulated_link(&self, seed: u64) -> Option<LinkControl> {
-        let placement = self.placement.as_ref().filter(|_| !model::is_active())?;
+        let placement = self.placement.as_ref().filter(|it| it.is_emulated() && !model::is_active())?;
         let link = LinkControl::new(seed);
         let distances = self.replicas.iter().enumerate();
         let distances = distances.map(|(node, (_, address))| (*address, placement.from_clients(node) / 2));
@@ -294,21 +291,28 @@ pub struct Generator {
 
 impl Generator {
     /// Starts a load. A load that several generators share waits for [`begin`](Self::begin).
-    pub fn start(mut load: Load, operations_max: usize, reports: Sender<Report>) -> Self {
+    pub fn start(mut load: Load, reports: Sender<Report>) -> Self {
         let (begin, start) = watch::channel(None);
         load.spec.start = (load.spec.share.of > 1).then_some(start);
         let (settled, is_settled) = watch::channel(false);
         load.spec.settled = Some(is_settled);
-        load.spec.history_operations_max = load.spec.history_operations_max.min(operations_max);
         let stop = Interrupt::default();
         let stopped = stop.clone();
         let ((turns, offers), of_turns) = (unbounded_channel(), reports.clone());
         let report = Box::new(move |taken| _ = of_turns.send(Report::Took(Box::new(taken))));
         std::thread::spawn(move || {
             let observe = &mut |moment, now_ns| _ = reports.send(Report::Moment { moment, now_ns });
-            let mut outcome = load.offer(Turns { offers, report }, observe, pin!(stopped.requested()));
+            let offer = || load.offer(Turns { offers, report }, observe, pin!(stopped.requested()));
+            let mut outcome =
+                catch_unwind(AssertUnwindSafe(offer)).unwrap_or_else(|_| Err(anyhow!("it panicked")));
             if let Ok(outcome) = &mut outcome {
-                report_operations(std::mem::take(&mut outcome.history).into_operations(), &reports);
+                packed::pack(std::mem::take(&mut outcome.history), &mut |it| {
+                    _ = reports.send(Report::Operations(it))
+                });
+                let _ = outcome
+                    .sightings
+                    .take()
+                    .map(|it| reports.send(Report::Sightings(packed::pack_sightings(&it))));
             }
             let outcome = outcome.map(Box::new).map_err(|error| format!("{error:#}"));
             let _ = reports.send(Report::LoadEnded { outcome });
@@ -340,13 +344,5 @@ impl Generator {
 impl Drop for Generator {
     fn drop(&mut self) {
         self.stop.request();
-    }
-}
-
-fn report_operations(operations: impl Iterator<Item = Operation>, reports: &Sender<Report>) {
-    let mut operations = operations.peekable();
-    while operations.peek().is_some() {
-        let next = operations.by_ref().take(OPERATIONS_REPORTED).collect();
-        let _ = reports.send(Report::Operations(next));
     }
 }

@@ -4,22 +4,22 @@
 //! reports on its standard output. It ends when these pipes close, so no replica outlives its parent process, however that ends.
 //! The members of a product take no orders, and Linux kills them when their parent ends.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader, ErrorKind, Write};
-use std::net::{Ipv4Addr, TcpListener};
+use std::io::{BufRead, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
+use std::net::IpAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::Sender;
-use std::sync::{Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use qlab_host::control;
 use qlab_host::internal::Sizing;
+use qlab_products::internal::Care;
 use qlab_products::product::{Member, Site};
 use qlab_timed::effort::EffortMeter;
 use qlab_transport::Identity;
@@ -32,6 +32,7 @@ use crate::common::clock::{Stopwatch, wait};
 use crate::common::huge_pages::{SETTING as HUGE_PAGES, TUNABLES};
 use crate::common::interference::KernelCounters;
 use crate::common::log::without_backtraces;
+use crate::common::ports::{self, Lease};
 use crate::common::usage::Usage;
 use crate::common::{folder, machine};
 
@@ -43,6 +44,8 @@ pub(crate) const ALL_BYTES: u64 = 1 << 40;
 const STOP_TIME_MAX: Duration = Duration::from_secs(5);
 /// Lines of a replica's log that are reported when it ends.
 const LOG_LINES_SHOWN: usize = 5;
+/// Bytes at the end of a log that are sent to the laboratory after a failure.
+const LOG_BYTES_SENT: u64 = 256 << 10;
 
 /// The replicas of one cluster on this host machine. Dropping them kills what still runs.
 pub struct Processes {
@@ -54,6 +57,9 @@ pub struct Processes {
     counters: Option<KernelCounters>,
     effort: EffortMeter,
     spinning: Spinning,
+    ports: Vec<Lease>,
+    /// The replicas that have a log.
+    started: BTreeSet<u16>,
 }
 
 struct Process {
@@ -78,16 +84,24 @@ impl Processes {
             counters: None,
             effort: EffortMeter::default(),
             spinning: Spinning::default(),
+            ports: Vec::new(),
+            started: BTreeSet::new(),
         }
     }
 
     /// Carries out an order. What a process does with it is reported later.
     pub fn carry_out(&mut self, order: Order) -> anyhow::Result<()> {
         match order {
-            Order::Start(start) => self.start(&start)?,
-            Order::Launch { member, incarnation } => self.launch(&member, incarnation)?,
-            Order::FindPorts { count } => {
-                self.report(Report::Ports(free_ports(count).context("cannot find free ports")?))
+            Order::Start(start) => self.start(*start)?,
+            Order::Launch { member, listen, incarnation } => self.launch(&member, listen, incarnation)?,
+            Order::FindPorts { listen, count } => {
+                let ports = (0..count).map(|_| self.lease(listen)).collect::<anyhow::Result<_>>()?;
+                self.report(Report::Ports(ports));
+            }
+            Order::Logs => {
+                let logs =
+                    self.started.iter().filter_map(|node| Some((*node, end_of(&self.log_path(*node)).ok()?)));
+                self.report(Report::Logs(logs.collect()));
             }
             Order::Usage => {
                 let usage = self.running.iter().map(|(node, process)| (*node, Usage::of_group(process.id)));
@@ -121,11 +135,18 @@ impl Processes {
             }
             Order::Spin { threads } => self.spinning = Spinning::start(threads),
             // These concern the host machine, not its processes.
-            Order::Continue
-            | Order::Probe { .. }
+            Order::Continue { .. }
+            | Order::Close
+            | Order::Listen
+            | Order::Probe(_)
+            | Order::WatchClocks(_)
+            | Order::ReadClocks
+            | Order::Administer { .. }
+            | Order::Call(_)
+            | Order::AwaitEnd { .. }
             | Order::Examine
             | Order::Calibrate
-            | Order::OfferTransfer { .. }
+            | Order::OfferTransfer
             | Order::TakeTransfer { .. }
             | Order::Load(_)
             | Order::BeginLoad { .. }
@@ -142,10 +163,19 @@ impl Processes {
         let _ = self.reports.send(report);
     }
 
-    fn start(&mut self, start: &Start) -> anyhow::Result<()> {
-        let Start { config, incarnation, is_byzantine, sizing, .. } = start;
+    fn lease(&mut self, address: IpAddr) -> anyhow::Result<u16> {
+        let lease = Lease::new(address).with_context(|| format!("cannot find a free port at {address}"))?;
+        Ok(self.ports.push_mut(lease).port())
+    }
+
+    fn start(&mut self, mut start: Start) -> anyhow::Result<()> {
+        let listen = &mut start.config.listen;
+        if listen.port() == 0 && ports::range().is_some() {
+            listen.set_port(self.lease(listen.ip())?);
+        }
+        let Start { config, incarnation, is_byzantine, sizing, .. } = &start;
         let (node, dir) = (config.node, &self.dir);
-        let path = write_files(dir, start)?;
+        let path = write_files(dir, &start)?;
         let mut command = child::command(&self.program);
         command
             .arg(if *is_byzantine { "byzantine-replica" } else { "replica" })
@@ -163,14 +193,15 @@ impl Processes {
         self.spawn(command, node, *incarnation)
     }
 
-    fn launch(&mut self, member: &Member, incarnation: u32) -> anyhow::Result<()> {
+    fn launch(&mut self, member: &Member, listen: IpAddr, incarnation: u32) -> anyhow::Result<()> {
         let (system, node) = (&member.system, u16::try_from(member.number)?);
-        let product = qlab_products::find(system).and_then(|outsider| outsider.product());
         let dir = std::path::absolute(self.dir.join(format!("member-{node}")))?;
         fs::create_dir_all(&dir).with_context(|| format!("cannot create the folder {}", dir.display()))?;
         let site = Site { dir: &dir, free_bytes: machine::free_disk_bytes(&dir).unwrap_or_default() };
-        let launch = (product.with_context(|| format!("{system} is no product"))?.launch)(member, &site)
-            .map_err(|reason| anyhow!("cannot start {system}: {reason}"))?;
+        let launch = (Care::of(system).with_context(|| format!("{system} is no product"))?.launch)(
+            member, &site, listen,
+        )
+        .map_err(|reason| anyhow!("cannot start {system}: {reason}"))?;
         for (name, content) in &launch.files {
             let path = dir.join(name);
             path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&path, content))?;
@@ -183,12 +214,13 @@ impl Processes {
     }
 
     fn log_path(&self, node: u16) -> PathBuf {
-        self.dir.join(format!("replica-{node}.log"))
+        log_path(&self.dir, node)
     }
 
     fn spawn(&mut self, mut command: Command, node: u16, incarnation: u32) -> anyhow::Result<()> {
         folder::await_pause();
         let log_path = self.log_path(node);
+        self.started.insert(node);
         // In a process group of its own: Ctrl-C is for the laboratory, which then ends its replicas in order.
         let child = command.stderr(open_log(&log_path)?).process_group(0).spawn();
         let mut child = child.with_context(|| format!("cannot start {}", self.program.display()))?;
@@ -225,6 +257,7 @@ impl Processes {
             wait(Duration::from_millis(2));
         }
         self.kill_all();
+        self.ports.clear();
         match folder::remove(&self.dir) {
             // No replica has run on this host machine.
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
@@ -291,26 +324,20 @@ fn watch(mut child: Child, log: &Path, (node, incarnation): (u16, u32), reports:
     });
 }
 
+/// The log of a replica in the folder of its cluster.
+pub(crate) fn log_path(dir: &Path, node: u16) -> PathBuf {
+    dir.join(format!("replica-{node}.log"))
+}
+
 fn open_log(path: &Path) -> std::io::Result<File> {
     File::options().create(true).append(true).open(path)
 }
 
-/// Several clusters may start at once, and their members bind their ports only later. So recent ones are not given again.
-fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
-    const REMEMBERED: usize = 512;
-    static GIVEN: Mutex<Vec<u16>> = Mutex::new(Vec::new());
-    let (mut given, mut listeners) = (GIVEN.lock().unwrap_or_else(PoisonError::into_inner), Vec::new());
-    given.truncate(REMEMBERED);
-    let wanted = given.len() + count;
-    while given.len() < wanted {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let port = listener.local_addr()?.port();
-        if !given.contains(&port) {
-            given.insert(0, port);
-        }
-        listeners.push(listener);
-    }
-    Ok(given[..count].to_vec())
+fn end_of(log: &Path) -> std::io::Result<String> {
+    let (mut file, mut bytes) = (File::open(log)?, Vec::new());
+    file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(LOG_BYTES_SENT)))?;
+    file.take(LOG_BYTES_SENT).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// The end of a log, for the end of an error message.

@@ -18,6 +18,7 @@ pub(crate) mod marker;
 pub(crate) mod members;
 mod watch;
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use anyhow::{anyhow, bail, ensure};
@@ -32,6 +33,7 @@ pub(crate) use self::budget::note_writes;
 use self::examination::{Examination, apart};
 use self::members::{ANSWER_TIME_MAX, Members};
 use self::watch::Watch;
+use super::administration::Administration;
 use super::meters::Meters;
 use super::used::Used;
 use super::{Claims, Cluster, Seen};
@@ -64,11 +66,12 @@ impl Borrowed {
             options: trial.point.options().into_iter().chain(running.contact.options.clone()).collect(),
             ..running.contact.clone()
         };
-        let mut examination = Examination::of(&Members::new(product, contact)?)?;
+        let mut examination = Examination::of(&Members::new(product, contact, Administration::of(trial))?)?;
         examination.check(trial.point, running)?;
         let budget = Budget::of(trial, running, &examination)?;
         examination.notes.extend(budget.notes(trial));
-        examination.admit(trial.point.connections, trial.generator_hosts().len())?;
+        examination
+            .admit(trial.point.connections, BTreeSet::from_iter(&trial.point.generator_places).len())?;
 
         let (members, leader) = (&examination.members, examination.leader());
         // ZooKeeper checks the right to remove a node only if the node exists, so the second round is needed.
@@ -170,7 +173,7 @@ impl Cluster for Borrowed {
 
     fn note_edge(&mut self) {
         let members = &self.examination.members;
-        self.meters.read(&members.contact, &members.caller);
+        self.meters.read(&members.contact, &members.caller, &members.administration);
     }
 
     fn signal(&mut self, _: usize, _: Signal) -> anyhow::Result<()> {

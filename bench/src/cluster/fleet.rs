@@ -66,7 +66,7 @@ pub struct FleetSpec {
     pub seed: u64,
     /// Whether links can be disturbed.
     pub emulated_link: bool,
-    /// The places of replicas and clients, for which links must be emulated; `None` if everything is at one place.
+    /// The places of replicas and clients, for which links must be emulated unless the distances are real; `None` if everything is at one place.
     pub placement: Option<Placement>,
     /// Microseconds for which idle replicas look for news before they sleep.
     pub spin_us: u64,
@@ -76,6 +76,13 @@ pub struct FleetSpec {
     pub byzantine: bool,
     /// Simulated clocks of the replicas, by number; replicas without one use the host's clock.
     pub oscillators: Vec<Oscillator>,
+}
+
+impl FleetSpec {
+    /// The placement whose delays the replicas add. A model has the distances itself.
+    fn emulated(&self) -> Option<&Placement> {
+        self.placement.as_ref().filter(|it| it.is_emulated() && !qlab_os::model::is_active())
+    }
 }
 
 /// A running cluster. Dropping it ends what still runs.
@@ -103,7 +110,7 @@ impl Fleet {
     pub fn start(spec: FleetSpec, interrupt: &Interrupt) -> anyhow::Result<Self> {
         let (client, replicas) = (Identity::generate()?, usize::from(spec.replicas));
         let stations = Stations::new(spec.program.clone(), spec.dir.clone(), &spec.hosts, replicas);
-        let addresses: Vec<IpAddr> = (0..replicas).map(|node| stations.address(node)).collect();
+        let addresses: Vec<IpAddr> = (0..replicas).map(|node| stations.listen(node)).collect();
         let (configs, identities, credentials) = configurations(&spec, &addresses, &client)?;
         let mut fleet = Self {
             spec,
@@ -123,8 +130,10 @@ impl Fleet {
         }
         for node in 0..fleet.configs.len() {
             let address = fleet.await_start(node, interrupt, listening)?;
-            fleet.addresses.push(address);
+            fleet.configs[node].listen.set_port(address.port());
+            fleet.addresses.push(fleet.stations.reached(node, address));
         }
+        (0..fleet.configs.len()).try_for_each(|node| fleet.send_addresses(node))?;
         for node in 0..fleet.configs.len() {
             fleet.await_ready(node, interrupt)?;
         }
@@ -183,7 +192,7 @@ impl Fleet {
         self.stations.carry_out(node, agent::Order::Tell { node: self.configs[node].node, line })
     }
 
-    /// Address at which a replica listens.
+    /// Address at which a replica is reached.
     pub fn address(&self, node: usize) -> SocketAddr {
         self.addresses[node]
     }
@@ -192,6 +201,7 @@ impl Fleet {
     pub fn restart(&mut self, node: usize) -> anyhow::Result<()> {
         self.begin_restart(node)?;
         self.await_start(node, &Interrupt::default(), listening)?;
+        self.send_addresses(node)?;
         self.await_ready(node, &Interrupt::default())
     }
 
@@ -203,9 +213,7 @@ impl Fleet {
     /// Starts a replica's process; the first time, with its secret key.
     fn spawn(&mut self, node: usize, key: Option<String>) -> anyhow::Result<()> {
         let (config, is_byzantine) = (self.configs[node].clone(), self.spec.byzantine);
-        // A model has the distances itself.
-        let emulated =
-            self.spec.placement.iter().filter(|it| it.clients.len() > 1 && !qlab_os::model::is_active());
+        let emulated = self.spec.emulated().into_iter().filter(|it| it.clients.len() > 1);
         let client_delays =
             emulated.flat_map(Placement::views).map(|view| view.from_clients(node) / 2).collect();
         let sizing =
@@ -216,7 +224,6 @@ impl Fleet {
     }
 
     fn await_ready(&mut self, node: usize, interrupt: &Interrupt) -> anyhow::Result<()> {
-        self.send_addresses(node)?;
         self.await_start(node, interrupt, ready)?;
         self.stations.processes[node].condition = Condition::Serving;
         Ok(())

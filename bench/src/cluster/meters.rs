@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use qlab_products::contact::Contact;
-use qlab_products::internal::{Care, Reading};
+use qlab_products::internal::Reading;
 use qlab_report::internal::Server;
 
 use super::Caller;
+use super::administration::Administration;
 
 /// Longest time for a reading. A later one would not be of the edge.
 const READ_TIME_MAX: Duration = Duration::from_secs(1);
@@ -18,10 +19,11 @@ pub(super) struct Meters(Vec<Vec<Option<Reading>>>);
 
 impl Meters {
     /// Reads all members, if their product has meters.
-    pub(super) fn read(&mut self, contact: &Arc<Contact>, caller: &Caller) {
-        let Some(read) = Care::of(&contact.system).and_then(|care| care.meters) else { return };
-        let calls = (0..contact.endpoints.len()).map(|member| read(contact.clone(), member));
-        self.0.push(caller.all(READ_TIME_MAX, calls).into_iter().map(|it| it.ok().flatten()).collect());
+    pub(super) fn read(&mut self, contact: &Arc<Contact>, caller: &Caller, administration: &Administration) {
+        let calls =
+            (0..contact.endpoints.len()).filter_map(|member| administration.read_meters(contact, member));
+        let readings = caller.all(READ_TIME_MAX + administration.delay, calls);
+        self.0.push(readings.into_iter().map(|it| it.ok().flatten()).collect());
     }
 
     /// The highest figures of the members that were read twice and have not restarted; `None` if there is no such member.

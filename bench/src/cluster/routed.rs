@@ -132,7 +132,7 @@ impl Routed {
             is_durable: false,
         };
         (0..count).try_for_each(|node| cluster.spawn(node))?;
-        let round_trip = point.placement.as_ref().map(Placement::longest_round_trip).unwrap_or_default();
+        let round_trip = point.round_trip();
         cluster.await_service(trial.interrupt, 4 * (round_trip + 2 * delay))?;
         cluster.is_durable = cluster.router.states()?.iter().all(|state| state.is_durable);
         ensure!(

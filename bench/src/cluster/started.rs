@@ -4,13 +4,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{bail, ensure};
+use anyhow::{Context, bail};
 use qlab_host::control::Status;
+use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
+use qlab_products::internal::Care;
 use qlab_products::product::{Member, Product, State};
 use qlab_report::Interference;
 use qlab_timed::effort::Effort;
 
+use super::administration::Administration;
 use super::fleet::START_TIME_MAX;
 use super::meters::Meters;
 use super::stations::{Condition, Stations};
@@ -26,10 +29,11 @@ const STATE_TIME_MAX: Duration = Duration::from_secs(1);
 const RESTARTING_STATE_TIME_MAX: Duration = Duration::from_millis(50);
 
 pub(super) struct Started {
-    product: &'static Product,
+    care: &'static Care,
     contact: Arc<Contact>,
     stations: Stations,
     caller: Caller,
+    administration: Administration,
     /// Those of each member.
     addresses: Vec<Vec<SocketAddr>>,
     version: Option<String>,
@@ -42,12 +46,15 @@ impl Started {
         let count = trial.point.replicas as usize;
         let mut stations =
             Stations::new(trial.program.to_owned(), trial.dir.clone(), &trial.replica_hosts(), count);
-        let addresses = addresses(&mut stations, count, product.ports, trial.hosts.is_empty())?;
+        let addresses = (0..count)
+            .map(|node| addresses(&mut stations, node, product.ports))
+            .collect::<anyhow::Result<Vec<_>>>()?;
         let mut cluster = Self {
-            product,
+            care: Care::of(trial.point.system.name()).context("the system is no product")?,
             contact: Arc::new(contact(trial.point, addresses.iter().map(|own| own[0].into()).collect())),
             stations,
             caller: Caller::new()?,
+            administration: Administration::of(trial),
             addresses,
             version: None,
             meters: Meters::default(),
@@ -58,7 +65,16 @@ impl Started {
             let serves = states.len() == count && states.iter().all(|(_, state)| state.has_leader);
             Ok(serves.then(|| states[0].1.version.clone()))
         })?;
-        ensure!(version.is_some(), "{} has no leader after {START_TIME_MAX:?}", trial.point.system);
+        if version.is_none() {
+            let failures = cluster.ask(0..count, STATE_TIME_MAX).into_iter().zip(&cluster.contact.endpoints);
+            let failures =
+                failures.filter_map(|(state, endpoint)| Some(format!("\n  {endpoint}: {}", state.err()?)));
+            bail!(
+                "{} has no leader after {START_TIME_MAX:?}{}",
+                trial.point.system,
+                String::from_iter(failures)
+            );
+        }
         cluster.stations.processes.iter_mut().for_each(|it| it.condition = Condition::Serving);
         Ok(Self { version, ..cluster })
     }
@@ -66,38 +82,35 @@ impl Started {
     fn launch(&mut self, number: usize) -> anyhow::Result<()> {
         let Contact { system, options, .. } = (*self.contact).clone();
         let member = Box::new(Member { system, options, number, addresses: self.addresses.clone() });
-        self.stations.start(number, |incarnation| Order::Launch { member, incarnation })
+        let listen = self.stations.listen(number);
+        self.stations.start(number, |incarnation| Order::Launch { member, listen, incarnation })
     }
 
     /// The states of those of these members that answer.
     fn states(&self, nodes: impl IntoIterator<Item = usize>, time_max: Duration) -> Vec<(u16, State)> {
+        self.ask(nodes, time_max).into_iter().flatten().collect()
+    }
+
+    fn ask(
+        &self,
+        nodes: impl IntoIterator<Item = usize>,
+        time_max: Duration,
+    ) -> Vec<Result<(u16, State), Failure>> {
         let ask = |node| {
-            let opened = (self.product.administer)(self.contact.clone(), node);
+            let opened = self.administration.open(self.care, &self.contact, node);
             async move { Ok((node as u16, opened.await?.state().await?)) }
         };
-        self.caller.all(time_max, nodes.into_iter().map(ask)).into_iter().flatten().collect()
+        self.caller.all(time_max + self.administration.delay, nodes.into_iter().map(ask))
     }
 }
 
-/// Free addresses for each member. Members that share a host machine get theirs from one answer, so that they differ.
-fn addresses(
-    stations: &mut Stations,
-    count: usize,
-    ports: usize,
-    is_shared: bool,
-) -> anyhow::Result<Vec<Vec<SocketAddr>>> {
-    let mut free = Vec::new();
-    for node in 0..if is_shared { 1 } else { count } {
-        let question = Order::FindPorts { count: if is_shared { count * ports } else { ports } };
-        let Report::Ports(found) = stations.ask(node, question)? else {
-            bail!("a host machine has named no ports")
-        };
-        free.extend(found);
-    }
-    let at = |(node, own): (usize, &[u16])| {
-        own.iter().map(|port| (stations.address(node), *port).into()).collect()
+/// So many free addresses for a member.
+fn addresses(stations: &mut Stations, node: usize, count: usize) -> anyhow::Result<Vec<SocketAddr>> {
+    let listen = stations.listen(node);
+    let Report::Ports(ports) = stations.ask(node, Order::FindPorts { listen, count })? else {
+        bail!("a host machine has named no ports")
     };
-    Ok(free.chunks(ports).enumerate().map(at).collect())
+    Ok(ports.into_iter().map(|port| stations.reached(node, (listen, port).into())).collect())
 }
 
 impl Cluster for Started {
@@ -121,7 +134,7 @@ impl Cluster for Started {
     }
 
     fn note_edge(&mut self) {
-        self.meters.read(&self.contact, &self.caller);
+        self.meters.read(&self.contact, &self.caller, &self.administration);
     }
 
     fn signal(&mut self, node: usize, signal: Signal) -> anyhow::Result<()> {

@@ -1,7 +1,8 @@
 //! The host machines of a cluster's replicas: this one, or others with their agents.
 
 use std::collections::VecDeque;
-use std::net::{IpAddr, Ipv4Addr};
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver};
@@ -13,15 +14,17 @@ use qlab_report::Interference;
 use qlab_timed::effort::Effort;
 
 use crate::agent::modelled::Modelled;
-use crate::agent::processes::Processes;
+use crate::agent::processes::{Processes, log_path};
 use crate::agent::{Order, Report, Signal};
 use crate::common::clock::Stopwatch;
-use crate::hosts::Agent;
+use crate::hosts::{Agent, Berth};
 
 /// Longest time that a replica or a host machine may take to answer.
 pub(super) const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 /// Longest time that the host machines may take to end all replicas and to remove their folders.
 const REMOVAL_TIME_MAX: Duration = Duration::from_secs(30);
+/// Longest wait for the logs of a cluster that has failed.
+const LOGS_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// The host machines, and what they have reported of each replica. Dropping them ends what still runs.
 pub(super) struct Stations {
@@ -33,11 +36,13 @@ pub(super) struct Stations {
     answers: Vec<Report>,
     /// Why a host machine was lost, for each that was.
     losses: Vec<String>,
+    /// Where the logs of other host machines go if the cluster is dropped instead of stopped.
+    dir: PathBuf,
 }
 
 enum Host {
-    Here(Processes),
-    There(Arc<Agent>),
+    Here(Box<Processes>),
+    There(Arc<Agent>, Berth),
     /// All machines of a model.
     Modelled(Modelled),
 }
@@ -84,21 +89,29 @@ impl Stations {
         };
         let processes =
             (0..replicas).map(|node| Process { host: host_of(node), ..Process::default() }).collect();
-        agents.iter().for_each(|agent| agent.subscribe(sender.clone()));
+        let there = Vec::from_iter(
+            agents.iter().map(|agent| Host::There(agent.clone(), agent.berth(sender.clone()))),
+        );
         let here = agents.is_empty().then(|| match qlab_os::model::is_active() {
-            true => Host::Modelled(Modelled::new(dir, sender)),
-            false => Host::Here(Processes::new(program, dir, sender)),
+            true => Host::Modelled(Modelled::new(dir.clone(), sender)),
+            false => Host::Here(Processes::new(program, dir.clone(), sender).into()),
         });
-        let hosts = agents.into_iter().map(Host::There).chain(here).collect();
-        Self { hosts, processes, reports, answers: Vec::new(), losses: Vec::new() }
+        let hosts = there.into_iter().chain(here).collect();
+        Self { hosts, processes, reports, answers: Vec::new(), losses: Vec::new(), dir }
     }
 
     /// The address at which a replica listens.
-    pub(super) fn address(&self, node: usize) -> IpAddr {
-        match &self.hosts[self.processes[node].host] {
-            Host::Here(_) | Host::Modelled(_) => Ipv4Addr::LOCALHOST.into(),
-            Host::There(agent) => agent.address,
-        }
+    pub(super) fn listen(&self, node: usize) -> IpAddr {
+        self.agent(node).map_or(Ipv4Addr::LOCALHOST.into(), |agent| agent.ready.listen)
+    }
+
+    /// The address at which the others reach a replica that listens at this one.
+    pub(super) fn reached(&self, node: usize, listen: SocketAddr) -> SocketAddr {
+        self.agent(node).map_or(listen, |agent| SocketAddr::new(agent.address, listen.port()))
+    }
+
+    fn agent(&self, node: usize) -> Option<&Agent> {
+        if let Host::There(agent, _) = &self.hosts[self.processes[node].host] { Some(agent) } else { None }
     }
 
     /// Starts a process of a replica, by the order for its incarnation.
@@ -207,6 +220,20 @@ impl Stations {
         error.map_or(Ok(()), |error| Err(anyhow!(error)))
     }
 
+    /// Writes the logs that the other host machines send in time into the folder.
+    fn fetch_logs(&mut self) {
+        let (_, waited) = (self.order_all(&Order::Logs), Stopwatch::start());
+        let logs = |answer: &Report| if let Report::Logs(logs) = answer { Some(logs.clone()) } else { None };
+        while self.answers.iter().filter_map(logs).count() < self.hosts.len()
+            && waited.elapsed() < LOGS_TIME_MAX
+        {
+            self.receive(LOGS_TIME_MAX.saturating_sub(waited.elapsed()));
+        }
+        for (node, log) in self.answers.iter().filter_map(logs).flatten() {
+            let _ = fs::create_dir_all(&self.dir).and_then(|()| fs::write(log_path(&self.dir, node), log));
+        }
+    }
+
     /// Takes all reports that have arrived; waits up to `timeout` for the first.
     pub(super) fn receive(&mut self, timeout: Duration) {
         let mut next = qlab_os::sync::receive(&self.reports, timeout).ok();
@@ -229,7 +256,7 @@ impl Stations {
                 }
             }
             Report::Lost { host, reason } => {
-                let lost = |other: &Host| matches!(other, Host::There(agent) if agent.name == host);
+                let lost = |other: &Host| matches!(other, Host::There(agent, _) if agent.name == host);
                 let (place, how) =
                     (self.hosts.iter().position(lost), format!("host machine {host}: {reason}"));
                 let processes = self.processes.iter_mut().filter(|process| Some(process.host) == place);
@@ -239,10 +266,16 @@ impl Stations {
             Report::Removed { .. }
             | Report::Interference(_)
             | Report::Effort(_)
+            | Report::Logs(_)
             | Report::Ports(_)
             | Report::Usage(_) => self.answers.push(report),
             // These answer orders that a cluster does not give.
             Report::Ready(_)
+            | Report::Continued { .. }
+            | Report::Alone
+            | Report::Exchanges(_)
+            | Report::Answered(_)
+            | Report::Sightings(_)
             | Report::Probed(_)
             | Report::Examined(_)
             | Report::Calibrated(_)
@@ -262,11 +295,10 @@ impl Stations {
 
 impl Drop for Stations {
     fn drop(&mut self) {
-        for host in &mut self.hosts {
-            // Processes on this host machine are killed when they are dropped.
-            if let Host::There(agent) = host {
-                agent.carry_out(&Order::End);
-            }
+        // Processes on this host machine are killed when they are dropped, and their logs stay.
+        if let [Host::There(..), ..] = self.hosts[..] {
+            self.fetch_logs();
+            let _ = self.order_all(&Order::End);
         }
     }
 }
@@ -276,8 +308,8 @@ impl Host {
         match self {
             Self::Here(processes) => processes.carry_out(order),
             Self::Modelled(processes) => processes.carry_out(order),
-            Self::There(agent) => {
-                agent.carry_out(&order);
+            Self::There(_, berth) => {
+                berth.carry_out(&order);
                 Ok(())
             }
         }

@@ -63,7 +63,7 @@ pub fn run(args: &CleanArgs) -> anyhow::Result<ExitCode> {
         Ok(cluster) => cluster,
         Err(reason) => return Ok(exit::usage(format!("--endpoints: {reason}"))),
     };
-    let members = Members::new(product, contact)?;
+    let members = Members::new(product, contact, Default::default())?;
     let all = find(&members)?;
     for prefix in &args.unmarked {
         ensure!(

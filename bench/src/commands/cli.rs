@@ -4,6 +4,7 @@ mod help;
 pub mod manual;
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
@@ -13,11 +14,13 @@ use qlab_report::objective::Objective;
 
 use self::help::{CAPACITY_EXAMPLES, EXAMPLES, RUN_EXAMPLES};
 use crate::ab::AbArgs;
+use crate::agent::AgentArgs;
 use crate::check::CheckArgs;
 use crate::clean::CleanArgs;
 use crate::commands::predict::PredictArgs;
-use crate::common::cores::Cores;
 use crate::common::flags::{names, path};
+use crate::common::ports::Ports;
+use crate::hosts::Hosts;
 use crate::plan::{Draft, MAIN_JOB, Plan, PlanError, RunningArgs, Scalar, System, invalid};
 use crate::results::{CompareArgs, TrendArgs, condition};
 use crate::sim::SimArgs;
@@ -100,13 +103,7 @@ pub enum Verb {
     /// Run replicas and load generators on this host machine, on orders from standard input; the laboratory starts these processes
     /// itself.
     #[command(hide = true)]
-    Agent {
-        /// The folder for journals.
-        data: PathBuf,
-        /// The processors to use, such as 0-3,8; by default all.
-        #[arg(long)]
-        cores: Option<Cores>,
-    },
+    Agent(AgentArgs),
     /// Run a replica; the laboratory starts these processes itself.
     #[command(hide = true)]
     Replica {
@@ -326,12 +323,21 @@ pub struct MeasurementArgs {
     #[arg(long, value_name = "RATE", value_parser = qlab_input::rate)]
     pub max_rate: Option<f64>,
     /// Host machines: names separated by commas, a file with one in each line, or a .toml file. Each replica needs one, but clocks and the plan gossip share them.
-    /// Load generators run on those after the replicas', or on this one if there are none [default: everything runs on this one].
+    /// Load generators share those after the replicas', or run on this one if there are none [default: everything runs on this one].
     #[arg(long, value_name = "NAMES|FILE")]
     pub hosts: Option<String>,
     /// Command that starts a command on {host} and connects its standard input and output [default: ssh without passwords].
     #[arg(long, value_name = "COMMAND", requires = "hosts")]
     pub launcher: Option<String>,
+    /// Range of the ports that the host machines use, such as 7000-7100 [default: any].
+    #[arg(long, value_name = "FIRST-LAST", requires = "hosts")]
+    pub(crate) ports: Option<Ports>,
+    /// Longest wait for a host machine, at the start and after its connection has broken [default: 5m].
+    #[arg(long, value_name = "TIME", value_parser = qlab_input::duration)]
+    pub(crate) wait_for_hosts: Option<Duration>,
+    /// Continue the interrupted run in this folder, with the flags of its first command. Build, plan and host machines must be the same.
+    #[arg(long, value_name = "RUN", value_parser = path(), conflicts_with = "follow")]
+    pub(crate) resume: Option<PathBuf>,
     /// Folder for the results. The repository's folder results holds the published runs, from which qlab book makes its tables.
     #[arg(long, value_name = "DIR", default_value = OUT, value_parser = path())]
     pub out: PathBuf,
@@ -347,6 +353,16 @@ pub struct MeasurementArgs {
     /// Check everything, print the cells, the placement and the expected duration, and start nothing.
     #[arg(long)]
     pub dry_run: bool,
+}
+
+impl MeasurementArgs {
+    /// The host machines that these flags name.
+    pub(crate) fn hosts(&self) -> anyhow::Result<Option<Hosts>> {
+        self.hosts
+            .as_deref()
+            .map(|hosts| Hosts::parse(hosts, self.launcher.as_deref(), self.ports))
+            .transpose()
+    }
 }
 
 /// The verbs of `journal`.
@@ -379,6 +395,12 @@ pub struct DoctorArgs {
     /// Command that starts a command on {host} and connects its standard input and output [default: ssh without passwords].
     #[arg(long, value_name = "COMMAND", requires = "hosts")]
     pub launcher: Option<String>,
+    /// Range of the ports that the host machines use, such as 7000-7100 [default: any].
+    #[arg(long, value_name = "FIRST-LAST", requires = "hosts")]
+    pub(crate) ports: Option<Ports>,
+    /// Longest wait for a host machine [default: 5m].
+    #[arg(long, value_name = "TIME", value_parser = qlab_input::duration)]
+    pub(crate) wait_for_hosts: Option<Duration>,
     /// Print one JSON object instead of the table.
     #[arg(long)]
     pub json: bool,

@@ -48,7 +48,7 @@ pub struct PredictArgs {
     pub(crate) cluster: Option<String>,
     /// Measure and predict a list of cases in alternation, here or on --hosts, and print the error of each. Flags that describe cells replace
     /// the list, but --system alone only chooses its systems.
-    #[arg(long, conflicts_with_all = ["faults", "slo", "live", "open"])]
+    #[arg(long, conflicts_with_all = ["faults", "slo", "live", "open", "resume"])]
     pub(crate) validate: bool,
     #[command(flatten)]
     pub(crate) run: RunArgs,

@@ -16,6 +16,12 @@ pub fn code() -> Code {
     }
 }
 
+/// The commit of this program, as one word that also says whether its sources were changed.
+pub(crate) fn commit_and_changes() -> String {
+    let Code { version, git_commit, git_dirty, .. } = code();
+    format!("{version}-{git_commit}{}", if git_dirty { "-changed" } else { "" })
+}
+
 /// Runs git in the working directory, and returns what it prints.
 pub fn git(arguments: &[&str]) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&git_bytes(arguments)?).trim().to_owned())

@@ -213,7 +213,8 @@ fn free_disk(free: io::Result<u64>) -> Check {
 
 fn open_files(limit: Option<u64>) -> Check {
     let value = limit.map_or_else(|| "no limit".to_owned(), |limit| limit.to_string());
-    Check::new("open files", value, limit.is_none_or(|limit| limit >= OPEN_FILES_MIN), "ulimit -n 65536")
+    let advice = "raise the hard limit to 65536, such as in /etc/security/limits.conf";
+    Check::new("open files", value, limit.is_none_or(|limit| limit >= OPEN_FILES_MIN), advice)
 }
 
 fn process_handles(opened: io::Result<()>) -> Check {

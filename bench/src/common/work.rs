@@ -71,6 +71,12 @@ impl WorkDir {
     }
 }
 
+/// Whether the owner of such a folder still runs, as far as the file system has locks.
+pub(crate) fn is_owned(dir: &Path) -> bool {
+    let lock = File::options().append(true).open(dir.join(LOCK));
+    lock.is_ok_and(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)))
+}
+
 /// The content of the file that the owner of `dir` keeps locked.
 fn marker(dir: &Path) -> String {
     let name = dir.file_name().unwrap_or_default().display();

@@ -1,11 +1,15 @@
-# Receives the program, unless a copy is there, and becomes the agent. The laboratory sets $folder (empty for the default), $name,
-# $bytes and $options before. The braces make the shell read everything before it executes anything: the program follows on standard input. Every
+# Receives the program, unless a copy is there, and becomes the agent. The laboratory sets $folder (empty for the default), $own
+# (empty unless the host machine has a program of its own), $name, $bytes and $options before.
+# The braces make the shell read everything before it executes anything: the program follows on standard input. Every
 # failure must end the shell, or it would execute the rest of the program as commands.
 {
     set -e
     umask 077
     case $folder in
         '~' | '~/'*) folder=${HOME:?is not set, so ~ has no meaning}${folder#?} ;;
+    esac
+    case $own in
+        '~/'*) own=${HOME:?is not set, so ~ has no meaning}${own#?} ;;
     esac
     if [ -z "$folder" ]; then
         folder=/var/tmp/qlab-$(id -u)
@@ -15,7 +19,9 @@
     fi
     mkdir -p "$folder"
     program=$folder/$name
-    if [ -e "$program" ] || [ -L "$program" ]; then
+    if [ -n "$own" ]; then
+        program=$own
+    elif [ -e "$program" ] || [ -L "$program" ]; then
         [ -f "$program" ] && [ -x "$program" ] || { echo "$program is not an executable file" >&2; exit 1; }
         # Without -c, the program would be open for writing, and another agent that shares the folder could not execute it.
         touch -c "$program"

@@ -40,7 +40,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
         let hosts =
-            Hosts::parse(file.path().to_str().unwrap(), None).map_err(|error| format!("{error:#}"))?;
+            Hosts::parse(file.path().to_str().unwrap(), None, None).map_err(|error| format!("{error:#}"))?;
         Ok(hosts.host.into_iter().map(|host| host.name).collect())
     }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use qlab_report::numbers::{bytes, nanoseconds};
 
-use super::Agent;
+use super::{Agent, reach};
 use crate::agent::{Order, Report};
 use crate::common::calibration::Calibration;
 use crate::model::bits;
@@ -54,9 +54,8 @@ fn machine(agent: &Agent, next: &Agent, all: &[Arc<Agent>], here: &Calibration) 
             + costs.switch_ns
             + costs.nap.delay.quantile_ns(0.0),
     );
-    let round_trip = |to: &Arc<Agent>| match agent.ask(&Order::Probe { address: to.probed() })? {
-        Report::Probed(Some(time)) => Ok(format!("{}us", time.saturating_sub(2 * end).as_micros())),
-        _ => bail!("no datagram passes to {} and back", to.name),
+    let round_trip = |to: &Arc<Agent>| {
+        Ok(format!("{}us", reach::round_trip(agent, to)?.saturating_sub(2 * end).as_micros()))
     };
     let round_trips = all.iter().map(round_trip).collect::<anyhow::Result<Vec<_>>>()?;
     let link = match transfer(agent, next)? {
@@ -79,7 +78,7 @@ fn machine(agent: &Agent, next: &Agent, all: &[Arc<Agent>], here: &Calibration) 
 /// The bandwidth and the largest packet from one host machine to another.
 fn transfer(from: &Agent, to: &Agent) -> anyhow::Result<Option<(f64, u32)>> {
     if from.name != to.name
-        && let Report::Ports(ports) = from.ask(&Order::OfferTransfer { address: from.address })?
+        && let Report::Ports(ports) = from.ask(&Order::OfferTransfer)?
         && let [port] = ports[..]
         && let Report::Transferred(found) =
             to.ask(&Order::TakeTransfer { address: (from.address, port).into() })?

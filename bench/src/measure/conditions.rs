@@ -4,17 +4,17 @@
 use qlab_clocks::sync::Interval;
 use qlab_os::model::{self, SeatUsage, Usage};
 use qlab_report::Interference;
+use qlab_timed::offsets::Offsets;
 
 use crate::cluster::Cluster;
 use crate::common::interference::KernelCounters;
-use crate::hosts::clock::{ClockWatches, Offsets};
-use crate::measure::generators::Generators;
+use crate::hosts::clock::{Clocks, Readings};
 use crate::trial::Trial;
 
 /// Watches the host machines of a measurement.
 pub struct ConditionWatch {
     /// The clocks of the other host machines.
-    pub clocks: ClockWatches,
+    pub clocks: Clocks,
     /// Whether replicas or load generators run on this host machine. If not, it may be busy.
     is_used_here: bool,
     at_start: Option<KernelCounters>,
@@ -25,7 +25,7 @@ pub struct ConditionWatch {
 
 /// The results.
 pub struct Conditions {
-    clocks: Vec<Offsets>,
+    clocks: Readings,
     /// That of the window, on all host machines.
     pub interference: Interference,
     /// What each seat of a model used in the window.
@@ -36,9 +36,15 @@ impl ConditionWatch {
     /// Starts before the cluster does.
     pub fn watch(trial: &Trial<'_>) -> anyhow::Result<Self> {
         Ok(Self {
-            clocks: ClockWatches::start(trial.hosts)?,
+            clocks: Clocks::watch(
+                trial.hosts,
+                &trial.replica_places(),
+                &trial.point.generator_places,
+                trial.point.has_load(),
+            )?,
             is_used_here: trial.model.is_none()
-                && (trial.hosts.is_empty() || trial.point.has_load() && Generators::of(trial).are_here()),
+                && (trial.hosts.is_empty()
+                    || trial.point.has_load() && trial.point.generator_places.is_empty()),
             at_start: None,
             interference: Interference::default(),
             usages: Vec::new(),
@@ -66,32 +72,28 @@ impl ConditionWatch {
     }
 
     /// `at_generators` is the interference on other host machines of the load generators.
-    pub fn finish(self, at_generators: Interference) -> anyhow::Result<Conditions> {
+    pub fn finish(self, at_generators: Interference, clocks: Readings) -> Conditions {
         let seats = if let [before, after] = &self.usages[..] { after.since(before) } else { Vec::new() };
-        Ok(Conditions {
-            seats,
-            clocks: self.clocks.finish()?,
-            interference: self.interference.and(at_generators),
-        })
+        Conditions { seats, clocks, interference: self.interference.and(at_generators) }
     }
 }
 
 impl Conditions {
-    /// The interval of this host machine's clock in which that of the host machine at `place` showed `at_ns`.
+    /// The interval of the common clock in which that of the host machine at `place` showed `at_ns`.
     pub fn here(&self, place: Option<usize>, at_ns: u64) -> Interval {
-        place.map_or(Interval::around(at_ns, 0), |place| self.clocks[place].here(at_ns))
+        place.map_or(Interval::around(at_ns, 0), |place| self.clocks[&place].here(at_ns))
     }
 
     /// The interval of the first host machine's clock in which that of the host machine at `place` showed `at_ns`.
     pub fn at_first(&self, place: Option<usize>, at_ns: u64) -> Interval {
         match place {
             None | Some(0) => Interval::around(at_ns, 0),
-            Some(_) => self.clocks[0].there(self.here(place, at_ns)),
+            Some(_) => self.clocks[&0].there(self.here(place, at_ns)),
         }
     }
 
     /// The largest error of a converted time, as a share of `time_ns`; `None` if no time is converted.
     pub fn clock_error_share(&self, time_ns: f64) -> Option<f64> {
-        self.clocks.iter().map(Offsets::error_ns).max().map(|error_ns| error_ns as f64 / time_ns)
+        self.clocks.values().map(Offsets::error_ns).max().map(|error_ns| error_ns as f64 / time_ns)
     }
 }

@@ -1,38 +1,37 @@
 //! The load generators of a measurement, and the loop that watches the cluster meanwhile.
 //!
 //! Usually there is one, a thread of this program. Several generators share a load: each takes its part of the same tape, all begin
-//! at the same time, and their results are merged. They run as threads here, or on other host machines. The clocks of those are
-//! compared throughout the run. In the merged history, each time becomes the earliest or the latest that it can have been, so that
-//! the order of two operations counts only if it is certain.
+//! at the same time, and their results are merged. They run as threads here, or on other host machines, which send their histories
+//! [packed](qlab_timed::packed) when the load has ended.
 
 mod offering;
+mod remote;
 mod sited;
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
-use std::sync::mpsc;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
-use qlab_clocks::sync::interval::Interval;
+use anyhow::Context;
 use qlab_loadgen::clock::monotonic_ns;
-use qlab_loadgen::history::{Kind, NEVER, Operation};
-use qlab_loadgen::internal::{Audit, Portion, Taken, Turns};
+use qlab_loadgen::internal::{Audit, Portion, Turns};
 use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::share::Share;
 use qlab_loadgen::window::Window;
 use qlab_report::Interference;
+use qlab_timed::packed::Packed;
 use tokio::sync::watch;
 
 pub(super) use self::offering::Offering;
+pub(super) use self::remote::{Gathered, gather};
 use crate::agent::generator::{Load, Target};
-use crate::agent::{Order, Report};
 use crate::cluster::Cluster;
 use crate::common::clock::wait;
 use crate::common::interrupt::Interrupt;
+use crate::common::resources;
 use crate::hosts::Agent;
-use crate::hosts::clock::{ClockWatch, EXCHANGE_INTERVAL};
+use crate::hosts::clock::Clocks;
 use crate::plan::{Failover, Placement, Schedule};
 use crate::trial::Trial;
 
@@ -48,6 +47,8 @@ pub struct Generators {
     pub count: u32,
     /// The host machine of each generator; none if all are threads of this program.
     pub hosts: Vec<Arc<Agent>>,
+    /// About how far the clock of each is ahead.
+    aheads_ns: Vec<u64>,
     /// Their operations that exist for the verdict.
     pub audit: Audit,
     placement: Option<Placement>,
@@ -64,30 +65,26 @@ pub struct Loaded {
     pub outcome: Outcome,
     /// The measurements at each site of clients; none without sites.
     pub by_site: Vec<Recorder>,
-    /// Largest error of a time in the history; `None` if all generators read the same clock.
-    pub clock_error_ns: Option<u64>,
+    /// The history of each generator on another host machine, which `outcome` lacks.
+    pub packed: Vec<Packed>,
     /// That of the window on the generators' host machines; none if that is this one.
     pub interference: Interference,
 }
 
 impl Generators {
-    /// Those of a measurement.
-    pub fn of(trial: &Trial<'_>) -> Self {
+    /// Those of a measurement whose host machines have these clocks.
+    pub fn of(trial: &Trial<'_>, clocks: &Clocks) -> Self {
         Self {
             connections: trial.point.connections,
             count: trial.point.generators,
             hosts: trial.generator_hosts(),
+            aheads_ns: trial.point.generator_places.iter().map(|place| clocks.ahead_ns(*place)).collect(),
             audit: trial.point.audit(trial.point.warmup(trial.plan.warmup)),
             placement: trial.point.placement.clone(),
             faults: trial.point.faults.clone(),
             gather_ns: NonZeroU64::new(1000 * trial.point.gather_us),
             failover: trial.point.failover(),
         }
-    }
-
-    /// Whether all generators run here. Then the history can be judged while the load continues.
-    pub const fn are_here(&self) -> bool {
-        self.hosts.is_empty()
     }
 
     /// The work of each generator.
@@ -117,6 +114,18 @@ impl Generators {
         let mut loads = Vec::from_iter((0..self.count).map(load));
         if let Some(placement) = self.placement.as_ref().filter(|it| it.clients.len() > 1) {
             sited::place(&mut loads, spec, placement, &self.faults);
+        }
+        for (load, view) in loads.iter_mut().zip(self.placement.iter().flat_map(|it| it.views().cycle())) {
+            if let Target::Outside(contact) = &mut load.target
+                && !view.is_emulated()
+            {
+                contact.nearest = Some(view.by_distance()[0]);
+            }
+        }
+        for (load, host) in loads.iter_mut().zip(&self.hosts) {
+            let sharing = self.hosts.iter().filter(|other| other.name == host.name).count();
+            let own_max = resources::operations_max(host.ready.resources.memory) / sharing;
+            load.spec.history_operations_max = load.spec.history_operations_max.min(own_max);
         }
         loads
     }
@@ -158,7 +167,7 @@ pub fn idle<C: Cluster + ?Sized>(
         watch(cluster, Some((moment, at_ns)))?;
     }
     let outcome = Outcome::empty(Recorder::new(window, window.len_ns()));
-    Ok(Loaded { outcome, by_site: Vec::new(), clock_error_ns: None, interference: Interference::default() })
+    Ok(Loaded { outcome, by_site: Vec::new(), packed: Vec::new(), interference: Interference::default() })
 }
 
 /// The results of all generators together, or the failure that has stopped them.
@@ -173,7 +182,7 @@ fn merge(results: Vec<anyhow::Result<Loaded>>, sites: usize) -> anyhow::Result<L
     let by_site = (0..sites).filter_map(|site| together(recorders().skip(site).step_by(sites))).collect();
     let merged = loaded.into_iter().flatten().reduce(|mut all, next| {
         all.outcome.merge(next.outcome);
-        all.clock_error_ns = all.clock_error_ns.max(next.clock_error_ns);
+        all.packed.extend(next.packed);
         all.interference = all.interference.and(next.interference);
         all
     });
@@ -201,92 +210,5 @@ fn offer_here(
         }
     };
     let outcome = load.offer(turns, &mut observe, std::pin::pin!(stop))?;
-    Ok(Loaded { outcome, by_site: Vec::new(), clock_error_ns: None, interference: Interference::default() })
-}
-
-/// Has the agent of another host machine offer a load.
-fn offer_there(
-    agent: &Agent,
-    load: Load,
-    took: impl Fn(Taken),
-    observe: impl Fn(Moment, u64),
-    start: &watch::Receiver<Option<u64>>,
-    interrupts: [&Interrupt; 2],
-) -> anyhow::Result<Loaded> {
-    let (is_shared, mut settled) = (load.spec.share.of > 1, load.spec.settled.clone());
-    let edges = if load.has_turns {
-        [Moment::Ready, Moment::Drained]
-    } else {
-        [Moment::MeasureStart, Moment::MeasureEnd]
-    };
-    let mut clock = ClockWatch::start(agent)?;
-    let ahead_ns = clock.ahead_ns();
-    let (sender, reports) = mpsc::channel();
-    agent.subscribe(sender);
-    agent.carry_out(&Order::Load(Box::new(load)));
-    let (mut has_begun, mut is_stopped) = (false, false);
-    let (mut operations, mut interference) = (Vec::new(), Interference::default());
-    let mut outcome = loop {
-        clock.update();
-        if !has_begun && let Some(start_ns) = *start.borrow() {
-            agent.carry_out(&Order::BeginLoad { at_ns: start_ns.wrapping_add(ahead_ns) });
-            has_begun = true;
-        }
-        if settled.take_if(|settled| *settled.borrow()).is_some() {
-            agent.carry_out(&Order::Settled);
-        }
-        if !is_stopped && interrupts.iter().any(|interrupt| interrupt.is_requested()) {
-            agent.carry_out(&Order::EndLoad);
-            is_stopped = true;
-        }
-        match reports.recv_timeout(EXCHANGE_INTERVAL) {
-            Ok(Report::Moment { moment, now_ns }) => {
-                if edges.contains(&moment) {
-                    agent.carry_out(&Order::Interference);
-                }
-                observe(moment, now_ns.wrapping_sub(ahead_ns));
-            }
-            Ok(Report::Took(mut taken)) => {
-                taken.recorder.begin_at(taken.recorder.window().start_ns.wrapping_sub(ahead_ns));
-                took(*taken);
-            }
-            Ok(Report::Interference(reported)) => interference = reported,
-            Ok(Report::Operations(next)) => operations.push(next),
-            Ok(Report::LoadEnded { outcome: Ok(outcome) }) => break *outcome,
-            Ok(Report::LoadEnded { outcome: Err(reason) } | Report::Lost { reason, .. }) => {
-                bail!("the load generator on host machine {}: {reason}", agent.name)
-            }
-            Ok(_) | Err(_) => {}
-        }
-    };
-    let window = outcome.recorder.window();
-    outcome.recorder.begin_at(window.start_ns.wrapping_sub(ahead_ns));
-    let offsets = is_shared.then(|| clock.finish());
-    let operations = operations.into_iter().flatten();
-    // A single generator's times are of one clock, so they keep their exact order and only move with the window.
-    let moved = |there_ns: u64| there_ns.wrapping_sub(ahead_ns);
-    let here = |there_ns| {
-        offsets.as_ref().map_or_else(|| Interval::around(moved(there_ns), 0), |it| it.here(there_ns))
-    };
-    operations.for_each(|operation| outcome.history.push(widened(operation, here)));
-    outcome.sightings.iter_mut().for_each(|sightings| sightings.convert_times(moved));
-    Ok(Loaded {
-        outcome,
-        by_site: Vec::new(),
-        clock_error_ns: offsets.map(|offsets| offsets.error_ns()),
-        interference,
-    })
-}
-
-/// The operation by this host machine's clock, with the longest duration that it can have had.
-fn widened(operation: Operation, here: impl Fn(u64) -> Interval) -> Operation {
-    let Operation { sent_ns, completed_ns, expected, .. } = operation;
-    let earliest_ns = |there_ns| here(there_ns).earliest_ns;
-    Operation {
-        sent_ns: earliest_ns(sent_ns),
-        completed_ns: if completed_ns == NEVER { NEVER } else { here(completed_ns).latest_ns },
-        // The holder of a lock has relied on it at least until then.
-        expected: if operation.kind == Kind::Acquire { earliest_ns(expected) } else { expected },
-        ..operation
-    }
+    Ok(Loaded { outcome, by_site: Vec::new(), packed: Vec::new(), interference: Interference::default() })
 }

@@ -6,7 +6,6 @@ use qlab_loadgen::arrivals::{Load as Offered, Surge};
 use qlab_loadgen::clock::nanoseconds;
 use qlab_loadgen::run::Spec;
 
-use super::generators::Generators;
 use crate::cluster::fleet::CLIENT;
 use crate::common::{machine, resources};
 use crate::measure::probes::spread::tracked_one_in;
@@ -14,7 +13,8 @@ use crate::plan::{CLOSED_LOOP_PER_S, Load, OVERLOAD, Point};
 use crate::trial::Trial;
 use crate::workloads::LastReads;
 
-/// Duration of the load after the window, so that the window's last operations meet the same load as its first.
+/// Duration of the load after the window, so that the window's last operations meet the same load as its first. It is
+/// longer if the orders that read the replicas at that edge take long.
 const COOLDOWN: Duration = Duration::from_millis(300);
 /// Length of a slice; shorter if the window would have fewer than `SLICES_MIN`.
 const SLICE_MAX: Duration = Duration::from_secs(1);
@@ -71,7 +71,11 @@ pub fn spec(trial: &Trial<'_>) -> Spec {
         contexts: point.system.has_contexts(),
         warmup: warmup + half_gap.unwrap_or_default().min(trial.measure() / 2),
         measure: trial.measure(),
-        cooldown: if point.is_study() { Duration::ZERO } else { COOLDOWN + point.reading_time() },
+        cooldown: if point.is_study() {
+            Duration::ZERO
+        } else {
+            COOLDOWN + point.reading_time() + 2 * trial.control_round_trip()
+        },
         slice: if has_faults { FAULT_SLICE } else { slice(trial.measure()) },
         connect_timeout: CONNECT_TIME_MAX,
         timeout,
@@ -85,7 +89,7 @@ pub fn spec(trial: &Trial<'_>) -> Spec {
 }
 
 /// A warning before a run that will end early because all its operations must be known at once and do not fit into memory.
-pub fn warning(point: &Point, spec: &Spec, generators: &Generators) -> Option<String> {
+pub fn warning(point: &Point, spec: &Spec) -> Option<String> {
     let rate_per_s = match spec.load {
         Offered::Open { rate_per_s, .. } => rate_per_s,
         Offered::Closed { .. } => CLOSED_LOOP_PER_S,
@@ -94,7 +98,7 @@ pub fn warning(point: &Point, spec: &Spec, generators: &Generators) -> Option<St
     let why = match point.workload().needs_whole_history() {
         _ if !point.has_load() => return None,
         true => point.system.name(),
-        false if !generators.are_here() => "a load from other host machines",
+        false if !point.generator_places.is_empty() => "a load from other host machines",
         false => return None,
     };
     ((spec.warmup + spec.measure).as_secs_f64() > seconds).then(|| {

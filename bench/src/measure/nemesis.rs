@@ -5,6 +5,8 @@
 //! at its planned time all the same, so that everything is healed when the window ends. A fault that has found no victim by then
 //! is missed. If the caller itself comes too late, a kill still strikes, because the state that it destroys does not depend on its length.
 //!
+//! Where orders take long to reach other host machines, they are given that much earlier. The times of a fault are those at the replicas.
+//!
 //! Faults may overlap. So no fault undoes anything: after each beginning and end, the cluster is given the sum of those that last.
 //! In that sum, delays add up, and a replica stays down until the last of its kills ends.
 //!
@@ -24,7 +26,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use qlab_host::control::{Order, Status};
-use qlab_loadgen::clock::monotonic_ns;
+use qlab_loadgen::clock::{monotonic_ns, nanoseconds};
 
 use self::processes::Processes;
 use self::roles::Roles;
@@ -46,6 +48,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub struct Nemesis {
     /// When the window began.
     begun_ns: Option<u64>,
+    /// The time in which an order reaches the replicas.
+    delay: Duration,
+    /// Whether a probe asks the replicas before each fault.
+    has_probe: bool,
     /// Whether the system has a leader.
     has_leader: bool,
     /// Whether its replicas lead in turn.
@@ -79,6 +85,8 @@ impl Nemesis {
         let phase = |kind| if kind == Kind::Overload { Phase::Over } else { Phase::Pending };
         Self {
             begun_ns: None,
+            delay: Duration::ZERO,
+            has_probe: false,
             has_leader,
             rotates_leader: false,
             strikes: schedule
@@ -97,6 +105,8 @@ impl Nemesis {
         let mut nemesis =
             Self::new(&trial.faults(), trial.point.replicas as usize, trial.point.system.has_leader());
         nemesis.rotates_leader = trial.point.rotates_leader();
+        (nemesis.delay, nemesis.has_probe) =
+            (trial.control_round_trip() / 2, trial.point.workload().probe().is_some());
         for (strike, _) in &mut nemesis.strikes {
             if let (Kind::LoseSite(site), Some(placement)) = (strike.fault.kind, &trial.point.placement) {
                 strike.victims = placement.replicas_at(site);
@@ -107,7 +117,9 @@ impl Nemesis {
 
     /// Whether the next call of [`act`](Self::act) may begin a fault.
     pub fn is_about_to_strike(&self) -> bool {
-        self.strikes.iter().any(|(strike, phase)| *phase == Phase::Pending && self.is_due(strike.fault.start))
+        self.strikes
+            .iter()
+            .any(|(strike, phase)| *phase == Phase::Pending && self.is_due(self.aiming_time(strike)))
     }
 
     /// The measured window begins: the times of faults count from here.
@@ -132,7 +144,7 @@ impl Nemesis {
         self.enforce(cluster)?;
         for number in 0..self.strikes.len() {
             let (strike, phase) = &self.strikes[number];
-            if *phase == Phase::Pending && self.is_due(strike.fault.start) {
+            if *phase == Phase::Pending && self.is_due(self.aiming_time(strike)) {
                 self.try_strike(number, cluster)?;
             }
         }
@@ -190,9 +202,13 @@ impl Nemesis {
         }
         // Cuts that overlap form one partition, in which a leader may no longer be known.
         let shared = self.roles_of_lasting(|other| kind.is_cut() && other.is_cut() && other.has_roles());
-        let needs_statuses =
-            shared.is_none() && (kind.has_roles() || matches!(kind, Kind::KillMajority | Kind::LoseSite(_)));
-        let serving = if needs_statuses { cluster.statuses()? } else { Vec::new() };
+        let serving = if shared.is_none() && needs_statuses(kind) { cluster.statuses()? } else { Vec::new() };
+        // The questions may have been quicker than expected.
+        self.time_to(self.strikes[number].0.fault.start)
+            .filter(|left| !left.is_zero())
+            .into_iter()
+            .for_each(wait);
+        let now_ns = self.arrival_ns();
         let roles = shared.unwrap_or_else(|| self.roles(kind, &serving));
         let (strike, phase) = &mut self.strikes[number];
         let aimed = match kind {
@@ -202,8 +218,7 @@ impl Nemesis {
         if aimed.is_none() {
             return Ok(());
         }
-        (strike.at_ns, *phase) =
-            (Some(monotonic_ns()), Phase::Lasting { roles, candidacies: candidacies(&serving) });
+        (strike.at_ns, *phase) = (Some(now_ns), Phase::Lasting { roles, candidacies: candidacies(&serving) });
         match (kind, strike.node()) {
             (Kind::Transfer, Some(node)) => {
                 cluster.instruct(Instruction::Order(node, Order::Yield { to: None }))
@@ -255,7 +270,11 @@ impl Nemesis {
         if is_over && kind.kills() {
             *phase = Phase::Restarting;
         } else if is_over {
-            (strike.until_ns, *phase) = (Some(monotonic_ns()), Phase::Over);
+            // The end of a transfer or a change was reported; that of other faults is still to be ordered.
+            let is_reported = matches!(kind, Kind::Transfer | Kind::Change(_));
+            let until_ns =
+                if is_reported { reported_ns(self.delay) } else { monotonic_ns() + nanoseconds(self.delay) };
+            (strike.until_ns, *phase) = (Some(until_ns.max(strike.at_ns.unwrap_or(0))), Phase::Over);
         }
         match (kind, strike.node()) {
             (Kind::Byzantine(..), Some(node)) if is_over => cluster.instruct(Instruction::Behave(node, None)),
@@ -275,10 +294,23 @@ impl Nemesis {
         self.processes.enforce(&damage.killed, &damage.paused, cluster)?;
         for (strike, phase) in &mut self.strikes {
             if *phase == Phase::Restarting && strike.victims.iter().all(|node| self.processes.is_up(*node)) {
-                (strike.until_ns, *phase) = (Some(monotonic_ns()), Phase::Over);
+                (strike.until_ns, *phase) = (Some(reported_ns(self.delay)), Phase::Over);
             }
         }
         Ok(())
+    }
+
+    /// When the questions begin that a fault needs before it strikes. They wait for the faults that end before it.
+    fn aiming_time(&self, strike: &Strike) -> Duration {
+        let questions = u32::from(self.has_probe) + u32::from(needs_statuses(strike.fault.kind));
+        let earlier_ends =
+            self.strikes.iter().map(|(it, _)| it.fault.end()).filter(|end| *end <= strike.fault.start);
+        earlier_ends.fold(strike.fault.start.saturating_sub(2 * questions * self.delay), Duration::max)
+    }
+
+    /// When an order that is given now reaches the replicas.
+    fn arrival_ns(&self) -> u64 {
+        monotonic_ns() + nanoseconds(self.delay)
     }
 
     fn is_due(&self, at: Duration) -> bool {
@@ -288,15 +320,15 @@ impl Nemesis {
     /// Time to a moment of the window; zero if it is past, `None` before the window.
     fn time_to(&self, at: Duration) -> Option<Duration> {
         let begun = Duration::from_nanos(self.begun_ns?);
-        Some((begun + at).saturating_sub(Duration::from_nanos(monotonic_ns())))
+        Some((begun + at).saturating_sub(Duration::from_nanos(self.arrival_ns())))
     }
 
     fn next(&self) -> Option<Duration> {
         let due = |(strike, phase): &(Strike, Phase)| match (phase, strike.fault.kind) {
             // A fault that is due and has not struck waits for a leader.
-            (Phase::Pending, _) => {
-                self.time_to(strike.fault.start).map(|left| if left.is_zero() { POLL_INTERVAL } else { left })
-            }
+            (Phase::Pending, _) => self
+                .time_to(self.aiming_time(strike))
+                .map(|left| if left.is_zero() { POLL_INTERVAL } else { left }),
             (Phase::Lasting { .. }, Kind::Transfer | Kind::Change(_)) => Some(POLL_INTERVAL),
             (Phase::Lasting { .. }, _) if !is_for_good(strike) => self.time_to(strike.fault.end()),
             _ => None,
@@ -307,6 +339,16 @@ impl Nemesis {
             .chain(self.processes.is_any_restarting().then_some(POLL_INTERVAL))
             .min()
     }
+}
+
+/// When a report that arrives now has left the replicas.
+fn reported_ns(delay: Duration) -> u64 {
+    monotonic_ns() - nanoseconds(delay)
+}
+
+/// Whether the victims of a fault, or its figures, depend on who leads.
+fn needs_statuses(kind: Kind) -> bool {
+    kind.has_roles() || matches!(kind, Kind::KillMajority | Kind::LoseSite(_))
 }
 
 /// Whether a fault has struck and has no end.

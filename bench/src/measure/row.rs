@@ -39,7 +39,8 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         is_service: point.is_service(),
         gather_ns: 1000 * point.gather_us,
         is_searched: point.objective.is_some(),
-        round_trip: point.placement.as_ref().map(|sites| sites.longest_round_trip()).unwrap_or_default(),
+        round_trip: point.round_trip(),
+        has_small_buffers: trial.has_small_buffers(),
     });
     let has_outage = measured.strikes.is_empty() && point.is_service() && turned.is_none();
     let mut cell = Cell {

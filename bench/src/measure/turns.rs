@@ -104,13 +104,14 @@ type Watch<'a> =
 pub(super) fn take(
     cluster: &mut (dyn Cluster + 'static),
     trial: &Trial<'_>,
+    generators: &Generators,
     spec: &Spec,
     line: Line,
     watch: Watch<'_>,
 ) -> anyhow::Result<(Loaded, Turned)> {
-    let (generators, start_ns) = (Generators::of(trial), monotonic_ns());
+    let start_ns = monotonic_ns();
     let mut taker = Taker {
-        offering: Offering::start(&cluster.target(), &generators, spec, true, trial.interrupt)?,
+        offering: Offering::start(&cluster.target(), generators, spec, true, trial.interrupt)?,
         cluster,
         trial,
         watch,

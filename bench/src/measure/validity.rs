@@ -67,6 +67,8 @@ pub struct Facts<'a> {
     pub(crate) is_searched: bool,
     /// The longest round trip between its sites. A system that orders one batch in each may be silent for so long.
     pub(crate) round_trip: Duration,
+    /// Whether a kernel grants smaller socket buffers than the transport asks for.
+    pub(crate) has_small_buffers: bool,
     /// The longest time for which the load holds an arrival back on purpose.
     pub(crate) gather_ns: u64,
 }
@@ -92,7 +94,8 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
         (answered < SAMPLES_MIN, Reason::LowSamples),
         (
             facts.measured.turned.is_none()
-                && facts.measured.interference.foreign_share.is_some_and(|share| share > FOREIGN_SHARE_MAX),
+                && facts.measured.interference.foreign_share.is_some_and(|share| share > FOREIGN_SHARE_MAX)
+                || facts.overflows_small_buffers(),
             Reason::MachineBusy,
         ),
         (clock_error(facts.measured).is_some() || has_vague_clocks(facts.measured), Reason::Clock),
@@ -197,6 +200,13 @@ impl Facts<'_> {
             (errors + unknown, undisturbed.iter().map(|slice| slice.offered).sum())
         };
         failed as f64 / offered.max(1) as f64
+    }
+
+    /// Faults fill buffers of any size.
+    fn overflows_small_buffers(&self) -> bool {
+        self.has_small_buffers
+            && self.faults.is_empty()
+            && self.measured.interference.dropped_datagrams > Some(0)
     }
 
     /// Whether a silence can be the system's. In an open loop, none is unless an operation has waited that long.
@@ -340,6 +350,7 @@ mod tests {
             is_service: true,
             is_searched: false,
             round_trip: Duration::ZERO,
+            has_small_buffers: false,
             gather_ns: 0,
         }
     }
@@ -347,6 +358,16 @@ mod tests {
     fn reasons(measured: &Measurement) -> Vec<Reason> {
         let faults = effects(&measured.strikes, &measured.outcome.recorder, Loop::Open);
         validity(&Facts { faults: &faults, ..facts(measured) }).1
+    }
+
+    #[test]
+    fn datagrams_that_small_socket_buffers_have_dropped_are_a_doubt() {
+        let is_doubted = |has_small_buffers, dropped| {
+            let mut measured = measured(&[(200, 200); 6], None);
+            measured.interference.dropped_datagrams = Some(dropped);
+            validity(&Facts { has_small_buffers, ..facts(&measured) }).1.contains(&Reason::MachineBusy)
+        };
+        assert_eq!([is_doubted(true, 1), is_doubted(true, 0), is_doubted(false, 1)], [true, false, false]);
     }
 
     /// Six slices with answers, then six without.

@@ -14,6 +14,7 @@ use super::nemesis::{self, Nemesis, Strike};
 use super::probes::{self, Probe};
 use crate::cluster::used::Used;
 use crate::cluster::{Cluster, Instruction};
+use crate::hosts::clock::Clocks;
 use crate::trial::Trial;
 use crate::workloads::{Check, Findings, Replicas, Settling};
 
@@ -50,6 +51,7 @@ pub(super) struct Concluded {
 struct Checked<'a> {
     cluster: &'a mut dyn Cluster,
     nemesis: &'a Nemesis,
+    clocks: &'a Clocks,
     trial: &'a Trial<'a>,
 }
 
@@ -58,6 +60,10 @@ impl Replicas for Checked<'_> {
         let mut statuses = self.cluster.statuses()?;
         statuses.retain(|status| self.nemesis.must_agree(status.node.into()));
         Ok(statuses)
+    }
+
+    fn wall_skew_ns(&mut self) -> anyhow::Result<u64> {
+        self.clocks.wall_skew_ns(&self.trial.replica_places())
     }
 
     fn is_interrupted(&self) -> bool {
@@ -91,6 +97,10 @@ impl<'a> Watcher<'a> {
         }
     }
 
+    pub(super) const fn clocks(&self) -> &Clocks {
+        &self.condition_watch.clocks
+    }
+
     pub(super) fn prepare(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
         if let Some(probe) = &mut self.probe {
             probe.started(cluster, self.trial)?;
@@ -100,7 +110,12 @@ impl<'a> Watcher<'a> {
                 .map_or(Ok(()), |order| cluster.instruct(Instruction::UsualLinks(order)))?;
             probe.prepare(cluster, self.trial)?;
         }
-        self.check.begin(&mut Checked { cluster, nemesis: &self.nemesis, trial: self.trial })
+        self.check.begin(&mut Checked {
+            cluster,
+            nemesis: &self.nemesis,
+            clocks: &self.condition_watch.clocks,
+            trial: self.trial,
+        })
     }
 
     /// Called at every moment of the load, and in between. Returns the time after which it is to be called again.
@@ -124,6 +139,17 @@ impl<'a> Watcher<'a> {
         Ok(self.nemesis.act(cluster)?.map_or(next, |due| due.min(next)))
     }
 
+    /// See [`Check::take_keys`].
+    pub(super) fn take_keys(
+        &mut self,
+        cluster: &mut dyn Cluster,
+        outcome: &mut Outcome,
+    ) -> anyhow::Result<()> {
+        let clocks = &self.condition_watch.clocks;
+        self.check
+            .take_keys(outcome, &mut Checked { cluster, nemesis: &self.nemesis, clocks, trial: self.trial })
+    }
+
     /// Judges the run. Without a load, only the probe can give a verdict.
     pub(super) fn conclude(
         mut self,
@@ -137,7 +163,10 @@ impl<'a> Watcher<'a> {
             used.iter_mut().for_each(|used| used.leads = None);
         }
         let Self { trial, nemesis, check, probe, condition_watch, memory_peaks, .. } = self;
-        let findings = check.finish(outcome, &mut Checked { cluster, nemesis: &nemesis, trial })?;
+        let findings = check.finish(
+            outcome,
+            &mut Checked { cluster, nemesis: &nemesis, clocks: &condition_watch.clocks, trial },
+        )?;
         Ok(Concluded {
             findings,
             used,
@@ -213,10 +242,15 @@ impl<'a> Watcher<'a> {
     /// Asks the check whether the last reads may begin, if the load has ended. Returns the time until the next question.
     fn settle(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<Duration> {
         let Some(drained_ns) = self.drained_ns else { return Ok(Duration::MAX) };
-        match self
-            .check
-            .settle(&mut Checked { cluster, nemesis: &self.nemesis, trial: self.trial }, drained_ns)?
-        {
+        match self.check.settle(
+            &mut Checked {
+                cluster,
+                nemesis: &self.nemesis,
+                clocks: &self.condition_watch.clocks,
+                trial: self.trial,
+            },
+            drained_ns,
+        )? {
             Settling::AskAfter(time) => return Ok(time),
             Settling::Converged => self.edges.push(cluster.used()?),
             Settling::GivenUp => {}

@@ -88,6 +88,17 @@ impl Distances {
         }
     }
 
+    /// The longest of the times that were measured between each two sites.
+    pub(super) fn longest_of(times: impl Iterator<Item = (String, String, Duration)>) -> Self {
+        let mut distances = Self::default();
+        for (site, other, time) in times {
+            let longest = distances.round_trips.entry(pair(&site, &other)).or_default();
+            *longest = time.max(*longest);
+            distances.sites.insert(site);
+        }
+        distances
+    }
+
     fn parse(file: &str, text: &str) -> Result<Self, String> {
         if table::is_table(file, text) {
             return table::parse(file, text);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use qlab_loadgen::arrivals::Load as Offered;
 
-use super::{Load, Placement, Plan, Point};
+use super::{Load, Plan, Point};
 use crate::workloads::LastReads;
 
 /// The pause between a heavy measurement and one of latency. With the start of the replicas and the warm-up, it covers the stalls that
@@ -136,7 +136,7 @@ impl Point {
     }
 
     fn round_trip_s(&self) -> f64 {
-        self.placement.as_ref().map(Placement::longest_round_trip).unwrap_or_default().as_secs_f64()
+        self.round_trip().as_secs_f64()
     }
 }
 

@@ -6,14 +6,26 @@ use super::Point;
 
 /// The notes on the points of a plan. Several points may have the same one.
 pub(super) fn of(points: &[Point]) -> impl Iterator<Item = String> {
-    // Beside other systems, the floor is known to be one server at the first site.
+    let on_rotation = placed(points).filter_map(on_rotation);
+    let on_sites = placed(points).filter_map(|point| point.sites.note_on_unused(point.processes()));
+    points
+        .iter()
+        .filter_map(Point::note_on_keys)
+        .chain(on_sites)
+        .chain(of_timeouts(points))
+        .chain(on_rotation)
+}
+
+/// Those on the timeouts.
+pub(super) fn of_timeouts(points: &[Point]) -> impl Iterator<Item = String> {
+    placed(points).filter_map(on_timeouts)
+}
+
+/// Beside other systems, the floor is known to be one server at the first site.
+fn placed(points: &[Point]) -> impl Iterator<Item = &Point> {
     let is_floor = |point: &Point| point.system == point.system.floor();
     let is_floor_alone = points.iter().all(is_floor);
-    let placed = points.iter().filter(move |point| is_floor_alone || !is_floor(point));
-    let on_timeouts = placed.clone().filter_map(on_timeouts);
-    let on_rotation = placed.clone().filter_map(on_rotation);
-    let on_sites = placed.filter_map(|point| point.sites.note_on_unused(point.processes()));
-    points.iter().filter_map(Point::note_on_keys).chain(on_sites).chain(on_timeouts).chain(on_rotation)
+    points.iter().filter(move |point| is_floor_alone || !is_floor(point))
 }
 
 fn on_rotation(point: &Point) -> Option<String> {

@@ -78,6 +78,8 @@ pub struct Point {
     pub datagram_bytes: Option<u16>,
     /// Load generators that share the load.
     pub generators: u32,
+    /// The place of each one's host machine; none if they are threads of this program.
+    pub(crate) generator_places: Vec<usize>,
     /// The replicated state machine.
     pub machine: Machine,
     /// The sites of replicas and clients, as the plan names them.
@@ -179,6 +181,7 @@ impl Point {
             spin_us: 0,
             datagram_bytes: None,
             generators: 1,
+            generator_places: Vec::new(),
             machine: Machine::default(),
             sites: Sites::default(),
             placement: None,

@@ -74,7 +74,13 @@ impl Sites {
         let others = clients.iter().map(|site| &site.name).chain(&self.leader);
         self.replicas.iter().chain(others).try_for_each(|site| distances.check_site(site))?;
         let replicas = self.replicas.iter().cycle().take(replicas as usize).cloned().collect();
-        Ok(Some(Placement { replicas, clients, own: 0, distances }))
+        Ok(Some(Placement {
+            replicas,
+            clients,
+            own: 0,
+            distances,
+            network: Network::Emulated { real: Duration::ZERO },
+        }))
     }
 
     /// Moves replica 0, which leads, to the leader's site. It changes places with another of the first `voters` replicas.
@@ -157,17 +163,45 @@ pub struct Placement {
     /// The site that "the clients" means.
     own: usize,
     distances: Distances,
+    network: Network,
+}
+
+/// What causes the distances of a placement.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+enum Network {
+    /// The host machines are that far apart.
+    Real,
+    /// Datagrams are delayed.
+    Emulated {
+        /// The longest round trip between the host machines, which adds to that.
+        real: Duration,
+    },
 }
 
 impl Placement {
+    /// That of host machines which are so far apart.
+    pub(super) const fn real(replicas: Vec<String>, clients: Vec<ClientSite>, distances: Distances) -> Self {
+        Self { replicas, clients, own: 0, distances, network: Network::Real }
+    }
+
+    /// Says that emulated sites are on host machines with this round trip.
+    pub(super) const fn add_round_trip(&mut self, real: Duration) {
+        self.network = Network::Emulated { real };
+    }
+
+    /// Whether the laboratory delays datagrams by the distances.
+    pub fn is_emulated(&self) -> bool {
+        self.network != Network::Real
+    }
+
     /// The same places as the clients of each site see them.
     pub fn views(&self) -> impl Iterator<Item = Self> + Clone {
         (0..self.clients.len()).map(|own| Self { own, ..self.clone() })
     }
 
-    /// Whether the clients may use this port. Replicas tell the sites of clients by their ports.
+    /// Whether the clients may use this port. Replicas tell the emulated sites of clients by their ports.
     pub fn is_own_port(&self, port: u16) -> bool {
-        usize::from(port) % self.clients.len() == self.own
+        !self.is_emulated() || usize::from(port) % self.clients.len() == self.own
     }
 
     /// The numbers of the replicas at a site.
@@ -234,10 +268,9 @@ impl Placement {
     pub fn longest_round_trip(&self) -> Duration {
         let places = || self.replicas.iter().chain(self.clients.iter().map(|site| &site.name));
         let pairs = places().flat_map(|site| places().map(move |other| (site, other)));
-        pairs
-            .filter_map(|(site, other)| self.distances.known_round_trip(site, other))
-            .max()
-            .unwrap_or_default()
+        let longest = pairs.filter_map(|(site, other)| self.distances.known_round_trip(site, other)).max();
+        let real = if let Network::Emulated { real } = self.network { real } else { Duration::ZERO };
+        longest.unwrap_or_default() + real
     }
 
     /// The delays of the datagrams that a replica sends: half a round trip.

@@ -27,12 +27,18 @@ pub(crate) trait Table {
 /// Numbers and shuffles the cycles of a run.
 pub(crate) struct Dealer {
     chance: Pcg64,
-    cycles: u32,
+    pub(super) cycles: u32,
 }
 
 impl Dealer {
     pub(crate) fn new(seed: u64) -> Self {
         Self { chance: Pcg64::seed_from_u64(seed), cycles: 0 }
+    }
+
+    /// The same for a run that has had so many cycles.
+    pub(super) fn after(mut self, cycles: u32) -> Self {
+        self.chance.advance(u128::from(cycles) << 32);
+        Self { cycles, ..self }
     }
 
     /// Deals until all clusters, whose turns have these `lengths`, have had the load for about `measure`. Returns false if the turns

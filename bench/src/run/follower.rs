@@ -99,7 +99,7 @@ impl Runner<'_> {
             point.load = point.load.relative_to(base_per_s);
         }
         self.follow_job(&Job { slot: Slot { round: 1, point: row }, point }, length)?;
-        say(&Answer::Ended { outstanding: self.saturating.get(&row).copied() })
+        say(&Answer::Ended { outstanding: self.carried.saturating.get(&row).copied() })
     }
 
     fn offered(&self, point: &Point) -> Offered {

@@ -1,5 +1,6 @@
 //! What a run would do, for `--dry-run`. Nothing is started, contacted or written.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -119,24 +120,30 @@ impl Preview<'_> {
 
 /// What runs on each of these host machines, in sentences.
 pub fn placement(plan: &Plan, hosts: &[String]) -> Vec<String> {
-    let (replicas, generators) = (plan.replicas_max() as usize, plan.generators_max() as usize);
     let sentence = |(place, host): (usize, &String)| {
-        let generator = place.checked_sub(replicas).filter(|number| *number < generators);
-        let placed = plan.replicas_at(place, hosts.len());
-        let what = match (placed.first(), placed.len(), generator) {
-            (Some(replica), 1, _) => format!("replica {replica} runs"),
-            (Some(_), count, _) => format!("{count} replicas run"),
-            (None, _, Some(number)) => format!("load generator {number} runs"),
-            (None, _, None) => "nothing runs".to_owned(),
+        let of_point = |point: &Point| {
+            Vec::from_iter(
+                (0..point.generator_places.len()).filter(|number| point.generator_places[*number] == place),
+            )
         };
-        format!("{what} on host machine {host}")
+        let generators = plan.points.iter().flat_map(of_point).collect();
+        let kinds = [("replica", plan.replicas_at(place, hosts.len())), ("load generator", generators)];
+        let words = kinds.iter().filter_map(|(noun, numbers): &(_, BTreeSet<usize>)| match numbers.len() {
+            0 | 1 => Some(format!("{noun} {}", numbers.first()?)),
+            count => Some(format!("{count} {noun}s")),
+        });
+        match (Vec::from_iter(words).join(" and "), kinds[0].1.len() + kinds[1].1.len()) {
+            (_, 0) => format!("nothing runs on host machine {host}"),
+            (what, 1) => format!("{what} runs on host machine {host}"),
+            (what, _) => format!("{what} run on host machine {host}"),
+        }
     };
     let here = "the load generators run on this host machine, because --hosts names none for them";
     hosts
         .iter()
         .enumerate()
         .map(sentence)
-        .chain(plan.loads_from_here(hosts.len()).then(|| here.to_owned()))
+        .chain((!hosts.is_empty() && plan.loads_from_here()).then(|| here.to_owned()))
         .collect()
 }
 
@@ -148,9 +155,17 @@ pub(super) fn left_out(point: &Point, hosts: Option<&[Arc<Agent>]>) -> Option<St
             format!("is not installed ({})", product.installation)
         }
         (Some(product), Some(hosts)) => {
-            let host =
-                hosts.iter().take(point.processes() as usize).find(|host| lacks(&host.ready.products))?;
-            format!("is not installed on host machine {} ({})", host.name, product.installation)
+            let mut members = hosts.iter().take(point.processes() as usize);
+            if let Some(host) = members.clone().find(|host| lacks(&host.ready.products)) {
+                format!("is not installed on host machine {} ({})", host.name, product.installation)
+            } else {
+                let (host, address) =
+                    members.find_map(|it| Some((&it.name, it.unintended_public_address()?)))?;
+                format!(
+                    "would listen without a password at the public address {address} (if a firewall protects it, state it as the \
+                     `address` of {host} in a hosts file)"
+                )
+            }
         }
         (_, Some(_)) if !point.can_use_hosts() => "runs on one host machine only".to_owned(),
         _ => return None,

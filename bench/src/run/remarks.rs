@@ -24,7 +24,7 @@ const WITHHELD_SHARE_MAX: f64 = 0.01;
 
 /// Remarks before the first measurement. `work` is the folder of the journals on this host machine.
 pub(super) fn of_run(plan: &Plan, hosts: &[Arc<Agent>], work: &Path, model: Option<&Model>) -> Vec<String> {
-    let is_used = hosts.is_empty() || plan.loads_from_here(hosts.len());
+    let is_used = hosts.is_empty() || plan.loads_from_here();
     let mut remarks = if is_used { of_machine(&machine(work), plan, hosts.is_empty()) } else { Vec::new() };
     for (place, agent) in hosts.iter().enumerate() {
         let own = of_machine(&agent.ready.machine, plan, !plan.replicas_at(place, hosts.len()).is_empty());

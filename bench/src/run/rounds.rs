@@ -35,13 +35,16 @@ impl Runner<'_> {
             }
             if plan.precision.is_some() {
                 // The error of a search that all rounds share would be in no interval, and would not shrink.
-                self.saturating.clear();
+                self.carried.saturating.clear();
             }
-            let (began, rows) = (self.since.elapsed(), self.writer.cells().len());
+            let (began, earlier_rows) = (self.since.elapsed(), self.earlier_rows.len());
             self.run_round(slots)?;
+            // A part of this round may have been measured before the run was resumed.
+            let took = if earlier_rows > 0 { self.elapsed() / round } else { self.since.elapsed() - began };
+            let has_gone_on = self.earlier_rows.keys().any(|row| row.round > round);
             if self.interrupt.is_requested()
-                || self.writer.cells().len() == rows
-                || self.is_last(round, self.since.elapsed() - began)
+                || !self.writer.cells().iter().rev().any(|cell| cell.round == round)
+                || !has_gone_on && self.is_last(round, took)
             {
                 break;
             }
@@ -58,7 +61,7 @@ impl Runner<'_> {
             is_met: internal::is_precise(cells, wanted),
         });
         let is_done = round >= *rounds && self.precision.is_none_or(|precision| precision.is_met);
-        if !is_done && max_time.is_none_or(|most| self.since.elapsed() + took <= most) {
+        if !is_done && max_time.is_none_or(|most| self.elapsed() + took <= most) {
             return false;
         }
         self.writer.note_rounds(round);
@@ -87,8 +90,11 @@ impl Runner<'_> {
         let (mut fixed, mut searched, mut relative) = (Vec::new(), Vec::new(), Vec::new());
         for slot in slots {
             let point = &self.plan.points[slot.point];
-            let saturated =
-                self.saturating.get(&slot.point).map(|outstanding| point.with_outstanding(*outstanding));
+            let saturated = self
+                .carried
+                .saturating
+                .get(&slot.point)
+                .map(|outstanding| point.with_outstanding(*outstanding));
             let job = Job { slot, point: saturated.unwrap_or_else(|| point.clone()) };
             match preview::left_out(point, (!self.hosts.is_empty()).then_some(self.hosts)) {
                 Some(reason) => self.leave_out(&job, reason),
@@ -107,8 +113,11 @@ impl Runner<'_> {
     }
 
     fn leave_out(&mut self, job: &Job, remark: String) {
-        self.misses
-            .extend((!job.point.slo.is_empty()).then(|| format!("{}: it was not measured", job.step())));
+        let miss = format!("{}: it was not measured", job.step());
+        // A run that was resumed comes here again.
+        if !job.point.slo.is_empty() && !self.carried.misses.contains(&miss) {
+            self.carried.misses.push(miss);
+        }
         self.remark(remark);
         self.progress.inc(1);
     }
@@ -134,21 +143,21 @@ impl Runner<'_> {
 
     /// The row of each job that gets one. Open loops take their turns before closed ones, whose heavy writes would reach into their tails.
     pub(super) fn measure_all(&mut self, plan: &Plan, jobs: &[Job]) -> anyhow::Result<Vec<Option<Row>>> {
-        let mut rows = vec![None; jobs.len()];
+        let mut rows = Vec::from_iter(jobs.iter().map(|job| self.replay(job)));
         for is_closed in [false, true] {
-            let takes_part = |(job, _): &(&Job, _)| {
-                plan.turn_of(&job.point).is_some() && job.point.load.is_closed() == is_closed
+            let takes_part = |(job, row): &(&Job, &mut Option<Row>)| {
+                row.is_none() && plan.turn_of(&job.point).is_some() && job.point.load.is_closed() == is_closed
             };
             let (jobs, rows): (Vec<_>, Vec<_>) = jobs.iter().zip(&mut rows).filter(takes_part).unzip();
             if let Some(length) = plan.turns.filter(|_| !jobs.is_empty() && !self.interrupt.is_requested()) {
                 rows.into_iter()
-                    .zip(self.measure_in_turns(&jobs, length)?)
+                    .zip(self.persist(|runner| runner.measure_in_turns(&jobs, length))?)
                     .for_each(|(row, measured)| *row = measured);
             }
         }
         for (job, row) in jobs.iter().zip(&mut rows).filter(|(job, _)| plan.turn_of(&job.point).is_none()) {
-            if !self.interrupt.is_requested() {
-                *row = self.measure_undivided(plan, job)?;
+            if row.is_none() && !self.interrupt.is_requested() {
+                *row = self.persist(|runner| runner.measure_undivided(plan, job))?;
             }
         }
         Ok(rows)
@@ -162,7 +171,7 @@ impl Runner<'_> {
         {
             let row = simulated::measure(&trial, setup).with_context(|| step.clone())?;
             let misses = point.slo.misses(&row, &Recorder::new(Window::NONE, 1));
-            self.misses.extend(misses.iter().map(|miss| format!("{step}: {miss}")));
+            self.carried.misses.extend(misses.iter().map(|miss| format!("{step}: {miss}")));
             self.writer.note_order(step);
             self.writer.append(&row, &[])?;
             self.progress.inc(1);

@@ -53,7 +53,8 @@ impl Runner<'_> {
         let found = qlab_report::capacity::capacities(self.writer.cells());
         for Point { cell, system, slo, .. } in &self.plan.points {
             let own = found.iter().find(|it| it.cell == *cell && it.system == system.to_string());
-            self.misses
+            self.carried
+                .misses
                 .extend(slo.misses_of_search(own).iter().map(|miss| format!("{cell} {system}: {miss}")));
         }
         Ok(())
@@ -122,7 +123,7 @@ impl Runner<'_> {
 
     /// Keeps the result of a search for the later rounds.
     pub(super) fn note_saturation(&mut self, Job { slot, point }: &Job, search: &Saturation) {
-        self.saturating.insert(slot.point, search.outstanding());
+        self.carried.saturating.insert(slot.point, search.outstanding());
         if !search.has_levelled() {
             self.remark(format!(
                 "{} {}: the throughput may still grow with more outstanding requests, but they fail, take too long, or are not allowed",

@@ -4,7 +4,6 @@
 //! in [groups](super::resources::groups), and the first cluster stays for all of them.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Duration;
@@ -20,7 +19,7 @@ use crate::agent::{Order, Report};
 use crate::common::clock::wait;
 use crate::common::console;
 use crate::common::witness::Witness;
-use crate::hosts::Agent;
+use crate::hosts::Dialogue;
 use crate::measure::turns::{Call, Closing, Line, Reply};
 use crate::measure::{self, Measurement, load};
 use crate::trial::Trial;
@@ -49,16 +48,8 @@ impl<'scope> Seat<'scope> {
         length: Duration,
     ) -> Self {
         let ((calls, its_calls), (its_replies, replies)) = (mpsc::channel(), mpsc::channel());
-        let thread = scope.spawn(move || {
-            // The first berth is that of the witness.
-            let hosts = Vec::from_iter(trial.hosts.iter().map(|agent| Arc::new(agent.berth(place + 1))));
-            let trial = Trial { hosts: &hosts, ..trial };
-            measure::in_turns(
-                &trial,
-                &load::spec(&trial),
-                Line { length, calls: its_calls, replies: its_replies },
-            )
-        });
+        let line = Line { length, calls: its_calls, replies: its_replies };
+        let thread = scope.spawn(move || measure::in_turns(&trial, &load::spec(&trial), line));
         Self { place, step, calls, replies, length: None, thread }
     }
 
@@ -166,10 +157,10 @@ impl Runner<'_> {
             ));
         }
         let lengths = Vec::from_iter(seats.iter().filter_map(|seat| seat.length));
-        let is_used_here = self.hosts.is_empty() || self.plan.loads_from_here(self.hosts.len());
+        let is_used_here = self.hosts.is_empty() || self.plan.loads_from_here();
         let witness = is_used_here.then(|| Witness::begin(self.work.path())).transpose()?;
-        let mut table =
-            Seated { seats, witness, hosts: self.hosts, progress: &self.progress, is_live: self.is_live };
+        let hosts = self.hosts.iter().map(|agent| agent.dialogue()).collect();
+        let mut table = Seated { seats, witness, hosts, progress: &self.progress, is_live: self.is_live };
         self.dealer.deal(&mut table, &lengths, self.plan.measure)
     }
 
@@ -192,7 +183,8 @@ struct Seated<'a> {
     seats: &'a [Seat<'a>],
     /// That of this host machine, if it takes part.
     witness: Option<Witness>,
-    hosts: &'a [Arc<Agent>],
+    /// Those of the others.
+    hosts: Vec<Dialogue>,
     progress: &'a ProgressBar,
     is_live: bool,
 }
@@ -215,8 +207,8 @@ impl Table for Seated<'_> {
 
     fn noise(&mut self) -> anyhow::Result<Option<Noise>> {
         let mut noise = self.witness.as_mut().map_or(Ok(None), Witness::noise)?;
-        for agent in self.hosts {
-            if let Report::Witnessed(there) = agent.ask(&Order::Witness)? {
+        for report in Dialogue::ask_all(self.hosts.iter().map(|host| (host, Order::Witness)))? {
+            if let Report::Witnessed(there) = report {
                 noise = noise.or(there);
             }
         }

@@ -10,8 +10,8 @@ use qlab_system::Eventual;
 use qlab_timed::histories::judged;
 
 pub(crate) use self::convergence::difference;
-use self::convergence::{Comparison, Wait, time_max, wall_offset_ns, wall_skew_ns};
-use self::judge::{Facts, judge};
+use self::convergence::{Comparison, Wait, time_max, wall_offset_ns};
+use self::judge::{Facts, Found, check, judge};
 use super::verdict::Judgement;
 use super::{Check, Findings, LastReads, Probing, Replicas, Setting, Settling, Workload};
 
@@ -30,6 +30,8 @@ impl Workload for EventualStore {
             skew_ns: (!setting.is_one_host && self.0.last_writer_wins).then_some(0),
             wall_offset_ns: wall_offset_ns(),
             wait: None,
+            found: Found::default(),
+            violating: None,
             comparison: Comparison::Unknown("the replicas were not seen to be equal".to_owned()),
         }))
     }
@@ -47,12 +49,26 @@ struct Converging {
     wall_offset_ns: i64,
     wait: Option<Wait>,
     comparison: Comparison,
+    found: Found,
+    /// The first operations that were checked together and have a violation.
+    violating: Option<qlab_checker::History>,
 }
 
 impl Converging {
+    fn facts<'a>(&'a self, outcome: &'a Outcome) -> Facts<'a> {
+        Facts {
+            eventual: &self.eventual,
+            sightings: outcome.sightings.as_ref(),
+            skew_ns: self.skew_ns.unwrap_or(0) + self.wall_offset_ns.abs_diff(wall_offset_ns()),
+            comparison: &self.comparison,
+            has_last_reads: outcome.verified,
+            window: outcome.recorder.span(),
+        }
+    }
+
     fn read_skew(&mut self, replicas: &mut dyn Replicas) -> anyhow::Result<()> {
         if let Some(skew_ns) = &mut self.skew_ns {
-            *skew_ns = wall_skew_ns(replicas)?.max(*skew_ns);
+            *skew_ns = replicas.wall_skew_ns()?.max(*skew_ns);
         }
         Ok(())
     }
@@ -76,23 +92,27 @@ impl Check for Converging {
         })
     }
 
+    fn take_keys(&mut self, outcome: &mut Outcome, replicas: &mut dyn Replicas) -> anyhow::Result<()> {
+        if self.violating.is_none() {
+            self.read_skew(replicas)?;
+        }
+        let history = std::mem::take(&mut outcome.history);
+        let found = check(&history, &self.facts(outcome));
+        if self.violating.is_none() && judge(found, &self.facts(outcome)).0.verdict == Verdict::Violated {
+            self.violating = Some(judged(history));
+        }
+        self.found.add(found);
+        Ok(())
+    }
+
     fn finish(
         mut self: Box<Self>,
         outcome: &mut Outcome,
         replicas: &mut dyn Replicas,
     ) -> anyhow::Result<Findings> {
-        self.read_skew(replicas)?;
-        let facts = Facts {
-            eventual: &self.eventual,
-            sightings: outcome.sightings.as_ref(),
-            skew_ns: self.skew_ns.unwrap_or(0) + self.wall_offset_ns.abs_diff(wall_offset_ns()),
-            comparison: &self.comparison,
-            has_last_reads: outcome.verified,
-            window: outcome.recorder.span(),
-        };
-        let history = std::mem::take(&mut outcome.history);
-        let (judgement, freshness) = judge(&history, &facts);
-        let history = (judgement.verdict == Verdict::Violated).then(|| judged(history));
+        self.take_keys(outcome, replicas)?;
+        let (judgement, freshness) = judge(self.found, &self.facts(outcome));
+        let history = self.violating;
         let converged_after_ns =
             if let Comparison::Equal { after_ns } = self.comparison { Some(after_ns) } else { None };
         Ok(Findings { freshness, converged_after_ns, ..Judgement { history, ..judgement }.into() })

@@ -26,13 +26,31 @@ impl Workload for OrderedStore {
     }
 
     fn check(&self, _: Setting) -> anyhow::Result<Box<dyn Check>> {
-        Ok(Box::new(Self))
+        Ok(Box::new(Ordering(Judgement::of(Verdict::Ordered, 0))))
     }
 }
 
-impl Check for OrderedStore {
-    fn finish(self: Box<Self>, outcome: &mut Outcome, _: &mut dyn Replicas) -> anyhow::Result<Findings> {
-        Ok(judge(std::mem::take(&mut outcome.history), outcome.verified)?.into())
+/// The judgement on the keys so far.
+struct Ordering(Judgement);
+
+impl Check for Ordering {
+    fn take_keys(&mut self, outcome: &mut Outcome, _: &mut dyn Replicas) -> anyhow::Result<()> {
+        let next = judge(std::mem::take(&mut outcome.history), outcome.verified)?;
+        let judged_ops = self.0.judged_ops + next.judged_ops;
+        if self.0.verdict != Verdict::Violated && next.verdict >= self.0.verdict {
+            self.0 = next;
+        }
+        self.0.judged_ops = judged_ops;
+        Ok(())
+    }
+
+    fn finish(
+        mut self: Box<Self>,
+        outcome: &mut Outcome,
+        replicas: &mut dyn Replicas,
+    ) -> anyhow::Result<Findings> {
+        self.take_keys(outcome, replicas)?;
+        Ok(self.0.into())
     }
 }
 

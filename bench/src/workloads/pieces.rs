@@ -2,7 +2,8 @@
 //!
 //! Judging during a run uses one thread, so that the replicas keep the other processors. It begins when memory is full. Several
 //! generators hand over their own pieces. Only load generators on this host machine do: sending pieces from others during a run would
-//! disturb the measured network, and the order of their operations is known best after the run.
+//! disturb the measured network, and the order of their operations is known best after the run. Their histories arrive packed, and are
+//! judged piece by piece as they are unpacked.
 //!
 //! Replicas with a log also keep a hash of all entries that they applied. If the hashes differ after the load, the row is `VIOLATED`,
 //! whatever the clients saw. It is `unknown` if the replicas do not reach one index within 20 seconds, or if a key cannot be read at the

@@ -9,12 +9,15 @@ use std::process::Command;
 use std::sync::LazyLock;
 use std::time::SystemTime;
 
-use qlab_report::Verdict;
+use qlab_report::internal::{Extras, Network};
+use qlab_report::validate::validate;
+use qlab_report::{Run, Verdict};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use crate::schedules::faults_of;
 use crate::{
-    End, cells, entries, list, processes, processes_of, qlab, run, sorted, stored, temp_dir, wait_until,
+    End, cells, entries, list, processes, processes_of, qlab, run, run_dir, sorted, stored, temp_dir,
+    wait_until,
 };
 
 /// The name of this program on a host machine.
@@ -85,9 +88,9 @@ fn load_generators_on_other_host_machines_share_a_load() {
         let flags = format!(
             "--system {system} --load open:400/constant --read-fraction 0.5 --generators 2 --connections 5 --keys 100"
         );
-        // Four replicas leave one host machine, and the generators then run here.
-        let hosts = if system == "raft" { format!("--hosts {hosts}") } else { String::new() };
-        let printed = run(&format!("{flags} --warmup 500ms --measure 2s {hosts}"), &dir.path().join(system));
+        // Four replicas leave one host machine, which the generators then share.
+        let printed =
+            run(&format!("{flags} --warmup 500ms --measure 2s --hosts {hosts}"), &dir.path().join(system));
         let cell = &printed["cells"][0];
         assert_eq!(cell["verdict"], "linearizable", "{cell}");
         assert_eq!(cell["switches"]["generators"], "2");
@@ -202,7 +205,9 @@ fn an_interrupted_laboratory_removes_the_folders_of_its_replicas() {
 #[test]
 fn an_incomplete_copy_of_the_program_is_removed() {
     let dir = temp_dir();
-    run_on(&empty_hosts(3, dir.path(), "shift; head -c 9999 | \"$@\""), "--system raft").end().fails();
+    run_on(&empty_hosts(3, dir.path(), "shift; head -c 9999 | \"$@\""), "--system raft --wait-for-hosts 0s")
+        .end()
+        .fails();
     let data = dir.path().join("data-1");
     assert!(data.exists());
     wait_until("the removal of the copy", || entries(&data).is_empty());
@@ -261,12 +266,9 @@ fn a_launcher_keeps_its_quoted_words_and_is_started_again_when_it_is_turned_away
     assert!(tried.exists());
 }
 
-#[test]
-fn a_lost_host_machine_ends_the_run_with_its_name() {
-    let dir = temp_dir();
-    let hosts = hosts(dir.path(), LOGIN);
-    let laboratory = run_on(&hosts, ENDLESS).spawn().unwrap();
-    let data = dir.path().join("data-2");
+/// Kills the agent of the second host machine once its replica runs.
+fn kill_second_agent(dir: &Path) {
+    let data = dir.join("data-2");
     // The agent and its replica.
     wait_until("the second replica", || processes_of(&data) == 2);
     let is_agent =
@@ -276,8 +278,95 @@ fn a_lost_host_machine_ends_the_run_with_its_name() {
         // A replica that is just being started still has the command line of its agent, and ends with it.
         let _ = kill_process(Pid::from_raw(id).unwrap(), Signal::KILL);
     }
-    laboratory.end().fails().says("host machine host2: the connection has ended");
+}
+
+#[test]
+fn a_lost_host_machine_that_does_not_come_back_ends_the_run_with_its_name() {
+    let dir = temp_dir();
+    let once = format!("mkdir {}/started-$1 || exit 1; {LOGIN}", dir.path().display());
+    let laboratory =
+        run_on(&hosts(dir.path(), &once), &format!("{ENDLESS} --wait-for-hosts 1s")).spawn().unwrap();
+    kill_second_agent(dir.path());
+    laboratory.end().fails().says("host machine host2: the connection has ended").says("not reached again");
     wait_until("the end of all processes", || processes_of(dir.path()) == 0);
+}
+
+#[test]
+fn a_measurement_is_repeated_once_a_lost_host_machine_is_back() {
+    let dir = temp_dir();
+    let flags = "--system raft --load open:100 --keys 10 --warmup 100ms --measure 2s --repeats 2 --json";
+    let laboratory = run_on(&hosts(dir.path(), LOGIN), flags).spawn().unwrap();
+    kill_second_agent(dir.path());
+    let printed = laboratory.end().exits(0).says("is repeated: host machine host2").json();
+    assert_eq!((cells(&printed).len(), validate(run_dir(&printed))), (2, Vec::new()));
+    wait_until("the end of all processes", || processes_of(dir.path()) == 0);
+}
+
+#[test]
+fn the_logs_of_a_failed_measurement_reach_the_controller() {
+    let dir = temp_dir();
+    let laboratory = run_on(&hosts(dir.path(), LOGIN), ENDLESS).spawn().unwrap();
+    let is_replica =
+        |it: &PathBuf| fs::read_to_string(it.join("cmdline")).unwrap_or_default().contains("\0replica\0");
+    let data = dir.path().join("data-2");
+    wait_until("the second replica", || processes(&data).any(|it| is_replica(&it)));
+    let replica = processes(&data).find(is_replica).unwrap();
+    fs::write(replica.join("fd/2"), "last words\n").unwrap();
+    let id = replica.file_name().unwrap().to_str().unwrap().parse().unwrap();
+    kill_process(Pid::from_raw(id).unwrap(), Signal::KILL).unwrap();
+    laboratory.end().fails().says("the replicas' logs are in");
+    let kept = entries(&dir.path().join("out")).into_iter().find(|it| it.join("1-0").exists()).unwrap();
+    assert!(fs::read_to_string(kept.join("1-0/replica-1.log")).unwrap().contains("last words"));
+}
+
+#[test]
+fn the_load_generators_of_dynamo_share_a_host_machine_and_divide_the_keys() {
+    let dir = temp_dir();
+    let flags =
+        "--system dynamo --load open:600/constant --generators 3 --keys 30 --warmup 200ms --measure 1s";
+    for hosts in [format!("--hosts {}", some_hosts(4, dir.path(), LOGIN)), String::new()] {
+        let [row] = sorted(cells(&run(&format!("{flags} {hosts}"), &dir.path().join("out"))));
+        assert!(row.verdict == Verdict::Converged && row.response_ns.count.abs_diff(600) <= 1, "{row:?}");
+        // Writes whose contexts cover nothing would leave 20 values at each key.
+        assert!(row.freshness.values_per_read < Some(10.0), "{row:?}");
+    }
+}
+
+#[test]
+fn sites_of_host_machines_have_figures_of_their_own_and_are_stored() {
+    let dir = temp_dir();
+    let hosts = some_hosts(5, dir.path(), LOGIN);
+    let with_site = |file: String, (number, site)| {
+        file.replace(&format!("\"host{number}\"\n"), &format!("\"host{number}\"\nsite = '{site}'\n"))
+    };
+    let file = (1..).zip(["a", "b", "c", "a", "b"]).fold(fs::read_to_string(&hosts).unwrap(), with_site);
+    fs::write(&hosts, file).unwrap();
+    let flags =
+        format!("--system raft --load open:200 --keys 10 --warmup 200ms --measure 1s --hosts {hosts}");
+    let printed = run(&flags, &dir.path().join("out"));
+    let (cell, network) = (&printed["cells"][0], Network::read(run_dir(&printed)).unwrap().unwrap());
+    assert_eq!(Vec::from_iter(list(&cell["by_site"]).iter().map(|it| &it["site"])), ["a", "b"], "{cell}");
+    assert_eq!(Extras::of(&Run::read(run_dir(&printed)).unwrap().cells[0]).by_site.len(), 2);
+    assert!(
+        network.hosts[4].site.as_deref() == Some("b") && network.hosts[4].mtus[0] > Some(1500),
+        "{network:?}"
+    );
+}
+
+#[test]
+fn a_host_machine_may_have_its_own_program_of_the_same_commit() {
+    let dir = temp_dir();
+    let (hosts, own) = (empty_hosts(1, dir.path(), LOGIN), dir.path().join("own"));
+    fs::write(&hosts, fs::read_to_string(&hosts).unwrap() + &format!("program = '{}'\n", own.display()))
+        .unwrap();
+    let run_with = |script: &str| {
+        fs::write(&own, format!("#!/bin/sh\nexec '{}' {script}", env!("CARGO_BIN_EXE_qlab"))).unwrap();
+        fs::set_permissions(&own, fs::Permissions::from_mode(0o700)).unwrap();
+        run_on(&hosts, SHORT).end()
+    };
+    run_with("\"$@\"").exits(0);
+    assert!(!dir.path().join("data-1").join(&*COPY).exists());
+    run_with("agent --commit=another unused").fails().says("build the same commit");
 }
 
 #[test]

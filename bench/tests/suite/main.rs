@@ -25,6 +25,7 @@ mod products;
 mod programs;
 mod reference;
 mod releases;
+mod resume;
 mod rotation;
 mod run;
 mod running;

@@ -13,6 +13,8 @@ pub mod echo;
 pub mod effort;
 pub mod histories;
 pub mod lines;
+pub mod offsets;
+pub mod packed;
 pub mod path;
 pub mod probes;
 pub mod program;

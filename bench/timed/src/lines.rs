@@ -1,7 +1,8 @@
 //! The lines of JSON between processes that can have megabytes.
 
 use qlab_host::control::Report;
-use qlab_loadgen::history::Operation;
+
+use crate::packed::Chunk;
 
 /// The report of a replica, if the line is one.
 pub fn report(line: &str) -> Option<Report> {
@@ -9,11 +10,11 @@ pub fn report(line: &str) -> Option<Report> {
 }
 
 /// A part of a history, if the line is one.
-pub fn operations(line: &str) -> Option<Vec<Operation>> {
+pub fn chunk(line: &str) -> Option<Chunk> {
     serde_json::from_str(line).ok()
 }
 
 /// The line for a part of a history.
-pub fn of_operations(operations: &[Operation]) -> String {
-    serde_json::to_string(operations).expect("operations are plain data")
+pub fn of_chunk(chunk: &Chunk) -> String {
+    serde_json::to_string(chunk).expect("a chunk is plain data")
 }

@@ -9,12 +9,30 @@ use qlab_report::internal::{Kind, Outcome, Sampled};
 /// Equal parts of the window. Of each kind and outcome, a part keeps its slowest operation and the one that was sent nearest to its middle.
 const PARTS: u64 = 150;
 
-/// The sample of the operations that were first sent in the window.
-pub fn of(history: &History, window: Window) -> Vec<Sampled> {
-    let part_ns = window.len_ns().div_ceil(PARTS).max(1);
-    let mut kept: BTreeMap<(Kind, Outcome), Vec<Option<[Operation; 2]>>> = BTreeMap::new();
-    for operation in history.iter().filter(|operation| window.contains(operation.sent_ns)) {
-        let parts = kept.entry(class(operation)).or_insert_with(|| vec![None; PARTS as usize]);
+/// Draws the sample of the operations that were first sent in a window.
+pub struct Sampler {
+    window: Window,
+    kept: BTreeMap<(Kind, Outcome), Vec<Option<[Operation; 2]>>>,
+}
+
+impl Sampler {
+    /// Without any operation.
+    pub const fn new(window: Window) -> Self {
+        Self { window, kept: BTreeMap::new() }
+    }
+
+    /// Looks at all operations of a history.
+    pub fn add_all(&mut self, history: &History) {
+        history.iter().for_each(|operation| self.add(operation));
+    }
+
+    pub(crate) fn add(&mut self, operation: &Operation) {
+        let window = self.window;
+        if !window.contains(operation.sent_ns) {
+            return;
+        }
+        let part_ns = window.len_ns().div_ceil(PARTS).max(1);
+        let parts = self.kept.entry(class(operation)).or_insert_with(|| vec![None; PARTS as usize]);
         let part = (operation.sent_ns - window.start_ns) / part_ns;
         let distance_ns =
             |it: &Operation| it.sent_ns.abs_diff(window.start_ns + part * part_ns + part_ns / 2);
@@ -26,15 +44,20 @@ pub fn of(history: &History, window: Window) -> Vec<Sampled> {
             *nearest = *operation;
         }
     }
-    let sampled = |((kind, outcome), parts): (_, Vec<Option<[Operation; 2]>>)| {
-        let mut operations = Vec::from_iter(parts.into_iter().flatten().flatten());
-        operations.dedup();
-        let times =
-            |it: &Operation| ((it.sent_ns - window.start_ns) / 1000, took_ns(it).map(|ns| ns.div_ceil(1000)));
-        let (at_us, took_us) = operations.iter().map(times).unzip();
-        Sampled { kind, outcome, at_us, took_us }
-    };
-    kept.into_iter().map(sampled).collect()
+
+    /// The sample.
+    pub fn finish(self) -> Vec<Sampled> {
+        let start_ns = self.window.start_ns;
+        let sampled = |((kind, outcome), parts): (_, Vec<Option<[Operation; 2]>>)| {
+            let mut operations = Vec::from_iter(parts.into_iter().flatten().flatten());
+            operations.dedup();
+            let times =
+                |it: &Operation| ((it.sent_ns - start_ns) / 1000, took_ns(it).map(|ns| ns.div_ceil(1000)));
+            let (at_us, took_us) = operations.iter().map(times).unzip();
+            Sampled { kind, outcome, at_us, took_us }
+        };
+        self.kept.into_iter().map(sampled).collect()
+    }
 }
 
 fn took_ns(operation: &Operation) -> Option<u64> {
@@ -82,10 +105,9 @@ mod tests {
                 end,
             });
         }
-        let [answered, unknown] = &of(&history, Window { start_ns: 1_000_000, end_ns: 100_000_000 })[..]
-        else {
-            panic!()
-        };
+        let mut sampler = Sampler::new(Window { start_ns: 1_000_000, end_ns: 100_000_000 });
+        sampler.add_all(&history);
+        let [answered, unknown] = &sampler.finish()[..] else { panic!() };
         assert!(answered.at_us.len() <= 300 && answered.took_us.contains(&Some(9_000)));
         assert_eq!((&unknown.at_us[..], &unknown.took_us[..]), (&[50_234][..], &[None][..]));
     }

@@ -1,7 +1,7 @@
 //! Measures the bandwidth between two host machines with one TCP connection.
 
 use std::io::{self, Read, Write};
-use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use rustix::net::sockopt::{Timeout, ip_mtu, set_socket_timeout};
@@ -17,9 +17,8 @@ const BUFFER_BYTES: usize = 256 << 10;
 const HEADER_BYTES: u32 = 52;
 const ETHERNET_BYTES: u32 = 38;
 
-/// Sends zeros for a moment to the first who connects to the returned port.
-pub fn offer(address: IpAddr) -> io::Result<u16> {
-    let listener = TcpListener::bind((address, 0))?;
+/// Sends zeros for a moment on the first connection to the returned port.
+pub fn offer(listener: TcpListener) -> io::Result<u16> {
     set_socket_timeout(&listener, Timeout::Recv, Some(WAIT_MAX))?;
     let port = listener.local_addr()?.port();
     std::thread::spawn(move || {

@@ -57,8 +57,11 @@ impl Examination {
         // For connections that open before the load generators have found the leader, or if they cannot.
         let nearest =
             surveys.iter().position(|survey| named.product.serves_at_leader && survey.condition.leads);
-        let members =
-            Members::new(named.product, Contact { endpoints, nearest, ..(*named.contact).clone() })?;
+        let members = Members::new(
+            named.product,
+            Contact { endpoints, nearest, ..(*named.contact).clone() },
+            named.administration.clone(),
+        )?;
         let mut examination = Self { members, surveys, notes };
         examination.notes.extend(examination.note_on_endpoints(named.count()));
         examination.notes.extend(examination.note_on_hidden_leader());

@@ -11,6 +11,7 @@ use qlab_products::product::Product;
 
 use super::{advice, marker};
 use crate::cluster::Caller;
+use crate::cluster::administration::Administration;
 use crate::common::clock::{Stopwatch, wait};
 
 /// Longest time for reaching a member, and for one small request.
@@ -32,17 +33,22 @@ pub(crate) struct Members {
     pub(super) care: &'static Care,
     pub(crate) contact: Arc<Contact>,
     pub(super) caller: Caller,
+    pub(super) administration: Administration,
 }
 
 impl Members {
-    pub(crate) fn new(product: &'static Product, contact: Contact) -> anyhow::Result<Self> {
+    pub(crate) fn new(
+        product: &'static Product,
+        contact: Contact,
+        administration: Administration,
+    ) -> anyhow::Result<Self> {
         let care = Care::of(&contact.system).context("the system is no product")?;
-        Ok(Self { product, care, contact: Arc::new(contact), caller: Caller::new()? })
+        Ok(Self { product, care, contact: Arc::new(contact), caller: Caller::new()?, administration })
     }
 
     /// The same members with another prefix.
     pub(crate) fn under(&self, prefix: String) -> anyhow::Result<Self> {
-        Self::new(self.product, Contact { prefix, ..(*self.contact).clone() })
+        Self::new(self.product, Contact { prefix, ..(*self.contact).clone() }, self.administration.clone())
     }
 
     pub(super) fn count(&self) -> usize {
@@ -57,10 +63,10 @@ impl Members {
         task: impl FnOnce(Arc<dyn Steward>) -> Pending<T> + Clone + Send + 'static,
     ) -> Vec<Result<T, Failure>> {
         let call = |member| {
-            let (opened, task) = ((self.care.open)(self.contact.clone(), member), task.clone());
+            let (opened, task) = (self.administration.open(self.care, &self.contact, member), task.clone());
             async move { task(opened.await?).await }
         };
-        let results = self.caller.all(time_max, members.into_iter().map(call));
+        let results = self.caller.all(time_max + self.administration.delay, members.into_iter().map(call));
         let_close(&self.caller.0);
         results
     }

@@ -18,6 +18,7 @@ use super::examination::Examination;
 use super::links::Links;
 use super::marker::{self, BEAT_INTERVAL};
 use super::members::ANSWER_TIME_MAX;
+use crate::cluster::administration::Administration;
 use crate::common::interrupt::Interrupt;
 
 /// Interval between two questions to a member.
@@ -37,6 +38,7 @@ pub(super) struct Watch {
 struct Shared {
     care: &'static Care,
     contact: Arc<Contact>,
+    administration: Administration,
     /// The condition of each member before the load.
     before: Vec<Condition>,
     spaces: Vec<Option<Space>>,
@@ -62,6 +64,7 @@ impl Watch {
         let shared = Arc::new(Shared {
             care: examination.members.care,
             contact: examination.members.contact.clone(),
+            administration: examination.members.administration.clone(),
             before: examination.surveys.iter().map(|survey| survey.condition).collect(),
             spaces,
             findings: Mutex::default(),
@@ -139,7 +142,7 @@ impl Shared {
     ) -> Result<Arc<dyn Steward>, Failure> {
         match kept {
             Some(steward) => Ok(steward),
-            None => (self.care.open)(self.contact.clone(), member).await,
+            None => self.administration.open(self.care, &self.contact, member).await,
         }
     }
 
@@ -199,7 +202,7 @@ impl Shared {
                 self.findings().has_lost_marker |= is_missing;
                 Ok(steward)
             };
-            kept = in_time(BEAT_TIME_MAX, renewed).await.ok();
+            kept = in_time(BEAT_TIME_MAX + self.administration.delay, renewed).await.ok();
             (member, pause) = if kept.is_some() {
                 (member, BEAT_INTERVAL)
             } else {

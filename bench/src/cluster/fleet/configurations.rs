@@ -12,11 +12,11 @@ use qlab_os::model;
 use qlab_transport::Identity;
 
 use super::FleetSpec;
-use crate::hosts::reach::longest_round_trip;
+use crate::plan::Placement;
 use crate::registry::Registry;
 
-/// A configuration and a new identity for every replica, and the credentials that their client needs. `addresses` are those of the
-/// replicas' host machines.
+/// A configuration and a new identity for every replica, and the credentials that their client needs. `addresses` are those at
+/// which the replicas listen.
 pub(super) fn configurations(
     spec: &FleetSpec,
     addresses: &[IpAddr],
@@ -37,7 +37,11 @@ pub(super) fn configurations(
     // Not the process number: in containers every laboratory can have the same one.
     let cluster = format!("qlab-{}", &client.fingerprint().to_string()[..16]);
     let modelled_ns = model::seats().into_iter().flat_map(|seat| seat.delays_ns).max();
-    let round_trip = longest_round_trip(&spec.hosts, spec.placement.as_ref())
+    let round_trip = spec
+        .placement
+        .as_ref()
+        .map(Placement::longest_round_trip)
+        .unwrap_or_default()
         .max(Duration::from_nanos(2 * modelled_ns.unwrap_or_default()));
     let configs = (0..spec.replicas).zip(addresses).map(|(node, address)| Config {
         cluster: cluster.clone(),
@@ -59,18 +63,12 @@ pub(super) fn configurations(
         seed: spec.seed.wrapping_add(u64::from(node)),
         hash_key,
         emulated_link: spec.emulated_link,
-        distances: distances(spec, node),
+        distances: spec
+            .emulated()
+            .map_or_else(Distances::default, |placement| placement.delays_of(node.into())),
         round_trip_us: round_trip.as_micros() as u64,
         spin_us: spec.spin_us,
         oscillator: spec.oscillators.get(usize::from(node)).copied().unwrap_or_default(),
     });
     Ok((configs.collect(), identities, credentials))
-}
-
-/// A model has the distances itself.
-fn distances(spec: &FleetSpec, node: u16) -> Distances {
-    spec.placement
-        .as_ref()
-        .filter(|_| !model::is_active())
-        .map_or_else(Distances::default, |placement| placement.delays_of(node.into()))
 }

@@ -27,9 +27,9 @@ use crate::cluster::{Cluster, Instruction, until};
 use crate::common::clock::Stopwatch;
 use crate::common::interrupt::Interrupt;
 use crate::common::machine;
-use crate::hosts::clock::ClockWatches;
+use crate::hosts::clock::Clocks;
 use crate::model::Handicap;
-use crate::plan::{CLOSED_LOOP_PER_S, Kind, Load, Subject};
+use crate::plan::{CLOSED_LOOP_PER_S, Kind, Load, Placement, Subject};
 use crate::trial::Trial;
 
 /// Longest time until the first replica leads a cluster with sites.
@@ -47,7 +47,7 @@ const WARM_BYTES_MAX: u64 = 192 << 20;
 const WARM_MEMORY_SHARE: u64 = 16;
 
 /// Starts the replicas of a measurement. `clocks` are those of its host machines.
-pub(in crate::cluster) fn start(trial: &Trial<'_>, clocks: &ClockWatches) -> anyhow::Result<Fleet> {
+pub(in crate::cluster) fn start(trial: &Trial<'_>, clocks: &Clocks) -> anyhow::Result<Fleet> {
     let point = trial.point;
     let mut spec = spec(trial, clocks)?;
     if trial.model.is_some() {
@@ -114,7 +114,6 @@ impl Cluster for Fleet {
     /// [`restarted`](Self::restarted) must be called until it returns true.
     fn begin_restart(&mut self, node: usize) -> anyhow::Result<()> {
         self.configs[node].first_start = false;
-        self.configs[node].listen = self.addresses[node];
         self.spawn(node, None)
     }
 
@@ -218,9 +217,9 @@ fn make_first_replica_lead(fleet: &mut Fleet, interrupt: &Interrupt) -> anyhow::
 }
 
 /// The configuration of a cluster of the laboratory's own replicas.
-fn spec(trial: &Trial<'_>, clocks: &ClockWatches) -> anyhow::Result<FleetSpec> {
+fn spec(trial: &Trial<'_>, clocks: &Clocks) -> anyhow::Result<FleetSpec> {
     let (point, faults) = (trial.point, trial.faults());
-    let now_ns = |node: u32| clocks.now_ns(trial.place(node as usize).unwrap_or_default());
+    let now_ns = |node: u32| clocks.now_ns(trial.place(node as usize));
     Ok(FleetSpec {
         program: trial.program.to_owned(),
         dir: trial.dir.clone(),
@@ -234,7 +233,7 @@ fn spec(trial: &Trial<'_>, clocks: &ClockWatches) -> anyhow::Result<FleetSpec> {
         durability: point.durability.name().into(),
         seed: trial.seed(),
         emulated_link: faults.needs_links()
-            || point.placement.is_some()
+            || point.placement.as_ref().is_some_and(Placement::is_emulated)
             || point.usual_links().is_some()
             || emulated(trial).link_bytes_per_s.is_some(),
         placement: point.placement.clone(),

@@ -35,7 +35,7 @@ use crate::trial::Trial;
 const COOLDOWN: Duration = Duration::from_millis(50);
 
 pub(crate) fn run(args: &PredictArgs) -> anyhow::Result<ExitCode> {
-    let Prepared { cases, hosts, blueprint } = match prepare(args) {
+    let Prepared { mut cases, hosts, blueprint } = match prepare(args) {
         Ok(prepared) => prepared,
         Err(error) => return Ok(exit::usage(format!("{error:#}"))),
     };
@@ -59,9 +59,16 @@ pub(crate) fn run(args: &PredictArgs) -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     let (began, watch, interrupt) = (utc::compact(utc::now()), Stopwatch::start(), Interrupt::listen()?);
-    let (work, agents) =
-        (WorkDir::create(&flags.out)?, hosts.map_or(Ok(Vec::new()), |hosts| hosts.connect())?);
-    reach::check(&agents)?;
+    let (work, agents) = (
+        WorkDir::create(&flags.out)?,
+        hosts.map_or(Ok(Vec::new()), |hosts| hosts.connect(flags.wait_for_hosts, &interrupt))?,
+    );
+    if let Some(network) = reach::check(&agents, &mut cases[0].plan)? {
+        cases
+            .iter_mut()
+            .try_for_each(|case| case.plan.follow_distances(&network))
+            .map_err(anyhow::Error::msg)?;
+    }
     let blueprint = match blueprint {
         Some(blueprint) => Ok(blueprint),
         None if agents.is_empty() => Blueprint::read("here"),
@@ -107,8 +114,7 @@ fn prepare(args: &PredictArgs) -> anyhow::Result<Prepared> {
     // Many short rounds, because the speed of a shared machine changes within seconds.
     shorten(&mut run, ["5", "150ms", "400ms"]);
     let (mut cases, flags) = (cases::of(&run)?, &run.measurement);
-    let hosts =
-        flags.hosts.as_deref().map(|hosts| Hosts::parse(hosts, flags.launcher.as_deref())).transpose()?;
+    let hosts = flags.hosts()?;
     ensure!(
         args.cluster.is_none() || hosts.is_some(),
         "--cluster: without --hosts, --validate describes this machine itself; leave it out"
@@ -119,8 +125,8 @@ fn prepare(args: &PredictArgs) -> anyhow::Result<Prepared> {
         "--cluster: real host machines have their own distances; remove the sites from the file"
     );
     let all = cases.len();
-    cases.retain(|case| match &hosts {
-        Some(hosts) => hosts.check_plan(&case.plan).is_ok() && !case.plan.loads_from_here(hosts.host.len()),
+    cases.retain_mut(|case| match &hosts {
+        Some(hosts) => hosts.place(&mut case.plan).is_ok() && !case.plan.loads_from_here(),
         None => Cores::allowed().len() > 1 || case.handicap.pinning.is_none_or(|it| it == Pinning::OneCore),
     });
     ensure!(

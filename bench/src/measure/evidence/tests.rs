@@ -154,3 +154,27 @@ fn a_lock_service_that_grants_every_lock_or_none_does_not_pass() {
     assert_eq!(verdicts(locks, || service(lock::GRANTED)), [Verdict::Exclusive, Verdict::Violated]);
     assert_eq!(verdicts(locks, || service(lock::FULL)), [Verdict::Exclusive, Verdict::Unknown]);
 }
+
+#[test]
+fn clocks_that_could_hide_a_stale_read_leave_no_verdict_on_the_order() {
+    let mut recorder =
+        Recorder::new(qlab_loadgen::window::Window { start_ns: 0, end_ns: 10_000_000 }, 10_000_000);
+    recorder.answered(
+        Class::Write,
+        qlab_loadgen::recorder::Times { intended_ns: 0, sent_ns: 0, completed_ns: 1_000_000 },
+        false,
+    );
+    let judged = |system: &str, verdict, error_ns| {
+        let mut judgement = Judgement::of(verdict, 1);
+        require_order(
+            &plan(&format!("system = '{system}'")).unwrap().points[0],
+            [(&recorder, error_ns)].into_iter(),
+            &mut judgement,
+        );
+        judgement.verdict
+    };
+    let linearizable = [0, 1_500_000, 2_500_000].map(|it| judged("raft", Verdict::Linearizable, it));
+    assert_eq!(linearizable, [Verdict::Linearizable, Verdict::Linearizable, Verdict::Unknown]);
+    assert_eq!(judged("raft", Verdict::Violated, 2_500_000), Verdict::Violated);
+    assert_eq!(judged("gossip", Verdict::Converged, 2_500_000), Verdict::Converged);
+}

@@ -14,14 +14,16 @@ use qlab_os::thread::JoinHandle;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
-use super::{Generators, Loaded, WATCH_INTERVAL, merge, offer_here, offer_there, sited};
+use super::remote::Remote;
+use super::{Generators, Loaded, WATCH_INTERVAL, merge, offer_here, sited};
 use crate::agent::Order;
 use crate::agent::generator::Target;
 use crate::cluster::Cluster;
 use crate::common::interrupt::Interrupt;
-use crate::hosts::Agent;
+use crate::hosts::Berth;
 
-/// Time from the moment when all generators are ready until the load begins: every one must have learned it by then.
+/// Time from the moment when all generators are ready until the load begins: every one must have learned it by then. The round
+/// trip of an order is added.
 const START_DELAY: Duration = Duration::from_millis(500);
 
 /// See [`drive`](super::drive).
@@ -37,6 +39,7 @@ pub(in crate::measure) struct Offering {
     /// Each generator's share of the connections.
     shares: Vec<f64>,
     begin: watch::Sender<Option<u64>>,
+    start_delay: Duration,
     ended_early: Interrupt,
     sites: usize,
     /// Generators that are ready, and those whose load has ended.
@@ -54,7 +57,7 @@ enum News {
 /// A generator that takes turns. Dropping it ends them.
 enum Taker {
     Here(UnboundedSender<Offer>),
-    There(Arc<Agent>),
+    There(Arc<Berth>),
 }
 
 impl Offering {
@@ -76,6 +79,8 @@ impl Offering {
                 .map(|load| load.connections as f64 / f64::from(generators.connections))
                 .collect(),
             begin,
+            start_delay: START_DELAY
+                + generators.hosts.iter().map(|it| it.round_trip()).max().unwrap_or_default(),
             ended_early: Interrupt::default(),
             sites: generators.placement.as_ref().map_or(0, |placement| placement.clients.len()),
             ready: 0,
@@ -90,17 +95,28 @@ impl Offering {
             };
             let took = move |taken| _ = turns.send((number, News::Took(Box::new(taken))));
             let (start, ended, interrupt) = (start.clone(), offering.ended_early.clone(), interrupt.clone());
-            let (agent, (taker, offers)) = (generators.hosts.get(number).cloned(), unbounded_channel());
-            offering.takers.extend(has_turns.then(|| agent.clone().map_or(Taker::Here(taker), Taker::There)));
+            let remote = generators.hosts.get(number).map(|agent| {
+                let (sender, reports) = mpsc::channel();
+                let is_first_there = generators.hosts[..number].iter().all(|other| other.name != agent.name);
+                Remote {
+                    berth: agent.berth(sender).into(),
+                    reports,
+                    ahead_ns: generators.aheads_ns[number],
+                    is_first_there,
+                }
+            });
+            let (taker, offers) = unbounded_channel();
+            let there = |remote: &Remote| Taker::There(remote.berth.clone());
+            offering.takers.extend(has_turns.then(|| remote.as_ref().map_or(Taker::Here(taker), there)));
             let offer = move || {
-                let offer = || match &agent {
+                let offer = || match remote {
                     None => offer_here(
                         &load,
                         Turns { offers, report: Box::new(took) },
                         observe,
                         [&interrupt, &ended],
                     ),
-                    Some(agent) => offer_there(agent, load, took, observe, &start, [&interrupt, &ended]),
+                    Some(remote) => remote.offer(load, took, observe, &start, [&interrupt, &ended]),
                 };
                 // The others must not wait for this one.
                 catch_unwind(AssertUnwindSafe(offer))
@@ -135,7 +151,7 @@ impl Offering {
             let offer = Offer { outstanding: parts.as_ref().map(|parts| parts[number] as u32), ..offer };
             match taker {
                 Taker::Here(offers) => _ = offers.send(offer),
-                Taker::There(agent) => agent.carry_out(&Order::Turn(offer)),
+                Taker::There(berth) => berth.carry_out(&Order::Turn(offer)),
             }
         }
         self.watch_until(cluster, watch, |it| it.drained > 0 || it.taken.iter().all(Option::is_some))?;
@@ -187,7 +203,7 @@ impl Offering {
         match moment {
             Moment::Ready => {
                 self.ready += 1;
-                let start_ns = monotonic_ns() + nanoseconds(START_DELAY);
+                let start_ns = monotonic_ns() + nanoseconds(self.start_delay);
                 self.begin.send_replace((self.ready == self.threads.len()).then_some(start_ns));
                 false
             }
@@ -219,8 +235,8 @@ impl Drop for Offering {
 
 impl Drop for Taker {
     fn drop(&mut self) {
-        if let Self::There(agent) = self {
-            agent.carry_out(&Order::EndTurns);
+        if let Self::There(berth) = self {
+            berth.carry_out(&Order::EndTurns);
         }
     }
 }

@@ -52,7 +52,7 @@ pub(super) struct Aftermath {
 
 impl Deferred {
     pub(super) fn of(Trial { point, .. }: &Trial<'_>) -> Self {
-        let round_trip = point.placement.as_ref().map(|sites| sites.longest_round_trip()).unwrap_or_default();
+        let round_trip = point.round_trip();
         let hops = point.replicas.next_power_of_two().ilog2();
         let spread = point.eventual().map(|eventual| hops * (eventual.spread_interval + round_trip));
         Self { idle_share: IDLE_SHARE_MAX, linger: Duration::ZERO, spread }

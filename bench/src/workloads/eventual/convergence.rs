@@ -10,8 +10,6 @@ use qlab_host::control::{ContentStatus, Status};
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_system::Eventual;
 
-use crate::workloads::Replicas;
-
 /// Shortest time for which replicas may differ without any change.
 const STANDSTILL_MIN: Duration = Duration::from_secs(30);
 /// The same in intervals of repair, if these are long.
@@ -20,8 +18,6 @@ const STANDSTILL_INTERVALS: u32 = 4;
 const CHANGING_FACTOR: u32 = 4;
 /// Shortest interval between two comparisons. It grows to a twentieth of the time that has passed.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
-/// Readings of the wall clocks, of which the quickest counts.
-const WALL_READINGS: usize = 3;
 
 /// How the wait has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,20 +103,6 @@ pub(crate) fn difference(statuses: &[Status]) -> Option<String> {
 /// How far the wall clock of this host machine is ahead of its monotonic clock, in nanoseconds. It changes when the clock is set.
 pub(super) fn wall_offset_ns() -> i64 {
     qlab_os::clock::wall_ns().cast_signed() - monotonic_ns().cast_signed()
-}
-
-/// An upper bound of the difference between the wall clocks of two replicas, in nanoseconds.
-pub(super) fn wall_skew_ns(replicas: &mut dyn Replicas) -> anyhow::Result<u64> {
-    let mut bound_ns = u64::MAX;
-    for _ in 0..WALL_READINGS {
-        let asked_ns = monotonic_ns();
-        let mut walls_ns: Vec<u64> = replicas.statuses()?.iter().map(|status| status.wall_ns).collect();
-        let uncertainty_ns = monotonic_ns() - asked_ns;
-        walls_ns.sort_unstable();
-        let apart_ns = walls_ns.last().zip(walls_ns.first()).map_or(0, |(last, first)| last - first);
-        bound_ns = bound_ns.min(apart_ns + uncertainty_ns);
-    }
-    Ok(bound_ns)
 }
 
 #[cfg(test)]

@@ -30,12 +30,45 @@ pub(super) struct Facts<'a> {
     pub(super) window: Window,
 }
 
-/// Judges a history.
-pub(super) fn judge(history: &History, facts: &Facts<'_>) -> (Judgement, Freshness) {
-    let (Findings { unwritten, lost, unread_keys, staleness }, in_window) = check(history, facts);
+/// What the checker has found in the operations on some keys.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Found {
+    operations: u64,
+    findings: Findings,
+    in_window: Staleness,
+}
+
+impl Found {
+    /// Adds what was found at other keys.
+    pub(super) fn add(&mut self, other: Self) {
+        let (own, others) = (&mut self.findings, other.findings);
+        self.operations += other.operations;
+        own.unread_keys += others.unread_keys;
+        for (own, others) in [(&mut own.unwritten, others.unwritten), (&mut own.lost, others.lost)] {
+            *own = Cases { count: own.count + others.count, first: own.first.or(others.first) };
+        }
+        for (own, others) in [(&mut own.staleness, others.staleness), (&mut self.in_window, other.in_window)]
+        {
+            *own = Staleness {
+                reads: own.reads + others.reads,
+                values: own.values + others.values,
+                stale: own.stale + others.stale,
+                missed: own.missed + others.missed,
+                by_age: std::array::from_fn(|age| {
+                    (own.by_age[age].0 + others.by_age[age].0, own.by_age[age].1 + others.by_age[age].1)
+                }),
+            };
+        }
+    }
+}
+
+/// Judges what was found.
+pub(super) fn judge(found: Found, facts: &Facts<'_>) -> (Judgement, Freshness) {
+    let Found { operations, findings: Findings { unwritten, lost, unread_keys, staleness }, in_window } =
+        found;
     let example =
         |cases: Cases| cases.first.map(|(key, _)| format!("such as at key {key}")).unwrap_or_default();
-    let mut judgement = Judgement::of(Verdict::Converged, history.len() as u64);
+    let mut judgement = Judgement::of(Verdict::Converged, operations);
     if unwritten.count > 0 {
         judgement.violate(&format!(
             "{} values were read that no client wrote to their key, {}",
@@ -67,13 +100,15 @@ pub(super) fn judge(history: &History, facts: &Facts<'_>) -> (Judgement, Freshne
     (judgement, freshness(&in_window, &staleness, facts.eventual.promise))
 }
 
-fn check(history: &History, facts: &Facts<'_>) -> (Findings, Staleness) {
+pub(super) fn check(history: &History, facts: &Facts<'_>) -> Found {
     let (checked, replacements) = qlab_timed::histories::eventual(history, facts.sightings);
     let conflicts = match facts.eventual.last_writer_wins {
         true => Conflicts::LastWriterWins { skew_ns: facts.skew_ns },
         false => Conflicts::Siblings { replacements },
     };
-    checked.check_with_window(&conflicts, &(facts.window.start_ns..facts.window.end_ns))
+    let (findings, in_window) =
+        checked.check_with_window(&conflicts, &(facts.window.start_ns..facts.window.end_ns));
+    Found { operations: history.len() as u64, findings, in_window }
 }
 
 /// The figures for a row of a store with this promise; `None` where nothing was counted.
@@ -148,7 +183,11 @@ mod tests {
         }
         replaced.iter().for_each(|(replaced, by)| sightings.replaced(*replaced, *by));
         let sightings = (store.0 == "dynamo").then_some(&sightings);
-        judge(&history, &Facts { eventual, sightings, skew_ns: 0, comparison, has_last_reads: true, window })
+        let facts = Facts { eventual, sightings, skew_ns: 0, comparison, has_last_reads: true, window };
+        // Other keys, which have no operations, change nothing.
+        let mut found = Found::default();
+        [check(&history, &facts), Found::default()].into_iter().for_each(|part| found.add(part));
+        judge(found, &facts)
     }
 
     const STORES: [(&str, &str); 3] =

@@ -1,0 +1,201 @@
+//! The ports of this host machine that a run uses: any, or those of one range.
+//!
+//! A replica binds its port only after it was chosen, and again when it restarts. Meanwhile a [`Lease`] keeps this program from giving
+//! that port to anything else.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, TcpListener, UdpSocket};
+use std::str::FromStr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Ports that the kernel may choose in vain. With 64 sites of clients, all are unsuitable once in 10²⁸ times.
+const TRIES_MAX: usize = 4096;
+/// The ports below need privileges.
+const FIRST_MIN: u16 = 1024;
+/// Those of an agent, its probes, one member of a product and one load generator, with some to spare.
+const COUNT_MIN: u16 = 10;
+
+static USE: Mutex<Use> = Mutex::new(Use { range: None, leased: BTreeSet::new(), given: 0 });
+
+struct Use {
+    range: Option<Ports>,
+    leased: BTreeSet<u16>,
+    /// The last port that was given. The next one follows it, so that late datagrams reach no other socket.
+    given: u16,
+}
+
+/// A range of ports, with both ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
+#[serde(try_from = "String")]
+pub struct Ports {
+    first: u16,
+    last: u16,
+}
+
+impl Ports {
+    /// From now on, this program uses only these.
+    pub fn restrict(self) {
+        usage().range = Some(self);
+    }
+}
+
+impl FromStr for Ports {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let ends = text.split_once(['-', '–', ':']).or_else(|| text.split_once(".."));
+        match ends.map(|ends| <[&str; 2]>::from(ends).map(|end| end.trim().parse::<u16>())) {
+            Some([Ok(first), Ok(last)])
+                if first >= FIRST_MIN && last.saturating_sub(first) >= COUNT_MIN - 1 =>
+            {
+                Ok(Self { first, last })
+            }
+            _ => Err(format!(
+                "{text:?} is no range of at least {COUNT_MIN} ports from {FIRST_MIN} to 65535: write one like 7000-7100"
+            )),
+        }
+    }
+}
+
+impl TryFrom<String> for Ports {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
+impl fmt::Display for Ports {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.first, self.last)
+    }
+}
+
+/// A port that was free for UDP and TCP when it was chosen.
+#[derive(Debug)]
+pub struct Lease(u16);
+
+impl Lease {
+    /// Chooses one at this address.
+    pub fn new(address: IpAddr) -> io::Result<Self> {
+        let mut usage = usage();
+        let candidates = usage.candidates();
+        let port = usage.open(candidates, |port| Ok(((), bind_both(address, port)?.2)), |_| true)?.1;
+        usage.leased.insert(port);
+        Ok(Self(port))
+    }
+
+    /// Its number.
+    pub const fn port(&self) -> u16 {
+        self.0
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        usage().leased.remove(&self.0);
+    }
+}
+
+/// The range, if there is one.
+pub fn range() -> Option<Ports> {
+    usage().range
+}
+
+/// Opens a socket at a port that `suits`. `bind` gets a port, or 0 for any, and returns the socket with the one that it has.
+pub fn open<T>(bind: impl Fn(u16) -> io::Result<(T, u16)>, suits: impl Fn(u16) -> bool) -> io::Result<T> {
+    let mut usage = usage();
+    let candidates = usage.candidates();
+    usage.open(candidates, bind, suits).map(|(socket, _)| socket)
+}
+
+/// A UDP socket at this address.
+pub fn udp(address: IpAddr) -> io::Result<UdpSocket> {
+    open(
+        |port| UdpSocket::bind((address, port)).and_then(|it| it.local_addr().map(|own| (it, own.port()))),
+        |_| true,
+    )
+}
+
+/// A TCP socket at this address.
+pub fn tcp(address: IpAddr) -> io::Result<TcpListener> {
+    open(|port| bind_both(address, port).map(|(_, listener, port)| (listener, port)), |_| true)
+}
+
+/// Sockets at the lowest and the highest free port of the range, or at any one port. They show whether a firewall admits the whole range.
+pub fn ends(address: IpAddr) -> io::Result<Vec<((UdpSocket, TcpListener), u16)>> {
+    let mut usage = usage();
+    let orders = match usage.range {
+        Some(Ports { first, last }) => vec![(first..=last).collect(), (first..=last).rev().collect()],
+        None => vec![usage.candidates()],
+    };
+    let bind = |port| bind_both(address, port).map(|(udp, tcp, port)| ((udp, tcp), port));
+    orders.into_iter().map(|candidates| usage.open(candidates, bind, |_| true)).collect()
+}
+
+impl Use {
+    fn candidates(&self) -> Vec<u16> {
+        let Some(Ports { first, last }) = self.range else { return vec![0; TRIES_MAX] };
+        let (earlier, later): (Vec<u16>, Vec<u16>) = (first..=last).partition(|port| *port <= self.given);
+        [later, earlier].concat()
+    }
+
+    fn open<T>(
+        &mut self,
+        candidates: Vec<u16>,
+        bind: impl Fn(u16) -> io::Result<(T, u16)>,
+        suits: impl Fn(u16) -> bool,
+    ) -> io::Result<(T, u16)> {
+        // A replica may be about to bind a leased port, so it is not even tried.
+        for port in candidates.into_iter().filter(|port| !self.leased.contains(port)) {
+            match bind(port) {
+                Ok((socket, port)) if suits(port) && !self.leased.contains(&port) => {
+                    self.given = port;
+                    return Ok((socket, port));
+                }
+                Err(error) if error.kind() != ErrorKind::AddrInUse => return Err(error),
+                _ => {}
+            }
+        }
+        Err(io::Error::other(match self.range {
+            Some(range) => format!("no suitable port of {range} is free: widen --ports"),
+            None => "no suitable port is free: widen net.ipv4.ip_local_port_range".to_owned(),
+        }))
+    }
+}
+
+fn bind_both(address: IpAddr, port: u16) -> io::Result<(UdpSocket, TcpListener, u16)> {
+    let listener = TcpListener::bind((address, port))?;
+    let port = listener.local_addr()?.port();
+    Ok((UdpSocket::bind((address, port))?, listener, port))
+}
+
+fn usage() -> MutexGuard<'static, Use> {
+    USE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_has_enough_ports_without_privileges() {
+        for text in ["7000-7100", " 7000 – 7100", "7000:7100", "7000..7100"] {
+            assert_eq!(text.parse::<Ports>().unwrap().to_string(), "7000-7100");
+        }
+        for text in ["7000", "7100-7000", "7000-7008", "80-7000", "7000-70000", ""] {
+            assert!(text.parse::<Ports>().unwrap_err().contains("like 7000-7100"), "{text}");
+        }
+    }
+
+    #[test]
+    fn ports_are_given_in_turn_without_those_that_are_leased_or_bound() {
+        let mut usage = Use { range: "7000-7009".parse().ok(), leased: [7009].into(), given: 7006 };
+        let bind = |port| if port == 7008 { Err(ErrorKind::AddrInUse.into()) } else { Ok(((), port)) };
+        let mut next = |suits: fn(u16) -> bool| usage.open(usage.candidates(), bind, suits).map(|it| it.1);
+        assert_eq!([(); 3].map(|()| next(|_| true).unwrap()), [7007, 7000, 7001]);
+        assert!(next(|port| port > 7007).unwrap_err().to_string().contains("widen --ports"));
+    }
+}
