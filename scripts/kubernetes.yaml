@@ -1,12 +1,13 @@
 # Host machines for replicas as the pods of a StatefulSet, each on a node of its own.
 #
 #   kubectl apply -f scripts/kubernetes.yaml
-#   kubectl wait --for=condition=Ready pod -l app=quorumlab --timeout=2m
+#   kubectl rollout status statefulset/quorumlab --timeout=2m
 #   qlab run floor --launcher 'kubectl exec -i {host} --' --hosts quorumlab-0,quorumlab-1,quorumlab-2,quorumlab-3
 #   kubectl delete -f scripts/kubernetes.yaml
 #
-# qlab must reach the pods' addresses: run it in a pod, or on a node of the cluster. The load comes from the pods after those that
-# the replicas need, or, if there are none, from where qlab runs.
+# The load comes from the pods after those that the replicas need. A pod cannot raise the limits of socket buffers, so do that on the nodes:
+#
+#   sudo sysctl -w net.core.rmem_max=4194304 net.core.wmem_max=4194304
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
