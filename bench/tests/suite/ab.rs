@@ -183,11 +183,16 @@ fn a_version_gets_a_built_in_plan_as_a_file() {
 }
 
 #[test]
-fn every_cell_of_the_plan_slowdown_has_every_built_in_store() {
+fn every_case_of_the_plan_slowdown_has_every_built_in_store_once() {
     let plan = laboratory::plan::Plan::draft("slowdown").unwrap().finish().unwrap();
-    for points in plan.points.chunk_by(|one, next| one.cell == next.cell) {
-        let systems = Vec::from_iter(points.iter().map(|point| point.system.name()));
-        assert_eq!(systems, Vec::from_iter(qlab_cores::systems()), "{}", points[0].cell);
+    let mut stores = Vec::from_iter(qlab_cores::systems());
+    stores.sort_unstable();
+    // CASPaxos is saturated in a cell of its own.
+    let case = |cell: &str| cell.replace("saturated-1024", "saturated");
+    for points in plan.points.chunk_by(|one, next| case(&one.cell) == case(&next.cell)) {
+        let mut systems = Vec::from_iter(points.iter().map(|point| point.system.name()));
+        systems.sort_unstable();
+        assert_eq!(systems, stores, "{}", points[0].cell);
     }
 }
 
