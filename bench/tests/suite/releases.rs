@@ -321,7 +321,7 @@ fn the_results_of_each_format_are_sound_and_have_a_page() {
         "1 runs, 1 campaigns",
         "1 runs, 1 campaigns",
         "5 runs, 1 campaigns",
-        "12 runs, 0 campaigns",
+        "13 runs, 0 campaigns",
     ];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
         let dir = copy_of(&stored(release));
@@ -360,6 +360,20 @@ fn stored_turns_give_ratios_within_their_cycles() {
     let run = runs.iter().find(|run| run.dir.join("turns.csv").exists()).unwrap();
     let ratios = serde_json::to_value(qlab_report::internal::ratios(&run.cells)).unwrap();
     assert!(ratios[0]["cycles"] == 8 && ratios[0]["interval_from"] == "rounds", "{ratios}");
+}
+
+#[test]
+fn a_stored_cluster_has_its_sites_round_trips_and_key() {
+    let runs = Run::read_all(&stored("later").join("results")).unwrap();
+    let run = runs.iter().find(|run| !run.manifest.hosts.is_empty()).unwrap();
+    let network = qlab_report::internal::Network::read(&run.dir).unwrap().unwrap();
+    let tokyo = &network.hosts[2];
+    assert_eq!(
+        (tokyo.site.as_deref(), tokyo.mtus[0], network.round_trip(2, 1).as_millis()),
+        (Some("tokyo"), Some(1500), 230)
+    );
+    let hardware = qlab_report::internal::Hardware { manifest: &run.manifest, network: Some(&network) };
+    assert_eq!(hardware.key(), run.manifest.machine_key);
 }
 
 #[test]
