@@ -80,7 +80,7 @@ pub(crate) use max_rate::RATE_PER_S_MIN;
 pub use outside::BETWEEN_NODES;
 pub use point::Point;
 pub use preset::Preset;
-pub use running::{ClusterArgs, Running, RunningArgs};
+pub use running::{ClusterArgs, Running, RunningArgs, Spent};
 pub use scalar::{Scalar, in_range};
 pub use sites::{ClientSite, Placement, Sites};
 pub use slo::Slo;

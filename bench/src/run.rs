@@ -139,10 +139,13 @@ pub(crate) fn run(
         console::note(format!("this takes {about} {}", preview::in_words(plan.duration())));
     }
     let (health, is_resumed) = (HealthProbe::start(), resumed.is_some());
-    let (writer, State { start, carried, elapsed, cycles }) = match resumed {
+    let (writer, State { start, carried, elapsed, cycles, spent }) = match resumed {
         Some(Resumed { run, state }) => (run.resume(&plan.system_names(), &plan.switch_names())?, state),
         None => begin(plan, model.as_ref(), manifest(plan, hosts, work.path(), health.read()), setting)?,
     };
+    if let Some(running) = plan.running() {
+        running.ledger.restore(spent);
+    }
     // A place for the picture of the last minute.
     let rest = if is_live { "{wide_msg}\n{prefix}" } else { "{wide_msg}" };
     let progress = console::progress(plan.schedule().len() as u64, rest);
@@ -205,7 +208,8 @@ fn begin(
     if let Some(model) = model {
         std::fs::write(writer.dir().join(CLUSTER_FILE), model.text())?;
     }
-    Ok((writer, State { start, carried: Carried::default(), elapsed: Duration::ZERO, cycles: 0 }))
+    let (carried, spent) = Default::default();
+    Ok((writer, State { start, carried, elapsed: Duration::ZERO, cycles: 0, spent }))
 }
 
 /// [`VIOLATION_PAGE`], with a number if the run has had such a page before it was resumed.

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use qlab_clocks::sync::Interval;
 use qlab_loadgen::clock::monotonic_ns;
-use qlab_timed::offsets::Offsets;
+use qlab_timed::offsets::{Offsets, Unbounded};
 use qlab_timed::path::{ClockWatch, Exchange};
 
 use super::{Agent, Dialogue};
@@ -110,16 +110,19 @@ impl Clocks {
         let until_ns = exchanges.iter().filter_map(|own| Some(own.last()?.returned_ns)).max().unwrap_or(0);
         let read = |((place, name), own): ((&usize, &String), &Vec<Exchange>)| {
             let offsets = Offsets::of(own, until_ns, self.reference_ahead_ns, self.reference == Some(*place));
-            Ok((*place, offsets.with_context(|| Silent(name.clone()))?))
+            Ok((*place, offsets.map_err(|why| UnknownClock(name.clone(), why))?))
         };
         self.hosts.iter().zip(exchanges).map(read).collect()
     }
 }
 
-/// The error for a host machine that datagrams no longer reach.
+/// The error for a host machine whose times cannot be converted.
 #[derive(Debug, thiserror::Error)]
-#[error("host machine {0} answers no probes any more")]
-pub(crate) struct Silent(String);
+#[error("host machine {} {}", .0, match .1 {
+    Unbounded::Silent => "answers no probes any more",
+    Unbounded::Jumped => "has a clock that jumped against another one",
+})]
+pub(crate) struct UnknownClock(String, Unbounded);
 
 fn exchanges(report: Report) -> anyhow::Result<Vec<Vec<Exchange>>> {
     let Report::Exchanges(exchanges) = report else { bail!("a host machine has not compared the clocks") };

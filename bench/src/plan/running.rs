@@ -1,8 +1,8 @@
 //! A cluster that already runs, as the flags describe it.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU32, AtomicU64};
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use clap::Args;
 use qlab_products::contact::{Access, Contact, Endpoint};
@@ -86,6 +86,34 @@ pub struct Ledger {
     pub ceilings: Mutex<BTreeMap<String, u64>>,
     /// An upper estimate of the space that all writes so far have taken in a history.
     pub written_bytes: AtomicU64,
+}
+
+/// The part of a [`Ledger`] that a resumed run takes over.
+#[derive(Debug, Default, serde::Serialize, serde::Deserialize)]
+pub struct Spent {
+    ceilings: BTreeMap<String, u64>,
+    written_bytes: u64,
+}
+
+impl Ledger {
+    /// What it says now.
+    pub fn spent(&self) -> Spent {
+        let ceilings = self.ceilings.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        Spent { ceilings, written_bytes: self.written_bytes.load(Ordering::Relaxed) }
+    }
+
+    /// Continues from there.
+    pub fn restore(&self, spent: Spent) {
+        *self.ceilings.lock().unwrap_or_else(PoisonError::into_inner) = spent.ceilings;
+        self.written_bytes.store(spent.written_bytes, Ordering::Relaxed);
+    }
+}
+
+impl Plan {
+    /// The cluster that all its cells measure, if that already runs.
+    pub(crate) fn running(&self) -> Option<&Running> {
+        self.points.iter().find_map(|point| point.running.as_deref())
+    }
 }
 
 impl PartialEq for Running {

@@ -1,7 +1,7 @@
 //! Keeps a long run alive: repeats a measurement whose connections have broken, and continues a run that was interrupted.
 //!
 //! Both go back to the last *step* that was whole: a measurement with an undivided window, or all that took turns together. The rule looks at
-//! no figure: a step is repeated if a connection has ended or stalled during it. A violation is never taken back.
+//! no figure: a step is repeated if a connection has ended or stalled during it, or a clock has jumped. A violation is never taken back.
 //!
 //! A run that continues goes through its plan again, and takes each row that it has instead of measuring it. So its searches come to where
 //! they were.
@@ -19,9 +19,9 @@ use serde::{Deserialize, Serialize};
 use super::{CLUSTER_FILE, Job, Row, Runner};
 use crate::cluster::Seen;
 use crate::common::calibration::Calibration;
-use crate::hosts::clock::Silent;
+use crate::hosts::clock::UnknownClock;
 use crate::model::Model;
-use crate::plan::Plan;
+use crate::plan::{Plan, Spent};
 
 /// Times that one step is tried.
 const ATTEMPTS_MAX: u32 = 4;
@@ -59,6 +59,8 @@ pub(super) struct State {
     /// The time that the run has taken, and its cycles of turns.
     pub(super) elapsed: Duration,
     pub(super) cycles: u32,
+    /// Of the budget in a cluster that already runs.
+    pub(super) spent: Spent,
 }
 
 /// A run of this build that can continue.
@@ -148,10 +150,13 @@ impl Runner<'_> {
             let (mark, rows) = (self.writer.mark()?, self.writer.cells().len());
             let (carried, position) = (self.carried.clone(), self.progress.position());
             let made = step(self);
-            let silent =
-                made.as_ref().err().and_then(|error| error.downcast_ref::<Silent>()).map(Silent::to_string);
-            let trouble = self.hosts.iter().find_map(|agent| agent.take_trouble()).or(silent);
-            let is_running = self.plan.points.iter().any(|point| point.running.is_some());
+            let unknown_clock = made.as_ref().err().and_then(|error| error.downcast_ref::<UnknownClock>());
+            let trouble = self
+                .hosts
+                .iter()
+                .find_map(|agent| agent.take_trouble())
+                .or(unknown_clock.map(UnknownClock::to_string));
+            let is_running = self.plan.running().is_some();
             // A cluster that already runs must not get a load again that has raised an alarm.
             let must_stay = |cell: &Cell| {
                 cell.verdict == Verdict::Violated || is_running && !self.interrupt.is_requested()
@@ -186,7 +191,8 @@ impl Runner<'_> {
 
     pub(super) fn checkpoint(&self) -> anyhow::Result<()> {
         let (start, carried) = (self.start.clone(), self.carried.clone());
-        let state = State { start, carried, elapsed: self.elapsed(), cycles: self.dealer.cycles };
+        let spent = self.plan.running().map(|running| running.ledger.spent()).unwrap_or_default();
+        let state = State { start, carried, elapsed: self.elapsed(), cycles: self.dealer.cycles, spent };
         Ok(self.writer.checkpoint(serde_json::to_value(state)?)?)
     }
 

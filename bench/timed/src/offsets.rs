@@ -32,29 +32,39 @@ struct Bound {
     ahead: Interval,
 }
 
+/// Why exchanges give no bounds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unbounded {
+    /// There are none.
+    Silent,
+    /// They contradict each other: one of the two clocks has stood still or jumped, as that of a virtual machine may.
+    Jumped,
+}
+
 impl Offsets {
-    /// The tightest bounds that follow from all exchanges together; `None` without any. The reference has probed until its clock
-    /// showed `until_ns`, and that clock is `reference_ahead_ns` ahead of the common one.
+    /// The tightest bounds that follow from all exchanges together. The reference has probed until its clock showed `until_ns`, and that
+    /// clock is `reference_ahead_ns` ahead of the common one.
     pub fn of(
         exchanges: &[Exchange],
         until_ns: u64,
         reference_ahead_ns: u64,
         is_reference: bool,
-    ) -> Option<Self> {
+    ) -> Result<Self, Unbounded> {
         let bound = |exchange: &Exchange| {
             let [sent_ns, at_ns] =
                 [exchange.sent_ns, exchange.returned_ns].map(|ns| ns.wrapping_sub(reference_ahead_ns));
             let [earliest_ns, latest_ns] = [at_ns, sent_ns].map(|ns| exchange.there_ns.wrapping_sub(ns));
             Bound { at_ns, ahead: Interval { earliest_ns, latest_ns } }
         };
-        let (last, mut bounds) = (exchanges.last()?, Vec::from_iter(exchanges.iter().map(bound)));
+        let last = exchanges.last().ok_or(Unbounded::Silent)?;
+        let mut bounds = Vec::from_iter(exchanges.iter().map(bound));
         for at in 1..bounds.len() {
-            bounds[at] = bounds[at].tightened(bounds[at - 1]);
+            bounds[at] = bounds[at].tightened(bounds[at - 1])?;
         }
         for at in (1..bounds.len()).rev() {
-            bounds[at - 1] = bounds[at - 1].tightened(bounds[at]);
+            bounds[at - 1] = bounds[at - 1].tightened(bounds[at])?;
         }
-        Some(Self {
+        Ok(Self {
             bounds,
             until_ns: until_ns.wrapping_sub(reference_ahead_ns),
             exact_ns: is_reference.then_some(reference_ahead_ns),
@@ -69,7 +79,7 @@ impl Offsets {
 
     /// The interval of the common clock in which this one showed `there_ns`.
     pub fn here(&self, there_ns: u64) -> Interval {
-        let ahead = self.ahead(there_ns.wrapping_sub(self.ahead_ns()));
+        let ahead = self.ahead(there_ns, |bound| bound.ahead.middle_ns());
         Interval {
             earliest_ns: there_ns.wrapping_sub(ahead.latest_ns),
             latest_ns: there_ns.wrapping_sub(ahead.earliest_ns),
@@ -78,7 +88,7 @@ impl Offsets {
 
     /// The interval of this clock while the common clock was in the interval `here`.
     pub fn there(&self, here: Interval) -> Interval {
-        let ahead = self.ahead(here.middle_ns());
+        let ahead = self.ahead(here.middle_ns(), |_| 0);
         Interval {
             earliest_ns: here.earliest_ns.wrapping_add(ahead.earliest_ns),
             latest_ns: here.latest_ns.wrapping_add(ahead.latest_ns),
@@ -100,15 +110,17 @@ impl Offsets {
         all.filter(|_| self.exact_ns.is_none()).max().unwrap_or(0)
     }
 
-    /// The clock's advantage when the common clock showed `here_ns`, by the nearest exchange.
-    fn ahead(&self, here_ns: u64) -> Interval {
+    /// The clock's advantage by the exchange that is nearest to `at_ns`. That is a time of a clock which was `lead` ahead of the common one.
+    fn ahead(&self, at_ns: u64, lead: impl Fn(&Bound) -> u64) -> Interval {
         if let Some(ahead_ns) = self.exact_ns {
             return Interval::around(ahead_ns, 0);
         }
-        let next = self.bounds.partition_point(|bound| bound.at_ns < here_ns);
+        let time = |bound: &Bound| bound.at_ns.wrapping_add(lead(bound));
+        let next = self.bounds.partition_point(|bound| time(bound) < at_ns);
         let around = [next.saturating_sub(1), next.min(self.bounds.len() - 1)].map(|at| self.bounds[at]);
-        let nearest = around.into_iter().min_by_key(|bound| bound.at_ns.abs_diff(here_ns));
-        nearest.expect("there are two").at(here_ns)
+        let nearest =
+            around.into_iter().min_by_key(|bound| time(bound).abs_diff(at_ns)).expect("there are two");
+        nearest.at(at_ns.wrapping_sub(lead(&nearest)))
     }
 }
 
@@ -123,9 +135,9 @@ impl Bound {
         }
     }
 
-    /// The part of this bound that another one permits, too. Bounds that contradict each other show that a clock has jumped.
-    fn tightened(self, other: Self) -> Self {
-        Self { ahead: self.ahead.intersection(other.at(self.at_ns)).unwrap_or(self.ahead), ..self }
+    /// The part of this bound that another one permits, too.
+    fn tightened(self, other: Self) -> Result<Self, Unbounded> {
+        Ok(Self { ahead: self.ahead.intersection(other.at(self.at_ns)).ok_or(Unbounded::Jumped)?, ..self })
     }
 }
 
@@ -164,6 +176,33 @@ pub(crate) mod tests {
             assert!(back.contains(there(at_ns)) && back.half_ns() < MS, "{at_ns}: {back:?}");
             assert!(offsets.wall(at_ns).contains(there(at_ns) + 9 * MS));
         }
+    }
+
+    /// Of an exchange of 20 µs every 20 ms, from second 6 on.
+    fn near(count: u64, clock: impl Fn(u64) -> u64) -> Result<Offsets, Unbounded> {
+        let exchanges = (300..300 + count).map(|number| number * 20 * MS).map(|sent_ns| Exchange {
+            sent_ns,
+            there_ns: clock(sent_ns + 10_000),
+            wall_ns: 0,
+            returned_ns: sent_ns + 20_000,
+        });
+        Offsets::of(&Vec::from_iter(exchanges), 0, 0, false)
+    }
+
+    #[test]
+    fn a_drift_of_an_hour_stays_within_the_bounds() {
+        let offsets = near(180_000, there).unwrap();
+        for at_ns in (3_599_000 * MS..3_600_000 * MS).step_by(7_777_777) {
+            let here = offsets.here(there(at_ns));
+            assert!(here.contains(at_ns) && here.half_ns() < 30_000, "{at_ns}: {here:?}");
+        }
+    }
+
+    #[test]
+    fn a_clock_that_has_stood_still_for_a_millisecond_has_no_bounds() {
+        let paused = |at_ns: u64| at_ns - at_ns.saturating_sub(7_005 * MS).min(MS);
+        assert_eq!(near(100, paused).unwrap_err(), Unbounded::Jumped);
+        assert_eq!(near(0, paused).unwrap_err(), Unbounded::Silent);
     }
 
     #[test]

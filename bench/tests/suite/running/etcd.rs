@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::servers::{PASSWORD, Servers, etcd_member, free_addresses, proxy};
 use crate::hosts::{LOGIN, hosts};
-use crate::{End, Ended, list, wait_until};
+use crate::{End, Ended, entries, list, wait_until};
 
 const QUOTA_BYTES: u64 = 8_000_000;
 const RECOVERY: [&str; 3] = ["etcdctl compact", "etcdctl defrag", "etcdctl alarm disarm"];
@@ -81,12 +81,15 @@ fn a_closed_loop_stops_at_the_budget_also_with_generators_on_other_host_machines
 
 #[test]
 #[ignore = "needs the products"]
-fn the_measurements_of_a_run_share_one_budget() {
+fn the_measurements_of_a_run_share_one_budget_also_after_it_is_resumed() {
     let mut servers = Servers::new();
     let etcd = with_small_quota(&mut servers);
     // Each measurement leaves 1.3 MB of revisions.
     let flags = "--load open:20 --read-fraction 1 --value-bytes 16k --keys 80 --measure 100ms --repeats 10";
     etcd.run(flags).end().exits(1).says("stopped at its budget").says("the rows measured before are in");
+    let runs = etcd.0.dir.path().join("qlab-results/runs");
+    let run = (0..3).fold(runs, |dir, _| entries(&dir).remove(0));
+    etcd.0.plain(&format!("run --resume {}", run.display())).end().exits(1).says("stopped at its budget");
     etcd.expect_unharmed();
 }
 
