@@ -298,6 +298,8 @@ pub enum Report {
     LoadEnded {
         /// The results without the history, or the error message.
         outcome: Result<Box<Outcome>, String>,
+        /// The number of reports with operations or sightings.
+        parts: usize,
     },
     /// The host machine can no longer carry out orders.
     Lost {

@@ -305,17 +305,19 @@ impl Generator {
             let offer = || load.offer(Turns { offers, report }, observe, pin!(stopped.requested()));
             let mut outcome =
                 catch_unwind(AssertUnwindSafe(offer)).unwrap_or_else(|_| Err(anyhow!("it panicked")));
+            let mut parts = 0;
+            let mut send = |part| {
+                parts += 1;
+                let _ = reports.send(part);
+            };
             if let Ok(outcome) = &mut outcome {
-                packed::pack(std::mem::take(&mut outcome.history), &mut |it| {
-                    _ = reports.send(Report::Operations(it))
-                });
-                let _ = outcome
-                    .sightings
-                    .take()
-                    .map(|it| reports.send(Report::Sightings(packed::pack_sightings(&it))));
+                packed::pack(std::mem::take(&mut outcome.history), &mut |it| send(Report::Operations(it)));
+                if let Some(sightings) = outcome.sightings.take() {
+                    send(Report::Sightings(packed::pack_sightings(&sightings)));
+                }
             }
             let outcome = outcome.map(Box::new).map_err(|error| format!("{error:#}"));
-            let _ = reports.send(Report::LoadEnded { outcome });
+            let _ = reports.send(Report::LoadEnded { outcome, parts });
         });
         Self { begin, settled, turns: Some(turns), stop }
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use qlab_host::control::Status;
 use qlab_loadgen::run::{Moment, Outcome};
 use qlab_products::client::Failure;
+use qlab_report::Verdict;
 use tokio::sync::watch;
 
 use super::conditions::ConditionWatch;
@@ -156,7 +157,7 @@ impl<'a> Watcher<'a> {
         cluster: &mut dyn Cluster,
         outcome: &mut Outcome,
     ) -> anyhow::Result<Concluded> {
-        self.probe.as_mut().map_or(Ok(()), |probe| probe.conclude(cluster, self.trial))?;
+        let probed = self.probe.as_mut().map_or(Ok(()), |probe| probe.conclude(cluster, self.trial));
         let mut used = self.used();
         if self.trial.point.rotates_leader() {
             // A replica can have the same role at both edges of the window by chance.
@@ -167,6 +168,11 @@ impl<'a> Watcher<'a> {
             outcome,
             &mut Checked { cluster, nemesis: &nemesis, clocks: &condition_watch.clocks, trial },
         )?;
+        // A violation gets its row even if a host machine is lost now.
+        let probe = match probed {
+            Err(_) if findings.judgement.verdict == Verdict::Violated => None,
+            probed => probed.map(|()| probe)?,
+        };
         Ok(Concluded {
             findings,
             used,

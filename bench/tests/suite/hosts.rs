@@ -303,6 +303,13 @@ fn a_measurement_is_repeated_once_a_lost_host_machine_is_back() {
 }
 
 #[test]
+fn a_history_that_has_lost_a_line_gets_no_verdict() {
+    let dir = temp_dir();
+    let hosts = some_hosts(2, dir.path(), r#"shift; "$@" | sed -u '/^[0-9]* \["/d'"#);
+    run_on(&hosts, SHORT).end().exits(1).says("host machine host2: a history was damaged on its way");
+}
+
+#[test]
 fn the_logs_of_a_failed_measurement_reach_the_controller() {
     let dir = temp_dir();
     let laboratory = run_on(&hosts(dir.path(), LOGIN), ENDLESS).spawn().unwrap();

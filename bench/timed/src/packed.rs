@@ -53,6 +53,14 @@ pub struct Packed {
     pub sightings: Option<String>,
 }
 
+impl Packed {
+    /// Fails unless it has all `parts` that were sent: the chunks, and the sightings as one more.
+    pub fn check(&self, parts: usize) -> anyhow::Result<()> {
+        anyhow::ensure!(self.chunks.len() + usize::from(self.sightings.is_some()) == parts, DAMAGED);
+        Ok(())
+    }
+}
+
 /// Packs a history, and frees its memory meanwhile.
 pub fn pack(history: History, send: &mut dyn FnMut(Chunk)) {
     let mut operations = history.into_operations().peekable();

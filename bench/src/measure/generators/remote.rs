@@ -3,7 +3,7 @@
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{Context, bail};
 use qlab_loadgen::history::Piece;
 use qlab_loadgen::internal::Taken;
 use qlab_loadgen::run::{Moment, Outcome};
@@ -95,8 +95,11 @@ impl Remote {
                 Ok(Report::Interference(reported)) => (interference, unanswered) = (reported, unanswered - 1),
                 Ok(Report::Operations(chunk)) => packed.chunks.push(chunk),
                 Ok(Report::Sightings(sightings)) => packed.sightings = Some(sightings),
-                Ok(Report::LoadEnded { outcome: Ok(outcome) }) => ended = Some(*outcome),
-                Ok(Report::LoadEnded { outcome: Err(reason) } | Report::Lost { reason, .. }) => {
+                Ok(Report::LoadEnded { outcome: Ok(outcome), parts }) => {
+                    packed.check(parts).with_context(|| format!("host machine {}", berth.name))?;
+                    ended = Some(*outcome);
+                }
+                Ok(Report::LoadEnded { outcome: Err(reason), .. } | Report::Lost { reason, .. }) => {
                     bail!("the load generator on host machine {}: {reason}", berth.name)
                 }
                 Ok(_) | Err(_) => {}
