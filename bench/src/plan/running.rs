@@ -88,7 +88,7 @@ pub struct Ledger {
     pub written_bytes: AtomicU64,
 }
 
-/// The part of a [`Ledger`] that a resumed run takes over.
+/// The part of a ledger that a resumed run takes over.
 #[derive(Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Spent {
     ceilings: BTreeMap<String, u64>,
