@@ -220,6 +220,9 @@ impl Bench<'_> {
 
     /// Predicts on `model`, or measures.
     fn row(&self, case: &Case, point: &Point, round: u32, model: Option<&Model>) -> anyhow::Result<Cell> {
+        // The load generators of a model are threads of this program.
+        let modelled = model.map(|_| Point { generator_places: Vec::new(), ..point.clone() });
+        let point = modelled.as_ref().unwrap_or(point);
         let mut trial = Trial {
             plan: &case.plan,
             slot: Slot { round, point: 0 },
