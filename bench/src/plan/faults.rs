@@ -17,7 +17,8 @@ use qlab_input::written_duration as written;
 
 pub use self::kind::{Change, End, Kind, Victim};
 pub use self::random::Random;
-use super::TIME_MAX;
+use super::sites::ALL;
+use super::{Scalar, TIME_MAX};
 
 /// Default duration of a fault.
 const DURATION_DEFAULT: Duration = Duration::from_secs(1);
@@ -134,6 +135,18 @@ impl Schedule {
         self.faults.iter().filter_map(|fault| {
             if let Kind::LoseSite(site) = fault.kind { Some((fault, site)) } else { None }
         })
+    }
+
+    /// The schedule of a plan's value, if it has `lose-site:all`.
+    pub(super) fn losing_all(value: &Scalar) -> Option<Self> {
+        value.word::<Self>().ok().filter(|faults| faults.has(Kind::LoseSite(ALL)))
+    }
+
+    /// The same with one site in place of `all`.
+    pub(super) fn losing(&self, site: &str) -> Self {
+        let one = Kind::LoseSite(site.to_owned().leak());
+        let kind = |fault: &Fault| if fault.kind == Kind::LoseSite(ALL) { one } else { fault.kind };
+        self.faults.iter().map(|fault| Fault { kind: kind(fault), ..*fault }).collect()
     }
 
     /// Number of the replicas that join. Each runs from the start, outside the cluster.

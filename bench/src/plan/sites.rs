@@ -18,7 +18,7 @@ use super::{Distances, Scalar, System};
 /// Separates the sites of replicas.
 const SEPARATOR: char = '+';
 /// Stands for every site that `sites` names.
-const ALL: &str = "all";
+pub(super) const ALL: &str = "all";
 /// Shortest round-trip time that timeouts assume. It gives about the protocols' defaults.
 const ROUND_TRIP_MIN: Duration = Duration::from_millis(40);
 
@@ -116,6 +116,15 @@ impl Sites {
         }
         let count = if replicas == 1 { self.replicas.len() } else { replicas.min(self.replicas.len()) };
         distinct(&self.replicas[..count]).into_iter().map(|site| Scalar::Text(site.to_owned())).collect()
+    }
+
+    /// The sites of so many replicas and of the clients, each once; none if they cannot be placed.
+    pub(super) fn used(&self, replicas: u32) -> Vec<String> {
+        let Ok(Some(Placement { replicas: mut sites, clients, .. })) = self.place(replicas) else {
+            return Vec::new();
+        };
+        sites.extend(clients.into_iter().map(|site| site.name));
+        distinct(&sites).into_iter().map(str::to_owned).collect()
     }
 
     /// A note if there are more sites than replicas.
@@ -393,6 +402,8 @@ mod tests {
             ("sites = 'virginia+tokyo'\nclient_site = 'all'\ngenerators = 3", "a multiple of 2"),
             ("sites = 'virginia+tokyo'\nclient_site = 'all'\nsystem = 'dynamo'", "clients at one site only"),
             ("faults = 'lose-site:tokyo@1s'", "the cell has no sites"),
+            ("faults = 'lose-site:all@1s'", "the cell has no sites"),
+            ("sites = 'virginia+tokyo'\nfaults = 'lose-site:all@1s'", "all clients are at virginia"),
             ("sites = 'virginia'\nfaults = 'lose-site:tokio@1s'", "unknown site"),
             ("sites = 'virginia'\nfaults = 'lose-site:tokyo@1s'", "no replica and no client is at tokyo"),
             ("sites = 'virginia+tokyo'\nfaults = 'lose-site:virginia@1s'", "all clients are at virginia"),

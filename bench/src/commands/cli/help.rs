@@ -83,7 +83,8 @@ DURATION is 1s. Replicas are numbered from 0.
   kill-majority, kill-all        likewise several replicas at once
   power-loss                     all are killed, and lose what is not synced
   lose-site:virginia             a site's replicas are killed, and its clients
-                                 stop; without a duration, for good
+                                 stop; without a duration, for good.
+                                 lose-site:all makes a row for each site
   pause-leader, pause-follower,  the replica's process is stopped, and continued
   pause:2                        after the duration
   partition, partition:2,        the leader or another replica is cut off from

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{DraftCell, POINTS_MAX, PlanError, Setting};
 use crate::plan::keys::{REPLICAS_MAX, TOLERATE};
 use crate::plan::point::REPLICAS_UNSET;
-use crate::plan::{Point, Scalar, Sites};
+use crate::plan::{Point, Scalar, Schedule, Sites};
 
 /// The keys that give the size of a cluster.
 pub(super) const SIZES: [&str; 2] = ["replicas", TOLERATE];
@@ -72,10 +72,16 @@ impl DraftCell {
         Ok(notes_on_sizes(&refused))
     }
 
-    /// The points in the order of the keys. The last key varies fastest, but a system's options and its leader's site are always later than the system.
+    /// The points in the order of the keys. The last key varies fastest, but a system's options, its leader's site and the loss of each site
+    /// are always later than the system and the sites.
     fn cross_product(&self) -> Result<Vec<Point>, PlanError> {
-        let (options, others): (Vec<_>, Vec<_>) =
-            self.parameters.iter().partition(|(key, _)| key.contains('.') || *key == Sites::LEADER);
+        let is_late = |(key, given): &(&String, &Setting)| {
+            key.contains('.')
+                || *key == Sites::LEADER
+                || *key == "faults" && given.values.iter().any(|it| Schedule::losing_all(it).is_some())
+        };
+        let (mut options, others): (Vec<_>, Vec<_>) = self.parameters.iter().partition(is_late);
+        options.sort_by_key(|(key, _)| *key == "faults");
         let mut expanded = vec![Point::new(self.name.clone())];
         for (key, given) in others.into_iter().chain(options) {
             given.check_distinct().map_err(|reason| given.invalid(key, &reason))?;
@@ -108,17 +114,33 @@ impl DraftCell {
 }
 
 impl Setting {
-    /// Replaces `all` as the leader's site by the sites of a point's replicas.
+    /// Replaces `all`, as the leader's site or as a lost one, by the sites of a point.
     fn for_point(&self, key: &str, point: &Point) -> Result<Self, PlanError> {
         let mut own = self.clone();
-        if key == Sites::LEADER {
-            let replicas =
-                if point.replicas == REPLICAS_UNSET { point.system.about().replicas } else { point.replicas };
-            own.values =
-                self.values.iter().flat_map(|value| point.sites.leaders(value, replicas as usize)).collect();
-            own.check_distinct().map_err(|reason| self.invalid(key, &reason))?;
+        let is_usual = point.replicas == REPLICAS_UNSET;
+        let replicas = if is_usual { point.system.about().replicas } else { point.replicas };
+        match key {
+            Sites::LEADER => {
+                own.values = self
+                    .values
+                    .iter()
+                    .flat_map(|value| point.sites.leaders(value, replicas as usize))
+                    .collect()
+            }
+            "faults" => {
+                // The unreplicated server has one replica, whatever the plan sets for other systems.
+                let sites = point.sites.used(if point.system == point.system.floor() { 1 } else { replicas });
+                let each = |value: &Scalar| match Schedule::losing_all(value).filter(|_| !sites.is_empty()) {
+                    Some(faults) => {
+                        sites.iter().map(|site| Scalar::Text(faults.losing(site).to_string())).collect()
+                    }
+                    None => vec![value.clone()],
+                };
+                own.values = self.values.iter().flat_map(each).collect();
+            }
+            _ => return Ok(own),
         }
-        Ok(own)
+        own.check_distinct().map_err(|reason| self.invalid(key, &reason)).map(|()| own)
     }
 
     /// Replaces each range such as `3..15` by its numbers, with both ends.

@@ -27,7 +27,7 @@ pub enum Kind {
     /// it last began or removed a segment.
     PowerLoss,
     /// The replicas at a site are killed, and its clients begin no operation. Without a duration, or with `forever`, the site is lost until
-    /// the window ends.
+    /// the window ends. `lose-site:all` makes a row for each site.
     LoseSite(&'static str),
     /// A replica's process is stopped with SIGSTOP, and continued with SIGCONT when the fault ends.
     Pause(Victim),
