@@ -57,6 +57,7 @@ use self::watcher::{Concluded, Watcher};
 use crate::cluster::used::Used;
 use crate::cluster::{self, Claims, Cluster};
 use crate::hosts::clock::Readings;
+use crate::model::Seen;
 use crate::trial::Trial;
 use crate::workloads::verdict::Judgement;
 use crate::workloads::{Findings, Setting};
@@ -118,14 +119,16 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
             .point
             .objective
             .is_none_or(|objective| Obstacle::of(&row::cell(trial, &measured), objective).is_none());
-    let prediction = crate::model::prediction(
-        &model.blueprint.name,
-        &hardware,
-        &seats,
+    let seen = Seen {
+        used: seats,
         leader,
-        trial.point.awaited_peers(),
+        awaited_peers: trial.point.awaited_peers(),
         keeps_up,
-    );
+        response_ns: total.response.mean(),
+        distance_ns: expected::mean_distance_ns(trial.point, &hardware, leader),
+        write_share: 1.0 - trial.point.mix.read_fraction(),
+    };
+    let prediction = crate::model::prediction(&model.blueprint.name, &hardware, &seen);
     Ok(Measurement { prediction: Some(prediction), ..measured })
 }
 

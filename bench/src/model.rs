@@ -5,37 +5,38 @@
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | `blueprint` | a cluster file |
+//! | `blueprint`, `machine`, `reader` | a cluster file; one of its machines; the reading of its text |
 //! | `bottleneck` | what limits a predicted row |
 //! | `handicap` | conditions that both a real and a modelled cluster can have, to compare the two |
+//! | `what_if` | a cluster with one resource doubled |
 
 mod blueprint;
 mod bottleneck;
 mod handicap;
+mod machine;
+mod reader;
+mod what_if;
 
 use std::net::Ipv4Addr;
-use std::time::Duration;
+use std::path::Path;
 
+use anyhow::Context;
 use qlab_loadgen::clock::nanoseconds;
-use qlab_os::model::{Disk, Hardware, Link, Seat};
-use qlab_timed::calibration::distribution;
+use qlab_os::model::{Hardware, Seat};
 
-pub(crate) use self::blueprint::{Blueprint, Machine, bits};
-pub(crate) use self::bottleneck::prediction;
-
+pub(crate) use self::blueprint::Blueprint;
+pub(crate) use self::bottleneck::{Seen, prediction};
 pub(crate) use self::handicap::{Handicap, Pinning};
+pub(crate) use self::machine::{Machine, StatedDisk};
 use crate::common::calibration::Calibration;
 use crate::plan::{Placement, Point};
 
 /// What every prediction says about itself. A test compares it with the published study.
-pub(crate) const ACCURACY: &str = "these figures are predicted. In the published test, the error of the throughput in nine of ten new cases \
+const ACCURACY: &str = "these figures are predicted. In the published test, the error of the throughput in nine of ten new cases \
     was up to 31 %, above the target of 30 %. Their p50 had a median error of 29 %, above the target of 20 %, and was mostly \
     too low; a p99 is that of quiet machines. Test the model here with qlab predict --validate";
 
-/// Clients without a machine in the file have as many as they need: their work takes next to no time, and their link has no limit.
-const CLIENTS_SPEED: f64 = 1000.0;
-
-/// A cluster file, and the figures of this host machine that complete it.
+/// A complete cluster file, and the figures of this host machine that have completed it.
 #[derive(Clone, Debug)]
 pub(crate) struct Model {
     pub(crate) blueprint: Blueprint,
@@ -43,37 +44,42 @@ pub(crate) struct Model {
 }
 
 impl Model {
+    /// Calibrates what the file leaves out, with files in `dir`.
+    pub(crate) fn calibrate(blueprint: Blueprint, dir: &Path) -> anyhow::Result<Self> {
+        let calibration =
+            Calibration::measure(dir, blueprint.missing()).context("cannot calibrate this host machine")?;
+        Ok(Self::new(blueprint, calibration))
+    }
+
+    pub(crate) fn new(mut blueprint: Blueprint, calibration: Calibration) -> Self {
+        blueprint.complete(&calibration);
+        Self { blueprint, calibration }
+    }
+
     /// The resources of a point. Each replica has the seat of its number, and the clients have the last.
     pub(crate) fn hardware(&self, point: &Point) -> anyhow::Result<Hardware> {
         let (mut machines, mut homes) = self.blueprint.place(point).map_err(anyhow::Error::msg)?;
-        let clients = homes.len();
-        homes.push(machines.iter().position(|machine| machine.has_clients).unwrap_or_else(|| {
-            let (cores, common) = (Some(point.generators as usize), self.blueprint.common.clone());
-            machines.push(Machine {
-                cores,
-                speed: CLIENTS_SPEED,
-                bytes_per_s: f64::INFINITY,
-                // They are beside the first machine.
-                zone: machines[0].zone,
-                round_trips: machines[0]
-                    .round_trips
-                    .iter()
-                    .map(|time| common.round_trip.max(*time))
-                    .collect(),
-                ..common
-            });
-            machines.len() - 1
-        }));
-        let mut hardware = Hardware { costs: self.calibration.costs.clone(), ..Hardware::default() };
+        let (clients, stated) = (homes.len(), machines.iter().position(|machine| machine.has_clients));
+        homes.push(stated.unwrap_or(machines.len()));
+        if stated.is_none() {
+            machines.push(self.for_clients(point, &machines[0]));
+        }
+        let processor = &self.blueprint.processor;
+        let mut hardware = Hardware {
+            reference: Some(processor.reference()),
+            costs: processor.costs(),
+            ..Hardware::default()
+        };
         let mut cores = Vec::new();
         for machine in &machines {
             let first = hardware.core_speeds.len();
-            hardware
-                .core_speeds
-                .resize(first + machine.cores.unwrap_or(self.calibration.cores), machine.speed);
+            hardware.core_speeds.resize(first + machine.cores.expect("the file is complete"), machine.speed);
             cores.push(first..hardware.core_speeds.len());
-            hardware.links.push(Link { bytes_per_s: machine.bytes_per_s, mtu: machine.mtu });
-            hardware.disks.push(self.disk(machine));
+            hardware.links.push(machine.link());
+            hardware.disks.push(machine.disk.modelled());
+        }
+        if stated.is_none() {
+            hardware.elastic_cores = cores[homes[clients]].clone();
         }
         let round_trip = |placement: Option<&Placement>, from: usize, to: usize| {
             let of_sites = placement.filter(|_| from != to).map(|placement| match from.max(to) == clients {
@@ -100,33 +106,41 @@ impl Model {
             delays_ns: delays_ns(point.placement.as_ref(), from),
         };
         hardware.seats = homes.iter().enumerate().map(seat).collect();
+        point.doubled.into_iter().for_each(|resource| what_if::double(&mut hardware, resource));
         Ok(hardware)
     }
 
-    /// The file, with the calibration as comments.
+    /// The machine of clients to which the file gives none. It is beside the first one, and its link has no limit.
+    fn for_clients(&self, point: &Point, first: &Machine) -> Machine {
+        let common = self.blueprint.common.clone();
+        Machine {
+            cores: Some(point.generators as usize),
+            bytes_per_s: f64::INFINITY,
+            flow_bytes_per_s: f64::INFINITY,
+            zone: first.zone,
+            round_trips: first.round_trips.iter().map(|time| common.round_trip.max(*time)).collect(),
+            ..common
+        }
+    }
+
+    /// The file that repeats a run.
     pub(crate) fn text(&self) -> String {
-        let Blueprint { name, source, .. } = &self.blueprint;
-        let figures =
-            self.calibration.lines().map(|(topic, figures)| format!("#   {topic}: {figures}\n")).concat();
+        let name = self.blueprint.name.replace(char::is_control, " ");
         format!(
-            "# The run was predicted on cluster {name}, with these figures of the machine that computed it:\n{figures}\n{source}"
+            "# The whole model of a run on cluster {name}. To repeat the run, pass this file to --cluster.\n{}",
+            self.blueprint.text()
         )
     }
 
-    fn disk(&self, machine: &Machine) -> Disk {
-        let here = &self.calibration.disk;
-        let stated = |median: Duration| {
-            // A log-logistic distribution, whose tail falls slowly, as that of a disk does.
-            let shape = machine.sync_p99.unwrap_or(median).div_duration_f64(median).log(99.0);
-            let sync = distribution(|share| nanoseconds(median.mul_f64((share / (1.0 - share)).powf(shape))));
-            Disk { sync, syncs_per_s: f64::INFINITY, bytes_per_s: here.bytes_per_s, ..Disk::default() }
-        };
-        let disk = machine.sync.map_or_else(|| here.clone(), stated);
-        Disk {
-            syncs_per_s: machine.syncs_per_s.unwrap_or(disk.syncs_per_s),
-            bytes_per_s: machine.disk_bytes_per_s.unwrap_or(disk.bytes_per_s),
-            is_serial: disk.is_serial && machine.syncs_per_s.or(machine.disk_bytes_per_s).is_none(),
-            ..disk
-        }
+    /// What the user should know about its figures.
+    pub(crate) fn remarks(&self) -> impl Iterator<Item = String> {
+        let follows_host = self.calibration.processor.as_ref().is_some_and(|found| {
+            let key = qlab_timed::calibration::Work::ReferenceWork;
+            found.times_ns.get(&key) == self.blueprint.processor.0.get(&key)
+        });
+        let of_speed = "a speed of 1 is that of this machine in this minute: for figures that repeat, add processor = \"reference\" to the \
+            cluster file";
+        let of_speed = (follows_host && self.blueprint.name != "here").then_some(of_speed);
+        [Some(ACCURACY), self.calibration.doubt(), of_speed].into_iter().flatten().map(str::to_owned)
     }
 }

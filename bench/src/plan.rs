@@ -94,7 +94,7 @@ use crate::common::files::{is_path, read_file};
 pub const MAIN_JOB: &str = "comparison";
 
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 42] = [
+const EMBEDDED: [(&str, &str); 43] = [
     (MAIN_JOB, include_str!("../plans/comparison.toml")),
     ("quick", include_str!("../plans/quick.toml")),
     ("floor", include_str!("../plans/floor.toml")),
@@ -106,6 +106,7 @@ const EMBEDDED: [(&str, &str); 42] = [
     ("headline-faults", include_str!("../plans/headline-faults.toml")),
     ("headline-machines", include_str!("../plans/headline-machines.toml")),
     ("long-windows", include_str!("../plans/long-windows.toml")),
+    ("processors", include_str!("../plans/processors.toml")),
     ("endurance", include_str!("../plans/endurance.toml")),
     ("scaling", include_str!("../plans/scaling.toml")),
     ("connections", include_str!("../plans/connections.toml")),

@@ -50,7 +50,6 @@ use self::rounds::Precision;
 use self::search::Search;
 use self::survival::{Carried, Resumed, Start, State};
 use crate::cluster::{Seen, borrowed};
-use crate::common::calibration::Calibration;
 use crate::common::clock::{Stopwatch, milliseconds, wait};
 use crate::common::interrupt::Interrupt;
 use crate::common::machine::{self, HealthProbe};
@@ -128,10 +127,7 @@ pub(crate) fn run(
     }
     let model = |blueprint| match &resumed {
         Some(resumed) => resumed.model(blueprint),
-        None => Ok(Model {
-            blueprint,
-            calibration: Calibration::measure(work.path()).context("cannot calibrate this host machine")?,
-        }),
+        None => Model::calibrate(blueprint, work.path()),
     };
     let model = blueprint.map(model).transpose()?;
     if model.is_none() && resumed.is_none() && plan.duration() >= LONG {

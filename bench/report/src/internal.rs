@@ -16,7 +16,7 @@ pub use crate::format::{
     operations::{Kind, Outcome, Sample, Sampled},
     origin::Origin,
     outage::Outage,
-    prediction::{Bottleneck, Prediction, ReplicaUse, Resource},
+    prediction::{Bottleneck, Doubled, Prediction, ReplicaUse, Resource},
     run_dir::{
         compressed::compress,
         stored::{of_contents, read_any},
@@ -27,7 +27,7 @@ pub use crate::format::{
 pub use crate::pages::{
     export::{others as other_exports, write as export},
     page::write_of as write_page,
-    terminal::{brief, tables},
+    terminal::{brief, of_sites, tables},
     trend::{Stored, Trend},
 };
 pub use crate::tables::{
@@ -36,4 +36,5 @@ pub use crate::tables::{
     capacity::listed as capacities,
     comparison::{Conclusion, conclusion, json, markdown, text},
     ratio_list::{ListedRatio, is_precise, ratios, reach},
+    what_if::{WhatIf, gains},
 };

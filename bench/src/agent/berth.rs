@@ -14,7 +14,7 @@ use super::paths::{self, Listening};
 use super::processes::Processes;
 use super::steward::Proxy;
 use super::{CONTINUE_INTERVAL, LINGER_MAX, Order, Report};
-use crate::common::calibration::Calibration;
+use crate::common::calibration::{Calibration, Parts};
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::witness::Witness;
 use crate::common::{doctor, ports, work};
@@ -100,7 +100,7 @@ impl Berth {
             }
             Order::Examine => self.report(Report::Examined(Box::new(doctor::examine(work)))),
             Order::Calibrate => {
-                let found = Calibration::measure(work).map(Box::new);
+                let found = Calibration::measure(work, Parts::ALL).map(Box::new);
                 self.report(Report::Calibrated(found.map_err(|error| error.to_string())));
             }
             Order::OfferTransfer => {

@@ -10,6 +10,7 @@ use std::os::unix::process::CommandExt;
 use std::time::Duration;
 
 use clap::Args;
+use qlab_report::internal::Doubled;
 
 use crate::agent::processes::{ALL_BYTES, allocator_settings};
 use crate::cli::RunArgs;
@@ -23,19 +24,23 @@ const NEAR_MAX: Duration = Duration::from_millis(40);
 
 const EXAMPLES: &str = "\
 The replicas, QUIC, the journal and the load generator run in virtual time. Each
-thread is charged the processor time that it really takes here. Plans, loads and
-faults are those of qlab run: see its help. Without a plan, the defaults are one
-round and 300ms of warm-up (2s with sites), and without faults a window of 1s.
+thread is charged the time that its work takes, converted to a named processor.
+Plans, loads and faults are those of qlab run: see its help. Without a plan, the
+defaults are one round and 300ms of warm-up (2s with sites), and without faults
+a window of 1s.
 
 Clusters:
-  lan      a machine for each replica, 10 Gbit/s, 100µs, the disk of this one
-  cloud    three zones and network disks, from the published figures of AWS
-  here     this machine as it is, with everything shared
-  FILE     see docs/how-to/predict.md; qlab doctor --hosts writes one
+  reference  a machine for each replica, 10 Gbit/s, 100µs; all costs are fixed
+  lan        the same with the disk of this machine
+  cloud      three zones and network disks, from the published figures of AWS
+  here       this machine as it is, with everything shared
+  FILE       see docs/how-to/predict.md; each prediction keeps its cluster.toml,
+             and qlab doctor --hosts writes one
 
 Examples:
   qlab predict --system raft,pbft --tolerate 1,2 --load closed:1024
   qlab predict --system raft --cluster cloud --load capacity:p99=10ms
+  qlab predict --system raft --cluster cloud --load closed:256 --what-if
   qlab predict faults --cluster mine.toml
   qlab predict --validate --system raft --hosts a,b,c,d";
 
@@ -43,13 +48,17 @@ Examples:
 #[derive(Args, Clone, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct PredictArgs {
-    /// The machines: lan, cloud, here, or the path of a .toml file [default: lan; with --validate, the machines as they are found].
+    /// The machines: reference, lan, cloud, here, or the path of a .toml file [default: lan; with --validate, the machines as they are found].
     #[arg(long, value_name = "NAME|FILE")]
     pub(crate) cluster: Option<String>,
     /// Measure and predict a list of cases in alternation, here or on --hosts, and print the error of each. Flags that describe cells replace
     /// the list, but --system alone only chooses its systems.
     #[arg(long, conflicts_with_all = ["faults", "slo", "live", "open", "resume"])]
     pub(crate) validate: bool,
+    /// Also predict each row with one resource doubled at a time, and print the gains: the speed of cores, their number, the bandwidth of
+    /// links, the nearness of machines, the speed of syncs, and the bandwidth of disks. This takes about seven times as long.
+    #[arg(long, conflicts_with = "validate")]
+    what_if: bool,
     #[command(flatten)]
     pub(crate) run: RunArgs,
 }
@@ -91,6 +100,18 @@ impl PredictArgs {
         plan.points
             .iter()
             .try_for_each(|point| check(point).and_then(|()| blueprint.place(point).map(drop)))?;
+        if self.what_if {
+            let served = Vec::from_iter(plan.points.iter().filter(|point| point.is_service()));
+            if served.is_empty() {
+                return Err(
+                    "--what-if compares throughputs and latencies, but no row serves clients: leave it out"
+                        .into(),
+                );
+            }
+            let doubled =
+                Vec::from_iter(served.iter().flat_map(|point| Doubled::ALL.map(|it| point.doubling(it))));
+            plan.points.extend(doubled);
+        }
         Ok((plan, blueprint))
     }
 }

@@ -41,6 +41,8 @@ struct Printed<'a> {
     output: Output,
     ratios: Vec<internal::ListedRatio>,
     capacities: serde_json::Value,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    what_if: Vec<internal::WhatIf>,
     #[serde(skip_serializing_if = "Option::is_none")]
     precision: Option<run::rounds::Precision>,
     /// Absent if the plan has no objectives.
@@ -192,12 +194,14 @@ fn present(args: &RunArgs, plan: &Plan, summary: &Summary) -> anyhow::Result<Exi
             output,
             ratios: internal::ratios(&summary.cells),
             capacities: serde_json::to_value(internal::capacities(&summary.cells))?,
+            what_if: internal::gains(&summary.cells),
             precision: summary.precision,
             slo_misses,
             untested: &ending.untested,
         })? + "\n"
     } else {
         let brief = internal::brief(&summary.cells, console::width()).filter(|_| plan.name == MAIN_JOB);
+        let brief = brief.or_else(|| internal::of_sites(&summary.cells, console::width()));
         let tables = brief.unwrap_or_else(|| internal::tables(&summary.cells, console::width()));
         format!("{tables}{}\n", page.display())
     };

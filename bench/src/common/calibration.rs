@@ -3,68 +3,97 @@
 use std::io;
 use std::path::Path;
 
-use qlab_os::model::{Cost, Costs, Disk};
-use qlab_report::numbers::{bytes, count, nanoseconds};
+use qlab_report::numbers::{ABSENT, bytes, count, nanoseconds};
+use qlab_timed::calibration::{self, DiskTime, Found, Work};
 use serde::{Deserialize, Serialize};
 
 use super::cores::Cores;
 use super::processors::{FOREIGN_SHARE_MAX, ProcessorTime};
 
-/// The results of all probes.
+/// The parts of a host machine that are to be probed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Parts {
+    pub(crate) processor: bool,
+    pub(crate) disk: bool,
+}
+
+/// The results of the probes; `None` for a part that was not asked for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Calibration {
     /// The processors that this program may use.
     pub(crate) cores: usize,
-    pub(crate) costs: Costs,
-    pub(crate) disk: Disk,
+    pub(crate) processor: Option<Found<Work>>,
+    pub(crate) disk: Option<Found<DiskTime>>,
     /// Whether other programs or a hypervisor took processor time meanwhile.
     pub(crate) is_disturbed: bool,
 }
 
+impl Parts {
+    pub(crate) const ALL: Self = Self { processor: true, disk: true };
+}
+
 impl Calibration {
-    /// Takes about a second. Writes and removes files of up to 64 MiB in `dir`.
-    pub(crate) fn measure(dir: &Path) -> io::Result<Self> {
+    /// Each part takes up to a second. Writes and removes files of up to 32 MiB in `dir`.
+    pub(crate) fn measure(dir: &Path, parts: Parts) -> io::Result<Self> {
         let (cores, before) = (Cores::allowed(), ProcessorTime::read(&[]));
-        let (costs, disk) = qlab_timed::calibration::probe(dir, &cores)?;
+        let processor = parts.processor.then(|| calibration::processor(dir, &cores)).transpose()?;
+        let disk = parts.disk.then(|| calibration::disk(dir)).transpose()?;
         let foreign =
             ProcessorTime::read(&[]).zip(before).and_then(|(now, before)| now.foreign_share_since(&before));
-        Ok(Self {
-            cores: cores.len().max(1),
-            costs,
-            disk,
-            is_disturbed: foreign.is_some_and(|share| share > FOREIGN_SHARE_MAX),
-        })
+        let is_disturbed =
+            (parts.processor || parts.disk) && foreign.is_some_and(|share| share > FOREIGN_SHARE_MAX);
+        Ok(Self { cores: cores.len().max(1), processor, disk, is_disturbed })
     }
 
-    /// Its figures in words, by topic.
+    /// What speaks against its figures.
+    pub(crate) fn doubt(&self) -> Option<&'static str> {
+        let are_stable =
+            [self.processor.as_ref().map(|it| it.is_stable), self.disk.as_ref().map(|it| it.is_stable)];
+        if self.is_disturbed {
+            Some(
+                "the calibration lost processor time, so syncs and wake-ups may be too slow: end any other programs",
+            )
+        } else {
+            let advice = "this machine was too unsteady for a stable calibration: to repeat a prediction, pass the cluster.toml of its run";
+            are_stable.contains(&Some(false)).then_some(advice)
+        }
+    }
+
+    /// Its main figures in words, by topic.
     pub(crate) fn lines(&self) -> [(&'static str, String); 3] {
-        let Self { costs, disk, .. } = self;
-        let time = |ns: u64| nanoseconds(ns as f64);
-        let cost = |it: Cost| format!("{} + {}/kB", nanoseconds(it.call_ns), nanoseconds(1e3 * it.byte_ns));
-        let [nap, sleep, sync] =
-            [&costs.nap.delay, &costs.sleep.delay, &disk.sync].map(|it| time(it.quantile_ns(0.5)));
-        let (syncs, written) = (count(disk.syncs_per_s), bytes(disk.bytes_per_s));
+        let of =
+            |ns: Option<&u64>, form: fn(f64) -> String| ns.map_or(ABSENT.to_owned(), |ns| form(*ns as f64));
+        let time = |work| of(self.processor.as_ref().and_then(|it| it.times_ns.get(&work)), nanoseconds);
+        let disk = |time, form| of(self.disk.as_ref().and_then(|it| it.times_ns.get(&time)), form);
+        let cost = |call, per_kb| format!("{} + {}/kB", time(call), time(per_kb));
         [
             (
                 "cost of calls",
                 format!(
                     "send {}, receive {}, sync {}",
-                    cost(costs.send),
-                    cost(costs.receive),
-                    cost(costs.synced_write)
+                    cost(Work::Send, Work::SendPerKb),
+                    cost(Work::Receive, Work::ReceivePerKb),
+                    cost(Work::SyncedWrite, Work::SyncedWritePerKb)
                 ),
             ),
             (
                 "cost of waking",
                 format!(
-                    "a thread {}, an idle core {nap} to {sleep}, cold caches {}",
-                    time(costs.switch_ns),
-                    time(costs.sleep.refill_ns)
+                    "a thread {}, an idle core {} to {}, cold caches {}",
+                    time(Work::Switch),
+                    time(Work::NapDelay),
+                    time(Work::SleepDelay),
+                    time(Work::SleepRefill)
                 ),
             ),
             (
                 "limits of the disk",
-                format!("{sync} for a direct write and its sync, {syncs} syncs/s, {written}/s"),
+                format!(
+                    "{} for a direct write and its sync, {} syncs/s, {}/s",
+                    disk(DiskTime::Sync, nanoseconds),
+                    disk(DiskTime::Turn, |ns| count(1e9 / ns)),
+                    disk(DiskTime::Megabyte, |ns| bytes(1e15 / ns))
+                ),
             ),
         ]
     }

@@ -14,7 +14,7 @@ use qlab_timed::{echo, probes};
 use qlab_transport::SOCKET_BUFFER_BYTES;
 use serde::{Deserialize, Serialize};
 
-use crate::common::calibration::Calibration;
+use crate::common::calibration::{Calibration, Parts};
 use crate::common::machine::{free_disk_bytes, machine, socket_buffer_bytes};
 use crate::common::processors::{FOREIGN_SHARE_MAX, ProcessorTime};
 
@@ -84,7 +84,7 @@ pub fn examine(data_dir: &Path) -> Diagnosis {
         other_programs(start),
         process_handles(probes::process_handle()),
     ];
-    match Calibration::measure(data_dir) {
+    match Calibration::measure(data_dir, Parts::ALL) {
         Ok(found) => {
             checks.extend(found.lines().map(|(topic, figures)| Check::new(topic, figures, true, "")))
         }

@@ -10,18 +10,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use qlab_report::numbers::{bytes, nanoseconds};
+use qlab_timed::calibration::{Processor, Work};
 
 use super::{Agent, reach};
 use crate::agent::{Order, Report};
 use crate::common::calibration::Calibration;
-use crate::model::bits;
+use crate::model::{Blueprint, Machine, StatedDisk};
 
 /// Writes the file into `dir`, under a new name, and returns its path.
 pub(crate) fn write(agents: &[Arc<Agent>], dir: &Path) -> anyhow::Result<PathBuf> {
     let unwritable = || format!("cannot write to {}; name another folder with --out", dir.display());
     fs::create_dir_all(dir).with_context(unwritable)?;
-    let text = cluster_file(agents, &Calibration::measure(dir).with_context(unwritable)?)?;
+    let text = cluster_file(agents)?;
     let path = (1..u32::MAX)
         .map(|number| dir.join(format!("hosts-{number}.toml")))
         .find(|path| !path.exists())
@@ -32,47 +32,62 @@ pub(crate) fn write(agents: &[Arc<Agent>], dir: &Path) -> anyhow::Result<PathBuf
         .map(|()| path)
 }
 
-/// Probes the host machines one after the other. Their speeds are relative to `here`.
-pub(crate) fn cluster_file(agents: &[Arc<Agent>], here: &Calibration) -> anyhow::Result<String> {
-    let mut text =
-        "# Written by qlab doctor. Speeds are relative to the machine on which it was started.\n".to_owned();
+/// Probes the host machines one after the other. The costs are those of the first, and so is a speed of 1.
+pub(crate) fn cluster_file(agents: &[Arc<Agent>]) -> anyhow::Result<String> {
+    let names = Vec::from_iter(agents.iter().map(|agent| &agent.name[..])).join(", ");
+    let mut comment = format!(
+        "# Written by qlab doctor for {names}. The costs are those of the first, and so is a speed of 1.\n"
+    );
+    let mut blueprint = Blueprint::parse("hosts", "").map_err(anyhow::Error::msg)?;
     for (agent, next) in agents.iter().zip(agents.iter().cycle().skip(1)) {
-        text +=
-            &machine(agent, next, agents, here).with_context(|| format!("host machine {}", agent.name))?;
+        let has_link = describe(agent, next, agents, &mut blueprint)
+            .with_context(|| format!("host machine {}", agent.name))?;
+        if !has_link {
+            comment += &format!(
+                "# No other host machine reached {} over TCP: correct its bandwidth and mtu.\n",
+                agent.name
+            );
+        }
     }
-    Ok(text)
+    Ok(comment + &blueprint.text())
 }
 
-fn machine(agent: &Agent, next: &Agent, all: &[Arc<Agent>], here: &Calibration) -> anyhow::Result<String> {
+/// Adds a machine, and returns whether its link could be measured.
+fn describe(
+    agent: &Agent,
+    next: &Agent,
+    all: &[Arc<Agent>],
+    blueprint: &mut Blueprint,
+) -> anyhow::Result<bool> {
     let Report::Calibrated(found) = agent.ask(&Order::Calibrate)? else {
         bail!("it has not calibrated itself")
     };
-    let Calibration { cores, costs, disk, .. } = *found.map_err(anyhow::Error::msg)?;
+    let found = *found.map_err(anyhow::Error::msg)?;
+    let Calibration { cores, processor: Some(processor), disk: Some(disk), .. } = &found else {
+        bail!("it has not calibrated itself")
+    };
+    let own = Processor(processor.times_ns.clone());
+    if blueprint.machines.is_empty() {
+        blueprint.complete(&Calibration { disk: None, ..found.clone() });
+    }
+    let [first_ns, own_ns] = [&blueprint.processor, &own].map(|it| it.time_ns(Work::ReferenceWork) as f64);
     // The model adds this for each end of a round trip.
-    let end = Duration::from_nanos(
-        (costs.send.call_ns + costs.receive.call_ns) as u64
-            + costs.switch_ns
-            + costs.nap.delay.quantile_ns(0.0),
-    );
+    let end =
+        [Work::Send, Work::Receive, Work::Switch, Work::NapDelay].iter().filter_map(|work| own.0.get(work));
+    let end = Duration::from_nanos(end.sum());
     let round_trip = |to: &Arc<Agent>| {
-        Ok(format!("{}us", reach::round_trip(agent, to)?.saturating_sub(2 * end).as_micros()))
+        Ok(Duration::from_micros(reach::round_trip(agent, to)?.saturating_sub(2 * end).as_micros() as u64))
     };
-    let round_trips = all.iter().map(round_trip).collect::<anyhow::Result<Vec<_>>>()?;
-    let link = match transfer(agent, next)? {
-        Some((bytes_per_s, mtu)) => format!("bandwidth = \"{}\"\nmtu = {mtu}", bits(bytes_per_s)),
-        None => "# No other host machine reached it over TCP: state bandwidth and mtu.".to_owned(),
-    };
-    let [sync, sync_p99] =
-        [0.5, 0.985].map(|share| nanoseconds(disk.sync.quantile_ns(share).max(1000) as f64));
-    Ok(format!(
-        "\n[[machine]] # {}\ncores = {cores}\nspeed = {:.2}\n{link}\nround_trips = {round_trips:?}\nsync = \"{sync}\"\n\
-         sync_p99 = \"{sync_p99}\"\nsyncs_per_s = {:.0}\ndisk_bandwidth = \"{}/s\"\n",
-        agent.name,
-        // This is the time of the same work on both.
-        here.costs.warming_ns as f64 / costs.warming_ns as f64,
-        disk.syncs_per_s.ceil(),
-        bytes(disk.bytes_per_s)
-    ))
+    let (mut machine, link): (Machine, _) = (blueprint.common.clone(), transfer(agent, next)?);
+    machine.round_trips = all.iter().map(round_trip).collect::<anyhow::Result<_>>()?;
+    (machine.cores, machine.disk) = (Some(*cores), StatedDisk::of(disk));
+    machine.speed = ((100.0 * first_ns / own_ns).round() / 100.0).clamp(0.01, 100.0);
+    if let Some((bytes_per_s, mtu)) = link {
+        // Whole tenths of a megabit.
+        (machine.bytes_per_s, machine.mtu) = (12_500.0 * (bytes_per_s / 12_500.0).ceil().max(1.0), mtu);
+    }
+    blueprint.machines.push(machine);
+    Ok(link.is_some())
 }
 
 /// The bandwidth and the largest packet from one host machine to another.

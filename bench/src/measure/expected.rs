@@ -3,14 +3,18 @@
 use std::time::Duration;
 
 use qlab_machines::MachineKind;
+use qlab_os::model::Hardware;
 use qlab_report::Durability;
-use qlab_system::formulas::Cost;
+use qlab_report::internal::Doubled;
+use qlab_system::formulas::{Cost, Places};
 use qlab_system::{About, Formulas};
 
 use crate::plan::{Placement, Point};
 
 /// Highest rate, in operations per second, at which operations hardly ever share messages and syncs.
 const IDLE_PER_S_MAX: f64 = 250.0;
+/// A round trip that no formula prefers to a real one.
+const NEVER: Duration = Duration::from_secs(3600);
 
 /// The cost of each operation of a point. `None` if operations share messages, if not all are writes, and where options or faults may
 /// change the number of steps.
@@ -31,7 +35,9 @@ fn formulas(point: &Point, known_options: &[&str]) -> Option<Formulas> {
         let option = switch.split_once('.').map_or("", |(_, option)| option);
         known_options.contains(&option) || variant.options_in_formulas.contains(&option)
     };
-    let is_plain = point.faults.is_empty() && point.machine.kind == MachineKind::Kv;
+    let is_plain = point.faults.is_empty()
+        && point.machine.kind == MachineKind::Kv
+        && point.doubled != Some(Doubled::Nearness);
     (is_plain && point.switches.keys().all(is_known)).then_some(variant.formulas)
 }
 
@@ -44,17 +50,68 @@ pub fn expected_latency(point: &Point, leader: Option<usize>) -> Option<Duration
     (formulas(point, &[])?.latency)(point.system.about(), &point.placement.as_ref()?.places(), leader)
 }
 
-/// The least latencies of a read and of a write for the clients of one site. A read takes one round trip to a majority, and none under a
-/// lease. `None` where other options or faults may change the number of steps.
+/// The least latencies of a read and of a write for the clients of one site. `None` where other options or faults may change the number of
+/// steps.
 pub(super) fn expected_at(point: &Point, view: &Placement, leader: Option<usize>) -> [Option<Duration>; 2] {
-    let (about, places) = (point.system.about(), view.places());
+    formulas(point, &["reads"]).map_or([None; 2], |formulas| least(point, formulas, &view.places(), leader))
+}
+
+/// The least median latency of the clients of one site once the replicas `lost` are gone, if `leader` leads then. `None` if the others are
+/// too few.
+pub(super) fn expected_without(
+    point: &Point,
+    view: &Placement,
+    lost: &[usize],
+    leader: usize,
+) -> Option<Duration> {
+    let mut places = view.places();
+    for &gone in lost {
+        places.from_clients[gone] = NEVER;
+        places.between[gone].fill(NEVER);
+        places.between.iter_mut().for_each(|times| times[gone] = NEVER);
+    }
+    let [read, write] = least(point, point.variant()?.formulas, &places, Some(leader));
+    write.filter(|write| *write < NEVER).and(if point.mix.read_fraction() > 0.5 { read } else { write })
+}
+
+/// The mean latency of a point on a modelled cluster, if only distances took time.
+pub(super) fn mean_distance_ns(point: &Point, hardware: &Hardware, leader: Option<usize>) -> f64 {
+    let (replicas, clients) = (point.replicas as usize, &hardware.seats[hardware.seats.len() - 1]);
+    let round_trips =
+        |delays_ns: &[u64]| delays_ns[..replicas].iter().map(|ns| Duration::from_nanos(2 * ns)).collect();
+    let sites = if hardware.site_delays_ns.is_empty() {
+        std::slice::from_ref(&clients.delays_ns)
+    } else {
+        &hardware.site_delays_ns
+    };
+    // One that has joined later is not among these.
+    let leader = leader.filter(|leader| *leader < replicas).unwrap_or(0);
+    let at_site = |delays_ns: &Vec<u64>| {
+        let between = hardware.seats[..replicas].iter().map(|seat| round_trips(&seat.delays_ns)).collect();
+        let places = Places { between, from_clients: round_trips(delays_ns) };
+        let by = |formulas| least(point, formulas, &places, Some(leader));
+        // A protocol without formulas makes its round trips to a majority.
+        let [read, write] = point
+            .variant()
+            .map(|it| by(it.formulas))
+            .filter(|it| it[1].is_some())
+            .unwrap_or_else(|| by(Formulas::MAJORITY));
+        let [read_ns, write_ns] =
+            [read.or(write), write].map(|time| time.unwrap_or_default().as_nanos() as f64);
+        write_ns + point.mix.read_fraction() * (read_ns - write_ns)
+    };
+    sites.iter().map(at_site).sum::<f64>() / sites.len() as f64
+}
+
+/// A read takes one round trip to a majority, and none under a lease.
+fn least(point: &Point, formulas: Formulas, places: &Places, leader: Option<usize>) -> [Option<Duration>; 2] {
+    let about = point.system.about();
     let reads = point.switches.get(&format!("{}.reads", point.system));
-    let Some(formulas) = formulas(point, &["reads"]) else { return [None; 2] };
-    let write = (formulas.latency)(about, &places, leader);
+    let write = (formulas.latency)(about, places, leader);
     let has_lease = reads.is_some_and(|reads| reads == "lease");
     let of_read = About { quorum_round_trips: about.quorum_round_trips.min((!has_lease).into()), ..*about };
     let is_read_known = write.is_some() && !about.tolerates_byzantine && !point.system.writes_once();
-    [(Formulas::MAJORITY.latency)(&of_read, &places, leader).filter(|_| is_read_known), write]
+    [(Formulas::MAJORITY.latency)(&of_read, places, leader).filter(|_| is_read_known), write]
 }
 
 #[cfg(test)]
@@ -107,6 +164,19 @@ mod tests {
                 "{cell}"
             );
         }
+    }
+
+    #[test]
+    fn after_a_loss_the_latency_depends_on_the_next_leader() {
+        let point =
+            &plan("sites = 'virginia+ireland+california'\nclient_site = 'ireland'").unwrap().points[0];
+        let after_ms = |lost: &[usize], leader| {
+            expected_without(point, point.placement.as_ref().unwrap(), lost, leader).map(|it| it.as_millis())
+        };
+        assert_eq!(
+            [after_ms(&[0], 1), after_ms(&[0], 2), after_ms(&[0, 1], 2)],
+            [Some(138), Some(2 * 138), None]
+        );
     }
 
     #[test]

@@ -13,7 +13,7 @@ use qlab_report::internal::{AtSite, SiteLoss};
 use qlab_report::quantiles::samples;
 
 use super::Measurement;
-use super::expected::expected_at;
+use super::expected::{expected_at, expected_without};
 use super::generators::together;
 use super::nemesis::Strike;
 use crate::plan::{Kind, Placement, Point};
@@ -37,7 +37,7 @@ pub(super) fn figures(point: &Point, measured: &Measurement) -> Vec<AtSite> {
             losses: measured
                 .strikes
                 .iter()
-                .filter_map(|strike| loss(strike, site, &view, measured))
+                .filter_map(|strike| loss(point, strike, site, &view, measured))
                 .collect(),
         }
     };
@@ -89,7 +89,13 @@ pub(super) fn client_ns(
 }
 
 /// What a fault did to the clients at `site`, if it is the loss of a site.
-fn loss(strike: &Strike, site: usize, placement: &Placement, measured: &Measurement) -> Option<SiteLoss> {
+fn loss(
+    point: &Point,
+    strike: &Strike,
+    site: usize,
+    placement: &Placement,
+    measured: &Measurement,
+) -> Option<SiteLoss> {
     let (fault, recorder) = (strike.fault, &measured.by_site[site]);
     let Kind::LoseSite(lost) = fault.kind else { return None };
     let takes_site = |other: &Strike| matches!(other.fault.kind, Kind::LoseSite(it) if placement.clients_at(it).contains(&site));
@@ -108,7 +114,22 @@ fn loss(strike: &Strike, site: usize, placement: &Placement, measured: &Measurem
     let end_ns = window.end_ns.min(window.start_ns + nanoseconds(fault.end()));
     let at_ns = strike.at_ns.filter(|at_ns| !is_lost && *at_ns < end_ns);
     let silence = at_ns.map(|at_ns| recorder.answers().longest_silence(at_ns, end_ns));
+    // Byzantine protocols take their leaders in a fixed order.
+    let is_chance = strike.leader_before.is_some_and(|leader| strike.victims.contains(&leader))
+        && !point.system.about().tolerates_byzantine;
+    let losses =
+        measured.strikes.iter().filter(overlaps).filter(|it| matches!(it.fault.kind, Kind::LoseSite(_)));
+    let gone = Vec::from_iter(losses.flat_map(|it| it.victims.iter().copied()));
+    let successors =
+        (0..point.replicas as usize).filter(|node| is_chance && !is_lost && !gone.contains(node));
+    let with_leader = |node: usize| {
+        Some((
+            placement.replicas[node].clone(),
+            nanoseconds(expected_without(point, placement, &gone, node)?),
+        ))
+    };
     Some(SiteLoss {
+        expected_by_leader_ns: successors.filter_map(with_leader).collect(),
         lost_site: lost.to_owned(),
         is_lost,
         leader_site: strike.leader_after.map(|leader| placement.replicas[leader].clone()),

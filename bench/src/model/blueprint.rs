@@ -1,65 +1,56 @@
 //! A cluster file: keys at its top hold for all machines, and those in a table `[[machine]]` for one.
+//!
+//! What a file leaves out comes from a calibration. The completed file is the whole model.
 
-use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
-use qlab_input::text::line_at;
-use qlab_input::{count, duration, list, rate, share, size, switch};
-use toml::Spanned;
-use toml::de::{DeTable, DeValue};
+use qlab_timed::calibration::{Processor, Work};
 
-use crate::common::files::{is_path, read_file, toml_fault};
-use crate::plan::{ClientSite, Distances, Point, Sites};
+use super::machine::{Machine, StatedDisk, quoted, quoted_time};
+use super::reader::Reader;
+use crate::common::calibration::{Calibration, Parts};
+use crate::common::files::{is_path, read_file};
+use crate::plan::{Distances, Point, Sites};
 
-const BUILT_IN: [(&str, &str); 3] = [
-    ("lan", include_str!("../../clusters/lan.toml")),
+const LAN: (&str, &str) = ("lan", include_str!("../../clusters/lan.toml"));
+const REFERENCE: (&str, &str) = ("reference", include_str!("../../clusters/reference.toml"));
+const BUILT_IN: [(&str, &str); 4] = [
+    LAN,
     ("cloud", include_str!("../../clusters/cloud.toml")),
     ("here", include_str!("../../clusters/here.toml")),
+    REFERENCE,
 ];
-/// The keys of both places, of the top alone, and of a machine alone.
-const KEYS: &str = "cores, speed, bandwidth, round_trip, mtu, sync, sync_p99, syncs_per_s, disk_bandwidth";
-const TOP_KEYS: &str = "zones, zone_round_trip, sites, client_site, distances and tables [[machine]]";
-const MACHINE_KEYS: &str = "count, replicas, clients and round_trips";
-/// The longest round trip and the longest sync.
-const TIME_MAX: Duration = Duration::from_secs(10);
 
 /// A cluster as its file describes it.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Blueprint {
     pub(crate) name: String,
-    pub(super) source: String,
-    pub(super) common: Machine,
+    /// The costs that it states, and where the others come from.
+    pub(crate) processor: Processor,
+    pub(super) base: Base,
+    pub(crate) common: Machine,
     /// Without any, each replica has a common one.
     pub(crate) machines: Vec<Machine>,
     /// `FILE:LINE` of the last machine.
-    last_machine: String,
+    pub(super) last_machine: String,
     /// Machines are in these in turn.
-    zones: usize,
-    zone_round_trip: Option<Duration>,
+    pub(super) zones: usize,
+    pub(super) zone_round_trip: Option<Duration>,
     /// The values of [`Sites::KEYS`], for which flags and plans have the same keys.
     pub(crate) sites: [Option<String>; 3],
 }
 
-/// `None` stands for the figure of this host machine.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Machine {
-    pub(super) cores: Option<usize>,
-    pub(super) speed: f64,
-    pub(super) bytes_per_s: f64,
-    /// To a machine like itself.
-    pub(super) round_trip: Duration,
-    /// To each machine, instead.
-    pub(super) round_trips: Vec<Duration>,
-    pub(super) mtu: u32,
-    pub(super) sync: Option<Duration>,
-    pub(super) sync_p99: Option<Duration>,
-    pub(super) syncs_per_s: Option<f64>,
-    pub(super) disk_bytes_per_s: Option<f64>,
-    pub(super) zone: usize,
-    /// How many it takes. Machines take replicas in their order.
-    pub(super) replicas: usize,
-    pub(crate) has_clients: bool,
+/// A processor that has a name.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Base {
+    #[default]
+    Here,
+    Reference,
+}
+
+impl Base {
+    pub(super) const ALL: [(Self, &'static str); 2] = [(Self::Here, "here"), (Self::Reference, "reference")];
 }
 
 impl Blueprint {
@@ -69,7 +60,7 @@ impl Blueprint {
             Some((name, text)) => Self::parse(name, text),
             None if is_path(typed) => Self::parse(typed, &read_file(typed)?),
             None => Err(format!(
-                "--cluster: {typed:?} is not known: choose lan, cloud, here, or the path of a .toml file"
+                "--cluster: {typed:?} is not known: choose lan, cloud, here, reference, or the path of a .toml file"
             )),
         }
     }
@@ -79,15 +70,82 @@ impl Blueprint {
         let mut blueprint = Self {
             // With its extension, a file cannot be taken for a cluster that is built in.
             name: Path::new(file).file_name().unwrap_or_default().to_string_lossy().into_owned(),
-            source: text.to_owned(),
-            common: Machine { speed: 1.0, replicas: 1, ..Machine::default() },
+            common: Machine {
+                speed: 1.0,
+                flow_bytes_per_s: f64::INFINITY,
+                replicas: 1,
+                ..Machine::default()
+            },
             zones: 1,
             ..Self::default()
         };
-        [BUILT_IN[0], (file, text)]
-            .into_iter()
-            .try_for_each(|(file, text)| Reader { file, text }.read(&mut blueprint))?;
-        Ok(blueprint)
+        Reader { file: LAN.0, text: LAN.1 }.read(&mut blueprint)?;
+        blueprint.base = Base::Here;
+        Reader { file, text }.read(&mut blueprint).map(|()| blueprint)
+    }
+
+    /// What it takes from this host machine.
+    pub(crate) fn missing(&self) -> Parts {
+        let mut with_replicas = self.machines.iter().filter(|machine| machine.replicas > 0);
+        Parts {
+            processor: self.base == Base::Here && !self.processor.is_complete(),
+            disk: self.machines.is_empty() && self.common.disk.needs_host()
+                || with_replicas.any(|it| it.disk.needs_host()),
+        }
+    }
+
+    /// Fills in all that it leaves out. What a calibration could not measure comes from the cluster `reference`.
+    pub(crate) fn complete(&mut self, here: &Calibration) {
+        let reference = Self::parse(REFERENCE.0, REFERENCE.1).expect("a test reads it");
+        if let Some(found) = here.processor.as_ref().filter(|_| self.base == Base::Here) {
+            self.processor.fill(&Processor(found.times_ns.clone()));
+        }
+        self.processor.fill(&reference.processor);
+        let disk = here.disk.as_ref().map(StatedDisk::of).unwrap_or_default();
+        for machine in self.machines.iter_mut().chain([&mut self.common]) {
+            machine.cores.get_or_insert(here.cores);
+            machine.disk.complete(&disk);
+        }
+    }
+
+    /// The file that states all that it has.
+    pub(crate) fn text(&self) -> String {
+        let mut text = self.common.lines();
+        text.extend(
+            self.zone_round_trip
+                .map(|time| format!("zones = {}\nzone_round_trip = {}\n", self.zones, quoted_time(time))),
+        );
+        for (key, value) in
+            Sites::KEYS.iter().zip(&self.sites).filter_map(|(key, it)| Some((*key, it.clone()?)))
+        {
+            let value = if key == "distances" { Distances::from_anywhere(&value) } else { value };
+            text += &format!("{key} = {}\n", quoted(&value));
+        }
+        text += "\n[costs]\n";
+        for (work, key) in Work::ALL {
+            text.extend(
+                self.processor
+                    .0
+                    .get(&work)
+                    .map(|ns| format!("{key} = {}\n", quoted_time(Duration::from_nanos(*ns)))),
+            );
+        }
+        for equal in self.machines.chunk_by(Machine::eq) {
+            let machine @ Machine { replicas, has_clients, round_trips, .. } = &equal[0];
+            let replicas = if *replicas == usize::MAX { quoted("all") } else { replicas.to_string() };
+            text += &format!(
+                "\n[[machine]]\ncount = {}\nreplicas = {replicas}\nclients = {has_clients}\n",
+                equal.len()
+            );
+            text += &machine.lines();
+            if !round_trips.is_empty() {
+                text += &format!(
+                    "round_trips = [{}]\n",
+                    Vec::from_iter(round_trips.iter().copied().map(quoted_time)).join(", ")
+                );
+            }
+        }
+        text
     }
 
     /// The machines for a point, and the place of each replica's.
@@ -134,177 +192,78 @@ impl Blueprint {
     }
 }
 
-impl Machine {
-    /// `others` are the further keys that are known at this place of the file.
-    fn set(&mut self, key: &str, text: &str, others: &str) -> Result<(), String> {
-        let sync = || within(duration(text)?, Duration::from_micros(1)..=TIME_MAX);
-        match key {
-            "cores" => self.cores = whole_or_all(text, 1..=1024)?,
-            "speed" => self.speed = within(share(text.trim_end_matches(['x', '×']))?, 0.01..=100.0)?,
-            "bandwidth" => self.bytes_per_s = bandwidth(text)?,
-            "round_trip" => self.round_trip = round_trip(text)?,
-            "mtu" => self.mtu = within(size(text)?, 1280..=65_536)? as u32,
-            "sync" => (self.sync, self.sync_p99) = (Some(sync()?), None),
-            "sync_p99" => {
-                let median = self.sync.ok_or("state the median as sync, too")?;
-                self.sync_p99 = Some(within(sync()?, median..=TIME_MAX)?);
-            }
-            "syncs_per_s" => self.syncs_per_s = Some(within(rate(text)?, 1.0..=1e9)?),
-            "disk_bandwidth" => self.disk_bytes_per_s = Some(bandwidth(text)?),
-            _ => return Err(format!("this key is not known here; there are {KEYS}, {others}")),
-        }
-        Ok(())
-    }
-}
-
-struct Reader<'a> {
-    file: &'a str,
-    text: &'a str,
-}
-
-impl Reader<'_> {
-    fn read(&self, blueprint: &mut Blueprint) -> Result<(), String> {
-        let parsed = DeTable::parse(self.text).map_err(|error| toml_fault(self.file, self.text, &error));
-        let mut top = parsed.map_err(|(place, reason)| format!("{place}: {reason}"))?.into_inner();
-        let machines = top.remove("machine");
-        self.each(&top, |key, text| {
-            match (key, Sites::KEYS.iter().position(|known| *known == key)) {
-                ("distances", Some(place)) => {
-                    blueprint.sites[place] = Some(Distances::locate(&Sites::normal(key, text), self.file))
-                }
-                (_, Some(place)) => blueprint.sites[place] = Some(Sites::normal(key, text)),
-                ("zone_round_trip", _) if top.contains_key("zones") => {
-                    blueprint.zone_round_trip = Some(round_trip(text)?)
-                }
-                ("zones", _) if top.contains_key("zone_round_trip") => {
-                    blueprint.zones = within(count(text)?, 1..=64)? as usize
-                }
-                ("zones" | "zone_round_trip", _) => {
-                    return Err("state both zones and zone_round_trip".to_owned());
-                }
-                _ => blueprint.common.set(key, text, TOP_KEYS)?,
-            }
-            Ok(())
-        })?;
-        let distances =
-            || Distances::read(blueprint.sites[2].as_deref().unwrap_or(Sites::default().distances()));
-        self.each(&top, |key, text| match key {
-            "distances" => distances().map(drop),
-            "client_site" => {
-                // The sites that `all` stands for have a check of their own.
-                let text = Sites::normal(key, text);
-                let sites = if text == "all" { Vec::new() } else { ClientSite::read(&text, &[])? };
-                sites.iter().try_for_each(|site| distances()?.check_site(&site.name))
-            }
-            "sites" => Sites::normal(key, text).split('+').try_for_each(|site| distances()?.check_site(site)),
-            _ => Ok(()),
-        })?;
-        let Some(machines) = machines else { return Ok(()) };
-        let misshapen = || format!("{}: write each machine as a table [[machine]]", self.place(&machines));
-        let mut listed = Vec::new();
-        for machine in machines.get_ref().as_array().ok_or_else(misshapen)? {
-            blueprint.last_machine = self.place(machine);
-            self.read_machine(machine.get_ref().as_table().ok_or_else(misshapen)?, blueprint)?;
-            listed
-                .extend(blueprint.machines.last().map(|last| (self.place(machine), last.round_trips.len())));
-        }
-        let all = blueprint.machines.len();
-        let uneven = listed.into_iter().find(|(_, times)| ![0, all].contains(times));
-        uneven.map_or(Ok(()), |(place, times)| {
-            Err(format!("{place}: round_trips has {times} times: write one for each of the {all} machines"))
-        })
-    }
-
-    fn read_machine(&self, table: &DeTable<'_>, blueprint: &mut Blueprint) -> Result<(), String> {
-        let (mut machine, mut copies) = (blueprint.common.clone(), 1);
-        self.each(table, |key, text| {
-            match key {
-                "count" => copies = within(count(text)?, 1..=1024)? as usize,
-                "replicas" => machine.replicas = whole_or_all(text, 0..=64)?.unwrap_or(usize::MAX),
-                "clients" => machine.has_clients = switch(text)?,
-                "round_trips" => {
-                    machine.round_trips = list(text)?.into_iter().map(round_trip).collect::<Result<_, _>>()?
-                }
-                _ => machine.set(key, text, MACHINE_KEYS)?,
-            }
-            Ok(())
-        })?;
-        if machine.has_clients && !table.contains_key("replicas") {
-            machine.replicas = 0;
-        }
-        blueprint.machines.extend(std::iter::repeat_n(machine, copies));
-        if blueprint.machines.iter().filter(|machine| machine.has_clients).count() > 1 {
-            let place = &blueprint.last_machine;
-            return Err(format!(
-                "{place}: only one machine can have the clients; without the key clients, they get as many as they need"
-            ));
-        }
-        Ok(())
-    }
-
-    /// Passes each key with its value as it was typed, in the order of the alphabet.
-    fn each(
-        &self,
-        table: &DeTable<'_>,
-        mut take: impl FnMut(&str, &str) -> Result<(), String>,
-    ) -> Result<(), String> {
-        let mut entries = Vec::from_iter(table);
-        entries.sort_by_key(|(key, _)| key.get_ref());
-        entries.into_iter().try_for_each(|(key, value)| {
-            take(key.get_ref(), &self.typed(value))
-                .map_err(|reason| format!("{}: {key}: {reason}", self.place(key)))
-        })
-    }
-
-    fn typed(&self, value: &Spanned<DeValue<'_>>) -> String {
-        match value.get_ref() {
-            DeValue::String(text) => text.trim().to_owned(),
-            DeValue::Array(values) => Vec::from_iter(values.iter().map(|value| self.typed(value))).join(", "),
-            _ => self.text[value.span()].to_owned(),
-        }
-    }
-
-    fn place<T>(&self, part: &Spanned<T>) -> String {
-        format!("{}:{}", self.file, line_at(self.text, part.span().start))
-    }
-}
-
-fn within<T: PartialOrd + std::fmt::Debug>(value: T, range: RangeInclusive<T>) -> Result<T, String> {
-    if range.contains(&value) {
-        Ok(value)
-    } else {
-        Err(format!("{value:?} is not from {:?} to {:?}", range.start(), range.end()))
-    }
-}
-
-fn whole_or_all(text: &str, range: RangeInclusive<u64>) -> Result<Option<usize>, String> {
-    if text.eq_ignore_ascii_case("all") { Ok(None) } else { Ok(Some(within(count(text)?, range)? as usize)) }
-}
-
-fn round_trip(text: &str) -> Result<Duration, String> {
-    within(duration(text)?, Duration::ZERO..=TIME_MAX)
-}
-
-fn bandwidth(text: &str) -> Result<f64, String> {
-    let bytes_per_s = qlab_input::bandwidth(text)?;
-    if bytes_per_s < 1000.0 {
-        Err(format!("{text:?} carries next to nothing: state at least 1 kB/s"))
-    } else {
-        Ok(bytes_per_s)
-    }
-}
-
-/// A bandwidth as people state that of a link: `10 Gbit/s`.
-pub(crate) fn bits(bytes_per_s: f64) -> String {
-    let units = [(1e9, 'G'), (1e6, 'M')];
-    let (unit, prefix) = units.into_iter().find(|(unit, _)| 8.0 * bytes_per_s >= *unit).unwrap_or((1e3, 'k'));
-    format!("{} {prefix}bit/s", (80.0 * bytes_per_s / unit).round() / 10.0)
-}
-
 #[cfg(test)]
 mod tests {
+    use qlab_timed::calibration::{DiskTime, Found};
+
     use super::*;
     use crate::plan::Draft;
+
+    /// A host machine whose reference work and sync take so long. It has found only one further cost.
+    fn calibration(time_ns: u64) -> Calibration {
+        use DiskTime::*;
+        let disk = [Sync, SyncP99, Allocation, Waking, Turn, Megabyte].map(|time| (time, time_ns));
+        Calibration {
+            cores: 6,
+            processor: Some(Found {
+                times_ns: [(Work::ReferenceWork, time_ns), (Work::Look, 300)].into(),
+                is_stable: true,
+            }),
+            disk: Some(Found { times_ns: disk.into(), is_stable: true }),
+            is_disturbed: false,
+        }
+    }
+
+    fn completed(text: &str, here: &Calibration) -> Blueprint {
+        let mut blueprint = Blueprint::parse("c.toml", text).unwrap();
+        blueprint.complete(here);
+        Blueprint { base: Base::Here, last_machine: String::new(), ..blueprint }
+    }
+
+    #[test]
+    fn a_completed_file_is_the_same_model_on_any_host_machine() {
+        let own = "zones = 2\nzone_round_trip = '1.5ms'\nsites = ['tokyo', 'ireland']\ndistances = 'aws'\nspeed = '33%'\n\
+                   costs.send = '1234ns'\n[[machine]]\nsync = '2ms'\nbandwidth = '1MiB/s'\n[[machine]]\nsyncs_per_s = 99.5\n\
+                   [[machine]]\nclients = true\ncores = 'all'\nround_trips = ['7ms', '1us', 0]";
+        for text in BUILT_IN.map(|(_, text)| text).into_iter().chain([own]) {
+            let first = completed(text, &calibration(77_700));
+            assert_eq!(
+                Blueprint::parse("c", &first.text()).unwrap().missing(),
+                Parts { processor: false, disk: false }
+            );
+            assert_eq!(completed(&first.text(), &Calibration { cores: 1, ..calibration(5_000) }), first);
+        }
+    }
+
+    #[test]
+    fn only_what_a_file_lacks_is_calibrated() {
+        let missing = |text| {
+            Blueprint::parse("c", text).map(|it| it.missing()).map(|it| [it.processor, it.disk]).unwrap()
+        };
+        assert_eq!(
+            BUILT_IN.map(|(_, text)| missing(text)),
+            [[false, true], [false; 2], [true; 2], [false; 2]]
+        );
+        assert_eq!(
+            ["", "sync = '1ms'", "sync = '1ms'\ndisk_bandwidth = '1 GB/s'"].map(missing),
+            [[true; 2], [true; 2], [true, false]]
+        );
+    }
+
+    #[test]
+    fn costs_that_are_taken_from_another_processor_are_converted() {
+        let reference = Blueprint::read("reference").unwrap().processor;
+        assert!(reference.is_complete() && reference.0.values().all(|ns| *ns > 0));
+        let [work_ns, send_ns] = [Work::ReferenceWork, Work::Send].map(|work| reference.time_ns(work));
+        let costs = |text: &str| {
+            let processor = completed(text, &calibration(10 * work_ns)).processor;
+            assert_eq!(processor.time_ns(Work::NapDelay), reference.time_ns(Work::NapDelay));
+            [Work::Look, Work::Send].map(|work| processor.time_ns(work))
+        };
+        assert_eq!(costs(""), [300, 10 * send_ns]);
+        assert_eq!(costs(&format!("costs.reference_work = '{work_ns}ns'")), [30, send_ns]);
+        assert_eq!(costs("processor = 'reference'\ncosts.look = '7ns'"), [7, send_ns]);
+    }
 
     fn placed(text: &str) -> Result<(Vec<Machine>, Vec<usize>), String> {
         Blueprint::parse("c.toml", text)?.place(&Draft::one_cell().finish().unwrap().points[0])
@@ -314,14 +273,18 @@ mod tests {
     fn a_machine_has_the_common_keys_unless_it_states_its_own() {
         let text = "bandwidth = '1 Gbps'\nsync = '2 ms'\n[[machine]]\nreplicas = 2\nspeed = '50%'\n[[machine]]\ncount = 4\nbandwidth = '1MiB/s'";
         let (machines, homes) = placed(text).unwrap();
-        let figures = |it: &Machine| (it.speed, it.bytes_per_s, it.sync.unwrap().as_millis(), it.mtu);
+        let figures =
+            |it: &Machine| (it.speed, it.bytes_per_s, it.disk.modelled().sync.quantile_ns(0.5), it.mtu);
         assert_eq!(
             [&machines[0], &machines[4]].map(figures),
-            [(0.5, 125e6, 2, 1500), (1.0, 1_048_576.0, 2, 1500)]
+            [(0.5, 125e6, 2_000_000, 1500), (1.0, 1_048_576.0, 2_000_000, 1500)]
         );
         assert_eq!(homes, [0, 0, 1]);
         assert_eq!(placed("[[machine]]\nclients = true\n[[machine]]\ncount = 3").unwrap().1, [1, 2, 3]);
-        assert_eq!(BUILT_IN.map(|(_, text)| placed(text).unwrap().1), [[0, 1, 2], [0, 1, 2], [0, 0, 0]]);
+        assert_eq!(
+            BUILT_IN.map(|(_, text)| placed(text).unwrap().1),
+            [[0, 1, 2], [0, 1, 2], [0, 0, 0], [0, 1, 2]]
+        );
     }
 
     #[test]
@@ -351,6 +314,11 @@ mod tests {
             ("\nsync_p99 = '1ms'", "state the median"),
             ("\nsync_p99 = '1ms'\nsync = '2ms'", "1ms is not from 2ms"),
             ("\nzones = 3", "state both"),
+            ("\nprocessor = 'xeon'", "choose reference or here"),
+            ("\ncosts = 3", "a table [costs]"),
+            ("[costs]\nsned = '1us'", "there are reference_work, warming, send"),
+            ("[costs]\nreference_work = 0", "is not from 1µs"),
+            ("[costs]\nsend = 5", "needs a unit"),
             ("\nsites = ['virginia', 'atlantis']", "atlantis"),
             ("\n[machine]", "[[machine]]"),
             ("\n[[machine]]\ncount = 3\nclients = true", "only one machine"),

@@ -9,6 +9,9 @@ use serde::Deserialize;
 
 use crate::common::cores::Cores;
 
+/// What Linux adds to a sleep by default.
+const TIMER_SLACK_NS: u64 = 50_000;
+
 /// By default there is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Handicap {
@@ -30,6 +33,8 @@ pub(crate) enum Pinning {
     TwoCores,
     /// The first replica has one core, and everything else another one.
     LeaderAlone,
+    /// The same for a single server. The model has its clients as the cluster `lan` does.
+    Apart,
 }
 
 impl Handicap {
@@ -39,8 +44,8 @@ impl Handicap {
             seat.cores = match self.pinning {
                 None => seat.cores.clone(),
                 Some(Pinning::TwoCores) => 0..2,
-                Some(Pinning::LeaderAlone) if place == 0 => 1..2,
-                Some(Pinning::OneCore | Pinning::LeaderAlone) => 0..1,
+                Some(Pinning::LeaderAlone | Pinning::Apart) if place == 0 => 1..2,
+                Some(Pinning::OneCore | Pinning::LeaderAlone | Pinning::Apart) => 0..1,
             };
             if let Some(per_s) = self.link_bytes_per_s.filter(|_| place != clients) {
                 let link = hardware.links[seat.link];
@@ -48,8 +53,24 @@ impl Handicap {
                 hardware.links.push(Link { bytes_per_s: link.bytes_per_s.min(per_s as f64), ..link });
             }
         }
-        let syncs = hardware.disks.iter_mut().flat_map(|disk| &mut disk.sync.0);
-        syncs.for_each(|sync_ns| *sync_ns += nanoseconds(self.sync_delay));
+        if self.pinning == Some(Pinning::Apart) {
+            hardware.elastic_cores = 0..1;
+        }
+        for disk in hardware.disks.iter_mut().filter(|_| !self.sync_delay.is_zero()) {
+            // A real journal sleeps for that time. Its timer is late, and its disk rests meanwhile.
+            let delay_ns =
+                nanoseconds(self.sync_delay) + TIMER_SLACK_NS + std::mem::take(&mut disk.waking_ns);
+            disk.sync.0.iter_mut().for_each(|sync_ns| *sync_ns += delay_ns);
+        }
+    }
+
+    /// The processors of a real cluster and its load generator. The calling thread must not be pinned yet.
+    pub(crate) fn cores(self) -> Vec<usize> {
+        match (self.pinning, &Cores::allowed()[..]) {
+            (Some(Pinning::OneCore), &[first, ..]) => vec![first],
+            (Some(_), &[first, .., last]) => vec![first, last],
+            (_, all) => all.to_vec(),
+        }
     }
 
     /// Pins the calling thread, whose cores a real cluster and its load generator inherit.
@@ -57,7 +78,7 @@ impl Handicap {
         let (Some(pinning), &[first, .., last]) = (self.pinning, &Cores::allowed()[..]) else {
             return Ok(());
         };
-        self.leader_core = (pinning == Pinning::LeaderAlone).then_some(last);
+        self.leader_core = matches!(pinning, Pinning::LeaderAlone | Pinning::Apart).then_some(last);
         if pinning == Pinning::TwoCores { Cores::of(&[first, last]) } else { Cores::of(&[first]) }.pin()
     }
 }

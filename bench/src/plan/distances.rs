@@ -71,6 +71,13 @@ impl Distances {
         if is_beside { beside.display().to_string() } else { name_or_path.to_owned() }
     }
 
+    /// The name of a matrix, or its absolute path.
+    pub(crate) fn from_anywhere(name_or_path: &str) -> String {
+        let path = qlab_input::path(name_or_path).ok().and_then(|path| std::path::absolute(path).ok());
+        path.filter(|_| Self::name(name_or_path).is_none())
+            .map_or(name_or_path.to_owned(), |it| it.display().to_string())
+    }
+
     /// Reads a matrix by name, or from a file.
     pub fn read(name_or_path: &str) -> Result<Self, String> {
         match EMBEDDED.iter().find(|(name, ..)| *name == name_or_path) {

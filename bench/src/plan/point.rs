@@ -9,6 +9,7 @@ use qlab_loadgen::values::ValueSizes;
 use qlab_node::entry::{Configured, Entry};
 use qlab_node::internal::Variant;
 use qlab_report::cell::{OBJECTIVE, ROTATING_ROLES, UNKNOWN_DURABILITY};
+use qlab_report::internal::Doubled;
 use qlab_report::objective::Objective;
 use qlab_report::place::{Place, Step};
 use qlab_report::{Durability, Verdict};
@@ -100,6 +101,8 @@ pub struct Point {
     pub program: Option<String>,
     /// The cluster, if it already runs.
     pub running: Option<Arc<Running>>,
+    /// What the modelled cluster has twice as much of.
+    pub(crate) doubled: Option<Doubled>,
     /// What is measured.
     pub subject: Subject,
 }
@@ -192,6 +195,7 @@ impl Point {
             slo: Slo::default(),
             program: None,
             running: None,
+            doubled: None,
             subject: Subject::Service,
         }
     }
@@ -241,6 +245,13 @@ impl Point {
         point
     }
 
+    /// The same point on a cluster with twice as much of a resource. It has no objectives to keep.
+    pub(crate) fn doubling(&self, resource: Doubled) -> Self {
+        let mut point = Self { doubled: Some(resource), slo: Slo::default(), ..self.clone() };
+        point.vary(Doubled::KEY, &Scalar::Text(resource.name().to_owned()));
+        point
+    }
+
     /// The point that offers 1.5 times the capacity for a while.
     pub fn overloaded(&self, capacity_per_s: f64) -> Self {
         let point = self.at_rate(BEFORE_OVERLOAD * capacity_per_s, false);
@@ -276,6 +287,7 @@ impl Point {
             .chain(self.sites.switches())
             .chain(self.objective.map(|objective| (OBJECTIVE.to_owned(), objective.to_string())))
             .chain(self.client_timeout_ms.map(|ms| ("client_timeout_ms".to_owned(), ms.to_string())))
+            .chain(self.doubled.map(|resource| (Doubled::KEY.to_owned(), resource.name().to_owned())))
             .chain((self.pack > 1).then(|| ("pack".to_owned(), self.pack.to_string())))
             .chain((self.gather_us > 0).then(|| ("gather_us".to_owned(), self.gather_us.to_string())))
             .chain((self.spin_us > 0).then(|| ("spin_us".to_owned(), self.spin_us.to_string())))

@@ -12,7 +12,7 @@ use qlab_transport::{SOCKET_BUFFER_BYTES, STREAM_WINDOW_BYTES};
 use crate::cluster::Seen;
 use crate::common::{machine::machine, processors::FOREIGN_SHARE_MAX};
 use crate::hosts::Agent;
-use crate::model::{ACCURACY, Model};
+use crate::model::Model;
 use crate::plan::{Plan, Point};
 
 /// File systems whose syncs reach no disk.
@@ -32,10 +32,7 @@ pub(super) fn of_run(plan: &Plan, hosts: &[Arc<Agent>], work: &Path, model: Opti
     }
     let undivided = plan.points.iter().filter(|_| plan.turns.is_some()).filter_map(Point::why_undivided);
     remarks.extend(undivided.map(|kind| format!("{kind} take no turns: each has an undivided window")));
-    remarks.extend(model.map(|_| ACCURACY.to_owned()));
-    remarks.extend(model.filter(|model| model.calibration.is_disturbed).map(|_| {
-        "the calibration lost processor time, so syncs and wake-ups may be too slow: end any other programs".to_owned()
-    }));
+    remarks.extend(model.into_iter().flat_map(Model::remarks));
     remarks
 }
 

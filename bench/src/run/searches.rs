@@ -61,8 +61,9 @@ impl Runner<'_> {
     }
 
     fn overload(&mut self, Job { slot, point }: &Job, search: &Search) -> anyhow::Result<()> {
-        let is_wanted =
-            slot.round == 1 && point.running.as_ref().is_none_or(|running| running.allows_overload);
+        let is_wanted = slot.round == 1
+            && point.doubled.is_none()
+            && point.running.as_ref().is_none_or(|running| running.allows_overload);
         let Some(capacity_per_s) = search.passed_per_s().filter(|_| is_wanted) else { return Ok(()) };
         let overloaded = point.overloaded(capacity_per_s);
         let is_too_high = overloaded

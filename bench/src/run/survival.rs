@@ -125,7 +125,7 @@ impl Resumed {
     pub(crate) fn model(&self, blueprint: crate::model::Blueprint) -> anyhow::Result<Model> {
         let calibration =
             self.state.start.calibration.clone().context("this run is measured, not predicted")?;
-        Ok(Model { blueprint, calibration })
+        Ok(Model::new(blueprint, calibration))
     }
 
     /// What it is measured on.

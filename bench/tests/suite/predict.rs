@@ -5,35 +5,23 @@ use std::path::Path;
 
 use laboratory::plan::System;
 use qlab_report::validate::validate;
-use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 use serde_json::Value;
 
 use crate::{End, Ended, cells, in_repository, list, printed_in, qlab, qlab_in, run_dir, stored, temp_dir};
 
-/// Machines that are so fast that an unoptimised build does not limit them.
-pub(crate) const FAST: &str = "speed = 20\nsync = '200us'\ndisk_bandwidth = '10 GB/s'\n";
-
-/// Predicts on one processor, which does not measure how long another takes to wake. Beside other tests, that can be milliseconds, which
-/// the model would add to every message.
-pub(crate) fn on_one_processor(dir: &Path, flags: &str) -> Ended {
-    let pinned = || {
-        let mut processors = CpuSet::new();
-        processors.set(sched_getcpu());
-        sched_setaffinity(None, &processors).unwrap();
-        qlab(&format!("predict {flags}"), dir).current_dir(dir).end()
-    };
-    std::thread::scope(|scope| scope.spawn(pinned).join().unwrap())
-}
+/// Machines that are so fast that an unoptimised build does not limit them. Nothing is calibrated, which other tests would disturb.
+pub(crate) const FAST: &str =
+    "processor = 'reference'\nspeed = 20\nsync = '200us'\ndisk_bandwidth = '10 GB/s'\n";
 
 /// Executes a prediction, and checks its folder.
 pub(crate) fn predict_in(dir: &Path, cluster: &str, flags: &str) -> Ended {
     fs::write(dir.join("mine.toml"), cluster).unwrap();
     // A plan, which comes first, has its own keys.
     let keys = if flags.contains("--keys") || !flags.starts_with("--") { "" } else { "--keys 20" };
-    let ended = on_one_processor(dir, &format!("--cluster mine.toml {keys} --json {flags}"));
+    let ended =
+        qlab(&format!("predict --cluster mine.toml {keys} --json {flags}"), dir).current_dir(dir).end();
     let printed = ended.json();
     assert_eq!(validate(run_dir(&printed)), []);
-    assert!(stored(&printed, "cluster.toml").ends_with(cluster));
     assert!(cells(&printed).iter().all(|row| row["predicted"] == true && row["cluster"] == "mine.toml"));
     ended
 }
@@ -76,6 +64,49 @@ fn a_narrow_disk_takes_each_value_once() {
 }
 
 #[test]
+fn the_cluster_file_of_a_run_repeats_it_and_needs_no_calibration() {
+    let dir = temp_dir();
+    let flags = format!("--system raft --load closed:4 --keys 20 --json --out {}", dir.path().display());
+    // A file as release 0.3.0 took it: processor and disk bandwidth are those of this machine.
+    fs::write(dir.path().join("old.toml"), "speed = 20\nsync = '5ms'\nround_trip = '3ms'").unwrap();
+    let first = qlab_in(dir.path(), &format!("predict --cluster old.toml {flags}"))
+        .exits(0)
+        .says("in this minute")
+        .json();
+    let file = run_dir(&first).join("cluster.toml");
+    let again = qlab_in(dir.path(), &format!("predict --cluster {} {flags}", file.display()));
+    let again = again.exits(0).never_says("calibration").never_says("in this minute").json();
+    let [model, repeated] =
+        [&first, &again].map(|it| stored(it, "cluster.toml").split_once('\n').unwrap().1.to_owned());
+    assert_eq!(model, repeated);
+    let costs = model.parse::<toml::Table>().unwrap()["costs"].as_table().unwrap().clone();
+    assert!(
+        costs.len() > 20
+            && costs.values().all(|time| !qlab_input::duration(time.as_str().unwrap()).unwrap().is_zero()),
+        "{model}"
+    );
+    let share = throughput(&cells(&again)[0]) / throughput(&cells(&first)[0]);
+    assert!((0.9..1.1).contains(&share), "{share}");
+}
+
+#[test]
+fn clients_have_the_speed_of_the_machines_and_limit_only_on_a_machine_of_the_file() {
+    let slow = FAST.replace("speed = 20", "speed = '2%'");
+    let (servers, flags) =
+        ("[[machine]]\nspeed = 20\n", "--system unreplicated --durability memory --connections 1");
+    let clients = |cluster: &str, load: &str| {
+        predict(cluster, &format!("{flags} --load {load} --measure 500ms")).remove(0)
+    };
+    let idle = |cluster: &str| clients(cluster, "open:100")["response_ns"]["p50"].as_f64().unwrap();
+    assert!(idle(&format!("{slow}{servers}")) > 3.0 * idle(&format!("{FAST}{servers}")));
+    let is_bound = |more: &str| {
+        list(&clients(&format!("{slow}{servers}{more}"), "open:10k")["reasons"])
+            .contains(&"GENERATOR_BOUND".into())
+    };
+    assert_eq!(["", "[[machine]]\nclients = true"].map(is_bound), [false, true]);
+}
+
+#[test]
 fn a_slow_machine_limits_raft_as_its_leader_and_not_as_a_follower() {
     let (slow, usual) = ("[[machine]]\nsync = '50ms'\nbandwidth = '4 Mbit/s'\n", "[[machine]]\ncount = 2\n");
     let [all_fast, leader, follower] = [["", ""], [slow, usual], [usual, slow]].map(|machines| {
@@ -114,6 +145,14 @@ fn every_store_keeps_its_verdict_under_faults_unless_it_does_not_sync() {
 }
 
 #[test]
+fn a_replica_that_has_joined_may_lead_at_the_end() {
+    let faults = "--faults replace-leader@500ms/2s";
+    let row =
+        &predict(FAST, &format!("--system raft --replicas 1 --load open:100 --connections 2 {faults}"))[0];
+    assert!(list(&row["use"])[1..].iter().any(|it| it["leads"] == true), "{row}");
+}
+
+#[test]
 fn what_cannot_be_predicted_is_refused_by_name() {
     let dir = temp_dir();
     fs::write(dir.path().join("two.toml"), "\n[[machine]]\ncount = 2").unwrap();
@@ -123,6 +162,7 @@ fn what_cannot_be_predicted_is_refused_by_name() {
         ("--cluster wan", "choose lan, cloud, here"),
         ("--system raft --cluster two.toml", "two.toml:2: too few machines"),
         ("--hosts a,b,c", "add --validate"),
+        ("--system clock --what-if", "no row serves clients"),
         ("--validate --load open:100", "needs a closed loop"),
     ] {
         qlab_in(dir.path(), &format!("predict {flags}")).exits(2).says(reason);

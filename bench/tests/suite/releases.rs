@@ -321,7 +321,7 @@ fn the_results_of_each_format_are_sound_and_have_a_page() {
         "1 runs, 1 campaigns",
         "1 runs, 1 campaigns",
         "5 runs, 1 campaigns",
-        "13 runs, 0 campaigns",
+        "14 runs, 0 campaigns, 2 studies",
     ];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
         let dir = copy_of(&stored(release));
@@ -374,6 +374,22 @@ fn a_stored_cluster_has_its_sites_round_trips_and_key() {
     );
     let hardware = qlab_report::internal::Hardware { manifest: &run.manifest, network: Some(&network) };
     assert_eq!(hardware.key(), run.manifest.machine_key);
+}
+
+#[test]
+fn a_stored_model_repeats_its_run_and_stored_doubled_rows_give_their_gains() {
+    let runs = Run::read_all(&stored("later").join("results")).unwrap();
+    let run =
+        runs.iter().find(|run| run.dir.join("cluster.toml").exists() && run.manifest.format == 10).unwrap();
+    let gains = serde_json::to_value(qlab_report::internal::gains(&run.cells)).unwrap();
+    assert!(gains[0]["factors"]["nearness"].as_f64() > Some(1.8), "{gains}");
+    let (out, file) = (temp_dir(), run.dir.join("cluster.toml"));
+    let flags = format!("predict '{}' --cluster '{}'", run.dir.join("plan.toml").display(), file.display());
+    printed_in(out.path(), &flags);
+    let again = Run::read_all(&out.path().join("qlab-results")).unwrap().remove(0);
+    let model =
+        |run: &Run| fs::read_to_string(run.dir.join("cluster.toml")).unwrap().parse::<toml::Table>().unwrap();
+    assert_eq!(model(&again), model(run));
 }
 
 #[test]

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::predict::{FAST, on_one_processor, predict};
-use crate::{ms, row, temp_dir};
+use crate::predict::{FAST, predict};
+use crate::{cells, ms, qlab_in, row, temp_dir};
 
 const LOAD: &str = "--load open:300/constant --read-fraction 0.5 --keys 200 --warmup 500ms --repeats 1";
 /// The longest round trip takes 138 ms.
@@ -42,9 +42,40 @@ fn predicted_writes_take_the_expected_time_at_every_site() {
 #[test]
 fn the_answer_names_the_best_site_for_the_leader() {
     let flags = format!("{LOAD} {FAR} --system raft --client-site all --leader-site all --cluster cloud");
-    on_one_processor(temp_dir().path(), &flags)
-        .exits(0)
-        .prints("The leader of raft is best at virginia for the mean");
+    let printed = qlab_in(temp_dir().path(), &format!("predict {flags}")).exits(0).stdout;
+    let first = printed.lines().next().unwrap();
+    assert!(
+        first.contains("The leader of raft is best at virginia for the mean") && printed.lines().count() < 40,
+        "{printed}"
+    );
+}
+
+#[test]
+fn each_site_is_lost_in_a_row_of_its_own_and_any_next_leader_is_foreseen() {
+    let dir = temp_dir();
+    let flags =
+        format!("{LOAD} {FAR} --system raft,abd --client-site all --faults lose-site:all@1s --measure 7s");
+    let printed = crate::predict::predict_in(dir.path(), FAST, &flags).exits(0).json();
+    let mut lost = Vec::new();
+    for cell in cells(&printed) {
+        let losses = Vec::from_iter((0..3).map(|site| &cell["by_site"][site]["losses"][0]));
+        lost.push(format!(
+            "{} {}",
+            cell["system"].as_str().unwrap(),
+            losses[0]["lost_site"].as_str().unwrap()
+        ));
+        let has_lost_leader = lost.last().unwrap() == "raft virginia";
+        for loss in losses.into_iter().filter(|loss| loss["is_lost"] == false) {
+            assert_eq!(loss["expected_by_leader_ns"].is_object(), has_lost_leader, "{loss}");
+            if has_lost_leader {
+                let expected = &loss["expected_by_leader_ns"][loss["leader_site"].as_str().unwrap()];
+                assert!(ms(expected).abs_diff(ms(&loss["after_ns"]["p50"])) < 25, "{loss}");
+            }
+        }
+    }
+    lost.sort();
+    let sites = ["california", "ireland", "virginia"];
+    assert_eq!(lost, ["abd", "raft"].map(|system| sites.map(|site| format!("{system} {site}"))).concat());
 }
 
 #[test]

@@ -1,7 +1,13 @@
-//! What the kernel and the disk of this host machine take, for predictions. The probes are plain loops of system calls, and run no protocol.
+//! What the processor, the kernel and the disk of this host machine take, for predictions. The probes are plain loops of system calls, and
+//! run no protocol.
+//!
+//! A short pass through the probes is repeated until its figures are stable. Each figure is the median of the passes.
 
 mod chore;
 mod disk;
+mod passes;
+mod processor;
+pub mod reference;
 mod sockets;
 
 use std::io;
@@ -9,9 +15,13 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use qlab_os::clock::monotonic_ns;
-use qlab_os::model::{Cost, Costs, Disk, Times};
+use qlab_os::model::Times;
 
 use self::chore::Chore;
+pub use self::disk::DiskTime;
+pub use self::passes::Found;
+use self::passes::{Pass, until_stable};
+pub use self::processor::{Processor, Work};
 use crate::cores::Cores;
 
 /// The times by which a distribution is described. The slowest half percent, which has the pauses of the machine, is not among them.
@@ -20,10 +30,37 @@ const QUANTILES: usize = 100;
 /// A short probe that takes so much longer than the fastest was interrupted.
 const PAUSE_NS: u64 = 300_000;
 
-/// Runs all probes on these processors, with files in `dir`.
-pub fn probe(dir: &Path, cores: &[usize]) -> io::Result<(Costs, Disk)> {
-    let mut costs = sockets::costs(cores)?;
-    disk::probe(dir, cores, &mut costs).map(|disk| (costs, disk))
+/// Probes these processors, with files in `dir`. The result lacks what cannot be measured, such as waking an idle core where there is only
+/// one. Its costs are those of the mean speed that a core has meanwhile, beside another busy one.
+pub fn processor(dir: &Path, cores: &[usize]) -> io::Result<Found<Work>> {
+    crate::echo::with_load(|echo| {
+        let mut speeds_ns = vec![reference::mean_ns(echo)?];
+        let mut found = until_stable(&[Work::Send, Work::Receive], || {
+            let (mut pass, before_ns) = (Pass::default(), speeds_ns[speeds_ns.len() - 1]);
+            sockets::probe(cores, &mut pass)?;
+            let after_ns = reference::mean_ns(echo)?;
+            disk::probe_work(dir, cores, &mut pass)?;
+            speeds_ns.push(after_ns);
+            // Each pass meets another speed of the machine.
+            Ok(pass.scaled(speeds_ns[0] / f64::midpoint(before_ns, after_ns), |work| !work.is_delay()))
+        })?;
+        let mean_ns = speeds_ns.iter().sum::<f64>() / speeds_ns.len() as f64;
+        found.scale(mean_ns / speeds_ns[0], |work| !work.is_delay());
+        found.insert(Work::ReferenceWork, mean_ns);
+        Ok(found)
+    })
+}
+
+/// Probes the disk of `dir`. The result has every figure.
+pub fn disk(dir: &Path) -> io::Result<Found<DiskTime>> {
+    let mut probe = disk::Probe::new(dir)?;
+    until_stable(&[DiskTime::Sync, DiskTime::Megabyte], || probe.pass())
+}
+
+/// The distribution with this median and this p99. It is log-logistic: its tail falls slowly, as those of disks and schedulers do.
+pub fn with_tail(median_ns: u64, p99_ns: u64) -> Times {
+    let shape = (p99_ns.max(median_ns) as f64 / median_ns.max(1) as f64).log(99.0);
+    distribution(|share| (median_ns as f64 * (share / (1.0 - share)).powf(shape)) as u64)
 }
 
 fn timed<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<u64> {
@@ -47,7 +84,7 @@ fn times(samples: impl IntoIterator<Item = u64>) -> Times {
 }
 
 /// The distribution that has these quantiles.
-pub fn distribution(quantile_ns: impl Fn(f64) -> u64) -> Times {
+fn distribution(quantile_ns: impl Fn(f64) -> u64) -> Times {
     Times((0..QUANTILES).map(|place| quantile_ns((place as f64 + 0.5) / QUANTILES as f64)).collect())
 }
 
@@ -61,10 +98,10 @@ fn mean_ns(times: &Times) -> f64 {
     times.0.iter().sum::<u64>() as f64 / times.0.len() as f64
 }
 
-/// The line through the times of a small and a large call.
-fn cost(sizes: [usize; 2], [small_ns, large_ns]: [f64; 2]) -> Cost {
-    let byte_ns = (large_ns - small_ns).max(0.0) / (sizes[1] - sizes[0]) as f64;
-    Cost { call_ns: (small_ns - byte_ns * sizes[0] as f64).max(0.0), byte_ns, refill_ns: 0 }
+/// The line through the times of a small and a large call: the time of a call, and that of a kilobyte.
+fn line(sizes: [usize; 2], [small_ns, large_ns]: [f64; 2]) -> [f64; 2] {
+    let byte_ns = (large_ns - small_ns) / (sizes[1] - sizes[0]) as f64;
+    [small_ns - byte_ns.max(0.0) * sizes[0] as f64, 1e3 * byte_ns]
 }
 
 /// Runs a probe on the first core, while `serve` is repeated on the second.

@@ -56,6 +56,37 @@ pub fn round_trip_ns() -> io::Result<Quantiles> {
     })
 }
 
+/// Gives `user` a function that keeps this thread and another one busy with echoes over QUIC, for at least some time.
+pub(crate) fn with_load<T>(
+    user: impl FnOnce(&mut dyn FnMut(Duration) -> io::Result<()>) -> io::Result<T>,
+) -> io::Result<T> {
+    const LINKS: usize = 8;
+    with_quic(|mut client| {
+        let watch = Stopwatch::start();
+        let links: Vec<LinkId> =
+            (0..LINKS).map(|_| connect(&mut client, &watch)).collect::<io::Result<_>>()?;
+        let mut events = Vec::new();
+        user(&mut |time| {
+            let watch = Stopwatch::start();
+            while watch.elapsed() < time {
+                for link in links.iter().cycle().take(CLIENTS) {
+                    client.send(*link, |sink| sink.put(REQUEST)).map_err(io::Error::other)?;
+                }
+                events.clear();
+                while events.len() < CLIENTS {
+                    client.flush();
+                    client.wait(None, CHECK_INTERVAL);
+                    client.receive(&mut events);
+                    if watch.elapsed() > TIME_MAX {
+                        return Err(io::ErrorKind::TimedOut.into());
+                    }
+                }
+            }
+            Ok(())
+        })
+    })
+}
+
 fn udp_us_per_op() -> io::Result<f64> {
     let [server, client] = [UdpSocket::bind(ANY_PORT)?, UdpSocket::bind(ANY_PORT)?];
     for (socket, peer) in [(&server, &client), (&client, &server)] {

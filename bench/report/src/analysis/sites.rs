@@ -10,11 +10,16 @@ use crate::format::{
 };
 use crate::{Cell, spread::Spread};
 
+/// The parameter that has the faults.
+const FAULTS: &str = "faults";
+
 /// A row with figures by site. Each figure is the median of the rounds.
 pub(crate) struct Sited<'a> {
     pub(crate) row: Line<'a>,
     /// The system, and what distinguishes the row from others, except for the leader's site.
     pub(crate) name: String,
+    /// The same for a table that names the lost site: without its faults, unless only these tell two rows apart.
+    pub(crate) name_without_faults: String,
 }
 
 impl<'a> Sited<'a> {
@@ -23,15 +28,24 @@ impl<'a> Sited<'a> {
         let has_one_cell = cells.iter().all(|cell| cell.place.cell == cells[0].place.cell);
         let sited = |row: Line<'a>| {
             let Cell { system, place, .. } = row.first;
-            let varied = place.varied.iter().filter(|(key, _)| *key != LEADER_SITE.id);
-            let varied =
-                String::from_iter(varied.map(|(key, value)| format!(" {}={value}", short_name(key))));
             let cell = if has_one_cell { String::new() } else { format!(" in {}", place.cell) };
-            Self { name: format!("{system}{varied}{cell}"), row }
+            let name = |hidden: &[&str]| {
+                let varied = place.varied.iter().filter(|(key, _)| !hidden.contains(&&key[..]));
+                let varied =
+                    String::from_iter(varied.map(|(key, value)| format!(" {}={value}", short_name(key))));
+                format!("{system}{varied}{cell}")
+            };
+            Self { name: name(&[LEADER_SITE.id]), name_without_faults: name(&[LEADER_SITE.id, FAULTS]), row }
         };
         let fixed = Line::fixed(cells).into_iter();
         let mut all = Vec::from_iter(fixed.map(sited).filter(|it| !it.sites().is_empty()));
-        all.sort_by(|a, b| a.name.cmp(&b.name));
+        let lost = |it: &Self| Vec::from_iter(it.sites()[0].losses.iter().map(|loss| loss.lost_site.clone()));
+        let labels =
+            BTreeSet::from_iter(all.iter().map(|it| (it.name_without_faults.clone(), it.leader(), lost(it))));
+        if labels.len() < all.len() {
+            all.iter_mut().for_each(|it| it.name_without_faults.clone_from(&it.name));
+        }
+        all.sort_by(|a, b| (&a.name_without_faults, &a.name).cmp(&(&b.name_without_faults, &b.name)));
         all
     }
 
@@ -50,10 +64,12 @@ impl<'a> Sited<'a> {
         self.row.value(SITES_MEAN)
     }
 
-    /// The site with the highest mean response time.
+    /// The remaining site with the highest mean response time.
     pub(crate) fn worst_site(&self) -> usize {
         (0..self.sites().len())
-            .max_by_key(|site| self.at(*site, |it| it.mean_ns).map(|ns| ns as u64))
+            .max_by_key(|site| {
+                (self.sites()[*site].remains(), self.at(*site, |it| it.mean_ns).map(|ns| ns as u64))
+            })
             .unwrap_or(0)
     }
 
@@ -66,6 +82,13 @@ impl<'a> Sited<'a> {
         let site = |cell: &&Cell| cell.leader_site.as_ref().or(cell.switches.get(LEADER_SITE.id)).cloned();
         let sites = BTreeSet::from_iter(self.row.cells.iter().filter_map(site));
         sites.into_iter().reduce(|all, site| format!("{all} or {site}"))
+    }
+
+    /// Its [setting](Self::setting), where all losses of a system count together.
+    pub(crate) fn setting_without_faults(&self) -> (&str, BTreeMap<&String, &String>) {
+        let (cell, mut varied) = self.setting();
+        varied.retain(|key, _| *key != FAULTS);
+        (cell, varied)
     }
 
     /// What rows must share to be compared: all but the system, its options and the leader's site.

@@ -1,5 +1,7 @@
 //! The figures of a row for each site of its clients.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::Quantiles;
@@ -41,4 +43,14 @@ pub struct SiteLoss {
     pub client_ns: Option<u64>,
     /// The response times of the operations that were due in the last third of the loss; none if nothing was answered then.
     pub after_ns: Quantiles,
+    /// If the leader was lost and the next one is chance: the p50 after that which follows from the distances, by the site of that leader.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub expected_by_leader_ns: BTreeMap<String, u64>,
+}
+
+impl AtSite {
+    /// Whether no fault has taken these clients. Only such a site can be the worst, unless there is none.
+    pub(crate) fn remains(&self) -> bool {
+        self.losses.iter().all(|loss| !loss.is_lost)
+    }
 }

@@ -35,14 +35,14 @@ pub struct ReplicaUse {
     pub disk: f64,
     /// The share of the time in which the replica waits for a sync.
     pub syncing: f64,
-    /// The share of the link's bandwidth, in the busier direction.
+    /// The share of the link's bandwidth in the busier direction, or of that of its busiest flow.
     pub link: f64,
 }
 
 /// What can limit a system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[expect(missing_docs, reason = "`ReplicaUse` states the meanings")]
+#[expect(missing_docs, reason = "`ReplicaUse` states the meanings of all but the last")]
 pub enum Resource {
     Loop,
     Journal,
@@ -51,16 +51,47 @@ pub enum Resource {
     Syncs,
     Link,
     Clients,
+    Distance,
 }
 
-/// The busiest resource of a row.
+/// What `--what-if` gives all machines twice as much of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Doubled {
+    /// The speed of each core.
+    Speed,
+    /// The number of cores.
+    Cores,
+    /// That of links and of flows.
+    Bandwidth,
+    /// All round trips take half of their time.
+    Nearness,
+    /// A sync takes half of its time, and a disk makes twice as many.
+    Syncs,
+    /// That of disks.
+    DiskBandwidth,
+}
+
+impl Doubled {
+    /// The parameter and the switch of such a row.
+    pub const KEY: &'static str = "doubled";
+    /// In the order of tables.
+    pub const ALL: [Self; 6] =
+        [Self::Speed, Self::Cores, Self::Bandwidth, Self::Nearness, Self::Syncs, Self::DiskBandwidth];
+
+    /// The value of that parameter.
+    pub const fn name(self) -> &'static str {
+        ["speed", "cores", "bandwidth", "nearness", "syncs", "disk_bandwidth"][self as usize]
+    }
+}
+
+/// What limits a row, or else its busiest resource.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Bottleneck {
     /// Its kind.
     pub resource: Resource,
     /// The number of its replica; `None` if it belongs to none.
     pub replica: Option<u16>,
-    /// Its use, from 0 to 1.
+    /// Its use, from 0 to 1. Of syncs and distance, their share of the response time.
     pub share: f64,
     /// Whether it limits the system.
     pub is_saturated: bool,
@@ -89,7 +120,8 @@ impl Prediction {
             Some(id) => format!("replica {id}'s"),
             None => "the".to_owned(),
         };
-        let name = ["loop", "journal", "processor", "disk", "syncs", "link", "clients"][*resource as usize];
+        let name = ["loop", "journal", "processor", "disk", "syncs", "link", "clients", "distance"]
+            [*resource as usize];
         Some(format!("{}{owner} {name}", if *is_saturated { "" } else { "busiest: " }))
     }
 }

@@ -62,6 +62,15 @@ const KEYS: [(&str, &str); 12] = [
     ),
 ];
 
+/// The keys that studies have got after their first release, each after the key that it follows. A study has all of them, or none.
+const ADDED: [(&str, &str, &str); 5] = [
+    ("prediction-cases", "cluster", "seed rounds"),
+    ("prediction-cases", "spread_percent", "measured_low_per_s measured_high_per_s"),
+    ("prediction-cases", "error_percent", "error_low_percent error_high_percent"),
+    ("prediction-cases", "p50_error_percent", "p50_error_low_percent p50_error_high_percent"),
+    ("prediction-cases", "p99_error_percent", "leader_cpu_error_percent machine_speed"),
+];
+
 /// One study.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -146,7 +155,16 @@ impl Study {
 
     fn keys(&self) -> Vec<&'static str> {
         let known = KEYS.iter().filter(|(name, _)| *name == self.findings.study);
-        known.flat_map(|(_, keys)| keys.split_whitespace()).collect()
+        let added = |after: &'static str| {
+            let own = ADDED.iter().filter(move |it| it.0 == self.findings.study && it.1 == after);
+            own.flat_map(|(.., keys)| keys.split_whitespace())
+        };
+        let first = Vec::from_iter(known.flat_map(|(_, keys)| keys.split_whitespace()));
+        let is_known = |key| self.findings.rows.iter().any(|row| row.get(key).is_some());
+        match first.iter().flat_map(|key| added(key)).any(is_known) {
+            true => first.into_iter().flat_map(|key| [key].into_iter().chain(added(key))).collect(),
+            false => first,
+        }
     }
 
     /// The figures of a row by name. Those of inner objects count as its own.

@@ -24,7 +24,7 @@ use crate::tables::{
     layout::{Entry, Layout, on_one_line},
     notes::disturbances,
     ratio_table::{self, RatioTable},
-    server, sites, usage,
+    server, sites, usage, what_if,
 };
 use crate::{
     Machine, Run, RunError, Status,
@@ -118,7 +118,7 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
     let origin = &Origin::of(cells);
     let table = |layout: &Layout| table(layout, origin);
     let joined = joined::layout(cells, &records.latencies);
-    for layout in [capacity::layout(cells), joined].iter().flatten() {
+    for layout in [what_if::layout(cells), capacity::layout(cells), joined].iter().flatten() {
         text += &wide(&table(layout));
     }
     let mut parts = vec![

@@ -1,21 +1,29 @@
 //! A run for the terminal: its tables, fewer notes than rows, and the answer. The page has all notes.
 
-use crate::analysis::{capacity::verdicts_in_words, objective::Objective};
+use crate::analysis::{capacity::verdicts_in_words, objective::Objective, sites::Sited};
 use crate::tables::{
     answer, capacity, counters, fault_table,
     layout::Layout,
+    lost_sites,
     notes::{disturbances, notes, paragraph},
     ratio_table::{self, RatioTable},
     server, side_by_side, sites,
     table::render,
-    usage,
+    usage, what_if,
 };
-use crate::{Cell, charts::load, format::origin::Origin};
+use crate::{Cell, charts::load, format::extras::Extras, format::origin::Origin};
+
+/// With the path of the page, these make fewer than 40.
+const SCREEN_LINES: usize = 38;
+/// The rows that a table keeps, however narrow the terminal is.
+const ROWS_MIN: usize = 5;
 
 /// All tables, for a terminal of this width or for a pipe. A search for a capacity has dozens of rows: the page of the run shows them, and
-/// the terminal only those with an unexpected verdict.
-pub fn tables(cells: &[Cell], width: Option<u16>) -> String {
-    let origin = &Origin::of(cells);
+/// the terminal only those with an unexpected verdict. The same holds for rows with a doubled resource.
+pub fn tables(all: &[Cell], width: Option<u16>) -> String {
+    let origin = &Origin::of(all);
+    let cells =
+        &Vec::from_iter(all.iter().filter(|cell| what_if::is_plain(cell) || !cell.is_as_expected()).cloned());
     let is_listed = |cell: &&Cell| Objective::of(cell).is_none() || !cell.is_as_expected();
     let listed: Vec<Cell> = cells.iter().filter(is_listed).cloned().collect();
     let rows = (!listed.is_empty()).then(|| Layout::of(&listed));
@@ -26,12 +34,59 @@ pub fn tables(cells: &[Cell], width: Option<u16>) -> String {
     let tables =
         rows.into_iter().chain(counters::layouts(&listed)).chain(ratios).chain(answers.into_iter().flatten());
     let tables = tables.chain(usage::narrow(cells)).chain(sites::layouts(cells, true).into_iter().flatten());
+    let tables = tables.chain(what_if::layout(all));
     let text: String = tables.map(|layout| render(&layout.labelled(origin), width) + "\n").collect();
     let notes = match notes(&listed, row_count, width) {
         none if none.is_empty() && listed.len() < cells.len() => paragraph(&verdicts_in_words(cells), width),
         notes => notes,
     };
-    text + &notes + &ending(cells, width)
+    text + &notes + &ending(all, width)
+}
+
+/// The answer, and then the tables that support it as far as they fit on a screen. `None` unless all rows have a fixed load from clients at
+/// several sites and the expected verdict, and either all lose sites or none has a fault.
+pub fn of_sites(cells: &[Cell], width: Option<u16>) -> Option<String> {
+    let suits = |cell: &Cell| {
+        let sites = Extras::of(cell).by_site;
+        let are_losses = sites.len() > 1 && sites[0].losses.len() == cell.faults.len();
+        let is_alike = cell.faults.is_empty() == cells[0].faults.is_empty();
+        are_losses
+            && is_alike
+            && what_if::is_plain(cell)
+            && Objective::of(cell).is_none()
+            && cell.is_as_expected()
+    };
+    let mut all = if cells.iter().all(suits) { Sited::all(cells) } else { Vec::new() };
+    let limit = |it: &Sited<'_>| {
+        Some((it.row.first.prediction()?.bottleneck.filter(|it| it.is_saturated)?.sentence, it.name.clone()))
+    };
+    let limits = Vec::from_iter(all.iter().filter_map(limit));
+    for it in &mut all {
+        let remark = it.row.doubt().remark();
+        it.name += &remark;
+        it.name_without_faults += &remark;
+    }
+    let limits = match &limits[..] {
+        [] => String::new(),
+        [(sentence, name)] => format!(" {name} is {sentence}."),
+        [(sentence, name), ..] => format!(" {} rows do not keep up; {name} is {sentence}.", limits.len()),
+    };
+    let last = format!("{}.{limits} More: qlab report RUN", verdicts_in_words(cells));
+    let (first, last) = (ending(cells, width), format!("\n{}", paragraph(&last, width)));
+    let table = |layout: &Layout| format!("\n{}", render(layout, width));
+    let lines =
+        |texts: &[&String]| texts.iter().chain([&&first, &&last]).map(|it| it.lines().count()).sum::<usize>();
+    let losses = lost_sites::worst(&all);
+    let medians = sites::side_by_side(&all).filter(|_| losses.is_none()).map(|it| table(&it));
+    let mut main = losses.or_else(|| (!all.is_empty()).then(|| sites::means(&all)))?;
+    let (rows, caption) = (main.rows.len(), main.caption.clone());
+    while main.rows.len() > ROWS_MIN && lines(&[&table(&main)]) > SCREEN_LINES {
+        main.rows.truncate((main.rows.len() - 1).min(SCREEN_LINES));
+        main.caption = format!("The first {} of {rows} rows. {caption}", main.rows.len());
+    }
+    let main = table(&main);
+    let medians = medians.filter(|medians| lines(&[&main, medians]) <= SCREEN_LINES).unwrap_or_default();
+    Some(format!("{first}{main}{medians}{last}"))
 }
 
 /// One short row for each system instead; `None` unless the run has a saturating load and a common rate.

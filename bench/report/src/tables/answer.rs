@@ -17,7 +17,7 @@ use crate::format::{
     origin::Origin,
     place::{LOAD, short_name},
 };
-use crate::tables::{layout::Entry, ratio_table::ends, sites};
+use crate::tables::{layout::Entry, lost_sites, ratio_table::ends, sites, what_if};
 use crate::{Cell, Place, Validity, spread::Spread};
 
 /// A wrong verdict if there is one; otherwise the capacities, the longest outage, or the fastest and the slowest row under one load.
@@ -25,13 +25,17 @@ pub fn sentence(cells: &[Cell]) -> String {
     if cells.is_empty() {
         return "Nothing was measured.".to_owned();
     }
+    let plain = &Vec::from_iter(cells.iter().filter(|cell| what_if::is_plain(cell)).cloned());
     let said = of_verdicts(cells)
-        .or_else(|| of_capacities(cells))
-        .or_else(|| of_faults(cells))
-        .or_else(|| of_sites(cells))
-        .or_else(|| of_loads(cells));
-    Origin::of(cells)
-        .labelled(said.unwrap_or_else(|| verdicts_in_words(cells)) + "." + &sites::best_leaders(cells))
+        .or_else(|| of_capacities(plain))
+        .or_else(|| of_faults(plain))
+        .or_else(|| of_sites(plain))
+        .or_else(|| of_loads(plain));
+    let losses = lost_sites::sentences(plain);
+    let leaders = if losses.is_empty() { sites::best_leaders(plain) } else { losses };
+    Origin::of(cells).labelled(
+        said.unwrap_or_else(|| verdicts_in_words(cells)) + "." + &leaders + &what_if::sentences(cells),
+    )
 }
 
 /// The `INVALID` rows in a sentence; `None` if there are none. The steps of a search may overload a system on purpose, and do not count.
@@ -190,7 +194,7 @@ fn certainty(compared: &Compared) -> String {
 }
 
 /// Leaves out the floor and the stores with a weaker guarantee, if two others remain.
-fn keep_comparable<T>(all: &mut Vec<T>, row: impl Fn(&T) -> Option<&Cell>) {
+pub(super) fn keep_comparable<T>(all: &mut Vec<T>, row: impl Fn(&T) -> Option<&Cell>) {
     let is_replicated = |cell: &Cell| cell.system != floor_of(&cell.system);
     let is_strong = |cell: &Cell| cell.freshness.promise.is_none();
     for is_kept in [&is_replicated as &dyn Fn(&Cell) -> bool, &is_strong] {

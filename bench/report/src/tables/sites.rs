@@ -1,30 +1,56 @@
 //! The tables and sentences of rows whose clients have sites.
 
-use std::collections::BTreeSet;
-
 use crate::Cell;
 use crate::analysis::{
     quantity::{Part, Quantity, Section},
     sites::{Sited, best, by_system},
 };
-use crate::format::{by_site::SiteLoss, metrics::*, numbers::ABSENT};
+use crate::format::{
+    metrics::*,
+    numbers::{ABSENT, or_absent},
+};
 use crate::tables::{
     builder::{Table, bare},
-    layout::{Entry, Layout, number, word},
+    layout::{Layout, number, word},
+    lost_sites,
 };
 
 /// The latencies at each site, the effects of lost sites, and the means. With `is_brief`, the first has only the best sites of each leader.
 pub(crate) fn layouts(cells: &[Cell], is_brief: bool) -> [Option<Layout>; 3] {
     let all = Sited::all(cells);
-    [latencies(&all, cells, is_brief), losses(&all, cells), means(&all)]
+    [latencies(&all, cells, is_brief), lost_sites::by_site(&all, cells), means(&all)]
         .map(|it| (!it.rows.is_empty()).then_some(it))
 }
 
-fn latencies(all: &[Sited<'_>], cells: &[Cell], is_brief: bool) -> Layout {
-    let shown = Vec::from_iter(by_system(all).flat_map(|rows| {
-        let best = best(rows).filter(|_| is_brief);
+/// The rows of each system that are best for the mean or for the worst site; all if none is a result.
+fn with_best_leaders<'a, 'b>(all: &'b [Sited<'a>]) -> Vec<&'b Sited<'a>> {
+    let of_system = |rows: &'b [Sited<'a>]| {
+        let best = best(rows);
         rows.iter().filter(move |row| best.is_none_or(|best| best.iter().any(|it| std::ptr::eq(*it, *row))))
-    }));
+    };
+    by_system(all).flat_map(of_system).collect()
+}
+
+/// The medians with a column for each site; `None` unless all rows have the same sites.
+pub(crate) fn side_by_side(all: &[Sited<'_>]) -> Option<Layout> {
+    let sites = |row: &Sited<'_>| Vec::from_iter(row.sites().iter().map(|it| it.site.clone()));
+    let headings = all.first().map(sites).filter(|first| all.iter().all(|row| sites(row) == *first))?;
+    let lines = Vec::from_iter(with_best_leaders(all).into_iter().map(|row| (row, ())));
+    let table = headings.iter().enumerate().fold(names(&lines), |table, (site, heading)| {
+        table.titled(heading, |(row, ())| {
+            let [read, write] = [row.at(site, |it| it.read_ns.p50), row.at(site, |it| it.write_ns.p50)];
+            number(format!("{} / {}", or_absent(read, milliseconds), or_absent(write, milliseconds)))
+        })
+    });
+    Some(table.layout("The p50 of reads / writes at each site, in milliseconds".to_owned()))
+}
+
+fn milliseconds(ns: f64) -> String {
+    format!("{:.*}", usize::from(ns < 9.95e6), ns / 1e6)
+}
+
+fn latencies(all: &[Sited<'_>], cells: &[Cell], is_brief: bool) -> Layout {
+    let shown = if is_brief { with_best_leaders(all) } else { all.iter().collect() };
     let lines = Vec::from_iter(shown.iter().flat_map(|row| row.sites().iter().map(|at| (*row, &at.site))));
     let mut caption =
         "Latency by site. expected: from the distances alone, without queues and conflicts".to_owned();
@@ -42,59 +68,7 @@ fn latencies(all: &[Sited<'_>], cells: &[Cell], is_brief: bool) -> Layout {
         .layout(caption)
 }
 
-/// What the clients at a site saw of the loss at one place, in each round.
-struct Loss<'a> {
-    site: &'a str,
-    place: usize,
-    rounds: Vec<&'a SiteLoss>,
-}
-
-fn losses(all: &[Sited<'_>], cells: &[Cell]) -> Layout {
-    let mut lines = Vec::new();
-    for row in all {
-        for place in 0..row.sites()[0].losses.len() {
-            lines.extend(row.sites().iter().enumerate().map(|(at, own)| {
-                let rounds =
-                    row.row.rounds.iter().filter_map(|it| it.extras.by_site.get(at)?.losses.get(place));
-                (row, Loss { site: &own.site, place, rounds: rounds.collect() })
-            }));
-        }
-    }
-    lines.retain(|(_, loss)| loss.rounds.first().is_some_and(|it| !it.is_lost));
-    names(&lines)
-        .column(LOST_SITE, |(_, loss)| word(&loss.rounds[0].lost_site))
-        .column(LEADER_AFTER, |(row, loss)| loss.leaders(row.leader().map_or(ABSENT, |_| "none")))
-        .if_known()
-        .column(CLIENT_SITE, |(_, loss)| word(loss.site))
-        .figures(Quantity::columns(Section::Losses, cells), |(row, loss), figure| loss.entry(row, figure))
-        .layout(
-            "While a site is lost. after: in the last third of that time; outage: nothing was answered then"
-                .to_owned(),
-        )
-}
-
-impl Loss<'_> {
-    fn leaders(&self, none: &str) -> Entry {
-        let sites =
-            BTreeSet::from_iter(self.rounds.iter().map(|it| it.leader_site.as_deref().unwrap_or(none)));
-        word(Vec::from_iter(sites).join(" or "))
-    }
-
-    fn entry(&self, Sited { row, .. }: &Sited<'_>, figure: &Quantity) -> Entry {
-        match self
-            .rounds
-            .iter()
-            .filter(|it| figure.metric() == P50_AFTER && it.after_ns.max.is_none())
-            .count()
-        {
-            0 => bare(&figure.at(Part::Loss(self.site.to_owned(), self.place)), &row.rounds),
-            outages if outages == row.repeats => number("outage"),
-            outages => number(format!("outage in {outages} of {}", row.repeats)),
-        }
-    }
-}
-
-fn means(all: &[Sited<'_>]) -> Layout {
+pub(crate) fn means(all: &[Sited<'_>]) -> Layout {
     let compared = by_system(all).filter(|rows| rows.len() > 1 || rows[0].sites().len() > 1);
     names(&Vec::from_iter(compared.flatten().map(|row| (row, &row.sites()[row.worst_site()].site))))
         .column(SITES_MEAN, |(it, _)| it.row.bare(SITES_MEAN))
@@ -184,5 +158,6 @@ mod tests {
         assert_has(&said, &["at a for the mean (120 ms", "at c for the worst site (190 ms in b"]);
         let lines = |is_brief| layouts(&cells, is_brief).map(|it| it.map_or(0, |it| it.rows.len()));
         assert_eq!([lines(true), lines(false)], [[4, 0, 4], [8, 0, 4]]);
+        assert_eq!(side_by_side(&Sited::all(&cells)).unwrap().rows.len(), 2);
     }
 }

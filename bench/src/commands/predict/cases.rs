@@ -11,9 +11,10 @@ use crate::model::{Handicap, Pinning};
 use crate::plan::{Plan, PlanError};
 
 /// Groups that are drawn, each with two systems.
-const DRAWN_GROUPS: usize = 10;
+const DRAWN_GROUPS: usize = 15;
+const OUTSTANDING: u32 = 256;
 
-/// One system under a saturating load.
+/// One system under a closed loop.
 pub(super) struct Case {
     /// The part of the list, which has a summary of its own.
     pub(super) set: &'static str,
@@ -22,6 +23,8 @@ pub(super) struct Case {
     /// It has one point.
     pub(super) plan: Plan,
     pub(super) handicap: Handicap,
+    /// Whether open loops are compared. The closed one then only gives the first rate to try.
+    pub(super) is_open: bool,
 }
 
 #[derive(Deserialize)]
@@ -37,6 +40,10 @@ struct Group {
     replicas: Option<u32>,
     value_bytes: Option<u32>,
     connections: Option<u32>,
+    outstanding: Option<u32>,
+    is_open: bool,
+    gather_us: Option<u32>,
+    datagram_bytes: Option<u32>,
     link_mbit_per_s: Option<u64>,
     sync_delay_ms: Option<u64>,
     sites: Option<String>,
@@ -46,7 +53,7 @@ struct Group {
 pub(super) fn of(run: &RunArgs) -> Result<Vec<Case>, PlanError> {
     let given = run.plan()?;
     if run.plan.is_some() || (RunArgs { system: Vec::new(), ..run.clone() }).has_cell_flags() {
-        return Ok(split("given", &given, None, Handicap::default()));
+        return Ok(split("given", &given, None, Handicap::default(), false));
     }
     let fixed = toml::from_str::<List>(include_str!("cases.toml")).expect("a test reads the list").groups;
     let mut rng = Pcg64::seed_from_u64(given.seed);
@@ -57,18 +64,31 @@ pub(super) fn of(run: &RunArgs) -> Result<Vec<Case>, PlanError> {
         // Other host machines are tested with the cores that they have.
         if is_here || group.pinning.is_none() {
             let handicap = group.handicap(is_here);
-            cases.extend(split(set, &group.flags(run).plan()?, Some(group.words(handicap)), handicap));
+            let mut plan = group.flags(run).plan()?;
+            // A plan drops that from a closed loop, but the open ones are derived from it.
+            plan.points
+                .iter_mut()
+                .for_each(|point| point.gather_us = group.gather_us.unwrap_or_default().into());
+            plan.points.retain(|point| group.pinning != Some(Pinning::Apart) || point.replicas == 1);
+            cases.extend(split(set, &plan, Some(group.words(handicap)), handicap, group.is_open));
         }
     }
     Ok(cases)
 }
 
-fn split(set: &'static str, plan: &Plan, conditions: Option<String>, handicap: Handicap) -> Vec<Case> {
+fn split(
+    set: &'static str,
+    plan: &Plan,
+    conditions: Option<String>,
+    handicap: Handicap,
+    is_open: bool,
+) -> Vec<Case> {
     let cases = plan.points.iter().map(|point| Case {
         set,
         conditions: conditions.clone().unwrap_or_else(|| point.cell.clone()),
         plan: Plan { points: vec![point.clone()], ..plan.clone() },
         handicap,
+        is_open,
     });
     cases.collect()
 }
@@ -80,12 +100,18 @@ impl Group {
             values[rng.random_range(0..values.len())]
         }
         let (mut systems, obstacle) = (fixed[0].systems.clone(), rng.random_range(0..8));
+        let (connections, outstanding) =
+            (one(rng, &[8, 32, 64, 256]), one(rng, &[4, 32, OUTSTANDING, OUTSTANDING, 1024]));
         Self {
             systems: (0..2).map(|_| systems.remove(rng.random_range(0..systems.len()))).collect(),
             pinning: one(rng, &[None, None, Some(Pinning::OneCore), Some(Pinning::LeaderAlone)]),
             replicas: one(rng, &[None, None, Some(4), Some(7)]),
             value_bytes: Some(one(rng, &[64, 500, 1000, 2000])),
-            connections: Some(one(rng, &[8, 32, 64, 256])),
+            connections: Some(connections),
+            outstanding: Some(outstanding),
+            is_open: obstacle == 3,
+            gather_us: one(rng, &[None, Some(500)]),
+            datagram_bytes: one(rng, &[None, Some(1452)]),
             link_mbit_per_s: (obstacle == 0).then(|| one(rng, &[100, 300])),
             sync_delay_ms: (obstacle == 1).then(|| one(rng, &[2, 10])),
             sites: fixed.iter().find_map(|group| group.sites.clone()).filter(|_| obstacle == 2),
@@ -98,12 +124,15 @@ impl Group {
         if run.system.is_empty() {
             run.system.clone_from(&self.systems);
         }
-        run.load = vec![format!("closed:{}", self.connections.unwrap_or_default().max(256))];
+        run.load = vec![format!("closed:{}", self.outstanding.unwrap_or(OUTSTANDING))];
         let cell = &mut run.cell;
         (cell.replicas, cell.value_bytes, cell.connections) =
             (list(self.replicas), list(self.value_bytes), list(self.connections));
+        cell.datagram_bytes = list(self.datagram_bytes);
+        // Over a narrow link, the first writes of more keys would still be on their way to some replicas in the window.
+        let keys = if self.link_mbit_per_s.is_some() { "200" } else { "2000" };
         (cell.read_fraction, cell.keys, cell.sites) =
-            (vec!["0.5".into()], Some("2000".into()), self.sites.clone());
+            (vec!["0.5".into()], Some(keys.into()), self.sites.clone());
         run
     }
 
@@ -122,12 +151,17 @@ impl Group {
             Some(Pinning::OneCore) => "1 core",
             Some(Pinning::TwoCores) => "2 cores",
             Some(Pinning::LeaderAlone) => "first replica alone",
+            Some(Pinning::Apart) => "as lan",
         };
         let parts = [
             Some(cores.to_owned()),
             self.replicas.map(|count| format!("{count} replicas")),
             self.value_bytes.map(|bytes| format!("{bytes} B")),
             self.connections.map(|count| format!("{count} connections")),
+            self.outstanding.filter(|count| *count != OUTSTANDING).map(|count| format!("closed:{count}")),
+            self.is_open.then(|| "open loop".to_owned()),
+            self.gather_us.map(|us| format!("gathers {us} µs")),
+            self.datagram_bytes.map(|bytes| format!("datagrams of {bytes} B")),
             self.link_mbit_per_s.map(|per_s| format!("{per_s} Mbit/s")),
             self.sync_delay_ms.map(|ms| format!("syncs +{ms} ms")),
             self.sites.as_ref().map(|_| "3 regions".to_owned()),
@@ -141,13 +175,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_seed_gives_forty_fixed_cases_and_twenty_others() {
+    fn every_seed_gives_forty_fixed_cases_and_thirty_others() {
         for seed in 0..10 {
             let mut run = RunArgs::quick();
             run.measurement.seed = Some(seed.to_string());
             let (fixed, drawn): (Vec<_>, Vec<_>) =
                 of(&run).unwrap().into_iter().partition(|case| case.set == "fixed");
-            assert_eq!((fixed.len(), drawn.len()), (40, 20));
+            assert_eq!((fixed.len(), drawn.len()), (40, 30));
             assert!(drawn.iter().all(|new| fixed.iter().all(|old| old.conditions != new.conditions)));
         }
     }

@@ -1,7 +1,11 @@
 //! `qlab predict --validate`: measures and predicts each case in alternation.
 //!
-//! Each case runs saturated, and at half of the measured rate. The command prints the errors, and
-//! keeps them as two studies. A missed target does not change its exit code.
+//! A case runs as a closed loop, and then as an open one at half of the measured rate. A case of open loops is overloaded, and then runs
+//! near the rate that was answered. The command prints the errors, and keeps them as two studies. A missed target does not change its exit
+//! code.
+//!
+//! A shared machine changes its speed between any two runs. So the reference work runs beside each measurement on this host machine, and
+//! the prediction gets cores of that speed.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -10,15 +14,15 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use indicatif::ProgressBar;
-use qlab_loadgen::{arrivals::Load as Offered, run::Spec};
+use qlab_loadgen::{arrivals::Load as Offered, run::Spec, window::Window};
 use qlab_report::internal::Extras;
 use qlab_report::study::{FORMAT, Findings};
 use qlab_report::{Cell, Reason, Study, Verdict, utc};
+use qlab_timed::calibration::{Work, reference};
 
 use super::accuracy::{Compared, summary};
 use super::cases::{self, Case};
 use super::{PredictArgs, check, shorten};
-use crate::common::calibration::Calibration;
 use crate::common::clock::{Stopwatch, milliseconds};
 use crate::common::cores::Cores;
 use crate::common::interrupt::Interrupt;
@@ -33,6 +37,13 @@ use crate::trial::Trial;
 
 /// Shorter than that of a run, because there are hundreds of measurements.
 const COOLDOWN: Duration = Duration::from_millis(50);
+/// An open loop is raised by this factor, until less than that share of it is answered.
+const OVERLOAD: f64 = 1.6;
+const KEPT_UP: f64 = 0.9;
+/// The share of an overloaded open loop's throughput that is near its capacity.
+const NEAR_CAPACITY: f64 = 0.8;
+/// A disk changes its speed, too, so a calibration serves only so many cases.
+const CALIBRATED_CASES: usize = 5;
 
 pub(crate) fn run(args: &PredictArgs) -> anyhow::Result<ExitCode> {
     let Prepared { mut cases, hosts, blueprint } = match prepare(args) {
@@ -72,9 +83,7 @@ pub(crate) fn run(args: &PredictArgs) -> anyhow::Result<ExitCode> {
     let blueprint = match blueprint {
         Some(blueprint) => Ok(blueprint),
         None if agents.is_empty() => Blueprint::read("here"),
-        None => {
-            Blueprint::parse("hosts", &survey::cluster_file(&agents, &Calibration::measure(work.path())?)?)
-        }
+        None => Blueprint::parse("hosts", &survey::cluster_file(&agents)?),
     };
     let blueprint = blueprint.map_err(anyhow::Error::msg)?;
     let bench = Bench { dir: work.path(), agents: &agents, blueprint, interrupt: &interrupt };
@@ -82,10 +91,11 @@ pub(crate) fn run(args: &PredictArgs) -> anyhow::Result<ExitCode> {
 
     compared.retain(|it| !it.throughput_per_s.0[1].is_empty());
     let summaries = compared.chunk_by(|one, other| one.set == other.set).flat_map(summary).collect();
-    let studies = [
-        ("prediction-cases", Vec::from_iter(compared.iter().map(Compared::row))),
-        ("prediction-accuracy", summaries),
-    ];
+    let mut rows = Vec::from_iter(compared.iter().map(Compared::row));
+    for row in &mut rows {
+        (row["seed"], row["rounds"]) = (cases[0].plan.seed.to_string().into(), cases[0].plan.rounds.into());
+    }
+    let studies = [("prediction-cases", rows), ("prediction-accuracy", summaries)];
     for (name, mut rows) in studies.into_iter().filter(|(_, rows)| !rows.is_empty()) {
         rows.iter_mut().for_each(|row| row["cluster"] = bench.blueprint.name.clone().into());
         let study = Study {
@@ -169,48 +179,48 @@ impl Bench<'_> {
         let progress = console::progress(steps, "{eta} left {wide_msg}")
             .with_finish(indicatif::ProgressFinish::AndClear);
         for round in 1..=rounds {
-            for (case, compared) in cases.iter().zip(&mut *compared) {
-                let step = format!("round {round}, {}, {}", compared.system, case.conditions);
-                if progress.is_hidden() {
-                    console::note(format!("{} of {steps}: {step}", progress.position() + 1));
+            for (cases, compared) in cases.chunks(CALIBRATED_CASES).zip(compared.chunks_mut(CALIBRATED_CASES))
+            {
+                let model = Model::calibrate(self.blueprint.clone(), self.dir)?;
+                for (case, compared) in cases.iter().zip(compared) {
+                    let step = format!("round {round}, {}, {}", compared.system, case.conditions);
+                    if progress.is_hidden() {
+                        console::note(format!("{} of {steps}: {step}", progress.position() + 1));
+                    }
+                    progress.set_message(step.clone());
+                    self.compare(case, round, &model, compared).context(step)?;
+                    progress.inc(1);
                 }
-                progress.set_message(step.clone());
-                self.compare(case, round, compared).context(step)?;
-                progress.inc(1);
             }
         }
         Ok(())
     }
 
-    fn compare(&self, case: &Case, round: u32, compared: &mut Compared) -> anyhow::Result<()> {
-        let point = &case.plan.points[0];
-        let mut model =
-            Model { blueprint: self.blueprint.clone(), calibration: Calibration::measure(self.dir)? };
-        if !self.agents.is_empty() {
-            // A real run puts its load generator on the first host machine after those of the replicas.
-            model
-                .blueprint
-                .machines
-                .iter_mut()
-                .zip(0..)
-                .for_each(|(it, place)| it.has_clients = place == point.processes());
+    fn compare(&self, case: &Case, round: u32, model: &Model, compared: &mut Compared) -> anyhow::Result<()> {
+        let closed = &case.plan.points[0];
+        let at_share = |cell: &Cell, share: f64| {
+            closed.at_rate((share * cell.throughput_per_s.unwrap_or_default()).round().max(1.0), false)
+        };
+        let (mut point, mut measured) = (closed.clone(), self.measure(case, closed, round)?);
+        // At a rate that is kept up, any model has the right throughput.
+        let keeps_up = |cell: &Cell| {
+            cell.offered_per_s.is_none_or(|per_s| cell.throughput_per_s > Some(KEPT_UP * per_s))
+        };
+        while case.is_open && keeps_up(&measured.0) {
+            point = at_share(&measured.0, OVERLOAD);
+            measured = self.measure(case, &point, round)?;
         }
-        let mut measured_per_s = 0.0;
-        for (side, model) in [None, Some(&model)].into_iter().enumerate() {
-            let cell = self.row(case, point, round, model)?;
-            compared.throughput_per_s.0[side].extend(cell.throughput_per_s);
-            match Extras::of(&cell).prediction {
-                Some(it) => {
-                    compared.bottleneck = serde_json::to_value(
-                        it.bottleneck.filter(|it| it.is_saturated).map(|it| it.resource),
-                    )?
-                }
-                None => measured_per_s = cell.throughput_per_s.unwrap_or_default(),
-            }
-        }
-        let half = point.at_rate((measured_per_s / 2.0).round().max(1.0), false);
-        for (side, model) in [None, Some(&model)].into_iter().enumerate() {
-            let response_ns = self.row(case, &half, round, model)?.response_ns;
+        let stated_ns = model.blueprint.processor.time_ns(Work::ReferenceWork) as f64;
+        compared.speeds.extend(measured.1.map(|ns| stated_ns / ns));
+        let saturated = self.with_prediction(case, &point, round, measured, model)?;
+        let bottleneck = Extras::of(&saturated[1]).prediction.and_then(|it| it.bottleneck);
+        compared.bottleneck =
+            serde_json::to_value(bottleneck.filter(|it| it.is_saturated).map(|it| it.resource))?;
+        let point = at_share(&saturated[0], if case.is_open { NEAR_CAPACITY } else { 0.5 });
+        let below = self.with_prediction(case, &point, round, self.measure(case, &point, round)?, model)?;
+        for (side, (saturated, Cell { response_ns, .. })) in saturated.iter().zip(&below).enumerate() {
+            compared.throughput_per_s.0[side].push(saturated.throughput_per_s.unwrap_or_default());
+            compared.leader_cpu_us.0[side].extend(saturated.cpu_us_per_op_by_role.leader);
             // A round with too few answers for a median counts as the slowest. Leaving it out would improve the result.
             compared.p50_ns.0[side].push(response_ns.p50.map_or(f64::INFINITY, |ns| ns as f64));
             compared.p99_ns.0[side].extend(response_ns.p99.map(|ns| ns as f64));
@@ -218,37 +228,73 @@ impl Bench<'_> {
         Ok(())
     }
 
-    /// Predicts on `model`, or measures.
-    fn row(&self, case: &Case, point: &Point, round: u32, model: Option<&Model>) -> anyhow::Result<Cell> {
+    /// The measured row, and the predicted one.
+    fn with_prediction(
+        &self,
+        case: &Case,
+        point: &Point,
+        round: u32,
+        (measured, reference_ns): (Cell, Option<f64>),
+        model: &Model,
+    ) -> anyhow::Result<[Cell; 2]> {
+        let mut model = model.clone();
+        let stated_ns = model.blueprint.processor.time_ns(Work::ReferenceWork) as f64;
+        for (machine, place) in model.blueprint.machines.iter_mut().zip(0..) {
+            machine.speed = reference_ns.map_or(machine.speed, |ns| stated_ns / ns);
+            if !self.agents.is_empty() {
+                // A real run puts its load generator on the first host machine after those of the replicas.
+                machine.has_clients = place == point.processes();
+            }
+        }
         // The load generators of a model are threads of this program.
-        let modelled = model.map(|_| Point { generator_places: Vec::new(), ..point.clone() });
-        let point = modelled.as_ref().unwrap_or(point);
-        let mut trial = Trial {
+        let modelled = Point { generator_places: Vec::new(), ..point.clone() };
+        let trial = Trial { hosts: &[], model: Some(&model), ..self.trial(case, &modelled, round) };
+        Ok([measured, self.row(case, &trial)?.0])
+    }
+
+    /// Also returns what the reference work took during the window, if that was on this host machine.
+    fn measure(&self, case: &Case, point: &Point, round: u32) -> anyhow::Result<(Cell, Option<f64>)> {
+        let mut trial = self.trial(case, point, round);
+        let cores = if self.agents.is_empty() { case.handicap.cores() } else { Vec::new() };
+        // On a thread of its own, with which the pinning ends.
+        let (row, runs) = reference::beside(&cores, || {
+            std::thread::scope(|scope| {
+                let pinned = scope.spawn(|| {
+                    trial
+                        .handicap
+                        .iter_mut()
+                        .try_for_each(|it| it.pin())
+                        .and_then(|()| self.row(case, &trial))
+                });
+                pinned.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            })
+        });
+        let (cell, window) = row?;
+        let times_ns =
+            Vec::from_iter(runs.into_iter().filter(|(at_ns, _)| window.contains(*at_ns)).map(|(_, ns)| ns));
+        Ok((cell, (!times_ns.is_empty()).then(|| reference::mean_without_pauses(times_ns))))
+    }
+
+    /// A real one.
+    fn trial<'b>(&'b self, case: &'b Case, point: &'b Point, round: u32) -> Trial<'b> {
+        Trial {
             plan: &case.plan,
             slot: Slot { round, point: 0 },
             point,
             program: Path::new("/proc/self/exe"),
             dir: self.dir.join("case"),
-            hosts: if model.is_some() { &[] } else { self.agents },
-            model,
+            hosts: self.agents,
+            model: None,
             handicap: Some(case.handicap),
             interrupt: self.interrupt,
-        };
-        let run = |trial: &Trial<'_>| {
-            let (spec, hidden) = (Spec { cooldown: COOLDOWN, ..load::spec(trial) }, ProgressBar::hidden());
-            measure(trial, &spec, &mut Live::new(&hidden, "", false, point.generators))
-                .map(|it| row::cell(trial, &it))
-        };
-        let cell = match model {
-            Some(_) => run(&trial),
-            // On a thread of its own, with which the pinning ends.
-            None => std::thread::scope(|scope| {
-                let pinned = scope.spawn(|| {
-                    trial.handicap.iter_mut().try_for_each(|it| it.pin()).and_then(|()| run(&trial))
-                });
-                pinned.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-            }),
-        }?;
+        }
+    }
+
+    fn row(&self, case: &Case, trial: &Trial<'_>) -> anyhow::Result<(Cell, Window)> {
+        let Trial { point, model, slot: Slot { round, .. }, .. } = trial;
+        let (spec, hidden) = (Spec { cooldown: COOLDOWN, ..load::spec(trial) }, ProgressBar::hidden());
+        let measured = measure(trial, &spec, &mut Live::new(&hidden, "", false, point.generators))?;
+        let cell = row::cell(trial, &measured);
         ensure!(!self.interrupt.is_requested(), "interrupted");
         ensure!(
             cell.verdict != Verdict::Violated,
@@ -261,6 +307,6 @@ impl Bench<'_> {
                 point.system, case.conditions
             ));
         }
-        Ok(cell)
+        Ok((cell, measured.outcome.recorder.window()))
     }
 }

@@ -52,7 +52,7 @@ macro_rules! call_each {
     ($function:ident $first:tt) => {
         call_each!($function $first 0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31)
     };
-    ($function:ident [] $($last:literal)*) => { $($function::<$last>();)* };
+    ($function:ident [] $($last:literal)*) => { $($function::<$last>(PASSES);)* };
     ($function:ident [$first:ident] $($last:literal)*) => { $($function::<$first, $last>();)* };
 }
 
@@ -61,10 +61,11 @@ fn run_code() {
     call_each!(group []);
 }
 
+/// Runs through 32 functions so many times. The [reference work](super::reference) does that, too.
 #[inline(never)]
-fn group<const GROUP: u64>() {
+pub(super) fn group<const GROUP: u64>(passes: usize) {
     // The compiler must not unroll this.
-    for _ in 0..black_box(PASSES) {
+    for _ in 0..black_box(passes) {
         call_each!(step[GROUP]);
     }
 }

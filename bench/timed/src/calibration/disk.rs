@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use qlab_journal::{BLOCK_BYTES, Disk as _, FileDisk};
 use qlab_os::clock::{monotonic_ns, thread_cpu_ns};
-use qlab_os::model::{Costs, Disk, Times};
+use qlab_os::model::{Disk, Times};
+use serde::{Deserialize, Serialize};
 
-use super::{Chore, beside, cost, mean_ns, sample, timed, times};
+use super::{Chore, Pass, Work, beside, line, mean_ns, sample, timed, times};
 use crate::clock::wait;
 
 /// Bytes of a small and of a large write.
@@ -16,56 +17,103 @@ const SIZES: [usize; 2] = [BLOCK_BYTES, 256 << 10];
 /// Size of a file. Writes begin again at its start when they reach its end.
 const FILE_BYTES: u64 = 32 << 20;
 /// Size of the part that is written again and again.
-const REWRITTEN_BYTES: usize = 1 << 20;
+const REWRITTEN_BYTES: usize = 256 << 10;
 /// Threads that sync at once, to find the disk's syncs per second.
 const WRITERS: usize = 6;
 /// Beside other work, so many syncs alternate with such a pause.
 const SYNCS_IN_A_ROW: u64 = 8;
 const PAUSE: Duration = Duration::from_millis(1);
 const SEGMENT: u64 = 1;
+/// The least share of a write that a difference between two writes is taken for. A disk's syncs may vary by more than it.
+const DIFFERENCE_SHARE_MIN: f64 = 0.02;
 
-/// Describes the disk of `dir`, and completes `costs`.
-pub(super) fn probe(dir: &Path, cores: &[usize], costs: &mut Costs) -> io::Result<Disk> {
-    let [cached_small, cached_large] = SIZES.map(|bytes| Writer::new(dir, false)?.repeat(bytes, 5));
-    costs.cached_write = cost(SIZES, [cached_small?.cpu_ns, cached_large?.cpu_ns]);
-    let rewritten = Writer::rewriting(dir)?.repeat(SIZES[0], 80)?;
-    let [small, large] = SIZES.map(|bytes| Writer::new(dir, true)?.repeat(bytes, 50));
-    let (small, large) = (small?, large?);
-    let crowded = std::thread::scope(|scope| {
-        let writers: Vec<_> = (0..WRITERS).map(|_| Writer::rewriting(dir)).collect();
-        let threads = Vec::from_iter(writers.into_iter().map(|it| scope.spawn(|| it?.repeat(SIZES[0], 60))));
-        threads
-            .into_iter()
-            .map(|it| it.join().expect("a probe does not panic"))
-            .collect::<io::Result<Vec<_>>>()
-    })?;
-    costs.synced_write = cost(SIZES, [small.cpu_ns, large.cpu_ns]);
-    costs.synced_write.call_ns =
-        (displaced_ns(dir, cores)?.max(rewritten.cpu_ns) - 2.0 * costs.switch_ns as f64).max(0.0);
-    costs.synced_write.refill_ns = costs.send.refill_ns;
-    let mut writer = Writer::rewriting(dir)?;
-    let rested = times(sample(50, || {
-        wait(Duration::from_nanos(Disk::REST_NS));
-        timed(|| writer.write(0, &[0x5A; BLOCK_BYTES]))
-    })?);
-    let [rewritten_ns, small_ns, large_ns, rested_ns] =
-        [&rewritten.times, &small.times, &large.times, &rested].map(|it| it.quantile_ns(0.5) as f64);
-    // The floor is for a disk whose syncs vary by more than a large write takes.
-    let transfer_ns = (large_ns - small_ns).max(large_ns / 10.0);
-    Ok(Disk {
-        allocation_ns: (small_ns - rewritten_ns) as u64,
-        waking_ns: (rested_ns - rewritten_ns) as u64,
-        is_serial: true,
-        syncs_per_s: crowded.iter().map(|it| 1e9 / mean_ns(&it.times)).sum::<f64>().max(1e9 / rewritten_ns),
-        bytes_per_s: (SIZES[1] - SIZES[0]) as f64 * 1e9 / transfer_ns,
-        sync: rewritten.times,
-    })
+/// What takes time in a disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum DiskTime {
+    /// The median of writing and syncing a block.
+    Sync,
+    /// Its p99.
+    SyncP99,
+    /// What a new block adds.
+    Allocation,
+    /// What a rest of the disk adds.
+    Waking,
+    /// The time between the syncs of many writers.
+    Turn,
+    /// Writing a megabyte.
+    Megabyte,
+}
+
+/// The files that all passes write.
+pub(super) struct Probe {
+    /// Each writes new blocks of one of the [`SIZES`].
+    appenders: [Writer; 2],
+    rewriters: Vec<Writer>,
+}
+
+impl Probe {
+    pub(super) fn new(dir: &Path) -> io::Result<Self> {
+        let rewriters = (0..WRITERS).map(|_| Writer::rewriting(dir)).collect::<io::Result<_>>()?;
+        Ok(Self { appenders: [Writer::new(dir, true)?, Writer::new(dir, true)?], rewriters })
+    }
+
+    pub(super) fn pass(&mut self) -> io::Result<Pass<DiskTime>> {
+        let rewritten = self.rewriters[0].repeat(SIZES[0], 25)?;
+        let (small, large) =
+            (self.appenders[0].repeat(SIZES[0], 12)?, self.appenders[1].repeat(SIZES[1], 12)?);
+        let crowded = std::thread::scope(|scope| {
+            let threads =
+                Vec::from_iter(self.rewriters.iter_mut().map(|it| scope.spawn(|| it.repeat(SIZES[0], 15))));
+            threads
+                .into_iter()
+                .map(|it| it.join().expect("a probe does not panic"))
+                .collect::<io::Result<Vec<_>>>()
+        })?;
+        let rested = times(sample(15, || {
+            wait(Duration::from_nanos(Disk::REST_NS));
+            timed(|| self.rewriters[0].write(0, &[0x5A; BLOCK_BYTES]))
+        })?);
+        let [sync_ns, small_ns, large_ns, rested_ns] =
+            [&rewritten.times, &small.times, &large.times, &rested]
+                .map(|it| it.quantile_ns(0.5).max(1000) as f64);
+        let beyond = |time_ns: f64, less_ns: f64| (time_ns - less_ns).max(DIFFERENCE_SHARE_MIN * time_ns);
+        let crowded_per_ns: f64 = crowded.iter().map(|it| mean_ns(&it.times).recip()).sum();
+        let mut pass = Pass::default();
+        pass.note(
+            [DiskTime::Sync, DiskTime::SyncP99],
+            [sync_ns, sync_ns.max(rewritten.times.quantile_ns(0.985) as f64)],
+        );
+        pass.note(
+            [DiskTime::Allocation, DiskTime::Waking],
+            [small_ns, rested_ns].map(|ns| beyond(ns, sync_ns)),
+        );
+        pass.note([DiskTime::Turn], [sync_ns.min(crowded_per_ns.recip())]);
+        pass.note([DiskTime::Megabyte], [beyond(large_ns, small_ns) * 1e6 / (SIZES[1] - SIZES[0]) as f64]);
+        Ok(pass)
+    }
+}
+
+/// The processor time of writes to the disk of `dir`.
+pub(super) fn probe_work(dir: &Path, cores: &[usize], pass: &mut Pass<Work>) -> io::Result<()> {
+    let cpu_ns = |is_synced, time_ms| {
+        let [small, large] = SIZES.map(|bytes| Writer::new(dir, is_synced)?.repeat(bytes, time_ms));
+        io::Result::Ok(line(SIZES, [small?.cpu_ns, large?.cpu_ns]))
+    };
+    pass.note([Work::CachedWrite, Work::CachedWritePerKb], cpu_ns(false, 2)?);
+    let ([_, per_kb_ns], mut writer) = (cpu_ns(true, 8)?, Writer::rewriting(dir)?);
+    let call_ns = writer.repeat(SIZES[0], 8)?.cpu_ns.max(displaced_ns(writer, cores)?);
+    // The model adds the two waits by itself.
+    pass.note(
+        [Work::SyncedWrite, Work::SyncedWritePerKb],
+        [call_ns - 2.0 * pass.sum_ns(&[Work::Switch]), per_kb_ns],
+    );
+    Ok(())
 }
 
 /// The processor time that a sync takes from other work. Interrupts and the kernel's own threads make that more than its thread is charged.
-fn displaced_ns(dir: &Path, cores: &[usize]) -> io::Result<f64> {
+fn displaced_ns(mut writer: Writer, cores: &[usize]) -> io::Result<f64> {
     let Some(&core) = cores.last() else { return Ok(0.0) };
-    let (mut writer, mut chore, mut chores) = (Writer::rewriting(dir)?, Chore::new(), Vec::new());
+    let (mut chore, mut chores) = (Chore::new(), Vec::new());
     let sync = || {
         // The other work runs undisturbed meanwhile.
         wait(PAUSE);
@@ -76,7 +124,7 @@ fn displaced_ns(dir: &Path, cores: &[usize]) -> io::Result<f64> {
     };
     let spans = beside(
         [core; 2],
-        || sample(80, sync),
+        || sample(20, sync),
         || {
             if chores.is_empty() {
                 // This applies to the calling thread alone.
@@ -98,6 +146,8 @@ fn displaced_ns(dir: &Path, cores: &[usize]) -> io::Result<f64> {
 struct Writer {
     disk: FileDisk,
     is_synced: bool,
+    /// Where the next write begins, and where writes begin again at the start.
+    offset: u64,
     end: u64,
     _dir: tempfile::TempDir,
 }
@@ -114,7 +164,7 @@ impl Writer {
         let disk = FileDisk::open(dir.path())?;
         let mut disk = if is_synced { disk.bypassing_cache() } else { disk };
         disk.reserve(SEGMENT, FILE_BYTES)?;
-        Ok(Self { disk, is_synced, end: FILE_BYTES, _dir: dir })
+        Ok(Self { disk, is_synced, offset: 0, end: FILE_BYTES, _dir: dir })
     }
 
     /// One whose blocks have all been written before.
@@ -129,9 +179,10 @@ impl Writer {
     }
 
     fn repeat(&mut self, bytes: usize, time_ms: u64) -> io::Result<Writes> {
-        let (contents, mut offset, began_ns) = (vec![0x5A; bytes], 0, thread_cpu_ns());
-        let mut write =
-            || self.write(offset, &contents).map(|()| offset = (offset + bytes as u64) % self.end);
+        let (contents, began_ns) = (vec![0x5A; bytes], thread_cpu_ns());
+        let mut write = || {
+            self.write(self.offset, &contents).map(|()| self.offset = (self.offset + bytes as u64) % self.end)
+        };
         let samples = sample(time_ms, || timed(&mut write))?;
         Ok(Writes {
             cpu_ns: (thread_cpu_ns() - began_ns) as f64 / samples.len() as f64,

@@ -5,11 +5,11 @@ use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
 use qlab_os::clock::{monotonic_ns, thread_cpu_ns};
-use qlab_os::model::{Cost, Costs, Waking};
+use qlab_os::model::Costs;
 use quinn_udp::{BATCH_SIZE, RecvMeta, Transmit, UdpSocketState};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::{Chore, beside, cost, mean_ns, quiet_times, sample, timed};
+use super::{Chore, Pass, Work, beside, line, mean_ns, quiet_times, sample, timed};
 
 /// Bytes of a small and of a large call.
 const SIZES: [usize; 2] = [100, 24_000];
@@ -19,11 +19,12 @@ const NAP_NS: u64 = 40_000;
 /// The time limit of a wait. A replica always has one, and setting its timer is part of the cost.
 const WAIT_MAX: Timespec = Timespec { tv_sec: 0, tv_nsec: 10_000_000 };
 
-/// All costs but those of the disk. With one processor, waking an idle one cannot be measured, and costs nothing.
-pub(super) fn costs(cores: &[usize]) -> io::Result<Costs> {
+/// All costs but those of writing. With one processor, waking an idle one cannot be measured.
+pub(super) fn probe(cores: &[usize], pass: &mut Pass<Work>) -> io::Result<()> {
+    use Work::*;
     let (mut near, mut far) = (End::bind()?, End::bind()?);
     let mut chore = Chore::new();
-    let [warming_ns] = means(&sample(30, || Ok([chore.run_ns()]))?);
+    let [warming_ns] = means(&sample(3, || Ok([chore.run_ns()]))?);
     let mut exchange = |bytes| {
         let sent = chore.timed(|| near.send(far.address, bytes))?;
         let received = [timed(|| Ok(far.receive()))?, timed(|| Ok(far.receive()))?];
@@ -36,24 +37,30 @@ pub(super) fn costs(cores: &[usize]) -> io::Result<Costs> {
         ])
     };
     let (small, large): (Vec<_>, Vec<_>) =
-        sample(100, || Ok((exchange(SIZES[0])?, exchange(SIZES[1])?)))?.into_iter().unzip();
+        sample(20, || Ok((exchange(SIZES[0])?, exchange(SIZES[1])?)))?.into_iter().unzip();
     let [send_ns, send_refill_ns, receive_ns, look_ns, receive_refill_ns] = means(&small);
     let [large_send_ns, _, large_receive_ns, ..] = means(&large);
-    let mut costs = Costs {
-        warming_ns: warming_ns as u64,
-        send: Cost { refill_ns: send_refill_ns as u64, ..cost(SIZES, [send_ns, large_send_ns]) },
-        look_ns: look_ns as u64,
-        receive: Cost { refill_ns: receive_refill_ns as u64, ..cost(SIZES, [receive_ns, large_receive_ns]) },
-        ..Costs::default()
-    };
+    pass.note(
+        [Warming, Look, SendRefill, ReceiveRefill],
+        [warming_ns, look_ns, send_refill_ns, receive_refill_ns],
+    );
+    pass.note([Send, SendPerKb], line(SIZES, [send_ns, large_send_ns]));
+    pass.note([Receive, ReceivePerKb], line(SIZES, [receive_ns, large_receive_ns]));
     if let [first, ..] = *cores {
-        costs.switch_ns = (turn_ns(&mut near, &mut far, first)? - send_ns - receive_ns - look_ns) as u64;
+        // The calls of a turn find the caches as warm as those of this loop.
+        let calls_ns = sample(3, || timed(|| near.send(far.address, SIZES[0]).map(|()| far.receive())))?;
+        pass.note([Switch], [turn_ns(&mut near, &mut far, first)? - mean_ns(&quiet_times(calls_ns))]);
     }
     if let [first, .., last] = *cores {
-        costs.nap = waking(&near, &mut far, [first, last], NAP_NS, &costs)?;
-        costs.sleep = waking(&near, &mut far, [first, last], Costs::SLEEP_NS, &costs)?;
+        for (idle_ns, keys) in [
+            (NAP_NS, [NapSignal, NapRefill, NapDelay, NapDelayP99]),
+            (Costs::SLEEP_NS, [SleepSignal, SleepRefill, SleepDelay, SleepDelayP99]),
+            (Costs::REST_NS, [RestSignal, RestRefill, RestDelay, RestDelayP99]),
+        ] {
+            pass.note(keys, waking(&near, &mut far, [first, last], idle_ns, pass)?);
+        }
     }
-    Ok(costs)
+    Ok(())
 }
 
 fn means<const N: usize>(samples: &[[u64; N]]) -> [f64; N] {
@@ -65,7 +72,7 @@ fn turn_ns(near: &mut End, far: &mut End, core: usize) -> io::Result<f64> {
     let (there, back) = (far.address, near.address);
     let ask = || {
         let began_ns = thread_cpu_ns();
-        let turns = sample(30, || near.send(there, SIZES[0]).map(|()| near.wait() && near.receive()))?;
+        let turns = sample(8, || near.send(there, SIZES[0]).map(|()| near.wait() && near.receive()))?;
         Ok((thread_cpu_ns() - began_ns) as f64 / turns.len() as f64)
     };
     beside([core; 2], ask, || {
@@ -75,8 +82,15 @@ fn turn_ns(near: &mut End, far: &mut End, core: usize) -> io::Result<f64> {
     })
 }
 
-/// One thread spins, and wakes another one whose core has been idle for this time.
-fn waking(near: &End, far: &mut End, cores: [usize; 2], idle_ns: u64, costs: &Costs) -> io::Result<Waking> {
+/// One thread spins, and wakes another one whose core has been idle for this time. Returns the signal, the refill, and the median and
+/// the p99 of the delay.
+fn waking(
+    near: &End,
+    far: &mut End,
+    cores: [usize; 2],
+    idle_ns: u64,
+    pass: &Pass<Work>,
+) -> io::Result<[f64; 4]> {
     let (there, mut chore) = (far.address, Chore::new());
     let [woken_ns, refill_ns, done_ns] = [0; 3].map(AtomicU64::new);
     let wake = || {
@@ -88,7 +102,7 @@ fn waking(near: &End, far: &mut End, cores: [usize; 2], idle_ns: u64, costs: &Co
     };
     let samples = beside(
         cores,
-        || sample(70, wake),
+        || sample(6 + 8 * idle_ns / 1_000_000, wake),
         || {
             if far.wait() && far.receive() {
                 woken_ns.store(monotonic_ns(), SeqCst);
@@ -98,12 +112,10 @@ fn waking(near: &End, far: &mut End, cores: [usize; 2], idle_ns: u64, costs: &Co
         },
     )?;
     let [sent_ns, refill_ns, _] = means(&samples);
-    let known_ns = (costs.send.call_ns + costs.receive.call_ns) as u64 + costs.look_ns + costs.switch_ns;
-    Ok(Waking {
-        signal_ns: (sent_ns - costs.send.call_ns) as u64,
-        refill_ns: refill_ns as u64,
-        delay: quiet_times(samples.iter().map(|[.., woken_ns]| woken_ns.saturating_sub(known_ns))),
-    })
+    let known_ns = pass.sum_ns(&[Work::Send, Work::Receive, Work::Look, Work::Switch]);
+    let woken = quiet_times(samples.iter().map(|[.., woken_ns]| *woken_ns));
+    let [median_ns, p99_ns] = [0.5, 0.985].map(|share| woken.quantile_ns(share) as f64 - known_ns);
+    Ok([sent_ns - pass.sum_ns(&[Work::Send]), refill_ns, median_ns, p99_ns])
 }
 
 fn spin(time_max_ns: u64, is_done: impl Fn() -> bool) {

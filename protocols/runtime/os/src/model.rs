@@ -1,7 +1,7 @@
 //! A cluster in virtual time, in which real code runs: direct execution, as in SimGrid's SMPI.
 //!
 //! Each thread of the model is a coroutine on the one real thread that has called [`run`]. A thread runs for a *step*: until it waits, or
-//! looks at something that other threads change. The step leaves a *script*: the processor time that it really took, with what it sent in
+//! looks at something that other threads change. The step leaves a *script*: the processor time that it took, with what it sent in
 //! between. The scheduler then plays that script on a virtual core, where it may be preempted, and runs the next step when it is over. So
 //! nothing is seen before the work that has made it is paid for.
 //!
@@ -10,7 +10,7 @@
 //! | module | holds |
 //! |---|---|
 //! | `hardware` | the description of a cluster, and the costs of system calls |
-//! | `meter` | the processor time of a step |
+//! | `meter`, `pace` | the processor time of a step; the same on a named processor |
 //! | `steps` | threads as their code sees them |
 //! | `scheduler`, `fair` | threads as cores see them; the choice among those of one core |
 //! | `network`, `disk`, `queue` | sockets and links; disks; their common queue |
@@ -23,6 +23,7 @@ mod fair;
 mod hardware;
 mod meter;
 mod network;
+mod pace;
 pub(crate) mod process;
 mod queue;
 mod scheduler;
@@ -39,6 +40,7 @@ use rand_pcg::Pcg64Mcg;
 
 pub use self::hardware::{Cost, Costs, Disk, Hardware, Link, Seat, Times, Waking};
 pub use self::network::{Datagrams, Port, route_mtu};
+pub use self::pace::Reference;
 pub use self::process::{Launch, Process};
 pub use self::steps::{Thread, catch_up, compute, uncharged, waited_ns};
 pub(crate) use self::steps::{park, sleep_until, until};
@@ -95,13 +97,14 @@ pub(crate) struct Model {
     /// The step that runs; `None` while the caller of [`run`] does.
     step: Option<steps::Step>,
     meter: meter::Meter,
+    pace: pace::Pace,
     threads: Vec<scheduler::ThreadState>,
     cores: Vec<scheduler::Core>,
     processes: Vec<process::ProcessState>,
     network: network::Network,
     disks: Vec<disk::DiskState>,
-    /// The time for which each seat has waited for its disk.
-    syncing: Vec<queue::Queue>,
+    /// The waits of each seat for its disk.
+    syncing: Vec<disk::Syncing>,
     rng: Pcg64Mcg,
 }
 
@@ -113,6 +116,8 @@ enum Event {
     Worked(usize),
     /// The time limit of a wait has come.
     Alarm(Thread),
+    /// The limit of their flow lets datagrams pass to the link of their sender.
+    Admitted(Box<network::Flight>),
     /// The first bit has reached the link of the receiver.
     Reached(Box<network::Flight>),
     /// The last bit has reached its socket.
@@ -129,6 +134,7 @@ impl Model {
             scheduled: 0,
             step: None,
             meter: meter::Meter::new(),
+            pace: pace::Pace::default(),
             threads: Vec::new(),
             cores: hardware.core_speeds.iter().map(|_| Default::default()).collect(),
             processes: vec![process::ProcessState::at(hardware.seats.len() - 1)],
@@ -165,6 +171,7 @@ impl Model {
                     }
                 }
                 Event::Alarm(thread) => self.wake(thread, None),
+                Event::Admitted(flight) => self.admitted(flight),
                 Event::Reached(flight) => self.reached(flight),
                 Event::Arrived(flight) => self.arrived(*flight, None),
             }

@@ -79,8 +79,8 @@ impl<'a> Round<'a> {
         Some(sum / sites.iter().map(count).reduce(|sum, count| sum + count)?)
     }
 
-    /// The site with the highest mean response time.
+    /// The remaining site with the highest mean response time.
     pub(super) fn worst_site(&self) -> Option<&AtSite> {
-        self.extras.by_site.iter().max_by_key(|site| site.mean_ns)
+        self.extras.by_site.iter().max_by_key(|site| (site.remains(), site.mean_ns))
     }
 }

@@ -13,7 +13,7 @@ const SERVER_CPU: Metric = stored("server_cpu_ns", Nanoseconds, "processor time 
 pub(crate) const LEADER_CHANGES: Metric = stored("server_leader_changes", Count, "changes of the leader that a member saw").at(&["server", "leader_changes"]).shown("leader\nchanges");
 const PREDICTED: Metric = stored("predicted", Text, "`true` if the row was predicted in virtual time; like the following, absent if it was measured");
 const CLUSTER: Metric = stored("cluster", Text, "the name of the described cluster");
-pub(crate) const BOTTLENECK: Metric = stored("bottleneck", Text, "the busiest resource of a predicted row; in files a JSON object with `resource`, `replica`, `share`, `is_saturated` and `sentence`").shown("bottleneck");
+pub(crate) const BOTTLENECK: Metric = stored("bottleneck", Text, "what limits a predicted row, or else its busiest resource; in files a JSON object with `resource`, `replica`, `share`, `is_saturated` and `sentence`").shown("bottleneck");
 const USE: Metric = stored("use", Text, "a JSON array with an object for each replica: `leads`, and the shares `loop`, `journal`, `cores`, `disk`, `syncing` and `link`");
 const BY_SITE: Metric = stored("by_site", Text, "a JSON array with an object for each site of clients: `site`, `mean_ns`, the quantiles `response_ns`, `read_ns` and `write_ns`, `expected_read_ns`, `expected_write_ns`, and `losses` with `lost_site`, `is_lost`, `leader_site`, `unavailable_ns` and `after_ns`");
 pub(crate) const OUTSTANDING: Metric = stored("outstanding", Count, "the outstanding requests that the load `saturate` has found").shown("out-\nstanding");
@@ -41,14 +41,15 @@ pub(crate) const LINK_USE: Metric = derived("link_use", Share, "the used part of
 pub(crate) const READ_EXPECTED: Metric = derived("read_expected", Nanoseconds, "time of a read that follows from the distances of a site alone", "read\nexpected");
 pub(crate) const WRITE_EXPECTED: Metric = derived("write_expected", Nanoseconds, "time of a write that follows from the distances of a site alone", "write\nexpected");
 pub(crate) const SITES_MEAN: Metric = derived("sites_mean", Nanoseconds, "mean response time of the clients at all sites", "mean of\nall sites");
-pub(crate) const WORST_SITE: Metric = derived("worst_site", Text, "the site of clients with the highest mean response time", "worst\nsite");
+pub(crate) const WORST_SITE: Metric = derived("worst_site", Text, "the site of clients with the highest mean response time, of those that no fault takes", "worst\nsite");
 pub(crate) const WORST_MEAN: Metric = derived("worst_mean", Nanoseconds, "mean response time at the worst site", "mean\nthere");
 pub(crate) const WORST_P99: Metric = derived("worst_p99", Nanoseconds, "p99 of the response times at the worst site", "p99\nthere");
 pub(crate) const LOST_SITE: Metric = derived("lost_site", Text, "the site that a fault took", "lost\nsite");
 pub(crate) const LEADER_AFTER: Metric = derived("leader_after", Text, "site of the leader at the end of the loss of a site", "leader\nafter");
 pub(crate) const P50_AFTER: Metric = derived("p50_after", Nanoseconds, "median response time in the last third of the loss of a site", "p50\nafter");
 pub(crate) const P99_AFTER: Metric = derived("p99_after", Nanoseconds, "p99 of the response times in the last third of the loss of a site", "p99\nafter");
+pub(crate) const BY_LEADER: Metric = derived("p50_by_leader", Text, "where the next leader is chance: the lowest and the highest p50 after the loss of a site that follow from the distances, over all replicas that may lead then", "by chance of\nthe leader");
 pub(crate) const INTERPOLATED: Metric = derived("interpolated_capacity", PerSecond, "an estimate between the highest rate that passed and the lowest that failed, by the latency of the objective or the throughput of the failed rate", "inter-\npolated\n/s");
 
 /// What only tables have.
-pub(super) const ADDED_SHOWN: &[Metric] = &[READ_P50, READ_P99, WRITE_P50, WRITE_P99, SYNCING_SHARE, SERVER_CORES, BUSIEST_CPU, USED_BY, LOOP_USE, JOURNAL_USE, DISK_USE, SYNC_WAIT, LINK_USE, READ_EXPECTED, WRITE_EXPECTED, SITES_MEAN, WORST_SITE, WORST_MEAN, WORST_P99, LOST_SITE, LEADER_AFTER, P50_AFTER, P99_AFTER, INTERPOLATED];
+pub(super) const ADDED_SHOWN: &[Metric] = &[READ_P50, READ_P99, WRITE_P50, WRITE_P99, SYNCING_SHARE, SERVER_CORES, BUSIEST_CPU, USED_BY, LOOP_USE, JOURNAL_USE, DISK_USE, SYNC_WAIT, LINK_USE, READ_EXPECTED, WRITE_EXPECTED, SITES_MEAN, WORST_SITE, WORST_MEAN, WORST_P99, LOST_SITE, LEADER_AFTER, P50_AFTER, P99_AFTER, BY_LEADER, INTERPOLATED];

@@ -18,6 +18,13 @@ pub(super) struct DiskState {
     done_ns: u64,
 }
 
+/// The waits of a seat for its disk.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Syncing {
+    pub(super) waits: Queue,
+    pub(super) syncs: u64,
+}
+
 pub(super) enum Request {
     Transfer { bytes: usize },
     Flush { allocates: bool },
@@ -63,7 +70,8 @@ impl Model {
         let waking_ns = disk.waking_ns * now_ns.saturating_sub(*done_ns).min(Disk::REST_NS) / Disk::REST_NS;
         let end_ns = start_ns + own_ns + waking_ns + latency_ns;
         *done_ns = end_ns.max(*done_ns);
-        self.syncing[seat].book(now_ns, end_ns - now_ns);
+        self.syncing[seat].waits.book(now_ns, end_ns - now_ns);
+        self.syncing[seat].syncs += u64::from(matches!(request, Request::Flush { .. }));
         end_ns
     }
 }

@@ -7,11 +7,17 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use serde::{Deserialize, Serialize};
 
+use super::Reference;
+
 /// The resources of a cluster. Seats that name the same one share it.
 #[derive(Clone, Debug, Default)]
 pub struct Hardware {
-    /// The speed of each core, relative to those of this host machine.
+    /// `None` if a speed of 1 is that of this host machine, from moment to moment.
+    pub reference: Option<Reference>,
+    /// The speed of each core.
     pub core_speeds: Vec<f64>,
+    /// These cores become faster as far as their threads need it, so they limit nothing.
+    pub elastic_cores: Range<usize>,
     pub links: Vec<Link>,
     pub disks: Vec<Disk>,
     pub seats: Vec<Seat>,
@@ -38,6 +44,8 @@ pub struct Seat {
 pub struct Link {
     /// In each direction; may be infinite.
     pub bytes_per_s: f64,
+    /// Of the datagrams from one of its ports to one other port; may be infinite.
+    pub flow_bytes_per_s: f64,
     /// The largest IP packet.
     pub mtu: u32,
 }
@@ -76,7 +84,7 @@ impl Cost {
     }
 }
 
-/// What the kernel of this host machine takes for the work that the model does in its place.
+/// What the kernel takes on a core of speed 1, for the work that the model does in its place.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Costs {
     /// A call or a sleep leaves caches and branch predictors cold, so the work after it takes longer. It pays that *refill* within about this
@@ -92,8 +100,10 @@ pub struct Costs {
     pub switch_ns: u64,
     /// Waking a core that has just become idle.
     pub nap: Waking,
-    /// Waking one that has been idle for [`Costs::SLEEP_NS`] or longer.
+    /// Waking one that has been idle for [`Costs::SLEEP_NS`].
     pub sleep: Waking,
+    /// Waking one that has been idle for [`Costs::REST_NS`] or longer.
+    pub rest: Waking,
     /// Writing to the kernel's cache.
     pub cached_write: Cost,
     /// Writing to the disk and syncing it, without the waits.
@@ -103,6 +113,17 @@ pub struct Costs {
 impl Costs {
     /// The idle time after which processors and hypervisors have stopped polling.
     pub const SLEEP_NS: u64 = 400_000;
+    /// That after which a deeper sleep, or another guest, has emptied its caches.
+    pub const REST_NS: u64 = 2_000_000;
+
+    /// Between two of these times, the later one becomes ever more likely.
+    pub(super) fn waking(&self, idle_ns: u64, rng: &mut Pcg64Mcg) -> &Waking {
+        let (times_ns, earlier, later) = match idle_ns {
+            ..Self::SLEEP_NS => (0..Self::SLEEP_NS, &self.nap, &self.sleep),
+            _ => (Self::SLEEP_NS..Self::REST_NS, &self.sleep, &self.rest),
+        };
+        if rng.random_range(times_ns) < idle_ns { later } else { earlier }
+    }
 }
 
 /// What it takes to wake an idle core.

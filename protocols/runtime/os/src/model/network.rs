@@ -1,7 +1,7 @@
 //! UDP sockets, and the links between them.
 //!
-//! Datagrams wait for the link of their sender, travel, and wait for the link of their receiver. Those of one system call stay together, as
-//! they do with segmentation and receive offload.
+//! Datagrams wait for the limit of their flow and for the link of their sender, travel, and wait for the link of their receiver. Those of
+//! one system call stay together, as they do with segmentation and receive offload.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -37,8 +37,17 @@ pub struct Datagrams {
 pub(super) struct Flight {
     datagrams: Datagrams,
     port: u16,
-    /// The time that they took on the link of their sender.
+    /// The seat of their sender.
+    seat: usize,
+    /// The time that they took in their flow or on the link of their sender, whichever is longer.
     sending_ns: u64,
+}
+
+/// The datagrams from a port of a seat to one other port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Flow {
+    pub(super) seat: usize,
+    ports: [u16; 2],
 }
 
 pub(super) struct Network {
@@ -48,6 +57,8 @@ pub(super) struct Network {
     /// The two directions of each link.
     pub(super) outgoing: Vec<Queue>,
     pub(super) incoming: Vec<Queue>,
+    /// Those that have a limit.
+    pub(super) flows: BTreeMap<Flow, Queue>,
 }
 
 struct Socket {
@@ -59,7 +70,8 @@ struct Socket {
 impl Network {
     pub(super) fn new(links: usize) -> Self {
         let queues = vec![Queue::default(); links];
-        Self { sockets: BTreeMap::new(), last_port: 1024, outgoing: queues.clone(), incoming: queues }
+        let (sockets, flows) = Default::default();
+        Self { sockets, last_port: 1024, outgoing: queues.clone(), incoming: queues, flows }
     }
 
     pub(super) fn is_readable(&self, port: u16) -> bool {
@@ -96,7 +108,8 @@ impl Port {
             let mut datagrams = copy();
             let port = std::mem::replace(&mut datagrams.remote, self.0).port();
             model.charge_call(model.hardware.costs.send, datagrams.contents.len());
-            model.script(Action::Send(Box::new(Flight { datagrams, port, sending_ns: 0 })));
+            let seat = model.caller().seat;
+            model.script(Action::Send(Box::new(Flight { datagrams, port, seat, sending_ns: 0 })));
         });
     }
 
@@ -158,18 +171,35 @@ impl Model {
 
     pub(super) fn depart(&mut self, mut flight: Box<Flight>, sender: Thread) {
         let Some(receiver) = self.receiver(&flight) else { return };
-        let from = self.threads[sender.0].seat;
-        let (link, delay_ns) = (self.hardware.seats[from].link, self.delay_ns(&flight, from, receiver));
-        if link != self.hardware.seats[receiver].link {
-            let (queue, per_s) = (&mut self.network.outgoing[link], self.hardware.links[link].bytes_per_s);
-            let Some((start_ns, length_ns)) = flight.book(queue, per_s, self.now_ns) else { return };
-            flight.sending_ns = length_ns;
-            self.schedule(start_ns + delay_ns, Event::Reached(flight));
-        } else if delay_ns > 0 {
-            self.schedule(self.now_ns + delay_ns, Event::Arrived(flight));
-        } else {
-            self.arrived(*flight, Some(sender));
+        let [link, other] = [flight.seat, receiver].map(|seat| self.hardware.seats[seat].link);
+        if link == other {
+            return match self.delay_ns(&flight, flight.seat, receiver) {
+                0 => self.arrived(*flight, Some(sender)),
+                delay_ns => _ = self.schedule(self.now_ns + delay_ns, Event::Arrived(flight)),
+            };
         }
+        let links = &self.hardware.links;
+        let per_s = links[link].flow_bytes_per_s.min(links[other].flow_bytes_per_s);
+        if per_s.is_infinite() {
+            return self.admitted(flight);
+        }
+        let flow = Flow { seat: flight.seat, ports: [flight.datagrams.remote.port(), flight.port] };
+        if let Some((start_ns, length_ns)) =
+            flight.book(self.network.flows.entry(flow).or_default(), per_s, self.now_ns)
+        {
+            flight.sending_ns = length_ns;
+            self.schedule(start_ns, Event::Admitted(flight));
+        }
+    }
+
+    pub(super) fn admitted(&mut self, mut flight: Box<Flight>) {
+        let Some(receiver) = self.receiver(&flight) else { return };
+        let (link, delay_ns) =
+            (self.hardware.seats[flight.seat].link, self.delay_ns(&flight, flight.seat, receiver));
+        let (queue, per_s) = (&mut self.network.outgoing[link], self.hardware.links[link].bytes_per_s);
+        let Some((start_ns, length_ns)) = flight.book(queue, per_s, self.now_ns) else { return };
+        flight.sending_ns = flight.sending_ns.max(length_ns);
+        self.schedule(start_ns + delay_ns, Event::Reached(flight));
     }
 
     pub(super) fn reached(&mut self, flight: Box<Flight>) {

@@ -5,8 +5,6 @@
 
 use std::collections::VecDeque;
 
-use rand::RngExt;
-
 use super::disk::Request;
 use super::fair::RunQueue;
 use super::network::Flight;
@@ -19,6 +17,9 @@ const TICK_NS: u64 = 4_000_000;
 const LOAD_MEMORY_NS: f64 = 46e6;
 /// The load of a machine at which Linux searches none of its cores for an idle one (`SIS_UTIL`).
 const FULL_LOAD: f64 = 0.85;
+/// The load above which an elastic core becomes faster, and the time in which it follows its demand.
+const ELASTIC_LOAD: f64 = 0.75;
+const DEMAND_MEMORY_NS: f64 = 5e6;
 
 /// What happens after a piece of work. All but the first two end a step.
 pub(super) enum Action {
@@ -114,6 +115,8 @@ pub(super) struct Core {
     worked_ns: u64,
     tick_ns: u64,
     load: f64,
+    /// Its recent work, as a share of what it can do at its stated speed.
+    demand: f64,
     /// The next [`Event::Worked`].
     event: Option<EventId>,
     pub(super) busy_ns: u64,
@@ -121,7 +124,16 @@ pub(super) struct Core {
 
 impl Model {
     pub(super) fn speed(&self, thread: Thread) -> f64 {
-        self.hardware.core_speeds[self.threads[thread.0].core]
+        let core = self.threads[thread.0].core;
+        self.hardware.core_speeds[core] * self.stretch(core)
+    }
+
+    /// How much faster than stated a core is now.
+    fn stretch(&self, core: usize) -> f64 {
+        match self.hardware.elastic_cores.contains(&core) {
+            true => (self.cores[core].demand / ELASTIC_LOAD).clamp(1.0, 1000.0),
+            false => 1.0,
+        }
     }
 
     /// The script of a step is complete.
@@ -202,11 +214,13 @@ impl Model {
 
     /// Brings the times of a core and of its threads up to date.
     pub(super) fn account(&mut self, core: usize) {
-        let Core { queue, since_ns, worked_ns, load, busy_ns, .. } = &mut self.cores[core];
+        let stretch = self.stretch(core);
+        let Core { queue, since_ns, worked_ns, load, demand, busy_ns, .. } = &mut self.cores[core];
         let passed_ns = self.now_ns.saturating_sub(*since_ns);
         *since_ns += passed_ns;
-        *load +=
-            (f64::from(queue.running().is_some()) - *load) * (passed_ns as f64 / LOAD_MEMORY_NS).min(1.0);
+        let busy = f64::from(queue.running().is_some());
+        *load += (busy - *load) * (passed_ns as f64 / LOAD_MEMORY_NS).min(1.0);
+        *demand += (busy * stretch - *demand) * (passed_ns as f64 / DEMAND_MEMORY_NS).min(1.0);
         let Some(running) = queue.running() else { return };
         (*worked_ns, *busy_ns) = (self.now_ns, *busy_ns + passed_ns);
         queue.charge(passed_ns);
@@ -235,9 +249,7 @@ impl Model {
         self.account(core);
         self.threads[thread.0].core = core;
         if self.cores[core].queue.running().is_none() {
-            let (idle_ns, Costs { nap, sleep, .. }) =
-                (self.now_ns - self.cores[core].worked_ns, &self.hardware.costs);
-            let waking = if self.rng.random_range(0..Costs::SLEEP_NS) < idle_ns { sleep } else { nap };
+            let waking = self.hardware.costs.waking(self.now_ns - self.cores[core].worked_ns, &mut self.rng);
             let awake_ns = self.now_ns + waking.delay.draw_ns(&mut self.rng);
             (self.cores[core].since_ns, self.cores[core].tick_ns) =
                 (awake_ns, awake_ns.next_multiple_of(TICK_NS));
@@ -280,8 +292,8 @@ impl Model {
         }
     }
 
-    fn add_work(&mut self, thread: Thread, real_ns: u64) {
-        self.threads[thread.0].script[0].0 += (real_ns as f64 / self.speed(thread)) as u64;
+    fn add_work(&mut self, thread: Thread, work_ns: u64) {
+        self.threads[thread.0].script[0].0 += (work_ns as f64 / self.speed(thread)) as u64;
     }
 
     /// Lets a thread wait, unless it has nothing to wait for.

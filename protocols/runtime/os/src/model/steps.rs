@@ -20,7 +20,9 @@ pub struct Thread(pub(super) usize);
 /// The step that runs. Its times are those of the thread's virtual core.
 pub(super) struct Step {
     pub(super) thread: Thread,
+    /// That of its core, and that of this host machine.
     speed: f64,
+    host_speed: f64,
     /// Work since the step began.
     worked_ns: u64,
     /// The part of it that is in the script.
@@ -58,7 +60,9 @@ impl Thread {
     pub(super) fn step(self) {
         let begin = |model: &mut Model| {
             let coroutine = model.threads[self.0].coroutine.take()?;
-            model.step = Some(Step { thread: self, speed: model.speed(self), worked_ns: 0, scripted_ns: 0 });
+            let host_speed = model.hardware.reference.map_or(1.0, |reference| model.pace.speed(reference));
+            let speed = model.speed(self);
+            model.step = Some(Step { thread: self, speed, host_speed, worked_ns: 0, scripted_ns: 0 });
             model.meter.lap_ns();
             Some(coroutine)
         };
@@ -100,8 +104,10 @@ impl Model {
     /// The time as the caller sees it. A step does not know yet whether it will be preempted, so it may read a time that is too early. It
     /// never reads one before the arrival of what it has received, or after the departure of what it sends later.
     pub(crate) fn read_clock(&mut self) -> u64 {
-        let lap_ns = self.meter.lap_ns();
-        if self.step.is_some() {
+        let real_ns = self.meter.lap_ns();
+        if let Some(step) = &self.step {
+            self.pace.note_step(real_ns);
+            let lap_ns = (real_ns as f64 * step.host_speed) as u64;
             let warming_ns = self.hardware.costs.warming_ns.max(1);
             let paid_ns = self.caller().refill_ns * lap_ns.min(warming_ns) / warming_ns;
             self.caller().refill_ns -= paid_ns;
@@ -110,11 +116,11 @@ impl Model {
         self.now_ns + self.step.as_ref().map_or(0, |step| step.worked_ns)
     }
 
-    /// Adds work to the step that takes this long on this host machine.
-    pub(super) fn charge(&mut self, real_ns: u64) {
+    /// Adds work to the step that takes this long on a core of speed 1.
+    pub(super) fn charge(&mut self, work_ns: u64) {
         if let Some(step) = &mut self.step {
             // Time must pass for a thread that polls, however fast its core is.
-            step.worked_ns += ((real_ns as f64 / step.speed) as u64).max(1);
+            step.worked_ns += ((work_ns as f64 / step.speed) as u64).max(1);
         }
     }
 
@@ -177,7 +183,7 @@ pub fn catch_up() {
     }
 }
 
-/// Keeps the caller's core busy with work that takes this long on this host machine.
+/// Keeps the caller's core busy with work that takes this long on a core of speed 1.
 pub fn compute(time: Duration) {
     call(|model| model.charge(time.as_nanos() as u64));
     catch_up();

@@ -23,11 +23,10 @@ fn three() -> Hardware {
     };
     Hardware {
         core_speeds: vec![1.0; 3],
-        links: vec![Link { bytes_per_s: 1000.0, mtu: 1500 }; 3],
+        links: vec![Link { bytes_per_s: 1000.0, flow_bytes_per_s: f64::INFINITY, mtu: 1500 }; 3],
         disks: vec![
             Disk {
                 sync: Times(vec![2_000_000_000]),
-
                 syncs_per_s: f64::INFINITY,
                 bytes_per_s: 1000.0,
                 ..Disk::default()
@@ -35,8 +34,7 @@ fn three() -> Hardware {
             3
         ],
         seats: (0..3).map(seat).collect(),
-        site_delays_ns: Vec::new(),
-        costs: Costs::default(),
+        ..Hardware::default()
     }
 }
 
@@ -87,14 +85,34 @@ fn threads_share_a_core_equally_and_a_slow_core_takes_longer() {
 }
 
 #[test]
-fn real_work_is_charged_and_a_real_pause_is_not() {
+fn an_elastic_core_has_its_speed_for_light_work_and_never_fills() {
+    let hardware = Hardware { elastic_cores: 0..1, ..three() };
+    let work = |rest| {
+        move || {
+            for _ in 0..10_000 {
+                compute(SECOND / 1000);
+                sleep(rest);
+            }
+        }
+    };
+    run(hardware, 0, || {
+        assert_eq!(start(0, work(SECOND / 1000)).seconds(), 20.0);
+        // The rests take one second, and are a quarter of the time.
+        assert_eq!([0, 1].map(|seat| start(seat, work(SECOND / 10_000))).map(Timed::seconds), [4.0, 11.0]);
+    });
+}
+
+#[test]
+fn real_work_is_scaled_to_the_reference_and_charged_without_a_real_pause() {
     let work = || {
         let until_ns = real_ns(ClockId::ThreadCPUTime) + 50_000_000;
         while real_ns(ClockId::ThreadCPUTime) < until_ns {}
         std::thread::park_timeout(SECOND / 4);
     };
     let hardware = Hardware { core_speeds: vec![0.05; 3], ..three() };
-    assert_eq!(run(hardware, 0, || start(0, work).seconds()), 1.0);
+    let reference = Some(Reference { run_ns: || 1000, time_ns: 3000 });
+    let seconds = |hardware| run(hardware, 0, || start(0, work).seconds());
+    assert_eq!([hardware.clone(), Hardware { reference, ..hardware }].map(seconds), [1.0, 3.0]);
 }
 
 #[test]
@@ -117,6 +135,22 @@ fn datagrams_leave_after_the_work_before_them_and_wait_for_both_links() {
             [used[0].link_in, used[1].link_out, used[1].main_thread].map(|it| (19.0 * it).round()),
             [4.0, 2.0, 10.0]
         );
+    });
+}
+
+#[test]
+fn each_flow_has_its_own_limit() {
+    let mut hardware = three();
+    hardware.links[0].flow_bytes_per_s = 100.0;
+    run(hardware, 0, || {
+        let (before, receivers) = (Usage::now(), [listen(1, 1, 3), listen(2, 2, 1)]);
+        let _sender = start(0, || {
+            let port = Port::bind(0).unwrap();
+            [1, 1, 1, 2].into_iter().for_each(|to| send(&port, to));
+        });
+        assert_eq!(receivers.map(Timed::seconds), [35.0, 16.0]);
+        let used = Usage::now().since(&before)[0];
+        assert_eq!([used.flow, used.link_out].map(|it| (35.0 * it).round()), [30.0, 4.0]);
     });
 }
 

@@ -1,12 +1,17 @@
 //! For how long each resource was busy.
 
+use std::collections::BTreeMap;
+
+use super::network::Flow;
 use super::{Model, with};
 
 /// The busy times since the model began.
 #[derive(Clone, Debug)]
 pub struct Usage {
     at_ns: u64,
+    /// Without their flows.
     seats: Vec<SeatUsage>,
+    flows: BTreeMap<Flow, u64>,
 }
 
 /// The use of the resources of a seat. Of those that seats share, it counts the use by all.
@@ -20,8 +25,12 @@ pub struct SeatUsage {
     pub disk_syncs: f64,
     /// Waiting for the disk.
     pub syncing: f64,
+    /// Its own syncs in a nanosecond.
+    pub syncs_per_ns: f64,
     pub link_out: f64,
     pub link_in: f64,
+    /// The busiest of the flows that it sends.
+    pub flow: f64,
 }
 
 impl Usage {
@@ -29,15 +38,18 @@ impl Usage {
         with(|model| {
             (0..model.cores.len()).for_each(|core| model.account(core));
             let seats = (0..model.hardware.seats.len()).map(|seat| model.busy_ns(seat)).collect();
-            Self { at_ns: model.now_ns, seats }
+            let flows = model.network.flows.iter().map(|(flow, queue)| (*flow, queue.busy_ns(model.now_ns)));
+            Self { at_ns: model.now_ns, seats, flows: flows.collect() }
         })
     }
 
     /// The use of each seat, as shares of the time since an earlier reading.
     pub fn since(&self, before: &Self) -> Vec<SeatUsage> {
-        let shares = |(now, then): (&SeatUsage, &SeatUsage)| {
-            let share =
-                |of: fn(&SeatUsage) -> f64| (of(now) - of(then)) / (self.at_ns - before.at_ns).max(1) as f64;
+        let passed_ns = (self.at_ns - before.at_ns).max(1) as f64;
+        let shares = |(seat, (now, then)): (usize, (&SeatUsage, &SeatUsage))| {
+            let share = |of: fn(&SeatUsage) -> f64| (of(now) - of(then)) / passed_ns;
+            let flows = self.flows.iter().filter(|(flow, _)| flow.seat == seat);
+            let flow_ns = flows.map(|(flow, busy_ns)| busy_ns - before.flows.get(flow).unwrap_or(&0)).max();
             SeatUsage {
                 main_thread: share(|it| it.main_thread),
                 other_threads: share(|it| it.other_threads),
@@ -45,11 +57,13 @@ impl Usage {
                 disk_bandwidth: share(|it| it.disk_bandwidth),
                 disk_syncs: share(|it| it.disk_syncs),
                 syncing: share(|it| it.syncing),
+                syncs_per_ns: share(|it| it.syncs_per_ns),
+                flow: flow_ns.unwrap_or_default() as f64 / passed_ns,
                 link_out: share(|it| it.link_out),
                 link_in: share(|it| it.link_in),
             }
         };
-        self.seats.iter().zip(&before.seats).map(shares).collect()
+        self.seats.iter().zip(&before.seats).enumerate().map(shares).collect()
     }
 }
 
@@ -70,9 +84,11 @@ impl Model {
             cores: cores.iter().map(|core| core.busy_ns as f64).sum::<f64>() / cores.len() as f64,
             disk_bandwidth: self.disks[seat.disk].transfers.busy_ns(now_ns) as f64,
             disk_syncs: self.disks[seat.disk].flushes.busy_ns(now_ns) as f64,
-            syncing: self.syncing[place].busy_ns(now_ns) as f64,
+            syncing: self.syncing[place].waits.busy_ns(now_ns) as f64,
+            syncs_per_ns: self.syncing[place].syncs as f64,
             link_out: self.network.outgoing[seat.link].busy_ns(now_ns) as f64,
             link_in: self.network.incoming[seat.link].busy_ns(now_ns) as f64,
+            flow: 0.0,
         }
     }
 }

@@ -6,7 +6,7 @@ use qlab_os::model::{self, Disk, Hardware, Link, Seat};
 pub(crate) fn in_virtual_time<T: Send + 'static>(test: impl FnOnce() -> T + Send + 'static) -> T {
     let hardware = Hardware {
         core_speeds: vec![1.0; 2],
-        links: vec![Link { bytes_per_s: f64::INFINITY, mtu: 9000 }],
+        links: vec![Link { bytes_per_s: f64::INFINITY, flow_bytes_per_s: f64::INFINITY, mtu: 9000 }],
         disks: vec![Disk::default()],
         seats: vec![Seat {
             cores: 0..2,
