@@ -16,6 +16,7 @@ mod faults;
 mod guard;
 mod hosts;
 mod journal;
+mod laws;
 mod locks;
 mod netns;
 mod page;
