@@ -9,7 +9,7 @@ usage: scripts/reproduce.sh [--predict] PLAN
 Builds qlab, tests this host machine, runs PLAN, compresses and validates the result files, and updates the generated tables.
 PLAN is the name of a plan (quick, floor) or the path of a .toml file.
 
-  --predict  predict PLAN for a machine each, as the plan PLAN-predicted-lan
+  --predict  predict PLAN for a machine each, as the plan PLAN-predicted-reference
 
 The run is written to results/runs/PLAN/MACHINE/. Nothing is committed. Do not use the host machine for anything else meanwhile.
 Exit code: 0, the code of the first step that failed, or 2 for invalid arguments.
@@ -26,9 +26,9 @@ announce() {
     printf '\n== %s\n' "$1" >&2
 }
 
-verb=run
+verb=(run)
 if [[ ${1-} == --predict ]]; then
-    verb=predict
+    verb=(predict --cluster reference)
     shift
 fi
 case ${1-} in
@@ -57,7 +57,7 @@ announce 'host machine (resolve every WARN before you publish)'
 "$qlab" doctor
 
 announce "plan $1"
-"$qlab" "$verb" "$plan" --out results
+"$qlab" "${verb[@]}" "$plan" --out results
 
 announce 'result files of all runs'
 "$qlab" results compress results
