@@ -32,9 +32,9 @@ use crate::common::calibration::Calibration;
 use crate::plan::{Placement, Point};
 
 /// What every prediction says about itself. A test compares it with the published study.
-const ACCURACY: &str = "these figures are predicted. In the published test, the error of the throughput in nine of ten new cases \
-    was up to 31 %, above the target of 30 %. Their p50 had a median error of 29 %, above the target of 20 %, and was mostly \
-    too low; a p99 is that of quiet machines. Test the model here with qlab predict --validate";
+const ACCURACY: &str = "these figures are predicted. In new cases, the median error of the throughput was 12 %, above the target of 10 %, and \
+    that of nine in ten up to 30 %, above the target of 25 %. The p50 was mostly too low, with a median error of 25 %, above the target of 20 %. \
+    Repeated throughputs on lan vary by 4 %, where 3 % is wanted; those on reference by 2 %. Test the model here with qlab predict --validate";
 
 /// A complete cluster file, and the figures of this host machine that have completed it.
 #[derive(Clone, Debug)]
