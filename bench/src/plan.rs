@@ -374,7 +374,7 @@ pub(crate) mod tests {
         assert_eq!(
             error,
             "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, \
-             headline, headline-capacity, headline-faults, headline-machines, long-windows, endurance, scaling, connections, regions, \
+             headline, headline-capacity, headline-faults, headline-machines, long-windows, processors, endurance, scaling, connections, regions, \
              slowdown, pipelining, ablation, ablation-capacity, \
              quorum, wan, locks, faults, quorum-faults, outages, partitions, membership, random-faults, byzantine, \
              bft, bft-regions, bft-small, \
