@@ -361,6 +361,8 @@ fn gossip() {
 #[test]
 fn prediction() {
     let page = Page::read("prediction");
+    within(..15.0, page.figures(&["throughput: median error"], "found percent"));
+    within(..33.3, page.figures(&["throughput: error of nine in ten"], "found percent"));
     let median_error = |set| page.figure(&[set, "throughput: median error"], "found percent").round();
     assert_eq!(["fixed", "drawn"].map(median_error), [9.0, 12.0]);
     within(..=0.0, page.figures(&["pairs 30 % apart: in the wrong order"], "found percent"));
