@@ -33,7 +33,7 @@ impl Parts {
 }
 
 impl Calibration {
-    /// Each part takes up to a second. Writes and removes files of up to 32 MiB in `dir`.
+    /// Both parts together take one to three seconds. Writes and removes files of up to 32 MiB in `dir`.
     pub(crate) fn measure(dir: &Path, parts: Parts) -> io::Result<Self> {
         let (cores, before) = (Cores::allowed(), ProcessorTime::read(&[]));
         let processor = parts.processor.then(|| calibration::processor(dir, &cores)).transpose()?;
