@@ -26,10 +26,14 @@
         # Without -c, the program would be open for writing, and another agent that shares the folder could not execute it.
         touch -c "$program"
     else
+        # The laboratory signals the whole process group when it gives up. That must end neither mktemp nor rm.
+        ignore() { trap '' HUP INT PIPE TERM; }
+        remove() { ignore; rm -f "$new"; }
+        ignore
         new=$(mktemp "$program.XXXXXX")
-        trap 'rm -f "$new"' EXIT
-        # A signal would end the shell without the trap above, for example when the laboratory no longer reads.
-        trap 'exit 1' HUP INT PIPE TERM
+        trap remove EXIT
+        # Without this, a signal would skip the trap above, or cut it short.
+        trap 'remove; exit 1' HUP INT PIPE TERM
         echo qlab:send
         head -c "$bytes" >"$new"
         # Fewer bytes arrive if the laboratory ends.
