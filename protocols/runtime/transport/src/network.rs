@@ -36,6 +36,8 @@ pub struct LinkId(pub u64);
 
 /// Bits of a [`LinkId`] that hold the connection's place. The other bits count connections.
 const PLACE_BITS: u32 = 24;
+/// With more timers, those that are no longer wanted stay until they expire.
+const TIDIED_TIMERS_MAX: usize = 512;
 /// Longest wait for closed connections to drain. QUIC waits for three probe timeouts, and those include a pause of this process.
 const DRAIN_TIME_MAX: Duration = Duration::from_millis(200);
 
@@ -237,6 +239,27 @@ impl Network {
         active.append(&mut self.active);
         self.active = active;
         self.udp.flush(now, &mut self.counts);
+        self.put_off_timers();
+    }
+
+    /// Removes the first timers while they are no longer wanted. Each would wake an idle process for nothing, twice for every heartbeat.
+    /// That leaves other unwanted timers further back, so a busy process, which soon has many, lets them expire instead.
+    fn put_off_timers(&mut self) {
+        while self.timers.len() < TIDIED_TIMERS_MAX
+            && let Some(Reverse((at, link))) = self.timers.peek().copied()
+        {
+            let connection = find(&mut self.connections, link).filter(|it| it.wake_at == Some(at));
+            let Some(connection) = connection else {
+                self.timers.pop();
+                continue;
+            };
+            if connection.deadline().is_some_and(|deadline| deadline <= at) {
+                return;
+            }
+            self.timers.pop();
+            connection.wake_at = None;
+            schedule(&mut self.timers, link, connection);
+        }
     }
 
     /// Time until a timer expires or a datagram of an emulated link is due; [`Duration::MAX`] if there is none.
