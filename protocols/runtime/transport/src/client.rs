@@ -65,10 +65,11 @@ pub enum ClientEvent {
 pub struct ClientEndpoint {
     network: Network,
     identity: Identity,
-    roster: Roster,
+    /// One for each group of replicas.
+    rosters: Vec<Roster>,
     options: Options,
-    /// How each replica is dialled, from the first time on.
-    configs: BTreeMap<NodeId, quinn_proto::ClientConfig>,
+    /// How each replica of a group is dialled, from the first time on.
+    configs: BTreeMap<(usize, NodeId), quinn_proto::ClientConfig>,
     readable: VecDeque<LinkId>,
 }
 
@@ -81,16 +82,30 @@ impl ClientEndpoint {
         options: Options,
     ) -> Result<Self, StartError> {
         let network = Network::open(socket, &identity, None, options.link.clone())?;
-        Ok(Self { network, identity, roster, options, configs: BTreeMap::new(), readable: VecDeque::new() })
+        let rosters = vec![roster];
+        Ok(Self { network, identity, rosters, options, configs: BTreeMap::new(), readable: VecDeque::new() })
+    }
+
+    /// Lets the same socket reach a further cluster. That is the next group; the first is group 0.
+    #[doc(hidden)]
+    pub fn add_group(&mut self, roster: Roster) {
+        self.rosters.push(roster);
     }
 
     /// Begins to connect to a replica. [`ClientEvent::Up`] or [`ClientEvent::Down`] follows.
     pub fn dial(&mut self, node: NodeId) -> Result<LinkId, DialError> {
-        let replica = self.roster.replica(node).ok_or(DialError::UnknownNode(node))?;
-        let config = match self.configs.entry(node) {
+        self.dial_in(0, node)
+    }
+
+    /// The same for a replica of any group.
+    #[doc(hidden)]
+    pub fn dial_in(&mut self, group: usize, node: NodeId) -> Result<LinkId, DialError> {
+        let roster = &self.rosters[group];
+        let replica = roster.replica(node).ok_or(DialError::UnknownNode(node))?;
+        let config = match self.configs.entry((group, node)) {
             Entry::Occupied(known) => known.get().clone(),
             Entry::Vacant(new) => {
-                new.insert(quic::client_config(&self.identity, &self.roster, Plane::Client, replica)?).clone()
+                new.insert(quic::client_config(&self.identity, roster, Plane::Client, replica)?).clone()
             }
         };
         let failed = |source| DialError::Address { node, source };
