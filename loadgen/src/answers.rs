@@ -46,9 +46,14 @@ impl Answers {
         self.ticks.resize(length_ns.div_ceil(self.tick_ns) as usize, Tick::default());
     }
 
+    /// The length of all ticks.
+    pub(crate) const fn len_ns(&self) -> u64 {
+        self.ticks.len() as u64 * self.tick_ns
+    }
+
     /// Adds the answers of a later window, as if that followed at once and had this length.
     pub(crate) fn append(&mut self, later: &Self, length_ns: u64) {
-        let before_ns = self.ticks.len() as u64 * self.tick_ns;
+        let before_ns = self.len_ns();
         self.ticks.extend(&later.ticks);
         self.resize(before_ns + length_ns);
     }

@@ -17,6 +17,7 @@ use qlab_kernel::eventual::KeyTag;
 use serde::{Deserialize, Serialize};
 
 pub use self::tally::{Check, Tally};
+use crate::groups::Groups;
 use crate::history::key_bytes;
 use crate::mix::Class;
 use crate::share::Share;
@@ -71,6 +72,7 @@ pub const fn is_audit_key(key: u32) -> bool {
 pub(crate) struct Auditor {
     audit: Audit,
     share: Share,
+    groups: Groups,
     seed: u64,
     /// Replicas track one key in so many; 0 if they track none.
     tracked_one_in: u32,
@@ -88,10 +90,11 @@ pub(crate) struct Auditor {
 
 impl Auditor {
     /// For a load that lasts `length_ns`.
-    pub(crate) fn new(audit: Audit, share: Share, seed: u64, length_ns: u64) -> Self {
+    pub(crate) fn new(audit: Audit, share: Share, groups: Groups, seed: u64, length_ns: u64) -> Self {
         Self {
             audit,
             share,
+            groups,
             seed,
             tracked_one_in: 0,
             gap_ns: length_ns.div_ceil(KEYS_MAX.into()) * u64::from(share.of),
@@ -117,12 +120,12 @@ impl Auditor {
         is_audit_key(key) && self.keys.binary_search(&key).is_ok()
     }
 
-    /// The key for an arrival of a store's load that writes the value `id`: its own, or a new audit key.
+    /// The key for an arrival of a store's load that writes the value `id`: its own, or a new audit key of the same group.
     pub(crate) fn key_for(&mut self, arrival: Arrival, id: u64, intended_ns: u64) -> u32 {
         let at_ns = intended_ns.saturating_sub(self.start_ns);
         let key = match arrival.class {
-            Class::Write => self.key_of_write(id, at_ns),
-            Class::ReadModifyWrite => self.key_of_swap(id, at_ns),
+            Class::Write => self.key_of_write(arrival.key, id, at_ns),
+            Class::ReadModifyWrite => self.key_of_swap(arrival.key, id, at_ns),
             Class::Read | Class::Lock => None,
         };
         self.tally.tried(if arrival.class == Class::Write { Check::Write } else { Check::Read });
@@ -145,21 +148,22 @@ impl Auditor {
         }
     }
 
-    /// A key that no generator has used, from the sample of one key in `one_in`.
-    pub(crate) fn take_key(&mut self, one_in: u32) -> u32 {
+    /// A key of a group that no generator has used, from the sample of one key in `one_in`.
+    pub(crate) fn take_key(&mut self, group: usize, one_in: u32) -> u32 {
         let first = self.keys.last().map_or(FIRST_KEY + self.share.number, |last| last + self.share.of);
         let is_tracked = |key: &u32| KeyTag::of(&key_bytes(*key)).is_sampled(one_in.max(1));
-        let key = (first..).step_by(self.share.of as usize).find(is_tracked).expect("the range has no end");
+        let mut tracked = (first..).step_by(self.share.of as usize).filter(is_tracked);
+        let key = tracked.find(|key| self.groups.of_key(*key) == group).expect("the range has no end");
         self.keys.push(key);
         key
     }
 
     /// The audit key of a write, if it gets one.
-    fn key_of_write(&mut self, id: u64, at_ns: u64) -> Option<u32> {
+    fn key_of_write(&mut self, own: u32, id: u64, at_ns: u64) -> Option<u32> {
         let one_in = Some(self.audit.writes_one_in).filter(|one_in| *one_in > 0)?;
         if at_ns >= self.next_write_ns && (!self.tally.was_tried(Check::Write) || self.draws(id, one_in)) {
             self.next_write_ns = at_ns + self.gap_ns;
-            return Some(self.take_key(self.tracked_one_in));
+            return Some(self.take_key(self.groups.of_key(own), self.tracked_one_in));
         }
         let dense_ns = self.audit.dense_ns.iter().find(|dense_ns| dense_ns.contains(&at_ns))?;
         let gap_ns =
@@ -167,16 +171,16 @@ impl Auditor {
         (at_ns >= self.next_dense_ns && self.draws(!id, DENSE_ONE_IN)).then(|| {
             self.next_dense_ns = at_ns + gap_ns;
             // If replicas tracked all of these, this time would outweigh the rest of their sample.
-            self.take_key(1)
+            self.take_key(self.groups.of_key(own), 1)
         })
     }
 
     /// The absent key of a read-modify-write, if it gets one.
-    fn key_of_swap(&mut self, id: u64, at_ns: u64) -> Option<u32> {
+    fn key_of_swap(&mut self, own: u32, id: u64, at_ns: u64) -> Option<u32> {
         (at_ns >= self.next_swap_ns && self.is_wrong_swap_due(Check::AbsentSwap, id)).then(|| {
             self.next_swap_ns = at_ns + self.gap_ns;
             self.tally.tried(Check::AbsentSwap);
-            self.take_key(1)
+            self.take_key(self.groups.of_key(own), 1)
         })
     }
 
@@ -213,6 +217,7 @@ mod tests {
         Auditor::new(
             Audit { writes_one_in, dense_ns: Vec::from_iter(dense_ns), ..Audit::default() },
             share,
+            Groups::ONE,
             7,
             SECOND,
         )
@@ -245,7 +250,7 @@ mod tests {
     fn generators_take_different_keys_which_replicas_track() {
         let keys = |number| {
             let mut auditor = auditor(1, None, Share { number, of: 3 });
-            (0..100).map(|_| auditor.take_key(10)).collect::<Vec<_>>()
+            (0..100).map(|_| auditor.take_key(0, 10)).collect::<Vec<_>>()
         };
         let all: BTreeSet<u32> = (0..3).flat_map(keys).collect();
         assert_eq!(all.len(), 300);

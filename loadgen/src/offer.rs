@@ -17,7 +17,6 @@ use crate::targets::voting::Voting;
 pub type Prover = Box<dyn FnMut(&Request) -> bytes::Bytes>;
 
 /// A target over a network.
-#[expect(clippy::large_enum_variant, reason = "a run has one such value")]
 pub enum Connections {
     /// Replicas of which each is trusted.
     Quic(Quic),

@@ -6,9 +6,12 @@
 //!
 //! Recording counts as processor time of the load generator; `cargo bench -p qlab-loadgen --bench record` measures it.
 
+pub(crate) mod by_group;
+
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
+use self::by_group::GroupRecord;
 use crate::answers::Answers;
 use crate::audit::Tally;
 pub use crate::compat::recorder::*;
@@ -206,6 +209,8 @@ pub struct Recorder {
     /// From the start of the window to the end of its last turn; `None` if it is undivided.
     #[serde(default)]
     span_ns: Option<u64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    groups: Vec<GroupRecord>,
 }
 
 impl Recorder {
@@ -228,6 +233,7 @@ impl Recorder {
             tracked: Vec::new(),
             tally: Tally::default(),
             span_ns: None,
+            groups: Vec::new(),
         }
     }
 
@@ -331,6 +337,7 @@ impl Recorder {
         }
         self.slices.extend(other.slices.iter().skip(self.slices.len()).cloned());
         self.answers.merge(&other.answers);
+        self.add_groups(other, 0);
         self.tracked.extend(&other.tracked);
         self.tally.merge(other.tally);
     }
@@ -346,6 +353,7 @@ impl Recorder {
             ..*write
         }));
         self.slices.extend_from_slice(&turn.slices);
+        self.add_groups(turn, self.answers.len_ns());
         self.answers.append(&turn.answers, length_ns);
         self.window.end_ns += length_ns + deferred_ns;
         self.slice_ns = self.window.len_ns() / self.slices.len() as u64;

@@ -43,6 +43,12 @@ pub trait Target {
         u32::MAX
     }
 
+    /// Number of the independent groups among which the keys are divided. Connection n belongs to group n modulo this number.
+    #[doc(hidden)]
+    fn groups(&self) -> usize {
+        1
+    }
+
     /// Number of connections. They are made by [`receive`](Self::receive) and announced by [`Event::Up`].
     fn links(&self) -> usize;
 

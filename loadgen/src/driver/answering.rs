@@ -203,8 +203,9 @@ impl Driver {
         match &op {
             None => self.results.counters.stale += 1,
             Some(op) => {
-                let link = &mut self.links[self.sessions[number].link];
-                for progress in [&mut link.progress, &mut self.progress] {
+                let (link, group) =
+                    (&mut self.links[self.sessions[number].link], self.groups.of_number(number));
+                for progress in [&mut link.progress, &mut self.by_group[group].progress] {
                     progress.answered_ns = link.last_frame_ns;
                     progress.attempt_ns = progress.attempt_ns.max(op.attempt_ns);
                 }
@@ -213,6 +214,7 @@ impl Driver {
                     self.round_trip_ns = Some(self.round_trip_ns.map_or(took_ns, |ns| ns.min(took_ns)));
                 }
                 self.results.trace(CommandId::of(answer.session, sequence), op, now_ns);
+                self.end_silence(group, now_ns);
             }
         }
         if has_fresh {
@@ -244,7 +246,13 @@ impl Driver {
 
     /// An operation of a session has ended, with any outcome.
     pub(super) fn ended(&mut self, number: usize) {
+        let group = self.groups.of_number(number);
         self.outstanding -= 1;
+        self.by_group[group].outstanding -= 1;
+        if self.by_group[group].outstanding == 0 {
+            // If the operation was answered, this time has passed and adds nothing.
+            self.end_silence(group, self.woken_ns.max(self.by_group[group].silent_since_ns));
+        }
         if self.source.fills_vacancies() {
             self.vacancies.push(number);
         }

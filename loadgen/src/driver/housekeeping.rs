@@ -157,9 +157,9 @@ impl Driver {
 
     /// Commands that were last sent over this connection before the returned time are overdue. In a queue that moves, a command
     /// is overdue only once one that was sent a timeout later has overtaken it: sending it again would lengthen the queue. A connection
-    /// with one command has no answers of its own meanwhile, so those of the others count.
+    /// with one command has no answers of its own meanwhile, so those of the others to its group count.
     fn timeout_before_ns(&self, link: usize, now_ns: u64) -> u64 {
-        let moving = [self.links[link].progress, self.progress]
+        let moving = [self.links[link].progress, self.by_group[self.groups.of_number(link)].progress]
             .into_iter()
             .find(|it| self.is_moving_queue(*it, now_ns));
         let until_ns = moving.map_or(now_ns, |progress| progress.attempt_ns);

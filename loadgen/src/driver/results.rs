@@ -6,6 +6,7 @@ use qlab_trace::CommandId;
 use super::Counters;
 use super::lane::Op;
 use super::lock_owners::Granted;
+use crate::groups::Groups;
 use crate::history::{ABSENT, End, History, Kind, NEVER, Operation, Processes, key_bytes};
 use crate::mix::Class;
 use crate::recorder::{Recorder, Times};
@@ -23,10 +24,11 @@ pub(crate) struct Results {
     pub(crate) processes: Processes,
     /// The writes of one key in so many are tracked; of none if it is 0.
     pub(crate) tracked_one_in: u32,
+    groups: Groups,
 }
 
 impl Results {
-    pub(crate) fn new(share: Share) -> Self {
+    pub(crate) fn new(share: Share, groups: Groups) -> Self {
         Self {
             recorder: Recorder::new(Window::NONE, 1),
             trace: Trace::new(Window::NONE),
@@ -34,6 +36,7 @@ impl Results {
             counters: Counters::default(),
             processes: Processes::new(share),
             tracked_one_in: 0,
+            groups,
         }
     }
 
@@ -93,6 +96,9 @@ impl Results {
         } else {
             self.counters.completed += 1;
             self.recorder.answered(op.class, times(op, now_ns), end == End::Mismatch);
+            if self.groups != Groups::ONE {
+                self.recorder.completed_in(self.groups.of_key(op.key), now_ns);
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 mod at_most_once;
 mod gathering;
 mod generations;
+mod groups;
 mod queues;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -159,11 +159,12 @@ impl Spec {
         }
     }
 
-    /// Checks that the parameters agree with each other and with the number of connections.
-    pub(super) fn check(&self, links: usize) -> Result<(), RunError> {
+    /// Checks that the parameters agree with each other and with the number of connections to each group.
+    pub(super) fn check(&self, links: usize, groups: usize) -> Result<(), RunError> {
+        let sessions_max = SESSIONS_CEILING / groups;
         let complaint = match self.load {
-            _ if !(1..=SESSIONS_CEILING).contains(&self.sessions) => {
-                format!("sessions is {}, but must be 1 to {SESSIONS_CEILING}", self.sessions)
+            _ if !(1..=sessions_max).contains(&self.sessions) => {
+                format!("sessions is {}, but must be 1 to {sessions_max}", self.sessions)
             }
             _ if !(1..=SESSION_WINDOW).contains(&self.window) => {
                 format!("window is {}, but must be 1 to {SESSION_WINDOW}", self.window)
@@ -225,7 +226,7 @@ mod tests {
         let parts = [0, 1].map(|number| {
             let share = Share { number, of: 2 };
             let part = spec.clone().shared(share, start.clone());
-            part.check(share.part(5) as usize).unwrap();
+            part.check(share.part(5) as usize, 1).unwrap();
             part.sessions
         });
         assert_eq!(parts, [3, 2]);

@@ -3,12 +3,15 @@
 //! Connections are distributed over the replicas at first, and can be redirected. If a replica cannot be reached, the connection
 //! dials the next one, or the same one again if it belongs to that replica alone. Only a few dozen connections dial a
 //! replica at a time, because thousands of handshakes at once would all miss their timeout.
+//!
+//! The replicas of several groups have their places one group after the other, and a link stays within its group.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
 use crate::clock::{monotonic_ns, nanoseconds};
+use crate::groups::Groups;
 use crate::pace::Pacer;
 use crate::target::Event;
 
@@ -75,6 +78,7 @@ impl Reach {
 pub(crate) struct Links<C> {
     pub(crate) connections: C,
     places: Vec<Place>,
+    groups: Groups,
     redial: Redial,
     dial_timeout: Duration,
     links: Vec<Link>,
@@ -125,20 +129,24 @@ enum State {
 }
 
 impl<C: Connections> Links<C> {
-    /// Starts `links` connections to `places` replicas in the current runtime.
+    /// Starts `links` connections to groups of so many `replicas` in the current runtime. With [`Redial::Same`] the links take all places in
+    /// turn, and otherwise the groups.
     pub(crate) fn start(
         connections: C,
-        places: usize,
+        groups: Groups,
+        replicas: usize,
         links: usize,
         redial: Redial,
         reach: Reach,
     ) -> io::Result<Self> {
-        assert!(places > 0, "connections to no replica");
+        assert!(replicas > 0, "connections to no replica");
+        let places = groups.count() * replicas;
         let dial_timeout = reach.dial_timeout();
         let link = Link { place: 0, state: State::Pausing { until_ns: 0 }, dial_timeout };
         let mut started = Self {
             connections,
             places: vec![Place::default(); places],
+            groups,
             redial,
             dial_timeout,
             links: vec![link; links],
@@ -146,8 +154,15 @@ impl<C: Connections> Links<C> {
             pacer: Pacer::new()?,
             happened: Vec::new(),
         };
-        let is_spread = reach == Reach::Near || redial == Redial::Same;
-        (0..links).for_each(|link| started.enqueue(link, if is_spread { link % places } else { 0 }));
+        for link in 0..links {
+            let (client, group) = (link / groups.count(), groups.of_number(link));
+            let place = match (redial, reach) {
+                (Redial::Same, _) => link % places,
+                (Redial::Next, Reach::Near) => group * replicas + client % replicas,
+                (Redial::Next, Reach::Distant(_)) => group * replicas,
+            };
+            started.enqueue(link, place);
+        }
         Ok(started)
     }
 
@@ -155,9 +170,15 @@ impl<C: Connections> Links<C> {
         self.links.len()
     }
 
+    /// The place after this one in its group.
+    fn next(&self, place: usize) -> usize {
+        let replicas = self.places.len() / self.groups.count();
+        place - place % replicas + (place + 1) % replicas
+    }
+
     /// Replaces a connection by one to `place`, or to the next replica.
     pub(crate) fn redirect(&mut self, link: usize, place: Option<usize>) {
-        let next = (self.links[link].place + 1) % self.places.len();
+        let next = self.next(self.links[link].place);
         self.links[link].dial_timeout = self.dial_timeout;
         self.enqueue(link, place.unwrap_or(next));
     }
@@ -263,8 +284,7 @@ impl<C: Connections> Links<C> {
                 }
                 State::Up | State::Pausing { .. } => false,
             };
-            let step = usize::from(!stays && self.redial == Redial::Next);
-            self.enqueue(link, (place + step) % self.places.len());
+            self.enqueue(link, if stays || self.redial == Redial::Same { place } else { self.next(place) });
         }
         self.next_dial_ns = self.links.iter().map(|link| link.state.until_ns()).min().unwrap_or(u64::MAX);
     }
@@ -282,9 +302,11 @@ impl<C: Connections> Links<C> {
     }
 
     fn dial_waiting(&mut self) {
+        // The handshakes of all groups share this thread, and the machines of the replicas.
+        let handshake_time = HANDSHAKE_TIME * self.groups.count() as u32;
         for place in 0..self.places.len() {
             while let Some(&link) = self.places[place].waiting.first()
-                && HANDSHAKE_TIME * (self.places[place].dialing as u32) < self.dial_timeout
+                && handshake_time * (self.places[place].dialing as u32) < self.dial_timeout
             {
                 let since_ns = monotonic_ns();
                 self.set(
@@ -334,7 +356,7 @@ mod tests {
 
     #[tokio::test]
     async fn links_dial_a_few_at_a_time_and_wait_only_for_a_replica_that_answers() {
-        let mut links = Links::start(Vec::new(), 2, 1000, Redial::Next, Reach::Near).unwrap();
+        let mut links = Links::start(Vec::new(), Groups::ONE, 2, 1000, Redial::Next, Reach::Near).unwrap();
         links.dial_waiting();
         assert_eq!(std::mem::take(&mut links.connections).len(), 2 * 34);
         links.happened.push(Event::Up { link: 0 });
@@ -350,7 +372,9 @@ mod tests {
 
     #[tokio::test]
     async fn links_dial_the_nearest_replica_first_however_late_they_begin() {
-        let mut links = Links::start(Vec::new(), 3, 2, Redial::Next, Reach::Distant(Duration::ZERO)).unwrap();
+        let mut links =
+            Links::start(Vec::new(), Groups::ONE, 3, 2, Redial::Next, Reach::Distant(Duration::ZERO))
+                .unwrap();
         links.enqueue_due(monotonic_ns() + nanoseconds(DIAL_TIMEOUT_MAX));
         links.dial_waiting();
         assert_eq!(links.connections, [(0, 0), (1, 0)]);
@@ -359,7 +383,7 @@ mod tests {
     #[tokio::test]
     async fn more_links_dial_distant_replicas_at_a_time_and_a_bundle_reaches_all() {
         let reach = Reach::Distant(Duration::from_millis(250));
-        let mut links = Links::start(Vec::new(), 4, 1000, Redial::Same, reach).unwrap();
+        let mut links = Links::start(Vec::new(), Groups::ONE, 4, 1000, Redial::Same, reach).unwrap();
         links.dial_waiting();
         assert_eq!(links.connections.len(), 4 * 200);
         assert!(links.connections.iter().all(|(link, place)| link % 4 == *place));

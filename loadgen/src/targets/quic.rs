@@ -18,12 +18,14 @@ use self::standby::Standby;
 use super::links::{Connections, Links, Reach, Redial};
 use crate::clock::monotonic_ns;
 use crate::driver::Retry;
+use crate::groups::Groups;
 use crate::target::{Event, Target};
 
 /// Connections to replicas.
 #[derive(Debug)]
 pub struct Quic {
     links: Links<Wires>,
+    groups: Groups,
     /// `None` if each client has a single connection.
     standby: Option<Box<Standby>>,
     /// Reused buffer: the events of its connections.
@@ -42,31 +44,26 @@ impl Quic {
         links: usize,
         reach: Reach,
     ) -> io::Result<Self> {
-        let places = replicas.len();
-        let wires = Wires::new(endpoint, replicas, links)?;
-        Ok(Self {
-            links: Links::start(wires, places, links, Redial::Next, reach)?,
-            standby: None,
-            received: Vec::new(),
-        })
+        Self::start_in_groups(endpoint, vec![replicas], links, reach, false)
     }
 
-    /// The same for clients that also keep a connection to every other replica, to change to it at once.
+    /// The same with `clients` connections to each of the endpoint's groups, which have equally many replicas. With `has_standby`, a client
+    /// also keeps a connection to every other replica, to change to it at once.
     #[doc(hidden)]
-    pub fn start_with_standby(
+    pub fn start_in_groups(
         endpoint: ClientEndpoint,
-        replicas: Vec<NodeId>,
-        links: usize,
+        replicas: Vec<Vec<NodeId>>,
+        clients: usize,
         reach: Reach,
+        has_standby: bool,
     ) -> io::Result<Self> {
-        let places = replicas.len();
-        let standby = Some(Box::new(Standby::new(replicas.clone(), links, reach, monotonic_ns())));
-        let wires = Wires::new(endpoint, replicas, links * places)?;
-        Ok(Self {
-            links: Links::start(wires, places, links * places, Redial::Same, reach)?,
-            standby,
-            received: Vec::new(),
-        })
+        let (groups, size) = (Groups::new(replicas.len()), replicas[0].len());
+        let links = clients * groups.count();
+        let standby =
+            has_standby.then(|| Box::new(Standby::new(replicas.clone(), links, reach, monotonic_ns())));
+        let (links, redial) = if has_standby { (links * size, Redial::Same) } else { (links, Redial::Next) };
+        let links = Links::start(Wires::new(endpoint, replicas, links)?, groups, size, links, redial, reach)?;
+        Ok(Self { links, groups, standby, received: Vec::new() })
     }
 
     /// Leaves a replica that acknowledges nothing, without waiting for a timeout.
@@ -81,6 +78,10 @@ impl Target for Quic {
         Retry::SameNumber
     }
 
+    fn groups(&self) -> usize {
+        self.groups.count()
+    }
+
     fn links(&self) -> usize {
         self.standby.as_ref().map_or(self.links.len(), |standby| standby.clients())
     }
@@ -91,9 +92,13 @@ impl Target for Quic {
     }
 
     fn redirect(&mut self, link: usize, leader: Option<NodeId>) {
-        let replicas = &self.links.connections.replicas;
+        let group = self.groups.of_number(link);
+        let replicas = &self.links.connections.replicas[group];
         let place = leader.and_then(|leader| replicas.iter().position(|replica| *replica == leader));
-        let Some(standby) = &mut self.standby else { return self.links.redirect(link, place) };
+        let first = group * replicas.len();
+        let Some(standby) = &mut self.standby else {
+            return self.links.redirect(link, place.map(|place| first + place));
+        };
         standby.redirect(link, place, monotonic_ns());
         standby.redials.drain(..).for_each(|link| self.links.redial(link));
     }
@@ -118,7 +123,8 @@ impl Target for Quic {
 #[derive(Debug)]
 pub(super) struct Wires {
     pub(super) endpoint: ClientEndpoint,
-    pub(super) replicas: Vec<NodeId>,
+    /// By group.
+    replicas: Vec<Vec<NodeId>>,
     /// Tells the runtime when the endpoint's socket can be read; `None` in a model.
     socket: Option<AsyncFd<OwnedFd>>,
     /// The present connection of each link.
@@ -133,7 +139,11 @@ impl Wires {
         deprecated,
         reason = "its successor is unsafe for the sake of types that close or change their descriptor; an OwnedFd does neither"
     )]
-    pub(super) fn new(endpoint: ClientEndpoint, replicas: Vec<NodeId>, links: usize) -> io::Result<Self> {
+    pub(super) fn new(
+        endpoint: ClientEndpoint,
+        replicas: Vec<Vec<NodeId>>,
+        links: usize,
+    ) -> io::Result<Self> {
         let register = || AsyncFd::with_interest(endpoint.as_fd().try_clone_to_owned()?, Interest::READABLE);
         let socket = endpoint.port().is_none().then(register).transpose()?;
         let (present, links) = (vec![None; links], FxHashMap::default());
@@ -196,7 +206,8 @@ impl Connections for Wires {
     }
 
     fn dial(&mut self, link: usize, place: usize) {
-        match self.endpoint.dial(self.replicas[place]) {
+        let size = self.replicas[0].len();
+        match self.endpoint.dial_in(place / size, self.replicas[place / size][place % size]) {
             Ok(id) => {
                 self.present[link] = Some(id);
                 self.links.insert(id, link);

@@ -11,6 +11,8 @@
 //! Replicas that lead in turn name no primary. Every request then goes to all of them, and a change of the leader sends nothing again.
 //!
 //! On request, a busy target takes answers from only f + 1 replicas: see `qlab_parts::votes::responders`. All bundles share that choice.
+//!
+//! With several groups, a bundle belongs to one of them, and all this holds for each group by itself.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -27,6 +29,7 @@ use super::links::{Links, Reach, Redial};
 use super::quic::Wires;
 use crate::clock::monotonic_ns;
 use crate::driver::Retry;
+use crate::groups::Groups;
 use crate::target::{Event, Target};
 
 /// Makes the proof of the client's identity that follows a request in its frame.
@@ -48,6 +51,17 @@ pub struct Voting<P> {
     links: Links<Wires>,
     replicas: Vec<NodeId>,
     bundles: Vec<Bundle>,
+    groups: Groups,
+    by_group: Vec<Group<P>>,
+    /// Events of the connections that are not processed yet.
+    received: Vec<Event>,
+    /// Events for the driver.
+    output: Vec<Event>,
+    agreed: Vec<Bytes>,
+}
+
+#[derive(Debug)]
+struct Group<P> {
     prover: P,
     votes: Votes,
     /// `None` if all replicas always answer.
@@ -56,11 +70,6 @@ pub struct Voting<P> {
     withholding: NodeSet,
     /// Index of the primary; while it is unknown, requests go to all replicas.
     primary: Option<usize>,
-    /// Events of the connections that are not processed yet.
-    received: Vec<Event>,
-    /// Events for the driver.
-    output: Vec<Event>,
-    agreed: Vec<Bytes>,
 }
 
 #[derive(Clone, Debug)]
@@ -83,33 +92,37 @@ impl<P: Prove> Voting<P> {
     /// Starts `links` bundles of connections to the replicas, in the current runtime. `votes` decides which answers count. For the
     /// endpoint's queue see [`Quic::start`](super::quic::Quic::start).
     pub fn start(endpoint: ClientEndpoint, votes: Votes, links: usize, prover: P) -> io::Result<Self> {
-        Self::start_with_reach(endpoint, votes, links, prover, Reach::Near)
+        Self::start_in_groups(endpoint, vec![(votes, prover)], links, Reach::Near)
     }
 
-    /// The same for replicas that may be distant.
+    /// The same with `clients` bundles to each of the endpoint's groups, which have equally many replicas. These may be distant.
     #[doc(hidden)]
-    pub fn start_with_reach(
+    pub fn start_in_groups(
         endpoint: ClientEndpoint,
-        votes: Votes,
-        links: usize,
-        prover: P,
+        of_groups: Vec<(Votes, P)>,
+        clients: usize,
         reach: Reach,
     ) -> io::Result<Self> {
-        let replicas: Vec<NodeId> = NodeSet::first(votes.replicas()).iter().collect();
-        let places = replicas.len();
-        let wires = Wires::new(endpoint, replicas.clone(), links * places)?;
-        Ok(Self {
-            links: Links::start(wires, places, links * places, Redial::Same, reach)?,
-            replicas,
-            bundles: vec![
-                Bundle { connected: vec![false; places], up: false, introduced: BTreeSet::new() };
-                links
-            ],
+        let replicas: Vec<NodeId> = NodeSet::first(of_groups[0].0.replicas()).iter().collect();
+        let (groups, size) = (Groups::new(of_groups.len()), replicas.len());
+        let links = clients * groups.count();
+        let wires = Wires::new(endpoint, vec![replicas.clone(); groups.count()], links * size)?;
+        let group = |(votes, prover)| Group {
             prover,
             votes,
             responders: None,
             withholding: NodeSet::EMPTY,
             primary: None,
+        };
+        Ok(Self {
+            links: Links::start(wires, groups, size, links * size, Redial::Same, reach)?,
+            replicas,
+            bundles: vec![
+                Bundle { connected: vec![false; size], up: false, introduced: BTreeSet::new() };
+                links
+            ],
+            groups,
+            by_group: of_groups.into_iter().map(group).collect(),
             received: Vec::new(),
             output: Vec::new(),
             agreed: Vec::new(),
@@ -125,24 +138,35 @@ impl<P: Prove> Voting<P> {
     /// Lets all but f + 1 replicas withhold their answers under load.
     #[doc(hidden)]
     pub fn choose_responders(&mut self) {
-        self.responders.get_or_insert_default();
+        self.by_group.iter_mut().for_each(|group| _ = group.responders.get_or_insert_default());
     }
 
     /// Changes the responders, and tells the replicas that this concerns.
-    fn update_responders(&mut self, change: impl FnOnce(&mut Responders)) {
-        let Some(responders) = &mut self.responders else { return };
+    fn update_responders(&mut self, group: usize, change: impl FnOnce(&mut Responders)) {
+        let Group { responders: Some(responders), withholding, .. } = &mut self.by_group[group] else {
+            return;
+        };
         change(responders);
         let all = NodeSet::first(self.replicas.len());
         let after = all.difference(responders.chosen().unwrap_or(all));
-        let before = std::mem::replace(&mut self.withholding, after);
+        let before = std::mem::replace(withholding, after);
         for (replicas, delivery) in
             [(before.difference(after), Delivery::Send), (after.difference(before), Delivery::Withhold)]
         {
             for replica in replicas.iter() {
                 tracing::debug!(%replica, ?delivery, "the responders change");
-                (0..self.bundles.len()).for_each(|link| self.order(link, replica.0.into(), delivery));
+                self.bundles_of(group).for_each(|link| self.order(link, replica.0.into(), delivery));
             }
         }
+    }
+
+    fn bundles_of(&self, group: usize) -> impl Iterator<Item = usize> + use<P> {
+        (group..self.bundles.len()).step_by(self.groups.count())
+    }
+
+    /// The group of a bundle.
+    fn group(&mut self, link: usize) -> &mut Group<P> {
+        &mut self.by_group[self.groups.of_number(link)]
     }
 
     /// An order to send that finds the queue full would be lost for good, so that connection starts anew.
@@ -161,7 +185,7 @@ impl<P: Prove> Voting<P> {
         let (Request::Write(batch) | Request::Read(batch)) = request;
         let new_sessions =
             batch.bursts().filter(|burst| self.bundles[link].introduced.insert(burst.session)).count();
-        let primary = self.primary.filter(|primary| self.bundles[link].connected[*primary])?;
+        let primary = self.group(link).primary.filter(|primary| self.bundles[link].connected[*primary])?;
         (new_sessions == 0 && !batch.opens_session()).then_some(primary)
     }
 
@@ -177,7 +201,7 @@ impl<P: Prove> Voting<P> {
 
     fn connected(&mut self, link: usize, place: usize) {
         // The number of replicas that are left when all that may fail have failed.
-        let enough = self.replicas.len() - (self.votes.matching() - 1);
+        let enough = self.replicas.len() - (self.group(link).votes.matching() - 1);
         let bundle = &mut self.bundles[link];
         bundle.connected[place] = true;
         bundle.introduced.clear();
@@ -185,7 +209,7 @@ impl<P: Prove> Voting<P> {
             bundle.up = true;
             self.output.push(Event::Up { link });
         }
-        if self.withholding.contains(self.replicas[place]) {
+        if self.by_group[self.groups.of_number(link)].withholding.contains(self.replicas[place]) {
             self.order(link, place, Delivery::Withhold);
         }
     }
@@ -194,45 +218,46 @@ impl<P: Prove> Voting<P> {
         let has_responder = |responders: &&mut Responders| {
             responders.chosen().is_some_and(|chosen| chosen.contains(self.replicas[place]))
         };
-        self.responders.iter_mut().filter(has_responder).for_each(|responders| responders.recall(now));
+        let group = &mut self.by_group[self.groups.of_number(link)];
+        group.responders.iter_mut().filter(has_responder).for_each(|responders| responders.recall(now));
         let bundle = &mut self.bundles[link];
         bundle.connected[place] = false;
-        if bundle.up && bundle.connections() < self.votes.matching() {
+        if bundle.up && bundle.connections() < group.votes.matching() {
             bundle.up = false;
             self.output.push(Event::Down { link });
-        } else if bundle.up && self.primary == Some(place) {
+        } else if bundle.up && group.primary == Some(place) {
             // Requests to the primary may be lost. The driver sends them again, to all replicas.
             self.output.push(Event::Up { link });
         }
     }
 
     fn on_frame(&mut self, now: Time, link: usize, place: usize, frame: &[u8]) {
-        if let Err(error) = self.votes.take(self.replicas[place], frame, &mut self.agreed) {
+        let Group { votes, responders, primary, .. } = &mut self.by_group[self.groups.of_number(link)];
+        if let Err(error) = votes.take(self.replicas[place], frame, &mut self.agreed) {
             tracing::debug!(place, %error, "a replica sent a frame that cannot be decoded");
         }
-        if let Some(responders) = &mut self.responders {
-            responders.answered(now, self.replicas[place], &mut self.votes);
+        if let Some(responders) = responders {
+            responders.answered(now, self.replicas[place], votes);
         }
         self.output.extend(self.agreed.drain(..).map(|frame| Event::Frame { link, frame }));
-        let Some(leader) = self.votes.leader().filter(|leader| usize::from(leader.0) < self.replicas.len())
-        else {
+        let Some(leader) = votes.leader().filter(|leader| usize::from(leader.0) < self.replicas.len()) else {
             return;
         };
-        match self.primary.replace(leader.0.into()) {
+        match primary.replace(leader.0.into()) {
             // The request went to all replicas, the new primary included.
             None => {}
             Some(before) if before == usize::from(leader.0) => {}
-            Some(_) => self.report_primary(leader),
+            Some(_) => self.report_primary(self.groups.of_number(link), leader),
         }
     }
 
     /// Makes the driver send again what it had sent to the former primary.
-    fn report_primary(&mut self, leader: NodeId) {
+    fn report_primary(&mut self, group: usize, leader: NodeId) {
         let mut moved = AnswerBuilder::new();
         moved.moved(Some(leader));
         let frame = moved.finish();
-        let up = self.bundles.iter().enumerate().filter(|(_, bundle)| bundle.up);
-        self.output.extend(up.map(|(link, _)| Event::Frame { link, frame: frame.clone() }));
+        let up = self.bundles_of(group).filter(|link| self.bundles[*link].up);
+        self.output.extend(up.map(|link| Event::Frame { link, frame: frame.clone() }));
     }
 }
 
@@ -245,16 +270,21 @@ impl<P: Prove> Target for Voting<P> {
         true
     }
 
+    fn groups(&self) -> usize {
+        self.groups.count()
+    }
+
     fn links(&self) -> usize {
         self.bundles.len()
     }
 
     fn send(&mut self, link: usize, request: Request) {
-        let is_unordered = self.votes.asked(&request);
-        if let Some(responders) = &mut self.responders {
+        let Group { prover, votes, responders, .. } = self.group(link);
+        let is_unordered = votes.asked(&request);
+        if let Some(responders) = responders {
             responders.asked(Time(monotonic_ns()), &request);
         }
-        let proof = if is_unordered { Bytes::new() } else { self.prover.prove(&request) };
+        let proof = if is_unordered { Bytes::new() } else { prover.prove(&request) };
         let receiver = self.receiver(link, &request).filter(|_| !is_unordered);
         let places = receiver.map_or(0..self.replicas.len(), |place| place..place + 1);
         for place in places {
@@ -268,10 +298,12 @@ impl<P: Prove> Target for Voting<P> {
     /// Makes no new connection. Without a leader, requests go to all replicas from now on, and outstanding commands are sent
     /// again. A given leader is the one that this target reported, so it is the primary already.
     fn redirect(&mut self, link: usize, leader: Option<NodeId>) {
-        self.update_responders(|responders| responders.recall(Time(monotonic_ns())));
+        self.update_responders(self.groups.of_number(link), |responders| {
+            responders.recall(Time(monotonic_ns()))
+        });
         if leader.is_none() {
-            self.votes.forget_leader();
-            self.primary = None;
+            self.group(link).votes.forget_leader();
+            self.group(link).primary = None;
         }
         if self.bundles[link].up {
             self.output.push(Event::Up { link });
@@ -280,13 +312,16 @@ impl<P: Prove> Target for Voting<P> {
 
     async fn receive(&mut self, events: &mut Vec<Event>) {
         while self.output.is_empty() {
-            let deadline = self.responders.as_ref().and_then(Responders::deadline);
+            let deadline =
+                self.by_group.iter().filter_map(|group| group.responders.as_ref()?.deadline()).min();
             self.links.receive(&mut self.received, deadline.map(|deadline| deadline.0)).await;
             let now = Time(monotonic_ns());
             let mut received = std::mem::take(&mut self.received);
             received.drain(..).for_each(|event| self.on_event(now, event));
             self.received = received;
-            self.update_responders(|responders| responders.advance(now));
+            for group in 0..self.by_group.len() {
+                self.update_responders(group, |responders| responders.advance(now));
+            }
         }
         events.append(&mut self.output);
     }

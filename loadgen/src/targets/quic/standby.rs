@@ -2,7 +2,7 @@
 //!
 //! A replica that becomes the leader says so on all of them. A client then sends its unanswered commands there at once: it waits neither for
 //! a timeout nor for a handshake. This module decides, and has no I/O. The connection of client c to the replica at place p has the number
-//! c × replicas + p.
+//! c × replicas + p. With several groups, a client here is the part of one that deals with one group.
 
 use qlab_kernel::NodeId;
 use qlab_kernel::client::{AnswerBody, answers};
@@ -14,7 +14,8 @@ use crate::targets::links::{DIAL_TIMEOUT_MAX, Reach};
 /// Which connection each client uses.
 #[derive(Debug)]
 pub(super) struct Standby {
-    replicas: Vec<NodeId>,
+    /// By group.
+    replicas: Vec<Vec<NodeId>>,
     clients: Vec<Client>,
     /// Whether each connection is up.
     connected: Vec<bool>,
@@ -52,16 +53,17 @@ enum State {
 }
 
 impl Standby {
-    pub(super) fn new(replicas: Vec<NodeId>, clients: usize, reach: Reach, now_ns: u64) -> Self {
+    pub(super) fn new(replicas: Vec<Vec<NodeId>>, clients: usize, reach: Reach, now_ns: u64) -> Self {
         let until_ns = now_ns + nanoseconds(DIAL_TIMEOUT_MAX);
-        let client = |number| Client {
-            place: if reach == Reach::Near { number % replicas.len() } else { 0 },
+        let size = replicas[0].len();
+        let client = |number: usize| Client {
+            place: if reach == Reach::Near { number / replicas.len() % size } else { 0 },
             state: State::Connecting { until_ns },
             named: None,
         };
         Self {
             clients: (0..clients).map(client).collect(),
-            connected: vec![false; clients * replicas.len()],
+            connected: vec![false; clients * size],
             replicas,
             dial_timeout_ns: nanoseconds(reach.dial_timeout()),
             deadline_ns: Some(until_ns),
@@ -110,7 +112,7 @@ impl Standby {
     /// Takes an event of a connection.
     pub(super) fn note(&mut self, event: Event) {
         let (Event::Up { link } | Event::Down { link } | Event::Frame { link, .. }) = event;
-        let (client, place) = (link / self.replicas.len(), link % self.replicas.len());
+        let (client, place) = (link / self.size(), link % self.size());
         let (is_own, state) = (self.clients[client].place == place, self.clients[client].state);
         match event {
             Event::Up { .. } => {
@@ -127,7 +129,8 @@ impl Standby {
                 }
             }
             Event::Frame { frame, .. } => {
-                let announcement = AnswerBody::Moved(Some(self.replicas[place]));
+                let announcement =
+                    AnswerBody::Moved(Some(self.replicas[client % self.replicas.len()][place]));
                 let is_announced = answers(&frame).flatten().any(|answer| answer.body == announcement);
                 if is_own {
                     self.clients[client].state = if state == State::Asking { State::Idle } else { state };
@@ -155,7 +158,7 @@ impl Standby {
     }
 
     fn move_on(&mut self, client: usize) {
-        let (own, places) = (self.clients[client].place, self.replicas.len());
+        let (own, places) = (self.clients[client].place, self.size());
         let mut in_turn = (1..=places).map(|step| (own + step) % places);
         match in_turn.find(|place| self.connected[self.connection(client, *place)]) {
             Some(place) => self.switch(client, place, State::Idle),
@@ -179,7 +182,12 @@ impl Standby {
     }
 
     fn connection(&self, client: usize, place: usize) -> usize {
-        client * self.replicas.len() + place
+        client * self.size() + place
+    }
+
+    /// Number of the replicas of a group.
+    fn size(&self) -> usize {
+        self.replicas[0].len()
     }
 }
 
@@ -191,7 +199,7 @@ mod tests {
 
     /// One client that is connected to three replicas, and has asked the first.
     fn asking() -> Standby {
-        let mut standby = Standby::new((0..3).map(NodeId).collect(), 1, Reach::Near, 0);
+        let mut standby = Standby::new(vec![(0..3).map(NodeId).collect()], 1, Reach::Near, 0);
         (0..3).rev().for_each(|link| standby.note(Event::Up { link }));
         assert_eq!(resends_to(&mut standby), Some(0));
         standby
