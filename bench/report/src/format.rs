@@ -12,6 +12,7 @@ pub(crate) mod fault_effect;
 pub mod faults;
 pub mod files;
 pub mod gossip;
+pub(crate) mod groups;
 pub mod hlog;
 pub(crate) mod latencies;
 pub mod limits;

@@ -10,6 +10,7 @@ pub use crate::format::{
     by_site::{AtSite, SiteLoss},
     extras::{Extras, Server},
     faults::has_struck,
+    groups::{Busiest, GROUPS, NO_COMMON_ORDER},
     lines::TableLine,
     memory::MemoryReading,
     network::{Hardware, Network, NetworkHost},
@@ -35,6 +36,7 @@ pub use crate::tables::{
     builder::Table,
     capacity::listed as capacities,
     comparison::{Conclusion, conclusion, json, markdown, text},
+    groups::{Sweep, sweeps},
     ratio_list::{ListedRatio, is_precise, ratios, reach},
     what_if::{WhatIf, gains},
 };

@@ -8,6 +8,7 @@ pub(crate) mod comparison;
 pub mod counters;
 pub mod fault_table;
 pub(crate) mod figures;
+pub(crate) mod groups;
 pub(crate) mod joined;
 pub(crate) mod latex;
 pub mod layout;

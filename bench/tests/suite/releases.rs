@@ -216,7 +216,7 @@ fn a_run_keeps_the_keys_and_columns_of_each_release() {
     let later = Run::read_all(&stored("later").join("results")).unwrap();
     let sample = later
         .iter()
-        .find(|run| run.manifest.format == FORMAT && run.cells[0].system == "raft")
+        .find(|run| run.manifest.format == FORMAT && run.cells.len() == 1 && run.cells[0].system == "raft")
         .expect("each format has a sample");
     for file in ["cells.csv", "slices.csv", "faults.csv"] {
         assert_eq!(
@@ -321,7 +321,7 @@ fn the_results_of_each_format_are_sound_and_have_a_page() {
         "1 runs, 1 campaigns",
         "1 runs, 1 campaigns",
         "5 runs, 1 campaigns",
-        "14 runs, 0 campaigns, 2 studies",
+        "16 runs, 0 campaigns, 2 studies",
     ];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
         let dir = copy_of(&stored(release));
@@ -360,6 +360,26 @@ fn stored_turns_give_ratios_within_their_cycles() {
     let run = runs.iter().find(|run| run.dir.join("turns.csv").exists()).unwrap();
     let ratios = serde_json::to_value(qlab_report::internal::ratios(&run.cells)).unwrap();
     assert!(ratios[0]["cycles"] == 8 && ratios[0]["interval_from"] == "rounds", "{ratios}");
+}
+
+#[test]
+fn a_stored_sweep_has_its_groups_and_earlier_runs_have_one() {
+    for run in RELEASES
+        .into_iter()
+        .chain(["later"])
+        .flat_map(|it| Run::read_all(&stored(it).join("results")).unwrap())
+    {
+        let tables = qlab_report::internal::tables(&run.cells, None);
+        assert_eq!(
+            tables.contains("no order between groups"),
+            run.manifest.command.contains("--groups"),
+            "{tables}"
+        );
+        for cell in run.cells.iter().filter(|cell| cell.switches.contains_key("groups")) {
+            let extras = qlab_report::internal::Extras::of(cell);
+            assert!(extras.group_leaders.len() == 2 && extras.busiest.group >= Some(0.5), "{extras:?}");
+        }
+    }
 }
 
 #[test]

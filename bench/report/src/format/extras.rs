@@ -5,12 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value, json};
 
 use super::cell::{ROTATING_ROLES, UNKNOWN_DURABILITY};
 use super::{
     by_site::AtSite,
+    groups::Busiest,
     outage::Outage,
     prediction::Prediction,
     turn::{Totals, Turn},
@@ -18,7 +19,7 @@ use super::{
 use crate::{Cell, Durability, Quantiles};
 
 /// The groups of keys among the counters.
-const GROUPS: [&str; 5] = ["read_ns", "write_ns", "server", "in_turns", "outage"];
+const FAMILIES: [&str; 5] = ["read_ns", "write_ns", "server", "in_turns", "outage"];
 /// The switches that hold JSON.
 const BY_SITE: &str = "by_site";
 const PREDICTED: &str = "predicted";
@@ -26,6 +27,8 @@ const PREDICTED: &str = "predicted";
 const TURNS: &str = "(turns)";
 const OUTSTANDING: &str = "(outstanding)";
 const PER_DATAGRAM: &str = "(ops_per_datagram)";
+const BUSIEST: &str = "(busiest)";
+const GROUP_LEADERS: &str = "(group_leaders)";
 
 /// What rows have gained since format 7.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -56,6 +59,12 @@ pub struct Extras {
     /// Operations for each UDP datagram that a replica has received; `None` for products and programs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ops_per_datagram: Option<f64>,
+    /// The highest use of a group, a process, a machine, a journal and a link.
+    #[serde(skip_serializing_if = "Busiest::is_unknown")]
+    pub busiest: Busiest,
+    /// The replica that leads each group at the end; empty with one group, and where no leader lasts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub group_leaders: Vec<Option<u16>>,
     /// `None` if the row was measured.
     #[serde(skip)]
     pub prediction: Option<Prediction>,
@@ -92,11 +101,9 @@ impl Extras {
             Outage::new(cell.faults[at].unavailable_ns, cell.counters.get(&outage_key(at)).copied())
         };
         Self {
-            by_site: cell
-                .switches
-                .get(BY_SITE)
-                .and_then(|it| serde_json::from_str(it).ok())
-                .unwrap_or_default(),
+            by_site: json_in(cell, BY_SITE),
+            busiest: json_in(cell, BUSIEST),
+            group_leaders: json_in(cell, GROUP_LEADERS),
             outages: (0..cell.faults.len()).map(outage).collect(),
             prediction: cell.prediction(),
             outstanding: cell.switches.get(OUTSTANDING).and_then(|it| it.parse().ok()),
@@ -110,7 +117,7 @@ impl Extras {
         cell.counters.retain(|key, _| split(key).is_none());
         cell.set_turns(&self.turns);
         let in_turns = Totals::of(&self.turns).or(self.in_turns);
-        let numbers = GROUPS.iter().zip([
+        let numbers = FAMILIES.iter().zip([
             json!(self.read_ns),
             json!(self.write_ns),
             json!(self.server),
@@ -128,6 +135,16 @@ impl Extras {
             (BY_SITE, (!self.by_site.is_empty()).then(|| serde_json::to_string(&self.by_site))),
             (OUTSTANDING, self.outstanding.map(|it| serde_json::to_string(&it))),
             (PER_DATAGRAM, self.ops_per_datagram.map(|it| serde_json::to_string(&it))),
+            (
+                BUSIEST,
+                Some(self.busiest.rounded())
+                    .filter(|it| !it.is_unknown())
+                    .map(|it| serde_json::to_string(&it)),
+            ),
+            (
+                GROUP_LEADERS,
+                (!self.group_leaders.is_empty()).then(|| serde_json::to_string(&self.group_leaders)),
+            ),
             (PREDICTED, self.prediction.map(|it| serde_json::to_string(&it.rounded()))),
         ] {
             match text {
@@ -140,9 +157,9 @@ impl Extras {
     /// Takes them out of the fields of a line of `cells.csv`, in which lists are JSON in a text.
     pub(super) fn take(fields: &mut Map<String, Value>) -> Result<Self, serde_json::Error> {
         let numbers = Map::from_iter(
-            GROUPS
+            FAMILIES
                 .iter()
-                .chain(&["outstanding", "ops_per_datagram"])
+                .chain(&["outstanding", "ops_per_datagram", "busiest"])
                 .filter_map(|group| fields.remove_entry(*group)),
         );
         let text = |name: &str| fields.get(name).and_then(Value::as_str);
@@ -153,6 +170,7 @@ impl Extras {
         };
         Ok(Self {
             by_site: serde_json::from_str(text(BY_SITE).unwrap_or("[]"))?,
+            group_leaders: serde_json::from_str(text("group_leaders").unwrap_or("[]"))?,
             prediction: text(PREDICTED).and(Some(prediction)),
             ..serde_json::from_value(numbers.into())?
         })
@@ -200,10 +218,10 @@ impl Cell {
 
     /// The switches that are parameters of the row.
     pub(crate) fn plain_switches(&self) -> BTreeMap<String, String> {
-        let plain = self
-            .switches
-            .iter()
-            .filter(|(key, _)| ![PREDICTED, BY_SITE, TURNS, OUTSTANDING, PER_DATAGRAM].contains(&&key[..]));
+        let plain = self.switches.iter().filter(|(key, _)| {
+            ![PREDICTED, BY_SITE, TURNS, OUTSTANDING, PER_DATAGRAM, BUSIEST, GROUP_LEADERS]
+                .contains(&&key[..])
+        });
         plain.map(|(key, value)| (key.clone(), value.clone())).collect()
     }
 
@@ -237,8 +255,12 @@ impl Cell {
     }
 }
 
+fn json_in<T: DeserializeOwned + Default>(cell: &Cell, switch: &str) -> T {
+    cell.switches.get(switch).and_then(|it| serde_json::from_str(it).ok()).unwrap_or_default()
+}
+
 fn split(key: &str) -> Option<(&str, &str)> {
-    key.split_once('.').filter(|(group, _)| GROUPS.contains(group))
+    key.split_once('.').filter(|(group, _)| FAMILIES.contains(group))
 }
 
 fn outage_key(fault: usize) -> String {

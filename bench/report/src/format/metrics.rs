@@ -42,14 +42,14 @@ metrics! {
     SYSTEM = stored("system", Text, "system under test").shown("system");
     CELL = stored("cell", Text, "the plan's cell, with the values that vary in it; systems are compared within it").shown("cell");
     ROUND = stored("round", Count, "round, from 1");
-    REPLICAS = stored("replicas", Count, "replica processes, or the members that a cluster that already runs reports; 0 if it reports none").shown("replicas");
+    REPLICAS = stored("replicas", Count, "replicas, or the members that a cluster that already runs reports; 0 if it reports none").shown("replicas");
     DURABILITY = stored("durability", Text, "what an acknowledged write survives: with fdatasync a loss of power, with buffered the end of the process, with memory neither; unknown if a cluster that already runs does not say").shown("durability");
     VALUE_BYTES = stored("value_bytes", Bytes, "size of one value").shown("value");
     READ_FRACTION = stored("read_fraction", Share, "reads among the operations").shown("reads");
     KEYS = stored("keys", Count, "keys that the load uses").shown("keys");
     KEY_DISTRIBUTION = stored("key_distribution", Text, "how keys are chosen").shown("key choice");
     LOAD = stored("load", Text, "closed:N keeps N operations outstanding, and saturate as many as raise the throughput; open:RATE sends RATE operations per second").shown("load");
-    CONNECTIONS = stored("connections", Count, "client connections").shown("connections");
+    CONNECTIONS = stored("connections", Count, "client connections to each group").shown("connections");
     WARMUP = stored("warmup_ms", Milliseconds, "load before the measurement");
     MEASURE = stored("measure_ms", Milliseconds, "time measured");
     SEED = stored("seed", Count, "seed of the load");
@@ -59,7 +59,7 @@ metrics! {
     UNKNOWN = stored("unknown", Count, "operations that were given up, so that their outcome is unknown");
     CPU = stored("cpu_us_per_op", Microseconds, "processor time per operation, of all replicas and load generators").shown("CPU\nµs/op");
     CLIENT_CPU = stored("client_cpu_us_per_op", Microseconds, "processor time per operation, of all load generators").at(&["cpu_us_per_op_by_role", "client"]);
-    LEADER_CPU = stored("leader_cpu_us_per_op", Microseconds, "processor time per operation, of the leader; in a row with the switch `roles=rotating`, of the busiest replica").at(&["cpu_us_per_op_by_role", "leader"]);
+    LEADER_CPU = stored("leader_cpu_us_per_op", Microseconds, "processor time per operation, of the leader; in a row with the switch `roles=rotating` or with leaders on several replicas, of the busiest replica").at(&["cpu_us_per_op_by_role", "leader"]);
     FOLLOWER_CPU = stored("follower_cpu_us_per_op", Microseconds, "processor time per operation, mean of the followers").at(&["cpu_us_per_op_by_role", "follower"]);
     OPERATIONS_PER_REQUEST = stored("operations_per_request", Number, "operations that a request carried on average");
     FSYNCS = stored("fsyncs_per_op", Number, "disk syncs per operation, all replicas").shown("fsyncs\n/op");
@@ -139,7 +139,7 @@ metrics! {
     // Format 4.
     PLAN_CELL = stored("plan_cell", Text, "the cell's name in the plan, without the values that vary").at(&["place", "cell"]);
     SEARCH_STEPS = stored("search_steps", Words, "how a search for a capacity came to this row: rate, again (the rate failed once), repeat (of the whole search), overload").at(&["place", "steps"]);
-    MEMORY_PEAK = stored("memory_peak_bytes", Bytes, "peak of the resident memory of the largest replica, since its start, less the warmed pages that it has not used; empty if one was killed, like the counts that follow");
+    MEMORY_PEAK = stored("memory_peak_bytes", Bytes, "peak of the resident memory of the largest replica, summed over its groups, since its start, less the warmed pages that it has not used; empty if one was killed, like the counts that follow");
     ENTRIES = stored("entries", Count, "log entries executed; this and the next columns count all replicas together, during the window. For an eventually consistent store they are the window's share of the counts until it converged").at(&["activity", "entries"]);
     COMMANDS = stored("commands", Count, "commands in these entries").at(&["activity", "commands"]);
     QUERIES = stored("queries", Count, "reads that a state machine answered").at(&["activity", "queries"]);
@@ -198,7 +198,7 @@ metrics! {
     FAULT = derived("fault", Text, "kind of the fault", "fault");
     STRUCK_AT = derived("struck_at", Nanoseconds, "time of the fault in the window", "at");
     VICTIM = derived("victim", Text, "the replica that it struck in each round; `0→1` is a transfer of leadership or a replacement", "replica");
-    UNAVAILABLE = derived("unavailable", Nanoseconds, "the longest time without an answer after the fault", "unavailable");
+    UNAVAILABLE = derived("unavailable", Nanoseconds, "the longest time without an answer after the fault; with several groups, of the worst one", "unavailable");
     PROTOCOL_PART = derived("unavailable_protocol", Nanoseconds, "the part of `unavailable` in which replicas elected a leader, restarted, or worked on a request", "protocol's\npart");
     CLIENT_PART = derived("unavailable_client", Nanoseconds, "the rest of `unavailable`: until a request reached a replica that could serve it", "clients'\npart");
     DEGRADED = derived("degraded", Nanoseconds, "the time with less than half of the throughput before the first fault", "below half");

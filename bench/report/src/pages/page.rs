@@ -20,7 +20,7 @@ use crate::format::{
 use crate::tables::{
     answer,
     builder::{Extent, MetricTable},
-    capacity, counters, fault_table, figures, joined,
+    capacity, counters, fault_table, figures, groups, joined,
     layout::{Entry, Layout, on_one_line},
     notes::disturbances,
     ratio_table::{self, RatioTable},
@@ -118,7 +118,9 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
     let origin = &Origin::of(cells);
     let table = |layout: &Layout| table(layout, origin);
     let joined = joined::layout(cells, &records.latencies);
-    for layout in [what_if::layout(cells), capacity::layout(cells), joined].iter().flatten() {
+    for layout in
+        [what_if::layout(cells), groups::layout(cells), capacity::layout(cells), joined].iter().flatten()
+    {
         text += &wide(&table(layout));
     }
     let mut parts = vec![

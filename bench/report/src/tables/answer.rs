@@ -17,7 +17,7 @@ use crate::format::{
     origin::Origin,
     place::{LOAD, short_name},
 };
-use crate::tables::{layout::Entry, lost_sites, ratio_table::ends, sites, what_if};
+use crate::tables::{groups, layout::Entry, lost_sites, ratio_table::ends, sites, what_if};
 use crate::{Cell, Place, Validity, spread::Spread};
 
 /// A wrong verdict if there is one; otherwise the capacities, the longest outage, or the fastest and the slowest row under one load.
@@ -34,7 +34,11 @@ pub fn sentence(cells: &[Cell]) -> String {
     let losses = lost_sites::sentences(plain);
     let leaders = if losses.is_empty() { sites::best_leaders(plain) } else { losses };
     Origin::of(cells).labelled(
-        said.unwrap_or_else(|| verdicts_in_words(cells)) + "." + &leaders + &what_if::sentences(cells),
+        said.unwrap_or_else(|| verdicts_in_words(cells))
+            + "."
+            + &leaders
+            + &groups::sentences(plain)
+            + &what_if::sentences(cells),
     )
 }
 
@@ -178,7 +182,7 @@ fn of_loads(cells: &[Cell]) -> Option<String> {
 }
 
 /// What the interval of a ratio allows to say, as the end of a sentence.
-fn certainty(compared: &Compared) -> String {
+pub(super) fn certainty(compared: &Compared) -> String {
     let Some(interval) = compared.interval().map(ends) else {
         let why = if compared.ratio.pairs == 1 { "in a single round" } else { "without an interval" };
         return format!(", {why}, which ranks nothing");

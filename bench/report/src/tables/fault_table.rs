@@ -58,12 +58,14 @@ pub(crate) fn table(cells: &[Cell], extent: Extent) -> Option<MetricTable> {
 fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
     let any = |is: fn(&FaultEffect) -> bool| faults.iter().flat_map(|it| &it.repeats).any(|it| is(it));
     let mut outages = faults.iter().flat_map(|it| &it.line.rounds).flat_map(|it| &it.extras.outages);
+    let has_groups = faults.iter().any(|it| it.line.first.groups() > 1);
     let parts = [
         (
             is_whole && any(|it| it.kind == TRANSFER_LEADER),
             "replica: 0→1 if 0 handed leadership over to 1, 0→failed if the first election chose no successor",
         ),
-        (true, "unavailable: longest time without an answer"),
+        (!has_groups, "unavailable: longest time without an answer"),
+        (has_groups, "unavailable: longest time without an answer from the worst group"),
         (
             is_whole && outages.any(|it| it.client_ns.is_some()),
             "clients' part: until a request reached a replica that could serve it",

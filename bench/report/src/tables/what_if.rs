@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::analysis::{capacity::capacities, view::Line};
+use crate::analysis::{capacity::capacities, objective::Objective, ratios::Metric, view::Line};
 use crate::format::{
     metrics::{CELL, P50, SYSTEM, THROUGHPUT},
     numbers::{ABSENT, count, nanoseconds},
@@ -19,10 +19,10 @@ use crate::{Cell, Place};
 /// A gain below this is within the noise of two predictions.
 const NOISE: f64 = 0.1;
 
-/// What a doubled resource improves in a row.
+/// What says how good a row is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Figure {
+pub(super) enum Figure {
     ThroughputPerS,
     CapacityPerS,
     P50Ns,
@@ -144,11 +144,24 @@ impl WhatIf {
 }
 
 impl Figure {
-    const fn words(self) -> &'static str {
+    /// Of a row with a fixed load, or of one that summarises a search.
+    pub(super) fn of(cell: &Cell) -> Self {
+        match (Objective::of(cell), cell.is_closed_loop()) {
+            (Some(_), _) => Self::CapacityPerS,
+            (None, true) => Self::ThroughputPerS,
+            (None, false) => Self::P50Ns,
+        }
+    }
+
+    pub(super) const fn metric(self) -> Metric {
+        [Metric::Throughput, Metric::Capacity, Metric::P50][self as usize]
+    }
+
+    pub(super) const fn words(self) -> &'static str {
         ["throughput", "capacity", "p50"][self as usize]
     }
 
-    fn form(self) -> fn(f64) -> String {
+    pub(super) fn form(self) -> fn(f64) -> String {
         if self == Self::P50Ns { nanoseconds } else { count }
     }
 }

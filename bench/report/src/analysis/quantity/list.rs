@@ -194,6 +194,13 @@ pub(super) static LIST: &[Definition] = &[
     figure("outstanding", "outstanding", OUTSTANDING, Context, Whole(|it| it.extras.outstanding.map(u64::from))).better(Neither).on(&[Main]),
     figure("turns", "turns_kept", TURNS_KEPT, Context, Whole(|it| Some(it.extras.in_turns?.kept))).better(Neither).join(Total).compared_if(|_| false),
     figure("replaced turns", "turns_replaced", TURNS_REPLACED, Context, Whole(|it| Some(it.extras.in_turns?.replaced))).join(Total).compared_if(|_| false),
+    // The busiest parts.
+    figure("busiest group", "busiest_group_share", BUSIEST_GROUP, Context, Real(|it| it.extras.busiest.group)).form(percent::<0>),
+    figure("busiest process", "busiest_process_cores", BUSIEST_PROCESS, Context, Real(|it| it.extras.busiest.process)).better(Neither).compared_if(|_| false),
+    figure("busiest machine", "busiest_machine_share", BUSIEST_MACHINE, Context, Real(|it| it.extras.busiest.machine)).better(Neither).compared_if(|_| false),
+    figure("busiest journal", "busiest_journal_share", BUSIEST_JOURNAL, Context, Real(|it| it.extras.busiest.journal)).better(Neither).compared_if(|_| false),
+    figure("busiest link", "busiest_link_share", BUSIEST_LINK, Context, Real(|it| it.extras.busiest.link)).better(Neither).compared_if(|_| false),
+    figure("busiest sender", "busiest_sent_bytes_per_s", BUSIEST_SENDER, Context, Real(|it| it.extras.busiest.sent_bytes_per_s)).better(Neither).compared_if(|_| false),
 ];
 
 /// The metric of a figure that no file stores.

@@ -21,9 +21,17 @@ pub(crate) const TURNS_KEPT: Metric = stored("turns_kept", Count, "turns from wh
 pub(crate) const TURNS_REPLACED: Metric = stored("turns_replaced", Count, "turns whose cycles were disturbed and measured again").at(&["in_turns", "replaced"]);
 const TURNS_LENGTH: Metric = stored("turns_length_ns", Nanoseconds, "length of the kept turns together; `measure_ms` is the planned one").at(&["in_turns", "length_ns"]);
 pub(crate) const PER_DATAGRAM: Metric = stored("ops_per_datagram", Number, "operations for each UDP datagram that a replica received, from clients or from other replicas; empty for products and programs").shown("ops/\ndatagram");
+pub(crate) const BUSIEST_GROUP: Metric = stored("busiest_group_share", Share, "operations that the busiest group answered; empty with one group").at(&["busiest", "group"]).shown("busiest\ngroup");
+pub(crate) const BUSIEST_PROCESS: Metric = stored("busiest_process_cores", Number, "processors that the busiest process of a replica used, for its loop and its journal; like the next four, of measured rows of built-in systems in which no replica was killed").at(&["busiest", "process"]);
+pub(crate) const BUSIEST_MACHINE: Metric = stored("busiest_machine_share", Number, "the part of its processors that the replica of the busiest host machine used; without `--hosts`, that all replicas and load generators used").at(&["busiest", "machine"]);
+pub(crate) const BUSIEST_JOURNAL: Metric = stored("busiest_journal_share", Number, "the part of the window in which the busiest journal wrote and synced").at(&["busiest", "journal"]);
+pub(crate) const BUSIEST_LINK: Metric = stored("busiest_link_share", Number, "the messages of the busiest replica in its busier direction, as a part of the bandwidth that TCP reached before the run; only with `--hosts`, in a run with several groups").at(&["busiest", "link"]);
+pub(crate) const BUSIEST_SENDER: Metric = stored("busiest_sent_bytes_per_s", PerSecond, "bytes of the messages that the busiest replica sent, in all its groups").at(&["busiest", "sent_bytes_per_s"]).shown("sent\nbytes/s");
+pub(crate) const GROUP_LEADERS: Metric = stored("group_leaders", Text, "a JSON array with the replica that leads each group at the end, or `null`; empty with one group. Tables show how many groups each replica leads").shown("groups led\nat the end");
 
-/// The columns of format 7, from `PREDICTED` on those of format 8, and from `OUTSTANDING` on those of format 10.
-pub(crate) const ADDED: &[Metric] = &[READ, WRITE, SYNC_MEAN, SYNC_P99, SYNCING, COMMIT_MEAN, COMMIT_P99, SERVER_CPU, LEADER_CHANGES, PREDICTED, CLUSTER, BOTTLENECK, USE, BY_SITE, OUTSTANDING, TURNS_KEPT, TURNS_REPLACED, TURNS_LENGTH, PER_DATAGRAM];
+/// The columns of format 7, from `PREDICTED` on those of format 8, from `OUTSTANDING` on those of format 10, and from `BUSIEST_GROUP` on
+/// those of format 11.
+pub(crate) const ADDED: &[Metric] = &[READ, WRITE, SYNC_MEAN, SYNC_P99, SYNCING, COMMIT_MEAN, COMMIT_P99, SERVER_CPU, LEADER_CHANGES, PREDICTED, CLUSTER, BOTTLENECK, USE, BY_SITE, OUTSTANDING, TURNS_KEPT, TURNS_REPLACED, TURNS_LENGTH, PER_DATAGRAM, BUSIEST_GROUP, BUSIEST_PROCESS, BUSIEST_MACHINE, BUSIEST_JOURNAL, BUSIEST_LINK, BUSIEST_SENDER, GROUP_LEADERS];
 
 pub(crate) const READ_P50: Metric = READ.part("p50", "read\np50");
 pub(crate) const READ_P99: Metric = READ.part("p99", "read\np99");

@@ -83,7 +83,7 @@ fn the_page_and_the_export_name_disturbances_and_have_intervals() {
 }
 
 #[test]
-fn groups_are_compared_through_the_floor_although_the_host_machine_changed_between_them() {
+fn sittings_are_compared_through_the_floor_although_the_host_machine_changed_between_them() {
     let row = |system, cycles, per_s: f64| {
         in_turns(cell_of(system, 1, 0.0), cycles, |cycle| if cycle < 8 { per_s } else { per_s / 2.0 })
     };
