@@ -106,12 +106,12 @@ pub enum Order {
     Usage,
     /// Write a line to the standard input of a replica's process.
     Tell {
-        /// Number of the replica.
-        node: u16,
+        /// The process.
+        process: ProcessName,
         /// The line, without its end.
         line: String,
     },
-    /// Send a signal to a replica's process.
+    /// Send a signal to the processes of a replica in all groups.
     Signal {
         /// Number of the replica.
         node: u16,
@@ -193,9 +193,37 @@ pub enum Order {
     },
 }
 
+/// Names the process that a replica has in a group. A member of a product has only that of group 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ProcessName {
+    /// Number of the replica.
+    pub node: u16,
+    /// Number of the group.
+    pub group: u16,
+}
+
+impl ProcessName {
+    /// The part of the names of its files that distinguishes them.
+    pub(crate) fn stem(self) -> String {
+        let Self { node, group } = self;
+        if group == 0 { node.to_string() } else { format!("{node}-group-{group}") }
+    }
+}
+
+impl std::fmt::Display for ProcessName {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "replica {}", self.node)?;
+        if self.group == 0 { Ok(()) } else { write!(f, " of group {}", self.group) }
+    }
+}
+
 /// A replica's process to start.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Start {
+    /// The process.
+    pub process: ProcessName,
+    /// The groups among which the processors of the host machine are divided; `None` if they share all.
+    pub cores_among: Option<u16>,
     /// The replica's configuration. Paths are relative to the folder of all replicas on this host machine.
     pub config: Config,
     /// The replica's secret key, as PEM, for its first start.
@@ -226,8 +254,8 @@ pub enum Report {
     Ready(Box<Readiness>),
     /// A report that a replica wrote to its standard output.
     Said {
-        /// Number of the replica.
-        node: u16,
+        /// Its process.
+        process: ProcessName,
         /// Number of the start.
         incarnation: u32,
         /// The report.
@@ -235,8 +263,8 @@ pub enum Report {
     },
     /// A replica's process has ended.
     Ended {
-        /// Number of the replica.
-        node: u16,
+        /// The process.
+        process: ProcessName,
         /// Number of the start.
         incarnation: u32,
         /// Its exit status, and the last lines of its log.
@@ -256,7 +284,7 @@ pub enum Report {
     /// Answers [`Order::Turn`].
     Took(Box<Taken>),
     /// Answers [`Order::Logs`], for each replica that has written any.
-    Logs(Vec<(u16, String)>),
+    Logs(Vec<(ProcessName, String)>),
     /// Answers [`Order::WatchClocks`] and [`Order::ReadClocks`], for each address.
     Exchanges(Vec<Vec<Exchange>>),
     /// Answers [`Order::Call`].

@@ -41,8 +41,8 @@ use self::disturbance::Disturbance;
 use self::routed::Routed;
 use self::started::Started;
 use self::used::Used;
-use crate::agent::Signal;
 use crate::agent::generator::Target;
+use crate::agent::{ProcessName, Signal};
 use crate::common::clock::{Stopwatch, wait};
 use crate::common::interrupt::Interrupt;
 use crate::hosts::clock::Clocks;
@@ -61,11 +61,11 @@ pub trait Cluster {
     /// Number of replicas, whatever their condition.
     fn replicas(&self) -> usize;
 
-    /// The present status of every replica that serves, in the order of their numbers. Those of a system from outside have only a number
-    /// and a leader.
-    fn statuses(&mut self) -> anyhow::Result<Vec<Status>>;
+    /// For each group, the present status of every replica that serves, in the order of their numbers. Those of a system from outside have
+    /// only a number and a leader.
+    fn statuses(&mut self) -> anyhow::Result<Vec<Vec<Status>>>;
 
-    /// Resources that every replica has used so far; none if that is unknown.
+    /// Resources that every replica has used so far, for all its groups; none if that is unknown.
     fn used(&mut self) -> anyhow::Result<Vec<Used>>;
 
     /// The work of its processes since the last call. With `patience`, it first waits at most so long for them to rest.
@@ -86,7 +86,7 @@ pub trait Cluster {
     /// Called when the window begins, and when it ends.
     fn note_edge(&mut self) {}
 
-    /// Kills, pauses or continues the process of a replica.
+    /// Kills, pauses or continues the processes of a replica.
     fn signal(&mut self, node: usize, signal: Signal) -> anyhow::Result<()>;
 
     /// Starts a killed replica again, with its data, without waiting.
@@ -118,13 +118,13 @@ pub trait Cluster {
         anyhow::bail!("the replicas of this cluster take no instructions")
     }
 
-    /// The observations of every replica that serves, since the last call, with its number.
-    fn observations(&mut self) -> anyhow::Result<Vec<(usize, Vec<Observation>)>> {
+    /// The observations of every process that serves, since the last call.
+    fn observations(&mut self) -> anyhow::Result<Vec<(ProcessName, Vec<Observation>)>> {
         Ok(Vec::new())
     }
 
-    /// The trace of every replica that serves, with its number.
-    fn traces(&mut self) -> anyhow::Result<Vec<(usize, Trace)>> {
+    /// The trace of every process that serves.
+    fn traces(&mut self) -> anyhow::Result<Vec<(ProcessName, Trace)>> {
         Ok(Vec::new())
     }
 
@@ -145,9 +145,9 @@ pub trait Cluster {
 /// What the laboratory can tell its own replicas.
 #[derive(Clone, Debug)]
 pub enum Instruction {
-    /// An order for the replica with this number.
-    Order(usize, Order),
-    /// The replica with this number begins a Byzantine behaviour, or ends it.
+    /// An order for one process.
+    Order(ProcessName, Order),
+    /// The replica with this number begins a Byzantine behaviour in all groups, or ends it.
     Behave(usize, Option<Behaviour>),
     /// All report the versions of one key in so many, also after a restart.
     Track(u32),
@@ -249,7 +249,7 @@ fn contact(point: &Point, endpoints: Vec<Endpoint>) -> Contact {
 }
 
 /// The statuses of the members of a product that have reported these states.
-fn statuses(states: &[(u16, State)]) -> Vec<Status> {
+fn statuses(states: &[(u16, State)]) -> Vec<Vec<Status>> {
     let leaders = states.iter().filter(|(_, state)| state.leads);
     let leader = leaders.max_by_key(|(_, state)| state.term).map(|(node, _)| *node);
     let status = |(node, state): &(u16, State)| Status {
@@ -257,7 +257,7 @@ fn statuses(states: &[(u16, State)]) -> Vec<Status> {
         leader: leader.filter(|_| state.has_leader),
         ..Status::default()
     };
-    states.iter().map(status).collect()
+    vec![states.iter().map(status).collect()]
 }
 
 /// Lets the thread of a measurement call a system from outside.

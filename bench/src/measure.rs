@@ -12,10 +12,12 @@
 //! | `watcher` | everything that acts on the cluster or reads it while the load runs |
 //! | `evidence` | the answers without which a verdict could not fail |
 //! | [`row`], [`validity`] | its row, and the doubts about it |
+//! | `busiest` | the highest use of a group, a process, a machine, a journal and a link |
 //! | `sites` | its figures for each site of clients |
 //! | [`tail`] | where the time of its requests went |
 //! | [`expected`] | cost and latency by the protocol's formulas |
 
+mod busiest;
 pub mod conditions;
 pub mod effects;
 mod evidence;
@@ -54,6 +56,7 @@ use self::probes::{Evidence, Probed};
 use self::tail::{Distances, Explained, Traced, Traces};
 use self::turns::{Line, Turned};
 use self::watcher::{Concluded, Watcher};
+use crate::agent::ProcessName;
 use crate::cluster::used::Used;
 use crate::cluster::{self, Claims, Cluster};
 use crate::hosts::clock::Readings;
@@ -82,6 +85,8 @@ pub struct Measurement {
     pub sample: Vec<Sampled>,
     /// The course of each fault of the cell's schedule.
     pub strikes: Vec<Strike>,
+    /// The leader of each group at the end; none if nothing needs them, or if no leader lasts.
+    pub(crate) leaders: Vec<Option<usize>>,
     /// The verdict on correctness.
     pub judgement: Judgement,
     /// How fresh reads were where they may be stale; the costs of repair are in `used`.
@@ -109,7 +114,7 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
     let Some(model) = trial.model else { return Ok(carry_out(trial, spec, None, live)?.0) };
     let mut hardware = model.hardware(trial.point)?;
     trial.handicap.unwrap_or_default().apply(&mut hardware);
-    let (measured, seats, leader) =
+    let (measured, seats) =
         qlab_os::model::run(hardware.clone(), trial.seed(), || carry_out(trial, spec, None, live))?;
     let total = measured.outcome.recorder.total();
     let is_closed_loop = trial.point.has_load() && trial.point.load.rate_per_s().is_none();
@@ -121,11 +126,12 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
             .is_none_or(|objective| Obstacle::of(&row::cell(trial, &measured), objective).is_none());
     let seen = Seen {
         used: seats,
-        leader,
+        replicas: trial.point.processes() as usize,
+        leaders: measured.leaders.clone(),
         awaited_peers: trial.point.awaited_peers(),
         keeps_up,
         response_ns: total.response.mean(),
-        distance_ns: expected::mean_distance_ns(trial.point, &hardware, leader),
+        distance_ns: expected::mean_distance_ns(trial.point, &hardware, &measured.leaders),
         write_share: 1.0 - trial.point.mix.read_fraction(),
     };
     let prediction = crate::model::prediction(&model.blueprint.name, &hardware, &seen);
@@ -160,13 +166,13 @@ pub(crate) fn in_turns(trial: &Trial<'_>, spec: &Spec, line: Line) -> anyhow::Re
     Ok(measured)
 }
 
-/// In a model, it also returns what each seat has used, and which replica leads at the end, unless leaders rotate.
+/// In a model, it also returns what each seat has used.
 fn carry_out(
     trial: &Trial<'_>,
     spec: &Spec,
     line: Option<Line>,
     live: &mut Live<'_>,
-) -> anyhow::Result<(Measurement, Vec<SeatUsage>, Option<usize>)> {
+) -> anyhow::Result<(Measurement, Vec<SeatUsage>)> {
     let (point, are_generators_here) = (trial.point, trial.point.generator_places.is_empty());
     // The histories of other host machines are merged before they are judged.
     let histories = if are_generators_here { point.generators } else { 1 };
@@ -235,8 +241,11 @@ fn carry_out(
     let clocks = &condition_watch.clocks;
     let readings = clocks.read().or_else(|error| is_violated.then(|| clocks.first()).ok_or(error))?;
     let conditions = condition_watch.finish(at_generators, readings);
-    let statuses = if trial.model.is_some() { cluster.statuses()? } else { Vec::new() };
-    let leader = nemesis::leader(&statuses, cluster.replicas()).filter(|_| !point.rotates_leader());
+    let needs_leaders =
+        trial.model.is_some() && !point.rotates_leader() || point.groups > 1 && point.has_lasting_leaders();
+    let statuses =
+        needs_leaders.then(|| cluster.statuses()).filter(|it| it.is_ok() || !is_violated).transpose()?;
+    let leaders = nemesis::leaders(&statuses.unwrap_or_default(), cluster.replicas());
     let claims = cluster.claims();
     let not_removed = cluster.stop().err().map(|error| format!("{error:#}"));
     let has_left_keys = not_removed.is_some() && point.running.is_some();
@@ -260,6 +269,7 @@ fn carry_out(
         memory_peaks,
         interference: conditions.interference,
         strikes,
+        leaders,
         judgement,
         freshness,
         converged_after_ns,
@@ -271,19 +281,20 @@ fn carry_out(
         turned,
         remarks,
     };
-    Ok((measured, conditions.seats, leader))
+    Ok((measured, conditions.seats))
 }
 
 fn explain(
     trial: &Trial<'_>,
     outcome: &Outcome,
-    traces: Vec<(usize, Trace)>,
+    traces: Vec<(ProcessName, Trace)>,
     conditions: &Conditions,
     strikes: &[Strike],
 ) -> Explained {
-    let traced = |(node, trace): (usize, Trace)| {
+    let traced = |(ProcessName { node, group }, trace): (ProcessName, Trace)| {
+        let (node, group) = (node.into(), group.into());
         let here_ns = conditions.here(trial.place(node), trace.since_ns).middle_ns();
-        Traced { node, ahead_ns: trace.since_ns.wrapping_sub(here_ns), trace }
+        Traced { node, group, ahead_ns: trace.since_ns.wrapping_sub(here_ns), trace }
     };
     let traces = Traces {
         window: outcome.recorder.window(),

@@ -43,6 +43,11 @@ pub(crate) struct Model {
     pub(crate) calibration: Calibration,
 }
 
+/// The seat of the process that a replica has in a group, in a cluster of so many replicas.
+pub(crate) fn seat_of(node: u16, group: u16, replicas: usize) -> usize {
+    usize::from(group) * replicas + usize::from(node)
+}
+
 impl Model {
     /// Calibrates what the file leaves out, with files in `dir`.
     pub(crate) fn calibrate(blueprint: Blueprint, dir: &Path) -> anyhow::Result<Self> {
@@ -56,9 +61,10 @@ impl Model {
         Self { blueprint, calibration }
     }
 
-    /// The resources of a point. Each replica has the seat of its number, and the clients have the last.
+    /// The resources of a point. Each process has a [seat](seat_of), and the clients have the last.
     pub(crate) fn hardware(&self, point: &Point) -> anyhow::Result<Hardware> {
-        let (mut machines, mut homes) = self.blueprint.place(point).map_err(anyhow::Error::msg)?;
+        let (mut machines, of_replicas) = self.blueprint.place(point).map_err(anyhow::Error::msg)?;
+        let (replicas, mut homes) = (of_replicas.len(), of_replicas.repeat(point.groups.into()));
         let (clients, stated) = (homes.len(), machines.iter().position(|machine| machine.has_clients));
         homes.push(stated.unwrap_or(machines.len()));
         if stated.is_none() {
@@ -83,8 +89,8 @@ impl Model {
         }
         let round_trip = |placement: Option<&Placement>, from: usize, to: usize| {
             let of_sites = placement.filter(|_| from != to).map(|placement| match from.max(to) == clients {
-                true => placement.from_clients(from.min(to)),
-                false => placement.between(from, to),
+                true => placement.from_clients(from.min(to) % replicas),
+                false => placement.between(from % replicas, to % replicas),
             });
             of_sites.unwrap_or_default().max(self.blueprint.round_trip(&machines, homes[from], homes[to]))
         };

@@ -11,6 +11,7 @@
 //! | `preset` | the workloads of YCSB and Maelstrom, by name |
 //! | `workload`, `audit` | the workload of a point, and the operations that it carries for the verdict |
 //! | `subject` | what is measured of a system: its service, or also what its adapter adds |
+//! | `groups` | the division of the keys among independent groups |
 //! | `failover` | when clients leave a replica |
 //! | `notes` | parameters that do not have the effect which their values suggest, and the timeouts that sites set |
 //! | `size` | whether a cell fits into stores, queues and windows |
@@ -36,6 +37,7 @@ mod earlier;
 mod failover;
 mod faults;
 mod gossip;
+mod groups;
 mod hosts;
 mod keys;
 mod load;
@@ -94,7 +96,7 @@ use crate::common::files::{is_path, read_file};
 pub const MAIN_JOB: &str = "comparison";
 
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 43] = [
+const EMBEDDED: [(&str, &str); 44] = [
     (MAIN_JOB, include_str!("../plans/comparison.toml")),
     ("quick", include_str!("../plans/quick.toml")),
     ("floor", include_str!("../plans/floor.toml")),
@@ -109,6 +111,7 @@ const EMBEDDED: [(&str, &str); 43] = [
     ("processors", include_str!("../plans/processors.toml")),
     ("endurance", include_str!("../plans/endurance.toml")),
     ("scaling", include_str!("../plans/scaling.toml")),
+    ("groups", include_str!("../plans/groups.toml")),
     ("connections", include_str!("../plans/connections.toml")),
     ("regions", include_str!("../plans/regions.toml")),
     ("slowdown", include_str!("../plans/slowdown.toml")),
@@ -374,7 +377,7 @@ pub(crate) mod tests {
         assert_eq!(
             error,
             "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, \
-             headline, headline-capacity, headline-faults, headline-machines, long-windows, processors, endurance, scaling, connections, regions, \
+             headline, headline-capacity, headline-faults, headline-machines, long-windows, processors, endurance, scaling, groups, connections, regions, \
              slowdown, pipelining, ablation, ablation-capacity, \
              quorum, wan, locks, faults, quorum-faults, outages, partitions, membership, random-faults, byzantine, \
              bft, bft-regions, bft-small, \

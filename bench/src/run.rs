@@ -120,7 +120,10 @@ pub(crate) fn run(
 ) -> anyhow::Result<Summary> {
     let Setting { program, hosts, out, is_live, interrupt, .. } = setting;
     let work = WorkDir::create(out)?;
-    resources::check(plan, hosts, work.path())?;
+    resources::check(plan, hosts, work.path(), blueprint.is_some())?;
+    if plan.points.iter().any(|point| point.groups > 1) {
+        crate::hosts::survey::measure_links(hosts)?;
+    }
     if plan.name == MAIN_JOB {
         // It often follows a build, whose files would otherwise reach the disk during the first measurement.
         let _ = std::fs::File::open(work.path()).map(rustix::fs::syncfs);

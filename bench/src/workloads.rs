@@ -165,8 +165,8 @@ pub trait Replicas {
         Ok(0)
     }
 
-    /// The status of every replica that serves and must have the common state.
-    fn statuses(&mut self) -> anyhow::Result<Vec<Status>>;
+    /// For each group, the status of every replica that serves and must have the common state.
+    fn statuses(&mut self) -> anyhow::Result<Vec<Vec<Status>>>;
 
     /// Lets the check's [clients](Check::clients) read every node once. `None` if the user has interrupted the run.
     fn read_all(&mut self) -> anyhow::Result<Option<Vec<Result<(), Failure>>>>;

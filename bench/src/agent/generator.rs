@@ -48,7 +48,7 @@ type Stop<'a> = Pin<&'a mut dyn Future<Output = ()>>;
 pub struct Load {
     /// The cluster.
     pub target: Target,
-    /// Connections to it.
+    /// Connections to each of its groups.
     pub connections: usize,
     /// The load.
     pub spec: Spec,
@@ -88,34 +88,43 @@ pub enum Target {
 /// What a client must know of a cluster.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Contact {
-    /// Name of the cluster.
-    pub cluster: String,
-    /// Key and address of each replica, by number.
-    pub replicas: Vec<(Fingerprint, SocketAddr)>,
+    /// At least one.
+    pub groups: Vec<GroupContact>,
     /// The client's secret key, as PEM.
     pub client: String,
-    /// Further credentials, for systems in which no replica is trusted alone.
-    pub credentials: Option<Credentials>,
     /// The places of replicas and clients; `None` if everything is at one place.
     pub placement: Option<Placement>,
     /// The largest datagram; `None` for all that the path carries.
     pub datagram_bytes: Option<u16>,
 }
 
-impl Contact {
-    /// The members of the cluster and the client.
+/// What a client must know of one group.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct GroupContact {
+    /// Its name.
+    pub cluster: String,
+    /// By the numbers of the replicas: the one that each has in the protocol, its key and its address.
+    pub replicas: Vec<(u16, Fingerprint, SocketAddr)>,
+    /// Further credentials, for systems in which no replica is trusted alone.
+    pub credentials: Option<Credentials>,
+}
+
+impl GroupContact {
+    /// Its members and the client.
     pub fn roster(&self, client: &Identity) -> Result<Roster, RosterError> {
-        let entries = (0..).zip(&self.replicas).map(|(node, (fingerprint, address))| ReplicaEntry {
-            node: NodeId(node),
+        let entries = self.replicas.iter().map(|(member, fingerprint, address)| ReplicaEntry {
+            node: NodeId(*member),
             fingerprint: *fingerprint,
             address: *address,
         });
         Roster::new(self.cluster.clone(), entries.collect(), vec![client.fingerprint()])
     }
+}
 
+impl Contact {
     /// A socket from which a client reaches the replicas.
     pub fn open_socket(&self) -> anyhow::Result<Socket> {
-        let is_here = self.replicas.iter().all(|(_, address)| address.ip().is_loopback());
+        let is_here = self.groups[0].replicas.iter().all(|(.., address)| address.ip().is_loopback());
         let address = if is_here { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
         let bind = |port| {
             Socket::bind((address, port).into())
@@ -128,25 +137,24 @@ impl Contact {
         Ok(socket)
     }
 
-    /// The replicas in the order in which clients try them. Clients with a site connect to the nearest one, unless another one
-    /// leads.
-    fn reach(&self) -> (Vec<NodeId>, Reach) {
-        let node = |place| NodeId(u16::try_from(place).expect("a roster has few replicas"));
-        match &self.placement {
-            None => ((0..self.replicas.len()).map(node).collect(), Reach::Near),
-            Some(placement) => {
-                let nodes = placement.by_distance().into_iter().map(node).collect();
-                (nodes, Reach::Distant(placement.longest_round_trip()))
-            }
-        }
+    /// The members of each group in the order in which clients try them. Clients with a site connect to the nearest one, unless another one
+    /// leads. Others begin at another replica for each group.
+    fn reach(&self) -> (Vec<Vec<NodeId>>, Reach) {
+        let in_order = |(number, GroupContact { replicas, .. }): (usize, &GroupContact)| {
+            let in_turn = || (number..).take(replicas.len()).map(|node| node % replicas.len()).collect();
+            let nodes: Vec<usize> = self.placement.as_ref().map_or_else(in_turn, Placement::by_distance);
+            nodes.into_iter().map(|node| NodeId(replicas[node].0)).collect()
+        };
+        let reach = self.placement.as_ref().map_or(Reach::Near, |it| Reach::Distant(it.longest_round_trip()));
+        (self.groups.iter().enumerate().map(in_order).collect(), reach)
     }
 
     /// The link of the clients, on which datagrams take half a round trip to each replica. A model has the distances itself.
     fn emulated_link(&self, seed: u64) -> Option<LinkControl> {
         let placement = self.placement.as_ref().filter(|it| it.is_emulated() && !model::is_active())?;
         let link = LinkControl::new(seed);
-        let distances = self.replicas.iter().enumerate();
-        let distances = distances.map(|(node, (_, address))| (*address, placement.from_clients(node) / 2));
+        let distances = self.groups.iter().flat_map(|group| group.replicas.iter().enumerate());
+        let distances = distances.map(|(node, (.., address))| (*address, placement.from_clients(node) / 2));
         link.set_distances(distances.collect(), Duration::ZERO);
         Some(link)
     }
@@ -233,26 +241,31 @@ impl Load {
 
     fn connect(&self, contact: &Contact) -> anyhow::Result<Connections> {
         let identity = Identity::from_pem(contact.client.as_bytes())?;
-        let roster = contact.roster(&identity)?;
+        let rosters = contact.groups.iter().map(|group| group.roster(&identity));
+        let mut rosters = rosters.collect::<Result<Vec<_>, _>>()?.into_iter();
         let socket = contact.open_socket()?;
         let link = contact.emulated_link(self.spec.seed);
         let options = Options { client_queue_bytes_max: CLIENT_QUEUE_BYTES, link, ..Options::default() };
-        let endpoint = ClientEndpoint::start(socket, identity, roster, options)?;
+        let first = rosters.next().context("the cluster has no group")?;
+        let mut endpoint = ClientEndpoint::start(socket, identity, first, options)?;
+        rosters.for_each(|roster| endpoint.add_group(roster));
         let (nodes, reach) = contact.reach();
-        Ok(match &contact.credentials {
+        let of_group = |group: &GroupContact| {
+            let credentials = group.credentials.as_ref()?;
+            let prover = credentials.prover();
+            Some((credentials.votes(), Box::new(move |request: &Request| prover.prove(request)) as Prover))
+        };
+        Ok(match contact.groups.iter().map(of_group).collect() {
             None => {
-                let start = if self.failover.has_standby { Quic::start_with_standby } else { Quic::start };
-                let mut quic = start(endpoint, nodes, self.connections, reach)?;
+                let has_standby = self.failover.has_standby;
+                let mut quic = Quic::start_in_groups(endpoint, nodes, self.connections, reach, has_standby)?;
                 if self.failover.has_keepalive {
                     quic.keep_alive();
                 }
                 Connections::Quic(quic)
             }
-            Some(credentials) => {
-                let prover = credentials.prover();
-                let prove: Prover = Box::new(move |request: &Request| prover.prove(request));
-                let mut voting =
-                    Voting::start_with_reach(endpoint, credentials.votes(), self.connections, prove, reach)?;
+            Some(of_groups) => {
+                let mut voting = Voting::start_in_groups(endpoint, of_groups, self.connections, reach)?;
                 if self.failover.has_keepalive {
                     voting.keep_alive();
                 }

@@ -1,4 +1,4 @@
-//! The replica processes of a model: the functions that a real replica runs, on the seat with its number.
+//! The replica processes of a model: the functions that a real replica runs, each on a seat of its own.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,14 +10,15 @@ use qlab_host::internal::Sizing;
 use qlab_os::model::{self, Launch, Process};
 
 use super::processes::write_files;
-use super::{Order, Report, Signal, Start};
+use super::{Order, ProcessName, Report, Signal, Start};
+use crate::model::seat_of;
 use crate::registry::Registry;
 
 /// The replicas of one cluster. Dropping them kills them.
 pub(crate) struct Modelled {
     dir: PathBuf,
     reports: Sender<Report>,
-    running: BTreeMap<u16, Process>,
+    running: BTreeMap<ProcessName, Process>,
     spinning: Vec<Process>,
 }
 
@@ -29,12 +30,12 @@ impl Modelled {
     pub(crate) fn carry_out(&mut self, order: Order) -> anyhow::Result<()> {
         match order {
             Order::Start(start) => self.start(*start)?,
-            Order::Tell { node, line } => _ = self.running.get(&node).map(|process| process.tell(line)),
-            Order::Signal { node, signal: Signal::Kill } => drop(self.running.remove(&node)),
+            Order::Tell { process, line } => _ = self.running.get(&process).map(|it| it.tell(line)),
+            Order::Signal { node, signal: Signal::Kill } => self.running.retain(|name, _| name.node != node),
             Order::Signal { node, signal } => {
-                let process =
-                    self.running.get(&node).with_context(|| format!("replica {node} does not run"))?;
-                process.set_paused(signal == Signal::Pause);
+                let mut own = self.running.iter().filter(|(name, _)| name.node == node).peekable();
+                own.peek().with_context(|| format!("replica {node} does not run"))?;
+                own.for_each(|(_, process)| process.set_paused(signal == Signal::Pause));
             }
             Order::Spin { threads } => {
                 let mut seats =
@@ -59,27 +60,27 @@ impl Modelled {
         for path in [&mut start.config.identity, &mut start.config.data] {
             *path = std::path::absolute(self.dir.join(&path))?;
         }
-        let (path, node, incarnation) =
-            (write_files(&self.dir, &start)?, start.config.node, start.incarnation);
+        let (path, process, incarnation) =
+            (write_files(&self.dir, &start)?, start.process, start.incarnation);
         let entry = Registry::installed().find(&start.config.system)?;
         let serve = if start.is_byzantine { entry.serve_byzantine } else { entry.serve };
         let (said, ended) = (self.reports.clone(), self.reports.clone());
         let launch = Launch {
-            seat: node.into(),
+            seat: seat_of(process.node, process.group, start.config.replicas.len()),
             variables: [(Sizing::VARIABLE.to_owned(), serde_json::to_string(&start.sizing)?)].into(),
             // The replica reports its error itself.
             main: Box::new(move || _ = qlab_host::process::run(&path, serve)),
             on_line: Box::new(move |line| {
                 if let Some(report) = qlab_timed::lines::report(&line) {
-                    let _ = said.send(Report::Said { node, incarnation, report });
+                    let _ = said.send(Report::Said { process, incarnation, report });
                 }
             }),
             on_end: Box::new(move |has_panicked| {
                 let how = if has_panicked { "it panicked" } else { "it returned" }.to_owned();
-                let _ = ended.send(Report::Ended { node, incarnation, how });
+                let _ = ended.send(Report::Ended { process, incarnation, how });
             }),
         };
-        self.running.insert(node, Process::start(launch));
+        self.running.insert(process, Process::start(launch));
         Ok(())
     }
 }

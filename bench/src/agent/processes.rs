@@ -1,6 +1,6 @@
 //! The replica processes of this host machine.
 //!
-//! Each replica is a process of this program, started with a configuration file. It receives orders on its standard input and
+//! Each replica is a process of this program for each group, started with a configuration file. It receives orders on its standard input and
 //! reports on its standard output. It ends when these pipes close, so no replica outlives its parent process, however that ends.
 //! The members of a product take no orders, and Linux kills them when their parent ends.
 
@@ -26,9 +26,10 @@ use qlab_transport::Identity;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 
 use super::spinning::Spinning;
-use super::{Order, Report, Signal, Start};
+use super::{Order, ProcessName, Report, Signal, Start};
 use crate::common::child;
 use crate::common::clock::{Stopwatch, wait};
+use crate::common::cores::Cores;
 use crate::common::huge_pages::{SETTING as HUGE_PAGES, TUNABLES};
 use crate::common::interference::KernelCounters;
 use crate::common::log::without_backtraces;
@@ -52,14 +53,14 @@ pub struct Processes {
     program: PathBuf,
     dir: PathBuf,
     reports: Sender<Report>,
-    running: BTreeMap<u16, Process>,
+    running: BTreeMap<ProcessName, Process>,
     /// At the last [`Order::Interference`].
     counters: Option<KernelCounters>,
     effort: EffortMeter,
     spinning: Spinning,
     ports: Vec<Lease>,
-    /// The replicas that have a log.
-    started: BTreeSet<u16>,
+    /// Those that have a log.
+    started: BTreeSet<ProcessName>,
 }
 
 struct Process {
@@ -100,16 +101,17 @@ impl Processes {
             }
             Order::Logs => {
                 let logs =
-                    self.started.iter().filter_map(|node| Some((*node, end_of(&self.log_path(*node)).ok()?)));
+                    self.started.iter().filter_map(|name| Some((*name, end_of(&self.log_path(*name)).ok()?)));
                 self.report(Report::Logs(logs.collect()));
             }
             Order::Usage => {
-                let usage = self.running.iter().map(|(node, process)| (*node, Usage::of_group(process.id)));
+                let usage =
+                    self.running.iter().map(|(name, process)| (name.node, Usage::of_group(process.id)));
                 self.report(Report::Usage(usage.collect()));
             }
-            Order::Tell { node, line } => self.tell(node, &line),
+            Order::Tell { process, line } => self.tell(process, &line),
             Order::Signal { node, signal: Signal::Kill } => {
-                self.running.remove(&node).into_iter().for_each(Process::kill)
+                kill(self.running.extract_if(.., |name, _| name.node == node).map(|(_, it)| it).collect())
             }
             Order::Signal { node, signal: Signal::Pause } => {
                 self.signal(node, rustix::process::Signal::STOP)?
@@ -173,8 +175,10 @@ impl Processes {
         if listen.port() == 0 && ports::range().is_some() {
             listen.set_port(self.lease(listen.ip())?);
         }
-        let Start { config, incarnation, is_byzantine, sizing, .. } = &start;
-        let (node, dir) = (config.node, &self.dir);
+        if let Some(groups) = start.cores_among {
+            start.sizing.cores = cores_of(start.process.group.into(), groups.into(), &Cores::allowed());
+        }
+        let (Start { process, incarnation, is_byzantine, sizing, .. }, dir) = (&start, &self.dir);
         let path = write_files(dir, &start)?;
         let mut command = child::command(&self.program);
         command
@@ -190,11 +194,12 @@ impl Processes {
             .env(Sizing::VARIABLE, serde_json::to_string(sizing)?)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
-        self.spawn(command, node, *incarnation)
+        self.spawn(command, *process, *incarnation)
     }
 
     fn launch(&mut self, member: &Member, listen: IpAddr, incarnation: u32) -> anyhow::Result<()> {
         let (system, node) = (&member.system, u16::try_from(member.number)?);
+        let name = ProcessName { node, group: 0 };
         let dir = std::path::absolute(self.dir.join(format!("member-{node}")))?;
         fs::create_dir_all(&dir).with_context(|| format!("cannot create the folder {}", dir.display()))?;
         let site = Site { dir: &dir, free_bytes: machine::free_disk_bytes(&dir).unwrap_or_default() };
@@ -208,48 +213,50 @@ impl Processes {
         }
         let mut command = child::command(&self.program);
         command.arg("die-with-parent").args(&launch.command).current_dir(dir);
-        command.stdin(Stdio::null()).stdout(open_log(&self.log_path(node))?);
+        command.stdin(Stdio::null()).stdout(open_log(&self.log_path(name))?);
         launch.hidden_variables.iter().for_each(|name| _ = command.env_remove(name));
-        self.spawn(command, node, incarnation)
+        self.spawn(command, name, incarnation)
     }
 
-    fn log_path(&self, node: u16) -> PathBuf {
-        log_path(&self.dir, node)
+    fn log_path(&self, name: ProcessName) -> PathBuf {
+        log_path(&self.dir, name)
     }
 
-    fn spawn(&mut self, mut command: Command, node: u16, incarnation: u32) -> anyhow::Result<()> {
+    fn spawn(&mut self, mut command: Command, name: ProcessName, incarnation: u32) -> anyhow::Result<()> {
         folder::await_pause();
-        let log_path = self.log_path(node);
-        self.started.insert(node);
+        let log_path = self.log_path(name);
+        self.started.insert(name);
         // In a process group of its own: Ctrl-C is for the laboratory, which then ends its replicas in order.
         let child = command.stderr(open_log(&log_path)?).process_group(0).spawn();
         let mut child = child.with_context(|| format!("cannot start {}", self.program.display()))?;
         let (orders, id, reports) = (child.stdin.take(), child.id(), self.reports.clone());
         let handle = pidfd_open(Pid::from_child(&child), PidfdFlags::empty())
             .context("cannot watch a replica's process: pidfd_open needs Linux 5.3 or later, and a sandbox must allow it")?;
-        let watcher = std::thread::spawn(move || watch(child, &log_path, (node, incarnation), &reports));
-        self.running.insert(node, Process { orders, id, handle, watcher });
+        let watcher = std::thread::spawn(move || watch(child, &log_path, (name, incarnation), &reports));
+        self.running.insert(name, Process { orders, id, handle, watcher });
         Ok(())
     }
 
     /// A process that has ended gets no more lines; that it has ended is reported.
-    fn tell(&mut self, node: u16, line: &str) {
-        if let Some(orders) = self.running.get_mut(&node).and_then(|process| process.orders.as_mut()) {
+    fn tell(&mut self, name: ProcessName, line: &str) {
+        if let Some(orders) = self.running.get_mut(&name).and_then(|process| process.orders.as_mut()) {
             let _ = writeln!(orders, "{line}");
         }
     }
 
     fn signal(&self, node: u16, signal: rustix::process::Signal) -> anyhow::Result<()> {
-        let process = self.running.get(&node).with_context(|| format!("replica {node} does not run"))?;
-        pidfd_send_signal(&process.handle, signal).with_context(|| format!("cannot signal replica {node}"))
+        let mut own = self.running.iter().filter(|(name, _)| name.node == node).peekable();
+        own.peek().with_context(|| format!("replica {node} does not run"))?;
+        own.try_for_each(|(name, process)| {
+            pidfd_send_signal(&process.handle, signal).with_context(|| format!("cannot signal {name}"))
+        })
     }
 
     /// Ends every process, and removes the folder.
     fn end(&mut self) -> anyhow::Result<()> {
         self.spinning = Spinning::default();
         let stop = serde_json::to_string(&control::Order::Stop)?;
-        let nodes: Vec<u16> = self.running.keys().copied().collect();
-        nodes.into_iter().for_each(|node| self.tell(node, &stop));
+        Vec::from_iter(self.running.keys().copied()).into_iter().for_each(|name| self.tell(name, &stop));
         let waited = Stopwatch::start();
         while self.running.values().any(|process| process.orders.is_some() && !process.watcher.is_finished())
             && waited.elapsed() < STOP_TIME_MAX
@@ -266,7 +273,7 @@ impl Processes {
     }
 
     fn kill_all(&mut self) {
-        std::mem::take(&mut self.running).into_values().for_each(Process::kill);
+        kill(std::mem::take(&mut self.running).into_values().collect());
     }
 }
 
@@ -276,12 +283,18 @@ impl Drop for Processes {
     }
 }
 
-impl Process {
-    /// Kills the process, if it still runs, and waits for its end.
-    fn kill(self) {
-        let _ = pidfd_send_signal(&self.handle, rustix::process::Signal::KILL);
-        let _ = self.watcher.join();
-    }
+/// Kills those that still run, all at once, and waits for their ends.
+fn kill(processes: Vec<Process>) {
+    processes
+        .iter()
+        .for_each(|process| _ = pidfd_send_signal(&process.handle, rustix::process::Signal::KILL));
+    processes.into_iter().for_each(|process| _ = process.watcher.join());
+}
+
+/// The processors of a group: an equal part of its own, and those that are left over.
+fn cores_of(group: usize, groups: usize, allowed: &[usize]) -> Vec<usize> {
+    let each = allowed.len() / groups;
+    [&allowed[group * each..][..each], &allowed[groups * each..]].concat()
 }
 
 /// Makes the allocator keep so much freed memory, and take new memory in large pieces of huge pages. That saves page faults in a
@@ -297,36 +310,36 @@ pub(crate) fn allocator_settings(kept_bytes: u64) -> String {
 }
 
 /// Writes the key and the configuration of a replica, and returns the path of the latter.
-pub(super) fn write_files(dir: &Path, Start { config, key, .. }: &Start) -> anyhow::Result<PathBuf> {
+pub(super) fn write_files(dir: &Path, Start { process, config, key, .. }: &Start) -> anyhow::Result<PathBuf> {
     fs::create_dir_all(dir).with_context(|| format!("cannot create the folder {}", dir.display()))?;
     if let Some(key) = key {
         Identity::from_pem(key.as_bytes())?.save(&dir.join(&config.identity))?;
     }
     // An absolute path, which also shows in a list of processes where a replica belongs.
-    let path = std::path::absolute(dir.join(format!("replica-{}.json", config.node)))?;
+    let path = std::path::absolute(dir.join(format!("replica-{}.json", process.stem())))?;
     fs::write(&path, serde_json::to_string_pretty(config)?)?;
     Ok(path)
 }
 
 /// Passes the reports of a replica on, and reports its end.
-fn watch(mut child: Child, log: &Path, (node, incarnation): (u16, u32), reports: &Sender<Report>) {
+fn watch(mut child: Child, log: &Path, (process, incarnation): (ProcessName, u32), reports: &Sender<Report>) {
     let output = child.stdout.take().into_iter().flat_map(|output| BufReader::new(output).lines());
     for line in output.map_while(Result::ok) {
         if let Some(report) = qlab_timed::lines::report(&line) {
-            let _ = reports.send(Report::Said { node, incarnation, report });
+            let _ = reports.send(Report::Said { process, incarnation, report });
         }
     }
     let status = child.wait().map_or_else(|error| error.to_string(), |status| status.to_string());
     let _ = reports.send(Report::Ended {
-        node,
+        process,
         incarnation,
         how: status + &last_lines(&fs::read_to_string(log).unwrap_or_default()),
     });
 }
 
 /// The log of a replica in the folder of its cluster.
-pub(crate) fn log_path(dir: &Path, node: u16) -> PathBuf {
-    dir.join(format!("replica-{node}.log"))
+pub(crate) fn log_path(dir: &Path, name: ProcessName) -> PathBuf {
+    dir.join(format!("replica-{}.log", name.stem()))
 }
 
 fn open_log(path: &Path) -> std::io::Result<File> {
@@ -344,4 +357,19 @@ fn end_of(log: &Path) -> std::io::Result<String> {
 pub(crate) fn last_lines(log: &str) -> String {
     let lines: Vec<&str> = without_backtraces(log.lines()).collect();
     lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..].iter().map(|line| format!("\n  | {line}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn groups_have_cores_of_their_own_and_share_the_rest() {
+        let of = |groups: usize| {
+            Vec::from_iter((0..groups).map(|group| cores_of(group, groups, &[1, 3, 5, 7, 9])))
+        };
+        assert_eq!(of(2), [[1, 3, 9], [5, 7, 9]]);
+        assert_eq!(of(5), [[1], [3], [5], [7], [9]]);
+        assert_eq!(of(6), [[1, 3, 5, 7, 9]; 6]);
+    }
 }

@@ -157,7 +157,7 @@ impl Cluster for Borrowed {
         self.members().count()
     }
 
-    fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
+    fn statuses(&mut self) -> anyhow::Result<Vec<Vec<Status>>> {
         let state = |(member, Condition { leads, lacks_leader, term, .. })| {
             (
                 member as u16,

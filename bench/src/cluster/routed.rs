@@ -281,7 +281,7 @@ impl Cluster for Routed {
     }
 
     /// The protocol has no question for the leader. The node that has lately sent most messages to other nodes counts as such.
-    fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
+    fn statuses(&mut self) -> anyhow::Result<Vec<Vec<Status>>> {
         let serves = |(node, state): &(u16, NodeState)| {
             state.is_initialised
                 && self.nodes[usize::from(*node)].as_ref().is_some_and(|node| !node.is_paused)
@@ -292,7 +292,9 @@ impl Cluster for Routed {
             .rev()
             .max_by_key(|(_, state)| state.activity.iter().sum::<u64>())
             .map(|(node, _)| *node);
-        Ok(serving.iter().map(|(node, _)| Status { node: *node, leader, ..Status::default() }).collect())
+        Ok(vec![
+            serving.iter().map(|(node, _)| Status { node: *node, leader, ..Status::default() }).collect(),
+        ])
     }
 
     fn used(&mut self) -> anyhow::Result<Vec<Used>> {

@@ -45,7 +45,7 @@ impl Started {
     pub(super) fn start(trial: &Trial<'_>, product: &'static Product) -> anyhow::Result<Self> {
         let count = trial.point.replicas as usize;
         let mut stations =
-            Stations::new(trial.program.to_owned(), trial.dir.clone(), &trial.replica_hosts(), count);
+            Stations::new(trial.program.to_owned(), trial.dir.clone(), &trial.replica_hosts(), count, 1);
         let addresses = (0..count)
             .map(|node| addresses(&mut stations, node, product.ports))
             .collect::<anyhow::Result<Vec<_>>>()?;
@@ -122,7 +122,7 @@ impl Cluster for Started {
         self.stations.processes.len()
     }
 
-    fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
+    fn statuses(&mut self) -> anyhow::Result<Vec<Vec<Status>>> {
         Ok(super::statuses(&self.states(self.stations.serving(), STATE_TIME_MAX)))
     }
 

@@ -15,7 +15,7 @@ use qlab_timed::effort::Effort;
 
 use crate::agent::modelled::Modelled;
 use crate::agent::processes::{Processes, log_path};
-use crate::agent::{Order, Report, Signal};
+use crate::agent::{Order, ProcessName, Report, Signal};
 use crate::common::clock::Stopwatch;
 use crate::hosts::{Agent, Berth};
 
@@ -29,8 +29,9 @@ const LOGS_TIME_MAX: Duration = Duration::from_secs(3);
 /// The host machines, and what they have reported of each replica. Dropping them ends what still runs.
 pub(super) struct Stations {
     hosts: Vec<Host>,
-    /// By the numbers of the replicas.
+    /// Group after group, each by the numbers of the replicas. A place here is the *number* of a process.
     pub(super) processes: Vec<Process>,
+    pub(super) replicas: usize,
     reports: Receiver<Report>,
     /// Answers to the last question.
     answers: Vec<Report>,
@@ -47,7 +48,7 @@ enum Host {
     Modelled(Modelled),
 }
 
-/// The latest process of a replica.
+/// The latest process of a replica in a group.
 #[derive(Default)]
 pub(super) struct Process {
     /// Place of its host machine.
@@ -79,7 +80,13 @@ pub(super) enum Condition {
 
 impl Stations {
     /// `hosts` has the host machine of each replica, which several may share. Without any, all run here, from `program` and under `dir`.
-    pub(super) fn new(program: PathBuf, dir: PathBuf, hosts: &[Arc<Agent>], replicas: usize) -> Self {
+    pub(super) fn new(
+        program: PathBuf,
+        dir: PathBuf,
+        hosts: &[Arc<Agent>],
+        replicas: usize,
+        groups: usize,
+    ) -> Self {
         let (sender, reports) = mpsc::channel();
         let mut agents = hosts.to_vec();
         agents.sort_by(|a, b| a.name.cmp(&b.name));
@@ -87,8 +94,9 @@ impl Stations {
         let host_of = |node| {
             hosts.get(node).map_or(0, |own: &Arc<Agent>| agents.partition_point(|it| it.name < own.name))
         };
-        let processes =
-            (0..replicas).map(|node| Process { host: host_of(node), ..Process::default() }).collect();
+        let processes = (0..groups * replicas)
+            .map(|number| Process { host: host_of(number % replicas), ..Process::default() })
+            .collect();
         let there = Vec::from_iter(
             agents.iter().map(|agent| Host::There(agent.clone(), agent.berth(sender.clone()))),
         );
@@ -97,48 +105,62 @@ impl Stations {
             false => Host::Here(Processes::new(program, dir.clone(), sender).into()),
         });
         let hosts = there.into_iter().chain(here).collect();
-        Self { hosts, processes, reports, answers: Vec::new(), losses: Vec::new(), dir }
+        Self { hosts, processes, replicas, reports, answers: Vec::new(), losses: Vec::new(), dir }
     }
 
-    /// The address at which a replica listens.
-    pub(super) fn listen(&self, node: usize) -> IpAddr {
-        self.agent(node).map_or(Ipv4Addr::LOCALHOST.into(), |agent| agent.ready.listen)
+    pub(super) const fn name(&self, number: usize) -> ProcessName {
+        ProcessName { node: (number % self.replicas) as u16, group: (number / self.replicas) as u16 }
     }
 
-    /// The address at which the others reach a replica that listens at this one.
-    pub(super) fn reached(&self, node: usize, listen: SocketAddr) -> SocketAddr {
-        self.agent(node).map_or(listen, |agent| SocketAddr::new(agent.address, listen.port()))
+    pub(super) const fn number(&self, name: ProcessName) -> usize {
+        name.group as usize * self.replicas + name.node as usize
     }
 
-    fn agent(&self, node: usize) -> Option<&Agent> {
-        if let Host::There(agent, _) = &self.hosts[self.processes[node].host] { Some(agent) } else { None }
+    /// The numbers of the processes of a replica, by group.
+    pub(super) fn of_replica(&self, node: usize) -> impl Iterator<Item = usize> + use<> {
+        (node..self.processes.len()).step_by(self.replicas)
     }
 
-    /// Starts a process of a replica, by the order for its incarnation.
-    pub(super) fn start(&mut self, node: usize, order: impl FnOnce(u32) -> Order) -> anyhow::Result<()> {
-        let Process { host, incarnation, .. } = self.processes[node];
-        self.processes[node] = Process { host, incarnation: incarnation + 1, ..Process::default() };
-        self.carry_out(node, order(incarnation + 1))
+    /// The address at which a process listens.
+    pub(super) fn listen(&self, number: usize) -> IpAddr {
+        self.agent(number).map_or(Ipv4Addr::LOCALHOST.into(), |agent| agent.ready.listen)
     }
 
-    /// Kills, pauses or continues the process of a replica.
+    /// The address at which the others reach a process that listens at this one.
+    pub(super) fn reached(&self, number: usize, listen: SocketAddr) -> SocketAddr {
+        self.agent(number).map_or(listen, |agent| SocketAddr::new(agent.address, listen.port()))
+    }
+
+    fn agent(&self, number: usize) -> Option<&Agent> {
+        if let Host::There(agent, _) = &self.hosts[self.processes[number].host] { Some(agent) } else { None }
+    }
+
+    /// Starts a process, by the order for its incarnation.
+    pub(super) fn start(&mut self, number: usize, order: impl FnOnce(u32) -> Order) -> anyhow::Result<()> {
+        let Process { host, incarnation, .. } = self.processes[number];
+        self.processes[number] = Process { host, incarnation: incarnation + 1, ..Process::default() };
+        self.carry_out(number, order(incarnation + 1))
+    }
+
+    /// Kills, pauses or continues the processes of a replica.
     pub(super) fn signal(&mut self, node: usize, signal: Signal) -> anyhow::Result<()> {
-        self.processes[node].condition = match signal {
+        let condition = match signal {
             Signal::Kill => Condition::Down,
             Signal::Pause => Condition::Paused,
             Signal::Resume => Condition::Serving,
         };
+        self.of_replica(node).for_each(|number| self.processes[number].condition = condition);
         self.carry_out(node, Order::Signal { node: u16::try_from(node)?, signal })
     }
 
-    /// Numbers of the replicas that serve: neither down, nor restarting, nor paused.
+    /// Numbers of the processes that serve: neither down, nor restarting, nor paused.
     pub(super) fn serving(&self) -> Vec<usize> {
         (0..self.processes.len())
-            .filter(|node| self.processes[*node].condition == Condition::Serving)
+            .filter(|number| self.processes[*number].condition == Condition::Serving)
             .collect()
     }
 
-    /// The first replica that has ended and was not killed.
+    /// The first process that has ended and was not killed.
     pub(super) fn first_ended(&mut self) -> Option<usize> {
         self.receive(Duration::ZERO);
         self.processes
@@ -146,9 +168,9 @@ impl Stations {
             .position(|process| process.condition != Condition::Down && process.end.is_some())
     }
 
-    /// Sends an order to the host machine of a replica.
-    pub(super) fn carry_out(&mut self, node: usize, order: Order) -> anyhow::Result<()> {
-        self.hosts[self.processes[node].host].carry_out(order)
+    /// Sends an order to the host machine of a process.
+    pub(super) fn carry_out(&mut self, number: usize, order: Order) -> anyhow::Result<()> {
+        self.hosts[self.processes[number].host].carry_out(order)
     }
 
     /// Sends an order to all host machines.
@@ -229,8 +251,8 @@ impl Stations {
         {
             self.receive(LOGS_TIME_MAX.saturating_sub(waited.elapsed()));
         }
-        for (node, log) in self.answers.iter().filter_map(logs).flatten() {
-            let _ = fs::create_dir_all(&self.dir).and_then(|()| fs::write(log_path(&self.dir, node), log));
+        for (name, log) in self.answers.iter().filter_map(logs).flatten() {
+            let _ = fs::create_dir_all(&self.dir).and_then(|()| fs::write(log_path(&self.dir, name), log));
         }
     }
 
@@ -245,13 +267,13 @@ impl Stations {
 
     fn take(&mut self, report: Report) {
         match report {
-            Report::Said { node, incarnation, report } => {
-                if let Some(process) = self.latest(node, incarnation) {
+            Report::Said { process, incarnation, report } => {
+                if let Some(process) = self.latest(process, incarnation) {
                     process.reports.push_back(report);
                 }
             }
-            Report::Ended { node, incarnation, how } => {
-                if let Some(process) = self.latest(node, incarnation) {
+            Report::Ended { process, incarnation, how } => {
+                if let Some(process) = self.latest(process, incarnation) {
                     process.end = Some(how);
                 }
             }
@@ -288,8 +310,9 @@ impl Stations {
         }
     }
 
-    fn latest(&mut self, node: u16, incarnation: u32) -> Option<&mut Process> {
-        self.processes.get_mut(usize::from(node)).filter(|process| process.incarnation == incarnation)
+    fn latest(&mut self, name: ProcessName, incarnation: u32) -> Option<&mut Process> {
+        let number = self.number(name);
+        self.processes.get_mut(number).filter(|process| process.incarnation == incarnation)
     }
 }
 

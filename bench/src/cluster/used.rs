@@ -6,12 +6,12 @@ use qlab_report::Activity;
 
 use crate::common::usage::Usage;
 
-/// Resources that one replica has used since its start; `None` if it does not report them.
+/// Resources that one replica has used since its start, for all its groups; `None` if it does not report them.
 #[derive(Clone, Debug, Default)]
 pub struct Used {
     /// Processor time, in microseconds.
     pub cpu_us: u64,
-    /// Whether it leads.
+    /// Whether it leads; `None` also if it leads only some groups.
     pub leads: Option<bool>,
     /// Disk syncs.
     pub syncs: Option<u64>,
@@ -21,6 +21,8 @@ pub struct Used {
     pub messages: Option<u64>,
     /// Their bytes.
     pub bytes: Option<u64>,
+    /// Those of the bytes that it sent.
+    pub sent_bytes: Option<u64>,
     /// UDP datagrams that it received.
     pub datagrams: Option<u64>,
     /// Signatures that it made and verified; `None` for systems without signatures.
@@ -39,9 +41,36 @@ pub struct Used {
     pub activity: Option<Activity>,
     /// The counters of its protocol, by name.
     pub counters: BTreeMap<String, u64>,
+    /// Its parts; none for a system from outside.
+    pub by_group: Vec<GroupUse>,
+}
+
+/// What the process of one group has used.
+#[derive(Clone, Copy, Debug)]
+pub struct GroupUse {
+    /// Processor time, in microseconds.
+    pub cpu_us: u64,
+    /// The time in which its journal wrote and synced, in nanoseconds.
+    pub journal_ns: u64,
 }
 
 impl Used {
+    /// Adds a further group of the same replica.
+    #[must_use]
+    pub fn beside(self, other: Self) -> Self {
+        let sum = self.plus(&other);
+        Self {
+            memory_peak_bytes: self
+                .memory_peak_bytes
+                .zip(other.memory_peak_bytes)
+                .map(|(own, its)| own + its),
+            // A group may not have counted yet.
+            counters: self.counters.into_iter().chain(sum.counters).collect(),
+            by_group: [self.by_group, other.by_group].concat(),
+            ..sum
+        }
+    }
+
     /// The growth since an earlier reading.
     #[must_use]
     pub fn since(&self, before: &Self) -> Self {
@@ -75,13 +104,19 @@ impl Used {
         let counter = |(name, sum): (&String, &u64)| {
             (name.clone(), join(*sum, *other.counters.get(name).unwrap_or(&0)))
         };
+        let group = |(own, other): (&GroupUse, &GroupUse)| GroupUse {
+            cpu_us: join(own.cpu_us, other.cpu_us),
+            journal_ns: join(own.journal_ns, other.journal_ns),
+        };
         Self {
+            by_group: self.by_group.iter().zip(&other.by_group).map(group).collect(),
             cpu_us: join(self.cpu_us, other.cpu_us),
             // A replica that led for a part of the time counts neither as leader nor as follower.
             leads: self.leads.filter(|leads| other.leads == Some(*leads)),
             syncs: both(|used| used.syncs),
             messages: both(|used| used.messages),
             bytes: both(|used| used.bytes),
+            sent_bytes: both(|used| used.sent_bytes),
             datagrams: both(|used| used.datagrams),
             signatures: both(|used| used.signatures),
             repairs: both(|used| used.repairs),

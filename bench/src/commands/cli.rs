@@ -236,6 +236,10 @@ pub struct CellArgs {
     /// Instead of replicas, the number f of faults that are tolerated: 2f + 1 replicas, or 3f + 1 for a Byzantine protocol.
     #[arg(long, value_name = "F,…", conflicts_with_all = ["endpoints", "replicas"])]
     pub tolerate: Vec<String>,
+    /// Number of independent groups among which the keys are divided, 1 to 64, or a range such as 1..8. Each replica has a process for each
+    /// group, and each client a connection [default: 1].
+    #[arg(long, value_name = "N,…")]
+    pub(crate) groups: Vec<String>,
     /// Durability of an acknowledged write: with fdatasync it survives a power failure, with buffered the end of the process,
     /// with memory neither [default: fdatasync].
     #[arg(long, value_parser = names(Durability::ALL.map(Durability::name)))]
@@ -252,8 +256,8 @@ pub struct CellArgs {
     /// How keys are chosen: uniform, zipfian (as in YCSB), latest, fresh, zipf:S, hotspot:KEYS:OPERATIONS, or conflict:2% for that share on one
     /// key and no other conflicts [default: uniform; fresh for paxos, whose registers are written
     /// once].
-    #[arg(long, value_name = "HOW")]
-    pub key_distribution: Option<String>,
+    #[arg(long, value_name = "HOW,…")]
+    pub key_distribution: Vec<String>,
     /// Number of client connections: up to 6144 with a log, 3072 without, and 1024 for products and programs [default: 16].
     #[arg(long, value_name = "N,…")]
     pub connections: Vec<String>,
@@ -488,6 +492,8 @@ impl RunArgs {
             ("system", &self.system),
             ("replicas", &cell.replicas),
             ("tolerate", &cell.tolerate),
+            ("groups", &cell.groups),
+            ("key_distribution", &cell.key_distribution),
             ("read_fraction", &cell.read_fraction),
             ("slo", &self.slo),
             ("value_bytes", &cell.value_bytes),
@@ -510,7 +516,6 @@ impl RunArgs {
             ("machine", &cell.machine),
             ("durability", &cell.durability),
             ("keys", &cell.keys),
-            ("key_distribution", &cell.key_distribution),
             ("pack", &cell.pack),
             ("gather_us", &cell.gather_us),
             ("spin_us", &cell.spin_us),

@@ -43,6 +43,8 @@ struct Printed<'a> {
     capacities: serde_json::Value,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     what_if: Vec<internal::WhatIf>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    best_groups: Vec<internal::Sweep>,
     #[serde(skip_serializing_if = "Option::is_none")]
     precision: Option<run::rounds::Precision>,
     /// Absent if the plan has no objectives.
@@ -195,6 +197,7 @@ fn present(args: &RunArgs, plan: &Plan, summary: &Summary) -> anyhow::Result<Exi
             ratios: internal::ratios(&summary.cells),
             capacities: serde_json::to_value(internal::capacities(&summary.cells))?,
             what_if: internal::gains(&summary.cells),
+            best_groups: internal::sweeps(&summary.cells),
             precision: summary.precision,
             slo_misses,
             untested: &ending.untested,

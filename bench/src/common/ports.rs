@@ -35,6 +35,11 @@ pub struct Ports {
 }
 
 impl Ports {
+    /// How many there are.
+    pub fn count(self) -> u64 {
+        u64::from(self.last - self.first) + 1
+    }
+
     /// From now on, this program uses only these.
     pub fn restrict(self) {
         usage().range = Some(self);

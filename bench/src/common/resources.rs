@@ -1,28 +1,43 @@
-//! The memory and the disk that a measurement may use on a host machine.
+//! The memory, disk, files, ports and processors that a measurement may use on a host machine.
 
 use std::path::Path;
 
 use qlab_loadgen::history::{self, HISTORY_OPERATIONS_MAX};
+use rustix::process::{Resource, getrlimit};
 use serde::{Deserialize, Serialize};
 
+use super::cores::Cores;
 use super::machine;
+use super::ports::{self, Ports};
 
 /// The share of the host machine's memory that the history of a run may take, as a divisor.
 const MEMORY_SHARE: u64 = 4;
 
-/// Bytes that the replicas of a host machine may use, as far as they are known.
+/// What the replicas of a host machine may use, as far as it is known and limited.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Resources {
-    /// Of memory.
+    /// Bytes of memory.
     pub memory: Option<u64>,
-    /// Of the disk.
+    /// Bytes of the disk.
     pub disk: Option<u64>,
+    /// The files that the process which starts them may have open.
+    pub files: Option<u64>,
+    /// The ports of its range.
+    pub ports: Option<u64>,
+    /// The processors.
+    pub cores: u64,
 }
 
 impl Resources {
     /// Those of this host machine, for journals under `dir`.
     pub fn here(dir: &Path) -> Self {
-        Self { memory: machine::memory_limit_bytes(), disk: machine::free_disk_bytes(dir).ok() }
+        Self {
+            memory: machine::memory_limit_bytes(),
+            disk: machine::free_disk_bytes(dir).ok(),
+            files: getrlimit(Resource::Nofile).current,
+            ports: ports::range().map(Ports::count),
+            cores: Cores::allowed().len() as u64,
+        }
     }
 }
 

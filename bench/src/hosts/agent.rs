@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
@@ -27,6 +27,8 @@ pub struct Agent {
     pub address: IpAddr,
     /// What it has reported of itself.
     pub ready: Readiness,
+    /// The bandwidth from it to the next host machine, if a run has [measured](super::survey::measure_links) that.
+    pub(crate) link_bytes_per_s: OnceLock<f64>,
     pub(super) host: Host,
     launcher: Arc<Launcher>,
     link: Mutex<Arc<Link>>,
@@ -58,6 +60,7 @@ impl Agent {
             name: host.name.clone(),
             address: host.reached_at().map_or(link.ready.listen, IpAddr::from),
             ready: link.ready.clone(),
+            link_bytes_per_s: OnceLock::new(),
             host: host.clone(),
             launcher: launcher.clone(),
             link: Mutex::new(link),

@@ -90,6 +90,15 @@ fn describe(
     Ok(link.is_some())
 }
 
+/// Measures the bandwidth from each host machine to the next, so that a row can tell a full link.
+pub(crate) fn measure_links(agents: &[Arc<Agent>]) -> anyhow::Result<()> {
+    for (agent, next) in agents.iter().zip(agents.iter().cycle().skip(1)) {
+        let found = transfer(agent, next).with_context(|| format!("host machine {}", agent.name))?;
+        found.into_iter().for_each(|(bytes_per_s, _)| _ = agent.link_bytes_per_s.set(bytes_per_s));
+    }
+    Ok(())
+}
+
 /// The bandwidth and the largest packet from one host machine to another.
 fn transfer(from: &Agent, to: &Agent) -> anyhow::Result<Option<(f64, u32)>> {
     if from.name != to.name

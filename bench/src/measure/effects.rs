@@ -1,10 +1,14 @@
 //! Effects of each fault on clients: the time without answers, the time with low throughput, and the time until recovery.
 //!
 //! The effects of a fault are counted from its strike to the next strike that is planned after its end, or to the end of the window. [`FaultEffect`] defines them.
+//! With several groups, the time without answers is that of the worst one. The other effects are those on all together.
 
 mod promptness;
 
+use std::ops::Range;
+
 use qlab_loadgen::answers::Answers;
+use qlab_loadgen::internal::Silence;
 use qlab_loadgen::recorder::{Recorder, Slice};
 use qlab_loadgen::window::Window;
 use qlab_report::quantiles::is_known;
@@ -25,6 +29,8 @@ const CHANCE_DEVIATIONS: f64 = 4.0;
 
 /// The shortest time without answers that is an outage.
 const OUTAGE_NS_MIN: u64 = 500_000_000;
+/// The precision of the times of answers, with a margin.
+const EDGE_NS: u64 = 2_000_000;
 /// Answers that would have arrived in that time, at least: at a low rate, silence is no outage.
 const OUTAGE_ANSWERS_MIN: f64 = 20.0;
 
@@ -39,12 +45,9 @@ pub fn outage(recorder: &Recorder, kind: Loop) -> Option<FaultEffect> {
 }
 
 /// The longest time without an answer after each fault.
-pub(crate) fn silences(
-    strikes: &[Strike],
-    recorder: &Recorder,
-) -> impl Iterator<Item = Option<std::ops::Range<u64>>> {
+pub(crate) fn silences(strikes: &[Strike], recorder: &Recorder) -> impl Iterator<Item = Option<Silence>> {
     let spans = strikes.iter().map(|strike| span(strike, strikes, recorder.window()));
-    spans.map(|span| span.map(|(at_ns, until_ns)| recorder.answers().longest_silence(at_ns, until_ns)))
+    spans.map(|span| span.map(|(at_ns, until_ns)| recorder.longest_silence(at_ns, until_ns)))
 }
 
 /// The time in which the effects of a fault are counted; `None` if it did not strike in the window, which may have been cut short.
@@ -82,6 +85,8 @@ struct Trace<'a> {
     /// The slices themselves, for their response times.
     slices: &'a [Slice],
     answers: &'a Answers,
+    /// The longest time without an answer between two moments, and the part of the load that got none.
+    silence: Box<dyn Fn(u64, u64) -> (Range<u64>, f64) + 'a>,
     kind: Loop,
 }
 
@@ -95,18 +100,23 @@ impl<'a> Trace<'a> {
             abandoned: recorder.slices().iter().map(|slice| slice.abandoned).collect(),
             slices: recorder.slices(),
             answers: recorder.answers(),
+            silence: Box::new(|from_ns, to_ns| {
+                let silence = recorder.longest_silence(from_ns, to_ns);
+                let share = recorder.share_of(&silence);
+                (silence.time_ns, share)
+            }),
             kind,
         }
     }
 
     fn outage(&self) -> Option<FaultEffect> {
-        let silence = self.answers.longest_silence(self.window.start_ns, self.window.end_ns);
+        let (silence, share) = (self.silence)(self.window.start_ns, self.window.end_ns);
         let length_ns = silence.end - silence.start;
         // No whole slice precedes a silence that begins after the first answers of the first one.
         let mean_offered = self.offered.iter().sum::<u64>() as f64 / self.offered.len().max(1) as f64;
         let usual =
             self.usual(silence.start).or((silence.start > self.window.start_ns).then_some(mean_offered))?;
-        let missing = usual * length_ns as f64 / self.slice_ns as f64;
+        let missing = share * usual * length_ns as f64 / self.slice_ns as f64;
         let (span, shares) = ((silence.start, self.window.end_ns), self.shares(silence.start, usual));
         let at_ns = silence.start - self.window.start_ns;
         (length_ns >= OUTAGE_NS_MIN && missing >= OUTAGE_ANSWERS_MIN).then(|| FaultEffect {
@@ -114,7 +124,8 @@ impl<'a> Trace<'a> {
             due_ns: at_ns,
             at_ns: Some(at_ns),
             until_ns: Some(at_ns + length_ns),
-            answered: Some(0),
+            // Of other groups. Ticks at the edges may have answers from outside the silence.
+            answered: Some(self.answers.count(silence.start + EDGE_NS, silence.end - EDGE_NS)),
             unavailable_ns: Some(length_ns),
             // Slices are long without planned faults, so an outage can lie within two of them.
             degraded_ns: Some(self.degraded_ns(span, &shares).max(length_ns)),
@@ -146,7 +157,9 @@ impl<'a> Trace<'a> {
                 .at_ns
                 .zip(strike.until_ns)
                 .map(|(at_ns, until_ns)| self.answers.count(at_ns, until_ns)),
-            unavailable_ns: span.map(|(at_ns, until_ns)| self.answers.longest_silence_ns(at_ns, until_ns)),
+            unavailable_ns: span
+                .map(|(at_ns, until_ns)| (self.silence)(at_ns, until_ns).0)
+                .map(|it| it.end - it.start),
             degraded_ns: span.zip(shares.as_ref()).map(|(span, shares)| self.degraded_ns(span, shares)),
             recovered_ns: match strike.fault.kind {
                 Kind::Overload => {
@@ -234,7 +247,7 @@ impl<'a> Trace<'a> {
     }
 
     /// The slices from that of the strike to the last whole one before the horizon.
-    fn slices(&self, (at_ns, until_ns): (u64, u64)) -> std::ops::Range<usize> {
+    fn slices(&self, (at_ns, until_ns): (u64, u64)) -> Range<usize> {
         let index = |ns| whole_slices(self.window, self.slice_ns, ns).min(self.completed.len());
         index(at_ns)..index(until_ns)
     }

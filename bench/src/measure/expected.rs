@@ -42,9 +42,10 @@ fn formulas(point: &Point, known_options: &[&str]) -> Option<Formulas> {
 }
 
 /// The expected median latency of a point, if the replica `leader` leads, or none for long. `None` unless the clients are at one site, if writes are not the majority of
-/// the operations, and if options of the protocol or faults may change the number of steps.
+/// the operations, and if options of the protocol or faults may change the number of steps. Nor is there one
+/// for leaders at several places.
 pub fn expected_latency(point: &Point, leader: Option<usize>) -> Option<Duration> {
-    if point.mix.read_fraction() >= 0.5 || point.client_sites() > 1 {
+    if point.mix.read_fraction() >= 0.5 || point.client_sites() > 1 || point.spreads_leaders() {
         return None;
     }
     (formulas(point, &[])?.latency)(point.system.about(), &point.placement.as_ref()?.places(), leader)
@@ -53,7 +54,8 @@ pub fn expected_latency(point: &Point, leader: Option<usize>) -> Option<Duration
 /// The least latencies of a read and of a write for the clients of one site. `None` where other options or faults may change the number of
 /// steps.
 pub(super) fn expected_at(point: &Point, view: &Placement, leader: Option<usize>) -> [Option<Duration>; 2] {
-    formulas(point, &["reads"]).map_or([None; 2], |formulas| least(point, formulas, &view.places(), leader))
+    let formulas = formulas(point, &["reads"]).filter(|_| !point.spreads_leaders());
+    formulas.map_or([None; 2], |formulas| least(point, formulas, &view.places(), leader))
 }
 
 /// The least median latency of the clients of one site once the replicas `lost` are gone, if `leader` leads then. `None` if the others are
@@ -74,8 +76,14 @@ pub(super) fn expected_without(
     write.filter(|write| *write < NEVER).and(if point.mix.read_fraction() > 0.5 { read } else { write })
 }
 
-/// The mean latency of a point on a modelled cluster, if only distances took time.
-pub(super) fn mean_distance_ns(point: &Point, hardware: &Hardware, leader: Option<usize>) -> f64 {
+/// The mean latency of a point on a modelled cluster whose groups have these leaders, if only distances took time.
+pub(super) fn mean_distance_ns(point: &Point, hardware: &Hardware, leaders: &[Option<usize>]) -> f64 {
+    let leaders = if leaders.is_empty() { &[None] } else { leaders };
+    leaders.iter().map(|leader| distance_ns(point, hardware, *leader)).sum::<f64>() / leaders.len() as f64
+}
+
+/// The same for one group. All have the distances of the first.
+fn distance_ns(point: &Point, hardware: &Hardware, leader: Option<usize>) -> f64 {
     let (replicas, clients) = (point.replicas as usize, &hardware.seats[hardware.seats.len() - 1]);
     let round_trips =
         |delays_ns: &[u64]| delays_ns[..replicas].iter().map(|ns| Duration::from_nanos(2 * ns)).collect();

@@ -7,6 +7,8 @@
 //!
 //! Where orders take long to reach other host machines, they are given that much earlier. The times of a fault are those at the replicas.
 //!
+//! A fault strikes a replica with all its groups.
+//!
 //! Faults may overlap. So no fault undoes anything: after each beginning and end, the cluster is given the sum of those that last.
 //! In that sum, delays add up, and a replica stays down until the last of its kills ends.
 //!
@@ -30,10 +32,11 @@ use qlab_loadgen::clock::{monotonic_ns, nanoseconds};
 
 use self::processes::Processes;
 use self::roles::Roles;
-pub use self::roles::leader;
+pub use self::roles::leaders;
 use self::strike::Damage;
 pub use self::strike::Strike;
 use self::voters::Voters;
+use crate::agent::ProcessName;
 use crate::cluster::disturbance::Disturbance;
 use crate::cluster::fleet::START_TIME_MAX;
 use crate::cluster::{Cluster, Instruction};
@@ -56,6 +59,8 @@ pub struct Nemesis {
     has_leader: bool,
     /// Whether its replicas lead in turn.
     rotates_leader: bool,
+    /// Whether one replica is to lead all groups, and for good.
+    has_one_leader: bool,
     /// The course of each fault, in the order of their times, and how far it is.
     strikes: Vec<(Strike, Phase)>,
     voters: Voters,
@@ -89,6 +94,7 @@ impl Nemesis {
             has_probe: false,
             has_leader,
             rotates_leader: false,
+            has_one_leader: has_leader,
             strikes: schedule
                 .faults()
                 .iter()
@@ -104,7 +110,8 @@ impl Nemesis {
     pub fn of(trial: &Trial<'_>) -> Self {
         let mut nemesis =
             Self::new(&trial.faults(), trial.point.replicas as usize, trial.point.system.has_leader());
-        nemesis.rotates_leader = trial.point.rotates_leader();
+        (nemesis.rotates_leader, nemesis.has_one_leader) =
+            (trial.point.rotates_leader(), trial.point.has_one_leader());
         (nemesis.delay, nemesis.has_probe) =
             (trial.control_round_trip() / 2, trial.point.workload().probe().is_some());
         for (strike, _) in &mut nemesis.strikes {
@@ -221,7 +228,13 @@ impl Nemesis {
         (strike.at_ns, *phase) = (Some(now_ns), Phase::Lasting { roles, candidacies: candidacies(&serving) });
         match (kind, strike.node()) {
             (Kind::Transfer, Some(node)) => {
-                cluster.instruct(Instruction::Order(node, Order::Yield { to: None }))
+                let led =
+                    (0..).zip(leaders(&serving, self.voters.nodes.len())).filter(|(_, it)| *it == Some(node));
+                strike.handed_over = led.map(|(group, _)| group).collect();
+                strike.handed_over.iter().try_for_each(|&group| {
+                    let process = ProcessName { node: node as u16, group };
+                    cluster.instruct(Instruction::Order(process, Order::Yield { to: None }))
+                })
             }
             (Kind::Byzantine(_, behaviour), Some(node)) => {
                 cluster.instruct(Instruction::Behave(node, Some(behaviour)))
@@ -232,12 +245,12 @@ impl Nemesis {
     }
 
     /// The roles of this moment, for a fault of this kind.
-    fn roles(&self, kind: Kind, serving: &[Status]) -> Roles {
+    fn roles(&self, kind: Kind, serving: &[Vec<Status>]) -> Roles {
         match kind {
-            _ if !self.rotates_leader => Roles::of(serving, &self.voters.nodes, self.has_leader),
-            // The row would name the site of a leader that does not last.
-            Kind::LoseSite(_) => Roles::default(),
-            _ => Roles::in_rotation(serving, &self.voters.nodes),
+            // The row would name the site of a leader that does not last, or that is one of several.
+            Kind::LoseSite(_) if !self.has_one_leader => Roles::default(),
+            _ if self.rotates_leader => Roles::in_rotation(serving, &self.voters.nodes),
+            _ => Roles::of(serving, &self.voters.nodes, self.has_leader),
         }
     }
 
@@ -264,8 +277,11 @@ impl Nemesis {
             }
             _ => is_late && !is_for_good(strike),
         };
-        if is_over && self.has_leader && !self.rotates_leader && matches!(kind, Kind::LoseSite(_)) {
-            strike.leader_after = leader(&cluster.statuses()?, self.voters.nodes.len());
+        if is_over && self.has_one_leader && matches!(kind, Kind::LoseSite(_)) {
+            let groups = cluster.statuses()?;
+            let leader = Roles::of(&groups, &self.voters.nodes, true).leader;
+            let all = leaders(&groups, self.voters.nodes.len());
+            strike.leader_after = leader.filter(|_| all.iter().all(|it| *it == all[0]));
         }
         if is_over && kind.kills() {
             *phase = Phase::Restarting;
@@ -356,17 +372,23 @@ fn is_for_good(strike: &Strike) -> bool {
     matches!(strike.fault.kind, Kind::Crash { .. }) && strike.at_ns.is_some()
 }
 
-/// Whether another replica leads after a transfer, before which there were `before` elections.
-fn has_successor(strike: &mut Strike, before: u64, serving: &[Status], voters: usize) -> bool {
-    let successor = leader(serving, voters).filter(|leader| Some(*leader) != strike.node());
-    // After more than one election, leadership was not transferred: it was lost, and another candidate won it.
-    strike.successor = successor.filter(|_| candidacies(serving) == before + 1);
-    successor.is_some()
+/// Whether other replicas lead after a transfer, before which there were `before` elections. The successor is that of its first group.
+fn has_successor(strike: &mut Strike, before: u64, groups: &[Vec<Status>], voters: usize) -> bool {
+    let leaders = leaders(groups, voters);
+    let successor =
+        |group: &u16| leaders[usize::from(*group)].filter(|leader| Some(*leader) != strike.node());
+    let Some(successors) = strike.handed_over.iter().map(successor).collect::<Option<Vec<_>>>() else {
+        return false;
+    };
+    // After more than one election in a group, leadership was not transferred: it was lost, and another candidate won it.
+    strike.successor =
+        successors.first().copied().filter(|_| candidacies(groups) == before + successors.len() as u64);
+    true
 }
 
 /// Elections in which the serving replicas have been candidates, summed.
-fn candidacies(serving: &[Status]) -> u64 {
-    serving.iter().map(|status| status.candidacies).sum()
+fn candidacies(groups: &[Vec<Status>]) -> u64 {
+    groups.iter().flatten().map(|status| status.candidacies).sum()
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use crate::common::clock::milliseconds;
 use crate::measure::effects::{Loop, effects, outage, silences};
 use crate::measure::expected::{expected_cost, expected_latency};
 use crate::measure::validity::{Facts, validity};
-use crate::measure::{Measurement, sites};
+use crate::measure::{Measurement, busiest, sites};
 use crate::plan::{Load, objective_ns};
 use crate::trial::Trial;
 
@@ -84,6 +84,13 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         turns,
         outstanding,
         ops_per_datagram: ops_per_datagram(measured),
+        busiest: busiest::of(trial, measured),
+        group_leaders: measured
+            .leaders
+            .iter()
+            .filter(|_| point.groups > 1)
+            .map(|it| it.map(|node| node as u16))
+            .collect(),
         prediction,
         ..Extras::default()
     }
@@ -120,7 +127,7 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let hand_overs = measured.outcome.recorder.hand_overs();
     let client_us = measured.outcome.cpu_ns as f64 / 1000.0;
     let replicas_us: f64 = measured.used.iter().map(|used| used.cpu_us as f64).sum();
-    let [leader_us, follower_us] = match trial.point.rotates_leader() {
+    let [leader_us, follower_us] = match trial.point.system.has_leader() && !trial.point.has_one_leader() {
         true => busiest_cpu_us(&measured.used),
         false => [true, false].map(|leads| mean_cpu_us(&measured.used, leads)),
     };

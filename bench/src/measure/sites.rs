@@ -3,9 +3,8 @@
 //! For the loss of a site, each other site has its longest time without an answer, and its latency in the last third of the loss. The
 //! clients of the lost site finish the operations that they have begun, so that these can be judged.
 
-use std::ops::Range;
-
 use qlab_loadgen::clock::nanoseconds;
+use qlab_loadgen::internal::Silence;
 use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Recorder;
 use qlab_report::Quantiles;
@@ -81,7 +80,7 @@ pub(super) fn lost(point: &Point) -> Vec<usize> {
 /// The part of a silence that is due to the clients at some sites. Load generators have the sites in turn.
 pub(super) fn client_ns(
     measured: &Measurement,
-    silence: Option<Range<u64>>,
+    silence: Option<Silence>,
     has_site: impl Fn(usize) -> bool,
 ) -> Option<u64> {
     let sites = measured.by_site.len().max(1);
@@ -113,7 +112,7 @@ fn loss(
     }
     let end_ns = window.end_ns.min(window.start_ns + nanoseconds(fault.end()));
     let at_ns = strike.at_ns.filter(|at_ns| !is_lost && *at_ns < end_ns);
-    let silence = at_ns.map(|at_ns| recorder.answers().longest_silence(at_ns, end_ns));
+    let silence = at_ns.map(|at_ns| recorder.longest_silence(at_ns, end_ns));
     // Byzantine protocols take their leaders in a fixed order.
     let is_chance = strike.leader_before.is_some_and(|leader| strike.victims.contains(&leader))
         && !point.system.about().tolerates_byzantine;
@@ -133,7 +132,7 @@ fn loss(
         lost_site: lost.to_owned(),
         is_lost,
         leader_site: strike.leader_after.map(|leader| placement.replicas[leader].clone()),
-        unavailable_ns: silence.as_ref().map(|silence| silence.end - silence.start),
+        unavailable_ns: silence.as_ref().map(Silence::len_ns),
         client_ns: client_ns(measured, silence, |other| other == site),
         after_ns: Quantiles::of_samples(
             &after,

@@ -33,6 +33,8 @@ const SLOW_SYNC_MEDIANS: u64 = 4;
 pub struct Traced {
     /// Number of the replica.
     pub node: usize,
+    /// Number of the group.
+    pub group: usize,
     /// Its trace.
     pub trace: ReplicaTrace,
     /// The advantage of its clock.
@@ -47,7 +49,7 @@ pub struct Traces<'a> {
     pub response_ns: &'a Histogram<u64>,
     /// Those of the load generators.
     pub generators: &'a [GeneratorTrace],
-    /// Those of the replicas that ran at the end.
+    /// Those of the processes that ran at the end, group after group.
     pub replicas: &'a [Traced],
     /// When each fault ended.
     pub(crate) healed_ns: Vec<u64>,
@@ -77,11 +79,12 @@ impl Traces<'_> {
         let slowest = |part: usize| self.generators.iter().map(|trace| trace.slowest_ns[part] / 1000).max();
         let course = Course {
             slowest_us: (0..PARTS).map(|part| slowest(part).unwrap_or_default()).collect(),
-            replicas: self.replicas.iter().map(times).collect(),
+            replicas: self.times(),
             marks: self.marks(),
             ..Course::default()
         };
         let life = |replica: &Traced| Life {
+            group: replica.group,
             traced_since_ns: replica.trace.since_ns.wrapping_sub(replica.ahead_ns),
             elections_ns: elections_ns(replica).collect(),
         };
@@ -106,12 +109,17 @@ impl Traces<'_> {
             |way: &&Way| ranks.contains(&way.response_ns()) && lengths.contains(&way.response_ns());
         let median: Vec<&Way> = ways.iter().filter(is_median).collect();
         let slowest: Vec<&Way> = ways.iter().filter(|way| way.response_ns() >= p99).collect();
-        let cluster = self.cluster();
-        let mut times_ns = [0; Cause::ALL.len()];
-        for way in &slowest {
-            let flight =
-                self.distances.flight(way.generator, self.replicas[way.replica].node, way.arrived_ns());
-            cluster.blame(way, flight, &mut times_ns);
+        let (mut times_ns, mut first) = ([0; Cause::ALL.len()], 0);
+        for group in self.replicas.chunk_by(|a, b| a.group == b.group) {
+            let (cluster, places) = (self.cluster(group), first..first + group.len());
+            for mut way in
+                slowest.iter().filter(|way| places.contains(&way.replica)).map(|way| (*way).clone())
+            {
+                way.replica -= first;
+                let flight = self.distances.flight(way.generator, group[way.replica].node, way.arrived_ns());
+                cluster.blame(&way, flight, &mut times_ns);
+            }
+            first = places.end;
         }
         Some(Tail {
             traced: ways.len() as u64,
@@ -158,7 +166,16 @@ impl Traces<'_> {
         generator.window.start_ns.wrapping_sub(self.window.start_ns)
     }
 
-    fn cluster(&self) -> Cluster {
+    /// For each replica, those of the group in which its syncs were slowest.
+    fn times(&self) -> Vec<ReplicaTimes> {
+        let mut all = Vec::from_iter(self.replicas.iter().map(times));
+        all.sort_by_key(|it| (it.replica, std::cmp::Reverse(it.sync_max_ns)));
+        all.dedup_by_key(|it| it.replica);
+        all
+    }
+
+    /// What a request to one group can wait for.
+    fn cluster(&self, group: &[Traced]) -> Cluster {
         let replica = |Traced { trace, ahead_ns, .. }: &Traced| {
             Timeline::new(trace.stalls.all().iter().chain(trace.journal_stalls.all()), *ahead_ns)
         };
@@ -166,8 +183,8 @@ impl Traces<'_> {
             |trace: &GeneratorTrace| Timeline::new(trace.stalls.all().iter(), self.ahead_ns(trace));
         Cluster {
             generators: self.generators.iter().map(generator).collect(),
-            replicas: self.replicas.iter().map(replica).collect(),
-            elections_ns: self.replicas.iter().flat_map(elections_ns).collect(),
+            replicas: group.iter().map(replica).collect(),
+            elections_ns: group.iter().flat_map(elections_ns).collect(),
             awaited_peers: self.awaited_peers,
             are_answers_counted: self.are_answers_counted,
             is_one_host: self.is_one_host,
@@ -176,7 +193,7 @@ impl Traces<'_> {
 
     fn marks(&self) -> Vec<Mark> {
         let mut marks = Vec::new();
-        for replica @ Traced { node, trace, ahead_ns } in self.replicas {
+        for replica @ Traced { node, trace, ahead_ns, .. } in self.replicas {
             let slow_ns = trace.sync_ns.map_or(0, |[median_ns, ..]| SLOW_SYNC_MEDIANS * median_ns);
             let stalls = trace.stalls.all().iter().chain(trace.journal_stalls.all()).filter_map(|stall| {
                 let is_slow = stall.length_ns >= slow_ns.max(SLOW_SYNC_NS_MIN);

@@ -9,6 +9,7 @@
 
 use std::time::Duration;
 
+use qlab_loadgen::internal::Silence;
 use qlab_loadgen::recorder::{Recorder, Slice};
 use qlab_report::capacity::GOODPUT_MIN;
 use qlab_report::internal::Turn;
@@ -81,7 +82,8 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
     let generator_share = outcome.busiest_cpu_ns as f64 / facts.measure.as_nanos() as f64;
     let answered = samples(total.answered, outcome.counters.operations_per_request());
     let verdict = facts.measured.judgement.verdict;
-    let is_silent = silence(facts.measured).is_some_and(|ns| Duration::from_nanos(ns) > facts.round_trip);
+    let is_silent = silence(facts.measured, !facts.is_open_loop)
+        .is_some_and(|ns| Duration::from_nanos(ns) > facts.round_trip);
     let turns = || facts.measured.turned.iter().flat_map(|turned| turned.counted());
     let is_noisy = !facts.is_searched && turns().any(|turn| turn.noise.is_some());
     let stalls_by_itself =
@@ -126,12 +128,15 @@ fn has_vague_clocks(measured: &Measurement) -> bool {
 
 /// Figures for the reasons that no column of a row explains.
 pub fn remarks(cell: &Cell, measured: &Measurement) -> Vec<String> {
-    let silence = silence(measured).filter(|_| cell.reasons.contains(&Reason::Silence)).map(|silence_ns| {
-        let slowest = measured.used.iter().filter_map(|used| used.slowest_write_ns).max().unwrap_or_default();
-        let disk = format!("; one journal commit took {:.0} ms", slowest as f64 / 1e6);
-        let disk = if slowest > silence_ns / 2 { &disk } else { "" };
-        format!("no operation was answered for {:.0} ms{disk}", silence_ns as f64 / 1e6)
-    });
+    let silence = silence(measured, cell.is_closed_loop())
+        .filter(|_| cell.reasons.contains(&Reason::Silence))
+        .map(|silence_ns| {
+            let slowest =
+                measured.used.iter().filter_map(|used| used.slowest_write_ns).max().unwrap_or_default();
+            let disk = format!("; one journal commit took {:.0} ms", slowest as f64 / 1e6);
+            let disk = if slowest > silence_ns / 2 { &disk } else { "" };
+            format!("no operation was answered for {:.0} ms{disk}", silence_ns as f64 / 1e6)
+        });
     let clock = clock_error(measured).map(|error_ns| {
         let error = nanoseconds(error_ns as f64);
         format!("the clocks of the load generators are known to within {error}: the verdict ignores the order of operations that are closer")
@@ -155,7 +160,7 @@ fn clock_error(measured: &Measurement) -> Option<u64> {
 }
 
 /// The longest time without an answer before the first fault, if it is a reason for doubt.
-fn silence(measured: &Measurement) -> Option<u64> {
+fn silence(measured: &Measurement, is_closed: bool) -> Option<u64> {
     let (recorder, strikes) = (&measured.outcome.recorder, &measured.strikes);
     let window = recorder.window();
     let end_ns =
@@ -167,8 +172,14 @@ fn silence(measured: &Measurement) -> Option<u64> {
     // With fewer than `SILENCE_GAPS_MAX` answers, no silence can be that many mean gaps long.
     let is_unresponsive = answers == 0 || answers < SILENCE_GAPS_MAX && offered >= SAMPLES_MIN;
     let gaps_ns = if is_unresponsive { 0 } else { SILENCE_GAPS_MAX * (end_ns - window.start_ns) / answers };
-    let silence_ns = recorder.answers().longest_silence_ns(window.start_ns, end_ns);
-    (silence_ns >= SILENCE_NS_MAX.max(gaps_ns)).then_some(silence_ns)
+    // In a closed loop, one group may work on a long queue at once, and one that stands still soon stops all.
+    let silence = if is_closed {
+        Silence { time_ns: recorder.answers().longest_silence(window.start_ns, end_ns), group: None }
+    } else {
+        recorder.longest_silence(window.start_ns, end_ns)
+    };
+    let gaps_ns = (gaps_ns as f64 / recorder.share_of(&silence)) as u64;
+    Some(silence.len_ns()).filter(|silence_ns| *silence_ns >= SILENCE_NS_MAX.max(gaps_ns))
 }
 
 /// The slices before the first fault.
@@ -313,6 +324,7 @@ mod tests {
         };
         Measurement {
             memory_peaks: Vec::new(),
+            leaders: Vec::new(),
             prediction: None,
             turned: None,
             by_site: Vec::new(),

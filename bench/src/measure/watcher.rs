@@ -57,10 +57,10 @@ struct Checked<'a> {
 }
 
 impl Replicas for Checked<'_> {
-    fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
-        let mut statuses = self.cluster.statuses()?;
-        statuses.retain(|status| self.nemesis.must_agree(status.node.into()));
-        Ok(statuses)
+    fn statuses(&mut self) -> anyhow::Result<Vec<Vec<Status>>> {
+        let mut groups = self.cluster.statuses()?;
+        groups.iter_mut().for_each(|statuses| statuses.retain(|it| self.nemesis.must_agree(it.node.into())));
+        Ok(groups)
     }
 
     fn wall_skew_ns(&mut self) -> anyhow::Result<u64> {
@@ -289,6 +289,9 @@ impl<'a> Watcher<'a> {
 
 /// The leader of the moment, for a person who watches.
 fn leader(cluster: &mut dyn Cluster) -> anyhow::Result<String> {
-    let leader = nemesis::leader(&cluster.statuses()?, cluster.replicas());
-    Ok(leader.map_or_else(|| "no replica leads".to_owned(), |leader| format!("replica {leader} leads")))
+    Ok(match &nemesis::leaders(&cluster.statuses()?, cluster.replicas())[..] {
+        [None] => "no replica leads".to_owned(),
+        [Some(leader)] => format!("replica {leader} leads"),
+        all => format!("{} of {} groups have a leader", all.iter().flatten().count(), all.len()),
+    })
 }

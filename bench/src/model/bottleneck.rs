@@ -7,7 +7,9 @@
 //! rest that no busy resource explains is a wait for a window or a batch, whose pace distance and syncs set.
 //!
 //! A follower counts only if the leader must wait for it. Where leaders rotate, any replica can be the bottleneck, and is named by its
-//! number.
+//! number. Of several groups, the one with the busiest resource is examined.
+
+use std::ops::Range;
 
 use qlab_os::model::{Disk, Hardware, SeatUsage};
 use qlab_report::internal::{Bottleneck, Prediction, ReplicaUse, Resource};
@@ -27,7 +29,10 @@ const WAIT_SHARE_MIN: f64 = 0.05;
 pub(crate) struct Seen {
     /// The shares of the window for each seat; none if it was never reached.
     pub(crate) used: Vec<SeatUsage>,
-    pub(crate) leader: Option<usize>,
+    /// The seats of each group.
+    pub(crate) replicas: usize,
+    /// The replica that leads each group; none if no leader lasts.
+    pub(crate) leaders: Vec<Option<usize>>,
     /// The peers that a replica waits for.
     pub(crate) awaited_peers: usize,
     /// Whether all of an offered rate was answered, so that nothing has limited it.
@@ -65,34 +70,52 @@ impl Candidate {
 }
 
 pub(crate) fn prediction(cluster: &str, hardware: &Hardware, seen: &Seen) -> Prediction {
-    let replica = |(seat, it): (usize, &SeatUsage)| ReplicaUse {
-        leads: seen.leader == Some(seat),
-        main_loop: it.main_thread,
-        journal: it.other_threads,
-        cores: it.cores,
-        disk: disk_use(&hardware.disks[hardware.seats[seat].disk], it),
-        syncing: it.syncing,
-        link: it.link_out.max(it.link_in).max(it.flow),
+    let (clients, groups) = (hardware.seats.len() - 1, seen.used.len().saturating_sub(1) / seen.replicas);
+    // Of its threads, those of the busiest group count.
+    let replica = |node: usize| {
+        let highest = |of: &dyn Fn(&SeatUsage) -> f64| {
+            seen.used[node..clients].iter().step_by(seen.replicas).map(of).fold(0.0, f64::max)
+        };
+        ReplicaUse {
+            leads: !seen.leaders.is_empty() && seen.leaders.iter().all(|leader| *leader == Some(node)),
+            main_loop: highest(&|it| it.main_thread),
+            journal: highest(&|it| it.other_threads),
+            cores: highest(&|it| it.cores),
+            disk: highest(&|it| disk_use(&hardware.disks[hardware.seats[node].disk], it)),
+            syncing: highest(&|it| it.syncing),
+            link: highest(&|it| it.link_out.max(it.link_in).max(it.flow)),
+        }
     };
-    let row = Row { hardware, seen, clients: hardware.seats.len() - 1 };
+    let rows = (0..groups).map(|group| {
+        let seats = group * seen.replicas..(group + 1) * seen.replicas;
+        let leader = seen.leaders.get(group).and_then(|leader| Some(seats.start + (*leader)?));
+        Row { hardware, seen, seats, leader, clients }
+    });
+    let rank = |row: &Row<'_>| {
+        let loops = seen.used[row.seats.clone()].iter().map(|it| (1e3 * it.main_thread) as u64);
+        (row.busiest().map(|it| it.rank()), loops.max())
+    };
     Prediction {
         cluster: cluster.to_owned(),
-        replicas: seen.used.iter().take(row.clients).enumerate().map(replica).collect(),
-        bottleneck: row.bottleneck(),
+        replicas: (0..seen.replicas).filter(|_| groups > 0).map(replica).collect(),
+        bottleneck: rows.max_by_key(rank).and_then(|row| row.bottleneck()),
     }
 }
 
+/// One group of a row.
 struct Row<'a> {
     hardware: &'a Hardware,
     seen: &'a Seen,
-    /// Their seat.
+    /// The seats of its replicas, of its leader, and of the clients.
+    seats: Range<usize>,
+    leader: Option<usize>,
     clients: usize,
 }
 
 impl Row<'_> {
     fn bottleneck(&self) -> Option<Bottleneck> {
         let Seen { used, keeps_up, response_ns, distance_ns, .. } = self.seen;
-        let busiest = self.worst(|seat| self.candidates(seat).max_by_key(Candidate::rank))?;
+        let busiest = self.busiest()?;
         let syncs = self.worst(|seat| self.syncs(seat))?;
         let distance = (distance_ns / response_ns.max(1.0)).min(1.0);
         let syncs = Candidate { share: syncs.share.min(1.0 - distance), ..syncs };
@@ -124,14 +147,22 @@ impl Row<'_> {
         })
     }
 
+    fn busiest(&self) -> Option<Candidate> {
+        self.worst(|seat| self.candidates(seat).max_by_key(Candidate::rank))
+    }
+
     fn is_follower(&self, seat: usize) -> bool {
-        self.seen.leader.is_some_and(|leader| ![leader, self.clients].contains(&seat))
+        self.leader.is_some_and(|leader| ![leader, self.clients].contains(&seat))
     }
 
     /// The highest candidate of the seats that an operation must wait for.
     fn worst(&self, of_seat: impl Fn(usize) -> Option<Candidate>) -> Option<Candidate> {
-        let (mut followers, others): (Vec<_>, Vec<_>) =
-            (0..self.seen.used.len()).filter_map(of_seat).partition(|it| self.is_follower(it.seat));
+        let (mut followers, others): (Vec<_>, Vec<_>) = self
+            .seats
+            .clone()
+            .chain([self.clients])
+            .filter_map(of_seat)
+            .partition(|it| self.is_follower(it.seat));
         followers.sort_by_key(Candidate::rank);
         // All replicas write the same, so a follower that is about as busy as the leader is not named.
         let rank = |it: &Candidate| {
@@ -203,19 +234,28 @@ impl Row<'_> {
 
     fn named(&self, it: &Candidate, finding: &str, is_saturated: bool) -> Bottleneck {
         let own = &self.hardware.seats[it.seat];
-        let users = self.hardware.seats.iter().filter(|other| match it.resource {
+        let users = (0..).zip(&self.hardware.seats).filter(|(seat, other)| match it.resource {
             Resource::Cores => other.cores == own.cores,
             Resource::Disk | Resource::Syncs => other.disk == own.disk,
             Resource::Link => other.link == own.link,
-            _ => false,
+            _ => *seat == it.seat,
         });
-        let (owner, replica) = match it.seat {
-            _ if users.count() > 1 => ("the shared".to_owned(), None),
-            seat if seat == self.clients => ("the clients'".to_owned(), None),
-            seat if self.seen.leader == Some(seat) => ("the leader's".to_owned(), Some(seat as u16)),
-            seat => (format!("replica {seat}'s"), Some(seat as u16)),
+        let node_of = |seat: usize| (seat != self.clients).then_some((seat % self.seen.replicas) as u16);
+        let users = Vec::from_iter(users.map(|(seat, _)| node_of(seat)));
+        let (owner, replica) = match node_of(it.seat) {
+            own if users.iter().any(|user| *user != own) => ("the shared".to_owned(), None),
+            None => ("the clients'".to_owned(), None),
+            own if self.leader == Some(it.seat) && users.len() == 1 => ("the leader's".to_owned(), own),
+            Some(node) => (format!("replica {node}'s"), Some(node)),
         };
-        let sentence = format!("{finding} {owner} {}: {:.0} % of {}", it.name, 100.0 * it.share, it.whole);
+        let group = match it.resource {
+            Resource::Loop | Resource::Journal if self.seats.len() < self.clients => {
+                format!(" in group {}", it.seat / self.seen.replicas)
+            }
+            _ => String::new(),
+        };
+        let (name, percent) = (it.name, 100.0 * it.share);
+        let sentence = format!("{finding} {owner} {name}{group}: {percent:.0} % of {}", it.whole);
         Bottleneck { resource: it.resource, replica, share: it.share, is_saturated, sentence }
     }
 }
@@ -251,7 +291,8 @@ mod tests {
         });
         let seen = Seen {
             used: used.into_iter().chain([SeatUsage::default()]).collect(),
-            leader: Some(0),
+            replicas: 3,
+            leaders: vec![Some(0)],
             awaited_peers: 1,
             keeps_up,
             response_ns: 10e6,

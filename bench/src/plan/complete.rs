@@ -19,6 +19,7 @@ impl Point {
         if let Some(random) = self.random.filter(|_| self.has("faults")) {
             self.faults = random.draw(self, seed, measure)?;
         }
+        self.check_groups()?;
         self.place()?;
         self.complete_subject(is_study)?;
         self.complete_outside()?;

@@ -13,6 +13,8 @@ use qlab_report::manifest::FLAGS;
 
 use self::expansion::{SIZES, Surroundings};
 use self::reader::Reader;
+use super::groups::GROUPS_MAX;
+use super::keys::REPLICAS_MAX;
 use super::point::option_table;
 use super::{Plan, Point, Preset, Scalar, Subject, System, TIME_MAX, earlier};
 
@@ -90,8 +92,9 @@ impl Setting {
 
     /// Gives its values the form that results have.
     fn normalise(&mut self, key: &str) -> Result<(), PlanError> {
-        if SIZES.contains(&key) {
-            self.spell_out_ranges().map_err(|reason| self.invalid(key, &reason))?;
+        if SIZES.contains(&key) || key == "groups" {
+            let most = if key == "groups" { GROUPS_MAX } else { REPLICAS_MAX };
+            self.spell_out_ranges(most).map_err(|reason| self.invalid(key, &reason))?;
         }
         // All of them must hold, so they make no further rows.
         if key == "slo" {

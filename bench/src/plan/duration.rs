@@ -21,6 +21,8 @@ const CONFIRMATIONS: f64 = 4.0;
 const SATURATION_STEPS: f64 = 10.0;
 /// Seconds between two turns.
 const SWITCH_S: f64 = 0.04;
+/// Seconds in turns for each process of a further group. Such clusters start alone, and need more sittings.
+const FURTHER_PROCESS_S: f64 = 0.4;
 /// Seconds to start and end a cluster and to cool down, further ones for each replica, and further ones for a system from outside.
 const START_S: f64 = 0.7;
 const REPLICA_START_S: f64 = 0.02;
@@ -67,6 +69,7 @@ impl Plan {
                 if let Some(turn) = turn {
                     // Clusters start side by side, and have no cool-down.
                     now_s += one_s - START_S + SWITCH_S * self.measure.div_duration_f64(turn);
+                    now_s += FURTHER_PROCESS_S * f64::from(point.all_processes() - point.processes());
                     continue;
                 }
                 now_s = if point.load.is_closed() { now_s } else { now_s.max(rested_s) } + one_s;
@@ -85,7 +88,7 @@ impl Plan {
 impl Point {
     /// The time of a measurement without its load, in seconds.
     fn overhead_s(&self) -> f64 {
-        let started = f64::from(self.started_replicas());
+        let started = f64::from(self.started_replicas() * u32::from(self.groups));
         let of_outsider =
             if self.system.outsider().is_some() && started > 0.0 { OUTSIDER_START_S } else { 0.0 };
         let sweeps_s = self.swept_keys() / self.rate_per_s(SWEEP_OUTSTANDING);

@@ -3,6 +3,7 @@
 use qlab_loadgen::mix::Mix;
 use qlab_report::{Durability, Verdict};
 
+use super::groups::GROUPS_MAX;
 use super::point::NOT_IN_NAMES;
 use super::preset::{key_distribution, range, value_sizes};
 use super::size::CONNECTIONS_MAX;
@@ -29,11 +30,12 @@ const GENERATORS_MAX: i64 = 64;
 
 impl Point {
     /// The keys of a cell besides its name and the tables of switches.
-    pub const KEYS: [&'static str; 29] = [
+    pub const KEYS: [&'static str; 30] = [
         "system",
         "program",
         "replicas",
         TOLERATE,
+        "groups",
         "durability",
         "workload",
         "value_bytes",
@@ -88,6 +90,7 @@ impl Point {
                 self.replicas =
                     for_each * value.whole::<u32>((0, (REPLICAS_MAX - 1) / i64::from(for_each)))? + 1;
             }
+            "groups" => self.groups = value.whole((1, GROUPS_MAX))?,
             "slo" => self.slo = value.word()?,
             "durability" => self.durability = durability(value)?,
             "program" => self.program = Some(value.word()?),

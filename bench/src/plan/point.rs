@@ -9,7 +9,7 @@ use qlab_loadgen::values::ValueSizes;
 use qlab_node::entry::{Configured, Entry};
 use qlab_node::internal::Variant;
 use qlab_report::cell::{OBJECTIVE, ROTATING_ROLES, UNKNOWN_DURABILITY};
-use qlab_report::internal::Doubled;
+use qlab_report::internal::{Doubled, GROUPS, NO_COMMON_ORDER};
 use qlab_report::objective::Objective;
 use qlab_report::place::{Place, Step};
 use qlab_report::{Durability, Verdict};
@@ -46,6 +46,8 @@ pub struct Point {
     pub system: System,
     /// Number of replica processes; always 1 for the unreplicated server, whatever the plan sets for other systems.
     pub replicas: u32,
+    /// Number of the independent groups among which the keys are divided, 1 to 64. Each replica has a process for each.
+    pub groups: u16,
     /// What an acknowledged write survives.
     pub durability: Durability,
     /// The workload that the plan names. Its parameters are in the other fields.
@@ -65,7 +67,7 @@ pub struct Point {
     pub percent_of: Option<String>,
     /// The objective of the search to which this load belongs; `None` if no capacity is searched.
     pub objective: Option<Objective>,
-    /// Client connections.
+    /// Client connections to each group.
     pub connections: u32,
     /// The timeout of clients; `None` for the one that suits the faults and the distances.
     pub(crate) client_timeout_ms: Option<u64>,
@@ -168,6 +170,7 @@ impl Point {
             cell,
             system: System::DEFAULT,
             replicas: REPLICAS_UNSET,
+            groups: 1,
             durability: Durability::Fdatasync,
             preset: None,
             values: ValueSizes::fixed(256).expect("256 is a valid size"),
@@ -274,6 +277,8 @@ impl Point {
             // Until the cluster has said what it is.
             (UNKNOWN_DURABILITY.0, self.running.as_ref().map(|_| UNKNOWN_DURABILITY.1.to_owned())),
             (ROTATING_ROLES.0, self.rotates_leader().then(|| ROTATING_ROLES.1.to_owned())),
+            (GROUPS, (self.groups > 1).then(|| self.groups.to_string())),
+            (NO_COMMON_ORDER.0, (self.groups > 1).then(|| NO_COMMON_ORDER.1.to_owned())),
             ("workload", self.preset.as_ref().map(|preset| as_one_word(&preset.name))),
             ("rmw_fraction", share(self.mix.modify_fraction())),
             ("insert_fraction", share(self.mix.insert_fraction())),

@@ -83,6 +83,11 @@ impl Sites {
         }))
     }
 
+    /// Whether the plan names the site of the leader.
+    pub(super) const fn names_leader(&self) -> bool {
+        self.leader.is_some()
+    }
+
     /// Moves replica 0, which leads, to the leader's site. It changes places with another of the first `voters` replicas.
     pub(super) fn place_leader(&self, placement: &mut Placement, voters: usize) -> Result<(), String> {
         let Some(leader) = &self.leader else { return Ok(()) };

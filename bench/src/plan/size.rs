@@ -26,9 +26,11 @@ const UNANSWERED_BYTES_MAX: u64 = 16 << 20;
 const BYTES_PER_STATE_BYTE: u64 = 3;
 
 impl Point {
-    /// Unanswered requests that one connection may have: fewer where values are large.
+    /// Unanswered requests that one connection may have: fewer where values are large. Those of a closed loop divide among the groups.
     pub fn window(&self) -> u32 {
-        let values = UNANSWERED_BYTES_MAX / u64::from(self.values.largest()) / u64::from(self.connections);
+        let groups = if self.load.rate_per_s().is_none() { u64::from(self.groups) } else { 1 };
+        let values =
+            groups * UNANSWERED_BYTES_MAX / u64::from(self.values.largest()) / u64::from(self.connections);
         u32::try_from(values).unwrap_or(u32::MAX).clamp(1, WINDOW_MAX)
     }
 
@@ -55,7 +57,7 @@ impl Point {
     /// Whether the state fits into a store and the load into the windows.
     pub(super) fn check_size(&self) -> Result<(), String> {
         let values = format!("values of {}", bytes(self.values.largest().into()));
-        let store_bytes_max = STORE_BYTES_MAX as u64;
+        let store_bytes_max = STORE_BYTES_MAX as u64 * u64::from(self.groups);
         if self.has_store() && self.state_bytes() > store_bytes_max {
             return Err(format!(
                 "{} keys with {values} are {} of state, but a store holds at most {}: use fewer keys or smaller values",

@@ -9,8 +9,6 @@ use qlab_machines::lock::OWNERS_MAX;
 
 use super::{Load, Plan, Point};
 
-/// Memory of a replica beyond its state: its log, and what its allocator keeps.
-const REPLICA_BYTES: u64 = 256 << 20;
 /// Memory of an operation in the history and in the checker.
 const OPERATION_BYTES: f64 = 200.0;
 /// The first closed loop of `saturate`.
@@ -28,7 +26,7 @@ impl Plan {
     pub(crate) fn resident_bytes(&self, point: &Point) -> (u64, u64) {
         let operations = point.expected_per_s() * (point.warmup(self.warmup) + self.measure).as_secs_f64();
         (
-            point.needed_bytes() / u64::from(point.processes()) + REPLICA_BYTES,
+            point.needed_bytes() / u64::from(point.processes()) + self.log_bytes(point),
             (operations * OPERATION_BYTES) as u64,
         )
     }

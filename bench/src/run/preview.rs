@@ -38,7 +38,11 @@ impl Preview<'_> {
         let refusal = || format!("cannot write to {}", self.out.display());
         ensure!(existing.is_dir(), "{}: {} is not a folder", refusal(), existing.display());
         access(existing, Access::WRITE_OK | Access::EXEC_OK).with_context(refusal)?;
-        if self.hosts.is_none() { resources::check(self.plan, &[], existing) } else { Ok(()) }
+        if self.hosts.is_none() {
+            resources::check(self.plan, &[], existing, self.cluster.is_some())
+        } else {
+            Ok(())
+        }
     }
 
     /// The cells, the placement and the duration, for people.

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use qlab_report::internal::Extras;
 use qlab_report::numbers::{bytes, nanoseconds};
 use qlab_report::objective::Objective;
 use qlab_report::{Cell, Durability, Health, Limits, Machine, Reason};
@@ -93,17 +94,26 @@ pub fn of_row(cell: &Cell, round_trip: Duration) -> Vec<String> {
     });
     let stream_per_s = f64::from(STREAM_WINDOW_BYTES) / round_trip.as_secs_f64();
     let operations_per_s = cell.offered_per_s.or(cell.throughput_per_s).unwrap_or_default();
-    let written_per_s = operations_per_s * (1.0 - cell.read_fraction) * cell.value_bytes as f64;
+    // Each group has streams of its own.
+    let busiest_group = Extras::of(cell).busiest.group;
+    let written_per_s = busiest_group.unwrap_or(1.0)
+        * operations_per_s
+        * (1.0 - cell.read_fraction)
+        * cell.value_bytes as f64;
     let stream = (written_per_s > STREAM_SHARE_MAX * stream_per_s).then(|| {
         format!(
-            "the load writes {}/s, and a QUIC stream carries at most {}/s with a round trip of {}: the row may show this limit of \
+            "the load writes {}/s{}, and a QUIC stream carries at most {}/s with a round trip of {}: the row may show this limit of \
              the transport, not one of the protocol",
             bytes(written_per_s),
+            if busiest_group.is_some() { " to one group" } else { "" },
             bytes(stream_per_s),
             nanoseconds(round_trip.as_nanos() as f64)
         )
     });
-    [dropped, throttled, stream].into_iter().flatten().collect()
+    let stopped = (busiest_group.is_some() && cell.is_closed_loop() && cell.fault_schedule.is_some()).then(|| {
+        "in a closed loop, all requests soon wait for a group that is down: use an open loop to see the others go on".to_owned()
+    });
+    [dropped, throttled, stream, stopped].into_iter().flatten().collect()
 }
 
 #[cfg(test)]

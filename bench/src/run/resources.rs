@@ -1,9 +1,10 @@
-//! Whether the host machines have enough memory and disk for a plan, and how many of its clusters fit at once.
+//! Whether the host machines have enough memory, disk, files and ports for a plan, and how many of its clusters fit at once. Clusters that
+//! take turns together form a *sitting*.
 
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use qlab_report::Durability;
 use qlab_report::numbers::bytes;
 
@@ -12,64 +13,85 @@ use crate::hosts::Agent;
 use crate::plan::{Plan, Point};
 
 /// Most clusters that take turns together. With more, a cycle would be too long for all to meet the same machine.
-const GROUP_MAX: usize = 12;
-/// The clusters of a group may take a host machine's memory and free disk divided by this.
-const GROUP_SHARE: u64 = 2;
+const SITTING_MAX: usize = 12;
+/// The clusters of a sitting may take a host machine's memory and free disk divided by this.
+const SITTING_SHARE: u64 = 2;
+/// The processes of further groups that a sitting may have for each processor. While they stand still, they keep their connections alive,
+/// and that takes time from the cluster whose turn it is.
+const FURTHER_PROCESSES_PER_CORE: u64 = 24;
+/// Open files for each process of a replica: its input, its output and its handle. The program that starts them needs so many besides.
+const FILES_PER_PROCESS: u64 = 3;
+const OTHER_FILES: u64 = 128;
+/// Ports of a host machine besides those of replicas.
+const OTHER_PORTS: u64 = 4;
 
 /// The resources of this host machine, with journals under `dir`, and then those of `hosts`.
 pub(super) fn of(hosts: &[Arc<Agent>], dir: &Path) -> Vec<Resources> {
     [Resources::here(dir)].into_iter().chain(hosts.iter().map(|agent| agent.ready.resources)).collect()
 }
 
-/// Divides the places of `points` into groups that fit on the host machines together with the one at `floor`, which is in none. A group
+/// Divides the places of `points` into sittings that fit on the host machines together with the one at `floor`, which is in none. A sitting
 /// has at least one point, unless there is only the floor. The points of a cell stay together if they can.
-pub(super) fn groups(
+pub(super) fn sittings(
     plan: &Plan,
     points: &[&Point],
     floor: usize,
     machines: &[Resources],
 ) -> Vec<Vec<usize>> {
-    let fits = |group: &[usize]| {
+    let fits = |sitting: &[usize]| {
         let fits_on = |(machine, resources): (usize, &Resources)| {
-            let (mut replicas_bytes, mut histories_bytes) = (0, 0);
-            for point in group.iter().chain([&floor]).map(|place| points[*place]) {
+            let (mut replicas_bytes, mut histories_bytes, mut processes, mut further) = (0, 0, 0, 0);
+            for point in sitting.iter().chain([&floor]).map(|place| points[*place]) {
                 let (replica_bytes, history_bytes) = plan.resident_bytes(point);
-                replicas_bytes += replica_bytes
-                    * if machines.len() == 1 { point.processes().into() } else { u64::from(machine > 0) };
+                let replicas =
+                    if machines.len() == 1 { point.processes().into() } else { u64::from(machine > 0) };
+                replicas_bytes += replicas * replica_bytes;
+                processes += replicas * u64::from(point.groups);
+                further += replicas * u64::from(point.groups - 1);
                 histories_bytes += if machine == 0 { history_bytes } else { 0 };
             }
             let has = |available: Option<u64>, needed| {
-                available.is_none_or(|available| available / GROUP_SHARE >= needed)
+                available.is_none_or(|available| available / SITTING_SHARE >= needed)
             };
-            has(resources.memory, replicas_bytes + histories_bytes) && has(resources.disk, replicas_bytes)
+            has(resources.memory, replicas_bytes + histories_bytes)
+                && has(resources.disk, replicas_bytes)
+                && further <= FURTHER_PROCESSES_PER_CORE * resources.cores
+                && resources.files.is_none_or(|files| files >= OTHER_FILES + FILES_PER_PROCESS * processes)
+                && resources.ports.is_none_or(|ports| ports >= OTHER_PORTS + processes)
         };
-        group.len() < GROUP_MAX && machines.iter().enumerate().all(fits_on)
+        sitting.len() < SITTING_MAX && machines.iter().enumerate().all(fits_on)
     };
     let mut places = Vec::from_iter((0..points.len()).filter(|place| *place != floor));
     places.sort_by_key(|place| &points[*place].cell);
-    let (mut groups, mut group) = (Vec::new(), Vec::new());
+    let (mut sittings, mut sitting) = (Vec::new(), Vec::new());
     for cell in places.chunk_by(|a, b| points[*a].cell == points[*b].cell) {
         for part in cell.chunks(if fits(cell) { cell.len() } else { 1 }) {
-            if !group.is_empty() && !fits(&[&group, part].concat()) {
-                groups.push(std::mem::take(&mut group));
+            if !sitting.is_empty() && !fits(&[&sitting, part].concat()) {
+                sittings.push(std::mem::take(&mut sitting));
             }
-            group.extend(part);
+            sitting.extend(part);
         }
     }
-    groups.push(group);
-    groups
+    sittings.push(sitting);
+    sittings
 }
 
 /// Fails if a cell needs more than there is: on each of `hosts` for one replica, or without them under `dir` for all.
-pub fn check(plan: &Plan, hosts: &[Arc<Agent>], dir: &Path) -> anyhow::Result<()> {
+pub fn check(plan: &Plan, hosts: &[Arc<Agent>], dir: &Path, is_predicted: bool) -> anyhow::Result<()> {
+    let here = Resources::here(dir);
+    // The processes of a model are threads, with modelled sockets.
+    let here = if is_predicted { Resources { files: None, ports: None, ..here } } else { here };
+    for point in plan.points.iter().filter(|point| point.groups > 1) {
+        if hosts.is_empty() {
+            check_groups(plan, point, here, point.processes().into(), "this host machine")?;
+        }
+        for agent in hosts.iter().take(point.processes() as usize) {
+            check_groups(plan, point, agent.ready.resources, 1, &format!("host machine {}", agent.name))?;
+        }
+    }
     if hosts.is_empty() {
         let needed = |point: &Point| point.needed_bytes();
-        return check_resources(
-            plan,
-            Resources::here(dir),
-            needed,
-            "for all replicas together, but the host machine",
-        );
+        return check_resources(plan, here, needed, "for all replicas together, but the host machine");
     }
     let needed = |point: &Point| point.needed_bytes() / u64::from(point.processes());
     hosts.iter().try_for_each(|agent| {
@@ -80,6 +102,40 @@ pub fn check(plan: &Plan, hosts: &[Arc<Agent>], dir: &Path) -> anyhow::Result<()
             &format!("for each replica, but host machine {}", agent.name),
         )
     })
+}
+
+/// Fails with the number of groups that fits, if a host machine with so many replicas has no room for those of a point.
+fn check_groups(plan: &Plan, point: &Point, has: Resources, replicas: u64, who: &str) -> anyhow::Result<()> {
+    let state_bytes = point.needed_bytes() / u64::from(point.processes());
+    let lack = |groups: u16| {
+        let (processes, point) = (replicas * u64::from(groups), Point { groups, ..point.clone() });
+        let reserved_bytes = replicas * state_bytes + processes * point.segment_bytes();
+        let in_bytes: fn(u64) -> String = |it| bytes(it as f64);
+        let in_full: fn(u64) -> String = |it| it.to_string();
+        let needs = [
+            (replicas * (state_bytes + plan.log_bytes(&point)), has.memory, "of memory", in_bytes),
+            (
+                reserved_bytes,
+                has.disk.filter(|_| point.durability != Durability::Memory),
+                "of free disk",
+                in_bytes,
+            ),
+            (OTHER_FILES + FILES_PER_PROCESS * processes, has.files, "open files (ulimit -n)", in_full),
+            (OTHER_PORTS + processes, has.ports, "ports (--ports)", in_full),
+        ];
+        needs.into_iter().find_map(|(needed, available, what, form)| {
+            let available = available.filter(|available| *available < needed)?;
+            Some(format!("need about {} {what}, but {who} has {}", form(needed), form(available)))
+        })
+    };
+    let Some(reason) = lack(point.groups) else { return Ok(()) };
+    let fitting = (2..point.groups).rfind(|groups| lack(*groups).is_none()).unwrap_or(1);
+    bail!(
+        "cell {:?}: {} groups of {} {reason}: use at most {fitting}",
+        point.cell,
+        point.groups,
+        point.system
+    )
 }
 
 fn check_resources(
@@ -110,18 +166,42 @@ mod tests {
     use super::*;
     use crate::plan::{Draft, Scalar};
 
+    const UNLIMITED: Resources = Resources { memory: None, disk: None, files: None, ports: None, cores: 2 };
+
     #[test]
-    fn clusters_that_do_not_fit_at_once_form_groups_of_whole_cells() {
+    fn too_many_groups_are_refused_with_the_highest_number_that_fits() {
+        let refusal = |groups: i64, has: Resources| {
+            let mut draft = Draft::one_cell();
+            draft.set("groups", vec![Scalar::Integer(groups)]);
+            let plan = draft.finish().unwrap();
+            check_groups(&plan, &plan.points[0], has, 3, "it").err().map(|error| error.to_string())
+        };
+        assert_eq!(refusal(64, UNLIMITED), None);
+        for (what, has) in [
+            ("of memory", Resources { memory: Some(3 << 30), ..UNLIMITED }),
+            ("of free disk", Resources { disk: Some(2 << 30), ..UNLIMITED }),
+            ("open files", Resources { files: Some(256), ..UNLIMITED }),
+            ("ports", Resources { ports: Some(20), ..UNLIMITED }),
+        ] {
+            let said = refusal(64, has).unwrap();
+            let fitting: i64 = said.rsplit_once("use at most ").unwrap().1.parse().unwrap();
+            assert!(said.contains(what) && fitting > 1, "{said}");
+            assert!(refusal(fitting, has).is_none() && refusal(fitting + 1, has).is_some(), "{said}");
+        }
+    }
+
+    #[test]
+    fn clusters_that_do_not_fit_at_once_form_sittings_of_whole_cells() {
         let text = "name = 'a'\n[[cell]]\nname = 'b'\nsystem = ['raft', 'abd']\nload = ['open:1', 'open:2', 'open:3']";
         let plan = Draft::parse("a.toml", text).unwrap().finish().unwrap();
         let mut points = Vec::from_iter(&plan.points);
         points.sort_by_key(|point| &point.cell);
         let of = |gib: &[u64]| {
-            groups(
+            sittings(
                 &plan,
                 &points,
                 0,
-                &Vec::from_iter(gib.iter().map(|gib| Resources { memory: Some(gib << 30), disk: None })),
+                &Vec::from_iter(gib.iter().map(|gib| Resources { memory: Some(gib << 30), ..UNLIMITED })),
             )
         };
         assert_eq!(of(&[16]), [[1, 2, 3, 4, 5]]);
@@ -131,12 +211,23 @@ mod tests {
     }
 
     #[test]
+    fn clusters_with_many_groups_share_a_sitting_only_on_many_cores() {
+        let text =
+            "name = 'a'\n[[cell]]\nname = 'b'\nsystem = ['raft', 'abd']\ngroups = [1, 16]\nload = 'open:1'";
+        let plan = Draft::parse("a.toml", text).unwrap().finish().unwrap();
+        let mut points = Vec::from_iter(&plan.points);
+        points.sort_by_key(|point| point.groups);
+        let of = |cores| sittings(&plan, &points, 0, &[Resources { cores, ..UNLIMITED }]);
+        assert_eq!((of(2), of(4)), (vec![vec![1, 2], vec![3]], vec![vec![1, 2, 3]]));
+    }
+
+    #[test]
     fn only_plans_that_need_more_room_than_available_are_refused() {
         let mut draft = Draft::one_cell();
         draft.set("value_bytes", vec![Scalar::Integer(20_000)]);
         let plan = draft.finish().unwrap();
         let refusal = |available| {
-            let resources = Resources { memory: None, disk: available };
+            let resources = Resources { disk: available, ..UNLIMITED };
             check_resources(&plan, resources, Point::needed_bytes, "but it")
                 .map_err(|error| error.to_string())
                 .err()

@@ -1,7 +1,8 @@
 //! Measures several clusters in turns. Each has a thread that makes its [measurement](crate::measure), and waits for calls in the middle of it.
 //!
 //! Clusters start side by side, warm up one after another, take their turns, and are then judged side by side. If they do not all fit, they do so
-//! in [groups](super::resources::groups), and the first cluster stays for all of them.
+//! in [sittings](super::resources::sittings), and the first cluster stays for all of them. A cluster with several groups starts alone, because
+//! its many handshakes beside others would outlast the timeouts of its leaders.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -34,6 +35,7 @@ pub(super) struct Seat<'scope> {
     step: String,
     calls: Sender<Call>,
     pub(super) replies: Receiver<Reply>,
+    has_started: bool,
     /// That of its turns; `None` until it is warm.
     length: Option<Duration>,
     pub(super) thread: ScopedJoinHandle<'scope, anyhow::Result<Measurement>>,
@@ -50,7 +52,13 @@ impl<'scope> Seat<'scope> {
         let ((calls, its_calls), (its_replies, replies)) = (mpsc::channel(), mpsc::channel());
         let line = Line { length, calls: its_calls, replies: its_replies };
         let thread = scope.spawn(move || measure::in_turns(&trial, &load::spec(&trial), line));
-        Self { place, step, calls, replies, length: None, thread }
+        Self { place, step, calls, replies, has_started: false, length: None, thread }
+    }
+
+    /// Waits until it is ready for its warm-up. Returns false if its load has ended.
+    fn await_start(&mut self) -> bool {
+        self.has_started = self.has_started || self.replies.recv().is_ok();
+        self.has_started
     }
 
     /// `None` if its load has ended.
@@ -68,27 +76,34 @@ impl Runner<'_> {
         length: Duration,
     ) -> anyhow::Result<Vec<Option<Row>>> {
         let points = Vec::from_iter(jobs.iter().map(|job| &job.point));
-        let floor = points.iter().position(|point| point.system == point.system.floor()).unwrap_or(0);
-        let groups =
-            resources::groups(self.plan, &points, floor, &resources::of(self.hosts, self.work.path()));
-        if groups.len() > 1 {
-            let (count, shared) = (groups.len(), points[floor]);
+        let rank =
+            |place: &usize| (points[*place].system != points[*place].system.floor(), points[*place].groups);
+        let floor = (0..points.len()).min_by_key(rank).unwrap_or(0);
+        let sittings =
+            resources::sittings(self.plan, &points, floor, &resources::of(self.hosts, self.work.path()));
+        if sittings.len() > 1 {
+            let (count, shared) = (sittings.len(), points[floor]);
             self.remark(format!(
-                "the clusters take turns in {count} groups, which share {} {}: not all fit at once",
+                "the clusters take turns in {count} sittings, which share {} {}: not all fit at once",
                 shared.system, shared.cell
             ));
         }
         let (mut rows, started) = (vec![None; jobs.len()], self.since.elapsed());
         std::thread::scope(|scope| {
             let (mut seats, mut is_whole) = (Vec::new(), Ok(true));
-            for (number, group) in groups.iter().enumerate() {
-                for &place in (number == 0).then_some(&floor).into_iter().chain(group) {
+            for (number, sitting) in sittings.iter().enumerate() {
+                for &place in (number == 0).then_some(&floor).into_iter().chain(sitting) {
+                    let has_groups = |place: usize| points[place].groups > 1;
+                    if has_groups(place) || seats.last().is_some_and(|it: &Seat<'_>| has_groups(it.place)) {
+                        // `deal` finds a load that has ended.
+                        seats.iter_mut().for_each(|seat| _ = seat.await_start());
+                    }
                     let trial = self.trial(self.plan, jobs[place]);
                     self.warn_of_load(&trial);
                     seats.push(Seat::start(scope, place, trial, jobs[place].step(), length));
                 }
                 is_whole = self.deal(&mut seats, jobs, length);
-                if number + 1 < groups.len() {
+                if number + 1 < sittings.len() {
                     is_whole = self.end(seats.split_off(1), jobs, &mut rows, started).and(is_whole);
                 }
                 if !matches!(is_whole, Ok(true)) {
@@ -133,7 +148,7 @@ impl Runner<'_> {
             seats.len(),
             jobs[0].point.place.cell
         ));
-        if !seats.iter().all(|seat| seat.length.is_some() || seat.replies.recv().is_ok()) {
+        if !seats.iter_mut().all(Seat::await_start) {
             return Ok(false);
         }
         if !jobs[0].point.load.is_closed() {
@@ -178,7 +193,7 @@ impl Runner<'_> {
     }
 }
 
-/// The clusters of a group.
+/// The clusters of a sitting.
 struct Seated<'a> {
     seats: &'a [Seat<'a>],
     /// That of this host machine, if it takes part.

@@ -11,6 +11,7 @@
 //!
 //! A piece is a sixteenth of the memory for the history. The load never waits for the judge: if four pieces wait, it ends as `INVALID`.
 
+use std::collections::BTreeSet;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use qlab_loadgen::history::{History, Piece};
 use qlab_loadgen::run::Outcome;
 use tokio::sync::mpsc::{self, Sender};
 
-use super::verdict::{Judgement, agreement};
+use super::verdict::{Judgement, agreement, in_group};
 use super::{Check, Findings, Replicas};
 use crate::common::clock::{Stopwatch, wait};
 
@@ -91,22 +92,29 @@ impl<P: Progress> Check for Judge<P> {
     }
 }
 
-/// Waits until all replicas have applied the same index, then compares their hashes.
+/// Waits until the replicas of each group have applied the same index, then compares their hashes.
 fn judge_agreement(replicas: &mut dyn Replicas, judgement: &mut Judgement) -> anyhow::Result<()> {
-    let waited = Stopwatch::start();
+    let (waited, mut compared) = (Stopwatch::start(), BTreeSet::new());
     loop {
-        match agreement(&replicas.statuses()?) {
-            Some(Ok(())) => {}
-            Some(Err(difference)) => judgement.violate(&difference),
-            None if waited.elapsed() > AGREEMENT_TIME_MAX => judgement.mark_incomplete(&format!(
-                "the replicas have not applied the same index after {AGREEMENT_TIME_MAX:?}"
-            )),
-            None => {
-                wait(AGREEMENT_INTERVAL);
-                continue;
+        let (groups, is_late) = (replicas.statuses()?, waited.elapsed() > AGREEMENT_TIME_MAX);
+        for (group, statuses) in groups.iter().enumerate() {
+            match agreement(statuses) {
+                _ if compared.contains(&group) => {}
+                Some(Ok(())) => {}
+                Some(Err(difference)) => judgement.violate(&in_group(group, groups.len(), difference)),
+                None if is_late => {
+                    let lag =
+                        format!("the replicas have not applied the same index after {AGREEMENT_TIME_MAX:?}");
+                    judgement.mark_incomplete(&in_group(group, groups.len(), lag));
+                }
+                None => continue,
             }
+            compared.insert(group);
         }
-        return Ok(());
+        if compared.len() == groups.len() {
+            return Ok(());
+        }
+        wait(AGREEMENT_INTERVAL);
     }
 }
 

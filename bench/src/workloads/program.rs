@@ -108,7 +108,7 @@ mod tests {
         struct Node(Arc<Clients>, Stopwatch, Vec<Duration>);
 
         impl Replicas for Node {
-            fn statuses(&mut self) -> anyhow::Result<Vec<qlab_host::control::Status>> {
+            fn statuses(&mut self) -> anyhow::Result<Vec<Vec<qlab_host::control::Status>>> {
                 Ok(Vec::new())
             }
 

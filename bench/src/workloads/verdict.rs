@@ -65,7 +65,12 @@ pub fn section(heading: String, judgement: &Judgement) -> Section {
     Section { heading, verdict, witness: judgement.witness.clone() }
 }
 
-/// Whether all replicas applied the same commands: equal hashes at the same index. `None` while their indices differ. Replicas
+/// A finding about one of so many groups.
+pub(super) fn in_group(group: usize, groups: usize, finding: String) -> String {
+    if groups == 1 { finding } else { format!("in group {group}, {finding}") }
+}
+
+/// Whether all replicas of a group applied the same commands: equal hashes at the same index. `None` while their indices differ. Replicas
 /// without a log report neither. Their agreement is checked by the judge of the clients' reads, and by the simulator's laws.
 pub fn agreement(statuses: &[Status]) -> Option<Result<(), String>> {
     let first = statuses.first()?;

@@ -226,7 +226,7 @@ fn no_timer_runs_while_a_cluster_stands_still_and_leases_go_on_afterwards() {
     assert_eq!(Owner::open(&fleet, 2, ttl).acquire().0, lock::GRANTED);
 
     fleet.stand_still().unwrap();
-    let mut sent = || fleet.statuses().unwrap().iter().map(|it| it.transport.peer_frames_out).sum::<u64>();
+    let mut sent = || fleet.statuses().unwrap()[0].iter().map(|it| it.transport.peer_frames_out).sum::<u64>();
     // A tick may have been under way.
     wait_until("a pause without any message", || {
         let before = sent();

@@ -4,7 +4,6 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use anyhow::bail;
 use qlab_host::config::{Config, Distances};
 use qlab_host::keys::PublicKey;
 use qlab_node::keys::Credentials;
@@ -12,19 +11,20 @@ use qlab_os::model;
 use qlab_transport::Identity;
 
 use super::FleetSpec;
+use crate::agent::ProcessName;
 use crate::plan::Placement;
 use crate::registry::Registry;
 
-/// A configuration and a new identity for every replica, and the credentials that their client needs. `addresses` are those at
-/// which the replicas listen.
+/// A configuration and a new identity for every replica in a group, and the credentials that their client needs. `addresses` are
+/// those at which the replicas listen.
 pub(super) fn configurations(
     spec: &FleetSpec,
+    group: u16,
     addresses: &[IpAddr],
     client: &Identity,
 ) -> anyhow::Result<(Vec<Config>, Vec<Identity>, Option<Credentials>)> {
-    if spec.replicas == 0 {
-        bail!("a cluster needs at least one replica");
-    }
+    let seating = spec.seating(group);
+    // By member, like the lists in a configuration.
     let identities: Vec<Identity> =
         (0..spec.replicas).map(|_| Identity::generate()).collect::<Result<_, _>>()?;
     let system = Registry::installed().find(&spec.system)?;
@@ -35,7 +35,7 @@ pub(super) fn configurations(
     // Random: nothing that is measured depends on it.
     let hash_key = RandomState::new().build_hasher().finish();
     // Not the process number: in containers every laboratory can have the same one.
-    let cluster = format!("qlab-{}", &client.fingerprint().to_string()[..16]);
+    let cluster = format!("qlab-{}-{group}", &client.fingerprint().to_string()[..16]);
     let modelled_ns = model::seats().into_iter().flat_map(|seat| seat.delays_ns).max();
     let round_trip = spec
         .placement
@@ -43,32 +43,35 @@ pub(super) fn configurations(
         .map(Placement::longest_round_trip)
         .unwrap_or_default()
         .max(Duration::from_nanos(2 * modelled_ns.unwrap_or_default()));
+    let distances = |placement: &Placement, node: u16| {
+        let Distances { replicas_us, clients_us } = placement.delays_of(node.into());
+        Distances { replicas_us: seating.by_member(replicas_us), clients_us }
+    };
     let configs = (0..spec.replicas).zip(addresses).map(|(node, address)| Config {
         cluster: cluster.clone(),
-        node,
+        node: seating.member(node),
         system: spec.system.clone(),
         options: spec.options.clone(),
         machine: spec.machine.name().to_owned(),
-        identity: format!("replica-{node}.key").into(),
+        identity: format!("replica-{}.key", ProcessName { node, group }.stem()).into(),
         listen: SocketAddr::new(*address, 0),
         replicas: fingerprints.clone(),
         clients: vec![client.fingerprint()],
         replica_keys: replica_keys.clone(),
         client_keys: vec![PublicKey::of(client)],
-        data: format!("journal-{node}").into(),
+        data: format!("journal-{}", ProcessName { node, group }.stem()).into(),
         durability: spec.durability.clone(),
         loses_unsynced: spec.loses_unsynced,
         spares: spec.spares,
         first_start: true,
-        seed: spec.seed.wrapping_add(u64::from(node)),
+        seed: spec.seed.wrapping_add(u64::from(group * spec.replicas + node)),
         hash_key,
         emulated_link: spec.emulated_link,
-        distances: spec
-            .emulated()
-            .map_or_else(Distances::default, |placement| placement.delays_of(node.into())),
+        distances: spec.emulated().map_or_else(Distances::default, |placement| distances(placement, node)),
         round_trip_us: round_trip.as_micros() as u64,
         spin_us: spec.spin_us,
         oscillator: spec.oscillators.get(usize::from(node)).copied().unwrap_or_default(),
     });
-    Ok((configs.collect(), identities, credentials))
+    let by_node = (0..spec.replicas).map(|node| identities[usize::from(seating.member(node))].clone());
+    Ok((configs.collect(), by_node.collect(), credentials))
 }

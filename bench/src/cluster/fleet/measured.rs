@@ -20,9 +20,9 @@ use qlab_timed::effort::Effort;
 
 use super::{Condition, Fleet, FleetSpec, WATCH_INTERVAL, listening, ready};
 use crate::agent::generator::Target;
-use crate::agent::{self, Signal};
+use crate::agent::{self, ProcessName, Signal};
 use crate::cluster::disturbance::Disturbance;
-use crate::cluster::used::Used;
+use crate::cluster::used::{GroupUse, Used};
 use crate::cluster::{Cluster, Instruction, until};
 use crate::common::clock::Stopwatch;
 use crate::common::interrupt::Interrupt;
@@ -32,7 +32,7 @@ use crate::model::Handicap;
 use crate::plan::{CLOSED_LOOP_PER_S, Kind, Load, Placement, Subject};
 use crate::trial::Trial;
 
-/// Longest time until the first replica leads a cluster with sites.
+/// Longest time until each group has its planned leader.
 const TRANSFER_TIME_MAX: Duration = Duration::from_secs(30);
 /// Operations per second that one client of a closed loop is expected to make. Memory that is warmed for nothing must be freed again,
 /// which can stall the next measurement.
@@ -52,7 +52,7 @@ pub(in crate::cluster) fn start(trial: &Trial<'_>, clocks: &Clocks) -> anyhow::R
     let mut spec = spec(trial, clocks)?;
     if trial.model.is_some() {
         // The replicas of a model share one allocator.
-        touch_memory(std::mem::take(&mut spec.sizing.warm_bytes) * u64::from(spec.replicas));
+        touch_memory(std::mem::take(&mut spec.sizing.warm_bytes) * u64::from(spec.replicas * spec.groups));
     }
     let mut fleet = Fleet::start(spec, trial.interrupt)?;
     let sync_delay = emulated(trial).sync_delay;
@@ -63,8 +63,8 @@ pub(in crate::cluster) fn start(trial: &Trial<'_>, clocks: &Clocks) -> anyhow::R
         fleet.hidden = setup.victims(point).len();
     }
     let do_places_differ = point.placement.is_some() || trial.model.is_some() || trial.handicap.is_some();
-    if do_places_differ && point.system.about().leader == Leader::Transferable {
-        make_first_replica_lead(&mut fleet, trial.interrupt)?;
+    if (do_places_differ || point.groups > 1) && point.system.about().leader == Leader::Transferable {
+        make_first_members_lead(&mut fleet, trial.interrupt)?;
     }
     Ok(fleet)
 }
@@ -75,11 +75,11 @@ impl Cluster for Fleet {
     }
 
     fn replicas(&self) -> usize {
-        self.stations.processes.len()
+        self.stations.replicas
     }
 
     /// One that waits for a slow disk is left out.
-    fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
+    fn statuses(&mut self) -> anyhow::Result<Vec<Vec<Status>>> {
         let is_status = |report: &Report| matches!(report, Report::Status(_));
         let read = |report| if let Report::Status(status) = report { Some(*status) } else { None };
         let (slow, quick) = self.slow_and_quick();
@@ -89,21 +89,32 @@ impl Cluster for Fleet {
             .processes
             .iter_mut()
             .for_each(|process| process.reports.retain(|report| !is_status(report)));
-        slow.iter().try_for_each(|node| self.order(*node, &Order::Status))?;
-        let mut statuses = self.ask(quick, &Order::Status, |_, report| read(report))?;
-        for node in slow {
-            let status = self.report_within(node, WATCH_INTERVAL, read)?;
-            if status.is_some() {
-                self.note_answer(node);
+        slow.iter().try_for_each(|number| self.order(*number, &Order::Status))?;
+        let (mut answers, waited) = (self.ask(quick, &Order::Status, read)?, Stopwatch::start());
+        for number in slow {
+            if let Some(status) =
+                self.report_within(number, WATCH_INTERVAL.saturating_sub(waited.elapsed()), read)?
+            {
+                self.note_answer(number);
+                answers.push((self.stations.name(number), status));
             }
-            statuses.extend(status);
         }
-        statuses.sort_by_key(|status| status.node);
-        Ok(statuses)
+        answers.sort_by_key(|(name, _)| *name);
+        let mut groups = vec![Vec::new(); self.spec.groups.into()];
+        for (ProcessName { group, .. }, status) in answers {
+            groups[usize::from(group)].push(self.spec.seating(group).outward(status));
+        }
+        Ok(groups)
     }
 
     fn used(&mut self) -> anyhow::Result<Vec<Used>> {
-        Ok(self.statuses()?.iter().map(used).collect())
+        let mut statuses = self.statuses()?.concat();
+        statuses.sort_by_key(|status| status.node);
+        // The sums of a replica are unknown if one of its groups has not answered.
+        let replicas = statuses
+            .chunk_by(|a, b| a.node == b.node)
+            .filter(|own| own.len() == usize::from(self.spec.groups));
+        Ok(replicas.filter_map(|own| own.iter().map(used).reduce(Used::beside)).collect())
     }
 
     /// A killed replica cannot shut down in order.
@@ -113,8 +124,7 @@ impl Cluster for Fleet {
 
     /// [`restarted`](Self::restarted) must be called until it returns true.
     fn begin_restart(&mut self, node: usize) -> anyhow::Result<()> {
-        self.configs[node].first_start = false;
-        self.spawn(node, None)
+        self.respawn(node)
     }
 
     fn disturb(&mut self, disturbance: &Disturbance) -> anyhow::Result<()> {
@@ -122,21 +132,26 @@ impl Cluster for Fleet {
     }
 
     fn restarted(&mut self, node: usize) -> anyhow::Result<bool> {
-        if self.stations.processes[node].condition == Condition::Started
-            && self.report_within(node, Duration::ZERO, listening)?.is_some()
-        {
-            self.send_addresses(node)?;
+        for number in self.stations.of_replica(node) {
+            if self.stations.processes[number].condition == Condition::Started
+                && self.report_within(number, Duration::ZERO, listening)?.is_some()
+            {
+                self.send_addresses(number)?;
+            }
+            if self.stations.processes[number].condition == Condition::Recovering
+                && self.report_within(number, Duration::ZERO, ready)?.is_some()
+            {
+                self.stations.processes[number].condition = Condition::Serving;
+            }
         }
-        if self.stations.processes[node].condition == Condition::Recovering
-            && self.report_within(node, Duration::ZERO, ready)?.is_some()
-        {
-            self.stations.processes[node].condition = Condition::Serving;
-        }
-        Ok(self.stations.processes[node].condition == Condition::Serving)
+        Ok(self
+            .stations
+            .of_replica(node)
+            .all(|it| self.stations.processes[it].condition == Condition::Serving))
     }
 
     fn expect_alive(&mut self) -> anyhow::Result<()> {
-        self.stations.first_ended().map_or(Ok(()), |node| Err(self.exit_error(node)))
+        self.stations.first_ended().map_or(Ok(()), |number| Err(self.exit_error(number)))
     }
 
     fn effort(&mut self, patience: Option<Duration>) -> anyhow::Result<Effort> {
@@ -163,7 +178,7 @@ impl Cluster for Fleet {
 
     fn instruct(&mut self, instruction: Instruction) -> anyhow::Result<()> {
         match instruction {
-            Instruction::Order(node, order) => self.order(node, &order),
+            Instruction::Order(process, order) => self.order(self.stations.number(process), &order),
             Instruction::Behave(node, behaviour) => self.set_behaviour(node, behaviour),
             Instruction::Track(one_in) => {
                 self.tracked_one_in = one_in;
@@ -182,23 +197,23 @@ impl Cluster for Fleet {
         }
     }
 
-    /// They are in the order of the replicas' numbers. One that may wait for a slow disk keeps its own for a later call.
-    fn observations(&mut self) -> anyhow::Result<Vec<(usize, Vec<Observation>)>> {
-        let answers = self.ask(self.slow_and_quick().1, &Order::Observations, |node, report| match report {
-            Report::Observations { observations, forgotten: 0 } => Some(Ok((node, observations))),
-            Report::Observations { forgotten, .. } => {
-                Some(Err(anyhow!("replica {node} dropped {forgotten} observations: request them more often")))
-            }
+    /// One that may wait for a slow disk keeps its own for a later call. Only systems without a leader observe their members, so the
+    /// numbers of those are the replicas'.
+    fn observations(&mut self) -> anyhow::Result<Vec<(ProcessName, Vec<Observation>)>> {
+        let answers = self.ask(self.slow_and_quick().1, &Order::Observations, |report| match report {
+            Report::Observations { observations, forgotten } => Some((observations, forgotten)),
             _ => None,
         });
-        answers?.into_iter().collect()
+        let whole = |(name, (observations, forgotten))| match forgotten {
+            0_u64 => Ok((name, observations)),
+            _ => Err(anyhow!("{name} dropped {forgotten} observations: request them more often")),
+        };
+        answers?.into_iter().map(whole).collect()
     }
 
-    fn traces(&mut self) -> anyhow::Result<Vec<(usize, Trace)>> {
-        self.ask(self.stations.serving(), &Order::Trace, |node, report| match report {
-            Report::Trace(trace) => Some((node, *trace)),
-            _ => None,
-        })
+    fn traces(&mut self) -> anyhow::Result<Vec<(ProcessName, Trace)>> {
+        let read = |report| if let Report::Trace(trace) = report { Some(*trace) } else { None };
+        self.ask(self.stations.serving(), &Order::Trace, read)
     }
 
     fn stop(self: Box<Self>) -> anyhow::Result<()> {
@@ -206,14 +221,24 @@ impl Cluster for Fleet {
     }
 }
 
-/// Transfers leadership to replica 0, so that the plan determines the leader's site and machine.
-fn make_first_replica_lead(fleet: &mut Fleet, interrupt: &Interrupt) -> anyhow::Result<()> {
-    let leads = until(fleet, TRANSFER_TIME_MAX, interrupt, |fleet| match fleet.leader()? {
-        Some(0) => Ok(Some(())),
-        Some(leader) => fleet.order(leader, &Order::Yield { to: Some(0) }).map(|()| None),
-        None => Ok(None),
+/// Transfers the leadership of each group to its member 0, so that the plan determines the sites and machines of the leaders.
+fn make_first_members_lead(fleet: &mut Fleet, interrupt: &Interrupt) -> anyhow::Result<()> {
+    let lead = until(fleet, TRANSFER_TIME_MAX, interrupt, |fleet| {
+        let mut do_all_lead = true;
+        for (group, statuses) in (0..).zip(fleet.statuses()?) {
+            let first = fleet.spec.seating(group).node(0);
+            let leader = statuses.iter().find(|it| it.leader == Some(it.node)).map(|it| it.node);
+            do_all_lead &= leader == Some(first);
+            if let Some(node) = leader.filter(|node| *node != first) {
+                fleet.instruct(Instruction::Order(
+                    ProcessName { node, group },
+                    Order::Yield { to: Some(first) },
+                ))?;
+            }
+        }
+        Ok(do_all_lead.then_some(()))
     })?;
-    leads.with_context(|| format!("replica 0 has not become the leader after {TRANSFER_TIME_MAX:?}"))
+    lead.with_context(|| format!("a planned leader has not taken over after {TRANSFER_TIME_MAX:?}"))
 }
 
 /// The configuration of a cluster of the laboratory's own replicas.
@@ -228,6 +253,8 @@ fn spec(trial: &Trial<'_>, clocks: &Clocks) -> anyhow::Result<FleetSpec> {
         options: point.options(),
         machine: point.machine.kind,
         replicas: u16::try_from(point.processes()).context("too many replicas")?,
+        groups: point.groups,
+        spreads_leaders: point.spreads_leaders(),
         spares: u16::try_from(faults.spares())?,
         loses_unsynced: faults.has(Kind::PowerLoss),
         durability: point.durability.name().into(),
@@ -257,18 +284,20 @@ fn sizing(trial: &Trial<'_>) -> Sizing {
     let point = trial.point;
     let further_s = if trial.saturates() && point.system.has_leader() { SATURATION_S } else { 0.0 };
     let seconds = further_s + (point.warmup(trial.plan.warmup) + trial.measure()).as_secs_f64();
+    let groups = f64::from(point.groups);
     let per_s = match point.load {
         Load::Offered(Offered::Closed { outstanding }) => {
-            (f64::from(outstanding) * CLIENT_PER_S).min(CLOSED_LOOP_PER_S)
+            (f64::from(outstanding) * CLIENT_PER_S).min(groups * CLOSED_LOOP_PER_S)
         }
-        Load::Saturate => CLOSED_LOOP_PER_S,
+        Load::Saturate => groups * CLOSED_LOOP_PER_S,
         load => load.rate_per_s().unwrap_or_default(),
     };
-    let writes = per_s * seconds * (1.0 - point.mix.read_fraction()) + f64::from(point.keys);
+    let writes = (per_s * seconds * (1.0 - point.mix.read_fraction()) + f64::from(point.keys)) / groups;
     // A replica may hold a write twice: in its log, and in the block in which it arrived.
     let growth = 2 * writes as u64 * (u64::from(point.values.largest()) + OPERATION_BYTES);
-    let share =
-        machine::memory_limit_bytes().unwrap_or_default() / WARM_MEMORY_SHARE / u64::from(point.processes());
+    let share = machine::memory_limit_bytes().unwrap_or_default()
+        / WARM_MEMORY_SHARE
+        / u64::from(point.all_processes());
     // With faults, replicas are asked for their status every few milliseconds, and counting warmed pages would slow them.
     let warms = point.is_service() && (point.faults.is_overload_only() || trial.model.is_some());
     Sizing {
@@ -277,7 +306,8 @@ fn sizing(trial: &Trial<'_>) -> Sizing {
         datagram_bytes: point.datagram_bytes,
         warm_bytes: if warms { growth.min(share).min(WARM_BYTES_MAX) } else { 0 },
         may_restart: trial.faults().kills(),
-        core: emulated(trial).leader_core,
+        cores: Vec::from_iter(emulated(trial).leader_core),
+        segment_bytes: point.segment_bytes(),
         link_bytes_per_s: emulated(trial).link_bytes_per_s,
         client_delays: Vec::new(),
     }
@@ -300,6 +330,8 @@ fn used(status: &Status) -> Used {
         memory_peak_bytes: Some(status.memory_peak_kib << 10).filter(|bytes| *bytes > 0),
         activity: Some(activity(status)),
         counters: status.counters.clone(),
+        by_group: vec![GroupUse { cpu_us: status.cpu_us, journal_ns: status.journal.commit_ns_total }],
+        sent_bytes: Some(transport.peer_bytes_out + transport.client_bytes_out),
         bytes: Some(transport.peer_bytes_out + transport.client_bytes_in + transport.client_bytes_out),
     }
 }

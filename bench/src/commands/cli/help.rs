@@ -129,6 +129,7 @@ Examples:
   qlab run --system raft --load open:5k --slo p99=10ms,failed=0
   qlab run --system raft,pbft --replicas 3..15 --read-fraction 0,0.9
   qlab run --system raft,pbft --tolerate 1,2,3 --load closed:1,closed:64
+  qlab run --system raft,abd --groups 1,2,4 --load saturate
   qlab run --system raft --read-fraction 0.95 --key-distribution zipf:0.99
   qlab run --load open:10000/constant --faults kill-leader@2s,loss@5s/500ms
   qlab run --sites virginia+ireland+tokyo --client-site ireland --load open:250

@@ -42,6 +42,7 @@ impl Slices {
             slices: &[],
             kind: Loop::Open,
             answers: &self.answers,
+            silence: Box::new(|from_ns, to_ns| (self.answers.longest_silence(from_ns, to_ns), 1.0)),
         }
     }
 }

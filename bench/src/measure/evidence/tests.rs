@@ -25,8 +25,8 @@ const KEYS: u32 = 10;
 struct One;
 
 impl Replicas for One {
-    fn statuses(&mut self) -> anyhow::Result<Vec<Status>> {
-        Ok(vec![Status::default()])
+    fn statuses(&mut self) -> anyhow::Result<Vec<Vec<Status>>> {
+        Ok(vec![vec![Status::default()]])
     }
 
     fn read_all(&mut self) -> anyhow::Result<Option<Vec<Result<(), Failure>>>> {

@@ -1,7 +1,10 @@
 //! Which replica has which role at a moment, according to the statuses of those that serve.
 //!
 //! Where leaders rotate, no fault waits for a leader. The fault stays with its replica when the turn of that replica ends.
+//!
+//! With several groups, the leader is the replica that leads most of them, and the follower is the one that leads fewest.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use qlab_host::control::Status;
@@ -17,25 +20,35 @@ pub(super) struct Roles {
 }
 
 impl Roles {
-    /// The follower is the first voter after the leader that serves. In a system without a leader, it is the last one that serves.
-    pub(super) fn of(serving: &[Status], voters: &BTreeSet<usize>, has_leader: bool) -> Self {
-        let serves = |node: &usize| serving.iter().any(|status| usize::from(status.node) == *node);
+    /// Of equals, the follower is the first voter after the leader that serves. In a system without a leader, it is the last one that serves.
+    pub(super) fn of(groups: &[Vec<Status>], voters: &BTreeSet<usize>, has_leader: bool) -> Self {
         if !has_leader {
-            return Self { leader: None, follower: voters.iter().copied().rfind(serves) };
+            return Self {
+                leader: None,
+                follower: voters.iter().copied().rfind(|node| serves(groups, *node)),
+            };
         }
-        let leader = leader(serving, voters.len());
-        Self { leader, follower: leader.and_then(|leader| after(leader, voters).find(serves)) }
+        Self::among(&Vec::from_iter(leaders(groups, voters.len()).into_iter().flatten()), groups, voters)
     }
 
-    /// Where leaders rotate, replicas seldom agree on one. The leader is the serving replica that most of them name.
-    pub(super) fn in_rotation(serving: &[Status], voters: &BTreeSet<usize>) -> Self {
-        let serves = |node: &usize| serving.iter().any(|status| usize::from(status.node) == *node);
-        let support = |own: &&Status| {
-            let names_it = |status: &&Status| status.leader == Some(own.node);
-            (serving.iter().filter(names_it).count(), names_it(own))
+    /// Where leaders rotate, replicas seldom agree on one. The leader of a group is the serving replica that most of them name.
+    pub(super) fn in_rotation(groups: &[Vec<Status>], voters: &BTreeSet<usize>) -> Self {
+        let leader = |serving: &Vec<Status>| {
+            let support = |own: &&Status| {
+                let names_it = |status: &&Status| status.leader == Some(own.node);
+                (serving.iter().filter(names_it).count(), names_it(own))
+            };
+            serving.iter().max_by_key(support).map(|status| usize::from(status.node))
         };
-        let leader = serving.iter().max_by_key(support).map(|status| usize::from(status.node));
-        Self { leader, follower: leader.and_then(|leader| after(leader, voters).find(serves)) }
+        Self::among(&Vec::from_iter(groups.iter().filter_map(leader)), groups, voters)
+    }
+
+    /// `leaders` has one for each group that has any.
+    fn among(leaders: &[usize], groups: &[Vec<Status>], voters: &BTreeSet<usize>) -> Self {
+        let led = |node: &usize| leaders.iter().filter(|leader| *leader == node).count();
+        let leader = leaders.iter().copied().min_by_key(|node| Reverse(led(node)));
+        let follower = |leader| after(leader, voters).filter(|node| serves(groups, *node)).min_by_key(led);
+        Self { leader, follower: leader.and_then(follower) }
     }
 
     /// The replica; `None` if no replica has this role.
@@ -68,13 +81,22 @@ impl Roles {
     }
 }
 
+fn serves(groups: &[Vec<Status>], node: usize) -> bool {
+    groups.iter().all(|serving| serving.iter().any(|status| usize::from(status.node) == node))
+}
+
 /// The other voters, from the one after `node` round to the one before it.
 fn after(node: usize, voters: &BTreeSet<usize>) -> impl Iterator<Item = usize> {
     voters.range(node + 1..).chain(voters.range(..node)).copied()
 }
 
-/// The leader, if it and a majority of the voters agree on it. There are `replicas` voters, unless the leader names them.
-pub fn leader(serving: &[Status], replicas: usize) -> Option<usize> {
+/// The [`leader`] of each group.
+pub fn leaders(groups: &[Vec<Status>], replicas: usize) -> Vec<Option<usize>> {
+    groups.iter().map(|serving| leader(serving, replicas)).collect()
+}
+
+/// The leader of a group, if it and a majority of the voters agree on it. There are `replicas` voters, unless the leader names them.
+pub(super) fn leader(serving: &[Status], replicas: usize) -> Option<usize> {
     let leads = |leader: &&Status| {
         let followers = serving.iter().filter(|status| status.leader == Some(leader.node));
         let is_followed = match leader.members {
@@ -99,7 +121,7 @@ mod tests {
             leader: *leader,
             ..Status::default()
         };
-        let roles = Roles::of(&serving.iter().map(status).collect::<Vec<_>>(), &(0..3).collect(), has_leader);
+        let roles = Roles::of(&[serving.iter().map(status).collect()], &(0..3).collect(), has_leader);
         (roles.leader, roles.follower)
     }
 
@@ -115,13 +137,25 @@ mod tests {
         let roles = |named: &[u16]| {
             let status =
                 |(node, leader): (u16, &u16)| Status { node, leader: Some(*leader), ..Status::default() };
-            let roles = Roles::in_rotation(&Vec::from_iter((0..).zip(named).map(status)), &(0..4).collect());
+            let roles =
+                Roles::in_rotation(&[Vec::from_iter((0..).zip(named).map(status))], &(0..4).collect());
             roles.leader.zip(roles.follower)
         };
         assert_eq!(roles(&[1, 2, 1, 0]), Some((1, 2)));
         assert_eq!(roles(&[0, 2, 3, 1]), Some((0, 1)), "only replica 0 names itself");
         assert_eq!(roles(&[3, 3, 3]), Some((2, 0)), "replica 3 is down");
         assert_eq!(roles(&[]), None);
+    }
+
+    #[test]
+    fn the_leader_leads_most_groups_and_the_follower_fewest() {
+        for (leaders, expected) in [([0, 1, 2, 0], (0, 1)), ([0, 1, 1, 2], (1, 2)), ([2, 0, 0, 2], (2, 1))] {
+            let group = |leader| {
+                Vec::from_iter((0..3).map(|node| Status { node, leader: Some(leader), ..Status::default() }))
+            };
+            let Roles { leader, follower } = Roles::of(&leaders.map(group), &(0..3).collect(), true);
+            assert_eq!(leader.zip(follower), Some(expected), "{leaders:?}");
+        }
     }
 
     #[test]

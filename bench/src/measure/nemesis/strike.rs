@@ -28,6 +28,8 @@ pub struct Strike {
     pub caught_up_ns: Option<u64>,
     /// When the fault was over; for killed replicas, when they served again.
     pub until_ns: Option<u64>,
+    /// The groups whose leadership a transfer takes from its victim.
+    pub(super) handed_over: Vec<u16>,
     /// The senders and receivers of the links that it cuts.
     cut: Vec<(usize, usize)>,
 }
@@ -52,6 +54,7 @@ impl Strike {
             at_ns: None,
             caught_up_ns: None,
             until_ns: None,
+            handed_over: Vec::new(),
             cut: Vec::new(),
         }
     }

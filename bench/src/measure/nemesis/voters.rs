@@ -2,7 +2,7 @@
 //!
 //! Each replica that will join runs from the start, as an empty spare with the next number. It catches up as a learner. Once a majority of
 //! the new voters has caught up and answers, the voters change by joint consensus. A removed replica continues to run. A change waits for
-//! the one before it.
+//! the one before it. All groups make the same change, each at its own pace.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,8 @@ use qlab_kernel::{Members, NodeId};
 use qlab_loadgen::clock::monotonic_ns;
 
 use super::Strike;
-use super::roles::{Roles, leader};
+use super::roles::{self, Roles};
+use crate::agent::ProcessName;
 use crate::cluster::{Cluster, Instruction};
 use crate::plan::Change;
 
@@ -35,12 +36,14 @@ impl Voters {
         change: Change,
         strike: &mut Strike,
         roles: Roles,
-        serving: &[Status],
+        groups: &[Vec<Status>],
     ) -> Option<()> {
-        let leader = roles.leader?;
+        // Only a group's leader shows who follows.
+        let leader = roles.leader.filter(|_| !roles::leaders(groups, self.nodes.len()).contains(&None))?;
         let follows = |node: &usize| {
-            serving.iter().any(|status| {
-                usize::from(status.node) == *node && status.leader.map(usize::from) == Some(leader)
+            groups.iter().all(|serving| {
+                let own = serving.iter().find(|status| usize::from(status.node) == *node);
+                own.is_some_and(|own| own.leader.map(usize::from) == roles::leader(serving, self.nodes.len()))
             })
         };
         let removed = match change {
@@ -58,29 +61,32 @@ impl Voters {
         Some(())
     }
 
-    /// Asks every leader for the change, and notes its progress. Returns whether it is complete: one of the new voters leads them.
+    /// Asks every leader for the change, and notes its progress. Returns whether it is complete: in each group, one of the new voters leads them.
     pub(super) fn pursue(&self, strike: &mut Strike, cluster: &mut dyn Cluster) -> anyhow::Result<bool> {
         let numbers: Vec<u16> = self.nodes.iter().map(|node| *node as u16).collect();
         let voters = numbers.iter().copied().map(NodeId).collect();
-        let serving = cluster.statuses()?;
-        let leaders = serving.iter().filter(|status| status.leader == Some(status.node));
-        if strike.successor.is_some()
-            && leaders.clone().any(|status| status.members.is_some_and(|members| members.voters == voters))
-        {
+        let (mut has_caught_up, mut is_complete) = (strike.successor.is_some(), true);
+        for (group, serving) in (0..).zip(cluster.statuses()?) {
+            let leaders = || serving.iter().filter(|status| status.leader == Some(status.node));
+            has_caught_up &=
+                leaders().any(|status| status.members.is_some_and(|members| members.voters == voters));
+            let followed =
+                roles::leader(&serving, self.nodes.len()).filter(|leader| self.nodes.contains(leader));
+            let has_changed = |status: &Status| {
+                Some(usize::from(status.node)) == followed
+                    && status.members == Some(Members { voters, is_changing: false })
+            };
+            if !leaders().any(has_changed) {
+                is_complete = false;
+                for Status { node, .. } in leaders() {
+                    let order = Order::ChangeMembers { voters: numbers.clone() };
+                    cluster.instruct(Instruction::Order(ProcessName { node: *node, group }, order))?;
+                }
+            }
+        }
+        if has_caught_up {
             strike.caught_up_ns.get_or_insert_with(monotonic_ns);
         }
-        let followed = leader(&serving, self.nodes.len()).filter(|leader| self.nodes.contains(leader));
-        for status in leaders {
-            if Some(usize::from(status.node)) == followed
-                && status.members == Some(Members { voters, is_changing: false })
-            {
-                return Ok(true);
-            }
-            cluster.instruct(Instruction::Order(
-                status.node.into(),
-                Order::ChangeMembers { voters: numbers.clone() },
-            ))?;
-        }
-        Ok(false)
+        Ok(is_complete)
     }
 }

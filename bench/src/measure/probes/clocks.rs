@@ -53,7 +53,7 @@ impl Probe for ClockProbe {
         until(cluster, polls, trial.interrupt, |cluster| {
             let claims =
                 |status: &Status| status.readings.clock.is_some_and(|clock| clock.claim_ns.is_some());
-            Ok(cluster.statuses()?.iter().all(claims).then_some(()))
+            Ok(cluster.statuses()?.iter().flatten().all(claims).then_some(()))
         })?;
         Ok(())
     }
@@ -63,7 +63,7 @@ impl Probe for ClockProbe {
         if moment == Some(&Moment::MeasureEnd) {
             self.since_sample = None;
         } else if is_due || moment == Some(&Moment::MeasureStart) {
-            let statuses = cluster.statuses()?.into_iter();
+            let statuses = cluster.statuses()?.into_iter().flatten();
             self.samples.extend(statuses.filter(|status| u32::from(status.node) >= self.setup.references));
             self.since_sample = Some(Stopwatch::start());
         }

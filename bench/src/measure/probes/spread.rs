@@ -99,13 +99,13 @@ impl SpreadProbe {
     }
 
     fn collect(&mut self, cluster: &mut dyn Cluster) -> anyhow::Result<()> {
-        for (node, observations) in cluster.observations()? {
+        for (process, observations) in cluster.observations()? {
             for observation in observations {
                 match (observation.what, &mut self.members) {
                     (Observed::Holds { key, writer, count }, _) => {
-                        self.timeline.note(node, (key, writer, count), observation.at_ns);
+                        self.timeline.note(process.node.into(), (key, writer, count), observation.at_ns);
                     }
-                    (_, Some(members)) => members.note(node, observation),
+                    (_, Some(members)) => members.note(process, observation),
                     (_, None) => {}
                 }
             }

@@ -6,7 +6,7 @@
 //! Requests are sampled, so the part can be too long by the time between two traced ones. A request that waits at one replica and is then
 //! answered by another counts from its arrival at the second.
 
-use std::ops::Range;
+use qlab_loadgen::internal::Silence;
 
 use super::causes::Way;
 
@@ -19,9 +19,10 @@ pub(crate) struct Arrivals {
     pub(super) healed_ns: Vec<u64>,
 }
 
-/// A replica since its last start.
+/// A replica's process since its last start.
 #[derive(Debug)]
 pub(super) struct Life {
+    pub(super) group: usize,
     pub(super) traced_since_ns: u64,
     pub(super) elections_ns: Vec<u64>,
 }
@@ -30,11 +31,13 @@ impl Arrivals {
     /// The part of a silence that is due to the clients of some load generators; `None` if no request that waited in it was traced.
     pub(crate) fn client_ns(
         &self,
-        silence: &Range<u64>,
+        Silence { time_ns: silence, group }: &Silence,
         has_generator: impl Fn(usize) -> bool,
     ) -> Option<u64> {
         let ends_it = |way: &&Way| way.arrived_ns() < silence.end && silence.end <= way.completed_ns();
-        let ways = self.ways.iter().filter(|way| has_generator(way.generator)).filter(ends_it);
+        let is_of_group = |way: &&Way| group.is_none_or(|group| self.replicas[way.replica].group == group);
+        let ways =
+            self.ways.iter().filter(|way| has_generator(way.generator)).filter(is_of_group).filter(ends_it);
         let first = ways.min_by_key(|way| way.arrived_ns())?;
         let (waited, life) = (silence.start..=first.arrived_ns(), &self.replicas[first.replica]);
         let last = |times_ns: &[u64]| times_ns.iter().copied().filter(|at_ns| waited.contains(at_ns)).max();
@@ -58,10 +61,10 @@ mod tests {
         };
         let arrivals = Arrivals {
             ways: vec![way(50, 100), way(arrived_ns, 1_200)],
-            replicas: vec![Life { traced_since_ns: 0, elections_ns: elections_ns.to_vec() }],
+            replicas: vec![Life { group: 0, traced_since_ns: 0, elections_ns: elections_ns.to_vec() }],
             healed_ns: healed_ns.to_vec(),
         };
-        arrivals.client_ns(&(100..1_000), |_| true)
+        arrivals.client_ns(&Silence { time_ns: 100..1_000, group: None }, |_| true)
     }
 
     #[test]

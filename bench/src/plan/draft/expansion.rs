@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::{DraftCell, POINTS_MAX, PlanError, Setting};
-use crate::plan::keys::{REPLICAS_MAX, TOLERATE};
+use crate::plan::keys::TOLERATE;
 use crate::plan::point::REPLICAS_UNSET;
 use crate::plan::{Point, Scalar, Schedule, Sites};
 
@@ -144,16 +144,16 @@ impl Setting {
     }
 
     /// Replaces each range such as `3..15` by its numbers, with both ends.
-    pub(super) fn spell_out_ranges(&mut self) -> Result<(), String> {
+    pub(super) fn spell_out_ranges(&mut self, most: i64) -> Result<(), String> {
         let numbers = |value: &Scalar| {
             let text = value.to_string();
             let Some((first, last)) = text.split_once("..") else { return Ok(vec![value.clone()]) };
             match [first, last.trim_start_matches('=')].map(|end| end.trim().parse::<i64>()) {
-                [Ok(first), Ok(last)] if 0 <= first && first <= last && last <= REPLICAS_MAX => {
+                [Ok(first), Ok(last)] if 0 <= first && first <= last && last <= most => {
                     Ok((first..=last).map(Scalar::Integer).collect())
                 }
                 _ => Err(format!(
-                    "{text:?} is no range: write the least and the most, up to {REPLICAS_MAX}, such as 3..15"
+                    "{text:?} is no range: write the least and the most, up to {most}, such as 3..15"
                 )),
             }
         };

@@ -10,6 +10,8 @@ use qlab_host::control::{ContentStatus, Status};
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_system::Eventual;
 
+use crate::workloads::verdict::in_group;
+
 /// Shortest time for which replicas may differ without any change.
 const STANDSTILL_MIN: Duration = Duration::from_secs(30);
 /// The same in intervals of repair, if these are long.
@@ -58,10 +60,10 @@ impl Wait {
     }
 
     /// Compares the running replicas. The error is the time after which to compare them again.
-    pub(super) fn compare(&mut self, statuses: &[Status], now_ns: u64) -> Result<Comparison, Duration> {
+    pub(super) fn compare(&mut self, groups: &[Vec<Status>], now_ns: u64) -> Result<Comparison, Duration> {
         let after_ns = now_ns.saturating_sub(self.began_ns);
-        let Some(difference) = difference(statuses) else { return Ok(Comparison::Equal { after_ns }) };
-        let contents: Vec<_> = statuses.iter().map(|status| status.content.clone()).collect();
+        let Some(difference) = difference(groups) else { return Ok(Comparison::Equal { after_ns }) };
+        let contents: Vec<_> = groups.iter().flatten().map(|status| status.content.clone()).collect();
         if contents != self.last.0 {
             self.last = (contents, now_ns);
         }
@@ -80,8 +82,12 @@ impl Wait {
     }
 }
 
-/// Why the replicas are not equal; `None` if they are.
-pub(crate) fn difference(statuses: &[Status]) -> Option<String> {
+/// Why the replicas of a group are not equal; `None` if those of each are.
+pub(crate) fn difference(groups: &[Vec<Status>]) -> Option<String> {
+    (0..).zip(groups).find_map(|(group, own)| Some(in_group(group, groups.len(), difference_within(own)?)))
+}
+
+fn difference_within(statuses: &[Status]) -> Option<String> {
     let mut first = BTreeMap::new();
     for Status { node, content, .. } in statuses {
         let Some(ContentStatus { ranges, in_transit }) = content else {
@@ -111,13 +117,14 @@ mod tests {
 
     const SECOND: u64 = 1_000_000_000;
 
-    fn statuses(replicas: &[&[(u16, u64)]]) -> Vec<Status> {
+    /// Of one group.
+    fn statuses(replicas: &[&[(u16, u64)]]) -> Vec<Vec<Status>> {
         let status = |(node, ranges): (u16, &&[(u16, u64)])| Status {
             node,
             content: Some(ContentStatus { ranges: ranges.to_vec(), in_transit: 0 }),
             ..Status::default()
         };
-        (0..).zip(replicas).map(status).collect()
+        vec![(0..).zip(replicas).map(status).collect()]
     }
 
     fn wait() -> Wait {
@@ -133,11 +140,19 @@ mod tests {
     }
 
     #[test]
+    fn groups_differ_from_each_other_but_each_must_converge() {
+        let groups =
+            |last| [statuses(&[&[(0, 7)], &[(0, 7)]]), statuses(&[&[(0, 8)], &[(0, last)]])].concat();
+        assert_eq!(difference(&groups(8)), None);
+        assert_eq!(difference(&groups(7)).unwrap(), "in group 1, replicas 0 and 1 hold different values");
+    }
+
+    #[test]
     fn replicas_that_report_nothing_or_keep_hints_are_not_equal() {
-        assert!(difference(&[Status::default(), Status::default()]).is_some());
+        assert!(difference(&[vec![Status::default(), Status::default()]]).is_some());
         assert!(difference(&statuses(&[&[], &[]])).is_some());
         let mut hinted = statuses(&[&[(0, 7)], &[(0, 7)]]);
-        hinted[1].content.as_mut().unwrap().in_transit = 3;
+        hinted[0][1].content.as_mut().unwrap().in_transit = 3;
         assert_eq!(difference(&hinted).unwrap(), "replica 1 has not passed 3 writes on");
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use qlab_journal::SEGMENT_BYTES_DEFAULT;
 use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
 use serde::{Deserialize, Serialize};
 
@@ -21,8 +22,11 @@ pub struct Sizing {
     pub warm_bytes: u64,
     /// Whether it may be started again. If not, a modelled disk keeps no contents.
     pub may_restart: bool,
-    /// The only processor that it uses.
-    pub core: Option<usize>,
+    /// The only processors that it uses; none for all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cores: Vec<usize>,
+    /// What its journal reserves at a time.
+    pub segment_bytes: u64,
     /// The bandwidth of its emulated link, for all that it sends.
     pub link_bytes_per_s: Option<u64>,
     /// The time that its datagrams take to each of n sites of clients. A client with the port p is at site p mod n.
@@ -57,7 +61,8 @@ impl Default for Sizing {
             datagram_bytes: None,
             warm_bytes: 0,
             may_restart: true,
-            core: None,
+            cores: Vec::new(),
+            segment_bytes: SEGMENT_BYTES_DEFAULT,
             link_bytes_per_s: None,
             client_delays: Vec::new(),
         }

@@ -93,7 +93,7 @@ fn serve_any(
     takes: Box<dyn FnMut(&str) -> bool + Send>,
 ) -> anyhow::Result<()> {
     let sizing = &Sizing::read()?;
-    sizing.core.map_or(Ok(()), pin)?;
+    pin(&sizing.cores)?;
     // After a crash, the time would count as that of the recovery.
     let memory = Memory::warm(if config.first_start { sizing.warm_bytes } else { 0 });
     let Some(Connected { endpoint, link, orders, waker }) = connect(config, sizing, takes)? else {
@@ -137,12 +137,15 @@ fn serve_any(
     host.run()
 }
 
-/// Restricts this thread, and those that it starts, to one processor.
-fn pin(core: usize) -> anyhow::Result<()> {
-    let mut cores = rustix::thread::CpuSet::new();
-    cores.set(core);
-    rustix::thread::sched_setaffinity(None, &cores)
-        .with_context(|| format!("cannot use only the processor {core}"))
+/// Restricts this thread, and those that it starts, to these processors, if there are any.
+fn pin(cores: &[usize]) -> anyhow::Result<()> {
+    if cores.is_empty() {
+        return Ok(());
+    }
+    let mut set = rustix::thread::CpuSet::new();
+    cores.iter().for_each(|core| set.set(*core));
+    rustix::thread::sched_setaffinity(None, &set)
+        .with_context(|| format!("cannot use only the processors {cores:?}"))
 }
 
 /// The connections of a replica that was ordered to start.
@@ -230,7 +233,11 @@ fn recover_journal(config: &Config, sizing: &Sizing, waker: &Arc<Waker>) -> anyh
     let disk = AnyDisk(open_disk(config, sizing)?);
     let identity =
         qlab_journal::Identity { cluster: cluster_number(&config.cluster), node: NodeId(config.node) };
-    let options = JournalOptions { durability: config.durability.parse()?, ..JournalOptions::new(identity) };
+    let options = JournalOptions {
+        identity,
+        segment_bytes: sizing.segment_bytes,
+        durability: config.durability.parse()?,
+    };
     let (journal, records) = Journal::open(disk, options).context("cannot recover the journal")?;
     let last = journal.durable();
     let durability = Arc::new(host::Durability::new(last, Arc::clone(waker)));

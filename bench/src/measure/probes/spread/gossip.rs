@@ -12,6 +12,7 @@ use qlab_loadgen::mix::Class;
 use qlab_report::{Gossip, Quartet};
 
 use super::timeline::Write;
+use crate::agent::ProcessName;
 use crate::cluster::{Cluster, until};
 use crate::common::clock::wait;
 use crate::common::interrupt::Interrupt;
@@ -30,17 +31,19 @@ pub(super) struct Members {
     setup: GossipSetup,
     /// The nodes that are killed for good; all others have lower numbers.
     victims: Range<u16>,
+    groups: u16,
     /// The observer and what it observed, each observer's in the order of time.
-    observations: Vec<(usize, Observation)>,
-    /// The nodes at the start of the window, and the running ones at the end.
-    before: Vec<Status>,
-    after: Vec<Status>,
+    observations: Vec<(ProcessName, Observation)>,
+    /// The nodes at the start of the window, and the running ones at the end, by group.
+    before: Vec<Vec<Status>>,
+    after: Vec<Vec<Status>>,
 }
 
 impl Members {
     pub(super) fn new(setup: GossipSetup, point: &Point) -> Self {
         Self {
             victims: setup.victims(point),
+            groups: point.groups,
             setup,
             observations: Vec::new(),
             before: Vec::new(),
@@ -52,7 +55,12 @@ impl Members {
     pub(super) fn assemble(&self, cluster: &mut dyn Cluster, interrupt: &Interrupt) -> anyhow::Result<()> {
         let peers = cluster.replicas() as u64 - 1;
         let connected = until(cluster, ASSEMBLY_TIME_MAX, interrupt, |cluster| {
-            Ok(cluster.statuses()?.iter().all(|status| status.transport.connections >= peers).then_some(()))
+            Ok(cluster
+                .statuses()?
+                .iter()
+                .flatten()
+                .all(|status| status.transport.connections >= peers)
+                .then_some(()))
         })?;
         connected.with_context(|| format!("not all nodes were connected after {ASSEMBLY_TIME_MAX:?}"))?;
         if !self.setup.is_study {
@@ -60,7 +68,7 @@ impl Members {
         }
         // Until all probes have ended that began before the connections.
         wait(2 * Duration::from_millis(self.setup.probe_interval_ms));
-        let mut suspected: BTreeSet<(usize, u16)> = BTreeSet::new();
+        let mut suspected: BTreeSet<(ProcessName, u16)> = BTreeSet::new();
         let trusted = until(cluster, ASSEMBLY_TIME_MAX, interrupt, |cluster| {
             for (node, observations) in cluster.observations()? {
                 for Observation { what, .. } in observations {
@@ -78,19 +86,19 @@ impl Members {
         trusted.with_context(|| format!("nodes still suspected each other after {ASSEMBLY_TIME_MAX:?}"))
     }
 
-    pub(super) fn begin(&mut self, statuses: Vec<Status>) {
+    pub(super) fn begin(&mut self, statuses: Vec<Vec<Status>>) {
         self.before = statuses;
     }
 
-    pub(super) fn note(&mut self, node: usize, observation: Observation) {
-        self.observations.push((node, observation));
+    pub(super) fn note(&mut self, observer: ProcessName, observation: Observation) {
+        self.observations.push((observer, observation));
     }
 
-    pub(super) fn end(&mut self, statuses: Vec<Status>) {
+    pub(super) fn end(&mut self, statuses: Vec<Vec<Status>>) {
         self.after = statuses;
     }
 
-    /// Whether every surviving node considers every victim dead, according to its latest observation.
+    /// Whether every surviving node considers every victim dead in each group, according to its latest observation.
     pub(super) fn have_detected_deaths(&self) -> bool {
         let mut found = BTreeSet::new();
         for (node, Observation { what, .. }) in &self.observations {
@@ -100,7 +108,9 @@ impl Members {
                 Observed::Suspected(_) | Observed::Learned { .. } | Observed::Holds { .. } => {}
             }
         }
-        (0..self.survivors()).all(|node| self.victims.clone().all(|victim| found.contains(&(node, victim))))
+        let has_found = |observer| self.victims.clone().all(|victim| found.contains(&(observer, victim)));
+        (0..self.groups)
+            .all(|group| (0..self.victims.start).all(|node| has_found(ProcessName { node, group })))
     }
 
     pub(super) fn report(
@@ -150,19 +160,25 @@ impl Members {
     }
 
     /// The declarations of death since the window began: observer, node and time.
-    fn deaths(&self, evidence: &Evidence<'_>) -> Vec<(usize, u16, u64)> {
-        let death = |(node, observation): &(usize, Observation)| {
+    fn deaths(&self, evidence: &Evidence<'_>) -> Vec<(ProcessName, u16, u64)> {
+        let death = |(observer, observation): &(ProcessName, Observation)| {
             let Observed::DeclaredDead(of) = observation.what else { return None };
-            let at_ns = evidence.conditions.here(evidence.trial.place(*node), observation.at_ns).middle_ns();
-            (at_ns >= evidence.recorder.window().start_ns).then_some((*node, of, at_ns))
+            let at_ns = evidence
+                .conditions
+                .here(evidence.trial.place(observer.node.into()), observation.at_ns)
+                .middle_ns();
+            (at_ns >= evidence.recorder.window().start_ns).then_some((*observer, of, at_ns))
         };
         self.observations.iter().filter_map(death).collect()
     }
 
     /// The growth of a counter, summed over the running nodes.
     fn growth(&self, of: fn(&Status) -> u64) -> u64 {
-        let before = |node: u16| self.before.iter().find(|status| status.node == node).map_or(0, of);
-        self.after.iter().map(|status| of(status).saturating_sub(before(status.node))).sum()
+        let in_group = |(group, after): (usize, &Vec<Status>)| -> u64 {
+            let before = |node| self.before.get(group)?.iter().find(|status| status.node == node).map(of);
+            after.iter().map(|status| of(status).saturating_sub(before(status.node).unwrap_or(0))).sum()
+        };
+        self.after.iter().enumerate().map(in_group).sum()
     }
 }
 
@@ -179,7 +195,7 @@ fn spread(write: &Write, survivors: usize) -> Option<[u64; SHARES.len()]> {
 
 /// How often a running node was declared dead, and the time from the end of a node until each observer declared it dead.
 fn detections(
-    deaths: &[(usize, u16, u64)],
+    deaths: &[(impl Copy + Ord, u16, u64)],
     struck_at_ns: impl Fn(u16) -> Option<u64>,
 ) -> (u64, Option<Quartet>) {
     let (mut false_deaths, mut first) = (0, BTreeMap::new());
