@@ -13,6 +13,7 @@ mod ended;
 mod eventual;
 mod failover;
 mod faults;
+mod groups;
 mod guard;
 mod hosts;
 mod journal;
@@ -77,6 +78,8 @@ fn cluster(system: &str, replicas: u16, dir: &TempDir) -> FleetSpec {
         options: toml::Table::new(),
         machine: MachineKind::Kv,
         replicas,
+        groups: 1,
+        spreads_leaders: false,
         durability: "memory".into(),
         seed: 11,
         spares: 0,

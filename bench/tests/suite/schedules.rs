@@ -19,7 +19,8 @@ pub(crate) fn faults_of(cell: &Value) -> &[Value] {
     list(&cell["faults"])
 }
 
-const STORES: &str = "unreplicated,raft,multi-paxos,pbft,jolteon,abd,caspaxos,paxos,epaxos,dynamo,gossip";
+pub(crate) const STORES: &str =
+    "unreplicated,raft,multi-paxos,pbft,jolteon,abd,caspaxos,paxos,epaxos,dynamo,gossip";
 
 /// The rows of a run in which all replicas end once. Every key is written again several times afterwards.
 fn after_an_outage(fault: &str, flags: &str, code: i32) -> Vec<Value> {
