@@ -1,7 +1,7 @@
 //! A cluster of replica processes, on this host machine or on others.
 //!
 //! Each *group* is a whole cluster of the protocol, with keys of its own. A replica has one process for each group, all on its host
-//! machine. The processes are numbered as in [`Stations`].
+//! machine. The processes are numbered group by group.
 
 mod configurations;
 mod disturbed;

@@ -90,7 +90,7 @@ fn after(node: usize, voters: &BTreeSet<usize>) -> impl Iterator<Item = usize> {
     voters.range(node + 1..).chain(voters.range(..node)).copied()
 }
 
-/// The [`leader`] of each group.
+/// The leader of each group, if it and a majority of the voters agree on it.
 pub fn leaders(groups: &[Vec<Status>], replicas: usize) -> Vec<Option<usize>> {
     groups.iter().map(|serving| leader(serving, replicas)).collect()
 }
