@@ -177,7 +177,9 @@ fn groups_take_turns_on_host_machines() {
         .find(|row| row["system"] == "raft" && row["switches"]["groups"] == "2")
         .unwrap();
     assert!(
-        row["verdict"] == "linearizable" && leaders(row).len() == 2 && row["busiest"]["link"].is_f64(),
+        row["verdict"] == "linearizable"
+            && list(&row["group_leaders"]).len() == 2
+            && row["busiest"]["link"].is_f64(),
         "{row}"
     );
     assert!(
