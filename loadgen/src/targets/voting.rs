@@ -92,10 +92,22 @@ impl<P: Prove> Voting<P> {
     /// Starts `links` bundles of connections to the replicas, in the current runtime. `votes` decides which answers count. For the
     /// endpoint's queue see [`Quic::start`](super::quic::Quic::start).
     pub fn start(endpoint: ClientEndpoint, votes: Votes, links: usize, prover: P) -> io::Result<Self> {
-        Self::start_in_groups(endpoint, vec![(votes, prover)], links, Reach::Near)
+        Self::start_with_reach(endpoint, votes, links, prover, Reach::Near)
     }
 
-    /// The same with `clients` bundles to each of the endpoint's groups, which have equally many replicas. These may be distant.
+    /// The same for replicas that may be distant.
+    #[doc(hidden)]
+    pub fn start_with_reach(
+        endpoint: ClientEndpoint,
+        votes: Votes,
+        links: usize,
+        prover: P,
+        reach: Reach,
+    ) -> io::Result<Self> {
+        Self::start_in_groups(endpoint, vec![(votes, prover)], links, reach)
+    }
+
+    /// The same with `clients` bundles to each of the endpoint's groups, which have equally many replicas.
     #[doc(hidden)]
     pub fn start_in_groups(
         endpoint: ClientEndpoint,
