@@ -54,8 +54,11 @@ impl Plan {
                 |load_s| point.overhead_s() + load_s + point.expected_per_s() * load_s / JUDGED_PER_S;
             let one_s = whole_s(load_s);
             if point.objective.is_some() {
+                let saturates =
+                    self.points.iter().any(|it| it.system == point.system && it.load == Load::Saturate);
                 // A search rests about once in each round.
-                now_s += one_s * f64::from(if slot.round == 1 { SEARCH_FIRST } else { SEARCH_LATER })
+                now_s += one_s
+                    * f64::from(if slot.round == 1 && !saturates { SEARCH_FIRST } else { SEARCH_LATER })
                     + REST.as_secs_f64();
                 if let Some(window) = self.confirm {
                     let load_s = (point.warmup(self.warmup) + window).as_secs_f64();

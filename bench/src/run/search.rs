@@ -31,6 +31,9 @@ const LAST: usize = 100;
 /// Share of the offered operations below which a rate has clearly failed, and is not measured a second time.
 const CLEAR_FAILURE: f64 = 0.9;
 
+/// Share of a known saturated throughput at which the first search begins.
+const SATURATED_SHARE_FIRST: f64 = 0.6;
+
 /// Steps below the median capacity from which a round is repeated: about 30 %.
 const FAR_BELOW: usize = 3;
 
@@ -94,6 +97,14 @@ impl Search {
     pub fn new(max_per_s: Option<f64>, is_gentle: bool) -> Self {
         let end = (0..=LAST).take_while(|step| max_per_s.is_none_or(|max| rate_per_s(*step) <= max)).count();
         Self { end, is_gentle, ..Self::default() }.beginning_at(FIRST, CLIMB)
+    }
+
+    /// The same for a system with this saturated throughput. A capacity is rarely far below it, so the search saves its climb.
+    #[must_use]
+    pub(super) fn below_saturation(self, saturated_per_s: f64) -> Self {
+        let below =
+            (0..=LAST).take_while(|step| rate_per_s(*step) <= SATURATED_SHARE_FIRST * saturated_per_s);
+        below.last().filter(|_| !self.is_gentle).map_or(self.clone(), |step| self.around(step))
     }
 
     /// The search of the next round.
@@ -249,6 +260,19 @@ mod tests {
             finish(&mut next, 200e3);
             assert_eq!((search.passed_per_s(), next.passed_per_s()), (confirmed_per_s, Some(200e3)));
         }
+    }
+
+    #[test]
+    fn a_known_saturation_shortens_the_first_search_unless_that_is_gentle() {
+        let begun = |max_per_s, is_gentle| Search::new(max_per_s, is_gentle).below_saturation(200e3);
+        let first = [begun(None, false), begun(Some(5e3), false), begun(None, true)].map(|it| it.next());
+        assert_eq!(first, [112e3, 5e3, 1e3].map(|rate_per_s| Some((rate_per_s, false))));
+        for capacity_per_s in [9e3, 125e3, 450e3] {
+            let mut search = begun(None, false);
+            finish(&mut search, capacity_per_s);
+            assert_eq!(search.passed_per_s(), Some(capacity_per_s));
+        }
+        assert!(finish(&mut begun(None, false), 125e3) < finish(&mut Search::default(), 125e3) / 2);
     }
 
     #[test]

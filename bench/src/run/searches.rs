@@ -5,8 +5,9 @@
 use std::time::Duration;
 
 use anyhow::Context;
+use qlab_report::internal::Extras;
 use qlab_report::place::Step;
-use qlab_report::{Reason, Verdict};
+use qlab_report::{Cell, Reason, Verdict};
 
 use super::search::{self, Search};
 use super::{Job, Runner};
@@ -23,10 +24,7 @@ impl Runner<'_> {
     pub(super) fn search_capacities(&mut self, jobs: Vec<Job>) -> anyhow::Result<()> {
         let begin = |job: Job| {
             let last = self.searches.get(&job.slot.point).and_then(|rounds| rounds.last());
-            let search = last.map_or_else(
-                || Search::new(self.plan.max_rate_per_s, job.point.running.is_some()),
-                Search::next_round,
-            );
+            let search = last.map_or_else(|| self.first_search(&job.point), Search::next_round);
             (job, search)
         };
         let mut searches = Vec::from_iter(jobs.into_iter().map(begin));
@@ -37,6 +35,17 @@ impl Runner<'_> {
             self.progress.inc(1);
         }
         Ok(())
+    }
+
+    /// It begins near the lowest throughput that the system has had under the load `saturate`, if the plan has that load.
+    fn first_search(&self, point: &Point) -> Search {
+        let search = Search::new(self.plan.max_rate_per_s, point.running.is_some());
+        let is_saturated = |row: &&Cell| {
+            row.round == 1 && row.system == point.system.to_string() && Extras::of(row).outstanding.is_some()
+        };
+        let saturated =
+            self.writer.cells().iter().filter(is_saturated).filter_map(|row| row.throughput_per_s);
+        saturated.reduce(f64::min).into_iter().fold(search, Search::below_saturation)
     }
 
     /// Repeats the searches that ended far below the others, and checks the bounds of the capacities.
