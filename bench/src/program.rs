@@ -91,6 +91,7 @@ fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         Verb::Book(args) => derive_book(&args),
         Verb::Results(ResultsVerb::Validate { dir }) => results::validate(dir),
         Verb::Results(ResultsVerb::Compress { dir }) => results::compress(&dir),
+        Verb::Results(ResultsVerb::Witness { dir }) => results::witness(&dir),
         Verb::Check(args) => check_history(&args),
         Verb::Journal(JournalVerb::Inspect(args)) => inspect_journal(&args),
         Verb::Completions { shell } => Ok(print(&manual::completions(shell)).map(|()| ExitCode::SUCCESS)?),

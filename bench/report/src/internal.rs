@@ -2,6 +2,7 @@
 
 pub use crate::analysis::{
     comparison::{of_stored as compare_stored, within},
+    disturbance::Disturbance,
     interval::{TurnFigure, paired_turns, ratio_of_turns},
     quantity::{Better, Quantity, Round},
     selection::select,

@@ -439,6 +439,12 @@ pub enum ResultsVerb {
         #[arg(value_parser = path())]
         dir: PathBuf,
     },
+    /// Say whether the host machine disturbed runs too much to publish them. The exit code is 3 if a run is rejected.
+    Witness {
+        /// A folder that was given to --out, or the folder of one run.
+        #[arg(value_parser = path())]
+        dir: PathBuf,
+    },
 }
 
 impl RunArgs {

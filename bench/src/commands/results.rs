@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context;
-use qlab_report::internal::{self, read_any};
+use qlab_report::internal::{self, Disturbance, read_any};
 use qlab_report::run_dir::{MANIFEST_FILE, PARTIAL_SUFFIX};
 use qlab_report::validate::{Inventory, changed_files, validate_all};
 use qlab_report::{Run, Status, Study, book};
@@ -18,7 +18,7 @@ pub use self::trend::{TrendArgs, trend};
 use crate::cli::OUT;
 use crate::common::child;
 use crate::common::console::{self, print};
-use crate::common::exit::{self, FAILED};
+use crate::common::exit::{self, FAILED, UNKNOWN};
 
 /// Most rows of a table that fit one page of a paper.
 const PAGE_ROWS_MAX: usize = 40;
@@ -124,8 +124,8 @@ fn is_unchanged(run: &Run) -> anyhow::Result<bool> {
     Ok(changed.is_empty())
 }
 
-/// Compresses the run in `dir`, or all runs under it.
-pub(crate) fn compress(dir: &Path) -> anyhow::Result<ExitCode> {
+/// Carries out a command for the run in `dir`, or for all runs under it.
+fn with_runs(dir: &Path, command: fn(&[Run]) -> anyhow::Result<ExitCode>) -> anyhow::Result<ExitCode> {
     let runs = if dir.join(MANIFEST_FILE).exists() { vec![Run::read(dir)?] } else { Run::read_all(dir)? };
     if runs.is_empty() {
         let dir = dir.display();
@@ -133,9 +133,29 @@ pub(crate) fn compress(dir: &Path) -> anyhow::Result<ExitCode> {
             "{dir}: found no finished run; name a folder that was given to --out, or that of a run"
         )));
     }
-    let files = runs.iter().map(internal::compress).sum::<Result<usize, _>>()?;
-    print(&format!("{} runs, {files} files compressed\n", runs.len()))?;
-    Ok(ExitCode::SUCCESS)
+    command(&runs)
+}
+
+/// Compresses the runs of a folder.
+pub(crate) fn compress(dir: &Path) -> anyhow::Result<ExitCode> {
+    with_runs(dir, |runs| {
+        let files = runs.iter().map(internal::compress).sum::<Result<usize, _>>()?;
+        print(&format!("{} runs, {files} files compressed\n", runs.len()))?;
+        Ok(ExitCode::SUCCESS)
+    })
+}
+
+/// Prints what the witness says of each run of a folder.
+pub(crate) fn witness(dir: &Path) -> anyhow::Result<ExitCode> {
+    with_runs(dir, |runs| {
+        let mut is_rejected = false;
+        for Run { manifest, cells, .. } in runs {
+            let seen = Disturbance::of(cells);
+            print(&format!("{} {}: {seen}\n", manifest.plan, manifest.run))?;
+            is_rejected |= seen.rejects();
+        }
+        Ok(if is_rejected { ExitCode::from(UNKNOWN) } else { ExitCode::SUCCESS })
+    })
 }
 
 /// Checks everything under `dir`, or in the folders of published and of own results.

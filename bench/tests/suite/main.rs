@@ -27,6 +27,7 @@ mod products;
 mod programs;
 mod reference;
 mod releases;
+mod reproduce;
 mod resume;
 mod rotation;
 mod run;

@@ -1,0 +1,79 @@
+//! Whether the witness rejects a whole run. The rule never sees a latency, a throughput or a verdict.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::Cell;
+
+/// Share of the processor time above which other programs and a hypervisor disturb an undivided window. It is twice the limit of a cycle,
+/// because a hypervisor can withhold over 5 % for the wake-ups and syncs of a heavy open loop itself.
+const WINDOW_FOREIGN_SHARE_MAX: f64 = 0.1;
+/// A run is rejected if more than one of so many of its periods was disturbed.
+const PERIODS_PER_DISTURBED_MIN: usize = 10;
+
+/// What the witness saw of a run. A *period* is a cycle of turns that was not replaced, or an undivided window.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Disturbance {
+    /// Predictions and simulations have none.
+    pub(crate) periods: usize,
+    pub(crate) disturbed: usize,
+}
+
+impl Disturbance {
+    /// That of the run with these rows.
+    pub fn of(cells: &[Cell]) -> Self {
+        let kept = cells.iter().flat_map(Cell::turns).filter(|turn| !turn.is_replaced);
+        let cycles = BTreeMap::from_iter(kept.map(|turn| (turn.cycle, turn.noise.is_some())));
+        let windows = cells.iter().filter(|cell| !cell.is_in_turns());
+        let windows =
+            windows.filter_map(|it| Some(it.interference.foreign_share? > WINDOW_FOREIGN_SHARE_MAX));
+        let periods = Vec::from_iter(cycles.into_values().chain(windows));
+        Self { periods: periods.len(), disturbed: periods.iter().filter(|it| **it).count() }
+    }
+
+    /// Whether the run must be repeated before it is published.
+    pub const fn rejects(self) -> bool {
+        PERIODS_PER_DISTURBED_MIN * self.disturbed > self.periods
+    }
+}
+
+impl fmt::Display for Disturbance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { periods, disturbed } = self;
+        let answer = if self.rejects() { "rejected" } else { "accepted" };
+        match periods {
+            0 => write!(f, "{answer}, because no row has a record of its host machine"),
+            _ => write!(f, "{answer}, with {disturbed} of {periods} cycles and windows disturbed"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::internal::{Extras, Noise, Turn};
+    use crate::testing::cell;
+
+    fn window(foreign_share: f64) -> Cell {
+        let mut cell = cell();
+        cell.interference.foreign_share = Some(foreign_share);
+        cell
+    }
+
+    #[test]
+    fn more_than_a_tenth_of_disturbed_windows_rejects_a_run() {
+        let rejects =
+            |calm| Disturbance::of(&[vec![window(0.1); calm], vec![window(0.11)]].concat()).rejects();
+        assert_eq!([8, 9].map(rejects), [true, false]);
+        assert!(!Disturbance::of(&[cell()]).rejects(), "a prediction has no periods");
+    }
+
+    #[test]
+    fn a_cycle_counts_once_for_all_its_rows_unless_it_was_replaced() {
+        let turns = [(1, Some(Noise::Disk), true), (2, None, false), (3, Some(Noise::Hypervisor), false)]
+            .map(|(cycle, noise, is_replaced)| Turn { cycle, noise, is_replaced, ..Turn::default() });
+        let mut row = window(0.5);
+        Extras { turns: turns.into(), ..Extras::default() }.store(&mut row);
+        assert_eq!(Disturbance::of(&[row.clone(), row]), Disturbance { periods: 2, disturbed: 1 });
+    }
+}
