@@ -96,7 +96,7 @@ use crate::common::files::{is_path, read_file};
 pub const MAIN_JOB: &str = "comparison";
 
 /// The plans inside the program, by name.
-const EMBEDDED: [(&str, &str); 44] = [
+const EMBEDDED: [(&str, &str); 46] = [
     (MAIN_JOB, include_str!("../plans/comparison.toml")),
     ("quick", include_str!("../plans/quick.toml")),
     ("floor", include_str!("../plans/floor.toml")),
@@ -114,6 +114,8 @@ const EMBEDDED: [(&str, &str); 44] = [
     ("groups", include_str!("../plans/groups.toml")),
     ("connections", include_str!("../plans/connections.toml")),
     ("regions", include_str!("../plans/regions.toml")),
+    ("conflicts", include_str!("../plans/conflicts.toml")),
+    ("lost-region", include_str!("../plans/lost-region.toml")),
     ("slowdown", include_str!("../plans/slowdown.toml")),
     ("pipelining", include_str!("../plans/pipelining.toml")),
     ("ablation", include_str!("../plans/ablation.toml")),
@@ -378,7 +380,7 @@ pub(crate) mod tests {
             error,
             "unknown plan \"flor\"; choose one of comparison, quick, floor, single, layers, overview, \
              headline, headline-capacity, headline-faults, headline-machines, long-windows, processors, endurance, scaling, groups, connections, regions, \
-             slowdown, pipelining, ablation, ablation-capacity, \
+             conflicts, lost-region, slowdown, pipelining, ablation, ablation-capacity, \
              quorum, wan, locks, faults, quorum-faults, outages, partitions, membership, random-faults, byzantine, \
              bft, bft-regions, bft-small, \
              products, products-tuned, products-faults, products-control, gossip, gossip-interval, gossip-quick, gossip-worlds, clock, \
