@@ -3,14 +3,16 @@
 //! `blocks` lists the kinds of blocks. A chart is a file of its own: `results/book/charts/PLAN-KIND.svg`. Other files in that folder are neither replaced nor removed.
 
 mod blocks;
-mod conditions;
+mod caption;
 mod confirmation;
+mod conflicts;
 mod drawings;
 mod drift;
 mod grid;
 mod headline;
 mod ladder;
 mod partitions;
+mod ranking;
 mod samples;
 mod trials;
 
@@ -105,7 +107,7 @@ pub fn refresh(root: &Path, mode: Mode, tolerates: fn(&str) -> String) -> Result
     let mut published = runs.clone();
     published.iter_mut().filter(|run| samples::applies_to(run)).for_each(|run| samples::thin(&mut run.cells));
     let found = Found { dir: results.clone(), runs: published, campaigns, tolerates };
-    let mut drawings = Drawings::of_runs(&found)?;
+    let mut drawings = Drawings::default();
     let mut stale = Vec::new();
     for path in documents(root, &results)? {
         stale.extend(refresh_file(&path, &found, &mut drawings, mode)?);
@@ -303,12 +305,12 @@ mod tests {
             "{over_raft}"
         );
         let over_saturated = book(&["settings floor saturated"]).text();
-        assert!(over_saturated.contains("Relative to `saturated`"), "{over_saturated}");
+        assert!(over_saturated.contains("ratio to `saturated`"), "{over_saturated}");
         assert!(!over_saturated.contains("| latency |"), "an open loop is not compared: {over_saturated}");
     }
 
     #[test]
-    fn the_summary_has_one_row_for_each_system_and_from_five_rounds_on_a_chart() {
+    fn the_summary_has_one_row_for_each_system_and_from_four_rounds_on_a_chart() {
         let with_rounds = |rounds: u32| {
             let rates = |round, system: &str| {
                 [1e3, 2e3, 4e3].map(|rate| Cell { system: system.into(), round, ..searched(rate, 1) })
@@ -316,8 +318,8 @@ mod tests {
             let round = |round| ["unreplicated", "raft"].map(|system| rates(round, system)).concat();
             book(&["summary overview"]).with("overview", &Vec::from_iter((1..=rounds).flat_map(round)), &[])
         };
-        assert!(!with_rounds(4).text().contains(".svg"));
-        let root = with_rounds(5);
+        assert!(!with_rounds(3).text().contains(".svg"));
+        let root = with_rounds(4);
         let text = root.text();
         for system in ["unreplicated", "raft"] {
             let row = format!("| `{system}` | faults of {system} | linearizable | ≥ 4k");

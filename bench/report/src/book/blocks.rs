@@ -5,13 +5,16 @@
 //!
 //! | block | content |
 //! |---|---|
+//! | `ranking PLAN SYSTEM` | one line for each system: saturated throughput, its ratio to SYSTEM, capacity, and latency at the common rate |
 //! | `summary PLAN` | one row for each system: its capacities, and its latency and processor time if all rounds have a common rate; with `chart PLAN` |
 //! | `headline PLAN` | that table without ranges, p99.9 and columns of lower bounds, and with its conditions |
 //! | `headline RATES FAULTS CAPACITY PREDICTION` | four plans in one table, by guarantee |
 //! | `grid PLAN PARAMETER FIGURE`, `sweep PLAN` | a figure for each value of a parameter; a chart of the first parameter |
 //! | `drift PLAN`, `course PLAN` | the first tenth of the window beside the last; charts of throughput, latency and memory over time |
 //! | `sites PLAN`, `site-means PLAN` | latencies of clients that are at several sites at once; their means |
-//! | `chart PLAN` | latency over load, if the run has five rounds |
+//! | `losses PLAN` | the outage and the worst site while a site is lost |
+//! | `conflicts PLAN` | latency and the share of the fast path, over the choice of keys |
+//! | `chart PLAN` | latency over load, if the run has four rounds |
 //! | `capacity PLAN` | the capacities that the run found, with that chart |
 //! | `confirmation PLAN` | each capacity before and after its confirmation in a longer window |
 //! | `overload PLAN` | what the systems did under more than their capacity |
@@ -26,35 +29,41 @@
 //! | `faults [PLAN]` | the effects of faults as a chart and as a table, in one plan or in all |
 //! | `partitions PLAN` | the partial partitions of the Omni-Paxos paper, beside its results |
 //! | `study NAME` | the newest study of that name |
-//! | `runs` | all runs |
+//! | `runs` | all runs, each with its host machine, its commit and what the witness saw |
 //! | `campaigns`, `campaign SYSTEM` | the newest campaign of each system; the faults and events in one |
 //! | `trials` | the trials of `qlab ab` |
 
+use super::caption::{self, Figures};
 use super::drawings::{self, Drawings, has_faults};
 use super::{
-    CHARTS, Found, conditions, confirmation, drift, grid, headline::Headline, ladder, newest, newest_runs,
-    partitions, samples, trials,
+    CHARTS, Found, confirmation, conflicts, drift, grid, headline::Headline, ladder, newest, newest_runs,
+    partitions, ranking, samples, trials,
 };
-use crate::analysis::{bases, capacity::verdicts_in_words, ratios::FLOOR};
+use crate::analysis::{bases, disturbance::Disturbance, ratios::FLOOR, sites::Sited};
 use crate::format::{
-    campaign::newest as newest_campaigns, latencies::Latencies, manifest::Summary, numbers::ABSENT,
-    origin::Origin, run_dir::CELLS_FILE,
+    campaign::newest as newest_campaigns,
+    latencies::Latencies,
+    numbers::ABSENT,
+    origin::Origin,
+    run_dir::{CELLS_FILE, PLAN_FILE},
 };
 use crate::tables::{
     builder::{Extent, Table},
     campaign, capacity, fault_table, figures,
-    layout::{Layout, word},
-    markdown, ratio_table, regions, sites,
+    layout::{Layout, number, word},
+    lost_sites, markdown,
+    ratio_table::{self, RatioTable},
+    regions, sites,
     summary::{self, Overview},
 };
 use crate::{
-    Cell, Machine, Run, Status, Study, Validity,
+    Cell, Machine, Run, Status, Study,
     charts::{self, sheet::Sheet, totals},
 };
 
-const UNKNOWN: &str = "unknown block; choose summary, headline, chart, capacity, confirmation, overload, table, rows, throughput, errors, \
+const UNKNOWN: &str = "unknown block; choose summary, losses, conflicts, headline, chart, capacity, confirmation, overload, table, rows, throughput, errors, \
                        freshness, ratios, regions, sites, site-means, sweep, drift, course, faults or partitions with a PLAN; \
-                       grid with a PLAN, a PARAMETER and a FIGURE; answer, ladder, cost or settings with a PLAN and a CELL; \
+                       ranking with a PLAN and a SYSTEM; grid with a PLAN, a PARAMETER and a FIGURE; answer, ladder, cost or settings with a PLAN and a CELL; \
                        campaign with a SYSTEM; study with a NAME; or runs, campaigns or trials";
 
 /// A file with blocks.
@@ -72,11 +81,8 @@ impl Document<'_> {
         let found = self.found;
         let campaigns = newest_campaigns(&found.campaigns);
         match name.split_whitespace().collect::<Vec<_>>()[..] {
-            ["runs"] => Ok(markdown::table(&list(&found.runs))),
-            ["campaigns"] => {
-                let chart = self.add(None, drawings::CAMPAIGNS, totals::faults(&campaigns))?;
-                Ok(chart + &markdown::table(&campaign::overview(&campaigns)))
-            }
+            ["runs"] => Ok(markdown::table(&self.list())),
+            ["campaigns"] => Ok(markdown::table(&campaign::overview(&campaigns))),
             ["campaign", system] => campaigns
                 .iter()
                 .find(|campaign| campaign.system == system)
@@ -84,15 +90,16 @@ impl Document<'_> {
                 .ok_or_else(|| format!("no campaign of {system:?} is in results")),
             ["study", name] => {
                 let study = Study::newest(&found.dir, name).map_err(|error| error.to_string())?;
-                let table = study.layout();
-                let caption = format!("{}; commit {}", table.caption, study.code.commit());
+                let (table, shared) = study.table_and_shared();
+                let shared =
+                    Vec::from_iter(shared.iter().map(|(name, value)| format!("`{name}` is {value}")));
+                let mut caption = format!("The study is of the commit {}.", study.code.commit());
+                if !shared.is_empty() {
+                    caption += &format!(" In every row, {}.", caption::listed(&shared));
+                }
                 Ok(markdown::table(&Layout { caption, ..table }))
             }
-            ["trials"] => {
-                let kinds = trials::read(&found.dir)?;
-                Ok(self.add(None, drawings::TRIALS, trials::draw(&kinds))?
-                    + &markdown::table(&trials::layout(&kinds)))
-            }
+            ["trials"] => Ok(markdown::table(&trials::layout(&trials::read(&found.dir)?))),
             ["faults"] => {
                 let runs = newest_runs(&found.runs)
                     .filter(|run| has_faults(run) && Origin::of(&run.cells) == Origin::Measured);
@@ -120,7 +127,7 @@ impl Document<'_> {
                     _ => (rest, run.cells.clone()),
                 };
                 let words = [&[kind][..], arguments].concat();
-                self.of_run(&words, run, &conditions::shown(&words, &cells))
+                self.of_run(&words, run, &caption::shown(&words, &cells))
             }
             _ => Err(UNKNOWN.to_owned()),
         }
@@ -128,114 +135,128 @@ impl Document<'_> {
 
     /// A block about these cells of a run. `words` are its name without the plan.
     fn of_run(&mut self, words: &[&str], run: &Run, cells: &[Cell]) -> Result<String, String> {
-        let plan = Some(&run.manifest.plan[..]);
         let origin = &Origin::of(cells);
-        let (sheet, tolerates) = (Sheet::PAGE.of(origin), self.found.tolerates);
-        let latencies = || Latencies::read(run).map_err(|error| error.to_string());
-        let overview = || Overview::of(cells, latencies()?, tolerates, samples::applies_to(run));
-        let memory = || run.memory().map_err(|error| error.to_string());
+        let sheet = Sheet::PAGE.of(origin);
         let over_time =
             || samples::slices(run, cells).map(|it| charts::recovery::whole(cells, &it).draw(sheet));
-        let (chart, table) = match *words {
+        let chart = match *words {
             ["answer", cell] => return summary::answer(cells, cell).map(|text| origin.labelled(text)),
-            ["chart"] => return Ok(self.link(plan, "load").trim_end().to_owned() + "\n"),
-            ["cost", cell] => return self.add(plan, "cost", charts::cost::draw_on(sheet, cell, cells)),
-            ["throughput"] => return self.add(plan, "throughput", totals::throughput(sheet, cells)),
-            ["errors"] => return self.add(plan, "errors", totals::clock_errors(sheet, cells)),
+            ["chart"] => return Ok(self.add_whole(run, "load")?.trim_end().to_owned() + "\n"),
+            ["cost", cell] => return self.add(run, "cost", charts::cost::draw_on(sheet, cell, cells)),
+            ["throughput"] => return self.add(run, "throughput", totals::throughput(sheet, cells)),
+            ["errors"] => return self.add(run, "errors", totals::clock_errors(sheet, cells)),
             ["headline"] => {
-                return Ok(markdown::table(&overview()?.headline(&run.manifest).labelled(origin)));
+                let table = self.overview(run, cells)?.headline(&run.manifest);
+                return Ok(markdown::table(&table.labelled(origin)));
             }
-            ["sweep"] => return self.add(plan, "sweep", charts::sweep::first(cells)),
+            ["sweep"] => return self.add(run, "sweep", charts::sweep::first(cells)),
             ["course"] => {
-                let course = over_time()?;
-                let memory = charts::memory::chart(cells, &memory()?).draw(sheet);
-                return Ok(self.add(plan, "course", course)? + &self.add(plan, "memory", memory)?);
+                let readings = run.memory().map_err(|error| error.to_string())?;
+                let (course, memory) = (over_time()?, charts::memory::chart(cells, &readings).draw(sheet));
+                return Ok(self.add(run, "course", course)? + &self.add(run, "memory", memory)?);
             }
-            ["drift"] => (None, drift::layout(cells, &samples::slices(run, cells)?, &memory()?)),
-            ["grid", parameter, figure] => (None, grid::layout(cells, parameter, figure)?),
-            [kind @ ("sites" | "site-means")] => {
-                let [latencies, _, means] = sites::layouts(cells, false);
-                (
-                    (kind == "site-means").then_some("regions"),
-                    if kind == "sites" { latencies } else { means }
-                        .ok_or("the run has no clients at several sites")?,
-                )
+            ["faults"] => self.add(run, "recovery", over_time()?)?,
+            ["summary" | "capacity"] => self.add_whole(run, "load")?,
+            ["site-means" | "regions"] => self.add_whole(run, "regions")?,
+            ["table"] => self.add_whole(run, "spread")?,
+            ["freshness"] => self.add_whole(run, "staleness")?,
+            ["settings", bases::DEFAULT] => self.add_whole(run, "effects")?,
+            _ => String::new(),
+        };
+        let (table, figures) = self.table(words, run, cells)?;
+        let table = without_empty_columns(table);
+        let table = Layout { caption: figures.sentence(&table, cells), ..table };
+        let table = if words[0] == "ranking" { markdown::wide_table(table) } else { markdown::table(&table) };
+        Ok(format!("{chart}{table}{}\n", caption::source(cells, &self.link_to(run, CELLS_FILE))))
+    }
+
+    /// The table of such a block.
+    fn table(&self, words: &[&str], run: &Run, cells: &[Cell]) -> Result<(Layout, Figures), String> {
+        const NO_SITES: &str = "the run has no clients at several sites";
+        let medians = |table| (table, Figures::Medians);
+        let captioned = |table| (table, Figures::Captioned);
+        Ok(match *words {
+            ["ranking", base] => captioned(ranking::layout(cells, base)?),
+            ["drift"] => {
+                let memory = run.memory().map_err(|error| error.to_string())?;
+                captioned(drift::layout(cells, &samples::slices(run, cells)?, &memory))
             }
-            ["summary"] => (Some("load"), overview()?.table()),
-            ["capacity"] => (Some("load"), capacity::table(cells, false).ok_or("the run has no capacities")?),
-            ["confirmation"] => (None, confirmation::layout(cells)?),
-            ["overload"] => (None, capacity::overloads(cells)),
-            ["ladder", cell] => (None, ladder::layout(&run.manifest, cells, cell)?),
-            ["table"] => (Some("spread"), figures::all(cells, Extent::Book).layout),
-            ["rows"] => (None, Layout::of(cells)),
-            ["freshness"] => {
-                self.add(plan, "staleness", charts::staleness::chart(&run.cells).draw(sheet))?;
-                (Some("staleness"), figures::freshness(cells, Extent::Book).layout)
-            }
-            ["ratios"] => (None, ratios(cells, FLOOR)?),
-            ["ratios", base] => (None, ratios(cells, base)?),
+            ["grid", parameter, figure] => grid::layout(cells, parameter, figure)?,
+            ["sites"] => medians(sites::layouts(cells, false)[0].take().ok_or(NO_SITES)?),
+            ["site-means"] => medians(sites::layouts(cells, false)[2].take().ok_or(NO_SITES)?),
+            ["losses"] => medians(lost_sites::worst(&Sited::all(cells)).ok_or("the run has no lost site")?),
+            ["conflicts"] => medians(conflicts::layout(cells)?),
+            ["summary"] => captioned(self.overview(run, cells)?.table()),
+            ["capacity"] => captioned(capacity::table(cells, false).ok_or("the run has no capacities")?),
+            ["confirmation"] => captioned(confirmation::layout(cells)?),
+            ["overload"] => captioned(capacity::overloads(cells)),
+            ["ladder", cell] => medians(ladder::layout(&run.manifest, cells, cell)?),
+            ["table"] => medians(figures::all(cells, Extent::Book).layout),
+            ["rows"] => medians(Layout::of(cells)),
+            ["freshness"] => medians(figures::freshness(cells, Extent::Book).layout),
+            ["ratios"] => of_systems(cells, FLOOR)?,
+            ["ratios", base] => of_systems(cells, base)?,
             ["settings", base] if cells.iter().all(|cell| bases::setting(cell) != base) => {
                 return Err(format!("the chosen cells have no setting {base:?} to compare with"));
             }
-            ["settings", base] => (
-                (base == bases::DEFAULT).then_some("effects"),
-                ratio_table::settings(cells, base).published().layout(),
-            ),
-            ["partitions"] => (None, partitions::layout(cells)?),
-            ["regions"] => (Some("regions"), regions::table(cells)),
+            ["settings", base] => ratios(ratio_table::settings(cells, base), base),
+            ["partitions"] => medians(partitions::layout(cells)?),
+            ["regions"] => medians(regions::table(cells)),
             ["faults"] => {
-                let all = fault_table::table(cells, Extent::Book).ok_or("the run has no faults")?;
-                self.add(plan, "recovery", over_time()?)?;
-                (Some("recovery"), all.layout)
+                medians(fault_table::table(cells, Extent::Book).ok_or("the run has no faults")?.layout)
             }
             _ => return Err(UNKNOWN.to_owned()),
-        };
-        let chart = chart.map(|kind| self.link(plan, kind)).unwrap_or_default();
-        let conditions = match words {
-            // Its caption names the one rate that it shows.
-            ["summary"] => String::new(),
-            ["capacity" | "table" | "rows" | "freshness"] => conditions::sentence(cells, false),
-            _ => conditions::sentence(cells, true),
-        };
-        let table = markdown::table(&without_empty_columns(table).labelled(origin));
-        Ok(format!("{chart}{table}\n{conditions}{}", self.source(run, cells)))
+        })
     }
 
-    /// Keeps a chart, and links to it.
-    fn add(&mut self, plan: Option<&str>, kind: &str, drawn: Option<String>) -> Result<String, String> {
-        let name = drawings::name(plan, kind);
-        if let Some(svg) = drawn
-            && *self.drawings.0.entry(name.clone()).or_insert_with(|| svg.clone()) != svg
-        {
+    fn overview<'c>(&self, run: &Run, cells: &'c [Cell]) -> Result<Overview<'c>, String> {
+        let latencies = Latencies::read(run).map_err(|error| error.to_string())?;
+        Overview::of(cells, latencies, self.found.tolerates, samples::applies_to(run))
+    }
+
+    /// Keeps a chart of a run, and returns it as a paragraph; empty if there is no such chart.
+    fn add(&mut self, run: &Run, kind: &str, drawn: Option<String>) -> Result<String, String> {
+        let shown = drawings::KINDS.iter().find(|it| it.0 == kind);
+        let Some(((_, shown), svg)) = shown.zip(drawn) else { return Ok(String::new()) };
+        let name = drawings::name(&run.manifest.plan, kind);
+        if *self.drawings.0.entry(name.clone()).or_insert_with(|| svg.clone()) != svg {
             return Err(format!(
                 "another block has drawn {name} differently: a plan has one chart of each kind"
             ));
         }
-        Ok(self.link(plan, kind))
+        Ok(format!("![{shown}]({}{CHARTS}/{name})\n\n", self.results))
     }
 
-    /// A chart as a paragraph; empty if there is no such chart.
-    fn link(&self, plan: Option<&str>, kind: &str) -> String {
-        let name = drawings::name(plan, kind);
-        let drawn = drawings::KINDS.iter().find(|it| it.0 == kind && self.drawings.0.contains_key(&name));
-        drawn.map(|(_, shown)| format!("![{shown}]({}{CHARTS}/{name})\n\n", self.results)).unwrap_or_default()
+    /// The same for a chart of all cells.
+    fn add_whole(&mut self, run: &Run, kind: &str) -> Result<String, String> {
+        self.add(run, kind, drawings::of_run(kind, run).map_err(|error| error.to_string())?)
     }
 
-    /// Where the figures of these cells come from, with a link to all rows. The page of the run counts the doubts.
-    fn source(&self, run: &Run, cells: &[Cell]) -> String {
+    fn link_to(&self, run: &Run, file: &str) -> String {
         let dir = run.dir.strip_prefix(&self.found.dir).unwrap_or(&run.dir);
-        let origin = Origin::of(cells);
-        let computed = origin.cluster().map_or("", |_| "computed on ");
-        let verdicts = Summary::of(cells).verdicts_in_words(&origin);
-        let is_valid = cells.iter().all(|cell| cell.validity == Validity::Valid);
-        let doubts = if is_valid { "" } else { " `qlab report` lists the doubts." };
-        format!(
-            "[All rows of `{}`]({}{}/{CELLS_FILE}): {computed}{}. These figures come from {verdicts}.{doubts}\n",
-            run.manifest.plan,
-            self.results,
-            dir.display(),
-            run.manifest.conditions(Machine::processors),
-        )
+        format!("{}{}/{file}", self.results, dir.display())
+    }
+
+    fn list(&self) -> Layout {
+        let runs = &self.found.runs;
+        Table::of(runs)
+            .titled("plan", |it| word(format!("[`{}`]({})", it.manifest.plan, self.link_to(it, PLAN_FILE))))
+            .titled("host machine and code", |it| word(it.manifest.conditions(Machine::processors)))
+            .titled("minutes", |Run { manifest, .. }| {
+                let seconds = manifest.finished.duration_since(manifest.started).as_secs_f64();
+                number(format!("{:.0}", (seconds / 60.0).ceil()))
+            })
+            .titled("disturbed", |it| match Disturbance::of(&it.cells) {
+                Disturbance { periods: 0, .. } => number(ABSENT),
+                Disturbance { periods, disturbed } => number(format!("{disturbed} of {periods}")),
+            })
+            .titled("status", |it| match (&it.manifest.withdrawn, it.manifest.status) {
+                (Some(reason), _) => word(format!("withdrawn: {reason}")),
+                (None, Status::Complete) => word("complete"),
+                (None, Status::Interrupted) => word("interrupted"),
+            })
+            .only_if(runs.iter().any(|run| !run.manifest.is_usable()))
+            .layout(String::new())
     }
 }
 
@@ -261,25 +282,14 @@ fn select(cells: &[Cell], names: &str) -> Result<Vec<Cell>, String> {
     Ok(cells.iter().filter(|cell| names.split(',').any(|name| is_named(cell, name))).cloned().collect())
 }
 
-fn list(runs: &[Run]) -> Layout {
-    Table::of(runs)
-        .titled("plan", |it| word(&it.manifest.plan))
-        .titled("run", |it| word(format!("`{}`", it.manifest.run)))
-        .titled("machine", |it| {
-            word(format!("`{}` {}", it.manifest.machine_key, it.manifest.machine.cpu_model))
-        })
-        .titled("status", |it| match (&it.manifest.withdrawn, it.manifest.status) {
-            (Some(reason), _) => word(format!("withdrawn: {reason}")),
-            (None, Status::Complete) => word("complete"),
-            (None, Status::Interrupted) => word("interrupted"),
-        })
-        .titled("verdicts and validity", |it| word(verdicts_in_words(&it.cells)))
-        .layout(String::new())
-}
-
-fn ratios(cells: &[Cell], base: &str) -> Result<Layout, String> {
+fn of_systems(cells: &[Cell], base: &str) -> Result<(Layout, Figures), String> {
     if cells.iter().all(|cell| cell.system != base) {
         return Err(format!("the chosen cells have no system {base:?} to compare with"));
     }
-    Ok(ratio_table::systems(cells, base).published().layout())
+    Ok(ratios(ratio_table::systems(cells, base), base))
+}
+
+fn ratios(table: RatioTable, base: &str) -> (Layout, Figures) {
+    let table = table.published();
+    (table.layout(), Figures::Ratios { base: base.to_owned(), has_intervals: table.has_intervals() })
 }

@@ -1,4 +1,4 @@
-//! The charts of the book: those that every run of its kind has, and those that a block has asked for.
+//! The charts of the book: those that its blocks have asked for.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -6,17 +6,17 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{BookError, CHARTS, Found, Mode, Stale, newest_runs};
-use crate::analysis::{objective::Objective, ratios::Metric};
+use super::{BookError, CHARTS, Mode, Stale};
+use crate::analysis::objective::Objective;
 use crate::format::{files, latencies::Latencies, origin::Origin, run_dir::file_name};
 use crate::tables::{ratio_table, summary};
 use crate::{
-    Run,
+    Run, RunError,
     charts::{self, sheet::Sheet},
 };
 
 /// The kinds of charts, with which the names of their files end, and what each shows.
-pub(super) const KINDS: [(&str, &str); 14] = [
+pub(super) const KINDS: [(&str, &str); 12] = [
     ("course", "throughput and latency over time"),
     ("memory", "memory over time"),
     ("sweep", "effect of a parameter"),
@@ -29,51 +29,39 @@ pub(super) const KINDS: [(&str, &str); 14] = [
     ("cost", "processor time by role"),
     ("throughput", "throughput of each system"),
     ("errors", "errors of clocks within their bounds"),
-    ("campaigns", "faults in each campaign"),
-    ("trials", "trials by their answer"),
 ];
-/// The charts that belong to no plan.
-pub(super) const CAMPAIGNS: &str = "campaigns";
-pub(super) const TRIALS: &str = "trials";
+/// Charts that release 0.3.0 drew, and that are removed.
+const EARLIER: [&str; 2] = ["campaigns.svg", "trials.svg"];
 /// Fewest rounds behind each point of a published curve of latency.
-const CURVE_ROUNDS_MIN: u32 = 5;
+const CURVE_ROUNDS_MIN: u32 = 4;
 /// Name of a chart in the list of stale blocks.
 const CHART: &str = "chart";
 
 /// The SVG of each chart, by the name of its file.
+#[derive(Default)]
 pub(super) struct Drawings(pub(super) BTreeMap<String, String>);
 
-/// The name of the file with a chart, which may belong to a plan.
-pub(super) fn name(plan: Option<&str>, kind: &str) -> String {
-    plan.map_or(format!("{kind}.svg"), |plan| format!("{plan}-{kind}.svg"))
+/// The name of the file with a chart.
+pub(super) fn name(plan: &str, kind: &str) -> String {
+    format!("{plan}-{kind}.svg")
+}
+
+/// The chart of a kind that shows a whole run, whichever cells its block has chosen. `None` if the run has no such chart.
+pub(super) fn of_run(kind: &str, run: &Run) -> Result<Option<String>, RunError> {
+    let origin = Origin::of(&run.cells);
+    let sheet = Sheet::PAGE.of(&origin);
+    Ok(match kind {
+        "spread" => charts::spread::chart(&run.cells).draw(sheet),
+        "load" if has_curves(run) => charts::load::published(&run.cells, &Latencies::read(run)?).draw(sheet),
+        "regions" => charts::regions::draw(sheet, &run.cells),
+        "effects" => ratio_table::of_default(&run.cells).and_then(|it| charts::effects::draw_on(sheet, &it)),
+        "staleness" => charts::staleness::chart(&run.cells).draw(sheet),
+        _ => None,
+    })
 }
 
 impl Drawings {
-    /// The charts of the newest run of every plan.
-    pub(super) fn of_runs(found: &Found) -> Result<Self, BookError> {
-        let mut all = BTreeMap::new();
-        for run in newest_runs(&found.runs) {
-            let latencies = has_curves(run).then(|| Latencies::read(run)).transpose()?;
-            let effects = ratio_table::of_default(&run.cells);
-            let origin = Origin::of(&run.cells);
-            let sheet = Sheet::PAGE.of(&origin);
-            let drawn = [
-                ("spread", charts::spread::chart(&run.cells).draw(sheet)),
-                (
-                    "load",
-                    latencies.and_then(|it| charts::load::chart(&run.cells, &it, Metric::P99).draw(sheet)),
-                ),
-                ("regions", charts::regions::draw(sheet, &run.cells)),
-                ("effects", effects.and_then(|effects| charts::effects::draw_on(sheet, &effects))),
-            ];
-            for (kind, svg) in drawn {
-                all.extend(svg.map(|svg| (name(Some(&run.manifest.plan), kind), svg)));
-            }
-        }
-        Ok(Self(all))
-    }
-
-    /// Writes the charts, and removes those whose run no longer exists. Returns those that were stale.
+    /// Writes the charts, and removes those that no block shows. Returns those that were stale.
     pub(super) fn refresh(self, results: &Path, mode: Mode) -> Result<Vec<Stale>, BookError> {
         let dir = &results.join(CHARTS);
         let io = |path: &Path, reason| BookError::Io { path: path.to_owned(), reason };
@@ -99,10 +87,8 @@ impl Drawings {
 /// Every path at which a chart may have been written, for each plan that has a folder of runs.
 fn chart_paths(results: &Path) -> impl Iterator<Item = PathBuf> {
     let plans = fs::read_dir(results.join("runs")).into_iter().flatten().flatten();
-    let of_plans = plans.flat_map(|plan| KINDS.map(|(kind, _)| name(Some(&file_name(&plan.path())), kind)));
-    of_plans
-        .chain([CAMPAIGNS, TRIALS].map(|kind| name(None, kind)))
-        .map(|name| results.join(CHARTS).join(name))
+    let of_plans = plans.flat_map(|plan| KINDS.map(|(kind, _)| name(&file_name(&plan.path()), kind)));
+    of_plans.chain(EARLIER.map(String::from)).map(|name| results.join(CHARTS).join(name))
 }
 
 /// Whether a run has measured common rates, in enough rounds to publish their curves.

@@ -1,12 +1,13 @@
 //! The beginning of the window beside its end: whether the warm-up was long enough, and whether a long run holds.
 
+use super::caption;
 use crate::analysis::rows::{Row, rows};
 use crate::format::{
     memory::MemoryReading,
     metrics::{CELL, SYSTEM},
     numbers::{bytes, count, nanoseconds, or_absent},
 };
-use crate::tables::builder::{Table, legend};
+use crate::tables::builder::Table;
 use crate::tables::layout::{Entry, Layout, number, word};
 use crate::{Cell, Slice, spread::Spread};
 
@@ -26,11 +27,13 @@ pub(super) fn layout(cells: &[Cell], slices: &[Slice], memory: &[MemoryReading])
         .titled("slice's p99", |it| of_slices(it, |it| Some(it.response_p99_ns? as f64), nanoseconds))
         .titled("peak memory", |it| entry(peaks(it, memory), bytes))
         .only_if(!memory.is_empty());
+    let table = table.failures(Row::failed).layout(String::new());
     let caption = format!(
-        "First tenth of the window → last tenth: the median of their slices in all rounds, and the memory at their end.{}",
-        legend(cells)
+        "Each arrow leads from the first tenth of the window to the last, by the medians of {}{}",
+        caption::rounds(cells),
+        caption::end(&table, cells)
     );
-    table.failures(Row::failed).layout(caption)
+    Layout { caption, ..table }
 }
 
 /// The slices of all rounds that overlap the first part, and those that overlap the last.

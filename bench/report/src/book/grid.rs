@@ -2,16 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::caption::Figures;
 use crate::Cell;
 use crate::analysis::{quantity::Quantity, rows::order, selection::is_named, view::Line};
 use crate::format::{metrics::SYSTEM, numbers::ABSENT};
 use crate::tables::{
-    builder::{Table, legend, ranged},
+    builder::{Table, ranged},
     layout::{Layout, number, on_one_line, word},
 };
 
 /// An option without its system, such as `batching`, means that of every system.
-pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<Layout, String> {
+pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<(Layout, Figures), String> {
     let quantity = ["", "/op", " p99"].iter().find_map(|end| Quantity::named(&format!("{figure}{end}")));
     let quantity = quantity
         .ok_or_else(|| format!("unknown figure {figure:?}; choose one that --slo takes, such as p99"))?;
@@ -45,9 +46,8 @@ pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<La
     }
     let name =
         Some(on_one_line(quantity.metric().heading)).filter(|it| !it.is_empty()).unwrap_or(quantity.name());
-    let caption =
-        format!("{name}: the {} of the rounds, and their range.{}", quantity.statistic(), legend(cells));
-    Ok(table.failures(|(_, own)| own.values().map(|it| it.failed()).sum()).layout(caption))
+    let table = table.failures(|(_, own)| own.values().map(|it| it.failed()).sum()).layout(String::new());
+    Ok((table, Figures::Named { name, statistic: quantity.statistic() }))
 }
 
 #[cfg(test)]
@@ -67,7 +67,7 @@ mod tests {
             },
         );
         (cells[0].validity, cells[2].verdict) = (Validity::Suspect, Verdict::Violated);
-        let text = markdown::table(&layout(&cells, "window", "throughput").unwrap());
+        let text = markdown::table(&layout(&cells, "window", "throughput").unwrap().0);
         assert!(text.starts_with("| system | window=2 | window=16 |"), "{text}");
         assert_has(&text, &["batching=false | 1k | 8k? |\n| `raft` batching=true | 80k | 90k (VIOLATED) |"]);
         assert!(layout(&cells, "keys", "p50").is_err() && layout(&cells, "window", "speed").is_err());

@@ -3,7 +3,7 @@
 use crate::analysis::{doubt::Doubt, ratios::FLOOR, view::Line};
 use crate::format::metrics::{CPU, SYSTEM};
 use crate::format::numbers::count;
-use crate::tables::builder::{Table, legend};
+use crate::tables::builder::Table;
 use crate::tables::layout::{Layout, number, word};
 use crate::{Cell, Manifest};
 
@@ -43,15 +43,13 @@ pub(super) fn layout(manifest: &Manifest, cells: &[Cell], cell: &str) -> Result<
         rungs.push(Rung { layer, cpu_us, line, failed });
     }
     let rows = Vec::from_iter(rungs.iter().zip([0.0].into_iter().chain(rungs.iter().map(|it| it.cpu_us))));
-    let caption = "Processor time of all processes for one put, clients included: the median of the rounds, and their range. \
-                   UDP and QUIC are echoes, measured before the first round.";
     Ok(Table::of(&rows)
         .titled("layer", |(it, _)| word(it.layer))
         .column(SYSTEM, |(it, _)| it.line.map_or(word(""), |it| word(format!("`{}`", it.first.system))))
         .column(CPU, |(it, _)| it.line.map_or(number(count(it.cpu_us)), |it| it.marked(it.ranged(CPU))))
         .titled("more than above", |(it, above_us)| number(count(it.cpu_us - above_us)))
         .failures(|(it, _)| it.failed)
-        .layout(caption.to_owned() + legend(cells)))
+        .layout(String::new()))
 }
 
 #[cfg(test)]

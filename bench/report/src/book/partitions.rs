@@ -37,8 +37,6 @@ struct Row {
 pub(super) fn layout(cells: &[Cell]) -> Result<Layout, String> {
     let mut rows = Line::all(cells).iter().map(row).collect::<Result<Vec<_>, _>>()?;
     rows.sort_by_key(|it| (it.partition, it.contender));
-    let caption = "T: the shortest election timeout, here 150 ms; published percentages: decided requests relative to Omni-Paxos; unavailable: \
-                   longest time without an answer; answered: share of the load, while the partition lasted; medians";
     Ok(Table::of(&rows)
         .titled("partition", |it| word(PARTITIONS[it.partition]))
         .column(SYSTEM, |it| word(CONTENDERS[it.contender].0))
@@ -50,7 +48,7 @@ pub(super) fn layout(cells: &[Cell]) -> Result<Layout, String> {
         })
         .column(UNAVAILABLE, |it| number(nanoseconds(it.unavailable_ns)))
         .titled("answered", |it| number(format!("{:.0} %", 100.0 * it.answered)))
-        .layout(caption.to_owned()))
+        .layout(String::new()))
 }
 
 fn row(line: &Line<'_>) -> Result<Row, String> {

@@ -4,16 +4,10 @@ use std::{collections::BTreeMap, path::Path};
 
 use serde::Deserialize;
 
-use crate::format::{
-    metrics::{CHANGE, NOISE},
-    numbers::count,
-};
+use crate::format::metrics::{CHANGE, NOISE};
+use crate::spread::Spread;
 use crate::tables::builder::{Table, spread};
 use crate::tables::layout::{Layout, number, word};
-use crate::{
-    charts::{bars::Bars, sheet::Sheet},
-    spread::Spread,
-};
 
 const FILE: &str = "ab-trials.csv";
 const ANSWERS: [&str; 4] = ["SAME", "SLOWER", "FASTER", "CANNOT TELL"];
@@ -60,19 +54,11 @@ pub(super) fn layout(kinds: &Kinds) -> Layout {
     for (at, answer) in ANSWERS.into_iter().enumerate() {
         table = table.titled(answer, |(_, trials)| number(answers(trials)[at].to_string()));
     }
-    let caption =
-        "Trials by their answer. change: of the processor time of an operation, median and min–max.";
+    let caption = "Each row counts its trials by their answer. The change of the processor time and the noise are medians, above their range.";
     table
         .column(CHANGE, |(_, trials)| figure(trials, |it| it.change_percent))
         .column(NOISE, |(_, trials)| figure(trials, |it| it.noise_percent))
         .layout(caption.to_owned())
-}
-
-pub(super) fn draw(kinds: &Kinds) -> Option<String> {
-    let bar = |(name, trials): &(String, Vec<Trial>)| {
-        (name.clone(), Vec::from(answers(trials).map(|count| count as f64)))
-    };
-    Bars::new("trials by their answer", &ANSWERS, kinds.iter().map(bar).collect(), count).draw(Sheet::PAGE)
 }
 
 #[cfg(test)]

@@ -143,6 +143,20 @@ pub(super) fn chart(plots: &[(Vec<Line<'_>>, Axis)], x: &Axis, limit: Option<f64
     Chart { figures: titles.iter().map(figure).collect(), key: key(first, is_divided) }
 }
 
+/// One figure for lines of different systems, each with its name at its end. `limit` is a value with its name.
+pub(super) fn labelled(lines: &[Line<'_>], x: Axis, y: Axis, limit: Option<(String, f64)>) -> Chart {
+    let limit = limit
+        .map(|(name, it)| Series::line(name, Look::thin(Colour::BLACK), vec![(0.0, it), (f64::MAX, it)]));
+    let colours = colours(lines.iter().map(|line| line.system));
+    let own = lines
+        .iter()
+        .zip(colours)
+        .zip(0..)
+        .flat_map(|((it, colour), number)| it.series(it.system, Look::of(colour, number)));
+    let series = limit.into_iter().chain(own).map(|it| Series { is_labelled: !it.name.is_empty(), ..it });
+    Chart { figures: vec![Figure::new("", x, y, series.collect())], key: key(lines, false) }
+}
+
 fn distinct(names: Vec<String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     names.into_iter().filter(|name| seen.insert(name.clone())).collect()

@@ -27,6 +27,10 @@ use crate::{Cell, LatencyRecord};
 
 /// Tables and axes end at this latency: the system did not keep up, so they depend on the duration of the measurement.
 const LATENCY_NS_MAX: f64 = 1e9;
+/// Most lines of a figure that has their names at their ends.
+const LABELLED_MAX: usize = 6;
+/// The factor by which its axis exceeds the highest rate, to hold these names.
+const LABEL_ROOM: f64 = 1.6;
 
 /// The 99th percentiles of the systems whose rates vary, with a row for each rate. `None` if there are none.
 pub fn layout(cells: &[Cell]) -> Option<Layout> {
@@ -110,6 +114,25 @@ pub fn draw_merged(
     Ok(chart(cells, &Latencies::of(records), quantile).on_page(cells))
 }
 
+/// The p99 for the book. A few systems share one figure, with the medians of their rounds as in its tables.
+pub(crate) fn published(cells: &[Cell], latencies: &Latencies) -> Chart {
+    let lines = curves(cells, &Latencies::default(), Metric::P99);
+    let systems = BTreeSet::from_iter(lines.iter().map(|line| line.system));
+    if systems.len() != lines.len() || !(1..=LABELLED_MAX).contains(&lines.len()) {
+        return chart(cells, latencies, Metric::P99);
+    }
+    let objective = cells.iter().find_map(Objective::of).filter(|it| it.quantile() == Metric::P99.name());
+    let limit_ns = objective.map(|it| it.limit_ns() as f64);
+    let rates = lines::xs(&lines).flat_map(|rate| [rate, LABEL_ROOM * rate]);
+    let times = lines::ys(&lines).map(|ns| ns.min(LATENCY_NS_MAX)).chain(limit_ns);
+    lines::labelled(
+        &lines,
+        Axis::logarithmic("operations offered per second", count, rates),
+        Axis::logarithmic("p99 response time", nanoseconds, times),
+        limit_ns.map(|ns| (format!("objective: {}", nanoseconds(ns)), ns)),
+    )
+}
+
 pub(crate) fn chart(cells: &[Cell], latencies: &Latencies, quantile: Metric) -> Chart {
     let mut lines = curves(cells, latencies, quantile);
     if lines.is_empty() {
@@ -185,6 +208,22 @@ mod tests {
         );
         let strokes = |svg: &str| svg.matches("stroke-width=\"2\"").count();
         assert!(strokes(&svg) == strokes(&plain) + 3 && !svg.contains("suspect"), "{svg}");
+    }
+
+    #[test]
+    fn the_book_names_equal_lines_at_their_ends_one_below_the_other() {
+        let systems = ["abd", "gossip", "multi-paxos", "pbft", "raft"];
+        let cells = systems.map(|system| [1e3, 4e3].map(|rate| at(system, rate))).concat();
+        let chart = published(&cells, &Latencies::default());
+        let svg = chart.on_page(&cells).unwrap();
+        let place = |system: &str| {
+            let before = svg.split_once(&format!(">\n{system}\n")).unwrap().0.rsplit_once("<text").unwrap().1;
+            let numbers = Vec::from_iter(before.split('"').filter_map(|it| it.parse::<i32>().ok()));
+            (numbers[0], numbers[1])
+        };
+        let places = systems.map(place);
+        assert!(places.windows(2).all(|it| it[0].0 == it[1].0 && it[0].1 + 15 == it[1].1), "{places:?}");
+        assert!(chart.figures.len() == 1 && places[0].0 > 600 && svg.matches("raft").count() == 1, "{svg}");
     }
 
     #[test]

@@ -61,6 +61,8 @@ pub(crate) struct Series {
     pub(crate) crosses: Vec<Value>,
     /// Whether it only guides the eye. Other lines and bands get an arrow where they leave the vertical axis.
     pub(crate) is_guide: bool,
+    /// Whether its name stands at the end of its line, instead of in the legend.
+    pub(crate) is_labelled: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -175,7 +177,7 @@ impl Chart {
     fn legend(&self, sheet: Sheet<'_>, top: i32) -> (Vec<LegendEntry<'_>>, i32) {
         let all = self.figures.iter().flat_map(|figure| &figure.plots).flat_map(|(_, series)| series);
         let (mut entries, mut x, mut y, mut end) = (Vec::<LegendEntry<'_>>::new(), MARGIN, top, top);
-        for series in all.filter(|series| !series.name.is_empty()) {
+        for series in all.filter(|series| !series.name.is_empty() && !series.is_labelled) {
             if entries.iter().any(|(known, ..)| known.name == series.name) {
                 continue;
             }
@@ -268,9 +270,36 @@ impl Figure {
                     canvas.arrow((x, y - 8 - 2 * direction), (0, -direction), series.look.colour);
                 }
             }
+            for (series, at) in labels(sheet, series, pixel, right) {
+                canvas.coloured(&series.name, at, series.look.colour);
+            }
             top = bottom + line + MARGIN;
         }
     }
+}
+
+/// The place of each label: to the right of its line's end, or else above that end. A label that would cover another moves down.
+fn labels<'a>(
+    sheet: Sheet<'_>,
+    all: &'a [Series],
+    pixel: impl Fn(&Value) -> Pixel,
+    right: i32,
+) -> Vec<(&'a Series, Pixel)> {
+    let (line, width) = (sheet.line(), |it: &Series| sheet.width_of(&it.name) + MARGIN);
+    let wanted = |it: &'a Series| {
+        let (x, y) = pixel(it.lines.last()?.last()?);
+        let is_beside = x + 2 * MARGIN + width(it) <= right;
+        Some((it, if is_beside { (x + 2 * MARGIN, y - line / 3) } else { (right - width(it), y - line) }))
+    };
+    let mut labels = Vec::from_iter(all.iter().filter(|it| it.is_labelled).filter_map(wanted));
+    labels.sort_by_key(|(_, (_, y))| *y);
+    for number in 0..labels.len() {
+        let (own, (x, y)) = labels[number];
+        let above =
+            labels[..number].iter().filter(|(it, (from, _))| *from < x + width(own) && x < from + width(it));
+        labels[number].1 = (x, above.map(|(_, (_, top))| top + line).fold(y, i32::max));
+    }
+    labels
 }
 
 impl Series {

@@ -156,6 +156,11 @@ impl Canvas {
         self.write(&[text], at, [" text-anchor=\"middle\"", " text-anchor=\"end\""][anchor as usize]);
     }
 
+    /// The same in bold and in a colour.
+    pub(crate) fn coloured(&mut self, text: &str, at: Pixel, colour: Colour) {
+        self.write(&[text], at, &format!(" font-weight=\"bold\"{}", colour.fill(1.0)));
+    }
+
     /// Draws lines of text, one below the other.
     pub(crate) fn lines(&mut self, lines: &[String], at: Pixel) {
         self.write(lines, at, "");

@@ -1,9 +1,9 @@
 //! One bar for each row of a table.
 
 use super::{bars::Bars, names, sheet::Sheet};
+use crate::Cell;
 use crate::analysis::rows::{Row, rows};
 use crate::format::numbers::{count, nanoseconds};
-use crate::{Campaign, Cell};
 
 /// The median throughput of each system in each cell.
 pub(crate) fn throughput(sheet: Sheet<'_>, cells: &[Cell]) -> Option<String> {
@@ -26,13 +26,4 @@ pub(crate) fn clock_errors(sheet: Sheet<'_>, cells: &[Cell]) -> Option<String> {
     let parts = ["actual error", "rest of the bound"];
     let bars = rows(cells).iter().filter_map(bar).collect();
     Bars::new("p99 of the bound that clocks claim", &parts, bars, nanoseconds).draw(sheet)
-}
-
-/// The faults that took effect in each campaign.
-pub(crate) fn faults(campaigns: &[&Campaign]) -> Option<String> {
-    let bar = |campaign: &&Campaign| {
-        (campaign.system.clone(), vec![campaign.faults_effective.values().sum::<u64>() as f64])
-    };
-    let bars = campaigns.iter().map(bar).collect();
-    Bars::new("faults that took effect in simulations", &[], bars, count).draw(Sheet::PAGE)
 }

@@ -152,7 +152,7 @@ fn the_book_shows_a_prediction_only_where_a_block_names_it() {
     for name in ["faults", "table faults", "faults faults-predicted-lan"] {
         let root = Book::of(&[name]).with("faults", &fault_run().0, &[]);
         write(&root.path("results"));
-        assert_eq!(root.text().contains(LABEL), name.ends_with("lan"));
+        assert_eq!(root.text().contains("is predicted on cluster lan"), name.ends_with("lan"));
         let chart = root.path("results/book/charts/faults-predicted-lan-recovery.svg");
         assert_eq!(fs::read_to_string(chart).is_ok_and(|it| it.contains(LABEL)), name.ends_with("lan"));
     }

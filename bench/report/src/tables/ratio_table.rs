@@ -52,7 +52,7 @@ pub(crate) struct Pair {
 /// undivided round, whose ratios have no interval.
 pub fn of_run(cells: &[Cell]) -> Vec<RatioTable> {
     let mut tables = all(cells, Cell::is_in_turns);
-    tables.retain(|table| table.rounds > 1 || table.ratios().any(|it| it.basis.is_some()));
+    tables.retain(|table| table.rounds > 1 || table.has_intervals());
     tables
 }
 
@@ -237,6 +237,10 @@ fn caption(rows: &[Pair], rounds: usize) -> String {
 impl RatioTable {
     fn ratios(&self) -> impl Iterator<Item = &Compared> {
         self.rows.iter().flat_map(|row| &row.ratios)
+    }
+
+    pub(crate) fn has_intervals(&self) -> bool {
+        self.ratios().any(|it| it.basis.is_some())
     }
 
     /// As the book shows it.

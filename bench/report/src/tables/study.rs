@@ -13,9 +13,15 @@ use crate::{Quartet, Study};
 impl Study {
     /// Its table. Figures that all of several rows share stand in the caption.
     pub fn layout(&self) -> Layout {
+        let (table, shared) = self.table_and_shared();
+        let shared = String::from_iter(shared.iter().map(|(name, value)| format!("; {name}: {value}")));
+        Layout { caption: self.findings.study.clone() + &shared, ..table }
+    }
+
+    /// Its table without a caption, and the name and the value of each figure that all rows share.
+    pub(crate) fn table_and_shared(&self) -> (Layout, Vec<(String, String)>) {
         let rows: Vec<_> = self.findings.rows.iter().map(|row| self.figures(row)).collect();
-        let (mut table, mut caption, mut seen) =
-            (Table::of(&rows), self.findings.study.clone(), BTreeSet::new());
+        let (mut table, mut shared, mut seen) = (Table::of(&rows), Vec::new(), BTreeSet::new());
         for (name, _) in rows.iter().flatten().filter(|(name, _)| seen.insert(name)) {
             let of = |row: &Vec<(String, &Value)>| {
                 row.iter().find(|(own, _)| own == name).map_or(number(ABSENT), |(_, it)| entry(name, it))
@@ -23,12 +29,12 @@ impl Study {
             let first = of(&rows[0]);
             let is_shared = rows.len() > 1 && rows.iter().all(|row| of(row) == first);
             if is_shared && name != "verdict" && first.detail.is_empty() {
-                caption += &format!("; {name}: {}", first.value);
+                shared.push((name.clone(), first.value));
             } else {
                 table = table.titled(&heading(name), of);
             }
         }
-        table.layout(caption)
+        (table.layout(String::new()), shared)
     }
 }
 

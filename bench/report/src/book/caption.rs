@@ -1,0 +1,159 @@
+//! The two sentences below a table: what its figures are, and which run they come from.
+
+use std::collections::BTreeSet;
+
+use crate::analysis::{bases::with_setting, objective::Objective, parameters::of_load, rows::order};
+use crate::format::{metrics::KEY_DISTRIBUTION, origin::Origin};
+use crate::tables::layout::Layout;
+use crate::{Cell, Validity};
+
+/// Most loads that a caption lists. A table with more names them in its rows or columns.
+const LOADS_MAX: usize = 3;
+
+/// What the entries of a table are.
+pub(super) enum Figures {
+    /// Medians of the rounds.
+    Medians,
+    /// One figure, and how its rounds are joined.
+    Named { name: String, statistic: &'static str },
+    /// Ratios to the system or the cell with this name.
+    Ratios { base: String, has_intervals: bool },
+    /// The table has a caption of its own.
+    Captioned,
+}
+
+/// The rows behind the table of the block with these words. Its caption must not describe others.
+pub(super) fn shown(words: &[&str], cells: &[Cell]) -> Vec<Cell> {
+    let is_shown = |cell: &&Cell| match words {
+        ["freshness"] => cell.freshness.promise.is_some(),
+        ["settings", base] => with_setting(cells, cell, base).is_some(),
+        _ => true,
+    };
+    cells.iter().filter(is_shown).cloned().collect()
+}
+
+impl Figures {
+    /// The first sentence, for a table of these rows.
+    pub(super) fn sentence(&self, table: &Layout, cells: &[Cell]) -> String {
+        let origin = Origin::of(cells);
+        let is = origin.cluster().map_or("is".to_owned(), |_| format!("is {}, as", origin.words()));
+        let has_ranges = table.rows.iter().flatten().any(|it| !it.detail.is_empty());
+        let ranges = if has_ranges { ", above their range" } else { "" };
+        let rounds = rounds(cells);
+        let said = match self {
+            Self::Medians => format!("Each figure {is} the median of {rounds}{ranges}"),
+            Self::Named { name, statistic } => {
+                format!("Each {name} {is} the {statistic} of {rounds}{ranges}")
+            }
+            Self::Ratios { base, has_intervals: false } => {
+                format!("Each figure {is} the median ratio to `{base}` in {rounds}{ranges}")
+            }
+            Self::Ratios { base, has_intervals: true } => format!(
+                "Each figure {is} the ratio to `{base}` in {rounds}, above its interval of 95 %, and has an asterisk if that excludes 1"
+            ),
+            Self::Captioned => return origin.labelled(table.caption.clone()),
+        };
+        said + end(table, cells)
+    }
+}
+
+/// The end of the first sentence.
+pub(super) fn end(table: &Layout, cells: &[Cell]) -> &'static str {
+    let has_mark = cells.iter().any(|it| it.validity == Validity::Suspect)
+        && table.rows.iter().flatten().any(|it| it.value.contains('?'));
+    if has_mark { "; a question mark means that a round is suspect." } else { "." }
+}
+
+/// Such as `4 rounds of 2 s in turns`.
+pub(super) fn rounds(cells: &[Cell]) -> String {
+    let fixed = cells.iter().filter(|cell| Objective::of(cell).is_none());
+    let Some(last) = fixed.max_by_key(|cell| cell.round).or(cells.iter().max_by_key(|cell| cell.round))
+    else {
+        return "no round".to_owned();
+    };
+    let rounds = if last.round == 1 { "one round".to_owned() } else { format!("{} rounds", last.round) };
+    let turns = if last.is_in_turns() { " in turns" } else { "" };
+    if last.is_service() { format!("{rounds} of {} s{turns}", last.measure_ms as f64 / 1e3) } else { rounds }
+}
+
+/// The second sentence: what all these rows share, and their verdicts. `link` leads to the rows of their run.
+pub(super) fn source(cells: &[Cell], link: &str) -> String {
+    let is_wrong = |it: &&Cell| it.expected.map_or(!it.verdict.holds(), |expected| it.verdict != expected);
+    let has_controls = cells.iter().any(|cell| cell.expected.is_some());
+    let verdicts = match (cells.iter().filter(is_wrong).count(), cells.len()) {
+        (0, all) if has_controls => format!("all {all} verdicts are as expected"),
+        (0, all) => format!("all {all} verdicts hold"),
+        (wrong, all) => format!("**only {} of {all} verdicts are as expected**", all - wrong),
+    };
+    match &Vec::from_iter(loads(cells).into_iter().chain(shared(cells)))[..] {
+        [] => format!("In [the run]({link}), {verdicts}."),
+        parts => format!("[The run]({link}) has {}, and {verdicts}.", listed(parts)),
+    }
+}
+
+/// `a, b and c`.
+pub(super) fn listed(parts: &[String]) -> String {
+    match parts {
+        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        _ => parts.concat(),
+    }
+}
+
+fn loads(cells: &[Cell]) -> Option<String> {
+    let fixed = cells.iter().filter(|cell| Objective::of(cell).is_none() && !cell.load.is_empty());
+    let loads = BTreeSet::from_iter(fixed.map(|cell| (order(&cell.load), format!("`{}`", cell.load))));
+    match &Vec::from_iter(loads.into_iter().map(|it| it.1))[..] {
+        [load] => Some(format!("the load {load}")),
+        loads => (2..=LOADS_MAX).contains(&loads.len()).then(|| format!("the loads {}", listed(loads))),
+    }
+}
+
+/// The parameters of the load that are equal in all rows. Keys are chosen uniformly unless the caption says otherwise.
+fn shared(cells: &[Cell]) -> impl Iterator<Item = String> {
+    of_load().filter_map(move |parameter| {
+        let (first, others) = cells.split_first()?;
+        let words = parameter.in_words(first)?;
+        others.iter().all(|it| parameter.value(it) == parameter.value(first)).then_some(())?;
+        if parameter.metric.id != KEY_DISTRIBUTION.id {
+            return Some(words);
+        }
+        (first.key_distribution != "uniform")
+            .then(|| format!("the key distribution `{}`", first.key_distribution))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Verdict;
+    use crate::testing::cell;
+
+    #[test]
+    fn the_source_names_only_what_all_rows_share() {
+        let cells = [cell(), Cell { load: "open:10".into(), keys: 8, ..cell() }];
+        assert_eq!(
+            source(&cells[..1], "x"),
+            "[The run](x) has the load `closed:64`, values of 256 B, 0 % reads, 10k keys and 4 connections, and all 1 verdicts hold."
+        );
+        assert!(
+            source(&cells, "x")
+                .contains("loads `closed:64` and `open:10`, values of 256 B, 0 % reads and 4 conn")
+        );
+    }
+
+    #[test]
+    fn a_violation_is_in_the_caption_unless_a_control_expects_it() {
+        let violated = Cell { verdict: Verdict::Violated, ..cell() };
+        assert!(source(&[cell(), violated.clone()], "x").contains("**only 1 of 2 verdicts"));
+        let control = |cell| Cell { expected: Some(Verdict::Violated), ..cell };
+        assert!(source(&[cell(), control(violated)], "x").ends_with("all 2 verdicts are as expected."));
+        assert!(source(&[control(cell())], "x").contains("**only 0 of 1 verdicts"));
+    }
+
+    #[test]
+    fn settings_with_another_share_of_reads_are_not_behind_the_table() {
+        let of = |name: &str, read_fraction| Cell { cell: name.into(), read_fraction, ..cell() };
+        let cells = [of("default", 0.0), of("thrifty", 0.0), of("reads", 0.95)];
+        assert_eq!(shown(&["settings", "default"], &cells), cells[..2]);
+    }
+}
