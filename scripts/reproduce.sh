@@ -30,6 +30,7 @@ published=(
     'run endurance'
     'predict processors --cluster reference'
     'predict scaling --cluster reference'
+    'predict groups --cluster reference --system raft,pbft,gossip --groups 1,2,4 --key-distribution uniform --load closed:8192 --warmup 300ms --measure 1s --repeats 4'
 )
 # Most attempts at a run that the witness rejects.
 attempts=3
@@ -41,7 +42,7 @@ usage() {
 usage: scripts/reproduce.sh [--predict] [PLAN...]
 
 Builds qlab, tests this host machine, runs plans as they were published, and updates the generated tables.
-PLAN is the name of a plan (quick, floor) or the path of a .toml file. Without one, all published runs are made, within five hours.
+PLAN is the name of a plan (quick, floor) or the path of a .toml file. Without one, all published runs are made, which takes hours.
 
   --predict  predict PLAN for a machine each, as the plan PLAN-predicted-reference
   QLAB       in the environment: the path of a qlab that is already built
