@@ -156,7 +156,7 @@ fn refresh_file(
         Blocks::parse(&text).map_err(|reason| BookError::Markers { path: path.to_owned(), reason })?;
     let is_in_results = path.parent() == Some(found.dir.as_path());
     let results = if is_in_results { String::new() } else { format!("{RESULTS}/") };
-    let mut document = Document { found, results, drawings };
+    let mut document = Document { found, results, drawings, shown: BTreeSet::new() };
     let mut derive = |name: &str| {
         document.block(name).map_err(|reason| BookError::Block {
             path: path.to_owned(),
@@ -356,6 +356,11 @@ mod tests {
         let cells = [cell_of("raft", 1, 9.0), cell_of("abd", 1, 5.0).named("other")];
         let error = twice.with("two", &cells, &[]).refresh(Mode::Check).unwrap_err();
         assert!(error.contains("another block has drawn two-throughput.svg"), "{error}");
+    }
+
+    #[test]
+    fn a_file_shows_each_chart_once() {
+        assert_eq!(book(&["throughput floor", "throughput floor"]).text().matches(".svg").count(), 1);
     }
 
     #[test]

@@ -22,7 +22,7 @@
 //! | `table PLAN`, `rows PLAN [CELL]` | the most important columns; all columns |
 //! | `ladder PLAN CELL` | the processor time that each layer adds |
 //! | `cost PLAN CELL`, `throughput PLAN`, `errors PLAN` | a chart: processor time by role; throughput; the errors of clocks |
-//! | `freshness PLAN` | the freshness of reads, as a chart and as a table |
+//! | `freshness PLAN` | the freshness of reads |
 //! | `ratios PLAN [SYSTEM]` | the plan's systems relative to SYSTEM, or to the unreplicated floor, paired by round |
 //! | `settings PLAN CELL` | the systems in all other cells relative to themselves in CELL, paired by round; with a chart if CELL is `default` |
 //! | `regions PLAN` | latencies by site of the clients, as a chart and as a table |
@@ -32,6 +32,8 @@
 //! | `runs` | all runs, each with its host machine, its commit and what the witness saw |
 //! | `campaigns`, `campaign SYSTEM` | the newest campaign of each system; the faults and events in one |
 //! | `trials` | the trials of `qlab ab` |
+
+use std::collections::BTreeSet;
 
 use super::caption::{self, Figures};
 use super::drawings::{self, Drawings, has_faults};
@@ -73,6 +75,8 @@ pub(super) struct Document<'a> {
     pub results: String,
     /// Blocks add the charts that only they need.
     pub drawings: &'a mut Drawings,
+    /// The names of the charts that its blocks have shown so far.
+    pub shown: BTreeSet<String>,
 }
 
 impl Document<'_> {
@@ -159,7 +163,6 @@ impl Document<'_> {
             ["summary" | "capacity"] => self.add_whole(run, "load")?,
             ["site-means" | "regions"] => self.add_whole(run, "regions")?,
             ["table"] => self.add_whole(run, "spread")?,
-            ["freshness"] => self.add_whole(run, "staleness")?,
             ["settings", bases::DEFAULT] => self.add_whole(run, "effects")?,
             _ => String::new(),
         };
@@ -187,7 +190,9 @@ impl Document<'_> {
             ["losses"] => medians(lost_sites::worst(&Sited::all(cells)).ok_or("the run has no lost site")?),
             ["conflicts"] => medians(conflicts::layout(cells)?),
             ["summary"] => captioned(self.overview(run, cells)?.table()),
-            ["capacity"] => captioned(capacity::table(cells, false).ok_or("the run has no capacities")?),
+            ["capacity"] => {
+                (capacity::table(cells, false).ok_or("the run has no capacities")?, Figures::Capacities)
+            }
             ["confirmation"] => captioned(confirmation::layout(cells)?),
             ["overload"] => captioned(capacity::overloads(cells)),
             ["ladder", cell] => medians(ladder::layout(&run.manifest, cells, cell)?),
@@ -214,7 +219,7 @@ impl Document<'_> {
         Overview::of(cells, latencies, self.found.tolerates, samples::applies_to(run))
     }
 
-    /// Keeps a chart of a run, and returns it as a paragraph; empty if there is no such chart.
+    /// Keeps a chart of a run, and returns it as a paragraph; empty if there is no such chart, or if this file already shows it.
     fn add(&mut self, run: &Run, kind: &str, drawn: Option<String>) -> Result<String, String> {
         let shown = drawings::KINDS.iter().find(|it| it.0 == kind);
         let Some(((_, shown), svg)) = shown.zip(drawn) else { return Ok(String::new()) };
@@ -223,6 +228,9 @@ impl Document<'_> {
             return Err(format!(
                 "another block has drawn {name} differently: a plan has one chart of each kind"
             ));
+        }
+        if !self.shown.insert(name.clone()) {
+            return Ok(String::new());
         }
         Ok(format!("![{shown}]({}{CHARTS}/{name})\n\n", self.results))
     }

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::analysis::capacity::{Capacity, capacities};
 use crate::analysis::{bases::with_setting, objective::Objective, parameters::of_load, rows::order};
 use crate::format::{metrics::KEY_DISTRIBUTION, origin::Origin};
+use crate::tables::capacity::{demands, median_in_words};
 use crate::tables::layout::Layout;
 use crate::{Cell, Validity};
 
@@ -18,6 +20,8 @@ pub(super) enum Figures {
     Named { name: String, statistic: &'static str },
     /// Ratios to the system or the cell with this name.
     Ratios { base: String, has_intervals: bool },
+    /// Capacities, and what was measured at them.
+    Capacities,
     /// The table has a caption of its own.
     Captioned,
 }
@@ -51,6 +55,11 @@ impl Figures {
             Self::Ratios { base, has_intervals: true } => format!(
                 "Each figure {is} the ratio to `{base}` in {rounds}, above its interval of 95 %, and has an asterisk if that excludes 1"
             ),
+            Self::Capacities => {
+                let found = capacities(cells);
+                let median = median_in_words(found.iter().map(Capacity::rounds).max().unwrap_or_default());
+                format!("Each capacity {is} the highest rate with {}: {median}{ranges}", demands(&found))
+            }
             Self::Captioned => return origin.labelled(table.caption.clone()),
         };
         said + end(table, cells)

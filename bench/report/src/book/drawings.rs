@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The kinds of charts, with which the names of their files end, and what each shows.
-pub(super) const KINDS: [(&str, &str); 12] = [
+pub(super) const KINDS: [(&str, &str); 11] = [
     ("course", "throughput and latency over time"),
     ("memory", "memory over time"),
     ("sweep", "effect of a parameter"),
@@ -24,14 +24,11 @@ pub(super) const KINDS: [(&str, &str); 12] = [
     ("spread", "rounds over the number of nodes"),
     ("regions", "latency by site of the clients"),
     ("effects", "effect of each setting"),
-    ("staleness", "stale reads over the time since the last write"),
     ("load", "latency over offered load"),
     ("cost", "processor time by role"),
     ("throughput", "throughput of each system"),
     ("errors", "errors of clocks within their bounds"),
 ];
-/// Charts that release 0.3.0 drew, and that are removed.
-const EARLIER: [&str; 2] = ["campaigns.svg", "trials.svg"];
 /// Fewest rounds behind each point of a published curve of latency.
 const CURVE_ROUNDS_MIN: u32 = 4;
 /// Name of a chart in the list of stale blocks.
@@ -52,10 +49,9 @@ pub(super) fn of_run(kind: &str, run: &Run) -> Result<Option<String>, RunError> 
     let sheet = Sheet::PAGE.of(&origin);
     Ok(match kind {
         "spread" => charts::spread::chart(&run.cells).draw(sheet),
-        "load" if has_curves(run) => charts::load::published(&run.cells, &Latencies::read(run)?).draw(sheet),
+        "load" if has_curves(run) => charts::load::published(&run.cells, &Latencies::read(run)?),
         "regions" => charts::regions::draw(sheet, &run.cells),
         "effects" => ratio_table::of_default(&run.cells).and_then(|it| charts::effects::draw_on(sheet, &it)),
-        "staleness" => charts::staleness::chart(&run.cells).draw(sheet),
         _ => None,
     })
 }
@@ -88,7 +84,7 @@ impl Drawings {
 fn chart_paths(results: &Path) -> impl Iterator<Item = PathBuf> {
     let plans = fs::read_dir(results.join("runs")).into_iter().flatten().flatten();
     let of_plans = plans.flat_map(|plan| KINDS.map(|(kind, _)| name(&file_name(&plan.path()), kind)));
-    of_plans.chain(EARLIER.map(String::from)).map(|name| results.join(CHARTS).join(name))
+    of_plans.map(|name| results.join(CHARTS).join(name))
 }
 
 /// Whether a run has measured common rates, in enough rounds to publish their curves.

@@ -4,7 +4,6 @@ use super::caption;
 use crate::Cell;
 use crate::Verdict;
 use crate::analysis::{
-    bases::common_rate,
     capacity::{Capacity, capacities},
     objective::Objective,
     ratios::{self, Compared},
@@ -21,17 +20,18 @@ use crate::tables::{
 };
 
 /// What a run has found for one system.
-pub(super) struct Ranked<'a> {
-    pub(super) saturated: Line<'a>,
+struct Ranked<'a> {
+    saturated: Line<'a>,
     /// Its saturated throughput relative to that of the base; `None` for the base.
-    pub(super) to_base: Option<Compared>,
-    pub(super) capacity: Option<Capacity<'a>>,
-    pub(super) at_rate: Option<Line<'a>>,
+    to_base: Option<Compared>,
+    capacity: Option<Capacity<'a>>,
+    at_rate: Option<Line<'a>>,
 }
 
 /// Linearizable systems come first, and the fastest of each kind before the others.
-pub(super) fn systems<'a>(cells: &'a [Cell], base: &str) -> Result<Vec<Ranked<'a>>, String> {
-    let (fixed, found, rate) = (Line::fixed(cells), capacities(cells), common_rate(cells));
+fn systems<'a>(cells: &'a [Cell], base: &str) -> Result<Vec<Ranked<'a>>, String> {
+    let (fixed, found) = (Line::fixed(cells), capacities(cells));
+    let rate = common_rate(&fixed);
     let saturated = Vec::from_iter(fixed.iter().filter(|it| it.first.is_closed_loop()));
     if saturated.iter().any(|it| it.first.cell != saturated[0].first.cell) {
         return Err("several cells have a closed loop: choose one with `in CELL,…`".to_owned());
@@ -47,7 +47,7 @@ pub(super) fn systems<'a>(cells: &'a [Cell], base: &str) -> Result<Vec<Ranked<'a
             capacity: found.iter().find(|it| it.system == system).cloned(),
             at_rate: fixed
                 .iter()
-                .find(|it| it.first.system == *system && Some(&it.first.cell[..]) == rate)
+                .find(|it| it.first.system == *system && rate.is_some() && it.first.offered_per_s == rate)
                 .cloned(),
         }
     };
@@ -59,13 +59,21 @@ pub(super) fn systems<'a>(cells: &'a [Cell], base: &str) -> Result<Vec<Ranked<'a
     Ok(all)
 }
 
+/// The lowest of the rates that most rows have. Their cells may differ, because a cell with one rate does not name it.
+fn common_rate(lines: &[Line<'_>]) -> Option<f64> {
+    let rates = || lines.iter().filter_map(|it| it.first.offered_per_s);
+    let rows = |rate: &f64| rates().filter(|other| other == rate).count();
+    rates().max_by(|a, b| rows(a).cmp(&rows(b)).then(b.total_cmp(a)))
+}
+
 pub(super) fn layout(cells: &[Cell], base: &str) -> Result<Layout, String> {
     let all = systems(cells, base)?;
     let objective = cells.iter().find_map(Objective::of).map(Objective::in_words).unwrap_or_default();
     let mut table = Table::of(&all)
         .column(SYSTEM, |it| word(format!("`{}`", it.saturated.first.system)))
         .column(GUARANTEE, |it| {
-            word(it.saturated.first.freshness.promise.as_deref().unwrap_or(it.saturated.verdict.name()))
+            let is_eventual = it.saturated.is_eventual() && it.saturated.verdict.holds();
+            word(if is_eventual { "eventual" } else { it.saturated.verdict.name() })
         })
         .titled("saturated /s", |it| it.saturated.marked(it.saturated.bare(THROUGHPUT)))
         .titled(&format!("÷ `{base}`"), Ranked::ratio)
@@ -90,7 +98,7 @@ pub(super) fn layout(cells: &[Cell], base: &str) -> Result<Layout, String> {
 
 impl Ranked<'_> {
     /// With its interval, on one line.
-    pub(super) fn ratio(&self) -> Entry {
+    fn ratio(&self) -> Entry {
         let Some(compared) = &self.to_base else { return number("1") };
         let interval = compared.interval().map(|it| format!(" ({})", ends(it))).unwrap_or_default();
         number(compared.value().map_or(ABSENT.to_owned(), |it| ratio(it) + &interval))
@@ -118,7 +126,7 @@ mod tests {
             let search = search.map(|it| Cell { system: system.into(), round, ..it });
             let fixed = [
                 cell_of(system, round, per_s[round as usize - 1]),
-                cell_of(system, round, 500.0).offered(500.0).named("rate"),
+                cell_of(system, round, 500.0).offered(500.0).named(format!("rate-of-{system}")),
             ];
             [search, fixed].concat()
         };

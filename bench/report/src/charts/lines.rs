@@ -143,10 +143,10 @@ pub(super) fn chart(plots: &[(Vec<Line<'_>>, Axis)], x: &Axis, limit: Option<f64
     Chart { figures: titles.iter().map(figure).collect(), key: key(first, is_divided) }
 }
 
-/// One figure for lines of different systems, each with its name at its end. `limit` is a value with its name.
-pub(super) fn labelled(lines: &[Line<'_>], x: Axis, y: Axis, limit: Option<(String, f64)>) -> Chart {
-    let limit = limit
-        .map(|(name, it)| Series::line(name, Look::thin(Colour::BLACK), vec![(0.0, it), (f64::MAX, it)]));
+/// One figure for lines of different systems, each with its name at its end.
+pub(super) fn labelled(lines: &[Line<'_>], x: Axis, y: Axis, limit: Option<f64>) -> Chart {
+    let limit =
+        limit.map(|it| Series::line("objective", Look::thin(Colour::BLACK), vec![(0.0, it), (f64::MAX, it)]));
     let colours = colours(lines.iter().map(|line| line.system));
     let own = lines
         .iter()

@@ -8,6 +8,7 @@ use super::{
     axis::Axis,
     lines::{self, Line, Point, names},
     plot::Chart,
+    sheet::Sheet,
 };
 use crate::analysis::{
     capacity::{Capacity, capacities},
@@ -115,11 +116,11 @@ pub fn draw_merged(
 }
 
 /// The p99 for the book. A few systems share one figure, with the medians of their rounds as in its tables.
-pub(crate) fn published(cells: &[Cell], latencies: &Latencies) -> Chart {
+pub(crate) fn published(cells: &[Cell], latencies: &Latencies) -> Option<String> {
     let lines = curves(cells, &Latencies::default(), Metric::P99);
     let systems = BTreeSet::from_iter(lines.iter().map(|line| line.system));
     if systems.len() != lines.len() || !(1..=LABELLED_MAX).contains(&lines.len()) {
-        return chart(cells, latencies, Metric::P99);
+        return chart(cells, latencies, Metric::P99).on_page(cells);
     }
     let objective = cells.iter().find_map(Objective::of).filter(|it| it.quantile() == Metric::P99.name());
     let limit_ns = objective.map(|it| it.limit_ns() as f64);
@@ -129,8 +130,9 @@ pub(crate) fn published(cells: &[Cell], latencies: &Latencies) -> Chart {
         &lines,
         Axis::logarithmic("operations offered per second", count, rates),
         Axis::logarithmic("p99 response time", nanoseconds, times),
-        limit_ns.map(|ns| (format!("objective: {}", nanoseconds(ns)), ns)),
+        limit_ns,
     )
+    .draw(Sheet::FRONT.of(&Origin::of(cells)))
 }
 
 pub(crate) fn chart(cells: &[Cell], latencies: &Latencies, quantile: Metric) -> Chart {
@@ -214,16 +216,15 @@ mod tests {
     fn the_book_names_equal_lines_at_their_ends_one_below_the_other() {
         let systems = ["abd", "gossip", "multi-paxos", "pbft", "raft"];
         let cells = systems.map(|system| [1e3, 4e3].map(|rate| at(system, rate))).concat();
-        let chart = published(&cells, &Latencies::default());
-        let svg = chart.on_page(&cells).unwrap();
+        let svg = published(&cells, &Latencies::default()).unwrap();
         let place = |system: &str| {
             let before = svg.split_once(&format!(">\n{system}\n")).unwrap().0.rsplit_once("<text").unwrap().1;
             let numbers = Vec::from_iter(before.split('"').filter_map(|it| it.parse::<i32>().ok()));
             (numbers[0], numbers[1])
         };
         let places = systems.map(place);
-        assert!(places.windows(2).all(|it| it[0].0 == it[1].0 && it[0].1 + 15 == it[1].1), "{places:?}");
-        assert!(chart.figures.len() == 1 && places[0].0 > 600 && svg.matches("raft").count() == 1, "{svg}");
+        assert!(places.windows(2).all(|it| it[0].0 == it[1].0 && it[0].1 + 17 == it[1].1), "{places:?}");
+        assert!(places[0].0 > 500 && svg.matches("raft").count() == 1, "{svg}");
     }
 
     #[test]

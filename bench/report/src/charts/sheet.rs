@@ -25,6 +25,8 @@ pub(crate) struct Sheet<'a> {
 impl Sheet<'_> {
     /// For a browser.
     pub(crate) const PAGE: Self = Self { width: 960, font: 14, origin: &Origin::Measured };
+    /// For one figure in the text column of a front page.
+    pub(crate) const FRONT: Self = Self { width: 830, font: 16, origin: &Origin::Measured };
     /// For one column of a paper. At 85 mm, its text has 7 points.
     pub(crate) const COLUMN: Self = Self { width: 400, font: 15, origin: &Origin::Measured };
 

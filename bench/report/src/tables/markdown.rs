@@ -2,6 +2,7 @@
 //!
 //! A block is the text between `<!-- qlab:begin NAME -->` and `<!-- qlab:end NAME -->`, each on a line of its own.
 
+use crate::format::numbers::ABSENT;
 use crate::tables::layout::{Entry, Layout, on_one_line};
 
 const BEGIN: &str = "<!-- qlab:begin ";
@@ -35,6 +36,10 @@ pub(crate) fn wide_table(mut layout: Layout) -> String {
     for entry in layout.rows.iter_mut().flatten() {
         if entry.is_number {
             entry.value = entry.value.replace(' ', "\u{a0}");
+            if entry.value != ABSENT {
+                // A word joiner keeps a range on one line.
+                entry.value = entry.value.replace('–', "–\u{2060}");
+            }
         }
         if !entry.detail.is_empty() {
             entry.detail = format!("<sub>{}</sub>", entry.detail);
