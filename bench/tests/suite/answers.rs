@@ -2,9 +2,9 @@
 //!
 //! If a new run contradicts a test, rewrite the page's sentence with it.
 
-use std::{collections::BTreeSet, fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
+use std::{fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
 
-use qlab_report::{Cell, Run, Verdict, run_dir::run_dirs};
+use qlab_report::{Cell, Run, Verdict, internal::Disturbance, run_dir::run_dirs};
 
 use crate::in_repository;
 
@@ -80,8 +80,7 @@ fn number(entry: &str) -> Option<f64> {
         .or((entry == "at once").then_some(0.0))
 }
 
-const MEASURED: &str = "capacity /s, measured";
-const PREDICTED: &str = "capacity /s, predicted";
+const CAPACITY: &str = "capacity /s, p99 ≤ 50 ms";
 const LOGS: [&str; 2] = ["raft", "multi-paxos"];
 const QUORUM_STORES: [&str; 3] = ["abd", "caspaxos", "dynamo"];
 
@@ -93,69 +92,57 @@ fn rows_of(plan: &str) -> Vec<Cell> {
 }
 
 #[test]
-fn the_headline() {
-    for page in ["speed", "../README"].map(Page::read) {
-        let p50 = |system| page.figure(&[system], "merged p50");
-        for log in LOGS {
-            let of_log = page.figure(&[log], MEASURED);
-            let shares = |system| page.figures(&[system], MEASURED).into_iter().map(|it| it / of_log);
-            within(0.5..0.6, shares("gossip"));
-            within(..0.45, QUORUM_STORES.into_iter().flat_map(shares));
-            within(0.18..0.22, shares("pbft"));
-            within(..p50(log), ["gossip", "dynamo"].map(p50));
-        }
-        ascending([p50("raft"), page.figures(&["dynamo"], "merged p50")[1]]);
+fn runs_since_the_witness_were_accepted_and_its_rejections_are_counted() {
+    let mut runs = Run::read_all(&in_repository("results")).unwrap();
+    runs.retain(|run| run.manifest.format >= 11);
+    assert!(!runs.is_empty());
+    for Run { manifest, cells, .. } in &runs {
+        let is_fit =
+            !Disturbance::of(cells).rejects() && manifest.design.rounds >= 4 && !manifest.code.git_dirty;
+        assert!(is_fit, "{}", manifest.plan);
     }
-    assert!(!Page::read("../README").0.contains('≥'), "a lower bound is no headline");
+    let rejected = fs::read_to_string(in_repository("results/rejected.txt")).unwrap();
+    assert!(Page::read("README").0.contains(&format!("[{} runs](rejected.txt)", rejected.lines().count())));
+}
+
+#[test]
+fn the_front_page() {
+    let page = Page::read("../README");
+    let bounds = page.entries(&[], CAPACITY).into_iter().filter(|it| it.contains('≥'));
+    assert!(bounds.eq(page.entries(&["unreplicated"], CAPACITY)), "only the floor may have a lower bound");
+    assert!(page.0.lines().filter(|line| line.starts_with('|')).all(|line| !line.contains("<br>")));
+    within(
+        ..=45.0,
+        [Page::read("README")
+            .0
+            .lines()
+            .find(|it| it.starts_with("| [headline]"))
+            .and_then(|it| number(it.split('|').nth(3)?))
+            .unwrap()],
+    );
+    within(300e3.., [Page::read("simulations").figures(&[], "simulations").iter().sum()]);
+    within(190.0..220.0, [Page::read("mutants").entries(&[], "mutant").len() as f64]);
 }
 
 #[test]
 fn speed() {
-    let (page, rates) = (Page::read("speed"), rows_of("headline"));
-    let of = |system, heading| page.figure(&[system], heading);
-    let rounds = |system, rate| {
-        rates.iter().filter(move |it| it.system == system && it.cell == format!("rates/load=open:{rate}"))
-    };
-    for (system, leads) in [("gossip", 5), ("dynamo", 4)] {
-        let pairs = rounds(system, 4000).zip(rounds("raft", 4000));
-        assert_eq!(pairs.filter(|(own, raft)| own.response_ns.p50 < raft.response_ns.p50).count(), leads);
-        within(0.95..1.05, rounds(system, 4000).map(|it| it.convergence.copies_at_acknowledgement.unwrap()));
-    }
-    within(0.001..0.01, rounds("gossip", 4000).map(|it| it.convergence.overwritten.unwrap()));
-    for system in BTreeSet::from_iter(rates.iter().map(|it| &it.system[..])) {
-        let offered = rates.iter().filter(|it| it.system == system).filter_map(|it| it.offered_per_s);
-        within(1.5 * of(system, MEASURED).., offered.reduce(f64::max));
-    }
-    within(10.0.., [of("gossip rates", "load=open:4000") / of("raft rates", "load=open:4000")]);
-    within(1.01.., page.figures(&[], "overload"));
-    within(..5.0, page.figures(&[], "drained after"));
-    assert!(!page.0.contains("| failed |"));
-
-    let gain = |system| of(system, PREDICTED) / of(system, MEASURED);
-    within(..1.3, LOGS.map(gain));
-    within(
-        ..gain("gossip").min(gain("dynamo")),
-        ["raft", "multi-paxos", "abd", "caspaxos", "pbft"].map(gain),
-    );
-    within(0.85..1.15, LOGS.map(|log| of("gossip", PREDICTED) / of(log, PREDICTED)));
-    let of_floor = rates.iter().filter(|it| it.system == "unreplicated" && it.offered_per_s == Some(450e3));
-    within(1.5 * of("unreplicated", PREDICTED).., of_floor.clone().map(|it| it.throughput_per_s.unwrap()));
-    within(..100e6, of_floor.map(|it| it.response_ns.p99.unwrap() as f64));
-    within(..of("gossip", "throughput/s"), LOGS.map(|log| of(log, "throughput/s")));
-    within(0.17..0.23, [of("gossip", "stale reads")]);
-}
-
-#[test]
-fn short_windows() {
     let page = Page::read("speed");
-    let mut measured = page.figures(&[], "kept");
-    within(0.88.., measured.split_off(page.entries(&[], MEASURED).len()));
-    measured.sort_by(f64::total_cmp);
-    within(0.88..0.92, [measured[measured.len() / 2]]);
-    ascending([page.figure(&["unreplicated"], "kept"), measured[1]]);
-    let gain = |system| page.figure(&[system], "capacity/s for 1 s") / page.figure(&[system], PREDICTED);
-    within(1.01.., ["raft", "gossip"].map(gain));
-    within(1.9..2.1, [gain("pbft")]);
+    let of = |system, heading| page.figure(&[system], heading);
+    let to_raft = |system| of(system, "÷ raft");
+    within(0.9..1.1, ["multi-paxos", "epaxos"].map(to_raft));
+    within(0.5..0.6, ["raft", "multi-paxos", "epaxos"].map(|it| to_raft(it) / to_raft("unreplicated")));
+    for (system, share) in [("abd", 0.7), ("pbft", 0.4), ("jolteon", 0.3), ("dynamo", 0.5)] {
+        within(share - 0.05..share + 0.05, [to_raft(system)]);
+    }
+    within(1.1.., [to_raft("gossip")]);
+    let replicated = ["raft", "multi-paxos", "epaxos", "abd", "pbft", "jolteon"];
+    within(of("gossip", "p50").max(of("dynamo", "p50")).., replicated.map(|it| of(it, "p50")));
+
+    assert_eq!(LOGS.map(|it| of(it, CAPACITY)), [of("gossip", CAPACITY); 2]);
+    let kept = |system| of(system, CAPACITY) / of(system, "saturated /s");
+    within(kept("jolteon")..1.0, page.entries(&[], "system").into_iter().map(kept));
+    within(1.01.., page.figures(&[], "overload"));
+    within(..1.2, page.figures(&[], "drained after"));
 }
 
 #[test]
@@ -225,14 +212,19 @@ fn faults() {
     within(..0.5, ["kill-leader", "pause-leader", "partition"].map(|it| gaps("raft", it)).concat());
     within(1.0.., ["kill-leader", "pause-leader"].map(|it| gaps("etcd", it)).concat());
     within(..0.05, gaps("raft", "cut-one-way:leader-follower"));
-    within(..0.1, page.section("Without a leader").figures(&[], "unavailable"));
+    within(..0.5, gaps("raft", "slow-disk:2s"));
 
-    let common = page.section("One schedule for all");
-    let failed = |system| common.figures(&[system], "failed").iter().sum::<f64>();
-    within(..1.0, ["raft", "multi-paxos", "pbft"].map(failed));
-    within(1.0.., ["abd", "caspaxos", "dynamo", "gossip"].map(failed));
-    within(..=gaps("multi-paxos", "power-loss")[0], common.figures(&["power-loss"], "unavailable"));
-    let rows = ["headline-faults", "outages"].map(rows_of).concat();
+    let common = page.section("# What happens");
+    let gap = |system, fault| common.figure(&[system, fault], "unavailable");
+    let (of_leaders, by_number) = (["kill-leader", "partition"], ["kill:0", "partition:1"]);
+    let leaderless = ["epaxos", "abd", "caspaxos", "dynamo", "gossip"];
+    within(..0.4, LOGS.into_iter().flat_map(|log| of_leaders.map(|it| gap(log, it))));
+    within(1.0.., [of_leaders.map(|it| gap("pbft", it)), by_number.map(|it| gap("jolteon", it))].concat());
+    within(..0.1, leaderless.into_iter().flat_map(|system| by_number.map(|it| gap(system, it))));
+    within(1.0.., leaderless.map(|it| common.figure(&[it], "failed")));
+    within(0.6..1.3, leaderless.into_iter().chain(["raft", "jolteon"]).map(|it| gap(it, "power-loss")));
+    within(2.0.., ["multi-paxos", "pbft"].map(|it| gap(it, "power-loss")));
+    let rows = rows_of("headline-faults");
     let (controls, synced): (Vec<_>, Vec<_>) = rows.iter().partition(|it| it.cell == "control");
     assert!(synced.iter().all(|it| it.verdict.holds()));
     assert!(!controls.is_empty() && controls.iter().all(|it| it.verdict == Verdict::Violated));
@@ -313,10 +305,13 @@ fn optimisations() {
 #[test]
 fn registers() {
     let page = Page::read("registers");
-    assert_eq!(["abd", "caspaxos"].map(|it| page.entries(&[it], "verdict")), [["linearizable"]; 2]);
+    let rows = rows_of("quorum");
+    let mut registers = rows.iter().filter(|it| ["abd", "caspaxos"].contains(&&it.system[..]));
+    assert!(registers.clone().count() > 0 && registers.all(|it| it.verdict == Verdict::Linearizable));
     within(..1e-4, page.section("Dynamo's quorums").figures(&[], "stale reads"));
     within(..1e-4, [page.figure(&["dynamo"], "stale reads")]);
-    within(0.17..0.23, [page.figure(&["gossip"], "stale reads")]);
+    within(0.002..0.006, [page.figure(&["gossip", "rates/load=open:4000"], "stale reads")]);
+    within(0.04..0.06, [page.figure(&["gossip", "saturated"], "stale reads")]);
     let missed = |rate| page.entries(&[&format!("two-copies/load=open:{rate}")], "writes missed");
     assert_eq!([20_000, 150_000].map(missed), [["–"]; 2]);
     let of = |cell, system| page.figure(&[cell, &format!("{system} ÷ raft")], "throughput");
@@ -328,16 +323,34 @@ fn registers() {
 #[test]
 fn regions() {
     let page = Page::read("regions");
-    let pairs = page.figures(&[], "p50").into_iter().zip(page.figures(&[], "p50 expected"));
-    within(..0.005, pairs.map(|(measured, expected)| measured - expected));
-    let mean = |system| page.figure(&[system], "mean of all sites");
+    let mean = |system: &str| page.figure(&[system], "mean of all sites");
     ascending(["epaxos", "caspaxos", "abd", "raft", "pbft", "jolteon"].map(mean));
     within(1.5 * mean("epaxos").., LOGS.map(mean));
+    let [half, mostly] = [0.5, 0.9].map(|it| mean(&format!("raft read_fraction={it} in lease")));
+    ascending([mean("epaxos"), half, f64::midpoint(mean("epaxos"), mean("raft"))]);
+    ascending([mostly, mean("epaxos in mostly-reads")]);
+
+    let conflicts = page.section("Conflicts");
+    let to_raft = |share, heading| {
+        conflicts.figure(&["epaxos", &format!("conflict:{share}%")], heading)
+            / conflicts.figure(&["raft"], heading)
+    };
+    ascending([to_raft(25, "mean of all sites"), 1.0, 1.4, to_raft(100, "mean of all sites"), 1.6]);
+    ascending([to_raft(2, "p99"), 1.0, to_raft(10, "p99")]);
+    within(..0.01, [conflicts.figure(&["epaxos", "conflict:100%"], "on the fast path")]);
+
+    let lost = |system, heading| page.section("A lost region").figure(&[system], heading);
+    within(1.6..2.0, LOGS.map(|it| lost(it, "longest silence")));
+    within(..0.1, ["abd", "epaxos", "gossip"].map(|it| lost(it, "longest silence")));
+    within(lost("epaxos", "p50 after").., ["raft", "multi-paxos", "abd"].map(|it| lost(it, "p50 after")));
+
+    let pairs = page.figures(&[], "write p50").into_iter().zip(page.figures(&[], "write expected"));
+    let (near, far): (Vec<_>, Vec<_>) = pairs.partition(|(measured, expected)| measured - expected < 0.005);
+    assert!(near.len() > 2 * far.len());
     let at = |system, site, heading| page.figure(&[system, site], heading);
     let sites = ["ireland", "california", "tokyo"];
     within(1.0.., sites.map(|it| at("caspaxos", it, "write p50") / at("abd", it, "write expected")));
     within(..1.0, LOGS.map(|log| at(log, "virginia", "write p50") / at(log, "virginia", "read p50")));
-    ascending(["caspaxos", "raft"].map(|it| at(it, "ireland", "p50")));
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn documents() -> Vec<(PathBuf, String)> {
 }
 
 /// The command for a shell, with which a line of a document is tried; `None` if the line does not start `qlab`. Measurements become dry
-/// runs, simulations have one world, and other host machines are addresses of this one.
+/// runs, simulations have one world, stored plans are the sample, and other host machines are addresses of this one.
 fn trial(line: &str, dir: &Path) -> Option<String> {
     let line = line.split(" # ").next()?.replace("cargo sim", "qlab sim");
     let line = line.replace("cargo run --release --", "qlab").replace("cargo run --release", "qlab");
@@ -51,6 +51,7 @@ fn trial(line: &str, dir: &Path) -> Option<String> {
     if line.starts_with("qlab doctor") {
         replace("--hosts", &|| hosts::hosts(dir, hosts::LOGIN));
     }
+    replace("--plan", &|| "requests".into());
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let (verb, added, rest) = match words[..] {
         ["mkdir", ..] => return Some(words.join(" ")),
