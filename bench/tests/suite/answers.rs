@@ -243,7 +243,7 @@ fn published() {
     let page = Page::read("published");
     let agrees = |delays| page.entries(&[delays], "agrees").iter().all(|answer| *answer == "yes");
     assert_eq!(["WAN", "network", "disk", "reply"].map(agrees), [true, false, false, false]);
-    assert!(page.0.contains("In every row, agrees is yes"));
+    assert!(page.0.contains("and agrees is yes."));
     let rare = page.figures(&["0.100"], "measured percent");
     assert_eq!((rare.iter().filter(|it| **it > 0.1).count(), rare.len()), (8, 9));
     let stuck = |system, of| Vec::from_iter(page.entries(&[system], of).iter().map(|it| *it == "stuck"));
