@@ -222,6 +222,7 @@ fn faults() {
     within(1.0.., [of_leaders.map(|it| gap("pbft", it)), by_number.map(|it| gap("jolteon", it))].concat());
     within(..0.1, leaderless.into_iter().flat_map(|system| by_number.map(|it| gap(system, it))));
     within(1.0.., leaderless.map(|it| common.figure(&[it], "failed")));
+    within(..1.0, LOGS.map(|log| common.figures(&[log], "failed").iter().sum()));
     within(0.6..1.3, leaderless.into_iter().chain(["raft", "jolteon"]).map(|it| gap(it, "power-loss")));
     within(2.0.., ["multi-paxos", "pbft"].map(|it| gap(it, "power-loss")));
     let rows = rows_of("headline-faults");
@@ -347,6 +348,10 @@ fn regions() {
     let pairs = page.figures(&[], "write p50").into_iter().zip(page.figures(&[], "write expected"));
     let (near, far): (Vec<_>, Vec<_>) = pairs.partition(|(measured, expected)| measured - expected < 0.005);
     assert!(near.len() > 2 * far.len());
+    for system in ["unreplicated", "raft", "multi-paxos", "abd", "gossip"] {
+        let pairs = page.figures(&[system], "write p50").into_iter();
+        within(..0.005, pairs.zip(page.figures(&[system], "write expected")).map(|(own, least)| own - least));
+    }
     let at = |system, site, heading| page.figure(&[system, site], heading);
     let sites = ["ireland", "california", "tokyo"];
     within(1.0.., sites.map(|it| at("caspaxos", it, "write p50") / at("abd", it, "write expected")));
