@@ -164,6 +164,10 @@ fn restarted_replica_reconnects_to_replicas_with_lower_and_higher_numbers() {
 fn killed_replica_resets_its_old_connections_after_its_restart() {
     let mut cluster = TestCluster::new(2);
     let (mut low, killed) = pair(&mut cluster, Options::default());
+    // This frame confirms the handshake. Until then, the one frame below could share a datagram with a repeated packet of the handshake,
+    // to which no endpoint answers with a reset.
+    killed.send(0, Lane::Control, b"established");
+    low.frame_on(Lane::Control);
     killed.kill();
     let mut restarted = cluster.start(1, Options::default());
     // The old connection ends at the first packet to the restarted replica, long before the idle timeout of 10 s.
