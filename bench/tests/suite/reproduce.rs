@@ -81,5 +81,6 @@ fn the_witness_rejects_a_stored_run_that_other_programs_have_disturbed() {
         .prints("rejected, with 8 of 8 cycles and windows disturbed")
         .prints("accepted, with 0 of 1 ");
     witness(temp_dir().path()).exits(2).says("found no finished run");
-    witness(&in_repository("bench/tests/samples")).exits(0);
+    witness(&in_repository("bench/tests/releases/1c894132/results")).exits(3).prints("no row has a record");
+    witness(&in_repository("results")).exits(0).prints("accepted, because it ran in virtual time");
 }

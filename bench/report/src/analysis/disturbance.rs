@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::Cell;
+use crate::format::origin::Origin;
 
 /// Share of the processor time above which other programs and a hypervisor disturb an undivided window. It is twice the limit of a cycle,
 /// because a hypervisor can withhold over 5 % for the wake-ups and syncs of a heavy open loop itself.
@@ -17,6 +18,8 @@ pub struct Disturbance {
     /// Predictions and simulations have none.
     pub(crate) periods: usize,
     pub(crate) disturbed: usize,
+    /// Whether it measured real processes without any record of their host machine, as the first formats did.
+    is_unwatched: bool,
 }
 
 impl Disturbance {
@@ -28,21 +31,27 @@ impl Disturbance {
         let windows =
             windows.filter_map(|it| Some(it.interference.foreign_share? > WINDOW_FOREIGN_SHARE_MAX));
         let periods = Vec::from_iter(cycles.into_values().chain(windows));
-        Self { periods: periods.len(), disturbed: periods.iter().filter(|it| **it).count() }
+        let is_real = Origin::of(cells) == Origin::Measured && !cells.iter().all(Cell::is_simulated);
+        Self {
+            periods: periods.len(),
+            disturbed: periods.iter().filter(|it| **it).count(),
+            is_unwatched: is_real && periods.is_empty(),
+        }
     }
 
     /// Whether the run must be repeated before it is published.
     pub const fn rejects(self) -> bool {
-        PERIODS_PER_DISTURBED_MIN * self.disturbed > self.periods
+        self.is_unwatched || PERIODS_PER_DISTURBED_MIN * self.disturbed > self.periods
     }
 }
 
 impl fmt::Display for Disturbance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { periods, disturbed } = self;
+        let Self { periods, disturbed, is_unwatched } = self;
         let answer = if self.rejects() { "rejected" } else { "accepted" };
         match periods {
-            0 => write!(f, "{answer}, because no row has a record of its host machine"),
+            0 if *is_unwatched => write!(f, "{answer}, because no row has a record of its host machine"),
+            0 => write!(f, "{answer}, because it ran in virtual time"),
             _ => write!(f, "{answer}, with {disturbed} of {periods} cycles and windows disturbed"),
         }
     }
@@ -65,7 +74,14 @@ mod tests {
         let rejects =
             |calm| Disturbance::of(&[vec![window(0.1); calm], vec![window(0.11)]].concat()).rejects();
         assert_eq!([8, 9].map(rejects), [true, false]);
-        assert!(!Disturbance::of(&[cell()]).rejects(), "a prediction has no periods");
+    }
+
+    #[test]
+    fn only_a_run_in_virtual_time_needs_no_record_of_its_host_machine() {
+        let mut row = cell();
+        assert!(Disturbance::of(&[row.clone()]).rejects());
+        row.switches.insert("gossip.simulated_nodes".into(), "128".into());
+        assert_eq!(Disturbance::of(&[row]).to_string(), "accepted, because it ran in virtual time");
     }
 
     #[test]
@@ -74,6 +90,7 @@ mod tests {
             .map(|(cycle, noise, is_replaced)| Turn { cycle, noise, is_replaced, ..Turn::default() });
         let mut row = window(0.5);
         Extras { turns: turns.into(), ..Extras::default() }.store(&mut row);
-        assert_eq!(Disturbance::of(&[row.clone(), row]), Disturbance { periods: 2, disturbed: 1 });
+        let Disturbance { periods, disturbed, .. } = Disturbance::of(&[row.clone(), row]);
+        assert_eq!((periods, disturbed), (2, 1));
     }
 }

@@ -268,9 +268,19 @@ impl Cell {
         self.keys > 0 || self.switches.contains_key("workload")
     }
 
+    /// Whether it is a study of gossip among simulated nodes.
+    pub(crate) fn is_simulated(&self) -> bool {
+        self.switches.get("gossip.simulated_nodes").is_some_and(|nodes| nodes != "0")
+    }
+
+    /// Whether its number of outstanding requests was searched for the highest throughput.
+    pub(crate) fn is_saturating(&self) -> bool {
+        self.load == "saturate"
+    }
+
     /// Whether clients wait for replies before they send more.
     pub fn is_closed_loop(&self) -> bool {
-        self.load.starts_with("closed:") || self.load == "saturate"
+        self.load.starts_with("closed:") || self.is_saturating()
     }
 }
 
