@@ -13,6 +13,7 @@ mod headline;
 mod ladder;
 mod partitions;
 mod ranking;
+mod repeats;
 mod samples;
 mod trials;
 
@@ -106,7 +107,8 @@ pub fn refresh(root: &Path, mode: Mode, tolerates: fn(&str) -> String) -> Result
     let (runs, campaigns) = (Run::read_all(&results)?, Campaign::read_all(&results)?);
     let mut published = runs.clone();
     published.iter_mut().filter(|run| samples::applies_to(run)).for_each(|run| samples::thin(&mut run.cells));
-    let found = Found { dir: results.clone(), runs: published, campaigns, tolerates };
+    let repeats = Run::read_all(&results.join(repeats::REPEATS))?;
+    let found = Found { dir: results.clone(), runs: published, repeats, campaigns, tolerates };
     let mut drawings = Drawings::default();
     let mut stale = Vec::new();
     for path in documents(root, &results)? {
@@ -140,6 +142,7 @@ fn newest_runs(runs: &[Run]) -> impl Iterator<Item = &Run> {
 struct Found {
     dir: PathBuf,
     runs: Vec<Run>,
+    repeats: Vec<Run>,
     campaigns: Vec<Campaign>,
     tolerates: fn(&str) -> String,
 }

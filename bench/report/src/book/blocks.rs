@@ -6,6 +6,7 @@
 //! | block | content |
 //! |---|---|
 //! | `ranking PLAN SYSTEM` | one line for each system: saturated throughput, its ratio to SYSTEM, capacity, and latency at the common rate |
+//! | `repeats PLAN SYSTEM`, `changes PLAN SYSTEM` | those ratios in the runs of `results/repeats`; how far their other figures differ |
 //! | `summary PLAN` | one row for each system: its capacities, and its latency and processor time if all rounds have a common rate; with `chart PLAN` |
 //! | `headline PLAN` | that table without ranges, p99.9 and columns of lower bounds, and with its conditions |
 //! | `headline RATES FAULTS CAPACITY PREDICTION` | four plans in one table, by guarantee |
@@ -38,8 +39,11 @@ use std::collections::BTreeSet;
 use super::caption::{self, Figures};
 use super::drawings::{self, Drawings, has_faults};
 use super::{
-    CHARTS, Found, confirmation, conflicts, drift, grid, headline::Headline, ladder, newest, newest_runs,
-    partitions, ranking, samples, trials,
+    CHARTS, Found, confirmation, conflicts, drift, grid,
+    headline::Headline,
+    ladder, newest, newest_runs, partitions, ranking,
+    repeats::{REPEATS, Repeats},
+    samples, trials,
 };
 use crate::analysis::{bases, disturbance::Disturbance, ratios::FLOOR, sites::Sited};
 use crate::format::{
@@ -65,7 +69,7 @@ use crate::{
 
 const UNKNOWN: &str = "unknown block; choose summary, losses, conflicts, headline, chart, capacity, confirmation, overload, table, rows, throughput, errors, \
                        freshness, ratios, regions, sites, site-means, sweep, drift, course, faults or partitions with a PLAN; \
-                       ranking with a PLAN and a SYSTEM; grid with a PLAN, a PARAMETER and a FIGURE; answer, ladder, cost or settings with a PLAN and a CELL; \
+                       ranking, repeats or changes with a PLAN and a SYSTEM; grid with a PLAN, a PARAMETER and a FIGURE; answer, ladder, cost or settings with a PLAN and a CELL; \
                        campaign with a SYSTEM; study with a NAME; or runs, campaigns or trials";
 
 /// A file with blocks.
@@ -84,6 +88,7 @@ impl Document<'_> {
     pub(super) fn block(&mut self, name: &str) -> Result<String, String> {
         let found = self.found;
         let campaigns = newest_campaigns(&found.campaigns);
+        let repeats = |plan, base| Repeats::of(newest(plan, &found.runs)?, &found.repeats, base);
         match name.split_whitespace().collect::<Vec<_>>()[..] {
             ["runs"] => Ok(markdown::table(&self.list())),
             ["campaigns"] => Ok(markdown::table(&campaign::overview(&campaigns))),
@@ -123,6 +128,8 @@ impl Document<'_> {
                 };
                 Ok(markdown::wide_table(headline.layout()?))
             }
+            ["repeats", plan, base] => Ok(repeats(plan, base)?.ratios(&format!("{}{REPEATS}", self.results))),
+            ["changes", plan, base] => Ok(markdown::wide_table(repeats(plan, base)?.changes())),
             [kind, plan, ref rest @ ..] => {
                 let run = newest(plan, &found.runs)?;
                 let (arguments, cells) = match (kind, rest) {
@@ -256,7 +263,7 @@ impl Document<'_> {
             })
             .titled("disturbed", |it| match Disturbance::of(&it.cells) {
                 Disturbance { periods: 0, .. } => number(ABSENT),
-                Disturbance { periods, disturbed } => number(format!("{disturbed} of {periods}")),
+                Disturbance { periods, disturbed, .. } => number(format!("{disturbed} of {periods}")),
             })
             .titled("status", |it| match (&it.manifest.withdrawn, it.manifest.status) {
                 (Some(reason), _) => word(format!("withdrawn: {reason}")),

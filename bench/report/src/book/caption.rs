@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::analysis::capacity::{Capacity, capacities};
-use crate::analysis::{bases::with_setting, objective::Objective, parameters::of_load, rows::order};
+use crate::analysis::{
+    bases::with_setting, doubt::Doubt, objective::Objective, parameters::of_load, rows::order,
+};
 use crate::format::{metrics::KEY_DISTRIBUTION, origin::Origin};
 use crate::tables::capacity::{demands, median_in_words};
 use crate::tables::layout::Layout;
@@ -69,7 +71,7 @@ impl Figures {
 /// The end of the first sentence.
 pub(super) fn end(table: &Layout, cells: &[Cell]) -> &'static str {
     let has_mark = cells.iter().any(|it| it.validity == Validity::Suspect)
-        && table.rows.iter().flatten().any(|it| it.value.contains('?'));
+        && table.rows.iter().flatten().any(|it| it.value.contains(&Doubt::Suspect.mark()));
     if has_mark { "; a question mark means that a round is suspect." } else { "." }
 }
 
@@ -87,16 +89,20 @@ pub(super) fn rounds(cells: &[Cell]) -> String {
 
 /// The second sentence: what all these rows share, and their verdicts. `link` leads to the rows of their run.
 pub(super) fn source(cells: &[Cell], link: &str) -> String {
-    let is_wrong = |it: &&Cell| it.expected.map_or(!it.verdict.holds(), |expected| it.verdict != expected);
-    let has_controls = cells.iter().any(|cell| cell.expected.is_some());
-    let verdicts = match (cells.iter().filter(is_wrong).count(), cells.len()) {
-        (0, all) if has_controls => format!("all {all} verdicts are as expected"),
-        (0, all) => format!("all {all} verdicts hold"),
-        (wrong, all) => format!("**only {} of {all} verdicts are as expected**", all - wrong),
-    };
+    let verdicts = verdicts(cells);
     match &Vec::from_iter(loads(cells).into_iter().chain(shared(cells)))[..] {
         [] => format!("In [the run]({link}), {verdicts}."),
         parts => format!("[The run]({link}) has {}, and {verdicts}.", listed(parts)),
+    }
+}
+
+/// Such as `all 40 verdicts hold`.
+pub(super) fn verdicts(cells: &[Cell]) -> String {
+    let has_controls = cells.iter().any(|cell| cell.expected.is_some());
+    match (cells.iter().filter(|cell| !cell.is_as_expected()).count(), cells.len()) {
+        (0, all) if has_controls => format!("all {all} verdicts are as expected"),
+        (0, all) => format!("all {all} verdicts hold"),
+        (wrong, all) => format!("**only {} of {all} verdicts are as expected**", all - wrong),
     }
 }
 

@@ -20,18 +20,18 @@ use crate::tables::{
 };
 
 /// What a run has found for one system.
-struct Ranked<'a> {
-    saturated: Line<'a>,
+pub(super) struct Ranked<'a> {
+    pub saturated: Line<'a>,
     /// Its saturated throughput relative to that of the base; `None` for the base.
     to_base: Option<Compared>,
-    capacity: Option<Capacity<'a>>,
-    at_rate: Option<Line<'a>>,
+    pub capacity: Option<Capacity<'a>>,
+    pub at_rate: Option<Line<'a>>,
 }
 
 /// Linearizable systems come first, and the fastest of each kind before the others.
-fn systems<'a>(cells: &'a [Cell], base: &str) -> Result<Vec<Ranked<'a>>, String> {
+pub(super) fn systems<'a>(cells: &'a [Cell], base: &str) -> Result<Vec<Ranked<'a>>, String> {
     let (fixed, found) = (Line::fixed(cells), capacities(cells));
-    let rate = common_rate(&fixed);
+    let rate = most_frequent_rate(&fixed);
     let saturated = Vec::from_iter(fixed.iter().filter(|it| it.first.is_closed_loop()));
     if saturated.iter().any(|it| it.first.cell != saturated[0].first.cell) {
         return Err("several cells have a closed loop: choose one with `in CELL,…`".to_owned());
@@ -60,7 +60,7 @@ fn systems<'a>(cells: &'a [Cell], base: &str) -> Result<Vec<Ranked<'a>>, String>
 }
 
 /// The lowest of the rates that most rows have. Their cells may differ, because a cell with one rate does not name it.
-fn common_rate(lines: &[Line<'_>]) -> Option<f64> {
+fn most_frequent_rate(lines: &[Line<'_>]) -> Option<f64> {
     let rates = || lines.iter().filter_map(|it| it.first.offered_per_s);
     let rows = |rate: &f64| rates().filter(|other| other == rate).count();
     rates().max_by(|a, b| rows(a).cmp(&rows(b)).then(b.total_cmp(a)))
@@ -69,13 +69,15 @@ fn common_rate(lines: &[Line<'_>]) -> Option<f64> {
 pub(super) fn layout(cells: &[Cell], base: &str) -> Result<Layout, String> {
     let all = systems(cells, base)?;
     let objective = cells.iter().find_map(Objective::of).map(Objective::in_words).unwrap_or_default();
+    let is_saturated = all.iter().all(|it| it.saturated.first.is_saturating());
+    let throughput = if is_saturated { "saturated /s" } else { "throughput /s" };
     let mut table = Table::of(&all)
-        .column(SYSTEM, |it| word(format!("`{}`", it.saturated.first.system)))
+        .column(SYSTEM, Ranked::name)
         .column(GUARANTEE, |it| {
             let is_eventual = it.saturated.is_eventual() && it.saturated.verdict.holds();
             word(if is_eventual { "eventual" } else { it.saturated.verdict.name() })
         })
-        .titled("saturated /s", |it| it.saturated.marked(it.saturated.bare(THROUGHPUT)))
+        .titled(throughput, |it| it.saturated.marked(it.saturated.bare(THROUGHPUT)))
         .titled(&format!("÷ `{base}`"), Ranked::ratio)
         .titled(&format!("capacity /s, {objective}"), Ranked::capacity)
         .if_known();
@@ -97,8 +99,12 @@ pub(super) fn layout(cells: &[Cell], base: &str) -> Result<Layout, String> {
 }
 
 impl Ranked<'_> {
+    pub(super) fn name(&self) -> Entry {
+        word(format!("`{}`", self.saturated.first.system))
+    }
+
     /// With its interval, on one line.
-    fn ratio(&self) -> Entry {
+    pub(super) fn ratio(&self) -> Entry {
         let Some(compared) = &self.to_base else { return number("1") };
         let interval = compared.interval().map(|it| format!(" ({})", ends(it))).unwrap_or_default();
         number(compared.value().map_or(ABSENT.to_owned(), |it| ratio(it) + &interval))
@@ -140,6 +146,7 @@ mod tests {
         let mut cells = [weak, measured("pbft", [1e3, 2.02e3]), measured("raft", [4e3, 8e3])].concat();
         let table = layout(&cells, "raft").unwrap();
         assert_eq!(table.row(0), ["`raft`", "linearizable", "6k", "1", "2k", "184 µs", "1.23 ms"]);
+        assert_eq!(table.headings[2], "throughput /s", "64 outstanding requests need not saturate a system");
         assert_eq!(table.column(1), ["linearizable", "linearizable", "eventual"]);
         assert_eq!(table.column(3)[1], "0.25× (0.23–0.27)");
         assert!(!markdown::table(&table).contains("<br>") && table.caption.contains("at 500 operations"));
