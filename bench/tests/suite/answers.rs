@@ -127,6 +127,7 @@ fn the_front_page() {
 #[test]
 fn speed() {
     let page = Page::read("speed");
+    let systems = page.section("# How fast");
     let of = |system, heading| page.figure(&[system], heading);
     let to_raft = |system| of(system, "÷ raft");
     within(0.9..1.1, ["multi-paxos", "epaxos"].map(to_raft));
@@ -140,9 +141,40 @@ fn speed() {
 
     assert_eq!(LOGS.map(|it| of(it, CAPACITY)), [of("gossip", CAPACITY); 2]);
     let kept = |system| of(system, CAPACITY) / of(system, "saturated /s");
-    within(kept("jolteon")..1.0, page.entries(&[], "system").into_iter().map(kept));
+    within(kept("jolteon")..1.0, systems.entries(&[], "system").into_iter().map(kept));
     within(1.01.., page.figures(&[], "overload"));
     within(..1.2, page.figures(&[], "drained after"));
+}
+
+#[test]
+fn the_ranking_repeats() {
+    let page = Page::read("speed").section("Does it repeat");
+    let header = page.0.lines().find(|line| line.starts_with('|')).unwrap();
+    let names = Vec::from_iter(header.split('|').map(str::trim).filter(|it| !it.is_empty()).skip(1));
+    let with_interval = |entry: &str| {
+        let (low, high) = entry.split_once('(')?.1.trim_end_matches(')').split_once("–\u{2060}")?;
+        Some([number(low)?, number(entry)?, number(high)?])
+    };
+    // For each system that both runs have, its two ratios between the ends of their intervals. Raft comes last.
+    let common = |runs: [&str; 2]| {
+        let [first, second] = runs.map(|run| page.entries(&[], run).into_iter().map(with_interval));
+        Vec::from_iter(first.zip(second).filter_map(|(a, b)| a.zip(b)).chain([([1.0; 3], [1.0; 3])]))
+    };
+    assert_eq!(common(["published", "plan comparison"]).len(), 7);
+    for later in names.iter().filter(|name| name.ends_with(" h later")) {
+        for ([low, _, high], [_, ratio, _]) in common(["published", later]) {
+            within(low..=high, [ratio]);
+        }
+    }
+    for runs in names.iter().flat_map(|first| names.iter().map(|second| [*first, *second])) {
+        let systems = common(runs);
+        for (slow, fast) in systems.iter().flat_map(|slow| systems.iter().map(move |fast| (slow, fast))) {
+            let separates = slow.0[2] < fast.0[0];
+            assert!(!separates || slow.1[1] < fast.1[1], "{runs:?}: {slow:?}, {fast:?}");
+        }
+    }
+    let changes = page.entries(&[], "throughput").into_iter().flat_map(|entry| entry.split(", "));
+    within(..0.36, changes.map(|it| number(it.trim_start_matches(['+', '-'])).expect(it)));
 }
 
 #[test]
@@ -168,12 +200,17 @@ fn scaling() {
 fn connections() {
     let page = Page::read("connections");
     let [throughput, p50, p99, memory] = [0, 1, 2, 3];
+    let at = |table: usize, system, count| page.figures(&[system], &format!("connections={count}"))[table];
+    let growth = |table, system, count| at(table, system, count) / at(table, system, 16);
+    within(0.09..0.12, ["unreplicated", "pbft"].map(|it| growth(throughput, it, 5000)));
+    within(0.15..0.18, [growth(throughput, "raft", 5000)]);
+    within(0.9..1.1, [128, 1024, 5000].map(|it| growth(p50, "unreplicated", it)));
+    within(1.4..1.6, [128, 1024, 5000].map(|it| growth(p50, "raft", it)));
+    ascending([growth(p50, "pbft", 1024), 1.2, 10.0, growth(p50, "pbft", 5000)]);
+    within(10.0.., [growth(p99, "pbft", 5000)]);
     for system in ["unreplicated", "raft", "pbft"] {
-        let at = |table: usize, count| page.figures(&[system], &format!("connections={count}"))[table];
-        within(0.07..0.13, [at(throughput, 5000) / at(throughput, 16)]);
-        within(..1.5, [128, 1024, 5000].map(|it| at(p50, it) / at(p50, 16)));
-        within(..1.0, [128, 1024, 5000].map(|it| at(p99, 16) / at(p99, it)));
-        within(39.5e3..50.5e3, [(at(memory, 5000) - at(memory, 16)) / 4_984.0]);
+        let each = |count| (at(memory, system, count) - at(memory, system, 16)) / f64::from(count - 16);
+        within(37e3..44e3, [1024, 5000].map(each));
     }
 }
 
@@ -192,17 +229,17 @@ fn endurance() {
 #[test]
 fn products() {
     let page = Page::read("products");
-    let capacity = |system| page.figure(&[system], "capacity /s, p99 ≤ 50 ms");
-    within(3.5..4.5, [capacity("valkey") / capacity("etcd")]);
-    within(2.0..3.0, [capacity("etcd") / capacity("zookeeper")]);
-    within(9.5..10.5, [capacity("raft") / capacity("valkey")]);
-    within(0.015..0.025, [capacity("etcd") / capacity("raft")]);
-    within(0.085..0.095, [Page::read("registers").figure(&["mixed", "etcd ÷ raft"], "throughput")]);
+    let ratio = |of, to, heading| page.figure(&[of], heading) / page.figure(&[to], heading);
+    within(10.0.., [ratio("valkey", "etcd", "saturated /s")]);
+    within(1.2..1.3, [ratio("zookeeper", "etcd", "saturated /s")]);
+    within(1.55..1.65, [ratio("raft", "valkey", "saturated /s")]);
+    within(2.8..3.2, [ratio("etcd", "raft", "p50")]);
     let by_one_client = |systems| Page::read("single").figure(&["one-client", systems], "throughput");
-    within(0.45..0.55, [by_one_client("etcd ÷ unreplicated") / by_one_client("raft ÷ unreplicated")]);
+    let to_raft = by_one_client("etcd ÷ unreplicated") / by_one_client("raft ÷ unreplicated");
+    within(5.0.., [to_raft / ratio("etcd", "raft", "saturated /s")]);
     let gap = |system| page.figure(&[system], "unavailable");
-    // The killed member is back after four seconds.
-    ascending([gap("raft"), gap("zookeeper"), gap("etcd"), 3.99, gap("valkey")]);
+    ascending([gap("raft"), 0.25, gap("zookeeper"), 0.5, 1.5, gap("etcd"), 1.7, 4.0, gap("valkey"), 4.2]);
+    assert_eq!(page.entries(&["valkey"], "recovered"), ["not"]);
 }
 
 #[test]
@@ -233,8 +270,10 @@ fn faults() {
     let of = |fault, heading| page.figure(&[fault], heading);
     let changes = ["replace-follower", "replace-leader", "grow"];
     within(..=0.1, changes.map(|it| of(it, "unavailable")));
-    within(..=3.0, changes.map(|it| of(it, "p99 meanwhile") / of(it, "p99 before")));
-    within(..1.0, [of("silent-leader", "unavailable")]);
+    within(4.0..5.0, changes.map(|it| of(it, "p99 meanwhile") / of(it, "p99 before")));
+    within(4.5..5.5, changes.map(|it| of(it, "caught up")));
+    let of_primary = |fault| page.section("Byzantine").figure(&[fault], "unavailable");
+    within(..1.5, ["silent-leader", "kill-leader", "pause-leader", "forging-leader"].map(of_primary));
     // These faults last three seconds.
     within(3.0.., [of("silent:1", "recovered"), of("slow-leader", "below half")]);
 }
@@ -257,14 +296,15 @@ fn published() {
 fn single_requests() {
     let page = Page::read("single");
     let of = |cell, system, heading| page.figure(&[cell, &format!("{system} ÷ unreplicated")], heading);
-    within(0.4..0.5, [of("one-client", "raft", "throughput")]);
-    within(0.17..0.23, [of("one-client", "pbft", "throughput")]);
-    within(..0.5, [of("4-connections", "raft", "throughput")]);
-    within(1.0..1.2, [of("512-clients", "raft", "CPU/op")]);
+    for (system, times) in [("raft", 2.4), ("etcd", 5.0), ("pbft", 7.0)] {
+        within(0.93..1.07, [of("one-client", system, "throughput") * times]);
+    }
+    within(0.55..0.65, [of("512-clients", "raft", "throughput")]);
+    within(0.35..0.45, [of("4-connections", "raft", "throughput")]);
     within(..1.0, ["raft", "pbft"].map(|it| of("64-clients", it, "CPU/op") / of("one-client", it, "CPU/op")));
     let [udp, quic, memory, journal, raft, pbft] = page.figures(&[], "CPU µs/op").try_into().unwrap();
-    within(1.5..2.0, [journal / memory]);
-    within(1.8..2.2, [raft / journal]);
+    within(1.2..1.3, [journal / memory]);
+    within(2.3..2.7, [raft / journal]);
     within(3.0..4.0, [pbft / raft]);
     ascending([quic, udp]);
 }
@@ -272,35 +312,40 @@ fn single_requests() {
 #[test]
 fn optimisations() {
     let page = Page::read("optimisations");
-    let gain = |row| page.figure(&[row], "window_entries=8") / page.figure(&[row], "window_entries=1");
-    within(7.5..8.0, [gain("raft batching=false")]);
-    within(3.7..4.3, [gain("pbft batching=false")]);
-    within(..1.2, ["raft batching=true", "pbft batching=true"].map(gain));
-    within(0.7..0.8, [page.figure(&[], "batching=false") / page.figure(&[], "batching=true")]);
-    let without_macs = page.figure(&["signatures"], "throughput");
+    let at = |row, entries| page.figure(&[row], &format!("window_entries={entries}"));
+    within(5.5..6.5, [at("raft batching=true", 8) / at("raft batching=false", 8)]);
+    within(15.0.., [at("pbft batching=true", 8) / at("pbft batching=false", 8)]);
+    let gain = |row| at(row, 8) / at(row, 1);
+    ascending([1.0, gain("pbft batching=true"), 1.1, gain("raft batching=true"), 1.17]);
+    ascending([2.5, gain("pbft batching=false"), 2.7, 6.0, gain("raft batching=false"), 7.0]);
+    within(0.85..0.9, [page.figure(&[], "batching=false") / page.figure(&[], "batching=true")]);
     let clear = [
-        ("raft", "no-batching", "throughput", 0.0..without_macs),
-        ("pbft", "no-batching", "throughput", 0.0..without_macs),
-        ("pbft", "signatures", "throughput", 0.0..0.5),
-        ("raft", "no-pipelining", "throughput", 0.84..0.88),
-        ("multi-paxos", "thrifty", "throughput", 1.15..1.19),
-        ("raft", "reads-lease", "throughput", 1.0..2.0),
-        ("pbft", "reads-unordered", "throughput", 0.0..1.0),
-        ("raft", "leader-writes-first", "p50", 1.3..1.4),
+        ("pbft", "no-batching", "throughput", 0.0..1.0 / 15.0),
+        ("pbft", "signatures", "throughput", 1.0 / 15.0..0.2),
+        ("raft", "no-pipelining", "throughput", 0.85..0.9),
+        ("pbft", "no-pipelining", "throughput", 0.91..1.0),
+        ("raft", "packed-requests", "throughput", 1.1..1.2),
+        ("pbft", "packed-requests", "throughput", 1.1..1.2),
+        ("raft", "no-pipelining", "p99", 1.7..2.0),
+        ("raft", "leader-writes-first", "p50", 1.2..1.3),
+        ("multi-paxos", "thrifty", "fsyncs/op", 0.64..0.7),
+        ("multi-paxos", "quorums-3-1", "p50", 0.8..0.85),
+        ("pbft", "no-batch-delay", "p50", 1.0..2.0),
         ("raft", "reads-lease", "p50", 0.5..0.6),
-        ("raft", "no-batching", "capacity", 0.0..1.0),
-        ("pbft", "signatures", "capacity", 0.0..1.0),
-        ("raft", "no-pipelining", "capacity", 0.7..0.8),
+        ("raft", "reads-lease", "throughput", 1.15..1.25),
+        ("raft", "reads-lease", "CPU/op", 0.55..0.65),
+        ("pbft", "reads-unordered", "p50", 0.15..0.19),
+        ("pbft", "reads-unordered", "throughput", 0.6..0.66),
+        ("pbft", "reads-unordered", "CPU/op", 0.55..0.65),
     ];
-    for heading in ["throughput", "capacity"] {
-        let marked = page.entries(&[], heading).into_iter().filter(|entry| entry.contains('*'));
-        assert_eq!(marked.count(), clear.iter().filter(|it| it.2 == heading).count(), "{heading}");
-    }
     for (system, setting, heading, ratio) in clear {
         let entry = page.entries(&[system, setting], heading)[0];
         assert!(entry.contains('*') && ratio.contains(&number(entry).unwrap()), "{setting}: {entry}");
     }
-    within(..1.0, ["reads-lease", "reads-unordered"].map(|it| page.figure(&[it], "CPU/op")));
+    let rows = page.section("One setting");
+    let settings = rows.entries(&[], "setting").into_iter().zip(rows.entries(&[], "throughput"));
+    let unclear = Vec::from_iter(settings.filter(|it| !it.1.contains('*')).map(|it| it.0));
+    assert_eq!(unclear, ["quorums-3-1", "thrifty", "no-batch-delay", "tentative-execution"]);
 }
 
 #[test]
@@ -309,16 +354,19 @@ fn registers() {
     let rows = rows_of("quorum");
     let mut registers = rows.iter().filter(|it| ["abd", "caspaxos"].contains(&&it.system[..]));
     assert!(registers.clone().count() > 0 && registers.all(|it| it.verdict == Verdict::Linearizable));
-    within(..1e-4, page.section("Dynamo's quorums").figures(&[], "stale reads"));
+    let quorums = page.section("Dynamo's quorums");
+    within(..1e-4, quorums.figures(&[], "stale reads"));
     within(..1e-4, [page.figure(&["dynamo"], "stale reads")]);
     within(0.002..0.006, [page.figure(&["gossip", "rates/load=open:4000"], "stale reads")]);
     within(0.04..0.06, [page.figure(&["gossip", "saturated"], "stale reads")]);
-    let missed = |rate| page.entries(&[&format!("two-copies/load=open:{rate}")], "writes missed");
-    assert_eq!([20_000, 150_000].map(missed), [["–"]; 2]);
+    assert_eq!(quorums.entries(&[], "writes missed")[1..], ["–"; 4]);
+    within(1.8..2.2, [quorums.figure(&["contended"], "values/read")]);
     let of = |cell, system| page.figure(&[cell, &format!("{system} ÷ raft")], "throughput");
-    within(..1.0, QUORUM_STORES.map(|it| of("mixed", it).max(of("contended", it))));
+    within(0.9..1.1, ["abd", "dynamo"].map(|it| of("mixed", it)));
+    within(0.55..0.65, [of("mixed", "caspaxos")]);
     let [abd, caspaxos, dynamo] = QUORUM_STORES.map(|it| of("contended", it) / of("mixed", it));
-    ascending([dynamo, abd.min(caspaxos)]);
+    ascending([caspaxos, dynamo, 0.95, abd]);
+    within(..0.9, ["abd", "dynamo"].map(|it| Page::read("speed").figure(&[it], "÷ raft") / of("mixed", it)));
 }
 
 #[test]
@@ -361,7 +409,8 @@ fn regions() {
 #[test]
 fn locks() {
     let page = Page::read("locks");
-    within(1.0..2.0, page.figures(&["uncontended"], "CPU/op"));
+    within(1.5..2.0, page.figures(&["uncontended"], "CPU/op"));
+    within(0.5..0.65, page.figures(&["uncontended"], "throughput"));
     within(..0.1, page.figures(&["contended"], "throughput"));
     within(0.005..0.015, page.figures(&["holder-dies"], "throughput"));
 }
