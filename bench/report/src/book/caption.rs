@@ -6,7 +6,10 @@ use crate::analysis::capacity::{Capacity, capacities};
 use crate::analysis::{
     bases::with_setting, doubt::Doubt, objective::Objective, parameters::of_load, rows::order,
 };
-use crate::format::{metrics::KEY_DISTRIBUTION, origin::Origin};
+use crate::format::{
+    metrics::{FAILED, KEY_DISTRIBUTION},
+    origin::Origin,
+};
 use crate::tables::capacity::{demands, median_in_words};
 use crate::tables::layout::Layout;
 use crate::{Cell, Validity};
@@ -64,15 +67,18 @@ impl Figures {
             }
             Self::Captioned => return origin.labelled(table.caption.clone()),
         };
-        said + end(table, cells)
+        said + &end(table, cells)
     }
 }
 
 /// The end of the first sentence.
-pub(super) fn end(table: &Layout, cells: &[Cell]) -> &'static str {
+pub(super) fn end(table: &Layout, cells: &[Cell]) -> String {
     let has_mark = cells.iter().any(|it| it.validity == Validity::Suspect)
         && table.rows.iter().flatten().any(|it| it.value.contains(&Doubt::Suspect.mark()));
-    if has_mark { "; a question mark means that a round is suspect." } else { "." }
+    let mark = if has_mark { "; a question mark means that a round is suspect" } else { "" };
+    let has_sum = table.headings.iter().any(|it| it == FAILED.heading);
+    let sum = if has_sum { "; `failed` is the sum of all rounds" } else { "" };
+    format!("{sum}{mark}.")
 }
 
 /// Such as `4 rounds of 2 s in turns`.
@@ -163,6 +169,14 @@ mod tests {
         let control = |cell| Cell { expected: Some(Verdict::Violated), ..cell };
         assert!(source(&[cell(), control(violated)], "x").ends_with("all 2 verdicts are as expected."));
         assert!(source(&[control(cell())], "x").contains("**only 0 of 1 verdicts"));
+    }
+
+    #[test]
+    fn failed_operations_are_not_called_a_median() {
+        let table = Layout { headings: vec!["failed".into()], rows: Vec::new(), caption: String::new() };
+        assert!(
+            Figures::Medians.sentence(&table, &[cell()]).ends_with("; `failed` is the sum of all rounds.")
+        );
     }
 
     #[test]

@@ -72,7 +72,9 @@ impl<'a> Repeats<'a> {
         let table = figures
             .into_iter()
             .fold(table, |table, (name, of)| table.titled(name, |it| self.change(it, of)).if_known());
-        table.layout("Each entry has the change from the published figure in each later run.".to_owned())
+        table.layout(
+            "Each entry has the change from the published figure in every repeat of this plan.".to_owned(),
+        )
     }
 
     fn change(&self, published: &Ranked<'_>, figure: Figure) -> Entry {
