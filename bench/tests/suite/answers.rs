@@ -261,7 +261,9 @@ fn faults() {
     within(1.0.., leaderless.map(|it| common.figure(&[it], "failed")));
     within(..1.0, LOGS.map(|log| common.figures(&[log], "failed").iter().sum()));
     within(0.6..1.3, leaderless.into_iter().chain(["raft", "jolteon"]).map(|it| gap(it, "power-loss")));
-    within(2.0.., ["multi-paxos", "pbft"].map(|it| gap(it, "power-loss")));
+    ascending([2.0, gap("pbft", "power-loss")]);
+    ascending([3.0, gap("multi-paxos", "power-loss")]);
+    within(..100.0, [common.figure(&["pbft", "partition"], "meanwhile/s")]);
     let rows = rows_of("headline-faults");
     let (controls, synced): (Vec<_>, Vec<_>) = rows.iter().partition(|it| it.cell == "control");
     assert!(synced.iter().all(|it| it.verdict.holds()));
@@ -328,6 +330,7 @@ fn optimisations() {
         ("pbft", "packed-requests", "throughput", 1.1..1.2),
         ("raft", "no-pipelining", "p99", 1.7..2.0),
         ("raft", "leader-writes-first", "p50", 1.2..1.3),
+        ("raft", "leader-writes-first", "throughput", 0.84..0.88),
         ("multi-paxos", "thrifty", "fsyncs/op", 0.64..0.7),
         ("multi-paxos", "quorums-3-1", "p50", 0.8..0.85),
         ("pbft", "no-batch-delay", "p50", 1.0..2.0),
