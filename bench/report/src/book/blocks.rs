@@ -11,6 +11,7 @@
 //! | `headline PLAN` | that table without ranges, p99.9 and columns of lower bounds, and with its conditions |
 //! | `headline RATES FAULTS CAPACITY PREDICTION` | four plans in one table, by guarantee |
 //! | `grid PLAN PARAMETER FIGURE`, `sweep PLAN` | a figure for each value of a parameter; a chart of the first parameter |
+//! | `groups PLAN` | the gain and the price of each number of groups |
 //! | `drift PLAN`, `course PLAN` | the first tenth of the window beside the last; charts of throughput, latency and memory over time |
 //! | `sites PLAN`, `site-means PLAN` | latencies of clients that are at several sites at once; their means |
 //! | `losses PLAN` | the outage and the worst site while a site is lost |
@@ -55,7 +56,7 @@ use crate::format::{
 };
 use crate::tables::{
     builder::{Extent, Table},
-    campaign, capacity, fault_table, figures,
+    campaign, capacity, fault_table, figures, groups,
     layout::{Layout, number, word},
     lost_sites, markdown,
     ratio_table::{self, RatioTable},
@@ -68,7 +69,7 @@ use crate::{
 };
 
 const UNKNOWN: &str = "unknown block; choose summary, losses, conflicts, headline, chart, capacity, confirmation, overload, table, rows, throughput, errors, \
-                       freshness, ratios, regions, sites, site-means, sweep, drift, course, faults or partitions with a PLAN; \
+                       freshness, ratios, regions, sites, site-means, sweep, groups, drift, course, faults or partitions with a PLAN; \
                        ranking, repeats or changes with a PLAN and a SYSTEM; grid with a PLAN, a PARAMETER and a FIGURE; answer, ladder, cost or settings with a PLAN and a CELL; \
                        campaign with a SYSTEM; study with a NAME; or runs, campaigns or trials";
 
@@ -192,6 +193,10 @@ impl Document<'_> {
                 captioned(drift::layout(cells, &samples::slices(run, cells)?, &memory))
             }
             ["grid", parameter, figure] => grid::layout(cells, parameter, figure)?,
+            ["groups"] => (
+                groups::layout(cells, Extent::Book).ok_or("the run has no groups")?,
+                Figures::MediansWithRatios,
+            ),
             ["sites"] => medians(sites::layouts(cells, false)[0].take().ok_or(NO_SITES)?),
             ["site-means"] => medians(sites::layouts(cells, false)[2].take().ok_or(NO_SITES)?),
             ["losses"] => medians(lost_sites::worst(&Sited::all(cells)).ok_or("the run has no lost site")?),

@@ -21,6 +21,8 @@ const LOADS_MAX: usize = 3;
 pub(super) enum Figures {
     /// Medians of the rounds.
     Medians,
+    /// Medians of the rounds, beside ratios with their intervals.
+    MediansWithRatios,
     /// One figure, and how its rounds are joined.
     Named { name: String, statistic: &'static str },
     /// Ratios to the system or the cell with this name.
@@ -51,6 +53,11 @@ impl Figures {
         let rounds = rounds(cells);
         let said = match self {
             Self::Medians => format!("Each figure {is} the median of {rounds}{ranges}"),
+            Self::MediansWithRatios => {
+                format!(
+                    "Each figure {is} the median of {rounds}, and each ratio stands above its interval of 95 %"
+                )
+            }
             Self::Named { name, statistic } => {
                 format!("Each {name} {is} the {statistic} of {rounds}{ranges}")
             }

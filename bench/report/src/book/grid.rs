@@ -37,15 +37,17 @@ pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<(L
     if values.is_empty() {
         return Err(format!("no cell with a fixed load varies {parameter:?}"));
     }
-    let lines = Vec::from_iter(&lines);
+    // Such as a system without this counter.
+    let has_figure = |line: &&Line<'_>| quantity.joined(&line.rounds).is_some() || !line.doubt().is_result();
+    let lines = Vec::from_iter(lines.iter().filter(|(_, own)| own.values().any(has_figure)));
     let mut table = Table::of(&lines).column(SYSTEM, |(name, _)| word(*name));
     for (_, value) in values {
         table = table.titled(&format!("{parameter}={value}"), |(_, own)| {
             own.get(value).map_or(number(ABSENT), |it| it.marked(ranged(&quantity, &it.rounds)))
         });
     }
-    let name =
-        Some(on_one_line(quantity.metric().heading)).filter(|it| !it.is_empty()).unwrap_or(quantity.name());
+    let heading = Some(on_one_line(quantity.metric().heading)).filter(|it| !it.is_empty());
+    let name = heading.unwrap_or_else(|| format!("`{}`", quantity.typed()));
     let table = table.failures(|(_, own)| own.values().map(|it| it.failed()).sum()).layout(String::new());
     Ok((table, Figures::Named { name, statistic: quantity.statistic() }))
 }
@@ -71,5 +73,13 @@ mod tests {
         assert!(text.starts_with("| system | window=2 | window=16 |"), "{text}");
         assert_has(&text, &["batching=false | 1k | 8k? |\n| `raft` batching=true | 80k | 90k (VIOLATED) |"]);
         assert!(layout(&cells, "keys", "p50").is_err() && layout(&cells, "window", "speed").is_err());
+    }
+
+    #[test]
+    fn a_system_without_the_figure_has_no_row() {
+        let mut cells = ["epaxos", "raft"].map(|system| cell_of(system, 1, 9.0).named("a/replicas=3"));
+        cells[0].counters = [("fast_of_writes".to_owned(), 50), ("writes".to_owned(), 200)].into();
+        let (table, _) = layout(&cells, "replicas", "counter-share.fast_of_writes").unwrap();
+        assert_eq!(table.column(0), ["`epaxos`"]);
     }
 }

@@ -18,8 +18,8 @@ use crate::format::{
 };
 use crate::pages::page::PageError;
 use crate::tables::{
-    capacity, fault_table, groups, joined, latex, markdown, notes::disturbances, ratio_list, ratio_table,
-    server, sites, table_csv, usage, what_if,
+    builder::Extent, capacity, fault_table, groups, joined, latex, markdown, notes::disturbances, ratio_list,
+    ratio_table, server, sites, table_csv, usage, what_if,
 };
 use crate::{Run, RunError};
 
@@ -89,7 +89,7 @@ fn files_of(selection: &Selection) -> Result<Vec<File>, PageError> {
         ("faults", fault_table::layout(cells)),
         ("server", server::layout(cells)),
         ("use", usage::layout(cells)),
-        ("groups", groups::layout(cells)),
+        ("groups", groups::layout(cells, Extent::Whole)),
         ("what-if", what_if::layout(cells)),
         ("sites", by_site),
         ("lost-sites", lost_sites),

@@ -119,7 +119,9 @@ pub(crate) fn section(run: &Run) -> Result<String, PageError> {
     let table = |layout: &Layout| table(layout, origin);
     let joined = joined::layout(cells, &records.latencies);
     for layout in
-        [what_if::layout(cells), groups::layout(cells), capacity::layout(cells), joined].iter().flatten()
+        [what_if::layout(cells), groups::layout(cells, Extent::Whole), capacity::layout(cells), joined]
+            .iter()
+            .flatten()
     {
         text += &wide(&table(layout));
     }

@@ -2,7 +2,9 @@
 
 use crate::analysis::{capacity::verdicts_in_words, objective::Objective, sites::Sited};
 use crate::tables::{
-    answer, capacity, counters, fault_table, groups,
+    answer,
+    builder::Extent,
+    capacity, counters, fault_table, groups,
     layout::Layout,
     lost_sites,
     notes::{disturbances, notes, paragraph},
@@ -34,7 +36,7 @@ pub fn tables(all: &[Cell], width: Option<u16>) -> String {
     let tables =
         rows.into_iter().chain(counters::layouts(&listed)).chain(ratios).chain(answers.into_iter().flatten());
     let tables = tables.chain(usage::narrow(cells)).chain(sites::layouts(cells, true).into_iter().flatten());
-    let tables = tables.chain(groups::layout(cells)).chain(what_if::layout(all));
+    let tables = tables.chain(groups::layout(cells, Extent::Whole)).chain(what_if::layout(all));
     let text: String = tables.map(|layout| render(&layout.labelled(origin), width) + "\n").collect();
     let notes = match notes(&listed, row_count, width) {
         none if none.is_empty() && listed.len() < cells.len() => paragraph(&verdicts_in_words(cells), width),

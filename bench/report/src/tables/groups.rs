@@ -17,7 +17,7 @@ use crate::format::{
 };
 use crate::tables::{
     answer::certainty,
-    builder::{Table, legend},
+    builder::{Extent, Table, legend},
     layout::{Entry, Layout, number, word},
     ratio_table::ends,
     what_if::{Figure, is_plain},
@@ -210,16 +210,16 @@ pub(super) fn sentences(cells: &[Cell]) -> String {
     said + doubt + &unranked
 }
 
-/// `None` unless a row has several groups.
-pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
-    let cells = comparable(cells);
+/// `None` unless a row has several groups. Only the whole table marks the best numbers, and says how the load is spread.
+pub(crate) fn layout(cells: &[Cell], extent: Extent) -> Option<Layout> {
+    let (cells, is_whole) = (comparable(cells), extent == Extent::Whole);
     let all = Series::all(&cells);
     let first = all.first()?;
     let rows =
         Vec::from_iter(all.iter().flat_map(|series| series.lines.iter().map(move |line| (series, line))));
     let is_mixed = all.iter().any(|it| it.figure != first.figure);
     let groups = |(series, line): &(&Series<'_>, &Line<'_>)| {
-        let is_best = series.best().is_some_and(|best| best.first.cell == line.first.cell);
+        let is_best = is_whole && series.best().is_some_and(|best| best.first.cell == line.first.cell);
         number(format!("{}{}", if is_best { "best: " } else { "" }, line.first.groups()))
     };
     let figure = |(series, line): &(&Series<'_>, &Line<'_>)| {
@@ -243,7 +243,12 @@ pub(crate) fn layout(cells: &[Cell]) -> Option<Layout> {
         .column(MESSAGES, |(_, line)| line.bare(MESSAGES))
         .if_known()
         .column(BUSIEST_GROUP, |(_, line)| line.bare(BUSIEST_GROUP))
-        .titled("bottleneck", |(_, line)| word(bottleneck(line)))
+        .only_if(is_whole)
+        .titled("bottleneck", |(_, line)| word(bottleneck(line)));
+    if !is_whole {
+        return Some(table.layout(String::new()));
+    }
+    let table = table
         .column(BUSIEST_SENDER, |(_, line)| number(or_absent(line.value(BUSIEST_SENDER), bytes)))
         .if_known()
         .column(GROUP_LEADERS, |(_, line)| leaders(line))
@@ -348,9 +353,11 @@ mod tests {
             "{said}"
         );
         assert!(said.contains("0.040 syncs instead of 0.010"), "{said}");
-        let table = layout(&cells).unwrap();
+        let table = layout(&cells, Extent::Whole).unwrap();
         assert_eq!([0, 1, 2].map(|row| table.row(row)[1]), ["1", "best: 4", "16"]);
         assert!(table.caption.contains("no order between groups"));
+        let brief = layout(&cells, Extent::Book).unwrap();
+        assert_eq!((brief.row(1)[1], brief.row(1)[3]), ("4", table.row(1)[3]));
     }
 
     #[test]
@@ -395,7 +402,7 @@ mod tests {
     #[test]
     fn rows_of_one_group_have_no_table() {
         let cells = rounds("raft", 1, &[100.0]);
-        assert!(layout(&cells).is_none() && sentences(&cells).is_empty());
+        assert!(layout(&cells, Extent::Whole).is_none() && sentences(&cells).is_empty());
     }
 
     #[test]
@@ -403,7 +410,7 @@ mod tests {
         let mut cells = rounds("raft", 4, &[100.0]);
         let group_leaders = vec![Some(1), Some(1), None, Some(1)];
         Extras { group_leaders, ..Extras::default() }.store(&mut cells[0]);
-        assert_eq!(layout(&cells).unwrap().row(0).last(), Some(&"0+3+0"));
+        assert_eq!(layout(&cells, Extent::Whole).unwrap().row(0).last(), Some(&"0+3+0"));
     }
 
     #[test]
