@@ -42,7 +42,7 @@ usage() {
 usage: scripts/reproduce.sh [--predict] [PLAN...]
 
 Builds qlab, tests this host machine, runs plans as they were published, and updates the generated tables.
-PLAN is the name of a plan (quick, floor) or the path of a .toml file. Without one, all published runs are made, which takes hours.
+PLAN is the name of a plan (quick, floor) or the path of a .toml file. Without one, all published runs are made, which takes about four and a half hours on two cores.
 
   --predict  predict PLAN for a machine each, as the plan PLAN-predicted-reference
   QLAB       in the environment: the path of a qlab that is already built

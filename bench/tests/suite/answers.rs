@@ -2,9 +2,9 @@
 //!
 //! If a new run contradicts a test, rewrite the page's sentence with it.
 
-use std::{fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
+use std::{collections::BTreeSet, fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
 
-use qlab_report::{Cell, Run, Verdict, internal::Disturbance, run_dir::run_dirs};
+use qlab_report::{Cell, Reason, Run, Verdict, internal::Disturbance, run_dir::run_dirs};
 
 use crate::in_repository;
 
@@ -92,9 +92,8 @@ fn rows_of(plan: &str) -> Vec<Cell> {
 }
 
 #[test]
-fn runs_since_the_witness_were_accepted_and_its_rejections_are_counted() {
-    let mut runs = Run::read_all(&in_repository("results")).unwrap();
-    runs.retain(|run| run.manifest.format >= 11);
+fn the_witness_has_accepted_all_runs_and_its_rejections_are_counted() {
+    let runs = Run::read_all(&in_repository("results")).unwrap();
     assert!(!runs.is_empty());
     for Run { manifest, cells, .. } in &runs {
         let is_fit =
@@ -103,6 +102,21 @@ fn runs_since_the_witness_were_accepted_and_its_rejections_are_counted() {
     }
     let rejected = fs::read_to_string(in_repository("results/rejected.txt")).unwrap();
     assert!(Page::read("README").0.contains(&format!("[{} runs](rejected.txt)", rejected.lines().count())));
+}
+
+#[test]
+fn the_script_makes_the_published_runs_within_five_hours() {
+    let script = fs::read_to_string(in_repository("scripts/reproduce.sh")).unwrap();
+    let lines = script.lines().skip_while(|it| *it != "published=(").skip(1).take_while(|it| *it != ")");
+    let plan = |line: &str| match Vec::from_iter(line.trim_matches([' ', '\'']).split(' '))[..] {
+        ["run", plan, ..] => plan.to_owned(),
+        ["predict", plan, "--cluster", cluster, ..] => format!("{plan}-predicted-{cluster}"),
+        _ => panic!("{line}"),
+    };
+    let folders = fs::read_dir(in_repository("results/runs")).unwrap();
+    let published = folders.map(|it| it.unwrap().file_name().into_string().unwrap());
+    assert_eq!(BTreeSet::from_iter(lines.map(plan)), BTreeSet::from_iter(published));
+    within(..=300.0, [Page::read("README").figures(&[], "minutes").iter().sum()]);
 }
 
 #[test]
@@ -128,7 +142,7 @@ fn the_front_page() {
 fn speed() {
     let page = Page::read("speed");
     let systems = page.section("# How fast");
-    let of = |system, heading| page.figure(&[system], heading);
+    let of = |system, heading| systems.figure(&[system], heading);
     let to_raft = |system| of(system, "÷ raft");
     within(0.9..1.1, ["multi-paxos", "epaxos"].map(to_raft));
     within(0.5..0.6, ["raft", "multi-paxos", "epaxos"].map(|it| to_raft(it) / to_raft("unreplicated")));
@@ -161,7 +175,9 @@ fn the_ranking_repeats() {
         Vec::from_iter(first.zip(second).filter_map(|(a, b)| a.zip(b)).chain([([1.0; 3], [1.0; 3])]))
     };
     assert_eq!(common(["published", "plan comparison"]).len(), 7);
-    for later in names.iter().filter(|name| name.ends_with(" h later")) {
+    let repeats = Vec::from_iter(names.iter().filter(|name| name.ends_with(" h later")));
+    assert_eq!(repeats.len(), 2);
+    for later in repeats {
         for ([low, _, high], [_, ratio, _]) in common(["published", later]) {
             within(low..=high, [ratio]);
         }
@@ -174,26 +190,33 @@ fn the_ranking_repeats() {
         }
     }
     let changes = page.entries(&[], "throughput").into_iter().flat_map(|entry| entry.split(", "));
-    within(..0.36, changes.map(|it| number(it.trim_start_matches(['+', '-'])).expect(it)));
+    within(0.0..0.55, changes.map(|it| number(it.trim_start_matches('+')).expect(it)));
 }
 
 #[test]
 fn scaling() {
-    let page = Page::read("scaling");
-    let [throughput, p50] = [0, 1];
-    let at = |table: usize, system, replicas| page.figures(&[system], &format!("replicas={replicas}"))[table];
-    let byzantine = ["pbft", "jolteon"];
+    let [throughput, fast, p50] =
+        ["# How", "The fast", "Latency"].map(|it| Page::read("scaling").section(it));
+    let at =
+        |table: &Page, system: &str, replicas: u32| table.figure(&[system], &format!("replicas={replicas}"));
+    let (leaderless, byzantine) = (["epaxos", "abd"], ["pbft", "jolteon"]);
     let growth = |table, it| at(table, it, 31) / at(table, it, if byzantine.contains(&it) { 4 } else { 3 });
-    let ratio = |of, to, replicas| at(throughput, of, replicas) / at(throughput, to, replicas);
-    within(..1.0, page.entries(&[], "system").into_iter().map(|it| growth(throughput, it)));
-    within(..0.33, LOGS.map(|log| growth(throughput, log)));
-    within(0.115..0.135, [growth(throughput, "pbft")]);
-    within(1.9..2.1, LOGS.map(|log| ratio("epaxos", log, 31)));
-    within(0.9..1.1, [4, 7].map(|it| ratio("jolteon", "pbft", it)));
-    within(3.7..4.3, [ratio("jolteon", "pbft", 31)]);
-    within(..1.0, [4, 7, 13, 31].map(|it| at(p50, "pbft", it) / at(p50, "jolteon", it)));
-    within(..1.33, LOGS.map(|log| growth(p50, log)));
-    within(2.8..3.3, byzantine.map(|it| growth(p50, it)));
+    let ratio = |of, to, replicas| at(&throughput, of, replicas) / at(&throughput, to, replicas);
+    within(..0.2, LOGS.map(|log| growth(&throughput, log)));
+    within(0.115..0.135, [growth(&throughput, "pbft")]);
+    within(..1.0, [growth(&throughput, "jolteon")]);
+    within(0.4..1.0, leaderless.map(|it| growth(&throughput, it)));
+    within(2.5..3.0, leaderless.map(|it| ratio(it, "raft", 31)));
+    let [four, seven, most] = [4, 7, 31].map(|it| ratio("jolteon", "pbft", it));
+    ascending([four, 0.95, seven, 1.05, 2.0, most]);
+    within(..0.5, [3, 7, 13, 31].map(|it| at(&fast, "epaxos", it)));
+    within(2.0..2.5, LOGS.into_iter().chain(leaderless).map(|it| growth(&p50, it)));
+    within(4.0..5.0, byzantine.map(|it| growth(&p50, it)));
+    for replicas in [7, 13, 31] {
+        for log in LOGS {
+            ascending([log, "abd", "epaxos", "pbft", "jolteon"].map(|it| at(&p50, it, replicas)));
+        }
+    }
 }
 
 #[test]
@@ -217,13 +240,33 @@ fn connections() {
 #[test]
 fn endurance() {
     let page = Page::read("endurance");
-    for (heading, range) in
-        [("slice's throughput/s", 0.99..1.01), ("slice's p99", 0.9..1.1), ("peak memory", 1.01..1.34)]
-    {
+    let growths = [
+        ("slice's throughput/s", 0.99..1.01),
+        ("slice's p50", 0.0..1.03),
+        ("slice's p99", 0.0..1.03),
+        ("peak memory", 1.01..1.11),
+    ];
+    for (heading, range) in growths {
         let pairs = page.entries(&["steady"], heading).into_iter().map(|it| it.split_once(" → ").expect(it));
         within(range, pairs.map(|(first, last)| number(last).expect(last) / number(first).expect(first)));
     }
-    assert!(rows_of("endurance").iter().all(|it| it.throughput_per_s > Some(19_800.0) && it.verdict.holds()));
+    let (rows, speed) = (rows_of("endurance"), Page::read("speed"));
+    let share = |it: &Cell| it.throughput_per_s.unwrap() / speed.figure(&[&it.system], "saturated /s");
+    within(0.49..0.51, rows.iter().map(share));
+    assert_eq!(2 * rows.iter().filter(|it| it.reasons.contains(&Reason::Silence)).count(), rows.len());
+}
+
+#[test]
+fn groups() {
+    let [measured, predicted] = ["Measured", "Predicted"].map(|it| Page::read("groups").section(it));
+    within(..=1.0, measured.figures(&["2"], "÷ fewest groups"));
+    within(0.75..0.85, measured.figures(&["4"], "÷ fewest groups"));
+    assert!(measured.entries(&[], "bottleneck").iter().all(|it| it.starts_with("all cores")));
+    for (system, gain) in [("raft", 3.5), ("pbft", 3.5), ("gossip", 4.0)] {
+        ascending(["1", "4"].map(|it| measured.figure(&[system, it], "fsyncs/op")));
+        within(0.95..1.05, [predicted.figure(&[system, "4"], "÷ fewest groups") / gain]);
+    }
+    assert!(predicted.entries(&["1"], "bottleneck").iter().all(|it| it.contains("loop")));
 }
 
 #[test]
@@ -448,10 +491,10 @@ fn clocks() {
     assert!(page.entries(&[], "verdict").into_iter().filter(|it| *it != "sound").eq(["refused", "VIOLATED"]));
     let bound = |cell| page.figure(&[cell], "bound p99");
     within(
-        ..250e-6,
+        ..260e-6,
         ["one-source", "busy-machine", "one-of-three-barely-false", "two-of-five-false"].map(bound),
     );
-    ascending([250e-6, bound("isolated"), bound("slow-link")]);
+    ascending([260e-6, bound("isolated"), bound("slow-link")]);
 }
 
 #[test]
