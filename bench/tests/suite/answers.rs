@@ -253,19 +253,26 @@ fn endurance() {
     let (rows, speed) = (rows_of("endurance"), Page::read("speed"));
     let share = |it: &Cell| it.throughput_per_s.unwrap() / speed.figure(&[&it.system], "saturated /s");
     within(0.49..0.51, rows.iter().map(share));
+    let groups = Page::read("groups");
+    within(
+        0.3..0.37,
+        rows.iter().map(|it| it.throughput_per_s.unwrap() / groups.figure(&[&it.system], "throughput")),
+    );
     assert_eq!(2 * rows.iter().filter(|it| it.reasons.contains(&Reason::Silence)).count(), rows.len());
 }
 
 #[test]
 fn groups() {
     let [measured, predicted] = ["Measured", "Predicted"].map(|it| Page::read("groups").section(it));
-    within(..=1.0, measured.figures(&["2"], "÷ fewest groups"));
+    within(0.92..=1.0, measured.figures(&["2"], "÷ fewest groups"));
     within(0.75..0.85, measured.figures(&["4"], "÷ fewest groups"));
     assert!(measured.entries(&[], "bottleneck").iter().all(|it| it.starts_with("all cores")));
-    for (system, gain) in [("raft", 3.5), ("pbft", 3.5), ("gossip", 4.0)] {
+    for system in ["raft", "pbft", "gossip"] {
         ascending(["1", "4"].map(|it| measured.figure(&[system, it], "fsyncs/op")));
-        within(0.95..1.05, [predicted.figure(&[system, "4"], "÷ fewest groups") / gain]);
     }
+    within(3.45..3.55, ["raft", "pbft"].map(|it| predicted.figure(&[it, "4"], "÷ fewest groups")));
+    let with_fewer_requests = Page::read("prediction").figure(&["gossip"], "throughput/s");
+    ascending([predicted.figure(&["gossip", "1"], "throughput"), with_fewer_requests]);
     assert!(predicted.entries(&["1"], "bottleneck").iter().all(|it| it.contains("loop")));
 }
 
@@ -511,10 +518,12 @@ fn simulations() {
 fn regressions() {
     let page = Page::read("regressions");
     let of = |version, heading| page.figure(&[version], heading);
-    let slower = |it| of(it, "SLOWER") / (of(it, "SLOWER") + of(it, "SAME") + of(it, "FASTER"));
     within(0.115..0.125, [of("370 more steps", "change")]);
     within(0.025..0.035, [of("110 more steps", "change")]);
-    within(1.0.., [slower("370 more steps")]);
-    within(0.51..1.0, [slower("110 more steps")]);
-    within(..=0.0, ["SLOWER", "FASTER"].map(|it| of("the same program", it)));
+    let answers = |version| ["SLOWER", "SAME", "FASTER", "CANNOT TELL"].map(|it| of(version, it));
+    assert_eq!(answers("370 more steps"), [9.0, 0.0, 0.0, 1.0]);
+    assert_eq!(answers("110 more steps"), [2.0, 1.0, 0.0, 0.0]);
+    for version in ["the same program", "0 more steps"] {
+        within(..=0.0, ["SLOWER", "FASTER"].map(|it| of(version, it)));
+    }
 }
