@@ -252,7 +252,8 @@ fn endurance() {
     }
     let (rows, speed) = (rows_of("endurance"), Page::read("speed"));
     let share = |it: &Cell| it.throughput_per_s.unwrap() / speed.figure(&[&it.system], "saturated /s");
-    within(0.49..0.51, rows.iter().map(share));
+    within(0.495..0.505, rows.iter().map(share));
+    assert!(rows.iter().all(|it| it.verdict.holds()));
     let groups = Page::read("groups");
     within(
         0.3..0.37,
