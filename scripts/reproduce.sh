@@ -42,7 +42,8 @@ usage() {
 usage: scripts/reproduce.sh [--predict] [PLAN...]
 
 Builds qlab, tests this host machine, runs plans as they were published, and updates the generated tables.
-PLAN is the name of a plan (quick, floor) or the path of a .toml file. Without one, all published runs are made, which takes about four and a half hours on two cores.
+PLAN is the name of a plan (quick, floor) or the path of a .toml file. Without one, all published runs are made.
+On two cores, their times add up to about four and a half hours, without the repeats of rejected runs.
 
   --predict  predict PLAN for a machine each, as the plan PLAN-predicted-reference
   QLAB       in the environment: the path of a qlab that is already built
