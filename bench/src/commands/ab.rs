@@ -258,8 +258,8 @@ pub fn run(args: &AbArgs) -> anyhow::Result<ExitCode> {
 
 /// Fails if this program would refuse the flags for `qlab run`.
 fn check_flags(args: &AbArgs, version: &Version) -> anyhow::Result<()> {
-    let mut command = Command::new(Version::running().program()?);
-    command.args(["run", "--dry-run"]).args(version.flags());
+    let mut command = dry_run()?;
+    command.args(version.flags());
     match args.turns {
         Some(turn) => command.args(turns::flags(args, turn)),
         None => command.args(["--system", args.system(), "--load", args.alone().load]).args(&args.flags),
@@ -268,6 +268,21 @@ fn check_flags(args: &AbArgs, version: &Version) -> anyhow::Result<()> {
     let error = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{}", error.trim().trim_start_matches("qlab: "));
     Ok(())
+}
+
+/// The stage `together`. The floor only shows how the host machine's speed varies, so it is left out if it cannot take the flags for
+/// `qlab run`, such as an option of the system or the fault of a follower.
+fn together(args: &AbArgs) -> anyhow::Result<Stage<'static>> {
+    let mut floor = dry_run()?;
+    floor.args(["--system", floor_of(args.system()), "--load", TOGETHER.load]).args(&args.flags);
+    let is_accepted = floor.output().context("cannot start this program")?.status.success();
+    Ok(if is_accepted { TOGETHER } else { Stage { arms: VERSIONS, ..TOGETHER } })
+}
+
+fn dry_run() -> anyhow::Result<Command> {
+    let mut command = Command::new(Version::running().program()?);
+    command.args(["run", "--dry-run"]);
+    Ok(command)
 }
 
 /// The table, if the answer needs one, and the answer.
@@ -320,7 +335,7 @@ impl Comparison<'_> {
         let stages = [
             ("idle", IDLE, 1, &mut all.idle),
             ("alone", self.args.alone(), self.args.rounds(), &mut all.alone),
-            ("together", TOGETHER, self.args.rounds(), &mut all.together),
+            ("together", together(self.args)?, self.args.rounds(), &mut all.together),
         ];
         for (name, stage, wanted, rounds) in stages {
             if self.progress.is_hidden() {
@@ -436,8 +451,9 @@ impl Comparison<'_> {
         ensure!(!self.interrupt.is_requested(), "interrupted");
         let (output, end) = output.with_context(|| format!("cannot start {command:?}"))?;
         let error = String::from_utf8_lossy(&output.stderr);
-        let printed: Output = serde_json::from_slice(&output.stdout)
-            .with_context(|| format!("{command:?} printed no results: {}", error.trim()))?;
+        let no_results = || format!("{command:?} printed no results: {}", error.trim());
+        ensure!(!output.stdout.is_empty(), no_results());
+        let printed: Output = serde_json::from_slice(&output.stdout).with_context(no_results)?;
         ensure!(
             printed
                 .cells

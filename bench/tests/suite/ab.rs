@@ -8,12 +8,16 @@ use crate::{End, Ended, list, processes_of, program, qlab_in, shell, temp_dir};
 
 /// Compares two programs that run a script and then print these rows.
 fn compare(script: &str, cells: Vec<Cell>) -> Ended {
+    compare_with("", script, cells)
+}
+
+fn compare_with(flags: &str, script: &str, cells: Vec<Cell>) -> Ended {
     let dir = temp_dir();
     let printed = serde_json::to_string(&Output { run_dir: None, cells }).unwrap();
     fs::write(dir.path().join("rows.json"), printed).unwrap();
     // `ab` starts a program with the arguments `run --system …`: the shell then executes the script `run`.
     fs::write(dir.path().join("run"), format!("{script}\ncat rows.json")).unwrap();
-    program("ab /bin/sh /bin/sh").current_dir(dir.path()).env("TMPDIR", dir.path()).end()
+    program(&format!("ab /bin/sh /bin/sh {flags}")).current_dir(dir.path()).env("TMPDIR", dir.path()).end()
 }
 
 #[test]
@@ -35,6 +39,31 @@ fn the_exit_code_of_a_comparison_is_1_only_for_a_regression_or_a_violation() {
     for (cells, code, message) in cases {
         compare("", cells).exits(code).shows(message);
     }
+}
+
+#[test]
+fn the_floor_takes_part_only_if_it_can_take_the_flags() {
+    // Each program refuses what the real one refuses.
+    let script = format!("'{}' run --dry-run \"$@\" > /dev/null || exit", env!("CARGO_BIN_EXE_qlab"));
+    let row = Cell { cpu_us_per_op: Some(20.0), verdict: Verdict::Linearizable, ..Cell::default() };
+    let cases = [
+        ("--value-bytes 4096", true),
+        ("--option pbft.authentication=signatures", false),
+        ("--faults kill-follower@500ms/100ms", false),
+    ];
+    for (flags, has_floor) in cases {
+        let flags = format!("--system pbft --rounds 6 --json -- {flags}");
+        let ended = compare_with(&flags, &script, vec![row.clone()]).exits(0);
+        let printed: serde_json::Value = serde_json::from_str(&ended.stdout).unwrap();
+        let floors = list(&printed["rounds"]["together"]).iter().map(|round| round["floor"].is_object());
+        assert_eq!(Vec::from_iter(floors), [has_floor; 6], "{flags}");
+    }
+}
+
+#[test]
+fn a_version_that_fails_is_reported_with_its_own_error() {
+    let ended = compare("echo 'no space left' >&2; exit 2", Vec::new()).exits(2);
+    assert!(ended.stderr.ends_with("printed no results: no space left\n"), "{ended}");
 }
 
 #[test]

@@ -37,7 +37,7 @@ pub struct Round {
     pub old_again: Cell,
     /// The new version.
     pub new: Cell,
-    /// The unreplicated server of the old version; only in the stage `together`.
+    /// The unreplicated server of the old version; only in the stage `together`, and if it can take the flags.
     pub floor: Option<Cell>,
 }
 
