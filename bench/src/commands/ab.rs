@@ -31,7 +31,7 @@ mod turns;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
-use std::{fs, thread};
+use std::{env, fs, thread};
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
@@ -281,7 +281,7 @@ fn together(args: &AbArgs) -> anyhow::Result<Stage<'static>> {
 
 fn dry_run() -> anyhow::Result<Command> {
     let mut command = Command::new(Version::running().program()?);
-    command.args(["run", "--dry-run"]);
+    command.args(["run", "--dry-run", "--out"]).arg(env::temp_dir());
     Ok(command)
 }
 

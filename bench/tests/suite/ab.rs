@@ -15,6 +15,8 @@ fn compare_with(flags: &str, script: &str, cells: Vec<Cell>) -> Ended {
     let dir = temp_dir();
     let printed = serde_json::to_string(&Output { run_dir: None, cells }).unwrap();
     fs::write(dir.path().join("rows.json"), printed).unwrap();
+    // The default folder for results cannot be made, and `ab` does not need it.
+    fs::write(dir.path().join("qlab-results"), "").unwrap();
     // `ab` starts a program with the arguments `run --system …`: the shell then executes the script `run`.
     fs::write(dir.path().join("run"), format!("{script}\ncat rows.json")).unwrap();
     program(&format!("ab /bin/sh /bin/sh {flags}")).current_dir(dir.path()).env("TMPDIR", dir.path()).end()
