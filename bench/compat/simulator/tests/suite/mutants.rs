@@ -15,7 +15,7 @@ use qlab_node::{systems, with_system};
 const HEADINGS: &str = "\
 # Which invariant finds which seeded bug?
 
-Simulations find every seeded bug, most of them within ten seeds.
+Simulations find every seeded bug of this table, most of them within ten seeds.
 
 Each row is a [seeded bug](simulations.md#are-the-invariants-able-to-detect-errors), with the [invariant](../protocols/INVARIANTS.md) or
 the assertion (`panic`) that found it. `swarm` means a random subset of the faults in each simulation. The last two columns are the median and
