@@ -32,8 +32,7 @@ pub use prover::{MAC_BYTES, Prover};
 use prover::{is_equal, mac};
 pub use statement::{Digest, Hasher, SIGNATURE_BYTES, Signature, Statement, request_statement};
 
-/// Number of clients' signatures from which verifying a batch is cheaper than verifying each by itself. The tables of replicas' keys are
-/// cheaper than a batch.
+/// Number of signatures from which verifying a batch is cheaper than verifying each by itself.
 const BATCH_MIN: usize = 4;
 
 /// How clients authenticate their requests.
@@ -222,8 +221,7 @@ impl Keyring {
     #[must_use]
     pub fn verify_all(&self, claims: &[Claim]) -> Vec<bool> {
         mutant!(FIRST_SIGNATURE, { return crate::mutants::verify_first(self, claims) });
-        let of_clients = claims.iter().filter(|claim| matches!(claim.signer, Signer::Client(_)));
-        if of_clients.count() >= BATCH_MIN && self.verify_batch(claims) {
+        if suit_a_batch(claims) && self.verify_batch(claims) {
             return vec![true; claims.len()];
         }
         claims.iter().map(|claim| self.verify(claim)).collect()
@@ -280,6 +278,15 @@ impl Keyring {
             }
         }
     }
+}
+
+/// Whether a batch is the cheaper way. It multiplies each key only once, so the table of a replica's key gains only on its first signature.
+fn suit_a_batch(claims: &[Claim]) -> bool {
+    let replicas = claims.iter().fold(0_u64, |seen, claim| match claim.signer {
+        Signer::Replica(node) => seen | 1_u64.unbounded_shl(node.0.into()),
+        Signer::Client(_) => seen,
+    });
+    claims.len() - replicas.count_ones() as usize >= BATCH_MIN
 }
 
 fn public<'a>(

@@ -89,6 +89,24 @@ proptest! {
 }
 
 #[test]
+fn a_batch_serves_clients_and_keys_that_repeat_but_not_one_certificate() {
+    let suits = |signers: Vec<Signer>| {
+        let (statement, signature) = (Digest([0; 32]), Signature([0; SIGNATURE_BYTES]));
+        suit_a_batch(&Vec::from_iter(signers.into_iter().map(|signer| Claim {
+            signer,
+            statement,
+            signature,
+        })))
+    };
+    let replicas = |ids: &[u16]| Vec::from_iter(ids.iter().map(|id| Signer::Replica(NodeId(*id))));
+    assert!(!suits((0..3).map(Signer::Client).collect()));
+    assert!(suits((0..4).map(Signer::Client).collect()));
+    assert!(!suits(replicas(&[0, 1, 2, 3, 4, 62, u16::MAX])));
+    assert!(!suits(replicas(&[0, 1, 0, 1])));
+    assert!(suits(replicas(&[0, 1, 0, 1, 0, 1])));
+}
+
+#[test]
 fn edge_cases_are_verified_alike_alone_and_in_a_batch() {
     let (ring, replicas) = ring();
     let statement = Digest([9; 32]);
