@@ -307,7 +307,7 @@ impl MultiPaxos {
             }
             Message::Stale { promised } => self.on_stale(now, promised, effects),
             Message::Promise { ballot, first, until, chosen, runs } if ballot == self.promised => {
-                self.on_promise(from, first, until, chosen, runs, effects)
+                self.on_promise(now, from, (first, until), chosen, runs, effects)
             }
             Message::Value { ballot, index, accepted_in, batch } if ballot == self.promised => {
                 self.on_value(now, index, accepted_in, batch)

@@ -156,6 +156,11 @@ impl MultiPaxos {
             self.promise(now, ballot, effects);
         }
         let (runs, until) = self.slots.runs(first.max(self.chosen.next()), RUNS_KNOB.get());
+        if until.is_some() {
+            // The candidate needs another round trip: see `phase1`.
+            self.role = Role::Follower;
+            self.election_timer.hear_leader(now);
+        }
         let promise = Message::Promise { ballot, first, until, chosen: self.chosen, runs };
         mutant!(MULTI_EARLY_PROMISE, { return effects.send_early(from, promise) });
         // Gated: when this message leaves, the promise and every accept before it are durable.
@@ -253,8 +258,8 @@ impl MultiPaxos {
         self.promised.max(self.seen).max(elected).next_of(me)
     }
 
-    /// Whether this replica leads, or a message from a leader arrived less than `election_timeout_min` ago. Other candidates then
-    /// get no promise, except in the election of Omni-Paxos.
+    /// Whether this replica leads, or a message from a leader arrived less than `election_timeout_min` ago. A candidate that reads a long
+    /// report counts as a leader. Other candidates then get no promise, except in the election of Omni-Paxos.
     pub(super) fn has_leader(&self, now: Time) -> bool {
         self.is_leader() || self.election_timer.has_heard_leader(now)
     }

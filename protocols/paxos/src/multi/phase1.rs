@@ -4,6 +4,12 @@
 //! same ballot already has the value. This is the usual case, because a candidate and its quorum mostly followed the same leader
 //! before. The candidate fetches a missing value from an acceptor that named it. Before it leads, it also learns every slot that
 //! an acceptor knows to be chosen, like any replica that is behind.
+//!
+//! A long report takes several round trips, and is valid only in its ballot. If it outlasted the election timeout, every election would
+//! begin it again. So a candidate that receives a new part, and an acceptor that has more to report, act as if they had heard a leader: they
+//! start no election and grant no canvass. The acceptors that have finished are no quorum, so only replicas that have not promised can help
+//! one of them to win. This is safe, because any replica may wait or ignore a candidate. It ends, because reports are finite and repeated
+//! parts do not count for the candidate. Fetched values need no such rule: they remain valid in the next ballot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -88,9 +94,9 @@ impl Report {
 impl MultiPaxos {
     pub(super) fn on_promise(
         &mut self,
+        now: Time,
         from: NodeId,
-        first: Index,
-        until: Option<Index>,
+        (first, until): (Index, Option<Index>),
         chosen: Index,
         runs: Vec<Run>,
         effects: &mut Effects<Self>,
@@ -109,6 +115,7 @@ impl MultiPaxos {
         report.next = until.map(Index::next);
         if until.is_some() {
             effects.send(from, candidacy.prepare_message(from, self.promised));
+            self.election_timer.hear_leader(now);
         }
     }
 

@@ -7,6 +7,7 @@ use qlab_driver::cluster::Member;
 use qlab_kernel::limits::SNAPSHOT_CHUNK_BYTES;
 use qlab_kernel::{Batch, Commit, Index, Input, Lsn, NodeId, Sequence, SessionId, Term};
 use qlab_parts::Snapshot;
+use qlab_paxos::multi::message::RUNS_MAX;
 use qlab_paxos::multi::{Config, Message, Record, Run, Span};
 use qlab_paxos::{Ballot, MultiPaxos};
 
@@ -238,6 +239,77 @@ fn a_replica_with_an_active_leader_promises_other_ballots_only_on_request_of_tha
         runs: vec![accepted],
     };
     assert_eq!(replica.sent_to(SECOND), [promise]);
+}
+
+#[test]
+fn an_acceptor_supports_no_other_election_while_a_candidate_reads_its_long_report() {
+    let (mut replica, config) = (SingleReplica::new(), Config::default());
+    let (earlier, candidate) = (ballot(1, FIRST), ballot(2, SECOND));
+    // Every other slot, as with thrifty sending, so that each is a run of its own.
+    for run in 0..=RUNS_MAX as u64 {
+        replica.receive(FIRST, accept(earlier, 2 * run + 1, 0, "v"));
+    }
+    replica.receive(SECOND, prepare(candidate, earlier));
+    replica.wait(config.election_timeout_max);
+    assert_eq!(replica.0.core().role(), "canvassing");
+    let pause = config.election_timeout_min / 2;
+    let mut grants_after = |first| {
+        let prepare = Message::Prepare { ballot: candidate, first: Index(first), handover: earlier };
+        replica.receive(SECOND, prepare);
+        replica.wait(pause);
+        replica.receive(FIRST, Message::Canvass { ballot: ballot(3, FIRST), chosen: Index::ZERO });
+        let Some(Message::CanvassReply { granted, .. }) = replica.sent_to(FIRST).pop() else {
+            panic!("the canvass was not answered")
+        };
+        (granted, replica.0.core().role())
+    };
+    for _ in 0..=config.election_timeout_max.div_duration_f64(pause) as u32 {
+        assert_eq!(grants_after(1), (false, "follower"));
+    }
+    assert!(grants_after(2 * RUNS_MAX as u64).0, "the last part of a report kept the acceptor waiting");
+}
+
+/// The ballot of the slots in a long report.
+const EARLIER: Ballot = Ballot { round: Term(1), node: SECOND, incarnation: 0 };
+
+/// A candidate that has received `parts` parts of a report, each with one slot, over twice the longest election timeout.
+fn candidate_with_a_long_report() -> (SingleReplica, Ballot, u64) {
+    let (mut replica, config) = (SingleReplica::new(), Config::default());
+    replica.receive(SECOND, heartbeat(EARLIER, 1, 0));
+    let (mine, pause) = (replica.campaign(), config.election_timeout_min / 2);
+    let parts = 2 * config.election_timeout_max.div_duration_f64(pause) as u64;
+    for slot in 1..=parts {
+        replica.wait(pause);
+        replica.receive(FIRST, part_of_report(mine, slot, Some(Index(slot))));
+    }
+    (replica, mine, parts)
+}
+
+fn part_of_report(candidate: Ballot, slot: u64, until: Option<Index>) -> Message {
+    let first = Index(slot);
+    let runs = vec![Run { first, last: first, ballot: EARLIER }];
+    Message::Promise { ballot: candidate, first, until, chosen: Index::ZERO, runs }
+}
+
+#[test]
+fn a_candidate_completes_a_report_that_outlasts_its_election_timeout() {
+    let (mut replica, mine, parts) = candidate_with_a_long_report();
+    replica.receive(SECOND, Message::Canvass { ballot: ballot(9, SECOND), chosen: Index::ZERO });
+    assert!(matches!(replica.sent_to(SECOND).pop(), Some(Message::CanvassReply { granted: false, .. })));
+    replica.receive(FIRST, part_of_report(mine, parts + 1, None));
+    let fetches =
+        (1..=parts + 1).map(|slot| Message::Fetch { ballot: mine, index: Index(slot), accepted_in: EARLIER });
+    assert_eq!(replica.sent_to(FIRST), Vec::from_iter(fetches));
+}
+
+#[test]
+fn a_candidate_times_out_if_only_old_parts_of_a_report_arrive() {
+    let (mut replica, mine, parts) = candidate_with_a_long_report();
+    for _ in 0..parts {
+        replica.wait(Config::default().election_timeout_min / 2);
+        replica.receive(FIRST, part_of_report(mine, parts, Some(Index(parts))));
+    }
+    assert_eq!(replica.0.core().role(), "canvassing");
 }
 
 #[test]

@@ -76,6 +76,8 @@ fn multi_paxos_breaks_no_law_in_the_worlds_that_have_shown_its_bugs() {
         schedule::<MultiPaxos>(77_002_869, Choice::Swarm),
         // A slow replica has 17,000 unread messages when the others have converged. The leader is watched only after it has read them.
         schedule_of_any_size::<MultiPaxos>(1_798_380_777_055, Choice::Swarm, Some("omni")),
+        // The reports of phase 1 have so many parts that their round trips outlast the election timeout.
+        schedule_of_any_size::<MultiPaxos>(50_038_883, Choice::Swarm, Some("omni")),
     ]);
 }
 
