@@ -182,12 +182,12 @@ pub struct Dynamo {
     pairs: Vec<(NodeId, u16)>,
     compared: usize,
     compare_at: Time,
-    counts: Counts,
+    pub(crate) counts: Counts,
 }
 
 /// Counters since the start.
 #[derive(Clone, Copy, Debug, Default)]
-struct Counts {
+pub(crate) struct Counts {
     reads: u64,
     writes: u64,
     /// Values returned by reads.
@@ -197,6 +197,8 @@ struct Counts {
     comparisons: u64,
     /// States sent because Merkle trees differed.
     exchanged: u64,
+    /// States of other replicas that had a write which this one lacked.
+    pub(crate) learned: u64,
     buried: u64,
     repeats: u64,
 }
@@ -257,8 +259,18 @@ impl Protocol for Dynamo {
     }
 
     fn counters(&self, _: Time) -> Vec<(&'static str, u64)> {
-        let Counts { reads, writes, siblings, repairs, handoffs, comparisons, exchanged, buried, repeats } =
-            self.counts;
+        let Counts {
+            reads,
+            writes,
+            siblings,
+            repairs,
+            handoffs,
+            comparisons,
+            exchanged,
+            buried,
+            repeats,
+            ..
+        } = self.counts;
         let mut counters = vec![
             ("reads", reads),
             ("writes", writes),

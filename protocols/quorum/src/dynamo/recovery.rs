@@ -113,3 +113,20 @@ impl Dynamo {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use qlab_kernel::{NodeId, NodeSet};
+
+    use super::*;
+
+    #[test]
+    fn each_pass_compares_every_range_and_all_passes_meet_every_home() {
+        let seat = Seat { me: NodeId(4), members: NodeSet::first(13), seed: 0 };
+        let pairs = pairs(Ring::new(13, 13), seat);
+        assert!(pairs.chunks(13).all(|pass| pass.iter().map(|(_, range)| *range).eq(0..13)), "{pairs:?}");
+        assert_eq!(BTreeSet::from_iter(pairs).len(), 12 * 13);
+    }
+}
