@@ -388,3 +388,10 @@ fn dynamo_may_take_longer_to_converge_while_its_replicas_learn_writes() {
     use qlab_quorum::Dynamo;
     expect_no_violation::<Dynamo>(&[schedule::<Dynamo>(50_008_977, Choice::Swarm)]);
 }
+
+#[test]
+fn jolteon_reads_the_most_keys_of_any_world_with_two_leaders_lost() {
+    let world = schedule::<Jolteon>(158_116_531_228, Choice::Swarm);
+    assert_eq!((world.nodes, world.keys), (7, 120));
+    expect_no_violation::<Jolteon>(&[world]);
+}
