@@ -507,12 +507,7 @@ fn clocks() {
 
 #[test]
 fn simulations() {
-    let page = Page::read("simulations");
-    within(2.0..=2.0, [page.figures(&[], "invariants broken").iter().sum()]);
-    within(
-        1.0..=1.0,
-        ["dynamo", "multi-paxos-omni"].map(|system| page.figure(&[system], "invariants broken")),
-    );
+    within(..=0.0, Page::read("simulations").figures(&[], "invariants broken"));
     let seeds = fs::read_to_string(in_repository("bench/compat/simulator/tests/mutant-seeds.txt")).unwrap();
     let list = Page::read("mutants");
     let found = list.entries(&[], "mutant");
