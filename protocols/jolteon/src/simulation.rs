@@ -78,6 +78,11 @@ impl Subject for Jolteon {
         config.snapshot_chunk_bytes = extreme_chunk_bytes(config.snapshot_chunk_bytes, value_bytes);
     }
 
+    /// A Byzantine client can fill a block, as far as its share of the mempool allows.
+    fn has_long_records(config: &Config) -> bool {
+        config.batching && config.block_bytes.min(config.client_bytes_max) > 100 << 10
+    }
+
     fn check_memory(core: &Self, load: &Load) -> Verdict {
         let (config, request_bytes) = (&core.config, load.request_bytes + PROOF_BYTES_MAX);
         let share = core.mempool.client_bytes().max().unwrap_or(0);

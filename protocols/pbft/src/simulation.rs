@@ -89,9 +89,9 @@ impl Subject for Pbft {
         config.snapshot_chunk_bytes = extreme_chunk_bytes(config.snapshot_chunk_bytes, value_bytes);
     }
 
-    /// A vote has a certificate for each entry of the window.
+    /// A vote has a certificate for each entry of the window, and a Byzantine client can fill an entry.
     fn has_long_records(config: &Config) -> bool {
-        config.log_window > 128
+        config.log_window > 128 || config.entry_bytes_max() > 100 << 10
     }
 
     /// The number of entries beyond the executed ones is an assertion of the core.

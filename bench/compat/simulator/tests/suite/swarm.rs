@@ -60,6 +60,8 @@ fn pbft_breaks_no_law_in_the_worlds_that_have_shown_its_bugs() {
         world(33_013_770),
         // The adversary gets a vote with a certificate for a sequence number near 2⁴⁷, and must build no view from it.
         world(50_002_071),
+        // A Byzantine client fills an entry with 160 kB, which a small simulated journal would not take.
+        world(50_039_630),
     ]);
 }
 
