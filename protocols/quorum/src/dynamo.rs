@@ -177,17 +177,19 @@ pub struct Dynamo {
     /// tombstone, which has a grace period of its own.
     pub(crate) tombstones: VecDeque<(Time, Bytes, Digest)>,
 
-    /// Anti-entropy: the other homes of each range of this replica, which are compared in turn; the number of comparisons so far;
+    /// Anti-entropy: the other homes of each range of this replica, which are compared in turn; the number of turns so far;
     /// and the time of the next one.
     pairs: Vec<(NodeId, u16)>,
     compared: usize,
     compare_at: Time,
-    pub(crate) counts: Counts,
+    /// The pairs whose comparison has left out differing branches, at most one for each range.
+    unfinished: VecDeque<(NodeId, u16)>,
+    counts: Counts,
 }
 
 /// Counters since the start.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Counts {
+struct Counts {
     reads: u64,
     writes: u64,
     /// Values returned by reads.
@@ -197,8 +199,6 @@ pub(crate) struct Counts {
     comparisons: u64,
     /// States sent because Merkle trees differed.
     exchanged: u64,
-    /// States of other replicas that had a write which this one lacked.
-    pub(crate) learned: u64,
     buried: u64,
     repeats: u64,
 }
@@ -259,18 +259,8 @@ impl Protocol for Dynamo {
     }
 
     fn counters(&self, _: Time) -> Vec<(&'static str, u64)> {
-        let Counts {
-            reads,
-            writes,
-            siblings,
-            repairs,
-            handoffs,
-            comparisons,
-            exchanged,
-            buried,
-            repeats,
-            ..
-        } = self.counts;
+        let Counts { reads, writes, siblings, repairs, handoffs, comparisons, exchanged, buried, repeats } =
+            self.counts;
         let mut counters = vec![
             ("reads", reads),
             ("writes", writes),

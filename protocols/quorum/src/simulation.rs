@@ -116,11 +116,6 @@ impl Subject for Dynamo {
         may_fill(&config.limits)
     }
 
-    /// A comparison repairs only a few buckets, so the time to converge grows with the keys that differ and the homes that lack them.
-    fn committed(core: &Self) -> u64 {
-        core.counts.learned
-    }
-
     fn convergence_timeout(config: &dynamo::Config) -> Duration {
         // Time for each home to compare every range a few times, with one other home each time.
         Duration::from_secs(10) + config.anti_entropy_interval * 60

@@ -1,6 +1,11 @@
 //! Anti-entropy (DeCandia et al. 2007, §4.7). From time to time, each replica compares the Merkle tree of a range with
 //! another home. The two replicas follow differing branches, a few at a time, down to the buckets that differ. Then they send
 //! each other the states that differ.
+//!
+//! If a comparison leaves out branches, they would wait until all other ranges have had their turn. So in each interval, a replica also
+//! repeats one such comparison. A repeat only joins durable states, like any comparison, so it is safe at any time. It takes no turn away,
+//! so a lost repeat or a restart only delays the repair. Even if writes keep the trees apart, a replica begins at most two comparisons in an
+//! interval.
 
 use bytes::Bytes;
 use qlab_kernel::knob::Knob;
@@ -17,7 +22,7 @@ const BUCKET_KEYS_KNOB: Knob = Knob { usual: BUCKET_KEYS_MAX, tiny: 1 };
 const BRANCHES_MAX: Knob = Knob { usual: 4, tiny: 1 };
 
 impl Dynamo {
-    /// Begins the next comparison: one range with one other home.
+    /// Begins the comparison whose turn it is, of one range with one other home, and repeats an unfinished one.
     pub(super) fn compare(&mut self, now: Time) {
         if now < self.compare_at {
             return;
@@ -27,11 +32,18 @@ impl Dynamo {
             return;
         };
         self.compared += 1;
+        self.send_root(peer, range);
+        if let Some((peer, range)) = self.unfinished.pop_front_if(|repeat| *repeat != (peer, range)) {
+            self.send_root(peer, range);
+        }
+    }
+
+    fn send_root(&mut self, to: NodeId, range: u16) {
         self.counts.comparisons += 1;
         if let Some(tree) = self.store.tree(range) {
             let root = tree.root();
             // Early, like every step here except states: digests promise nothing, they only show where to look.
-            self.outbox.early(peer, Step::Root { range, root });
+            self.outbox.early(to, Step::Root { range, root });
         }
     }
 
@@ -59,14 +71,17 @@ impl Dynamo {
     ) {
         let mine = self.store.tree(range).and_then(|tree| tree.children(level, index));
         let Some(mine) = mine else { return };
-        let differing = (0..CHILDREN).filter(|at| mine[*at] != theirs[*at]).take(BRANCHES_MAX.get());
-        for at in differing {
+        let mut differing = differing(self.seat.me, &mine, theirs);
+        for at in differing.by_ref().take(BRANCHES_MAX.get()) {
             let child = index * CHILDREN as u16 + at as u16;
             if level + 1 == LEVELS {
                 self.send_bucket(from, range, child, false);
             } else {
                 self.send_branch(from, range, level + 1, child);
             }
+        }
+        if differing.next().is_some() && self.unfinished.iter().all(|(_, queued)| *queued != range) {
+            self.unfinished.push_back((from, range));
         }
     }
 
@@ -102,5 +117,34 @@ impl Dynamo {
             let round = self.incarnation.next_round();
             self.send_after(lsn, from, Step::Store { round, key, state });
         }
+    }
+}
+
+/// The positions of the children that differ. The first depends on the digests and on the replica. From a fixed start, writes in flight
+/// would hide a lasting difference in a later branch, and all homes would send a lagging one the same states.
+fn differing(
+    me: NodeId,
+    mine: &[Digest; CHILDREN],
+    theirs: &[Digest; CHILDREN],
+) -> impl Iterator<Item = usize> {
+    let first = mine.iter().fold(u128::from(me.0), |first, child| first ^ child.0) as usize % CHILDREN;
+    (first..CHILDREN).chain(0..first).filter(|at| mine[*at] != theirs[*at])
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn a_branch_that_is_written_all_the_time_hides_no_other() {
+        let (mut mine, theirs) = ([Digest(1); CHILDREN], [Digest(0); CHILDREN]);
+        let followed = (1..=CHILDREN as u128).flat_map(|written| {
+            mine[0] = Digest(written);
+            assert_eq!(differing(NodeId(0), &mine, &theirs).count(), CHILDREN);
+            differing(NodeId(0), &mine, &theirs).next()
+        });
+        assert_eq!(BTreeSet::from_iter(followed).len(), CHILDREN);
     }
 }

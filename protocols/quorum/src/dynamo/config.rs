@@ -32,7 +32,7 @@ pub struct Config {
     /// Time after which an unanswered request is sent again. Hinted handoff repeats without end.
     #[serde(rename = "retry_interval_ms", deserialize_with = "millis")]
     pub retry_interval: Duration,
-    /// Time between two comparisons by a replica, each of one range with one other home.
+    /// Time between two comparisons by a replica, each of one range with one other home. Each time, it may also repeat one that left out differences.
     #[serde(rename = "anti_entropy_interval_ms", deserialize_with = "millis")]
     pub anti_entropy_interval: Duration,
     /// Minimum lifetime of a tombstone. A message that was in transit for longer may bring back a deleted value.

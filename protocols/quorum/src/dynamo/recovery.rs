@@ -52,6 +52,7 @@ pub(crate) fn recover(
         pairs: pairs(ring, seat),
         compared: 0,
         compare_at: now + config.anti_entropy_interval,
+        unfinished: VecDeque::new(),
         counts: Counts::default(),
     };
     records.for_each(|(lsn, record)| dynamo.replay(lsn, record));

@@ -51,7 +51,6 @@ impl Dynamo {
             None if state.context().is_empty() => return Lsn::ZERO,
             None => {}
         }
-        self.counts.learned += 1;
         self.config.conflicts.resolve(&mut state);
         let lsn = self.hold(now, key, state, effects);
         self.renew_handoff(now, key);

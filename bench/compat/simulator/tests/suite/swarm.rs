@@ -384,9 +384,9 @@ fn thirteen_homes_of_dynamo_compare_every_range_in_time() {
     expect_no_violation::<Dynamo>(&[campaign::schedule::<Dynamo>(1_736_633_283_275, Choice::Swarm)]);
 }
 
-/// One home has three buckets that twelve others lack, and a comparison repairs one. That takes longer than the convergence timeout.
+/// One home has three buckets that twelve others lack, and a comparison repairs one.
 #[test]
-fn dynamo_may_take_longer_to_converge_while_its_replicas_learn_writes() {
+fn dynamo_spreads_several_buckets_of_one_range_in_time() {
     use qlab_quorum::Dynamo;
     expect_no_violation::<Dynamo>(&[schedule::<Dynamo>(50_008_977, Choice::Swarm)]);
 }
