@@ -31,6 +31,8 @@ const RELAY_INTERVALS: u32 = TIMER_INTERVALS + 2;
 pub(crate) struct Intake {
     /// A request may arrive after the block that contains it.
     executed: Lately,
+    /// All requests that were executed while replicas vouched early.
+    retired: Lately,
     vouches: Opinions,
     /// The requests for which this replica vouches at the end of the burst.
     to_vouch: Vec<Digest>,
@@ -124,8 +126,11 @@ impl Jolteon {
 
     /// Ends the wait for executed requests. A rotating leader need only remember those that have yet to arrive.
     pub(crate) fn retire(&mut self, now: Time, requests: &Requests) {
-        let rotates = self.config.leader == Leader::Rotating;
+        let (rotates, vouches_early) = (self.config.leader == Leader::Rotating, self.expects_timeouts());
         for digest in requests.iter().map(ClientRequest::digest) {
+            if vouches_early {
+                self.intake.retired.add(now, *digest);
+            }
             if !self.mempool.remove(digest) && rotates {
                 self.intake.executed.add(now, *digest);
             }
@@ -173,7 +178,21 @@ impl Jolteon {
         self.intake.to_vouch.extend(oldest.map(ClientRequest::digest));
     }
 
+    fn vouch_early(&mut self, now: Time) {
+        let memory = self.late_for();
+        let Intake { retired, vouches, to_vouch, .. } = &mut self.intake;
+        if let Some(digest) = self.mempool.first().map(ClientRequest::digest)
+            && !vouches.of(digest).contains(self.seat.me)
+            && !retired.contains(now, digest, memory)
+        {
+            to_vouch.push(*digest);
+        }
+    }
+
     pub(crate) fn send_vouches(&mut self, now: Time, effects: &mut Effects<Self>) {
+        if self.intake.to_vouch.is_empty() && self.expects_timeouts() {
+            self.vouch_early(now);
+        }
         let requests = std::mem::take(&mut self.intake.to_vouch);
         for digest in &requests {
             if self.mempool.vouch(now, digest) {

@@ -14,6 +14,12 @@
 //!
 //! A Byzantine replica can keep rotating leaders wary, which costs a message delay and messages between all replicas.
 //!
+//! **A crashed leader stalls every rotation**, and a request to an idle cluster would wait up to two intervals before its timer starts. So
+//! for one rotation after a TC, a replica vouches *early* for the request that is first in turn. That costs about one message to each peer
+//! for a block. If 2f + 1 replicas choose the same request, their timers start at once, and otherwise after the usual wait. A leader still has a
+//! whole timeout from the confirmation. The retry of an executed request gets no early vouch: the vouches for its first copy would confirm
+//! it at a single replica.
+//!
 //! **A stable leader gets a request before it is blamed for it.** A timer starts only if 2f peers have vouched in the last two
 //! intervals. The replica then vouches and *relays* the request to all peers, and again in each interval. A peer takes it if f + 1
 //! replicas have vouched in the last four, and vouches itself. While a message takes less than an interval, every correct peer has such
@@ -183,6 +189,11 @@ impl Mempool {
                 }
             }
         })
+    }
+
+    /// The request with which the vouches of each interval begin.
+    pub(crate) fn first(&self) -> Option<&ClientRequest> {
+        self.requests.fronts_after(0).next().map(|front| &self.requests[front].request)
     }
 
     /// The oldest confirmed request of the next client after `last`. One that is not fresh is left out until it is confirmed again.

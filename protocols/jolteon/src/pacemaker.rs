@@ -44,6 +44,8 @@ pub(crate) struct Pacemaker {
     client: u16,
     /// The latest valid timeout of each replica.
     timeouts: BTreeMap<NodeId, (Timeout, Signature)>,
+    /// The last view whose TC this replica has verified or formed since its start.
+    failed_view: Option<Term>,
     /// The round of the last vote at the previous status interval.
     voted: Round,
     /// Selects the next peer to ask for certificates.
@@ -71,6 +73,13 @@ impl Jolteon {
         let since =
             awaited_entry.map(|(_, since)| since).into_iter().chain(awaited_request.map(|(_, since)| since));
         since.min().filter(|_| self.may_blame()).map(|since| since + self.current_timeout())
+    }
+
+    /// Whether leaders rotate, and a view of the last rotation has ended by a TC.
+    pub(crate) fn expects_timeouts(&self) -> bool {
+        let (current, replicas) = (self.rotation.view(self.safety.round()), self.seat.members.len() as u64);
+        self.config.leader == Leader::Rotating
+            && self.pacemaker.failed_view.is_some_and(|failed| current.0 <= failed.0 + replicas)
     }
 
     fn may_blame(&self) -> bool {
@@ -186,9 +195,15 @@ impl Jolteon {
     }
 
     fn enter_after(&mut self, tc: &Arc<Tc>, effects: &mut Effects<Self>) {
-        if self.safety.observe_tc(tc) {
+        if self.observe_tc(tc) {
             self.send_certificates(self.round_leader(), effects);
         }
+    }
+
+    /// Returns whether this valid TC has advanced the round.
+    pub(crate) fn observe_tc(&mut self, tc: &Arc<Tc>) -> bool {
+        self.pacemaker.failed_view = self.pacemaker.failed_view.max(Some(self.rotation.view(tc.round)));
+        self.safety.observe_tc(tc)
     }
 
     /// Verifies and adopts the certificates that are news here.

@@ -113,10 +113,9 @@ impl Subject for Jolteon {
         )
     }
 
-    /// The last reads come one at a time, for up to 120 keys. With two faulty leaders, a rotation may commit only one of them. It takes
-    /// four timeouts, and one more is allowed for its messages. Its first timer starts with the vouches, after up to two status intervals.
+    /// With two faulty leaders, a rotation takes four timeouts, and may commit only one request. The last reads come one at a time.
     fn convergence_timeout(config: &Config) -> Duration {
-        (config.round_timeout * 5 + config.status_interval * 2) * 120
+        config.round_timeout * 600
     }
 
     fn progress(nodes: usize, config: &Config) -> Option<Connectivity> {

@@ -156,6 +156,49 @@ fn a_crashed_leader_costs_two_timeouts_in_each_rotation() {
 }
 
 #[test]
+fn a_timer_starts_with_its_request_until_a_rotation_has_had_no_timeout() {
+    for config in all_kinds().filter(|config| config.leader == Leader::Rotating) {
+        let mut world = World::new(4, config);
+        world.cluster.disconnected.insert(NodeId(3));
+        world.write(2);
+        world.cluster.pass(10 * TIMEOUT);
+        for _ in 0..8 {
+            let before = world.applied()[0];
+            world.write(1);
+            world.cluster.pass(2 * TIMEOUT);
+            assert_eq!(world.applied()[..3], [before + 1; 3]);
+        }
+
+        world.cluster.disconnected.remove(NodeId(3));
+        world.cluster.pass(10 * TIMEOUT);
+        world.write(3);
+        let [messages, blocks] = ["messages", "blocks"].map(|counter| world.total(counter));
+        world.write(1);
+        assert_eq!(world.total("messages") - messages, 2 * 3 * (world.total("blocks") - blocks), "no vouch");
+    }
+}
+
+#[test]
+fn early_vouches_start_no_timer_for_the_retry_of_an_executed_request() {
+    let mut world = World::new(10, Config::default());
+    world.cluster.disconnected.insert(NodeId(0));
+    world.write(1);
+    world.cluster.pass(2 * TIMEOUT);
+    let request = world.request(0, &[]);
+    // Another request is first at replica 3, so only its peers vouch for this one.
+    let other = world.request(1, &[]);
+    world.cluster.members[3].give(other.clone());
+    for input in [&request, &other] {
+        world.cluster.members.iter_mut().for_each(|member| member.give(input.clone()));
+    }
+    world.cluster.settle();
+    assert!(world.cluster.members[1..].iter().all(|member| member.core().mempool.len() == 0));
+
+    world.cluster.members[3].give(request);
+    assert_eq!(world.cluster.members[3].core().view_deadline(), None);
+}
+
+#[test]
 fn an_idle_cluster_proposes_nothing_and_each_replica_sends_one_message_in_an_interval() {
     let mut world = World::new(7, Config::default());
     world.write(1);

@@ -57,7 +57,7 @@ impl Jolteon {
         self.safety.observe_qc(&block.qc, self.config.commit_rule);
         if let Some(tc) = &tc {
             self.verify_tc(tc)?;
-            self.safety.observe_tc(tc);
+            self.observe_tc(tc);
         }
         self.voting.proposals.insert(round, Proposal { block, tc, doubted: None });
         Ok(())
