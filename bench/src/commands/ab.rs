@@ -66,13 +66,7 @@ const IDLE: Stage<'_> = Stage {
     shares_processor: false,
 };
 /// With 128 clients, the largest values just fit into the limit of the load generator for unanswered requests.
-const TOGETHER: Stage<'_> = Stage {
-    arms: &[Arm::Old, Arm::OldAgain, Arm::New, Arm::Floor],
-    load: "closed:128",
-    warmup: Duration::from_millis(500),
-    measure: "2s",
-    shares_processor: true,
-};
+const CLIENTS_MAX: u64 = 128;
 
 const EXAMPLES: &str = "\
 The answer is FASTER, SLOWER, SAME or CANNOT TELL. The processor time of an
@@ -117,6 +111,9 @@ pub struct AbArgs {
     /// load, by default closed:128 or that of the plan.
     #[arg(long, value_parser = plain_load)]
     pub load: Option<String>,
+    /// Requests in flight while the versions share a processor, at most 128. Lower it if neither keeps up [default: 128].
+    #[arg(long, value_name = "N", conflicts_with = "turns", value_parser = flags::count_in(1..=CLIENTS_MAX))]
+    pub(crate) clients: Option<u64>,
     /// Number of rounds, 6 to 20. Each takes about 12 seconds. Further ones replace rounds that cannot be compared [default: 8]. With --turns,
     /// by default as many as fit into two minutes, and at least 6.
     #[arg(long, value_name = "N", value_parser = flags::count_in(ROUNDS_MIN..=DIFFERENCES_MAX as u64))]
@@ -146,6 +143,10 @@ impl AbArgs {
     /// The rounds of a stage.
     fn rounds(&self) -> u64 {
         self.rounds.unwrap_or(8)
+    }
+
+    fn closed_loop(&self) -> String {
+        format!("closed:{}", self.clients.unwrap_or(CLIENTS_MAX))
     }
 
     fn alone(&self) -> Stage<'_> {
@@ -272,11 +273,12 @@ fn check_flags(args: &AbArgs, version: &Version) -> anyhow::Result<()> {
 
 /// The stage `together`. The floor only shows how the host machine's speed varies, so it is left out if it cannot take the flags for
 /// `qlab run`, such as an option of the system or the fault of a follower.
-fn together(args: &AbArgs) -> anyhow::Result<Stage<'static>> {
+fn together<'a>(args: &AbArgs, load: &'a str) -> anyhow::Result<Stage<'a>> {
     let mut floor = dry_run()?;
-    floor.args(["--system", floor_of(args.system()), "--load", TOGETHER.load]).args(&args.flags);
+    floor.args(["--system", floor_of(args.system()), "--load", load]).args(&args.flags);
     let is_accepted = floor.output().context("cannot start this program")?.status.success();
-    Ok(if is_accepted { TOGETHER } else { Stage { arms: VERSIONS, ..TOGETHER } })
+    let arms = if is_accepted { &[Arm::Old, Arm::OldAgain, Arm::New, Arm::Floor] } else { VERSIONS };
+    Ok(Stage { arms, load, warmup: Duration::from_millis(500), measure: "2s", shares_processor: true })
 }
 
 fn dry_run() -> anyhow::Result<Command> {
@@ -332,10 +334,11 @@ impl Comparison<'_> {
     /// Measures one stage after the other, until further ones cannot change the answer.
     fn stages(&self) -> anyhow::Result<Rounds> {
         let mut all = Rounds::default();
+        let closed_loop = self.args.closed_loop();
         let stages = [
             ("idle", IDLE, 1, &mut all.idle),
             ("alone", self.args.alone(), self.args.rounds(), &mut all.alone),
-            ("together", together(self.args)?, self.args.rounds(), &mut all.together),
+            ("together", together(self.args, &closed_loop)?, self.args.rounds(), &mut all.together),
         ];
         for (name, stage, wanted, rounds) in stages {
             if self.progress.is_hidden() {

@@ -63,6 +63,18 @@ fn the_floor_takes_part_only_if_it_can_take_the_flags() {
 }
 
 #[test]
+fn versions_that_stand_still_on_a_shared_processor_can_be_compared_with_fewer_clients() {
+    let script = r#"case "$*" in *closed:128*) exec sed s/MACHINE_BUSY/SILENCE/ rows.json; esac"#;
+    let reasons = vec![Reason::MachineBusy];
+    let row = Cell { cpu_us_per_op: Some(20.0), verdict: Verdict::Linearizable, reasons, ..Cell::default() };
+    compare(script, vec![row.clone()]).exits(3).shows("SILENCE");
+    compare_with("--clients 8", script, vec![row]).exits(0).shows("SAME");
+    for flags in ["--clients 0", "--clients 129", "--clients 8 --turns"] {
+        compare_with(flags, script, Vec::new()).exits(2).says("--clients");
+    }
+}
+
+#[test]
 fn a_version_that_fails_is_reported_with_its_own_error() {
     let ended = compare("echo 'no space left' >&2; exit 2", Vec::new()).exits(2);
     assert!(ended.stderr.ends_with("printed no results: no space left\n"), "{ended}");

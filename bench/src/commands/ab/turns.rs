@@ -20,7 +20,7 @@ use qlab_report::{Cell, Output, Verdict};
 use self::process::Process;
 use self::rule::{Judgement, Pair, Row};
 use super::programs::Version;
-use super::{AbArgs, ROUNDS_MIN, TOGETHER, figure};
+use super::{AbArgs, ROUNDS_MIN, figure};
 use crate::cli::RunArgs;
 use crate::common::clock::Stopwatch;
 use crate::common::console;
@@ -41,6 +41,7 @@ const WARMUP: &str = "300ms";
 
 /// The flags of `qlab run` for both versions.
 pub(super) fn flags(args: &AbArgs, turn: Duration) -> Vec<String> {
+    let closed_loop = args.closed_loop();
     let has_plan = place_of_plan(&args.flags).is_some();
     let default = |flag, value| (!has_plan && !args.passes(flag)).then_some(value);
     let turn = qlab_input::written_duration(turn);
@@ -48,7 +49,7 @@ pub(super) fn flags(args: &AbArgs, turn: Duration) -> Vec<String> {
         ("--turns", Some(&turn[..])),
         ("--repeats", Some("1")),
         ("--system", args.system.as_deref().or(default("--system", args.system()))),
-        ("--load", args.load.as_deref().or(default("--load", TOGETHER.load))),
+        ("--load", args.load.as_deref().or(default("--load", &closed_loop))),
         ("--measure", args.measure.as_deref()),
         ("--warmup", (!args.passes("--warmup")).then_some(WARMUP)),
     ];
