@@ -33,8 +33,24 @@ impl Dynamo {
             // See `full_homes`.
             return;
         }
+        let (has_value, last_record) = (state.values().any(|it| !it.is_deletion()), effects.last());
         let lsn = self.absorb(now, &key, state, effects);
+        if has_value && lsn <= last_record {
+            self.tell_of_deletion(from, &key);
+        }
         self.send_after(lsn, from, Step::Stored { round, key });
+    }
+
+    /// Answers a home's outdated value with the tombstone, if there is one. Anti-entropy sends none for the keys that do not fit into the
+    /// list of a bucket. Like a read repair, this only spreads a durable state. A tombstone gets no such answer, so the exchange ends.
+    fn tell_of_deletion(&mut self, to: NodeId, key: &Bytes) {
+        if let Some(entry) = self.store.get(key)
+            && is_tombstone(&entry.state)
+            && self.homes_of(key).contains(to)
+        {
+            let (lsn, state, round) = (entry.lsn, entry.state.clone(), self.incarnation.next_round());
+            self.send_after(lsn, to, Step::Store { round, key: key.clone(), state });
+        }
     }
 
     /// Joins the state of another replica to the one held. Returns the journal record of the state held afterwards.
