@@ -18,7 +18,7 @@
 //! for one rotation after a TC, a replica vouches *early* for the request that is first in turn. That costs about one message to each peer
 //! for a block. If 2f + 1 replicas choose the same request, their timers start at once, and otherwise after the usual wait. A leader still has a
 //! whole timeout from the confirmation. The retry of an executed request gets no early vouch: the vouches for its first copy would confirm
-//! it at a single replica.
+//! it at a single replica. One that has skipped the request with a snapshot cannot tell, and may time out alone in one view.
 //!
 //! **A stable leader gets a request before it is blamed for it.** A timer starts only if 2f peers have vouched in the last two
 //! intervals. The replica then vouches and *relays* the request to all peers, and again in each interval. A peer takes it if f + 1
