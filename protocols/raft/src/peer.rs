@@ -6,7 +6,7 @@ use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Index, NodeId, Term, Time, mutant};
 use qlab_parts::handover::Follower;
 use qlab_parts::window::Sent;
-use qlab_parts::{Snapshot, Window};
+use qlab_parts::{Handover, Snapshot, Window};
 
 use crate::Raft;
 use crate::config::{Config, LeaderWrite};
@@ -268,12 +268,24 @@ impl Peer {
         self.conflict_round = self.sent_round;
     }
 
-    pub(crate) fn on_heartbeat_reply(&mut self, now: Time, round: u64, received: Index, timeout: Duration) {
+    pub(crate) fn on_heartbeat_reply(
+        &mut self,
+        now: Time,
+        round: u64,
+        received: Index,
+        commit: Index,
+        timeout: Duration,
+        handover: &Handover,
+    ) {
         if !self.window.hear(now, round, received) {
             return;
         }
         mutant!(RECEIVED_IS_DURABLE, { self.on_matched(received) });
-        let stalled = round > self.sent_round && now >= self.window.progress_at + timeout;
+        let missing = self.window.sent().find(|sent| sent.index > received);
+        let (held, sent_round) =
+            missing.map_or((received, self.sent_round), |sent| (sent.index.previous(), sent.round));
+        let is_urgent = handover.hurries(sent_round) && round > sent_round && held >= commit;
+        let stalled = is_urgent || round > self.sent_round && now >= self.window.progress_at + timeout;
         match &mut self.phase {
             // The follower has received nothing new for `timeout`, although messages are in flight: they were lost. The check
             // compares received entries, not durable ones, so that a slow disk is not mistaken for a lossy network.
@@ -295,6 +307,7 @@ impl Peer {
             // The follower has installed the snapshot, and only its acknowledgement was lost.
             Phase::Snapshot(Some(sending)) if received >= sending.snapshot.index => {
                 self.next = received.next();
+                self.window.retain(|_| false);
                 self.phase = Phase::Probe { is_sent: false };
             }
             Phase::Snapshot(Some(sending)) if stalled => {

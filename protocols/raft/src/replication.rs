@@ -233,10 +233,11 @@ impl Raft {
         let last = self.log.last_index();
         // The same timeout as for a silent leader: on a slow link, small messages can arrive long before large ones.
         let timeout = self.config.election_timeout_min;
-        if let Some(peer) = self.peer_mut(from)
+        if let Role::Leader(leader) = &mut self.role
+            && let Some(peer) = leader.peers.iter_mut().find(|peer| peer.node == from)
             && received <= last
         {
-            peer.on_heartbeat_reply(now, round, received, timeout);
+            peer.on_heartbeat_reply(now, round, received, self.commit, timeout, &leader.handover);
         }
     }
 

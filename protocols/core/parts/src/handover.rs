@@ -4,9 +4,15 @@
 //! [`Intake`](crate::Intake). Otherwise the successor would lack entries when it asks for votes, and the voters would refuse it.
 //! If the successor does not lead in time, the leader resumes.
 //!
-//! If the order names no successor, the leader begins a round of heartbeats. The successor is the first follower that has answered that round
+//! The order begins a round of heartbeats. If it names no successor, the successor is the first follower that has answered that round
 //! and acknowledged all entries, so it was alive after the order. The choice affects only progress: any successor must win an election, and
 //! the leader gives up its lease before it asks one.
+//!
+//! An entry may have been lost just before the order. No later entry reveals that, and the timeout for losses is as long as the whole
+//! transfer may take. So if the reply to a later heartbeat shows that such an entry is missing, the leader sends it again at once. That is
+//! safe, because the network may duplicate any message. The copy is sent after the order, so this rule repeats a slow entry only once.
+//! A follower that lacks committed entries still waits for the timeout. The leader may have dropped those, and would answer a slow link with
+//! a snapshot.
 
 use qlab_kernel::{Index, NodeId, NodeSet, Time};
 
@@ -16,17 +22,13 @@ pub struct Handover(Option<Attempt>);
 
 #[derive(Debug)]
 struct Attempt {
-    successor: Successor,
+    /// `None` until it is chosen.
+    successor: Option<NodeId>,
+    /// The last round of heartbeats before the order, if the leader has stated it.
+    round: Option<u64>,
     /// Time at which the leader resumes.
     deadline: Time,
     is_asked: bool,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum Successor {
-    /// It must answer a later round of heartbeats than this one.
-    AnyAfter(u64),
-    Chosen(NodeId),
 }
 
 /// A follower as its leader sees it.
@@ -55,7 +57,8 @@ impl Handover {
             followers.max_by_key(|it| (to == Some(it.node), it.acknowledged, it.last_message_at))
         {
             self.0.get_or_insert(Attempt {
-                successor: Successor::Chosen(best.node),
+                successor: Some(best.node),
+                round: None,
                 deadline,
                 is_asked: false,
             });
@@ -75,20 +78,25 @@ impl Handover {
         if self.is_active() || followers.is_empty() {
             return false;
         }
-        let named = to.filter(|to| followers.contains(*to));
-        let successor = named.map_or(Successor::AnyAfter(round), Successor::Chosen);
-        self.0 = Some(Attempt { successor, deadline, is_asked: false });
-        named.is_none()
+        let successor = to.filter(|to| followers.contains(*to));
+        self.0 = Some(Attempt { successor, round: Some(round), deadline, is_asked: false });
+        true
+    }
+
+    /// Whether an entry must be repeated without a timeout if it is missing. `sent_round` is the last round before it was sent.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hurries(&self, sent_round: u64) -> bool {
+        matches!(self.0, Some(Attempt { round: Some(round), is_asked: false, .. }) if sent_round <= round)
     }
 
     /// Chooses the successor, if that is still open. Each follower comes with the last round that it has answered.
     #[doc(hidden)]
     pub fn choose(&mut self, last: Index, mut followers: impl Iterator<Item = (Follower, u64)>) {
-        if let Some(Attempt { successor, .. }) = &mut self.0
-            && let Successor::AnyAfter(old) = *successor
-            && let Some((follower, _)) = followers.find(|(it, round)| *round > old && it.acknowledged == last)
+        if let Some(Attempt { successor: successor @ None, round: Some(old), .. }) = &mut self.0
+            && let Some((follower, _)) = followers.find(|(it, round)| round > old && it.acknowledged == last)
         {
-            *successor = Successor::Chosen(follower.node);
+            *successor = Some(follower.node);
         }
     }
 
@@ -107,7 +115,7 @@ impl Handover {
         with_heartbeat: bool,
     ) -> Option<NodeId> {
         let attempt = self.0.as_mut()?;
-        let Successor::Chosen(successor) = attempt.successor else { return None };
+        let successor = attempt.successor?;
         let has_all = followers.any(|follower| (follower.node, follower.acknowledged) == (successor, last));
         if !has_all || attempt.is_asked && !with_heartbeat {
             return None;

@@ -289,9 +289,9 @@ impl MultiPaxos {
         // As long as followers wait for a silent leader: on a slow link, small messages can arrive long before large ones.
         let (chosen, timeout) = (self.chosen, self.config.election_timeout_min);
         let Role::Leader(leader) = &mut self.role else { return };
-        if let Some(stream) = leader.stream(from) {
+        if let Some(stream) = leader.streams.iter_mut().find(|stream| stream.node == from) {
             stream.last_message_at = now;
-            stream.on_heartbeat_reply(now, round, received, chosen, timeout);
+            stream.on_heartbeat_reply(now, round, received, chosen, timeout, &leader.handover);
         }
     }
 

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, Index, NodeId, Time};
-use qlab_parts::Window;
 use qlab_parts::handover::Follower;
 use qlab_parts::window::Sent;
+use qlab_parts::{Handover, Window};
 
 use super::MultiPaxos;
 use super::config::Config;
@@ -91,6 +91,7 @@ impl Stream {
         received: Index,
         chosen: Index,
         timeout: Duration,
+        handover: &Handover,
     ) {
         if !self.window.hear(now, round, received) {
             return;
@@ -98,7 +99,9 @@ impl Stream {
         // The acceptor has replied to a later heartbeat, but made no progress for `timeout` although a slot is in flight: the
         // slot was lost. Slots that were chosen without this acceptor are not sent again, because it asks for them.
         let first_lost = self.window.sent().find(|sent| sent.index > received);
-        let is_lost = |sent: &&Sent| round > sent.round && now >= self.window.progress_at + timeout;
+        let is_late = now >= self.window.progress_at + timeout;
+        let is_urgent = |sent: &Sent| sent.index > chosen && handover.hurries(sent.round);
+        let is_lost = |sent: &&Sent| round > sent.round && (is_late || is_urgent(sent));
         if let Some(first_lost) = first_lost.filter(is_lost).map(|sent| sent.index) {
             self.window.retain(|index| index < first_lost);
             self.next = first_lost.max(chosen.next());

@@ -140,3 +140,18 @@ fn a_transfer_to_any_acceptor_passes_over_one_that_has_just_failed() {
         assert!(cluster.members[living].core().is_leader());
     }
 }
+
+#[test]
+fn a_transfer_waits_for_no_timeout_if_the_last_value_or_its_acknowledgement_was_lost() {
+    for (is_named, is_value_lost) in [(false, true), (false, false), (true, true), (true, false)] {
+        let (mut cluster, leader) = cluster(3);
+        let (failed, living) = ((leader + 1) % 3, (leader + 2) % 3);
+        cluster.disconnected.insert(NodeId(failed as u16));
+        cut(&mut cluster, move |_, to| (to == living) == is_value_lost);
+        assert!(!write(&mut cluster, leader, 1));
+        cut(&mut cluster, |_, _| false);
+        cluster.members[leader].give(Input::Yield { to: is_named.then_some(NodeId(living as u16)) });
+        cluster.settle();
+        assert!(cluster.members[living].core().is_leader(), "{is_named}, {is_value_lost}");
+    }
+}

@@ -397,3 +397,9 @@ fn jolteon_reads_the_most_keys_of_any_world_with_two_leaders_lost() {
     assert_eq!((world.nodes, world.keys), (7, 120));
     expect_no_violation::<Jolteon>(&[world]);
 }
+
+/// The last entry before the end of the faults is lost, and no client waits for it.
+#[test]
+fn raft_transfers_its_leadership_to_a_follower_that_lacks_the_last_entry() {
+    expect_no_violation::<Raft>(&[schedule::<Raft>(3_156_185_451_389, Choice::Swarm)]);
+}
