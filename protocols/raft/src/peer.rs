@@ -284,7 +284,7 @@ impl Peer {
         let missing = self.window.sent().find(|sent| sent.index > received);
         let (held, sent_round) =
             missing.map_or((received, self.sent_round), |sent| (sent.index.previous(), sent.round));
-        let is_urgent = handover.hurries(sent_round) && round > sent_round && held >= commit;
+        let is_urgent = handover.hurries(sent_round, round) && held >= commit;
         let stalled = is_urgent || round > self.sent_round && now >= self.window.progress_at + timeout;
         match &mut self.phase {
             // The follower has received nothing new for `timeout`, although messages are in flight: they were lost. The check

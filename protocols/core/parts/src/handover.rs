@@ -4,7 +4,7 @@
 //! [`Intake`](crate::Intake). Otherwise the successor would lack entries when it asks for votes, and the voters would refuse it.
 //! If the successor does not lead in time, the leader resumes.
 //!
-//! The order begins a round of heartbeats. If it names no successor, the successor is the first follower that has answered that round
+//! If the order names no successor, the leader begins a round of heartbeats. The successor is the first follower that has answered that round
 //! and acknowledged all entries, so it was alive after the order. The choice affects only progress: any successor must win an election, and
 //! the leader gives up its lease before it asks one.
 //!
@@ -80,14 +80,15 @@ impl Handover {
         }
         let successor = to.filter(|to| followers.contains(*to));
         self.0 = Some(Attempt { successor, round: Some(round), deadline, is_asked: false });
-        true
+        successor.is_none()
     }
 
-    /// Whether an entry must be repeated without a timeout if it is missing. `sent_round` is the last round before it was sent.
+    /// Whether an entry must be repeated without a timeout if it is missing in `answered_round`. It was sent after `sent_round`.
     #[doc(hidden)]
     #[must_use]
-    pub fn hurries(&self, sent_round: u64) -> bool {
-        matches!(self.0, Some(Attempt { round: Some(round), is_asked: false, .. }) if sent_round <= round)
+    pub fn hurries(&self, sent_round: u64, answered_round: u64) -> bool {
+        let Some(Attempt { round: Some(round), is_asked: false, .. }) = self.0 else { return false };
+        sent_round <= round && round < answered_round
     }
 
     /// Chooses the successor, if that is still open. Each follower comes with the last round that it has answered.

@@ -100,7 +100,7 @@ impl Stream {
         // slot was lost. Slots that were chosen without this acceptor are not sent again, because it asks for them.
         let first_lost = self.window.sent().find(|sent| sent.index > received);
         let is_late = now >= self.window.progress_at + timeout;
-        let is_urgent = |sent: &Sent| sent.index > chosen && handover.hurries(sent.round);
+        let is_urgent = |sent: &Sent| sent.index > chosen && handover.hurries(sent.round, round);
         let is_lost = |sent: &&Sent| round > sent.round && (is_late || is_urgent(sent));
         if let Some(first_lost) = first_lost.filter(is_lost).map(|sent| sent.index) {
             self.window.retain(|index| index < first_lost);

@@ -151,7 +151,7 @@ fn a_transfer_waits_for_no_timeout_if_the_last_value_or_its_acknowledgement_was_
         assert!(!write(&mut cluster, leader, 1));
         cut(&mut cluster, |_, _| false);
         cluster.members[leader].give(Input::Yield { to: is_named.then_some(NodeId(living as u16)) });
-        cluster.settle();
+        cluster.pass(Config::default().heartbeat_interval);
         assert!(cluster.members[living].core().is_leader(), "{is_named}, {is_value_lost}");
     }
 }
