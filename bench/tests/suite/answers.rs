@@ -369,26 +369,26 @@ fn optimisations() {
     within(5.5..6.5, [at("raft batching=true", 8) / at("raft batching=false", 8)]);
     within(15.0.., [at("pbft batching=true", 8) / at("pbft batching=false", 8)]);
     let gain = |row| at(row, 8) / at(row, 1);
-    ascending([1.0, gain("pbft batching=true"), 1.1, gain("raft batching=true"), 1.17]);
-    ascending([2.5, gain("pbft batching=false"), 2.7, 6.0, gain("raft batching=false"), 7.0]);
+    ascending([1.11, gain("pbft batching=true"), 1.135, gain("raft batching=true"), 1.17]);
+    ascending([3.0, gain("pbft batching=false"), 3.2, 6.0, gain("raft batching=false"), 7.0]);
     within(0.85..0.9, [page.figure(&[], "batching=false") / page.figure(&[], "batching=true")]);
     let clear = [
         ("pbft", "no-batching", "throughput", 0.0..1.0 / 15.0),
         ("pbft", "signatures", "throughput", 1.0 / 15.0..0.2),
         ("raft", "no-pipelining", "throughput", 0.85..0.9),
-        ("pbft", "no-pipelining", "throughput", 0.91..1.0),
+        ("pbft", "no-pipelining", "throughput", 0.87..0.92),
         ("raft", "packed-requests", "throughput", 1.1..1.2),
         ("pbft", "packed-requests", "throughput", 1.1..1.2),
         ("raft", "no-pipelining", "p99", 1.7..2.0),
         ("raft", "leader-writes-first", "p50", 1.2..1.3),
-        ("raft", "leader-writes-first", "throughput", 0.84..0.88),
+        ("raft", "leader-writes-first", "throughput", 0.88..0.92),
         ("multi-paxos", "thrifty", "fsyncs/op", 0.64..0.7),
-        ("multi-paxos", "quorums-3-1", "p50", 0.8..0.85),
+        ("multi-paxos", "quorums-3-1", "p50", 0.83..0.88),
         ("pbft", "no-batch-delay", "p50", 1.0..2.0),
         ("raft", "reads-lease", "p50", 0.5..0.6),
-        ("raft", "reads-lease", "throughput", 1.15..1.25),
+        ("raft", "reads-lease", "throughput", 1.25..1.33),
         ("raft", "reads-lease", "CPU/op", 0.55..0.65),
-        ("pbft", "reads-unordered", "p50", 0.15..0.19),
+        ("pbft", "reads-unordered", "p50", 0.14..1.0 / 6.0),
         ("pbft", "reads-unordered", "throughput", 0.6..0.66),
         ("pbft", "reads-unordered", "CPU/op", 0.55..0.65),
     ];
