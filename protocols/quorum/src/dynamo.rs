@@ -31,8 +31,9 @@
 //! 4. A replica reports only durable states, also to its own coordinator. So an acknowledged write is durable on W replicas.
 //! 5. Homes find their differences with Merkle trees and join each other's states. Joining is commutative, associative and
 //!    idempotent, so homes converge whatever the order of messages.
-//! 6. A home removes a tombstone when every other home durably holds the same tombstone or nothing: then no home holds an older
-//!    value. Only a message that was in transit for longer than the grace period can bring one back.
+//! 6. A home removes a tombstone when every other replica durably holds the same tombstone or nothing: then neither a home nor a
+//!    hint holds an older value. The grace period has to outlast the other copies: those in messages, and those in reads and writes
+//!    that wait for a quorum. One that arrives after the removal brings the value back.
 //!
 //! Retries use sessions, as in [`abd`](crate::abd): the replica that opened a session executes each of its requests once. After a
 //! restart of that replica the session is `EXPIRED`.
@@ -346,7 +347,7 @@ impl Dynamo {
 
     fn on_step(&mut self, now: Time, from: NodeId, step: Step, effects: &mut Effects<Self>) {
         match step {
-            Step::Ask { round, key, known } => self.on_ask(from, round, &key, known),
+            Step::Ask { round, key, known } => self.on_ask(from, round, &key, known, effects.last()),
             Step::Same { round } => self.on_same(now, from, round, effects),
             Step::Told { round, state } => self.on_state(now, from, round, &state, effects),
             Step::Store { round, key, state } => self.on_store(now, from, (round, key), state, effects),

@@ -57,7 +57,7 @@ impl Dynamo {
                 self.progress_read(now, round, effects);
             }
             Task::Learn(_) => self.continue_write(now, round, state, effects),
-            // The home holds nothing, so it holds no older value.
+            // The peer holds nothing, so it holds no older value.
             Task::ConfirmTombstone { .. } if state.context().is_empty() => {
                 self.tombstone_confirmed(now, from, round, effects)
             }

@@ -30,7 +30,7 @@ pub(crate) enum Task {
         holders: NodeSet,
         outcome: Outcome,
     },
-    /// Asks the other homes whether a tombstone can be removed. Those in `agreeing` hold the same tombstone or nothing.
+    /// Asks the other replicas whether a tombstone can be removed. Those in `agreeing` hold the same tombstone or nothing.
     ConfirmTombstone {
         deletion: Digest,
         agreeing: NodeSet,

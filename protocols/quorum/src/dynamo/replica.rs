@@ -11,12 +11,16 @@ use super::message::Step;
 use super::record::{Record, item_bytes};
 
 impl Dynamo {
-    pub(super) fn on_ask(&mut self, from: NodeId, round: u64, key: &[u8], known: Digest) {
+    pub(super) fn on_ask(&mut self, from: NodeId, round: u64, key: &[u8], known: Digest, last_record: Lsn) {
         let (step, lsn) = match self.store.get(key) {
             Some(entry) if entry.digest == known => (Step::Same { round }, entry.lsn),
             Some(entry) => (Step::Told { round, state: entry.state.clone() }, entry.lsn),
             None if known == Digest::default() => (Step::Same { round }, Lsn::ZERO),
-            None => (Step::Told { round, state: State::default() }, Lsn::ZERO),
+            None => {
+                // A crash restores a hint until the record that forgets it is durable. A home forgets only tombstones.
+                let lsn = if self.homes_of(key).contains(self.seat.me) { Lsn::ZERO } else { last_record };
+                (Step::Told { round, state: State::default() }, lsn)
+            }
         };
         self.send_after(lsn, from, step);
     }

@@ -1,5 +1,5 @@
-//! Removal of tombstones. A home removes a tombstone when its grace period is over and every other home has reported that it
-//! holds the same tombstone or nothing.
+//! Removal of tombstones. A home removes a tombstone when its grace period is over and every other replica has reported that it
+//! holds the same tombstone or nothing. Asking the homes is not enough: any replica may keep an older value as a hint.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +34,7 @@ impl Dynamo {
         }
         let task = Task::ConfirmTombstone { deletion, agreeing: NodeSet::EMPTY };
         let round = self.begin(now, Operation { key: key.clone(), homes, client: None, task });
-        let others = homes.without(self.seat.me);
+        let others = self.seat.members.without(self.seat.me);
         others.iter().for_each(|peer| self.ask(peer, round, key));
         mutant!(UNHELD, { others.iter().for_each(|at| self.tombstone_confirmed(now, at, round, effects)) });
         if others.is_empty() {
@@ -42,7 +42,7 @@ impl Dynamo {
         }
     }
 
-    /// A home holds the same tombstone, or nothing.
+    /// A replica holds the same tombstone, or nothing.
     pub(super) fn tombstone_confirmed(
         &mut self,
         now: Time,
@@ -50,14 +50,14 @@ impl Dynamo {
         round: u64,
         effects: &mut Effects<Self>,
     ) {
-        let me = self.seat.me;
-        let Some(Operation { key, homes, task: Task::ConfirmTombstone { deletion, agreeing }, .. }) =
+        let others = self.seat.members.without(self.seat.me);
+        let Some(Operation { key, task: Task::ConfirmTombstone { deletion, agreeing }, .. }) =
             self.operations.get_mut(round)
         else {
             return;
         };
         agreeing.insert(from);
-        if !homes.without(me).iter().all(|home| agreeing.contains(home)) {
+        if !others.iter().all(|peer| agreeing.contains(peer)) {
             return;
         }
         let (key, deletion) = (key.clone(), *deletion);
@@ -72,7 +72,7 @@ impl Dynamo {
         }
     }
 
-    /// A home holds a different state, which this replica joins to its own. The other home does the same when it examines its own
+    /// A peer holds a different state, which this replica joins to its own. Another home does the same when it examines its own
     /// tombstone. Nothing else would make two different tombstones equal, because Merkle trees do not contain them.
     pub(super) fn tombstone_differs(
         &mut self,

@@ -10,7 +10,7 @@ use qlab_kernel::{Lsn, NodeId, NodeSet};
 use crate::dynamo::State;
 
 const HANDOFF: &str = "V4 replicas forget data of other homes only after the homes hold it";
-const TOMBSTONES: &str = "V6 a tombstone is removed only if no home holds an older value";
+const TOMBSTONES: &str = "V6 a tombstone is removed only if no replica holds an older value";
 
 /// The disks of all processes.
 #[derive(Debug)]
@@ -82,7 +82,7 @@ impl Disks {
         homes: NodeSet,
     ) -> Verdict {
         if homes.contains(node) {
-            self.check_tombstone(node, key, state, homes)
+            self.check_tombstone(node, key, state)
         } else {
             self.check_handoff(key, state, homes)
         }
@@ -100,21 +100,20 @@ impl Disks {
         Ok(())
     }
 
-    fn check_tombstone(&self, node: NodeId, key: &Bytes, state: &State, homes: NodeSet) -> Verdict {
+    fn check_tombstone(&self, node: NodeId, key: &Bytes, state: &State) -> Verdict {
         let deleted_at = self.changes(node, key).deleted_at;
-        for home in homes.without(node).iter() {
-            // A message restored the value after it had been in flight for longer than the grace period. The protocol does not
-            // exclude this.
-            if self.changes(home, key).restored_at > deleted_at {
+        for peer in (0..self.disks.nodes()).map(|peer| NodeId(peer as u16)).filter(|peer| *peer != node) {
+            // A message restored the value after the deletion. The protocol does not exclude this.
+            if self.changes(peer, key).restored_at > deleted_at {
                 continue;
             }
-            let held = self.disks.disk(usize::from(home.0)).durable.get(key).cloned().unwrap_or_default();
+            let held = self.disks.disk(usize::from(peer.0)).durable.get(key).cloned().unwrap_or_default();
             let older = held.dotted().find(|(dot, content)| !content.is_deletion() && state.knows(*dot));
             if let Some((dot, _)) = older {
                 return broken(
                     TOMBSTONES,
                     format!(
-                        "{node} removes the tombstone of {key:?}, but {home} holds the older value {dot:?}"
+                        "{node} removes the tombstone of {key:?}, but {peer} holds the older value {dot:?}"
                     ),
                 );
             }
