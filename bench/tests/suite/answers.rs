@@ -400,6 +400,10 @@ fn optimisations() {
     let settings = rows.entries(&[], "setting").into_iter().zip(rows.entries(&[], "throughput"));
     let unclear = Vec::from_iter(settings.filter(|it| !it.1.contains('*')).map(|it| it.0));
     assert_eq!(unclear, ["quorums-3-1", "thrifty", "no-batch-delay", "tentative-execution"]);
+    let rounds = rows_of("ablation");
+    let of = |cell| rounds.iter().filter(move |it| it.system == "pbft" && it.cell == cell);
+    let pairs = of("tentative-execution/load=closed:256").zip(of("default/load=closed:256"));
+    within(..0.9, pairs.map(|(it, base)| it.throughput_per_s.unwrap() / base.throughput_per_s.unwrap()));
 }
 
 #[test]
