@@ -31,9 +31,14 @@
 //! 4. A replica reports only durable states, also to its own coordinator. So an acknowledged write is durable on W replicas.
 //! 5. Homes find their differences with Merkle trees and join each other's states. Joining is commutative, associative and
 //!    idempotent, so homes converge whatever the order of messages.
-//! 6. A home removes a tombstone when every other replica durably holds the same tombstone or nothing: then neither a home nor a
-//!    hint holds an older value. The grace period has to outlast the other copies: those in messages, and those in reads and writes
-//!    that wait for a quorum. One that arrives after the removal brings the value back.
+//! 6. A home removes a tombstone when every other replica has reported that it durably holds the same tombstone or nothing. The
+//!    homes are asked last. A hint is forgotten only when all homes have stored it, so one of the answers shows it. A home may
+//!    pass on an older value just before it receives the tombstone, but then keeps that tombstone for a grace period of its own.
+//!    So no stored value outlives the last tombstone.
+//!
+//! Step 6 does not cover copies in messages, nor those in reads and writes that wait for a quorum. As in other stores with a grace
+//! period, a copy that arrives after the last removal brings the value back. A home has sent its last copy a whole grace period
+//! earlier, but a replica with a hint may have repeated its handoff just before it was asked.
 //!
 //! Retries use sessions, as in [`abd`](crate::abd): the replica that opened a session executes each of its requests once. After a
 //! restart of that replica the session is `EXPIRED`.
@@ -174,6 +179,8 @@ pub struct Dynamo {
     handoff_timers: u64,
     /// No handoff takes place before this time.
     handoffs_at: Time,
+    /// Hints that a crash would restore, each with the record that forgets it.
+    forgetting: BTreeMap<Bytes, Lsn>,
     /// The tombstones held, each with the end of its grace period, its key and its digest. A key that was deleted again has a new
     /// tombstone, which has a grace period of its own.
     pub(crate) tombstones: VecDeque<(Time, Bytes, Digest)>,
@@ -234,6 +241,7 @@ impl Protocol for Dynamo {
             Input::Request { ticket, request, .. } => self.on_request(now, ticket, request, effects),
             Input::Durable(lsn) => {
                 self.durable = self.durable.max(lsn);
+                self.forgetting.retain(|_, record| *record > lsn);
                 self.process_own_answers(now, effects);
             }
             Input::Timeout => self.on_timeout(now, effects),
@@ -347,7 +355,7 @@ impl Dynamo {
 
     fn on_step(&mut self, now: Time, from: NodeId, step: Step, effects: &mut Effects<Self>) {
         match step {
-            Step::Ask { round, key, known } => self.on_ask(from, round, &key, known, effects.last()),
+            Step::Ask { round, key, known } => self.on_ask(from, round, &key, known),
             Step::Same { round } => self.on_same(now, from, round, effects),
             Step::Told { round, state } => self.on_state(now, from, round, &state, effects),
             Step::Store { round, key, state } => self.on_store(now, from, (round, key), state, effects),

@@ -35,7 +35,7 @@ pub struct Config {
     /// Time between two comparisons by a replica, each of one range with one other home. Each time, it may also repeat one that left out differences.
     #[serde(rename = "anti_entropy_interval_ms", deserialize_with = "millis")]
     pub anti_entropy_interval: Duration,
-    /// Minimum lifetime of a tombstone. A delayed message or a waiting operation that outlasts it may bring back a deleted value.
+    /// Minimum lifetime of a tombstone. A delayed message or a waiting operation may bring back a deleted value after that time.
     #[serde(rename = "tombstone_grace_ms", deserialize_with = "millis")]
     pub tombstone_grace: Duration,
     /// Limits of each replica.

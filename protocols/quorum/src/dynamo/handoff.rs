@@ -100,6 +100,7 @@ impl Dynamo {
             && !self.learning.contains_key(key)
         {
             self.forget(key, effects);
+            self.forgetting.insert(Bytes::copy_from_slice(key), effects.last());
         }
     }
 

@@ -30,10 +30,11 @@ pub(crate) enum Task {
         holders: NodeSet,
         outcome: Outcome,
     },
-    /// Asks the other replicas whether a tombstone can be removed. Those in `agreeing` hold the same tombstone or nothing.
+    /// Asks the stand-ins, or the homes, whether a tombstone can be removed. Those in `awaited` have not agreed yet.
     ConfirmTombstone {
         deletion: Digest,
-        agreeing: NodeSet,
+        asked: NodeSet,
+        awaited: NodeSet,
     },
 }
 

@@ -47,6 +47,7 @@ pub(crate) fn recover(
         spent: BTreeMap::new(),
         handoffs: VecDeque::new(),
         handoff_timers: 0,
+        forgetting: BTreeMap::new(),
         handoffs_at: now,
         tombstones: VecDeque::new(),
         pairs: pairs(ring, seat),

@@ -11,14 +11,14 @@ use super::message::Step;
 use super::record::{Record, item_bytes};
 
 impl Dynamo {
-    pub(super) fn on_ask(&mut self, from: NodeId, round: u64, key: &[u8], known: Digest, last_record: Lsn) {
+    pub(super) fn on_ask(&mut self, from: NodeId, round: u64, key: &[u8], known: Digest) {
         let (step, lsn) = match self.store.get(key) {
             Some(entry) if entry.digest == known => (Step::Same { round }, entry.lsn),
             Some(entry) => (Step::Told { round, state: entry.state.clone() }, entry.lsn),
             None if known == Digest::default() => (Step::Same { round }, Lsn::ZERO),
             None => {
-                // A crash restores a hint until the record that forgets it is durable. A home forgets only tombstones.
-                let lsn = if self.homes_of(key).contains(self.seat.me) { Lsn::ZERO } else { last_record };
+                // A tombstone must stay while a crash could restore a hint.
+                let lsn = self.forgetting.get(key).copied().unwrap_or(Lsn::ZERO);
                 (Step::Told { round, state: State::default() }, lsn)
             }
         };

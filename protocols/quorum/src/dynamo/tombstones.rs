@@ -1,5 +1,6 @@
 //! Removal of tombstones. A home removes a tombstone when its grace period is over and every other replica has reported that it
 //! holds the same tombstone or nothing. Asking the homes is not enough: any replica may keep an older value as a hint.
+//! The homes are asked in a second round. Otherwise a hint could move to a home that has already answered.
 
 use std::collections::BTreeSet;
 
@@ -32,9 +33,24 @@ impl Dynamo {
         if !is_held || !homes.contains(self.seat.me) {
             return;
         }
-        let task = Task::ConfirmTombstone { deletion, agreeing: NodeSet::EMPTY };
-        let round = self.begin(now, Operation { key: key.clone(), homes, client: None, task });
-        let others = self.seat.members.without(self.seat.me);
+        let stand_ins = self.seat.members.difference(homes);
+        let asked = if stand_ins.is_empty() { homes } else { stand_ins };
+        self.confirm_tombstone(now, key, deletion, asked, effects);
+    }
+
+    /// Begins a round that asks either the stand-ins or the homes.
+    fn confirm_tombstone(
+        &mut self,
+        now: Time,
+        key: &Bytes,
+        deletion: Digest,
+        asked: NodeSet,
+        effects: &mut Effects<Self>,
+    ) {
+        let others = asked.without(self.seat.me);
+        let task = Task::ConfirmTombstone { deletion, asked, awaited: others };
+        let operation = Operation { key: key.clone(), homes: self.homes_of(key), client: None, task };
+        let round = self.begin(now, operation);
         others.iter().for_each(|peer| self.ask(peer, round, key));
         mutant!(UNHELD, { others.iter().for_each(|at| self.tombstone_confirmed(now, at, round, effects)) });
         if others.is_empty() {
@@ -50,17 +66,20 @@ impl Dynamo {
         round: u64,
         effects: &mut Effects<Self>,
     ) {
-        let others = self.seat.members.without(self.seat.me);
-        let Some(Operation { key, task: Task::ConfirmTombstone { deletion, agreeing }, .. }) =
+        let Some(Operation { key, homes, task: Task::ConfirmTombstone { deletion, asked, awaited }, .. }) =
             self.operations.get_mut(round)
         else {
             return;
         };
-        agreeing.insert(from);
-        if !others.iter().all(|peer| agreeing.contains(peer)) {
+        awaited.remove(from);
+        if !awaited.is_empty() {
             return;
         }
-        let (key, deletion) = (key.clone(), *deletion);
+        let (key, homes, deletion) = (key.clone(), *homes, *deletion);
+        if *asked != homes {
+            self.operations.remove(round);
+            return self.confirm_tombstone(now, &key, deletion, homes, effects);
+        }
         let is_unchanged =
             self.store.get(&key).is_some_and(|entry| entry.digest == deletion && entry.lsn <= self.durable);
         if is_unchanged {
