@@ -207,7 +207,10 @@ impl Document<'_> {
             }
             ["confirmation"] => captioned(confirmation::layout(cells)?),
             ["overload"] => captioned(capacity::overloads(cells)),
-            ["ladder", cell] => medians(ladder::layout(&run.manifest, cells, cell)?),
+            ["ladder", cell] => (
+                ladder::layout(&run.manifest, cells, cell)?,
+                Figures::Named { name: "figure of a system".to_owned(), statistic: "median" },
+            ),
             ["table"] => medians(figures::all(cells, Extent::Book).layout),
             ["rows"] => medians(Layout::of(cells)),
             ["freshness"] => medians(figures::freshness(cells, Extent::Book).layout),

@@ -70,7 +70,12 @@ impl Figures {
             Self::Capacities => {
                 let found = capacities(cells);
                 let median = median_in_words(found.iter().map(Capacity::rounds).max().unwrap_or_default());
-                format!("Each capacity {is} the highest rate with {}: {median}{ranges}", demands(&found))
+                let interval = if has_ranges {
+                    ", above an interval from the worst round's capacity to the best round's failed rate"
+                } else {
+                    ""
+                };
+                format!("Each capacity {is} the highest rate with {}: {median}{interval}", demands(&found))
             }
             Self::Captioned => return origin.labelled(table.caption.clone()),
         };

@@ -73,7 +73,8 @@ impl<'a> Repeats<'a> {
             .into_iter()
             .fold(table, |table, (name, of)| table.titled(name, |it| self.change(it, of)).if_known());
         table.layout(
-            "Each entry has the change from the published figure in every repeat of this plan.".to_owned(),
+            "Each entry lists the changes from the published figure, one for each repeat of this plan."
+                .to_owned(),
         )
     }
 
