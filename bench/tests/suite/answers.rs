@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, fmt::Debug, fs, ops::RangeBounds, path::PathBuf};
 
-use qlab_report::{Cell, Reason, Run, Verdict, internal::Disturbance, run_dir::run_dirs};
+use qlab_report::{Cell, Reason, Run, Validity, Verdict, internal::Disturbance, run_dir::run_dirs};
 
 use crate::in_repository;
 
@@ -158,6 +158,9 @@ fn speed() {
     within(kept("jolteon")..1.0, systems.entries(&[], "system").into_iter().map(kept));
     within(1.01.., page.figures(&[], "overload"));
     within(..1.2, page.figures(&[], "drained after"));
+    let confirmations = Vec::from_iter(rows_of("headline").into_iter().filter(|it| it.measure_ms == 5000));
+    let suspect = confirmations.iter().filter(|it| it.validity == Validity::Suspect).count();
+    within(0.6..0.7, [suspect as f64 / confirmations.len() as f64]);
 }
 
 #[test]
@@ -481,6 +484,9 @@ fn gossip() {
     });
     within(..1.0, simulated.map(|(found, expected)| (found - expected).abs()));
     within(0.4..0.6, processes.map(|(found, expected)| found / expected));
+    let spread = |cell| Page::read("gossip").figure(&[cell], "all know it");
+    within(0.65..0.75, [spread("spread/gossip.exchange=push-pull/gossip.simulated_nodes=10000")]);
+    within(0.115..0.125, [spread("spread/gossip.exchange=push-pull/replicas=32")]);
 }
 
 #[test]
@@ -494,6 +500,10 @@ fn prediction() {
     assert_eq!(page.entries(&["NO"], "set"), ["drawn"; 3]);
     let errors = page.entries(&[], "error percent");
     assert!(errors.iter().filter(|it| it.starts_with('-')).count() < errors.len() / 2);
+    let tails = Vec::from_iter(
+        page.entries(&[], "p99 error percent").into_iter().filter_map(|it| it.parse::<f64>().ok()),
+    );
+    assert_eq!((tails.iter().filter(|it| **it < -90.0).count(), tails.len()), (4, 53));
 }
 
 #[test]
