@@ -34,11 +34,11 @@
 //! 6. A home removes a tombstone when every other replica has reported that it durably holds the same tombstone or nothing. The
 //!    homes are asked last. A hint is forgotten only when all homes have stored it, so one of the answers shows it. A home may
 //!    pass on an older value just before it receives the tombstone, but then keeps that tombstone for a grace period of its own.
-//!    So no stored value outlives the last tombstone.
+//!    So no stored copy of the deleted value outlives the last tombstone.
 //!
-//! Step 6 does not cover copies in messages, nor those in reads and writes that wait for a quorum. As in other stores with a grace
-//! period, a copy that arrives after the last removal brings the value back. A home has sent its last copy a whole grace period
-//! earlier, but a replica with a hint may have repeated its handoff just before it was asked.
+//! Step 6 does not cover copies in messages, nor those in reads and writes in progress, read repair included. Such a copy may bring
+//! the value back if it reaches a replica after that replica's last answer. The grace period makes this rare, but does not exclude
+//! it: a stand-in may have sent its hint just before it was asked.
 //!
 //! Retries use sessions, as in [`abd`](crate::abd): the replica that opened a session executes each of its requests once. After a
 //! restart of that replica the session is `EXPIRED`.

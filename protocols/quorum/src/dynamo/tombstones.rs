@@ -1,6 +1,7 @@
 //! Removal of tombstones. A home removes a tombstone when its grace period is over and every other replica has reported that it
 //! holds the same tombstone or nothing. Asking the homes is not enough: any replica may keep an older value as a hint.
-//! The homes are asked in a second round. Otherwise a hint could move to a home that has already answered.
+//! The homes are asked in a second round. Otherwise a hint could move to a home that has already answered. So while a stand-in does
+//! not answer, different tombstones stay different.
 
 use std::collections::BTreeSet;
 
