@@ -108,6 +108,8 @@ struct Link {
     state: State,
     /// Time that the next replica has to answer.
     dial_timeout: Duration,
+    /// What its last handshake took.
+    handshake_ns: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -142,7 +144,7 @@ impl<C: Connections> Links<C> {
         assert!(replicas > 0, "connections to no replica");
         let places = groups.count() * replicas;
         let dial_timeout = reach.dial_timeout();
-        let link = Link { place: 0, state: State::Pausing { until_ns: 0 }, dial_timeout };
+        let link = Link { place: 0, state: State::Pausing { until_ns: 0 }, dial_timeout, handshake_ns: 0 };
         let mut started = Self {
             connections,
             places: vec![Place::default(); places],
@@ -178,9 +180,16 @@ impl<C: Connections> Links<C> {
 
     /// Replaces a connection by one to `place`, or to the next replica.
     pub(crate) fn redirect(&mut self, link: usize, place: Option<usize>) {
-        let next = self.next(self.links[link].place);
-        self.links[link].dial_timeout = self.dial_timeout;
-        self.enqueue(link, place.unwrap_or(next));
+        let Link { place: present, handshake_ns, .. } = self.links[link];
+        self.links[link].dial_timeout = match place {
+            // On a busy host machine the link would otherwise circle: the leader's handshake times out, a follower's succeeds with the
+            // doubled timeout, and the follower names the leader again.
+            Some(leader) if leader != present => {
+                Duration::from_nanos(2 * handshake_ns).min(DIAL_TIMEOUT_MAX).max(self.dial_timeout)
+            }
+            _ => self.dial_timeout,
+        };
+        self.enqueue(link, place.unwrap_or(self.next(present)));
     }
 
     /// Replaces a connection by a new one to the same replica.
@@ -226,7 +235,8 @@ impl<C: Connections> Links<C> {
                 Event::Up { link } => {
                     let place = self.links[link].place;
                     if let State::Dialing { since_ns, .. } = self.set(link, place, State::Up) {
-                        self.places[place].handshake_ns = monotonic_ns() - since_ns;
+                        self.links[link].handshake_ns = monotonic_ns() - since_ns;
+                        self.places[place].handshake_ns = self.links[link].handshake_ns;
                     }
                     self.places[place].silent_since_ns = None;
                     self.links[link].dial_timeout = self.dial_timeout;
@@ -271,7 +281,7 @@ impl<C: Connections> Links<C> {
             return;
         }
         for link in 0..self.links.len() {
-            let Link { place, state, dial_timeout } = self.links[link];
+            let Link { place, state, dial_timeout, .. } = self.links[link];
             let stays = match state {
                 _ if now_ns < state.until_ns() => continue,
                 State::Waiting { .. } => self.places[place]
@@ -368,6 +378,21 @@ mod tests {
         links.enqueue_due(monotonic_ns() + nanoseconds(DIAL_TIMEOUT_MIN));
         let waiting: Vec<usize> = links.places.iter().map(|place| place.waiting.len()).collect();
         assert_eq!(waiting, [998 - 33, 33], "only those that have dialled in vain leave replica 0");
+    }
+
+    #[tokio::test]
+    async fn after_a_slow_handshake_only_the_leader_that_a_follower_names_gets_more_time() {
+        let timeout = |place| {
+            let mut links = Links::start(Vec::new(), Groups::ONE, 3, 1, Redial::Next, Reach::Near).unwrap();
+            let since_ns = monotonic_ns() - 3 * nanoseconds(DIAL_TIMEOUT_MIN);
+            links.set(0, 0, State::Dialing { since_ns, until_ns: u64::MAX });
+            links.happened.push(Event::Up { link: 0 });
+            links.note(&mut Vec::new());
+            links.redirect(0, place);
+            Duration::from_nanos(links.timeout_ns(0, links.links[0].place))
+        };
+        assert!(timeout(Some(2)) >= 6 * DIAL_TIMEOUT_MIN);
+        assert_eq!([None, Some(0)].map(timeout), [DIAL_TIMEOUT_MIN; 2]);
     }
 
     #[tokio::test]
