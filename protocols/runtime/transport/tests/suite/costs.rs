@@ -1,4 +1,4 @@
-//! What an operation costs in datagrams and system calls, with one request on each of many connections.
+//! What an operation costs in datagrams, system calls and wake-ups, with one request on each of many connections.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use qlab_kernel::{NodeId, Sink};
 use qlab_transport::{Arrival, ClientEndpoint, ClientEvent, Endpoint, LinkId, Options};
 
 use crate::cluster::{TIMEOUT, TestCluster, any_port, now};
+use crate::virtual_time::in_virtual_time;
 
 /// A client and a replica that echoes, in one thread.
 struct Echo {
@@ -79,6 +80,20 @@ impl Echo {
         let after = sent(self);
         [after[0] - before[0], after[1] - before[1]]
     }
+
+    /// How often a timer wakes the client in a pause of the replica.
+    fn wake_ups_of_client(&mut self, pause: Duration) -> usize {
+        let (end, mut wake_ups) = (now() + pause, 0);
+        loop {
+            self.client.flush();
+            self.client.wait(None, end.saturating_duration_since(now()));
+            if now() >= end {
+                return wake_ups;
+            }
+            self.client.receive(&mut Vec::new());
+            wake_ups += 1;
+        }
+    }
 }
 
 #[test]
@@ -97,4 +112,17 @@ fn a_long_frame_takes_one_call_in_each_direction_whatever_the_size_of_its_datagr
     let costs = [1452, 6000].map(|bytes| Echo::connect(1, bytes).cheapest_round(&[7; 32_000]));
     assert_eq!(costs.map(|[datagrams, _]| datagrams), [2 * 23, 2 * 6]);
     assert_eq!(costs.map(|[_, calls]| calls), [2, 2]);
+}
+
+#[test]
+fn after_an_answer_an_idle_client_wakes_only_to_acknowledge_it() {
+    let wake_ups = in_virtual_time(|| {
+        let mut echo = Echo::connect(1, 1452);
+        let exchange = |_| {
+            echo.round(&[7; 256]);
+            echo.wake_ups_of_client(Duration::from_millis(50))
+        };
+        Vec::from_iter((0..20).map(exchange))
+    });
+    assert_eq!(wake_ups[10..], [1; 10]);
 }
