@@ -102,7 +102,7 @@ impl Document<'_> {
                 let study = Study::newest(&found.dir, name).map_err(|error| error.to_string())?;
                 let (table, shared) = study.table_and_shared();
                 let shared =
-                    Vec::from_iter(shared.iter().map(|(name, value)| format!("`{name}` is {value}")));
+                    Vec::from_iter(shared.iter().map(|(name, value)| format!("`{name}` is `{value}`")));
                 let mut caption = format!("The study is of the commit {}.", study.code.commit());
                 if !shared.is_empty() {
                     caption += &format!(" In every row, {}.", caption::listed(&shared));

@@ -47,7 +47,7 @@ pub(super) fn layout(cells: &[Cell], parameter: &str, figure: &str) -> Result<(L
         });
     }
     let heading = Some(on_one_line(quantity.metric().heading)).filter(|it| !it.is_empty());
-    let name = heading.unwrap_or_else(|| format!("`{}`", quantity.typed()));
+    let name = heading.unwrap_or_else(|| format!("value of `{}`", quantity.typed()));
     let table = table.failures(|(_, own)| own.values().map(|it| it.failed()).sum()).layout(String::new());
     Ok((table, Figures::Named { name, statistic: quantity.statistic() }))
 }
