@@ -206,6 +206,11 @@ impl Plan {
         qlab_input::name(typed, EMBEDDED, |(name, _)| *name)
     }
 
+    /// Whether this names a plan inside the program, and no file.
+    pub(crate) fn is_built_in(typed: &str) -> bool {
+        Self::embedded(typed).is_some() || draft::earlier_plans::plan(typed).is_some()
+    }
+
     /// Reads a plan by name, or from a file.
     pub fn draft(name_or_path: &str) -> Result<Draft, PlanError> {
         if let Some((name, text)) = Self::embedded(name_or_path) {

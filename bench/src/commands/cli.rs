@@ -479,6 +479,16 @@ impl RunArgs {
             draft.assume("rounds", vec![Scalar::Integer(COMPARED_ROUNDS)]);
         }
         self.cell.option.iter().try_for_each(|option| draft.set_option(option))?;
+        if let Some(faults) = &self.faults
+            && self.plan.as_deref().is_some_and(Plan::is_built_in)
+        {
+            if self.system.is_empty() {
+                draft.keep_systems_that_take(faults);
+            }
+            if self.measurement.measure.is_none() {
+                draft.grow_window_for(faults);
+            }
+        }
         let mut plan = draft.finish()?;
         self.running.apply(&mut plan).map_err(|reason| invalid("--endpoints".to_owned(), &reason))?;
         let limited = self.measurement.max_rate.map_or(Ok(()), |max_per_s| plan.limit_rates(max_per_s));

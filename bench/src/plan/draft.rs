@@ -1,5 +1,6 @@
 //! A plan's text: read with line numbers, changed by the command line, and written again.
 
+mod added_faults;
 pub(super) mod earlier_plans;
 mod expansion;
 mod reader;

@@ -121,7 +121,7 @@ fn faults_that_a_cell_does_not_support_are_refused() {
         ("--faults kill-leader@2s --system etcd --replicas 1", "at least 2 replicas"),
         ("--faults partition:0@2s --replicas 1", "at least 2 replicas"),
         ("--faults kill-leader@2s --durability memory", "its state would be lost"),
-        ("quick --faults kill-leader@2s", "no meaning for unreplicated"),
+        ("quick --system unreplicated,raft --faults kill-leader@2s", "no meaning for unreplicated"),
         ("--faults transfer-leader@2s --system pbft", "transfer-leader works with raft and multi-paxos"),
         ("--faults transfer-leader@2s --system abd", "transfer-leader works with raft and multi-paxos"),
         ("--faults slow-leader@2s", "Byzantine faults need a system that tolerates them, such as pbft"),
@@ -163,4 +163,43 @@ fn errors_for_unknown_names_list_the_valid_names() {
     );
     assert!(refusal("qlab run --replica 3").contains("--replicas"));
     assert!(refusal("qlab rum").contains("run"));
+}
+
+#[test]
+fn the_window_of_a_built_in_plan_grows_to_fit_the_faults_of_a_flag() {
+    for (flags, measure_ms) in [
+        ("comparison", 600),
+        ("comparison --faults kill-leader@500ms/300ms", 2_800),
+        ("comparison --faults kill-leader@500ms/300ms --measure 1s", 1_000),
+        ("comparison --faults random", 4_000),
+        ("comparison --faults pause:0@500ms/100ms", 600),
+        ("regions --system raft --faults lose-site:all@20s", 32_000),
+        ("endurance --faults pause:0@1s", 150_000),
+    ] {
+        let plan = plan(&format!("qlab run {flags}"));
+        assert_eq!(plan.measure.as_millis(), measure_ms, "{flags}");
+        let stored = Draft::parse("plan.toml", &plan.source).and_then(Draft::finish).unwrap();
+        assert_eq!((stored.measure, stored.points), (plan.measure, plan.points), "{flags}");
+    }
+    for fixed in ["comparison --measure 600ms", "plans/comparison.toml"] {
+        let error = refusal(&format!("qlab run {fixed} --faults pause:0@500ms/300ms"));
+        assert!(error.contains("only 600ms are measured"), "{error}");
+    }
+}
+
+#[test]
+fn a_built_in_plan_leaves_out_the_systems_that_cannot_take_the_faults_of_a_flag() {
+    let killed = plan("qlab run comparison --faults kill-leader@500ms/300ms");
+    let systems: Vec<_> = killed.points.iter().map(|point| point.system.name()).collect();
+    assert_eq!(systems, ["raft", "multi-paxos", "pbft"].repeat(2));
+    assert_eq!(killed.notes.iter().filter(|note| note.contains("is left out (")).count(), 4);
+
+    let overloaded = plan("qlab run comparison --faults overload@1s");
+    assert!(overloaded.points.iter().all(|point| point.cell == "latency"));
+    assert!(overloaded.notes[0].starts_with("unreplicated is left out of the cell saturated"));
+
+    assert!(
+        refusal("qlab run comparison --system raft,abd --faults kill-leader@1s").contains("has no leader")
+    );
+    assert!(refusal("qlab run comparison --faults kill:9@1s").contains("there is no replica 9"));
 }

@@ -32,6 +32,9 @@ pub struct Random {
 }
 
 impl Random {
+    /// The shortest window, in whole seconds, that has room for a fault.
+    pub(in crate::plan) const WINDOW_MIN: Duration = Duration::from_secs(4);
+
     /// Reads a schedule if it asks for a random one.
     pub(in crate::plan) fn read(text: &str) -> Result<Option<Self>, String> {
         let is_random = |piece: &str| {
@@ -59,10 +62,10 @@ impl Random {
         let span = measure.unwrap_or(WINDOW_DEFAULT).saturating_sub(FIRST_START + RECOVERY_TIME);
         let steps = span.as_millis() as u64 / STEP_MS;
         if steps < STEPS_PER_FAULT {
-            return Err(
-                "faults: random needs a measurement of at least 4s, with time before and after the faults"
-                    .to_owned(),
-            );
+            return Err(format!(
+                "faults: random needs a measurement of at least {}, with time before and after the faults",
+                qlab_input::written_duration(Self::WINDOW_MIN)
+            ));
         }
         let mut chance = Pcg64::seed_from_u64(self.seed.unwrap_or(plan_seed));
         let draw_time = |_| {
