@@ -6,7 +6,7 @@ if (($# > 1)) || [[ ${1-} == -* ]]; then
     cat >&2 <<'USAGE'
 usage: scripts/check-api.sh [REVISION]
 
-Compares the public items and the features of all library crates with those of REVISION (default: the last release, a9cce771).
+Compares the public items and the features of all library crates with those of REVISION (default: the last release, 5d937c44).
 It needs jq and `cargo install --locked cargo-semver-checks@0.51.0`. The crate `laboratory` is left to scripts/check-example.sh.
 The description of REVISION is made once, and kept in target/api.
 Exit code: 0, 1 for a break or a failed build, or 2 for invalid arguments or a missing tool.
@@ -19,7 +19,7 @@ refuse() {
 }
 
 cd "$(dirname "$0")/.."
-revision=${1-a9cce771}
+revision=${1-5d937c44}
 commit=$(git rev-parse --quiet --verify "$revision^{commit}") || refuse "$revision is no commit of this repository: name one, or fetch it"
 cargo semver-checks --version > /dev/null 2>&1 || refuse 'the tool is missing: run cargo install --locked cargo-semver-checks@0.51.0'
 CARGO_TARGET_DIR=$(realpath -m "${CARGO_TARGET_DIR:-target}")

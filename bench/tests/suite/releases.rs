@@ -4,6 +4,7 @@
 //! its manual, what it printed with `--json` (of `ab`, the first round), and results, exports and journals that it wrote. `later` has
 //! samples of the formats since. Only what programs read is compared, and no sentence, printed table or chart.
 
+// Release 5d937c44 has the same example.
 #[allow(dead_code, unreachable_pub, unexpected_cfgs, reason = "compiling the example is the test")]
 #[path = "../releases/a9cce771/example"]
 #[rustfmt::skip]
@@ -43,8 +44,10 @@ use tempfile::TempDir;
 
 use crate::{copy_of, documents, entries, in_repository, printed_in, qlab_in, run, temp_dir};
 
-const RELEASES: [&str; 4] = ["1c894132", "43e4c8f5", "5b2630d8", LAST];
-pub(crate) const LAST: &str = "a9cce771";
+const RELEASES: [&str; 5] = ["1c894132", "43e4c8f5", "5b2630d8", "a9cce771", LAST];
+pub(crate) const LAST: &str = "5d937c44";
+/// The releases that also have samples of predictions, capacities, exports, `compare` and `trend`.
+const RECENT: &[&str] = RELEASES.split_at(3).1;
 /// The run of which each release has a sample.
 const SAMPLE_RUN: &str = "--system raft --keys 100 --load open:500/constant --faults pause-follower@500ms/200ms \
                           --warmup 100ms --measure 1s";
@@ -101,7 +104,7 @@ fn changes(earlier: &Value, today: &Value, ignored: &str) -> Vec<String> {
     }
 }
 
-fn assert_has_keys(today: &str, file: &Path) {
+pub(crate) fn assert_has_keys(today: &str, file: &Path) {
     let (today, earlier) = (keys(&serde_json::from_str(today).unwrap()), keys(&json(file)));
     // The keys of these objects are data: what happened to occur.
     let is_data = |key: &str| {
@@ -131,8 +134,9 @@ fn the_commands_and_plans_of_each_release_are_accepted() {
             }
             let words = shlex::split(&format!("qlab {command}")).unwrap();
             Cli::try_parse_from(&words).unwrap_or_else(|error| panic!("{command}: {error}"));
-            // The clusters and certificates of the manual do not exist.
-            if ["run", "capacity", "predict"].contains(&&words[1][..]) && !command.contains("--endpoints") {
+            // The clusters, certificates and interrupted runs of the manual do not exist.
+            let lacks_input = command.contains("--endpoints") || command.contains("--resume");
+            if ["run", "capacity", "predict"].contains(&&words[1][..]) && !lacks_input {
                 let command = command.replace(" --dry-run", "").replace(" --json", "");
                 let printed = printed_in(dir.path(), &format!("{command} --dry-run --json"));
                 assert!(printed.contains("expected_s") || command.contains("--validate"), "{command}");
@@ -232,48 +236,69 @@ fn columns(file: &Path) -> Vec<String> {
 }
 
 #[test]
-fn a_prediction_with_sites_keeps_the_keys_files_and_columns_of_the_last_release() {
-    let (dir, earlier) = (temp_dir(), run_dir(LAST, "run-predicted"));
-    let command = Run::read(&earlier).unwrap().manifest.command;
-    let printed = printed_in(dir.path(), command.strip_prefix("qlab ").unwrap());
-    assert_has_keys(&printed, &stored(LAST).join("json/run-predicted.json"));
-    let today = Run::read_all(&dir.path().join("results")).unwrap().remove(0).dir;
-    assert!(today.starts_with(dir.path().join("results/runs/command-line-predicted-lan")));
-    assert_has_keys(&fs::read_to_string(today.join("run.json")).unwrap(), &earlier.join("run.json"));
-    assert!(columns(&today.join("cells.csv")).starts_with(&columns(&earlier.join("cells.csv"))));
-    printed_in(&earlier, "predict --cluster cluster.toml --dry-run");
-}
-
-#[test]
-fn exports_keep_the_files_columns_and_values_of_the_last_release() {
-    let runs = [stored(LAST).join("results"), in_repository("bench/tests/samples")];
-    let runs = Vec::from_iter(runs.iter().flat_map(|dir| Run::read_all(dir).unwrap()));
-    for earlier in entries(&stored(LAST).join("exports")) {
-        let run = runs.iter().find(|run| run.dir.file_name() == earlier.file_name()).unwrap();
-        let dir = temp_dir();
-        printed_in(dir.path(), &format!("report '{}' --export .", run.dir.display()));
-        for file in fs::read_to_string(earlier.join("files.txt")).unwrap().lines() {
-            assert!(dir.path().join(file).exists(), "{earlier:?}: {file}");
-        }
-        let width = columns(&earlier.join("table.csv")).len();
-        let [today, earlier] = [dir.path(), &earlier].map(|dir| {
-            let reader = csv::ReaderBuilder::new().has_headers(false).from_path(dir.join("table.csv"));
-            let rows = reader.unwrap().into_records();
-            Vec::from_iter(rows.map(|row| csv::StringRecord::from_iter(row.unwrap().iter().take(width))))
-        });
-        assert_eq!(today, earlier);
+fn a_prediction_with_sites_keeps_the_keys_files_and_columns_of_recent_releases() {
+    for release in RECENT {
+        let (dir, earlier) = (temp_dir(), run_dir(release, "run-predicted"));
+        let command = Run::read(&earlier).unwrap().manifest.command;
+        let printed = printed_in(dir.path(), command.strip_prefix("qlab ").unwrap());
+        assert_has_keys(&printed, &stored(release).join("json/run-predicted.json"));
+        let today = Run::read_all(&dir.path().join("results")).unwrap().remove(0).dir;
+        assert!(today.starts_with(dir.path().join("results/runs/command-line-predicted-lan")));
+        assert_has_keys(&fs::read_to_string(today.join("run.json")).unwrap(), &earlier.join("run.json"));
+        assert!(columns(&today.join("cells.csv")).starts_with(&columns(&earlier.join("cells.csv"))));
+        printed_in(&earlier, "predict --cluster cluster.toml --dry-run");
     }
 }
 
 #[test]
-fn compare_and_trend_keep_the_keys_and_figures_of_the_last_release() {
-    let dir = documents::repository();
-    for (verb, arguments) in [("compare", "--plan requests HEAD~1 HEAD"), ("trend", "requests")] {
-        let printed = printed_in(dir.path(), &format!("{verb} {arguments} --json"));
-        let earlier = stored(LAST).join(format!("json/{verb}.json"));
-        assert_has_keys(&printed, &earlier);
-        let today: Value = serde_json::from_str(&printed).unwrap();
-        assert_eq!(changes(&json(&earlier)["figures"], &today["figures"], "commit"), [""; 0], "{verb}");
+fn turns_groups_and_dry_runs_keep_the_keys_and_columns_of_the_last_release() {
+    let (dir, earlier) = (temp_dir(), run_dir(LAST, "run-turns"));
+    let flags = "--system unreplicated,raft --groups 2 --keys 100 --load closed:8 --turns 100ms \
+                 --warmup 100ms --measure 400ms --repeats 2";
+    let printed = run(flags, dir.path());
+    assert_has_keys(&printed.to_string(), &stored(LAST).join("json/run-turns.json"));
+    for file in ["cells.csv", "turns.csv"] {
+        let today = columns(&crate::run_dir(&printed).join(file));
+        assert!(today.starts_with(&columns(&earlier.join(file))), "{file}: {today:?}");
+    }
+    let dry_run = printed_in(dir.path(), "run comparison --dry-run --json");
+    assert_has_keys(&dry_run, &stored(LAST).join("json/dry-run.json"));
+}
+
+#[test]
+fn exports_keep_the_files_columns_and_values_of_recent_releases() {
+    for release in RECENT {
+        let runs = [stored(release).join("results"), in_repository("bench/tests/samples")];
+        let runs = Vec::from_iter(runs.iter().flat_map(|dir| Run::read_all(dir).unwrap()));
+        for earlier in entries(&stored(release).join("exports")) {
+            let run = runs.iter().find(|run| run.dir.file_name() == earlier.file_name()).unwrap();
+            let dir = temp_dir();
+            printed_in(dir.path(), &format!("report '{}' --export .", run.dir.display()));
+            for file in fs::read_to_string(earlier.join("files.txt")).unwrap().lines() {
+                assert!(dir.path().join(file).exists(), "{earlier:?}: {file}");
+            }
+            let width = columns(&earlier.join("table.csv")).len();
+            let [today, earlier] = [dir.path(), &earlier].map(|dir| {
+                let reader = csv::ReaderBuilder::new().has_headers(false).from_path(dir.join("table.csv"));
+                let rows = reader.unwrap().into_records();
+                Vec::from_iter(rows.map(|row| csv::StringRecord::from_iter(row.unwrap().iter().take(width))))
+            });
+            assert_eq!(today, earlier);
+        }
+    }
+}
+
+#[test]
+fn compare_and_trend_keep_the_keys_and_figures_of_recent_releases() {
+    for release in RECENT {
+        let dir = documents::repository();
+        for (verb, arguments) in [("compare", "--plan requests HEAD~1 HEAD"), ("trend", "requests")] {
+            let printed = printed_in(dir.path(), &format!("{verb} {arguments} --json"));
+            let earlier = stored(release).join(format!("json/{verb}.json"));
+            assert_has_keys(&printed, &earlier);
+            let today: Value = serde_json::from_str(&printed).unwrap();
+            assert_eq!(changes(&json(&earlier)["figures"], &today["figures"], "commit"), [""; 0], "{verb}");
+        }
     }
 }
 
@@ -321,6 +346,7 @@ fn the_results_of_each_format_are_sound_and_have_a_page() {
         "1 runs, 1 campaigns",
         "1 runs, 1 campaigns",
         "5 runs, 1 campaigns",
+        "6 runs, 1 campaigns",
         "16 runs, 0 campaigns, 2 studies",
     ];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
@@ -338,8 +364,14 @@ fn the_results_of_each_format_are_sound_and_have_a_page() {
 
 #[test]
 fn stored_figures_are_read_as_they_were_printed() {
-    let others = ["run-predicted", "run-capacity", "run-gossip", "run-clock"].map(|name| (LAST, name));
-    for (release, name) in RELEASES.map(|release| (release, "run")).into_iter().chain(others) {
+    let mut samples = RELEASES.map(|release| (release, "run")).to_vec();
+    for release in RECENT {
+        samples.extend(
+            ["run-predicted", "run-capacity", "run-gossip", "run-clock"].map(|name| (*release, name)),
+        );
+    }
+    samples.push((LAST, "run-turns"));
+    for (release, name) in samples {
         let printed = json(&stored(release).join(format!("json/{name}.json")));
         let cells = Run::read(&run_dir(release, name)).unwrap().cells;
         let read = serde_json::to_value(qlab_report::Output { run_dir: None, cells }).unwrap();
@@ -377,7 +409,8 @@ fn a_stored_sweep_has_its_groups_and_earlier_runs_have_one() {
         );
         for cell in run.cells.iter().filter(|cell| cell.switches.contains_key("groups")) {
             let extras = qlab_report::internal::Extras::of(cell);
-            assert!(extras.group_leaders.len() == 2 && extras.busiest.group >= Some(0.5), "{extras:?}");
+            let leaders = if cell.system == "unreplicated" { 0 } else { 2 };
+            assert!(extras.group_leaders.len() == leaders && extras.busiest.group >= Some(0.5), "{extras:?}");
         }
     }
 }

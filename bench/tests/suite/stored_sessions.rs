@@ -219,15 +219,19 @@ fn assert_continues<S: System>(release: &str, options: &str, opening: fn(u64) ->
     cluster.replay(later, |number| Batch::opening(session(number), generations[&number]));
 }
 
-#[test]
-fn clusters_of_the_last_release_keep_their_data_and_open_new_sessions() {
-    let (release, opening) = ("a9cce771", |number| earlier_opening(session(number)));
+fn assert_all_continue(release: &str, opening: fn(u64) -> Batch) {
     assert_continues::<Unreplicated>(release, SNAPSHOTS, opening, true);
     assert_continues::<Raft>(release, SNAPSHOTS, opening, true);
     assert_continues::<MultiPaxos>(release, SNAPSHOTS, opening, true);
     assert_continues::<Pbft>(release, CHECKPOINTS, opening, true);
     assert_continues::<Jolteon>(release, CHECKPOINTS, opening, true);
     assert_continues::<EPaxos>(release, REWRITES, opening, false);
+}
+
+#[test]
+fn clusters_of_releases_keep_their_data_and_open_new_sessions() {
+    assert_all_continue("a9cce771", |number| earlier_opening(session(number)));
+    assert_all_continue("5d937c44", |number| Batch::opening(session(number), Generation(number)));
 }
 
 #[test]
