@@ -1,5 +1,6 @@
 //! A closed loop on a cluster, in virtual time.
 
+use std::ops::AddAssign;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -42,7 +43,7 @@ pub fn systems() -> impl Iterator<Item = &'static str> {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Cost {
     metered: u64,
-    operations: u64,
+    pub(crate) operations: u64,
 }
 
 impl Cost {
@@ -50,6 +51,13 @@ impl Cost {
     #[must_use]
     pub fn per_operation(self) -> f64 {
         self.metered as f64 / self.operations as f64
+    }
+}
+
+impl AddAssign for Cost {
+    fn add_assign(&mut self, other: Self) {
+        self.metered += other.metered;
+        self.operations += other.operations;
     }
 }
 

@@ -10,15 +10,19 @@
 //!
 //! | module | holds |
 //! |---|---|
+//! | `benchmark` | `cargo bench`: criterion on these closed loops and on bursts of writes, and the final table |
 //! | `cluster` | the replicas of any system, and the frames between them |
 //! | `harness` | the client and the clock |
 //! | `keys` | the keys of systems that tolerate Byzantine replicas |
 
 #![forbid(unsafe_code)]
 
+mod benchmark;
 mod cluster;
 mod harness;
 mod keys;
 
+#[doc(hidden)]
+pub use benchmark::benchmark;
 #[doc(hidden)]
 pub use harness::{Cost, Harness, systems};
