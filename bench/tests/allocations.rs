@@ -5,9 +5,9 @@
 mod unsafe_counting_allocator;
 
 use bytes::Bytes;
+use qlab_engine::Pump;
 use qlab_kernel::{Batch, Input, Request, Sequence, SessionId, Ticket};
 use qlab_raft::{Config, Raft};
-use qlab_simulator::Pump;
 use unsafe_counting_allocator::{Counting, allocations};
 
 #[global_allocator]

@@ -522,7 +522,7 @@ fn clocks() {
 #[test]
 fn simulations() {
     within(..=0.0, Page::read("simulations").figures(&[], "invariants broken"));
-    let seeds = fs::read_to_string(in_repository("bench/compat/simulator/tests/mutant-seeds.txt")).unwrap();
+    let seeds = fs::read_to_string(in_repository("protocols/node/tests/mutant-seeds.txt")).unwrap();
     let list = Page::read("mutants");
     let found = list.entries(&[], "mutant");
     assert!(seeds.replace('`', "").lines().all(|line| found.contains(&line.rsplit_once(" = ").unwrap().0)));

@@ -255,7 +255,7 @@ fn the_wrapper_of_rustc_changes_only_test_programs_of_the_dev_profile() {
         ("qlab-raft", "--test --out-dir target/release/deps -L x", ""),
         ("qlab-raft", "--crate-type lib --out-dir target/debug/deps -L x", ""),
         ("qlab-raft", "--crate-type lib --out-dir target/release/deps -L x", ""),
-        ("qlab-simulator", "--test --out-dir target/debug/deps -L x", ""),
+        ("qlab-epaxos", "--test --out-dir target/debug/deps -L x", ""),
     ] {
         let mut wrapper = std::process::Command::new(in_repository(".cargo/rustc.sh"));
         let output = wrapper.env("CARGO_PKG_NAME", package).arg("echo").args(flags.split(' ')).output();

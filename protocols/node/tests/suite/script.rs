@@ -4,8 +4,13 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use qlab_engine::scenario::command::{Action, Answered, Command, Crash, Expectation, GivenLog, Links, Shown};
+use qlab_engine::scenario::{self, ScenarioError, ScenarioOutput, reader};
 use qlab_kernel::NodeId;
-use qlab_simulator::scenario::{ScenarioError, reader, run};
+
+fn run(text: &str) -> Result<ScenarioOutput, ScenarioError> {
+    let systems: Vec<_> = qlab_node::entry::builtin().iter().filter_map(|entry| entry.scenarios).collect();
+    scenario::run(&systems, text)
+}
 
 fn node(nodes: u16) -> impl Strategy<Value = NodeId> {
     (0..nodes).prop_map(NodeId)
@@ -248,7 +253,7 @@ fn scenario_errors_name_the_line_and_the_reason() {
 
 #[test]
 fn a_broken_law_ends_the_scenario_at_the_command_that_broke_it() {
-    let text = include_str!("../../../../../protocols/raft/scenarios/identity-reused.txt");
+    let text = include_str!("../../../raft/scenarios/identity-reused.txt");
     let broken = text.lines().position(|line| line == "expect broken R4").unwrap();
     let unexpected: String = text.lines().take(broken).map(|line| format!("{line}\n")).collect();
     let settle =

@@ -22,7 +22,7 @@ fn is_law(text: &str) -> bool {
 #[test]
 fn laws_in_the_document_and_in_the_source_files_are_the_same() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let source = fs::read_dir(root.join("../../../protocols"))
+    let source = fs::read_dir(root.join(".."))
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .map(|folder| {
@@ -34,7 +34,7 @@ fn laws_in_the_document_and_in_the_source_files_are_the_same() {
     let strings = source.lines().flat_map(|line| line.split('"').skip(1).step_by(2));
     let in_source: BTreeSet<String> = strings.filter(|text| is_law(text)).map(str::to_owned).collect();
 
-    let document = fs::read_to_string(root.join("../../../protocols/INVARIANTS.md")).unwrap();
+    let document = fs::read_to_string(root.join("../INVARIANTS.md")).unwrap();
     let tables = document.split("\n\n").filter(|block| block.starts_with("| code | name |"));
     let rows = tables.flat_map(str::lines).filter_map(|line| line.strip_prefix("| "));
     let laws = rows.map(|row| row.split(" | ").take(2).collect::<Vec<_>>().join(" "));

@@ -24,7 +24,7 @@ fn longer(path: &Path) -> Vec<String> {
 
 #[test]
 fn a_seeded_bug_takes_one_line_in_its_rule() {
-    let longer = longer(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../protocols"));
+    let longer = longer(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../protocols"));
     assert!(
         longer.is_empty(),
         "move the name and the wrong code to the crate's module `mutants`: {longer:#?}"

@@ -60,3 +60,19 @@ fn the_lock_service_needs_a_log_and_ticks_that_can_be_trusted() {
     }
     assert!(check_machine("raff", MachineKind::Locks).unwrap_err().to_string().contains("no system"));
 }
+
+#[test]
+fn every_system_is_simulated_by_the_tests_of_its_own_crate() {
+    for system in NAMES {
+        let path = qlab_node::with_system!(*system, S => std::any::type_name::<S>()).unwrap();
+        let folder = path.split("::").next().unwrap().strip_prefix("qlab_").unwrap();
+        let name = path.rsplit("::").next().unwrap();
+        let file = format!("../{folder}/tests/simulation/main.rs");
+        let tests = std::fs::read_to_string(&file).unwrap_or_default();
+        let calls = |function| tests.contains(&format!("{function}::<{name}>("));
+        assert!(calls("swarm") || calls("swarm_with_leaders"), "add a campaign of {name} to {file}");
+        for check in ["check_equal_seeds", "check_drawn_fields"] {
+            assert!(calls(check), "call {check} for {name} in {file}");
+        }
+    }
+}
