@@ -27,6 +27,7 @@ mod overlap;
 pub mod programs;
 pub mod round;
 mod turns;
+mod worktree;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};

@@ -4,7 +4,8 @@ use std::fs;
 
 use qlab_report::{Cell, Output, Reason, Verdict};
 
-use crate::{End, Ended, list, processes_of, program, qlab_in, shell, temp_dir};
+use crate::releases::{assert_has_keys, stored};
+use crate::{End, Ended, list, processes_of, program, qlab_in, temp_dir};
 
 /// Compares two programs that run a script and then print these rows.
 fn compare(script: &str, cells: Vec<Cell>) -> Ended {
@@ -116,45 +117,6 @@ fn a_run_whose_load_begins_early_is_stopped_until_the_others_are_as_far() {
 }
 
 #[test]
-fn building_a_revision_changes_no_worktree_and_no_file_of_the_user() {
-    let dir = temp_dir();
-    let script = r#"
-        cargo new --quiet --vcs git qlab
-        cd qlab
-        commit
-        git worktree add --quiet --detach target/ab/source
-        program=target/ab/qlab-$(git rev-parse HEAD)
-        echo uncommitted > target/ab/source/notes
-        echo mine > $program.partial
-        qlab ab HEAD HEAD || $program
-        cat target/ab/source/notes $program.partial
-        git worktree list | wc -l"#;
-    let ended = shell(dir.path(), script).end();
-    assert_eq!(ended.stdout, "Hello, world!\nuncommitted\nmine\n2\n", "{ended}");
-}
-
-#[test]
-fn a_revision_is_built_from_its_own_sources_with_the_compiled_dependencies_of_the_working_tree() {
-    let dir = temp_dir();
-    let script = r#"
-        cargo new --quiet --vcs git --lib library
-        (cd library && commit)
-        cargo new --quiet --vcs git qlab
-        cd qlab
-        echo "library = { git = 'file://$PWD/../library' }" >> Cargo.toml
-        echo 'fn main() { eprint!("the revision") }' > src/main.rs
-        commit
-        echo 'fn main() { print!("the working tree") }' > src/main.rs
-        cargo build --quiet --release
-        qlab ab HEAD HEAD || cargo run --quiet --release"#;
-    let mut command = shell(dir.path(), script);
-    command.env_remove("CARGO_TARGET_DIR").env("CARGO_TERM_COLOR", "never");
-    command.env_remove("CARGO_NET_OFFLINE").env("CARGO_HOME", dir.path().join("cargo"));
-    let ended = command.end().says("Compiling qlab").never_says("Compiling library");
-    assert_eq!(ended.says("printed no results: the revision").stdout, "the working tree");
-}
-
-#[test]
 fn a_dry_run_checks_versions_and_flags() {
     let dir = temp_dir();
     let dry_run = |rest: &str| qlab_in(dir.path(), &format!("ab --dry-run {rest}"));
@@ -181,6 +143,7 @@ fn versions_in_turns_get_the_same_load_and_a_cell_with_faults_does_not_pass() {
     let printed: serde_json::Value =
         serde_json::from_str(&ended.stdout).unwrap_or_else(|_| panic!("{ended}"));
     assert!(printed["not_judged"].to_string().contains("faulty: cells with faults"), "{ended}");
+    assert_has_keys(&ended.stdout, &stored("5d937c44").join("json/ab-turns.json"));
     let row = &printed["rows"][0];
     assert_eq!(list(&row["rounds"]).len(), 6);
     for cell in list(&row["rounds"]).iter().flat_map(|round| [&round["old"], &round["new"]]) {

@@ -29,6 +29,7 @@ mod reference;
 mod releases;
 mod reproduce;
 mod resume;
+mod revisions;
 mod rotation;
 mod run;
 mod running;

@@ -1,19 +1,12 @@
 //! The programs that are compared: given as files, or built from git revisions.
 
-use std::fs::{self, File};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow};
 
-use crate::common::child;
+use super::worktree::{FOLDER, build};
 use crate::common::code::git;
 use crate::common::console;
-use crate::common::work::WorkDir;
-
-/// The folder of the programs that were built, in the folder that cargo uses.
-const FOLDER: &str = "target/ab";
-/// The folder in which cargo has built the working tree.
-const RELEASE: &str = "target/release";
 
 /// A version as the command line names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,48 +70,6 @@ impl Version {
             Self::Commit(commit) => commit.chars().take(8).collect(),
         }
     }
-}
-
-/// Builds a commit in a worktree of its own. All builds share a folder, so that they compile most dependencies only once.
-fn build(commit: &str, root: &Path, program: &Path) -> anyhow::Result<()> {
-    let folder = root.join(FOLDER);
-    // Everything temporary is in this folder, so no other file is replaced or removed.
-    let work = WorkDir::create(&folder)?;
-    // One build at a time, if the file system has locks. Cargo would take the packages of a later checkout for those of this one.
-    let turn = File::open(&folder)?;
-    let _ = turn.lock();
-    let target = folder.join("build");
-    copy_build(&root.join(RELEASE), &work.path().join("build"), &target)?;
-    let source = work.path().join("source");
-    let source_text = source.to_str().context("the path of the repository is not valid UTF-8")?;
-    git(&["worktree", "add", "--detach", source_text, commit])?;
-    let status = child::command("cargo")
-        .args(["build", "--release", "--bin", "qlab", "--target-dir"])
-        .arg(&target)
-        .current_dir(&source)
-        .status()
-        .context("cannot start cargo");
-    git(&["worktree", "remove", "--force", source_text])?;
-    ensure!(status?.success(), "cargo build failed");
-    // Renamed once it is complete: a later call takes the file as it is.
-    let partial = work.path().join("qlab");
-    fs::copy(target.join("release/qlab"), &partial)?;
-    Ok(fs::rename(&partial, program)?)
-}
-
-/// Fills a new `target` with the build of the working tree, whose dependencies are already compiled. Cargo compiles the packages of
-/// the workspace again, because the files of a new worktree are newer. Building in the original folder would be wrong: cargo would
-/// later take the revision's packages for those of the working tree. The copy is named `partial` until it is complete.
-fn copy_build(release: &Path, partial: &Path, target: &Path) -> anyhow::Result<()> {
-    if target.exists() || !release.exists() {
-        return Ok(());
-    }
-    fs::create_dir(partial)?;
-    // Unlike `fs::copy`, this keeps the modification times, which cargo compares.
-    let status =
-        child::command("cp").arg("-RLp").arg(release).arg(partial).status().context("cannot start cp")?;
-    ensure!(status.success(), "cannot copy {} to {}", release.display(), partial.display());
-    Ok(fs::rename(partial, target)?)
 }
 
 #[cfg(test)]
