@@ -2,8 +2,18 @@
 
 use std::{env, fs, path::Path, process::Command};
 
-/// The parts of the repository that the program is made of.
-const SOURCES: [&str; 5] = ["Cargo.toml", "Cargo.lock", "bench", "loadgen", "protocols"];
+/// The files of the repository that the program is made of, as pathspecs of git.
+const SOURCES: [&str; 9] = [
+    "Cargo.toml",
+    "Cargo.lock",
+    "bench",
+    "loadgen",
+    "protocols",
+    ":!*.md",
+    ":!*/tests/*",
+    ":!*/benches/*",
+    ":!*/scenarios/*",
+];
 
 fn main() {
     let rustc = env::var("RUSTC").unwrap_or_else(|_| "rustc".to_owned());
@@ -29,13 +39,17 @@ fn of_checkout() -> Option<(String, bool)> {
     git(&["rev-parse", "--show-prefix"]).filter(String::is_empty)?;
     let commit = git(&["rev-parse", "HEAD"])?;
     let branch = git(&["symbolic-ref", "HEAD"]);
-    let heads = ["HEAD", "logs/HEAD"].into_iter().chain(branch.as_deref());
-    let heads = heads.filter_map(|name| git(&["rev-parse", "--git-path", name]));
-    let paths = heads.chain(SOURCES.map(String::from)).map(|path| Path::new("..").join(path));
-    // A path that does not exist would start this script for every build.
-    paths
-        .filter(|path| path.exists())
-        .for_each(|path| println!("cargo::rerun-if-changed={}", path.display()));
+    for name in ["HEAD", "logs/HEAD"].into_iter().chain(branch.as_deref()) {
+        let path = Path::new("..").join(git(&["rev-parse", "--git-path", name])?);
+        // A path that does not exist would start this script for every build.
+        if path.exists() {
+            println!("cargo::rerun-if-changed={}", path.display());
+        }
+    }
+    // Files are named one by one, because cargo would watch everything in a folder.
+    for file in git(&[&["ls-files", "-z", "--"][..], &SOURCES].concat())?.split_terminator('\0') {
+        println!("cargo::rerun-if-changed=../{file}");
+    }
     let changes = git(&[&["status", "--porcelain", "--untracked-files=no", "--"][..], &SOURCES].concat());
     Some((commit, changes.is_none_or(|changes| !changes.is_empty())))
 }

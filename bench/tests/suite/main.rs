@@ -6,6 +6,7 @@
 mod ab;
 mod answers;
 mod book;
+mod builds;
 mod check;
 mod connections;
 mod documents;
