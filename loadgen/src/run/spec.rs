@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::Sender;
 use tokio::sync::watch;
 
-use super::RunError;
+use super::outcome::RunError;
 use crate::arrivals::{Load, Surge};
 use crate::history::{HISTORY_OPERATIONS_MAX, Piece};
 use crate::keys::{KEYS_MAX, KeyDistribution};

@@ -8,7 +8,10 @@ use qlab_trace::Sample;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use super::{DRAIN_MARGIN, Outcome, RunError, Shell, Spec, Stop};
+use super::outcome::{Outcome, RunError};
+use super::shell::{DRAIN_MARGIN, Shell};
+use super::spec::Spec;
+use super::stop::Stop;
 use crate::arrivals::Load;
 use crate::clock::{monotonic_ns, nanoseconds, thread_cpu_ns};
 use crate::mix::Class;

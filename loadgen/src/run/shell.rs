@@ -1,0 +1,172 @@
+//! The event loop that every phase of a run uses.
+
+use std::time::Duration;
+
+use qlab_trace::ProcessorWaits;
+use tokio::sync::mpsc::Sender;
+
+use super::outcome::RunError;
+use super::spec::Spec;
+use super::stop::Stop;
+use crate::audit::Audit;
+use crate::clock::{monotonic_ns, nanoseconds};
+use crate::driver::{Action, Counters, Driver, DriverConfig};
+use crate::groups::Groups;
+use crate::history::Piece;
+use crate::pace::Pacer;
+use crate::tape::Tape;
+use crate::target::{Event, Target};
+
+/// Time that draining may take after the last operation has been given up.
+pub(super) const DRAIN_MARGIN: Duration = Duration::from_secs(1);
+
+/// Connects the driver to the target, the timer and the clock.
+pub(super) struct Shell<T> {
+    pub(super) driver: Driver,
+    pub(super) target: T,
+    pacer: Pacer,
+    waits: ProcessorWaits,
+    events: Vec<Event>,
+    pub(super) now_ns: u64,
+    history_operations_max: usize,
+    history_taker: Option<Sender<Piece>>,
+    pub(super) handed_over_ns: Option<u64>,
+    pub(super) counters_before: Counters,
+}
+
+impl<T: Target> Shell<T> {
+    pub(super) fn new(target: T, spec: &Spec, audit: &Audit) -> Result<Self, RunError> {
+        let tape =
+            Tape::draw(spec.load, spec.mix, spec.key_distribution, spec.keys, spec.tape_entries(), spec.seed)
+                .shared_by(spec.share.of)
+                .with_surge(spec.surge);
+        let tape = spec.later_surges.iter().copied().map(Some).fold(tape, Tape::with_surge);
+        let config = DriverConfig {
+            client: spec.client,
+            links: target.links(),
+            sessions: spec.sessions * target.groups(),
+            window: spec.window,
+            pack: spec.pack,
+            workload: spec.workload,
+            keys: spec.keys,
+            values: spec.values.clone(),
+            first_value_id: spec.first_value_id,
+            timeout: spec.timeout,
+            give_up: spec.give_up,
+            retry: target.retry(),
+            contexts: spec.contexts,
+            share: spec.share,
+            seed: spec.seed,
+            entropy: spec.entropy,
+        };
+        let mut driver = Driver::of_groups(config, spec.load, tape, Groups::new(target.groups()));
+        driver.audit(audit.clone(), spec.warmup + spec.measure + spec.cooldown);
+        driver.track(spec.tracked_one_in);
+        driver.expect_censorship(target.may_censor());
+        Ok(Self {
+            driver,
+            target,
+            pacer: Pacer::new()?,
+            waits: ProcessorWaits::of_this_thread(),
+            events: Vec::new(),
+            now_ns: monotonic_ns(),
+            history_operations_max: spec.history_operations_max,
+            history_taker: spec.history_taker.clone(),
+            handed_over_ns: None,
+            counters_before: Counters::default(),
+        })
+    }
+
+    /// Offers the load until `until_ns`. Returns true if it was stopped before, or if the history is full.
+    pub(super) async fn offer(
+        &mut self,
+        until_ns: u64,
+        stop: &mut Stop<'_, impl Future<Output = ()>>,
+    ) -> Result<bool, RunError> {
+        while self.now_ns < until_ns {
+            if self.is_full() {
+                return Ok(true);
+            }
+            match stop.unless_given(self.wake(until_ns)).await {
+                Some(woken) => woken?,
+                None => return Ok(true),
+            }
+        }
+        Ok(false)
+    }
+
+    /// Waits until nothing is outstanding, for at most `time_limit`, then gives up the rest. Returns whether there was no rest.
+    pub(super) async fn drain(&mut self, time_limit: Duration) -> Result<bool, RunError> {
+        let until_ns = self.after(time_limit);
+        self.carry_out();
+        while !self.driver.is_done() && self.now_ns < until_ns {
+            self.wake(until_ns).await?;
+        }
+        let done = self.driver.is_done();
+        self.driver.give_up(self.now_ns);
+        Ok(done)
+    }
+
+    /// Waits for an event or the driver's deadline, then processes events and actions. Cancel safe.
+    pub(super) async fn wake(&mut self, not_after_ns: u64) -> Result<(), RunError> {
+        self.wake_at(self.driver.deadline_ns().min(not_after_ns)).await
+    }
+
+    /// The same with another deadline.
+    pub(super) async fn wake_at(&mut self, wake_ns: u64) -> Result<(), RunError> {
+        // A target that always has events must not starve signals and timers.
+        tokio::task::coop::consume_budget().await;
+        let due_ns = wake_ns.max(self.now_ns);
+        tokio::select! {
+            biased;
+            () = self.target.receive(&mut self.events) => {}
+            paced = self.pacer.wait_until(wake_ns) => paced?,
+        }
+        // The clock is read after the frames have arrived: an operation must not seem to end before its effect can have been
+        // seen.
+        self.now_ns = monotonic_ns();
+        let (late_ns, waited_ns) = (self.now_ns.saturating_sub(due_ns), self.waits.take_ns(self.now_ns));
+        self.driver.trace().woke(late_ns, waited_ns, self.now_ns);
+        for event in self.events.drain(..) {
+            match event {
+                Event::Up { link } => self.driver.link_up(link),
+                Event::Down { link } => self.driver.link_down(link, self.now_ns),
+                Event::Frame { link, frame } => self.driver.frame(link, &frame, self.now_ns),
+            }
+        }
+        self.carry_out();
+        self.hand_over();
+        Ok(())
+    }
+
+    /// Whether the history has no room for the operations of a load that goes on.
+    fn is_full(&self) -> bool {
+        self.driver.history_len() >= self.history_operations_max && !self.driver.is_done()
+    }
+
+    /// Hands the oldest operations over if there are too many and their receiver has room. It never waits for the receiver, which
+    /// would delay the load.
+    fn hand_over(&mut self) {
+        if self.driver.history_len() >= self.history_operations_max
+            && let Some(taker) = &self.history_taker
+            && let Ok(room) = taker.try_reserve()
+        {
+            room.send(self.driver.take_oldest(self.history_operations_max, self.now_ns));
+            self.handed_over_ns.get_or_insert(self.now_ns);
+        }
+    }
+
+    pub(super) fn carry_out(&mut self) {
+        self.driver.advance(self.now_ns);
+        for action in self.driver.actions() {
+            match action {
+                Action::Send { link, request } => self.target.send(link, request),
+                Action::Redirect { link, leader } => self.target.redirect(link, leader),
+            }
+        }
+    }
+
+    pub(super) fn after(&self, duration: Duration) -> u64 {
+        self.now_ns.saturating_add(nanoseconds(duration))
+    }
+}
