@@ -15,6 +15,7 @@ pub mod layout;
 pub(crate) mod lost_sites;
 pub mod markdown;
 pub(crate) mod notes;
+mod ranking;
 pub(crate) mod ratio_list;
 pub mod ratio_table;
 pub(crate) mod regions;

@@ -6,7 +6,7 @@ use crate::analysis::{
     capacity::{Capacity, capacities, verdicts_in_words},
     causes::causes,
     objective::Objective,
-    ratios::{Basis, Compared, Metric, floor_of},
+    ratios::{Compared, Metric},
     rows::{Row, rows},
     sites::Sited,
 };
@@ -17,7 +17,8 @@ use crate::format::{
     origin::Origin,
     place::{LOAD, short_name},
 };
-use crate::tables::{groups, layout::Entry, lost_sites, ratio_table::ends, sites, what_if};
+use crate::tables::ranking::{certainty, keep_comparable};
+use crate::tables::{groups, layout::Entry, lost_sites, sites, what_if};
 use crate::{Cell, Place, Validity, spread::Spread};
 
 /// A wrong verdict if there is one; otherwise the capacities, the longest outage, or the fastest and the slowest row under one load.
@@ -179,33 +180,6 @@ fn of_loads(cells: &[Cell]) -> Option<String> {
         best.first.cell == worst.first.cell && best.first.place().varied.keys().any(|key| key != LOAD);
     let place = if is_one_of_many { format!(" in {}", best.first.cell) } else { String::new() };
     Some(format!("With {load}{place}, {text}{doubt}"))
-}
-
-/// What the interval of a ratio allows to say, as the end of a sentence.
-pub(super) fn certainty(compared: &Compared) -> String {
-    let Some(interval) = compared.interval().map(ends) else {
-        let why = if compared.ratio.pairs == 1 { "in a single round" } else { "without an interval" };
-        return format!(", {why}, which ranks nothing");
-    };
-    let luck = if compared.basis == Some(Basis::Cycles) {
-        ", from one round and without the luck of each cluster"
-    } else {
-        ""
-    };
-    let doubt = compared.doubt.name().map(|it| format!("; a round is {it}")).unwrap_or_default();
-    let tie = if compared.separates() { "" } else { "; the interval of their ratio does not separate them" };
-    format!("{tie} (95 %: {interval}{luck}{doubt})")
-}
-
-/// Leaves out the floor and the stores with a weaker guarantee, if two others remain.
-pub(super) fn keep_comparable<T>(all: &mut Vec<T>, row: impl Fn(&T) -> Option<&Cell>) {
-    let is_replicated = |cell: &Cell| cell.system != floor_of(&cell.system);
-    let is_strong = |cell: &Cell| cell.freshness.promise.is_none();
-    for is_kept in [&is_replicated as &dyn Fn(&Cell) -> bool, &is_strong] {
-        if all.iter().filter(|it| row(it).is_none_or(is_kept)).count() >= 2 {
-            all.retain(|it| row(it).is_none_or(is_kept));
-        }
-    }
 }
 
 /// Keeps only the first setting with the most systems, if one has several. Systems are not compared across the sizes of a sweep, nor with

@@ -16,9 +16,9 @@ use crate::format::{
     numbers::{ABSENT, bytes, count, or_absent, ratio},
 };
 use crate::tables::{
-    answer::certainty,
     builder::{Extent, Table, legend},
     layout::{Entry, Layout, number, word},
+    ranking::certainty,
     ratio_table::ends,
     what_if::{Figure, is_plain},
 };

@@ -14,9 +14,9 @@ use crate::format::{
 };
 use crate::spread::Spread;
 use crate::tables::{
-    answer::keep_comparable,
     builder::{Table, bare},
     layout::{Entry, Layout, number, word},
+    ranking::keep_comparable,
 };
 
 /// What the remaining clients at a site saw of one loss, in each round.

@@ -22,8 +22,9 @@ use qlab_parts::SharedTable;
 use qlab_transport::LinkId;
 use rustc_hash::FxHashMap;
 
-use crate::process::CLIENT_QUEUE_BYTES;
-
+/// Bytes that may wait on a client's connection: requests at the client, and answers at the replica. A frame that finds the queue
+/// full is lost until the client retries.
+pub const CLIENT_QUEUE_BYTES: usize = 64 << 20;
 /// Number of a client's connections whose queues the answers of one burst can fill.
 const FULL_CONNECTIONS: usize = 4;
 /// Maximum number of sessions whose connection is remembered: twice the most sessions that a service keeps. Beyond

@@ -17,13 +17,12 @@ use qlab_parts::votes::withholding::{Delivery, KEPT_BYTES_MAX, Withheld};
 use qlab_transport::{Arrival, Endpoint, LinkControl, LinkId, LinkRule};
 use rustc_hash::FxHashMap;
 
-use crate::clients::Clients;
+use crate::clients::{CLIENT_QUEUE_BYTES, Clients};
 use crate::clock;
 use crate::control::{JournalStatus, Order, Report, Status, report};
 use crate::core_clock::{ClockOrder, CoreClock};
 use crate::hosted::Hosted;
 use crate::observed::Observations;
-use crate::process::CLIENT_QUEUE_BYTES;
 use crate::trace::Tracer;
 use crate::usage::{self, Memory};
 use crate::waker::Waker;

@@ -22,6 +22,7 @@ use qlab_kernel::{Lsn, NodeId, Protocol};
 use qlab_machines::{Application, MachineKind};
 use qlab_transport::{Endpoint, Identity, LinkControl, Options, ReplicaEntry, Roster, Socket};
 
+pub use crate::clients::CLIENT_QUEUE_BYTES;
 use crate::clients::Clients;
 use crate::config::{Config, Distances};
 use crate::control::{Order, Report, Status, report};
@@ -38,9 +39,6 @@ use crate::usage::Memory;
 use crate::waker::Waker;
 use crate::{clock, earlier};
 
-/// Bytes that may wait on a client's connection: requests at the client, and answers at the replica. A frame that finds the queue
-/// full is lost until the client retries.
-pub const CLIENT_QUEUE_BYTES: usize = 64 << 20;
 /// Connections of clients: one for each session, and as many whose end the replica has not noticed yet.
 const CLIENTS_MAX: usize = 2 * SESSIONS_CEILING;
 /// Commands that may wait at a replica whose peers are near. Further requests stay in the clients' connections. With
