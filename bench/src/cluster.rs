@@ -133,6 +133,11 @@ pub trait Cluster {
         Vec::new()
     }
 
+    /// What the members of a product have counted between the two edges of the window.
+    fn server(&self) -> Option<Server> {
+        None
+    }
+
     /// What its replicas have said about themselves.
     fn claims(&self) -> Claims {
         Claims::default()
@@ -187,8 +192,6 @@ pub struct Claims {
     pub version: Option<String>,
     /// What a write survives, if the plan cannot know it.
     pub durability: Option<Durability>,
-    /// What they have counted during the window.
-    pub server: Option<Server>,
     /// What was seen of it, if it already runs.
     pub seen: Option<Seen>,
 }

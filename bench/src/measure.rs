@@ -4,7 +4,8 @@
 //! | module | what it holds |
 //! |---|---|
 //! | [`load`], [`generators`] | the load, and its generators, here or on other host machines |
-//! | `turns`, `saturation` | the load in turns; the search for the closed loop with the highest throughput |
+//! | `window`, `turns` | the measured part of the load, which is continuous or interleaved |
+//! | `saturation` | the search for the closed loop with the highest throughput |
 //! | [`nemesis`], [`effects`] | faults during a measurement, and their effects on clients |
 //! | [`probes`] | figures that no client can see: the spread of writes, the errors of clocks |
 //! | [`conditions`] | the clocks and the other programs of the host machines |
@@ -34,11 +35,11 @@ pub mod tail;
 pub(crate) mod turns;
 pub mod validity;
 mod watcher;
+pub(crate) mod window;
 
 use std::time::Duration;
 
 use qlab_host::trace::Trace;
-use qlab_loadgen::clock::nanoseconds;
 use qlab_loadgen::recorder::Recorder;
 use qlab_loadgen::run::{Outcome, Spec};
 use qlab_os::model::SeatUsage;
@@ -48,19 +49,20 @@ use qlab_report::{Convergence, Freshness, Interference, Verdict};
 use tokio::sync::watch;
 
 use self::conditions::{ConditionWatch, Conditions};
-use self::generators::{Gathered, Generators, Loaded, drive, gather, idle};
+use self::generators::{Gathered, Generators, Loaded, gather};
 use self::live::Live;
 use self::nemesis::Strike;
 use self::probes::spread::visibility::Visibility;
 use self::probes::{Evidence, Probed};
 use self::tail::{Distances, Explained, Traced, Traces};
-use self::turns::{Line, Turned};
+use self::turns::Line;
 use self::watcher::{Concluded, Watcher};
+use self::window::Window;
 use crate::agent::ProcessName;
-use crate::cluster::used::Used;
-use crate::cluster::{self, Claims, Cluster};
+use crate::cluster::{self, Claims};
 use crate::hosts::clock::Readings;
 use crate::model::Seen;
+use crate::plan::Point;
 use crate::trial::Trial;
 use crate::workloads::verdict::Judgement;
 use crate::workloads::{Findings, Setting};
@@ -73,8 +75,8 @@ pub struct Measurement {
     pub by_site: Vec<Recorder>,
     /// The order of two operations is unknown if they are closer than this; `None` if all load generators read the same clock.
     pub clock_error_ns: Option<u64>,
-    /// Resources that each replica used for the window; empty if the window was never reached, or if a replica was killed or the voters changed in it.
-    pub used: Vec<Used>,
+    /// What was measured of the cluster meanwhile.
+    pub window: Window,
     /// Times of a long window, each with the peak of the largest replica's memory until then, in bytes.
     pub(crate) memory_peaks: Vec<(Duration, u64)>,
     /// What the kernels of the host machines did to the window.
@@ -89,10 +91,8 @@ pub struct Measurement {
     pub(crate) leaders: Vec<Option<usize>>,
     /// The verdict on correctness.
     pub judgement: Judgement,
-    /// How fresh reads were where they may be stale; the costs of repair are in `used`.
+    /// How fresh reads were where they may be stale; the costs of repair are in `window`.
     pub freshness: Freshness,
-    /// Time from the end of the load until replicas that may differ were equal.
-    pub converged_after_ns: Option<u64>,
     /// The figures of the probe.
     pub probed: Probed,
     /// Largest error of the replicas' clocks, as a share of the times that the probe measured; `None` on one host machine.
@@ -103,14 +103,12 @@ pub struct Measurement {
     pub has_left_keys: bool,
     /// `None` if it was real.
     pub(crate) prediction: Option<Prediction>,
-    /// `None` if its window was undivided.
-    pub(crate) turned: Option<Turned>,
     /// Remarks for the user.
     pub remarks: Vec<String>,
 }
 
 /// Starts a cluster, puts `spec`'s load on it, judges the run, and ends the cluster. `live` shows the progress.
-pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::Result<Measurement> {
+pub fn measure(trial: &Trial<'_>, spec: &Spec, live: Live<'_>) -> anyhow::Result<Measurement> {
     let Some(model) = trial.model else { return Ok(carry_out(trial, spec, None, live)?.0) };
     let mut hardware = model.hardware(trial.point)?;
     trial.handicap.unwrap_or_default().apply(&mut hardware);
@@ -141,29 +139,8 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: &mut Live<'_>) -> anyhow::R
 /// The same in the turns that come over `line`.
 pub(crate) fn in_turns(trial: &Trial<'_>, spec: &Spec, line: Line) -> anyhow::Result<Measurement> {
     let hidden = indicatif::ProgressBar::hidden();
-    let (mut measured, ..) =
-        carry_out(trial, spec, Some(line), &mut Live::new(&hidden, "", false, trial.point.generators))?;
-    if let Some(turned) = &mut measured.turned {
-        // The edges of the window enclose the pauses, and by its end the replicas have long converged.
-        measured.used = std::mem::take(&mut turned.used);
-        measured
-            .claims
-            .server
-            .iter_mut()
-            .for_each(|server| (server.cpu_ns, server.syncing_ns) = (None, None));
-        let failed = turned.replaced_failures;
-        measured.remarks.extend(
-            (failed > 0)
-                .then(|| format!("{failed} further operations failed in cycles that were measured again")),
-        );
-        measured.converged_after_ns =
-            measured.converged_after_ns.and(turned.converged_after.map(nanoseconds));
-        measured.probed.visibility.iter_mut().for_each(|visibility| visibility.grows |= turned.falls_behind);
-    }
-    if trial.point.rotates_leader() {
-        measured.used.iter_mut().for_each(|used| used.leads = None);
-    }
-    Ok(measured)
+    let live = Live::new(&hidden, "", false, trial.point.generators);
+    Ok(carry_out(trial, spec, Some(line), live)?.0)
 }
 
 /// In a model, it also returns what each seat has used.
@@ -171,7 +148,7 @@ fn carry_out(
     trial: &Trial<'_>,
     spec: &Spec,
     line: Option<Line>,
-    live: &mut Live<'_>,
+    live: Live<'_>,
 ) -> anyhow::Result<(Measurement, Vec<SeatUsage>)> {
     let (point, are_generators_here) = (trial.point, trial.point.generator_places.is_empty());
     // The histories of other host machines are merged before they are judged.
@@ -184,20 +161,21 @@ fn carry_out(
     let taker = check.taker();
     let history_taker = taker.clone().filter(|_| are_generators_here);
     let (settled, is_settled) = watch::channel(false);
-    let mut watcher = Watcher::new(trial, check, condition_watch, settled);
+    let mut watcher = Watcher::new(trial, check, condition_watch, live, settled);
     watcher.prepare(&mut *cluster)?;
 
-    let why_full = if history_taker.is_some() { "the judge could not keep up" } else { "no more fit" };
+    let is_judged_meanwhile = history_taker.is_some();
     let loading = Spec { history_taker, settled: Some(is_settled), ..spec.clone() };
-    let mut watch = |cluster: &mut (dyn Cluster + 'static), moment| watcher.watch(cluster, moment, live);
-    let (loaded, turned) = match line {
-        Some(line) => turns::take(&mut *cluster, trial, &generators, &loading, line, &mut watch)
-            .map(|(loaded, turned)| (loaded, Some(turned)))?,
-        None if point.has_load() => {
-            (drive(&mut *cluster, &generators, &loading, trial.interrupt, watch)?, None)
-        }
-        None => (idle(&mut *cluster, &loading, trial.interrupt, watch)?, None),
+    let (loaded, mut window) = match line {
+        Some(line) => turns::interleaved(&mut *cluster, trial, &generators, &loading, &mut watcher, line)?,
+        None => window::continuous(&mut *cluster, trial, &generators, &loading, &mut watcher)?,
     };
+    if point.rotates_leader() {
+        // A replica can have the same role at two readings by chance.
+        for used in &mut window.used {
+            used.leads = None;
+        }
+    }
     let Loaded { mut outcome, by_site, packed, interference: at_generators } = loaded;
     // The judge waits for pieces as long as the specification holds a sender.
     drop(loading);
@@ -211,12 +189,12 @@ fn carry_out(
     if outcome.stopped && !trial.interrupt.is_requested() {
         let operations =
             if are_generators_here { outcome.history.len() as u64 } else { outcome.counters.completed };
+        let why_full = if is_judged_meanwhile { "the judge could not keep up" } else { "no more fit" };
         remarks.push(format!("the load ended early with {operations} operations in memory: {why_full}"));
     }
-    let sample = if turned.is_some() { Vec::new() } else { sample };
-    let Concluded { findings, used, memory_peaks, mut strikes, probe, condition_watch } =
+    let Concluded { findings, memory_peaks, mut strikes, probe, condition_watch } =
         watcher.conclude(&mut *cluster, &mut outcome)?;
-    let Findings { mut judgement, freshness, visible_ns, converged_after_ns, remark } = findings;
+    let Findings { mut judgement, freshness, visible_ns, remark } = findings;
     remarks.extend(remark.filter(|_| point.objective.is_none()));
     if point.has_load() && spec.verify && !outcome.verified {
         judgement.mark_incomplete("not every key could be read after the load");
@@ -227,13 +205,7 @@ fn carry_out(
         let recorders = by_site.iter().cycle().chain(std::iter::repeat(&outcome.recorder));
         evidence::require_order(point, recorders.zip(clock_errors_ns.iter().copied()), &mut judgement);
     }
-    let full = outcome.counters.full;
-    remarks.extend((full > 0).then(|| format!("{full} writes were refused: {}", point.limit_of_stores())));
-    remarks.extend(
-        outcome.errors.iter().map(|(error, calls)| {
-            format!("{} answered {calls} calls with the error {error:?}", point.system)
-        }),
-    );
+    remarks.extend(failures(point, &outcome, &window));
     let is_traced = point.has_load() && point.system.capabilities().instructions;
     // A violation gets its row even if a host machine is lost now.
     let is_violated = judgement.verdict == Verdict::Violated;
@@ -265,23 +237,38 @@ fn carry_out(
         by_site,
         clock_error_ns: clock_errors_ns.into_iter().max().filter(|error_ns| *error_ns > 0),
         sample,
-        used,
+        window,
         memory_peaks,
         interference: conditions.interference,
         strikes,
         leaders,
         judgement,
         freshness,
-        converged_after_ns,
         probe_clock_error: probed.typical_ns.and_then(|time_ns| conditions.clock_error_share(time_ns)),
         probed,
         claims,
         has_left_keys,
         prediction: None,
-        turned,
         remarks,
     };
     Ok((measured, conditions.seats))
+}
+
+/// Remarks on the failures that the columns of a row do not show.
+fn failures(point: &Point, outcome: &Outcome, window: &Window) -> Vec<String> {
+    let mut remarks = Vec::new();
+    let full = outcome.counters.full;
+    if full > 0 {
+        remarks.push(format!("{full} writes were refused: {}", point.limit_of_stores()));
+    }
+    for (error, calls) in &outcome.errors {
+        remarks.push(format!("{} answered {calls} calls with the error {error:?}", point.system));
+    }
+    let failed = window.turns.as_ref().map_or(0, |turns| turns.replaced_failures);
+    if failed > 0 {
+        remarks.push(format!("{failed} further operations failed in cycles that were measured again"));
+    }
+    remarks
 }
 
 fn explain(

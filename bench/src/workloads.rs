@@ -148,7 +148,10 @@ pub enum Settling {
     /// Not yet.
     AskAfter(Duration),
     /// The replicas are equal.
-    Converged,
+    Converged {
+        /// The time since the end of the load.
+        after_ns: u64,
+    },
     /// It is of no use to wait longer.
     GivenUp,
 }
@@ -181,20 +184,12 @@ pub struct Findings {
     pub freshness: Freshness,
     /// The times until the writes of the window were on all nodes, if reads have shown them.
     pub visible_ns: Option<Histogram<u64>>,
-    /// Time from the end of the load until the replicas were equal.
-    pub converged_after_ns: Option<u64>,
     /// What the figures do not show.
     pub remark: Option<String>,
 }
 
 impl From<Judgement> for Findings {
     fn from(judgement: Judgement) -> Self {
-        Self {
-            judgement,
-            freshness: Freshness::default(),
-            visible_ns: None,
-            converged_after_ns: None,
-            remark: None,
-        }
+        Self { judgement, freshness: Freshness::default(), visible_ns: None, remark: None }
     }
 }

@@ -27,6 +27,7 @@ use qlab_products::client::Failure;
 use qlab_products::contact::Contact;
 use qlab_products::internal::{Condition, Steward};
 use qlab_products::product::{Product, State};
+use qlab_report::internal::Server;
 
 use self::budget::Budget;
 pub(crate) use self::budget::note_writes;
@@ -200,6 +201,10 @@ impl Cluster for Borrowed {
         &self.local.1
     }
 
+    fn server(&self) -> Option<Server> {
+        self.meters.server()
+    }
+
     fn claims(&self) -> Claims {
         let examination = &self.examination;
         let seen = self.watch.as_ref().map(|watch| {
@@ -216,12 +221,7 @@ impl Cluster for Borrowed {
                 alarm: findings.alarm,
             }
         });
-        Claims {
-            version: examination.version(),
-            durability: examination.durability(),
-            server: self.meters.server(),
-            seen,
-        }
+        Claims { version: examination.version(), durability: examination.durability(), seen }
     }
 
     fn stop(mut self: Box<Self>) -> anyhow::Result<()> {

@@ -11,6 +11,7 @@ use qlab_products::contact::Contact;
 use qlab_products::internal::Care;
 use qlab_products::product::{Member, Product, State};
 use qlab_report::Interference;
+use qlab_report::internal::Server;
 use qlab_timed::effort::Effort;
 
 use super::administration::Administration;
@@ -167,8 +168,12 @@ impl Cluster for Started {
         self.stations.interference()
     }
 
+    fn server(&self) -> Option<Server> {
+        self.meters.server()
+    }
+
     fn claims(&self) -> Claims {
-        Claims { version: self.version.clone(), server: self.meters.server(), ..Claims::default() }
+        Claims { version: self.version.clone(), ..Claims::default() }
     }
 
     fn stop(self: Box<Self>) -> anyhow::Result<()> {

@@ -18,8 +18,8 @@ use crate::common::interrupt::Interrupt;
 use crate::hosts::reach;
 use crate::model::Blueprint;
 use crate::plan::{MAIN_JOB, Plan};
+use crate::run::checkpoint::Resumed;
 use crate::run::preview::{self, Preview};
-use crate::run::survival::Resumed;
 use crate::run::{self, Setting, Summary, ending::Ending};
 
 /// The flags beside `--resume` that leave the rest of the first command as it was.
@@ -156,7 +156,7 @@ impl Request {
         let agents = hosts.map_or(Ok(Vec::new()), |hosts| hosts.connect(flags.wait_for_hosts, &interrupt))?;
         let mut network = reach::check(&agents, &mut plan)?;
         if let Some(resumed) = &resumed {
-            let (manifest, first) = (run::machines(&plan, &agents, out), resumed.hardware());
+            let (manifest, first) = (run::manifest::machines(&plan, &agents, out), resumed.hardware());
             if let Some(change) =
                 (internal::Hardware { manifest: &manifest, network: network.as_ref() }).change(&first)
             {

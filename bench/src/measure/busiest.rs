@@ -11,7 +11,8 @@ use crate::hosts::Agent;
 use crate::trial::Trial;
 
 /// A prediction has only the busiest group: the model knows the rest better.
-pub(super) fn of(trial: &Trial<'_>, Measurement { outcome, used, .. }: &Measurement) -> Busiest {
+pub(super) fn of(trial: &Trial<'_>, measured: &Measurement) -> Busiest {
+    let (outcome, used) = (&measured.outcome, &measured.window.used);
     let (recorder, is_known) = (&outcome.recorder, trial.model.is_none() && trial.point.is_service());
     let (window_ns, operations) = (recorder.window().len_ns() as f64, recorder.total().completed as f64);
     let used = if is_known && used.iter().all(|it| !it.by_group.is_empty()) { &used[..] } else { &[] };

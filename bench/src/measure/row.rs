@@ -26,7 +26,7 @@ use crate::trial::Trial;
 
 /// The row of one measurement.
 pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
-    let (point, recorder, turned) = (trial.point, &measured.outcome.recorder, measured.turned.as_ref());
+    let (point, recorder, window) = (trial.point, &measured.outcome.recorder, &measured.window);
     let kind = point.load.rate_per_s().map_or(Loop::Closed, |_| Loop::Open);
     // The load of a lost site is gone, so the throughput of all sites could not recover.
     let survivors = sites::survivors(point, measured);
@@ -34,7 +34,6 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let (validity, reasons) = validity(&Facts {
         measured,
         faults: &planned_faults,
-        measure: turned.map_or(trial.measure(), |_| Duration::from_nanos(recorder.window().len_ns())),
         is_open_loop: point.load.rate_per_s().is_some(),
         is_service: point.is_service(),
         gather_ns: 1000 * point.gather_us,
@@ -42,16 +41,16 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         round_trip: point.round_trip(),
         has_small_buffers: trial.has_small_buffers(),
     });
-    let has_outage = measured.strikes.is_empty() && point.is_service() && turned.is_none();
+    let has_outage = measured.strikes.is_empty() && point.is_service() && window.is_continuous();
     let mut cell = Cell {
         interference: measured.interference,
-        memory_peak_bytes: measured.used.iter().filter_map(|used| used.memory_peak_bytes).max(),
-        activity: measured
+        memory_peak_bytes: window.used.iter().filter_map(|used| used.memory_peak_bytes).max(),
+        activity: window
             .used
             .iter()
             .filter_map(|used| used.activity)
             .reduce(|sum, one| sum.join(one, u64::saturating_add)),
-        counters: own_counters(point.system.counters(), &measured.used),
+        counters: own_counters(point.system.counters(), &window.used),
         gossip: measured.probed.gossip,
         clock: measured.probed.clock,
         durability: measured.claims.durability.unwrap_or(point.durability),
@@ -70,15 +69,15 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         .map(|(client_ns, fault)| Outage::new(fault.unavailable_ns, client_ns))
         .collect();
     let (by_site, prediction) = (sites::figures(point, measured), measured.prediction.clone());
-    let turns = turned.map(|turned| turned.turns.clone()).unwrap_or_default();
+    let turns = window.turns.as_ref().map(|turns| turns.all.clone()).unwrap_or_default();
     let outstanding = match point.load {
         Load::Offered(Offered::Closed { outstanding }) if trial.saturates() => Some(outstanding),
-        _ => turned.and_then(|turned| Some(turned.saturation.as_ref()?.outstanding())),
+        _ => window.turns.as_ref().and_then(|turns| Some(turns.saturation.as_ref()?.outstanding())),
     };
     Extras {
         read_ns,
         write_ns,
-        server: measured.claims.server,
+        server: window.server,
         by_site,
         outages,
         turns,
@@ -104,7 +103,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
 
 /// `None` unless all replicas have counted their datagrams. It is rounded, so that JSON keeps it exactly.
 fn ops_per_datagram(measured: &Measurement) -> Option<f64> {
-    let datagrams: u64 = measured.used.iter().map(|used| used.datagrams).sum::<Option<_>>()?;
+    let datagrams: u64 = measured.window.used.iter().map(|used| used.datagrams).sum::<Option<_>>()?;
     let operations = measured.outcome.recorder.total().completed;
     (datagrams > 0 && operations > 0).then(|| (1e6 * operations as f64 / datagrams as f64).round() / 1e6)
 }
@@ -114,9 +113,10 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     let total = measured.outcome.recorder.total();
     let seconds = measured.outcome.recorder.window().len_ns() as f64 / 1e9;
     let operations = total.completed as f64;
+    let replicas = &measured.window.used;
     let per_op = |amount: Option<f64>| amount.filter(|_| operations > 0.0).map(|amount| amount / operations);
     let sum = |of: fn(&Used) -> Option<u64>| {
-        measured.used.iter().map(of).sum::<Option<u64>>().filter(|_| !measured.used.is_empty())
+        replicas.iter().map(of).sum::<Option<u64>>().filter(|_| !replicas.is_empty())
     };
     let rate_per_s = trial.point.load.rate_per_s();
     let (counters, counters_before) = (&measured.outcome.counters, &measured.outcome.counters_before);
@@ -126,10 +126,10 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     };
     let hand_overs = measured.outcome.recorder.hand_overs();
     let client_us = measured.outcome.cpu_ns as f64 / 1000.0;
-    let replicas_us: f64 = measured.used.iter().map(|used| used.cpu_us as f64).sum();
+    let replicas_us: f64 = replicas.iter().map(|used| used.cpu_us as f64).sum();
     let [leader_us, follower_us] = match trial.point.system.has_leader() && !trial.point.has_one_leader() {
-        true => busiest_cpu_us(&measured.used),
-        false => [true, false].map(|leads| mean_cpu_us(&measured.used, leads)),
+        true => busiest_cpu_us(replicas),
+        false => [true, false].map(|leads| mean_cpu_us(replicas, leads)),
     };
     let leader = sites::leader(measured);
     let site_of = |leader: usize| Some(trial.point.placement.as_ref()?.replicas[leader].clone());
@@ -166,7 +166,7 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         retries: Some(counters.retries - counters_before.retries),
         refusals: Some(counters.busy - counters_before.busy),
         redirects: Some(counters.redirects - counters_before.redirects),
-        cpu_us_per_op: per_op((!measured.used.is_empty()).then_some(client_us + replicas_us)),
+        cpu_us_per_op: per_op((!replicas.is_empty()).then_some(client_us + replicas_us)),
         cpu_us_per_op_by_role: CpuByRole {
             client: per_op(Some(client_us)),
             leader: per_op(leader_us),
@@ -180,10 +180,10 @@ fn of_load(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         expected_messages_per_op: expected_cost.map(|cost| cost.messages),
         expected_fsyncs_per_op: expected_cost.map(|cost| cost.syncs),
         expected_signatures_per_op: expected_cost.and_then(|cost| cost.signatures),
-        round_trips_per_decision: round_trips_per_decision(&measured.used),
+        round_trips_per_decision: round_trips_per_decision(replicas),
         visible_ns: visible_ns.map(|it| quantiles(LatencyKind::Visible, it)).unwrap_or_default(),
         convergence: Convergence {
-            after_load_ns: measured.converged_after_ns,
+            after_load_ns: measured.window.converged_after_ns,
             ..visibility.map(|it| it.convergence).unwrap_or_default()
         },
         // A study has no reads but the last ones.
@@ -239,21 +239,24 @@ pub fn latencies(cell: &Cell, measured: &Measurement, start: Duration) -> Vec<La
     measured.map(record).collect()
 }
 
-/// What happened during an undivided window; `None` unless its latency is explained.
+/// What happened during a continuous window; `None` unless its latency is explained.
 pub fn course(cell: &Cell, measured: &Measurement) -> Option<Course> {
     let course = measured
         .explained
         .as_ref()
-        .filter(|explained| explained.tail.is_some() && measured.turned.is_none())?
+        .filter(|explained| explained.tail.is_some() && measured.window.is_continuous())?
         .course
         .clone();
     Some(Course { system: cell.system.clone(), cell: cell.cell.clone(), round: cell.round, ..course })
 }
 
-/// The sample of a row's operations. Only the first round of a fixed load has one, and later rounds in which operations failed.
+/// The sample of the operations of a continuous window. Only the first round of a fixed load has one, and
+/// later rounds in which operations failed.
 pub fn sample(cell: &Cell, measured: &Measurement) -> Option<Sample> {
-    let is_kept =
-        cell.place.steps.is_empty() && (cell.round == 1 || cell.failed() > 0) && !measured.sample.is_empty();
+    let is_kept = cell.place.steps.is_empty()
+        && (cell.round == 1 || cell.failed() > 0)
+        && !measured.sample.is_empty()
+        && measured.window.is_continuous();
     let Cell { system, cell, round, .. } = cell;
     is_kept.then(|| Sample {
         system: system.clone(),
@@ -277,7 +280,7 @@ pub(crate) fn memory(cell: &Cell, measured: &Measurement) -> impl Iterator<Item 
 /// The time series behind a row. Each turn is a slice.
 pub fn slices(cell: &Cell, measured: &Measurement) -> Vec<Slice> {
     let recorder = &measured.outcome.recorder;
-    let (mut turns, mut end_ns) = (measured.turned.iter().flat_map(|turned| turned.counted()), 0);
+    let (mut turns, mut end_ns) = (measured.window.counted_turns(), 0);
     let slices = recorder.slices().iter().map(|slice| {
         let start_ns = end_ns;
         end_ns = recorder

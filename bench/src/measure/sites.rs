@@ -59,7 +59,7 @@ pub(super) fn reads_and_writes(recorder: &Recorder, per_request: Option<f64>) ->
 
 /// The replica that led at the end of the window, or before the first loss of a site.
 pub(super) fn leader(measured: &Measurement) -> Option<usize> {
-    let at_end = measured.used.iter().position(|used| used.leads == Some(true));
+    let at_end = measured.window.used.iter().position(|used| used.leads == Some(true));
     at_end.or_else(|| measured.strikes.iter().find_map(|strike| strike.leader_before))
 }
 

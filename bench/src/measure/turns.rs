@@ -11,12 +11,14 @@ use std::time::Duration;
 use qlab_loadgen::clock::{monotonic_ns, nanoseconds};
 use qlab_loadgen::internal::{Glance, Joined, Offer, Taken};
 use qlab_loadgen::run::{Moment, Spec};
-use qlab_report::internal::{Noise, Turn};
+use qlab_report::internal::{Noise, Server, Turn};
 use serde::{Deserialize, Serialize};
 
 use self::deferred::Deferred;
 use super::generators::{Generators, Loaded, Offering};
 use super::saturation::Saturation;
+use super::watcher::Watcher;
+use super::window::{Turns, Window};
 use crate::cluster::Cluster;
 use crate::cluster::used::Used;
 use crate::common::clock::Stopwatch;
@@ -74,47 +76,21 @@ pub(crate) struct Line {
     pub(crate) replies: Sender<Reply>,
 }
 
-/// What the turns of a measurement add to its results.
-#[derive(Debug, Default)]
-pub(crate) struct Turned {
-    /// Those of all complete cycles.
-    pub(crate) turns: Vec<Turn>,
-    /// The search, if the load was `saturate`.
-    pub(crate) saturation: Option<Saturation>,
-    /// Operations that failed in the turns that were replaced.
-    pub(super) replaced_failures: u64,
-    /// Resources of each replica for the turns that count.
-    pub(super) used: Vec<Used>,
-    /// The median time from the end of a turn until the replicas were equal, and whether that is too long.
-    pub(super) converged_after: Option<Duration>,
-    pub(super) falls_behind: bool,
-}
-
-impl Turned {
-    /// The turns that make the window.
-    pub(crate) fn counted(&self) -> impl Iterator<Item = &Turn> {
-        self.turns.iter().filter(|turn| !turn.is_replaced)
-    }
-}
-
-type Watch<'a> =
-    &'a mut dyn FnMut(&mut (dyn Cluster + 'static), Option<(Moment, u64)>) -> anyhow::Result<Duration>;
-
-/// Like [`drive`](super::generators::drive), in the turns that come over `line`.
-pub(super) fn take(
+/// Offers the load in the turns that come over `line`.
+pub(super) fn interleaved(
     cluster: &mut (dyn Cluster + 'static),
     trial: &Trial<'_>,
     generators: &Generators,
     spec: &Spec,
+    watcher: &mut Watcher<'_>,
     line: Line,
-    watch: Watch<'_>,
-) -> anyhow::Result<(Loaded, Turned)> {
+) -> anyhow::Result<(Loaded, Window)> {
     let start_ns = monotonic_ns();
     let mut taker = Taker {
         offering: Offering::start(&cluster.target(), generators, spec, true, trial.interrupt)?,
         cluster,
         trial,
-        watch,
+        watcher,
         deferred: Deferred::of(trial),
         offer: Offer {
             length: line.length,
@@ -127,17 +103,18 @@ pub(super) fn take(
         has_begun: false,
         joined: (0..generators.count).map(|_| Joined::new(start_ns)).collect(),
         convergences: Vec::new(),
-        turned: Turned::default(),
+        used: Vec::new(),
+        turns: Turns::default(),
     };
     taker.follow(line)?;
     taker.finish()
 }
 
-struct Taker<'a> {
+struct Taker<'a, 'w> {
     offering: Offering,
     cluster: &'a mut (dyn Cluster + 'static),
     trial: &'a Trial<'a>,
-    watch: Watch<'a>,
+    watcher: &'a mut Watcher<'w>,
     deferred: Deferred,
     /// The length of each measured turn, and the order for it.
     length: Duration,
@@ -147,7 +124,9 @@ struct Taker<'a> {
     /// By generator.
     joined: Vec<Joined>,
     convergences: Vec<Duration>,
-    turned: Turned,
+    /// Resources of each replica for the turns that count.
+    used: Vec<Used>,
+    turns: Turns,
 }
 
 /// A turn whose cycle has not ended.
@@ -159,10 +138,10 @@ struct Pending {
     converged_after: Option<Duration>,
 }
 
-impl Taker<'_> {
+impl Taker<'_, '_> {
     /// Answers calls until there are no more, or until the load has ended.
     fn follow(&mut self, line: Line) -> anyhow::Result<()> {
-        if !self.offering.await_ready(self.cluster, self.watch)? {
+        if !self.offering.await_ready(self.cluster, &mut watch(self.watcher))? {
             return Ok(());
         }
         self.deferred.await_rest(self.cluster, self.trial)?;
@@ -209,7 +188,7 @@ impl Taker<'_> {
         self.offer.overtime = self.trial.measure().clamp(OVERTIME_MIN, OVERTIME_MAX);
         let start_ns = monotonic_ns();
         self.joined.fill_with(|| Joined::new(start_ns));
-        (self.watch)(self.cluster, Some((Moment::MeasureStart, start_ns)))?;
+        self.watcher.watch(self.cluster, Some((Moment::MeasureStart, start_ns)))?;
         self.has_begun = true;
         self.cluster.effort(None)?;
         self.length = self.offer.length;
@@ -261,7 +240,7 @@ impl Taker<'_> {
             search.note(is_bounded.then(|| turn.operations as f64 * 1e9 / turn.length_ns as f64));
         }
         let outstanding = search.outstanding();
-        (self.offer.outstanding, self.turned.saturation) = (Some(outstanding), Some(search));
+        (self.offer.outstanding, self.turns.saturation) = (Some(outstanding), Some(search));
         Ok(Some(each * outstanding))
     }
 
@@ -270,12 +249,14 @@ impl Taker<'_> {
         let late = self.deferred.note_pause(self.cluster.effort(None)?, nanoseconds(self.length));
         let before = self.cluster.used()?;
         self.cluster.resume()?;
-        let Some(taken) = self.offering.turn(self.cluster, self.watch, offer)? else { return Ok(None) };
+        let Some(taken) = self.offering.turn(self.cluster, &mut watch(self.watcher), offer)? else {
+            return Ok(None);
+        };
         let during = self.cluster.effort(None)?;
         let aftermath = self.deferred.await_rest(self.cluster, self.trial)?;
         self.cluster.stand_still()?;
         let after = self.cluster.used()?;
-        (self.watch)(self.cluster, None)?;
+        self.watcher.watch(self.cluster, None)?;
         // The answers to the laboratory's own questions are no late work.
         self.cluster.effort(None)?;
 
@@ -308,9 +289,9 @@ impl Taker<'_> {
 
     fn close(&mut self, pending: Pending, Closing { cycle, noise, is_replaced }: Closing) {
         let Pending { turn, glance, taken, mut used, converged_after } = pending;
-        self.turned.turns.push(Turn { cycle, noise, is_replaced, ..turn });
+        self.turns.all.push(Turn { cycle, noise, is_replaced, ..turn });
         if is_replaced {
-            self.turned.replaced_failures += glance.failed;
+            self.turns.replaced_failures += glance.failed;
         } else {
             let Offer { length, overtime, .. } = self.offer;
             self.offer.overtime = (overtime + length * 3 / 2)
@@ -320,21 +301,36 @@ impl Taker<'_> {
                 .iter_mut()
                 .zip(&taken)
                 .for_each(|(joined, taken)| joined.add(taken, glance.length_ns, turn.deferred_ns));
-            used.iter_mut().zip(&self.turned.used).for_each(|(used, before)| *used = before.plus(used));
-            self.turned.used = used;
+            used.iter_mut().zip(&self.used).for_each(|(used, before)| *used = before.plus(used));
+            self.used = used;
             self.convergences.extend(converged_after);
         }
     }
 
-    fn finish(mut self) -> anyhow::Result<(Loaded, Turned)> {
+    fn finish(mut self) -> anyhow::Result<(Loaded, Window)> {
         self.cluster.resume()?;
         if self.has_begun {
-            (self.watch)(self.cluster, Some((Moment::MeasureEnd, monotonic_ns())))?;
+            self.watcher.watch(self.cluster, Some((Moment::MeasureEnd, monotonic_ns())))?;
         }
-        let loaded = self.offering.finish(self.cluster, self.watch, self.joined)?;
+        let loaded = self.offering.finish(self.cluster, &mut watch(self.watcher), self.joined)?;
         self.convergences.sort_unstable();
         let converged_after = self.convergences.get(self.convergences.len() / 2).copied();
-        let falls_behind = self.deferred.falls_behind(converged_after, self.length);
-        Ok((loaded, Turned { converged_after, falls_behind, ..self.turned }))
+        let window = Window {
+            length: Duration::from_nanos(loaded.outcome.recorder.window().len_ns()),
+            used: self.used,
+            // The readings at the edges enclose the pauses, so their sums of times belong to no turn.
+            server: self.cluster.server().map(|server| Server { cpu_ns: None, syncing_ns: None, ..server }),
+            // The median counts only if the replicas are also equal in the end.
+            converged_after_ns: self.watcher.converged_after_ns.and(converged_after.map(nanoseconds)),
+            needs_pauses: self.deferred.falls_behind(converged_after, self.length),
+            turns: Some(self.turns),
+        };
+        Ok((loaded, window))
     }
+}
+
+fn watch(
+    watcher: &mut Watcher<'_>,
+) -> impl FnMut(&mut (dyn Cluster + 'static), Option<(Moment, u64)>) -> anyhow::Result<Duration> {
+    |cluster, moment| watcher.watch(cluster, moment)
 }

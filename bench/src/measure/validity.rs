@@ -58,8 +58,6 @@ pub struct Facts<'a> {
     pub measured: &'a Measurement,
     /// The effects of its faults; empty without faults.
     pub faults: &'a [FaultEffect],
-    /// Planned duration of the measurement, or that of all its turns.
-    pub measure: Duration,
     /// Whether the load is an open loop.
     pub is_open_loop: bool,
     /// Whether the row measures how a system serves its clients.
@@ -79,12 +77,12 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
     let outcome = &facts.measured.outcome;
     let (total, window) = (outcome.recorder.total(), outcome.recorder.span());
     let failed = facts.failed_share();
-    let generator_share = outcome.busiest_cpu_ns as f64 / facts.measure.as_nanos() as f64;
+    let generator_share = outcome.busiest_cpu_ns as f64 / facts.measured.window.length.as_nanos() as f64;
     let answered = samples(total.answered, outcome.counters.operations_per_request());
     let verdict = facts.measured.judgement.verdict;
     let is_silent = silence(facts.measured, !facts.is_open_loop)
         .is_some_and(|ns| Duration::from_nanos(ns) > facts.round_trip);
-    let turns = || facts.measured.turned.iter().flat_map(|turned| turned.counted());
+    let turns = || facts.measured.window.counted_turns();
     let is_noisy = !facts.is_searched && turns().any(|turn| turn.noise.is_some());
     let stalls_by_itself =
         !is_noisy || turns().any(|turn| turn.noise.is_none() && turn.max_ns >= Some(SILENCE_NS_MAX));
@@ -95,7 +93,7 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
         (failed > ERROR_SHARE_SUSPECT, Reason::Errors),
         (answered < SAMPLES_MIN, Reason::LowSamples),
         (
-            facts.measured.turned.is_none()
+            facts.measured.window.is_continuous()
                 && facts.measured.interference.foreign_share.is_some_and(|share| share > FOREIGN_SHARE_MAX)
                 || facts.overflows_small_buffers(),
             Reason::MachineBusy,
@@ -106,7 +104,7 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
         (is_silent && stalls_by_itself && facts.has_waiting_clients(), Reason::Silence),
         (outcome.stopped, Reason::Stopped),
         (outcome.handed_over_ns.is_some_and(|at_ns| at_ns < window.end_ns), Reason::JudgeBusy),
-        (facts.measured.probed.visibility.as_ref().is_some_and(|it| it.grows), Reason::FallsBehind),
+        (falls_behind(facts.measured), Reason::FallsBehind),
     ];
     let applies = |reason: &Reason| facts.is_service || OF_EVERY_ROW.contains(reason);
     let reasons: Vec<Reason> =
@@ -121,6 +119,11 @@ pub fn validity(facts: &Facts<'_>) -> (Validity, Vec<Reason>) {
     (validity, reasons)
 }
 
+/// Whether the time until a write is visible grows, or would grow without the pauses between turns.
+fn falls_behind(measured: &Measurement) -> bool {
+    measured.probed.visibility.as_ref().is_some_and(|it| it.grows || measured.window.needs_pauses)
+}
+
 /// Whether the clocks of the replicas' host machines are too uncertain for the times that the probe measured.
 fn has_vague_clocks(measured: &Measurement) -> bool {
     measured.probe_clock_error.is_some_and(|share| share > CLOCK_ERROR_MAX)
@@ -131,8 +134,13 @@ pub fn remarks(cell: &Cell, measured: &Measurement) -> Vec<String> {
     let silence = silence(measured, cell.is_closed_loop())
         .filter(|_| cell.reasons.contains(&Reason::Silence))
         .map(|silence_ns| {
-            let slowest =
-                measured.used.iter().filter_map(|used| used.slowest_write_ns).max().unwrap_or_default();
+            let slowest = measured
+                .window
+                .used
+                .iter()
+                .filter_map(|used| used.slowest_write_ns)
+                .max()
+                .unwrap_or_default();
             let disk = format!("; one journal commit took {:.0} ms", slowest as f64 / 1e6);
             let disk = if slowest > silence_ns / 2 { &disk } else { "" };
             format!("no operation was answered for {:.0} ms{disk}", silence_ns as f64 / 1e6)
@@ -165,8 +173,7 @@ fn silence(measured: &Measurement, is_closed: bool) -> Option<u64> {
     let window = recorder.window();
     let end_ns =
         strikes.iter().filter_map(|strike| strike.at_ns).min().unwrap_or(window.end_ns).min(window.end_ns);
-    let end_ns =
-        end_ns - measured.turned.iter().flat_map(|it| it.counted()).map(|turn| turn.deferred_ns).sum::<u64>();
+    let end_ns = end_ns - measured.window.counted_turns().map(|turn| turn.deferred_ns).sum::<u64>();
     let answers = recorder.answers().count(window.start_ns, end_ns);
     let offered: u64 = undisturbed(measured).iter().map(|slice| slice.offered).sum();
     // With fewer than `SILENCE_GAPS_MAX` answers, no silence can be that many mean gaps long.
@@ -236,14 +243,15 @@ impl Facts<'_> {
 
     /// Whether throughput was constant and kept up with the offered load, and whether the latency did not grow.
     fn is_steady(&self) -> bool {
-        if let Some(turned) = &self.measured.turned {
+        if !self.measured.window.is_continuous() {
             let keeps_up = |(turn, slice): &(&Turn, &Slice)| {
                 let share = 1.0 - turn.deferred_ns as f64 / turn.length_ns as f64;
                 share * (slice.completed + IN_PROGRESS_MAX) as f64 >= GOODPUT_MIN * slice.offered as f64
             };
             let slices = self.recorder().slices();
             return !self.is_open_loop
-                || 2 * turned.counted().zip(slices).filter(keeps_up).count() >= slices.len();
+                || 2 * self.measured.window.counted_turns().zip(slices).filter(keeps_up).count()
+                    >= slices.len();
         }
         let (completed, offered) = if self.faults.is_empty() {
             let total = self.recorder().total();
@@ -298,6 +306,7 @@ mod tests {
     use super::*;
     use crate::measure::effects::{Loop, effects};
     use crate::measure::nemesis::Strike;
+    use crate::measure::window;
     use crate::plan::Schedule;
     use crate::workloads::verdict::Judgement;
 
@@ -326,7 +335,7 @@ mod tests {
             memory_peaks: Vec::new(),
             leaders: Vec::new(),
             prediction: None,
-            turned: None,
+            window: window::Window { length: Duration::from_nanos(window.len_ns()), ..Default::default() },
             by_site: Vec::new(),
             sample: Vec::new(),
             claims: Default::default(),
@@ -334,7 +343,6 @@ mod tests {
             clock_error_ns: None,
             outcome: Outcome { verified: true, ..Outcome::empty(recorder) },
             explained: None,
-            used: Vec::new(),
             interference: Default::default(),
             strikes: strike_late_ns.map(strike).into_iter().collect(),
             judgement: Judgement {
@@ -344,7 +352,6 @@ mod tests {
                 judged_ops: 1,
                 explanation: String::new(),
             },
-            converged_after_ns: None,
             freshness: Freshness::default(),
             probed: Default::default(),
             probe_clock_error: None,
@@ -353,11 +360,9 @@ mod tests {
     }
 
     fn facts(measured: &Measurement) -> Facts<'_> {
-        let measure = Duration::from_nanos(measured.outcome.recorder.window().len_ns());
         Facts {
             measured,
             faults: &[],
-            measure,
             is_open_loop: true,
             is_service: true,
             is_searched: false,
@@ -393,11 +398,9 @@ mod tests {
     fn a_silence_in_turns_is_a_doubt_unless_the_witness_saw_noise_in_its_cycle() {
         let is_doubted = |stalled_noise, other_noise| {
             let turn = |max_ns, noise| Turn { max_ns: Some(max_ns), length_ns: 1, noise, ..Turn::default() };
-            let turned = crate::measure::turns::Turned {
-                turns: vec![turn(SILENCE_NS_MAX, stalled_noise), turn(1, other_noise)],
-                ..Default::default()
-            };
-            let silent = Measurement { turned: Some(turned), ..measured(&[(0, 0); 6], None) };
+            let all = vec![turn(SILENCE_NS_MAX, stalled_noise), turn(1, other_noise)];
+            let mut silent = measured(&[(0, 0); 6], None);
+            silent.window.turns = Some(window::Turns { all, ..Default::default() });
             validity(&Facts { is_open_loop: false, ..facts(&silent) }).1.contains(&Reason::Silence)
         };
         let noise = Some(qlab_report::internal::Noise::Hypervisor);
@@ -512,7 +515,7 @@ mod tests {
             validity(&closed).1.contains(&Reason::Silence),
             "a closed loop offers nothing while it waits"
         );
-        let distant = Facts { round_trip: 2 * closed.measure, ..closed };
+        let distant = Facts { round_trip: 2 * measured.window.length, ..closed };
         assert!(!validity(&distant).1.contains(&Reason::Silence), "no round trip has passed");
         assert_eq!(reasons(&measured), [Reason::LowSamples], "nothing was due in an open loop");
         let times = Times { intended_ns: 0, sent_ns: 0, completed_ns: 9 };

@@ -29,11 +29,14 @@ pub(super) struct Watcher<'a> {
     check: Box<dyn Check>,
     probe: Option<Box<dyn Probe>>,
     condition_watch: ConditionWatch,
+    live: Live<'a>,
     /// The replicas' resources at the start of the window, at its end, and when the replicas had converged.
     edges: Vec<Vec<Used>>,
     memory_peaks: Vec<(Duration, u64)>,
     /// When the load ended; `None` before that, and once the last reads may begin.
     drained_ns: Option<u64>,
+    /// Time from the end of the load until replicas that may differ were equal.
+    pub(super) converged_after_ns: Option<u64>,
     /// Tells the load generators that the last reads may begin.
     settled: watch::Sender<bool>,
 }
@@ -41,7 +44,6 @@ pub(super) struct Watcher<'a> {
 /// What is left of a [`Watcher`] when it no longer needs the cluster.
 pub(super) struct Concluded {
     pub(super) findings: Findings,
-    pub(super) used: Vec<Used>,
     pub(super) memory_peaks: Vec<(Duration, u64)>,
     pub(super) strikes: Vec<Strike>,
     pub(super) probe: Option<Box<dyn Probe>>,
@@ -82,6 +84,7 @@ impl<'a> Watcher<'a> {
         trial: &'a Trial<'a>,
         check: Box<dyn Check>,
         condition_watch: ConditionWatch,
+        live: Live<'a>,
         settled: watch::Sender<bool>,
     ) -> Self {
         let (nemesis, probe) = (Nemesis::of(trial), probes::of(trial));
@@ -91,9 +94,11 @@ impl<'a> Watcher<'a> {
             check,
             probe,
             condition_watch,
+            live,
             edges: Vec::new(),
             memory_peaks: Vec::new(),
             drained_ns: None,
+            converged_after_ns: None,
             settled,
         }
     }
@@ -124,14 +129,13 @@ impl<'a> Watcher<'a> {
         &mut self,
         cluster: &mut dyn Cluster,
         moment: Option<(Moment, u64)>,
-        live: &mut Live<'_>,
     ) -> anyhow::Result<Duration> {
         let mut next = WATCH_INTERVAL;
         if let Some(probe) = &mut self.probe {
             next = next.min(probe.watch(cluster, moment.as_ref().map(|(moment, _)| moment))?);
         }
         if let Some((moment, now_ns)) = moment {
-            self.on_moment(cluster, moment, now_ns, live)?;
+            self.on_moment(cluster, moment, now_ns)?;
         }
         next = next.min(self.settle(cluster)?);
         if let Some(probe) = self.probe.as_mut().filter(|_| self.nemesis.is_about_to_strike()) {
@@ -158,11 +162,6 @@ impl<'a> Watcher<'a> {
         outcome: &mut Outcome,
     ) -> anyhow::Result<Concluded> {
         let probed = self.probe.as_mut().map_or(Ok(()), |probe| probe.conclude(cluster, self.trial));
-        let mut used = self.used();
-        if self.trial.point.rotates_leader() {
-            // A replica can have the same role at both edges of the window by chance.
-            used.iter_mut().for_each(|used| used.leads = None);
-        }
         let Self { trial, nemesis, check, probe, condition_watch, memory_peaks, .. } = self;
         let findings = check.finish(
             outcome,
@@ -173,23 +172,10 @@ impl<'a> Watcher<'a> {
             Err(_) if findings.judgement.verdict == Verdict::Violated => None,
             probed => probed.map(|()| probe)?,
         };
-        Ok(Concluded {
-            findings,
-            used,
-            memory_peaks,
-            strikes: nemesis.into_strikes(),
-            probe,
-            condition_watch,
-        })
+        Ok(Concluded { findings, memory_peaks, strikes: nemesis.into_strikes(), probe, condition_watch })
     }
 
-    fn on_moment(
-        &mut self,
-        cluster: &mut dyn Cluster,
-        moment: Moment,
-        now_ns: u64,
-        live: &mut Live<'_>,
-    ) -> anyhow::Result<()> {
+    fn on_moment(&mut self, cluster: &mut dyn Cluster, moment: Moment, now_ns: u64) -> anyhow::Result<()> {
         match moment {
             Moment::MeasureStart => {
                 self.offer(cluster, Instruction::Trace(true))?;
@@ -207,7 +193,7 @@ impl<'a> Watcher<'a> {
             }
             Moment::Progress(progress) => {
                 self.read_memory(cluster, Duration::from_nanos(progress.length_ns))?;
-                live.note(progress, |second| {
+                self.live.note(progress, |second| {
                     let leader = match self.trial.point.rotates_leader() {
                         true => Some("leaders rotate".to_owned()),
                         false => self.trial.point.system.has_leader().then(|| leader(cluster)).transpose()?,
@@ -258,7 +244,10 @@ impl<'a> Watcher<'a> {
             drained_ns,
         )? {
             Settling::AskAfter(time) => return Ok(time),
-            Settling::Converged => self.edges.push(cluster.used()?),
+            Settling::Converged { after_ns } => {
+                self.converged_after_ns = Some(after_ns);
+                self.edges.push(cluster.used()?);
+            }
             Settling::GivenUp => {}
         }
         self.drained_ns = None;
@@ -266,9 +255,9 @@ impl<'a> Watcher<'a> {
         Ok(Duration::MAX)
     }
 
-    /// The resources of the window. An eventually consistent store may leave work for later: its resources count until it has
+    /// The resources of a continuous window. An eventually consistent store may leave work for later: its resources count until it has
     /// converged, with the window's share of the commands that were answered by then.
-    fn used(&self) -> Vec<Used> {
+    pub(super) fn used(&self) -> Vec<Used> {
         let since = |before: &[Used], after: &[Used]| -> Vec<Used> {
             before.iter().zip(after).map(|(before, after)| after.since(before)).collect()
         };

@@ -11,12 +11,15 @@ use anyhow::{Context, anyhow, bail};
 use qlab_report::internal::Turn;
 use serde::{Deserialize, Serialize};
 
+use super::clusters::Clusters;
+use super::job::Job;
+use super::measurer::Measurer;
+use super::results::Results;
 use super::turns::{IDLE_TIME, Seat};
-use super::{Job, Runner, preview};
 use crate::common::clock::{milliseconds, wait};
 use crate::common::console;
 use crate::measure::turns::{Call, Closing, Reply};
-use crate::plan::{Load, Point, Slot};
+use crate::plan::{Load, Plan, Point, Slot};
 
 /// The value of `--follow`.
 pub(crate) const VERSION: &str = "1";
@@ -77,9 +80,8 @@ pub(crate) struct Offered {
     pub(crate) obstacle: Option<String>,
 }
 
-impl Runner<'_> {
-    pub(super) fn follow(&mut self) -> anyhow::Result<()> {
-        let plan = self.plan;
+impl Clusters<'_> {
+    pub(super) fn follow(&mut self, plan: &Plan, results: &mut Results<'_>) -> anyhow::Result<()> {
         let length = plan.turns.context("--follow needs --turns")?;
         let rows = plan.points.iter().map(|point| self.offered(point)).collect();
         say(&Answer::Offer { rows, measure_ms: milliseconds(plan.measure) })?;
@@ -98,8 +100,8 @@ impl Runner<'_> {
         if let Some(base_per_s) = base_per_s {
             point.load = point.load.relative_to(base_per_s);
         }
-        self.follow_job(&Job { slot: Slot { round: 1, point: row }, point }, length)?;
-        say(&Answer::Ended { outstanding: self.carried.saturating.get(&row).copied() })
+        self.follow_job(plan, &Job { slot: Slot { round: 1, point: row }, point }, length, results)?;
+        say(&Answer::Ended { outstanding: results.carried.saturating.get(&row).copied() })
     }
 
     fn offered(&self, point: &Point) -> Offered {
@@ -111,12 +113,18 @@ impl Runner<'_> {
             percent_of: point.percent_of.clone(),
             obstacle: kind
                 .map(|kind| format!("{kind} cannot be compared in turns"))
-                .or_else(|| preview::left_out(point, (!self.hosts.is_empty()).then_some(self.hosts))),
+                .or_else(|| self.obstacle(point)),
         }
     }
 
-    fn follow_job(&mut self, job: &Job, length: Duration) -> anyhow::Result<()> {
-        let (trial, started) = (self.trial(self.plan, job), self.since.elapsed());
+    fn follow_job(
+        &mut self,
+        plan: &Plan,
+        job: &Job,
+        length: Duration,
+        results: &mut Results<'_>,
+    ) -> anyhow::Result<()> {
+        let (trial, started) = (self.trial(plan, job), self.elapsed());
         let measured = std::thread::scope(|scope| {
             // Without its line, the cluster ends.
             let (served, thread) = {
@@ -125,7 +133,7 @@ impl Runner<'_> {
             };
             served.and(thread.join().unwrap_or_else(|_| Err(anyhow!("the measurement panicked"))))
         });
-        self.record_turns(job, &measured.with_context(|| job.step())?, started).map(drop)
+        self.record_turns(plan, job, measured.with_context(|| job.step())?, started, results).map(drop)
     }
 }
 

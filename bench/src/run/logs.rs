@@ -6,18 +6,14 @@ use std::{fs, io};
 use qlab_report::Cell;
 
 use crate::common::folder;
-use crate::trial::Trial;
 
-/// Copies the logs that the nodes of a row have left to the run's folder, if the row needs them, and removes the originals. Returns a
+/// Copies the logs that the nodes of a row have left in `dir` to the run's folder, if the row needs them, and removes the originals. Returns a
 /// remark that names the copies.
-pub(super) fn keep(trial: &Trial<'_>, cell: &Cell, run_dir: &Path) -> Option<String> {
-    if !trial.point.system.is_routed() {
-        return None;
-    }
+pub(super) fn keep(dir: &Path, cell: &Cell, run_dir: &Path) -> Option<String> {
     let prefix = format!("log-{}-{}-{}", cell.round, cell.cell.replace('/', "-"), cell.system);
-    let copied = if cell.verdict.holds() { Ok(false) } else { copy(&trial.dir, run_dir, &prefix) };
+    let copied = if cell.verdict.holds() { Ok(false) } else { copy(dir, run_dir, &prefix) };
     // What cannot be removed now goes when the run ends.
-    let _ = folder::remove(&trial.dir);
+    let _ = folder::remove(dir);
     match copied {
         Ok(has_any) => {
             has_any.then(|| format!("the logs of the nodes are in the run's folder: {prefix}-n*.log"))

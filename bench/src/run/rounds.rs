@@ -1,15 +1,30 @@
 //! How many rounds a run has, and the order of the measurements in each.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::Context;
-use qlab_loadgen::{recorder::Recorder, window::Window};
 use qlab_report::place::Step;
 use qlab_report::{Cell, internal};
 use serde::Serialize;
 
-use super::{Job, Row, Runner, preview, remarks, simulated};
-use crate::plan::{Load, Plan, Point, Slot, Subject};
+use super::job::{Job, Row};
+use super::measurer::Measurer;
+use super::results::Results;
+use super::search::Search;
+use crate::common::interrupt::Interrupt;
+use crate::plan::{Load, Plan, Point, Slot};
+
+/// Decides what is measured next, from the plan and the rows so far.
+pub(super) struct Runner<'a, 'p> {
+    pub(super) plan: &'p Plan,
+    pub(super) measurer: &'a mut dyn Measurer,
+    pub(super) results: &'a mut Results<'p>,
+    pub(super) interrupt: &'a Interrupt,
+    /// The search for a capacity in each round so far, by the point's place in the plan.
+    pub(super) searches: BTreeMap<usize, Vec<Search>>,
+    /// `None` unless the plan wants one, and a round has ended.
+    pub(super) precision: Option<Precision>,
+}
 
 /// What has come of a wanted precision.
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -22,28 +37,39 @@ pub(crate) struct Precision {
     is_met: bool,
 }
 
-impl Runner<'_> {
+impl<'a, 'p> Runner<'a, 'p> {
+    pub(super) const fn new(
+        plan: &'p Plan,
+        measurer: &'a mut dyn Measurer,
+        results: &'a mut Results<'p>,
+        interrupt: &'a Interrupt,
+    ) -> Self {
+        Self { plan, measurer, results, interrupt, searches: BTreeMap::new(), precision: None }
+    }
+
     pub(super) fn run_all(&mut self) -> anyhow::Result<()> {
         let plan = self.plan;
-        remarks::of_run(plan, self.hosts, self.work.path(), self.model)
-            .into_iter()
-            .for_each(|remark| self.remark(remark));
+        self.results.checkpoint()?;
         for (round, slots) in (1..).zip(plan.round_orders()) {
             if round > plan.rounds {
-                self.writer.note_rounds(round);
-                self.progress.inc_length(slots.len() as u64);
+                self.results.note_rounds(round);
+                self.results.progress.inc_length(slots.len() as u64);
             }
             if plan.precision.is_some() {
                 // The error of a search that all rounds share would be in no interval, and would not shrink.
-                self.carried.saturating.clear();
+                self.results.carried.saturating.clear();
             }
-            let (began, earlier_rows) = (self.since.elapsed(), self.earlier_rows.len());
+            let (began, earlier_rows) = (self.results.elapsed(), self.results.earlier_rows.len());
             self.run_round(slots)?;
             // A part of this round may have been measured before the run was resumed.
-            let took = if earlier_rows > 0 { self.elapsed() / round } else { self.since.elapsed() - began };
-            let has_gone_on = self.earlier_rows.keys().any(|row| row.round > round);
+            let took = if earlier_rows > 0 {
+                self.results.elapsed() / round
+            } else {
+                self.results.elapsed() - began
+            };
+            let has_gone_on = self.results.earlier_rows.keys().any(|row| row.round > round);
             if self.interrupt.is_requested()
-                || !self.writer.cells().iter().rev().any(|cell| cell.round == round)
+                || !self.results.cells().iter().rev().any(|cell| cell.round == round)
                 || !has_gone_on && self.is_last(round, took)
             {
                 break;
@@ -54,17 +80,17 @@ impl Runner<'_> {
 
     /// Whether the run ends with a round that `took` so long. It says why, unless the plan has simply been carried out.
     fn is_last(&mut self, round: u32, took: Duration) -> bool {
-        let (Plan { rounds, precision, max_time, .. }, cells) = (self.plan, self.writer.cells());
+        let (Plan { rounds, precision, max_time, .. }, cells) = (self.plan, self.results.cells());
         self.precision = precision.map(|wanted| Precision {
             wanted,
             reached: internal::reach(cells),
             is_met: internal::is_precise(cells, wanted),
         });
         let is_done = round >= *rounds && self.precision.is_none_or(|precision| precision.is_met);
-        if !is_done && max_time.is_none_or(|most| self.elapsed() + took <= most) {
+        if !is_done && max_time.is_none_or(|most| self.results.elapsed() + took <= most) {
             return false;
         }
-        self.writer.note_rounds(round);
+        self.results.note_rounds(round);
         let percent = |share: f64| format!("{:.1} %", 100.0 * share);
         let within = |reached: Option<f64>| {
             reached.map_or("the ratios have no intervals yet".to_owned(), |it| {
@@ -72,15 +98,17 @@ impl Runner<'_> {
             })
         };
         match self.precision {
-            Some(Precision { reached, is_met: true, .. }) => {
-                self.remark(format!("the precision is reached after round {round}: {}", within(reached)))
-            }
-            Some(Precision { wanted, reached, .. }) => self.remark(format!(
+            Some(Precision { reached, is_met: true, .. }) => self
+                .results
+                .remark(format!("the precision is reached after round {round}: {}", within(reached))),
+            Some(Precision { wanted, reached, .. }) => self.results.remark(format!(
                 "--max-time is over after round {round}, before a precision of {} was certain: {}",
                 percent(wanted),
                 within(reached)
             )),
-            None if !is_done => self.remark(format!("--max-time is over after round {round} of {rounds}")),
+            None if !is_done => {
+                self.results.remark(format!("--max-time is over after round {round} of {rounds}"))
+            }
             None => {}
         }
         true
@@ -91,12 +119,13 @@ impl Runner<'_> {
         for slot in slots {
             let point = &self.plan.points[slot.point];
             let saturated = self
+                .results
                 .carried
                 .saturating
                 .get(&slot.point)
                 .map(|outstanding| point.with_outstanding(*outstanding));
             let job = Job { slot, point: saturated.unwrap_or_else(|| point.clone()) };
-            match preview::left_out(point, (!self.hosts.is_empty()).then_some(self.hosts)) {
+            match self.measurer.obstacle(point) {
                 Some(reason) => self.leave_out(&job, reason),
                 None if point.objective.is_some() => searched.push(job),
                 None if point.percent_of.is_some() => relative.push(job),
@@ -115,11 +144,11 @@ impl Runner<'_> {
     fn leave_out(&mut self, job: &Job, remark: String) {
         let miss = format!("{}: it was not measured", job.step());
         // A run that was resumed comes here again.
-        if !job.point.slo.is_empty() && !self.carried.misses.contains(&miss) {
-            self.carried.misses.push(miss);
+        if !job.point.slo.is_empty() && !self.results.carried.misses.contains(&miss) {
+            self.results.carried.misses.push(miss);
         }
-        self.remark(remark);
-        self.progress.inc(1);
+        self.results.remark(remark);
+        self.results.progress.inc(1);
     }
 
     /// Gives a job its share of the lowest throughput in another cell of the same round.
@@ -127,7 +156,7 @@ impl Runner<'_> {
         let is_reference =
             |row: &&Cell| row.round == job.slot.round && job.point.percent_of.as_ref() == Some(&row.cell);
         let throughputs =
-            self.writer.cells().iter().filter(is_reference).filter_map(|row| row.throughput_per_s);
+            self.results.cells().iter().filter(is_reference).filter_map(|row| row.throughput_per_s);
         let Some(lowest_per_s) = throughputs.min_by(f64::total_cmp) else {
             self.leave_out(
                 &job,
@@ -143,51 +172,44 @@ impl Runner<'_> {
 
     /// The row of each job that gets one. Open loops take their turns before closed ones, whose heavy writes would reach into their tails.
     pub(super) fn measure_all(&mut self, plan: &Plan, jobs: &[Job]) -> anyhow::Result<Vec<Option<Row>>> {
-        let mut rows = Vec::from_iter(jobs.iter().map(|job| self.replay(job)));
+        let mut rows: Vec<_> = jobs.iter().map(|job| self.results.replay(job)).collect();
         for is_closed in [false, true] {
             let takes_part = |(job, row): &(&Job, &mut Option<Row>)| {
                 row.is_none() && plan.turn_of(&job.point).is_some() && job.point.load.is_closed() == is_closed
             };
             let (jobs, rows): (Vec<_>, Vec<_>) = jobs.iter().zip(&mut rows).filter(takes_part).unzip();
-            if let Some(length) = plan.turns.filter(|_| !jobs.is_empty() && !self.interrupt.is_requested()) {
-                rows.into_iter()
-                    .zip(self.persist(|runner| runner.measure_in_turns(&jobs, length))?)
-                    .for_each(|(row, measured)| *row = measured);
+            if let Some(length) = plan.turns
+                && !jobs.is_empty()
+                && !self.interrupt.is_requested()
+            {
+                let measured =
+                    self.persist(|runner| runner.measurer.interleaved(plan, &jobs, length, runner.results))?;
+                for (row, measured) in rows.into_iter().zip(measured) {
+                    *row = measured;
+                }
             }
         }
         for (job, row) in jobs.iter().zip(&mut rows).filter(|(job, _)| plan.turn_of(&job.point).is_none()) {
             if row.is_none() && !self.interrupt.is_requested() {
-                *row = self.persist(|runner| runner.measure_undivided(plan, job))?;
+                *row = self.persist(|runner| runner.measure_continuous(plan, job))?;
             }
         }
         Ok(rows)
     }
 
-    fn measure_undivided(&mut self, plan: &Plan, job: &Job) -> anyhow::Result<Option<Row>> {
-        let (point, step, trial) = (&job.point, job.step(), self.trial(plan, job));
-        self.announce(&format!("round {step}"));
-        if let Subject::Gossip(setup) = &point.subject
-            && point.subject.is_simulated()
-        {
-            let row = simulated::measure(&trial, setup).with_context(|| step.clone())?;
-            let misses = point.slo.misses(&row, &Recorder::new(Window::NONE, 1));
-            self.carried.misses.extend(misses.iter().map(|miss| format!("{step}: {miss}")));
-            self.writer.note_order(step);
-            self.writer.append(&row, &[])?;
-            self.progress.inc(1);
-            return Ok(Some((row, Default::default())));
-        }
+    fn measure_continuous(&mut self, plan: &Plan, job: &Job) -> anyhow::Result<Option<Row>> {
+        let point = &job.point;
+        self.results.announce(&format!("round {}", job.step()));
         if point.load == Load::Saturate && point.has_load() {
-            return self.saturate(job)?.map_or(Ok(None), |job| self.measure_undivided(plan, &job));
+            return self.saturate(job)?.map_or(Ok(None), |job| self.measure_continuous(plan, &job));
         }
-        self.warn_of_load(&trial);
         if point.load.rate_per_s().is_some()
+            && !point.subject.is_simulated()
             && (point.objective.is_none() || point.place.steps.last() == Some(&Step::Again))
         {
-            self.wait_for_rest();
+            self.measurer.wait_for_rest();
         }
-        let started = self.since.elapsed();
-        let measured = self.take(&trial)?;
-        self.record(&trial, &measured, started).map(Some)
+        let measured = self.measurer.continuous(plan, job, self.results)?;
+        self.results.add(job, measured).map(Some)
     }
 }

@@ -1,4 +1,4 @@
-//! The measurements of searches: for capacities, and for the closed loop that saturates a system in undivided windows.
+//! The measurements of searches: for capacities, and for the closed loop that saturates a system in continuous windows.
 //!
 //! The searches for capacities of a round advance together, each by one rate at a time, so that all meet the same machine.
 
@@ -9,17 +9,16 @@ use qlab_report::internal::Extras;
 use qlab_report::place::Step;
 use qlab_report::{Cell, Reason, Verdict};
 
+use super::job::Job;
+use super::rounds::Runner;
 use super::search::{self, Search};
-use super::{Job, Runner};
-use crate::cluster::borrowed;
-use crate::measure::row;
 use crate::measure::saturation::Saturation;
 use crate::plan::{OVERLOAD, Plan, Point, Schedule, Slot};
 
 /// The longest window of a step of `saturate`.
 const SATURATION_STEP_MAX: Duration = Duration::from_secs(1);
 
-impl Runner<'_> {
+impl Runner<'_, '_> {
     /// Finds the capacities of a round, and in the first one also how each system behaves when it is overloaded.
     pub(super) fn search_capacities(&mut self, jobs: Vec<Job>) -> anyhow::Result<()> {
         let begin = |job: Job| {
@@ -32,7 +31,7 @@ impl Runner<'_> {
         for (job, search) in searches {
             self.overload(&job, &search)?;
             self.searches.entry(job.slot.point).or_default().push(search);
-            self.progress.inc(1);
+            self.results.progress.inc(1);
         }
         Ok(())
     }
@@ -44,8 +43,11 @@ impl Runner<'_> {
             row.round == 1 && row.system == point.system.to_string() && Extras::of(row).outstanding.is_some()
         };
         let saturated =
-            self.writer.cells().iter().filter(is_saturated).filter_map(|row| row.throughput_per_s);
-        saturated.reduce(f64::min).into_iter().fold(search, Search::below_saturation)
+            self.results.cells().iter().filter(is_saturated).filter_map(|row| row.throughput_per_s);
+        match saturated.reduce(f64::min) {
+            Some(lowest_per_s) => search.below_saturation(lowest_per_s),
+            None => search,
+        }
     }
 
     /// Repeats the searches that ended far below the others, and checks the bounds of the capacities.
@@ -59,13 +61,13 @@ impl Runner<'_> {
                 )])?;
             }
         }
-        let found = qlab_report::capacity::capacities(self.writer.cells());
+        let found = qlab_report::capacity::capacities(self.results.cells());
+        let mut misses = Vec::new();
         for Point { cell, system, slo, .. } in &self.plan.points {
             let own = found.iter().find(|it| it.cell == *cell && it.system == system.to_string());
-            self.carried
-                .misses
-                .extend(slo.misses_of_search(own).iter().map(|miss| format!("{cell} {system}: {miss}")));
+            misses.extend(slo.misses_of_search(own).iter().map(|miss| format!("{cell} {system}: {miss}")));
         }
+        self.results.carried.misses.extend(misses);
         Ok(())
     }
 
@@ -85,11 +87,11 @@ impl Runner<'_> {
             (_, true) => "the search has already cost the cluster its leader",
             _ => return self.measure_all(self.plan, &[Job { slot: *slot, point: overloaded }]).map(drop),
         };
-        self.remark(format!("{}: no overload is measured, because {reason}", point.system));
+        self.results.remark(format!("{}: no overload is measured, because {reason}", point.system));
         Ok(())
     }
 
-    /// Searches capacities, and confirms them in undivided windows if the plan says so.
+    /// Searches capacities, and confirms them in continuous windows if the plan says so.
     fn search(&mut self, searches: &mut [(Job, Search)]) -> anyhow::Result<()> {
         self.measure_rates(self.plan, searches)?;
         let Some(window) = self.plan.confirm else { return Ok(()) };
@@ -98,7 +100,7 @@ impl Runner<'_> {
             let Some(confirmation) = search.confirmation() else { continue };
             let mut confirming =
                 [(Job { slot: job.slot, point: job.point.confirming(window) }, confirmation)];
-            self.wait_for_rest();
+            self.measurer.wait_for_rest();
             self.measure_rates(&plan, &mut confirming)?;
             search.adopt(&confirming[0].1);
         }
@@ -131,17 +133,6 @@ impl Runner<'_> {
         }
     }
 
-    /// Keeps the result of a search for the later rounds.
-    pub(super) fn note_saturation(&mut self, Job { slot, point }: &Job, search: &Saturation) {
-        self.carried.saturating.insert(slot.point, search.outstanding());
-        if !search.has_levelled() {
-            self.remark(format!(
-                "{} {}: the throughput may still grow with more outstanding requests, but they fail, take too long, or are not allowed",
-                point.system, point.cell
-            ));
-        }
-    }
-
     /// The job with the closed loop that saturates its system. Each step has a cluster of its own, and no faults. `None` if a step has gone
     /// so wrong that it has become the job's row.
     pub(super) fn saturate(&mut self, job: &Job) -> anyhow::Result<Option<Job>> {
@@ -156,25 +147,18 @@ impl Runner<'_> {
                 slot: job.slot,
                 point: Point { faults: Schedule::default(), ..job.point.with_outstanding(outstanding) },
             };
-            let (trial, started) = (self.trial(&plan, &step), self.since.elapsed());
-            let measured = self.take(&trial)?;
-            let (cell, seen) =
-                (row::cell(&trial, &measured), measured.claims.seen.clone().unwrap_or_default());
-            let is_harmed = seen.alarm.is_some()
-                || seen.has_lost_leader
-                || seen.has_lost_replica
-                || measured.has_left_keys;
-            if cell.verdict == Verdict::Violated || is_harmed {
-                self.note_saturation(job, &search);
-                return self.record(&trial, &measured, started).map(|_| None);
+            let measured = self.measurer.continuous(&plan, &step, self.results)?;
+            let cell = &measured.cell;
+            if cell.verdict == Verdict::Violated || measured.has_harmed_cluster() || measured.has_left_keys {
+                self.results.note_saturation(job, &search);
+                return self.results.add(&step, measured).map(|_| None);
             }
-            borrowed::note_writes(trial.point, measured.outcome.next_value_id);
             let is_bounded = cell.failed() == 0
                 && cell.response_ns.p50.map(Duration::from_nanos) <= Some(step.point.saturated_latency_max())
                 && !cell.reasons.contains(&Reason::FallsBehind);
             search.note(cell.throughput_per_s.filter(|_| is_bounded));
         }
-        self.note_saturation(job, &search);
+        self.results.note_saturation(job, &search);
         Ok(Some(Job { slot: job.slot, point: job.point.with_outstanding(search.outstanding()) }))
     }
 }

@@ -11,11 +11,16 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use indicatif::ProgressBar;
+use qlab_report::Verdict;
 use qlab_report::internal::{Noise, Turn};
 use qlab_report::numbers::{count, nanoseconds};
 
+use super::clusters::Clusters;
 use super::cycles::Table;
-use super::{Job, Row, Runner, resources};
+use super::job::{Job, Row};
+use super::measurer::Measurer;
+use super::resources;
+use super::results::Results;
 use crate::agent::{Order, Report};
 use crate::common::clock::wait;
 use crate::common::console;
@@ -23,6 +28,7 @@ use crate::common::witness::Witness;
 use crate::hosts::Dialogue;
 use crate::measure::turns::{Call, Closing, Line, Reply};
 use crate::measure::{self, Measurement, load};
+use crate::plan::Plan;
 use crate::trial::Trial;
 
 /// The pause before the warm-up, which shows what each cluster does when it is idle. A second one after it shows late work.
@@ -68,27 +74,28 @@ impl<'scope> Seat<'scope> {
     }
 }
 
-impl Runner<'_> {
-    /// Measures jobs in turns of this length. A job without a complete cycle has no row, unless its guarantee was violated.
+impl Clusters<'_> {
+    /// See [`Measurer::interleaved`].
     pub(super) fn measure_in_turns(
         &mut self,
+        plan: &Plan,
         jobs: &[&Job],
         length: Duration,
+        results: &mut Results<'_>,
     ) -> anyhow::Result<Vec<Option<Row>>> {
         let points = Vec::from_iter(jobs.iter().map(|job| &job.point));
         let rank =
             |place: &usize| (points[*place].system != points[*place].system.floor(), points[*place].groups);
         let floor = (0..points.len()).min_by_key(rank).unwrap_or(0);
-        let sittings =
-            resources::sittings(self.plan, &points, floor, &resources::of(self.hosts, self.work.path()));
+        let sittings = resources::sittings(plan, &points, floor, &resources::of(self.hosts, self.work));
         if sittings.len() > 1 {
             let (count, shared) = (sittings.len(), points[floor]);
-            self.remark(format!(
+            results.remark(format!(
                 "the clusters take turns in {count} sittings, which share {} {}: not all fit at once",
                 shared.system, shared.cell
             ));
         }
-        let (mut rows, started) = (vec![None; jobs.len()], self.since.elapsed());
+        let (mut rows, started) = (vec![None; jobs.len()], self.elapsed());
         std::thread::scope(|scope| {
             let (mut seats, mut is_whole) = (Vec::new(), Ok(true));
             for (number, sitting) in sittings.iter().enumerate() {
@@ -98,19 +105,22 @@ impl Runner<'_> {
                         // `deal` finds a load that has ended.
                         seats.iter_mut().for_each(|seat| _ = seat.await_start());
                     }
-                    let trial = self.trial(self.plan, jobs[place]);
-                    self.warn_of_load(&trial);
+                    let trial = self.trial(plan, jobs[place]);
+                    if let Some(warning) = load::warning(trial.point, &load::spec(&trial)) {
+                        results.remark(warning);
+                    }
                     seats.push(Seat::start(scope, place, trial, jobs[place].step(), length));
                 }
-                is_whole = self.deal(&mut seats, jobs, length);
+                is_whole = self.deal(plan, &mut seats, jobs, length, results);
                 if number + 1 < sittings.len() {
-                    is_whole = self.end(seats.split_off(1), jobs, &mut rows, started).and(is_whole);
+                    is_whole =
+                        self.end(plan, seats.split_off(1), jobs, &mut rows, started, results).and(is_whole);
                 }
                 if !matches!(is_whole, Ok(true)) {
                     break;
                 }
             }
-            self.end(seats, jobs, &mut rows, started)?;
+            self.end(plan, seats, jobs, &mut rows, started, results)?;
             ensure!(
                 is_whole?,
                 "the turns have ended early, because a history has filled the memory: choose a shorter window, and more rounds"
@@ -122,10 +132,12 @@ impl Runner<'_> {
     /// Ends clusters, and records the rows of all that do not fail.
     fn end(
         &mut self,
+        plan: &Plan,
         seats: Vec<Seat<'_>>,
         jobs: &[&Job],
         rows: &mut [Option<Row>],
         started: Duration,
+        results: &mut Results<'_>,
     ) -> anyhow::Result<()> {
         // This drops their lines.
         let threads = BTreeMap::from_iter(seats.into_iter().map(|seat| (seat.place, seat.thread)));
@@ -134,15 +146,22 @@ impl Runner<'_> {
             let measured = thread.join().unwrap_or_else(|_| Err(anyhow!("the measurement panicked")));
             let row = measured
                 .with_context(|| jobs[place].step())
-                .and_then(|it| self.record_turns(jobs[place], &it, started));
+                .and_then(|it| self.record_turns(plan, jobs[place], it, started, results));
             ended = ended.and(row.map(|row| rows[place] = row));
         }
         ended
     }
 
     /// Returns false if a load has ended early.
-    fn deal(&mut self, seats: &mut [Seat<'_>], jobs: &[&Job], planned: Duration) -> anyhow::Result<bool> {
-        self.announce(&format!(
+    fn deal(
+        &mut self,
+        plan: &Plan,
+        seats: &mut [Seat<'_>],
+        jobs: &[&Job],
+        planned: Duration,
+        results: &mut Results<'_>,
+    ) -> anyhow::Result<bool> {
+        results.announce(&format!(
             "round {}: {} clusters in turns, {}",
             jobs[0].slot.round,
             seats.len(),
@@ -160,36 +179,43 @@ impl Runner<'_> {
         wait(idle_time);
         let mut longer = Vec::new();
         for seat in seats.iter_mut().filter(|seat| seat.length.is_none()) {
-            self.progress.set_message(format!("warm-up of round {}", seat.step));
+            results.progress.set_message(format!("warm-up of round {}", seat.step));
             let Some(Reply::Warm(length)) = seat.call(Call::WarmUp) else { return Ok(false) };
             seat.length = Some(length);
             longer.extend((length > planned).then_some(jobs[seat.place].point.system));
         }
         wait(idle_time);
         for system in longer {
-            self.remark(format!(
+            results.remark(format!(
                 "turns of {planned:?} are too short for the latency of {system}, so it gets longer ones"
             ));
         }
         let lengths = Vec::from_iter(seats.iter().filter_map(|seat| seat.length));
-        let is_used_here = self.hosts.is_empty() || self.plan.loads_from_here();
-        let witness = is_used_here.then(|| Witness::begin(self.work.path())).transpose()?;
+        let is_used_here = self.hosts.is_empty() || plan.loads_from_here();
+        let witness = is_used_here.then(|| Witness::begin(self.work)).transpose()?;
         let hosts = self.hosts.iter().map(|agent| agent.dialogue()).collect();
-        let mut table = Seated { seats, witness, hosts, progress: &self.progress, is_live: self.is_live };
-        self.dealer.deal(&mut table, &lengths, self.plan.measure)
+        let mut table = Seated { seats, witness, hosts, progress: &results.progress, is_live: self.is_live };
+        self.dealer.deal(&mut table, &lengths, plan.measure)
     }
 
     pub(super) fn record_turns(
         &mut self,
+        plan: &Plan,
         job: &Job,
-        measured: &Measurement,
+        measurement: Measurement,
         started: Duration,
+        results: &mut Results<'_>,
     ) -> anyhow::Result<Option<Row>> {
-        let turned = measured.turned.as_ref().context("the measurement has no turns")?;
-        turned.saturation.iter().for_each(|search| self.note_saturation(job, search));
-        let has_row =
-            turned.counted().next().is_some() || measured.judgement.verdict == qlab_report::Verdict::Violated;
-        has_row.then(|| self.record(&self.trial(self.plan, job), measured, started)).transpose()
+        let has_turns = measurement.window.counted_turns().next().is_some();
+        if !has_turns && measurement.judgement.verdict != Verdict::Violated {
+            // `qlab ab` asks for the result of the search alone.
+            if let Some(search) = measurement.window.turns.and_then(|turns| turns.saturation) {
+                results.note_saturation(job, &search);
+            }
+            return Ok(None);
+        }
+        let measured = self.conclude(&self.trial(plan, job), measurement, started);
+        results.add(job, measured).map(Some)
     }
 }
 

@@ -85,8 +85,8 @@ impl Check for Converging {
             Ok(comparison) => comparison,
             Err(next) => return Ok(Settling::AskAfter(next)),
         };
-        Ok(if let Comparison::Equal { .. } = self.comparison {
-            Settling::Converged
+        Ok(if let Comparison::Equal { after_ns } = self.comparison {
+            Settling::Converged { after_ns }
         } else {
             Settling::GivenUp
         })
@@ -113,8 +113,6 @@ impl Check for Converging {
         self.take_keys(outcome, replicas)?;
         let (judgement, freshness) = judge(self.found, &self.facts(outcome));
         let history = self.violating;
-        let converged_after_ns =
-            if let Comparison::Equal { after_ns } = self.comparison { Some(after_ns) } else { None };
-        Ok(Findings { freshness, converged_after_ns, ..Judgement { history, ..judgement }.into() })
+        Ok(Findings { freshness, ..Judgement { history, ..judgement }.into() })
     }
 }

@@ -293,7 +293,7 @@ impl Bench<'_> {
     fn row(&self, case: &Case, trial: &Trial<'_>) -> anyhow::Result<(Cell, Window)> {
         let Trial { point, model, slot: Slot { round, .. }, .. } = trial;
         let (spec, hidden) = (Spec { cooldown: COOLDOWN, ..load::spec(trial) }, ProgressBar::hidden());
-        let measured = measure(trial, &spec, &mut Live::new(&hidden, "", false, point.generators))?;
+        let measured = measure(trial, &spec, Live::new(&hidden, "", false, point.generators))?;
         let cell = row::cell(trial, &measured);
         ensure!(!self.interrupt.is_requested(), "interrupted");
         ensure!(
