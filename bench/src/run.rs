@@ -39,6 +39,8 @@ pub mod search;
 mod searches;
 pub mod simulated;
 mod survival;
+#[cfg(test)]
+mod tests;
 mod turns;
 
 use std::path::{Path, PathBuf};

@@ -11,6 +11,10 @@ use qlab_report::table;
 
 /// Prints a line on standard error, beside the results.
 pub fn note(line: impl Display) {
+    if cfg!(test) {
+        // The test harness captures only what this macro prints.
+        return eprintln!("qlab: {line}");
+    }
     let _ = writeln!(io::stderr(), "qlab: {line}");
 }
 

@@ -1,0 +1,8 @@
+//! The runner with scripted rows. The run's folder is real.
+
+mod precision;
+mod resuming;
+mod rounds;
+mod running;
+mod script;
+mod searches;
