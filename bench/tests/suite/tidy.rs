@@ -45,6 +45,14 @@ const MODULE_FOLDERS: [(&str, &[&str]); 2] = [
     ),
 ];
 
+/// Packages, each with a module whose children import each other in no cycle.
+const WITHOUT_CYCLES: [(&str, &[&str]); 4] = [
+    ("bench", &["run"]),
+    ("bench/report", &["tables"]),
+    ("loadgen", &["run"]),
+    ("protocols/runtime/host", &[]),
+];
+
 /// The crate or the adapter of each system.
 const HOMES: [(&str, &str); 13] = [
     ("protocols/unreplicated/", "unreplicated"),
@@ -170,6 +178,37 @@ fn no_module_imports_from_a_higher_folder() {
 }
 
 #[test]
+fn sibling_modules_import_each_other_in_no_cycle() {
+    let mut faults = Vec::new();
+    for (folder, parent) in WITHOUT_CYCLES {
+        let package = PACKAGES.iter().find(|package| package.folder == folder).unwrap();
+        let child =
+            |path: &[String]| path.get(parent.len()).filter(|_| path[..parent.len()] == *parent).cloned();
+        let mut imports = BTreeSet::new();
+        for (path, module) in &package.modules {
+            for home in module.paths.iter().flat_map(|import| package.homes(path, import)) {
+                imports.extend(child(path).zip(child(&home)).filter(|(from, to)| from != to));
+            }
+        }
+        assert!(!imports.is_empty(), "{folder} has no imports in {parent:?}");
+        // Remove the imports at the ends of chains, until only cycles are left.
+        loop {
+            let (importing, imported): (BTreeSet<_>, BTreeSet<_>) = imports.iter().cloned().unzip();
+            let count = imports.len();
+            imports.retain(|(from, to)| imported.contains(from) && importing.contains(to));
+            if imports.len() == count {
+                break;
+            }
+        }
+        faults.extend(imports.iter().map(|(from, to)| format!("{folder}: {from} imports {to}")));
+    }
+    assert_none(
+        faults,
+        "These imports form a cycle in a module of WITHOUT_CYCLES. Move what is shared to a module of its own.",
+    );
+}
+
+#[test]
 fn only_its_own_crate_or_adapter_has_the_name_of_a_system() {
     let homes = Vec::from_iter(
         HOMES.iter().flat_map(|(home, names)| names.split(' ').map(move |name| (*home, name))),
@@ -250,15 +289,19 @@ fn tests_run_every_debug_assertion() {
 
 #[test]
 fn the_wrapper_of_rustc_changes_only_test_programs_of_the_dev_profile() {
-    for (package, flags, added) in [
-        ("qlab-raft", "--test --out-dir target/debug/deps -L x", " -C opt-level=0"),
-        ("qlab-raft", "--test --out-dir target/release/deps -L x", ""),
-        ("qlab-raft", "--crate-type lib --out-dir target/debug/deps -L x", ""),
-        ("qlab-raft", "--crate-type lib --out-dir target/release/deps -L x", ""),
-        ("qlab-epaxos", "--test --out-dir target/debug/deps -L x", ""),
+    for (target, flags, added) in [
+        ("qlab-raft/suite", "--test --out-dir target/debug/deps -L x", " -C opt-level=0"),
+        ("qlab-raft/suite", "--test --out-dir target/release/deps -L x", ""),
+        ("qlab-raft/qlab_raft", "--crate-type lib --out-dir target/debug/deps -L x", ""),
+        ("qlab-raft/qlab_raft", "--crate-type lib --out-dir target/release/deps -L x", ""),
+        ("qlab-raft/simulation", "--test --out-dir target/debug/deps -L x", " -C codegen-units=4 -C lto=off"),
+        ("qlab-raft/simulation", "--test --out-dir target/release/deps -L x", ""),
+        ("qlab-node/suite", "--test --out-dir target/debug/deps -L x", ""),
     ] {
+        let (package, name) = target.split_once('/').unwrap();
         let mut wrapper = std::process::Command::new(in_repository(".cargo/rustc.sh"));
-        let output = wrapper.env("CARGO_PKG_NAME", package).arg("echo").args(flags.split(' ')).output();
+        wrapper.env("CARGO_PKG_NAME", package).env("CARGO_CRATE_NAME", name);
+        let output = wrapper.arg("echo").args(flags.split(' ')).output();
         assert_eq!(crate::text(&output.unwrap().stdout), format!("{flags}{added}\n"));
     }
 }

@@ -2,6 +2,7 @@
 
 mod description;
 mod laws_document;
+mod long_campaigns;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod one_line;

@@ -10,7 +10,8 @@ use qlab_testing::scenarios::check_scenarios;
 use qlab_testing::seeds::{check_drawn_fields, check_equal_seeds};
 use qlab_testing::swarm::{
     CALM_EVENTS, LASTING_EVENTS, check_without_faults, expect_no_violation, expect_operations,
-    expect_without_leader, schedule, swarm, swarm_of, swarm_of_variant, swarm_with_leaders, swarm_with_locks,
+    expect_without_leader, schedule, swarm, swarm_of, swarm_with_leaders, swarm_with_locks,
+    thorough_swarm_in_variant,
 };
 
 #[test]
@@ -35,7 +36,7 @@ fn multi_paxos_breaks_no_law_in_a_swarm_and_every_fault_and_event_occurs() {
 
 #[test]
 fn multi_paxos_breaks_no_law_with_the_election_of_omni_paxos() {
-    expect_operations::<MultiPaxos>(&swarm_of_variant::<MultiPaxos>("omni", 0..200), 10_000);
+    expect_operations::<MultiPaxos>(&thorough_swarm_in_variant::<MultiPaxos>("omni", 0..200), 10_000);
 }
 
 #[test]

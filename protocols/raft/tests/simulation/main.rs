@@ -1,4 +1,6 @@
 //! Raft in the simulator: scenarios, short campaigns, and seeds that have shown a bug.
+//!
+//! They answer soon after an edit. Longer campaigns, which must reach every fault and event, are in `qlab-node`.
 
 #![cfg(feature = "simulation")]
 
@@ -9,8 +11,8 @@ use qlab_raft::Raft;
 use qlab_testing::scenarios::check_scenarios;
 use qlab_testing::seeds::{check_drawn_fields, check_equal_seeds};
 use qlab_testing::swarm::{
-    CALM_EVENTS, LASTING_EVENTS, check_without_faults, expect_events, expect_no_violation, schedule,
-    swarm_of_variant, swarm_with_leaders, swarm_with_locks,
+    check_without_faults, expect_events, expect_no_violation, expect_operations, schedule, swarm,
+    swarm_in_variant,
 };
 
 #[test]
@@ -19,24 +21,16 @@ fn every_scenario_prints_the_output_in_its_text() {
 }
 
 #[test]
-fn raft_breaks_no_law_in_a_swarm_and_every_fault_and_event_occurs() {
-    swarm_with_leaders::<Raft>(
-        0..500,
-        20_000,
-        &[LASTING_EVENTS, CALM_EVENTS, &["truncated its log"]].concat(),
-    );
+fn raft_breaks_no_law_in_a_swarm() {
+    let summary = swarm::<Raft>(0..100);
+    expect_events::<Raft>(&summary, &["elected", "truncated its log", "installed a snapshot"]);
+    expect_operations::<Raft>(&summary, 4_000);
 }
 
 #[test]
-fn raft_breaks_no_law_while_its_voters_change_under_every_fault() {
-    let summary = swarm_of_variant::<Raft>("membership", 0..250);
-    assert!(summary.faults()["reconfigure"] > 1_000);
-    expect_events::<Raft>(&summary, &["changed the voters in a calm world", "truncated its log"]);
-}
-
-#[test]
-fn the_lock_service_breaks_no_law() {
-    swarm_with_locks::<Raft>(0..300);
+fn raft_breaks_no_law_while_its_voters_change() {
+    let summary = swarm_in_variant::<Raft>("membership", 0..40);
+    assert!(summary.faults()["reconfigure"] > 100);
 }
 
 /// The last entry before the end of the faults is lost, and no client waits for it.

@@ -63,13 +63,19 @@ pub fn swarm_with_leaders<S: Subject>(seeds: Range<u64>, operations: u64, events
     expect_operations::<S>(&summary, operations);
 }
 
-/// A swarm of a variant of Raft or Multi-Paxos, in which every fault and event occurs.
-pub fn swarm_of_variant<S: Subject>(variant: &'static str, seeds: Range<u64>) -> Summary {
+/// A swarm in a variant of the system, as `qlab sim --variant` names it.
+pub fn swarm_in_variant<S: Subject>(variant: &'static str, seeds: Range<u64>) -> Summary {
     let world = |seed| {
         attempt(&schedule_of_any_size::<S>(seed, Choice::Swarm, Some(variant)), &Setup::<S>::default())
     };
     let summary = campaign(seeds, &world, &|_| ());
     assert!(summary.failures.is_empty(), "{} {variant}: {:#?}", S::NAME, summary.failures);
+    summary
+}
+
+/// The same for Raft or Multi-Paxos, where every fault and event must occur.
+pub fn thorough_swarm_in_variant<S: Subject>(variant: &'static str, seeds: Range<u64>) -> Summary {
+    let summary = swarm_in_variant::<S>(variant, seeds);
     expect_faults_except::<S>(&[], &summary);
     expect_events::<S>(&summary, &[JOURNAL_EVENTS, LEADER_EVENTS, LASTING_EVENTS, CALM_EVENTS].concat());
     summary
