@@ -255,8 +255,9 @@ impl<'a> Watcher<'a> {
         Ok(Duration::MAX)
     }
 
-    /// The resources of a continuous window. An eventually consistent store may leave work for later: its resources count until it has
-    /// converged, with the window's share of the commands that were answered by then.
+    /// The resources of a continuous window. An eventually consistent store may leave work for later: its
+    /// resources count until it has converged, with the window's share of the commands that were answered by
+    /// then.
     pub(super) fn used(&self) -> Vec<Used> {
         let since = |before: &[Used], after: &[Used]| -> Vec<Used> {
             before.iter().zip(after).map(|(before, after)| after.since(before)).collect()

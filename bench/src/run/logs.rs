@@ -7,8 +7,8 @@ use qlab_report::Cell;
 
 use crate::common::folder;
 
-/// Copies the logs that the nodes of a row have left in `dir` to the run's folder, if the row needs them, and removes the originals. Returns a
-/// remark that names the copies.
+/// Copies the logs that the nodes of a row have left in `dir` to the run's folder, if the row needs them, and
+/// removes the originals. Returns a remark that names the copies.
 pub(super) fn keep(dir: &Path, cell: &Cell, run_dir: &Path) -> Option<String> {
     let prefix = format!("log-{}-{}-{}", cell.round, cell.cell.replace('/', "-"), cell.system);
     let copied = if cell.verdict.holds() { Ok(false) } else { copy(dir, run_dir, &prefix) };

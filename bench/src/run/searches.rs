@@ -1,4 +1,5 @@
-//! The measurements of searches: for capacities, and for the closed loop that saturates a system in continuous windows.
+//! The measurements of searches: for capacities, and for the closed loop that saturates a system in
+//! continuous windows.
 //!
 //! The searches for capacities of a round advance together, each by one rate at a time, so that all meet the same machine.
 

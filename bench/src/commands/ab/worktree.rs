@@ -1,8 +1,8 @@
 //! Builds git revisions, all in one worktree and one build folder.
 //!
-//! Cargo compiles a crate again only if one of its files is newer than its last build, and git writes only the
-//! files in which two revisions differ. So a further revision costs as much as an edit. That is correct only
-//! if the build folder gets no crates from other sources while the worktree exists.
+//! Cargo compiles a crate again only if one of its files is newer than its last build, and git writes only
+//! the files in which two revisions differ. So a further revision costs as much as an edit. That is correct
+//! only if the build folder gets no crates from other sources while the worktree exists.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -71,7 +71,8 @@ fn claim(folder: &Path, work: &WorkDir) -> anyhow::Result<()> {
 
 /// Gives an existing worktree exactly the files of a commit.
 fn switch(source: &Path, commit: &str) -> anyhow::Result<()> {
-    // In a damaged worktree, git would find the user's repository. In a copied one, it would find the original.
+    // In a damaged worktree, git would find the user's repository. In a copied one, it would find the
+    // original.
     let git_dir = succeed(git_in(source).args(["rev-parse", "--absolute-git-dir"]))?;
     let git_dir = Path::new(&git_dir);
     let registered = git_dir.join(fs::read_to_string(git_dir.join("gitdir"))?.trim_end());

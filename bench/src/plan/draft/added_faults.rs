@@ -13,7 +13,8 @@ use crate::plan::faults::Random;
 use crate::plan::{Point, Scalar, Schedule};
 
 impl Draft {
-    /// If these faults do not fit, lengthens the plan's window until it shows them and the recovery from them.
+    /// If these faults do not fit, lengthens the plan's window until it shows them and the recovery from
+    /// them.
     pub(crate) fn grow_window_for(&mut self, faults: &str) {
         if let Ok(Some(own)) = self.header("measure", None, |value| duration(value, MEASURE_MIN).map(Some))
             && let Some(needed) = longer_window(faults, own)

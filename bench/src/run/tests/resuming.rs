@@ -11,7 +11,8 @@ fn cycles(ran: &Ran) -> Vec<u32> {
     ran.cells().iter().flat_map(|cell| Extras::of(cell).turns).map(|turn| turn.cycle).collect()
 }
 
-/// Wherever a run ends early, it must come to the rows of a whole run, and measure no step twice but the last.
+/// Wherever a run ends early, it must come to the rows of a whole run, and measure no step twice but the
+/// last.
 fn assert_resumes_anywhere(plan: &Plan, script: fn() -> Script, step_max: usize) {
     let whole = script().run(plan);
     for at in 0..whole.script.measured.len() {

@@ -39,7 +39,8 @@ pub fn benchmark() {
     if !selected.is_empty() {
         print!("{}", Table::measure(&selected, cycles));
     } else if !has_bursts {
-        // This is no error, because `cargo bench --workspace` passes a filter to the benchmarks of all crates.
+        // This is no error, because `cargo bench --workspace` passes a filter to the benchmarks of all
+        // crates.
         eprintln!("no benchmark of the cores is selected: `cargo bench -- --list` shows their ids");
     }
 }

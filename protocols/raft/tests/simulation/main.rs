@@ -1,6 +1,7 @@
 //! Raft in the simulator: scenarios, short campaigns, and seeds that have shown a bug.
 //!
-//! They answer soon after an edit. Longer campaigns, which must reach every fault and event, are in `qlab-node`.
+//! They answer soon after an edit. Longer campaigns, which must reach every fault and event, are in
+//! `qlab-node`.
 
 #![cfg(feature = "simulation")]
 

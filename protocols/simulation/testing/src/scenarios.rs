@@ -1,4 +1,5 @@
-//! Every scenario must print the output in its text. `QLAB_REWRITE=1` writes the actual output into the files.
+//! Every scenario must print the output in its text. `QLAB_REWRITE=1` writes the actual output into the
+//! files.
 
 use std::fs;
 use std::path::{Path, PathBuf};

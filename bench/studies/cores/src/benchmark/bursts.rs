@@ -1,8 +1,8 @@
 //! The benchmarks `commits/SYSTEM/N`, `writes/SYSTEM/N` and `decisions/SYSTEM/N`. One iteration replicates a
 //! burst of N writes of 64 bytes.
 //!
-//! They time the protocol's rules alone, without encoding, state machine or real keys. Each family has its own
-//! load, so compare them only between revisions.
+//! They time the protocol's rules alone, without encoding, state machine or real keys. Each family has its
+//! own load, so compare them only between revisions.
 
 use std::hint::black_box;
 use std::ops::Range;
@@ -160,7 +160,8 @@ fn write<P: Protocol>(pump: &mut Pump<P>, requests: &[Batch]) {
     assert_eq!(black_box(pump.replies(node)) - before, requests.len() as u64, "a request has no answer");
 }
 
-/// Puts to a store without a log. `spread` brings them to the replicas that the acknowledgements have not waited for.
+/// Puts to a store without a log. `spread` brings them to the replicas that the acknowledgements have not
+/// waited for.
 fn writes<P: Protocol>(
     groups: &mut Groups<'_>,
     config: &P::Config,

@@ -11,7 +11,8 @@ use crate::{Cost, Harness};
 
 pub(super) const KEYS: u32 = 10_000;
 pub(super) const OUTSTANDING: [u32; 3] = [1, 64, 4096];
-/// Registers that are written once would fill the memory, so their cluster is replaced after so many operations.
+/// Registers that are written once would fill the memory, so their cluster is replaced after so many
+/// operations.
 const WRITE_ONCE_OPERATIONS_MAX: u64 = 1 << 20;
 
 /// One system under one load.
@@ -50,7 +51,8 @@ impl ClosedLoop {
         cost
     }
 
-    /// The time of the replicas for so many iterations. Answers come in batches, so it is scaled to their number.
+    /// The time of the replicas for so many iterations. Answers come in batches, so it is scaled to their
+    /// number.
     fn time_of(&mut self, iterations: u64) -> Duration {
         let operations = iterations * u64::from(self.case.outstanding);
         let mut cost = Cost::default();
