@@ -135,7 +135,9 @@ fn a_quota_that_cannot_be_read_is_stated_or_the_first_error_for_lack_of_space_en
 fn tokens_that_expire_or_become_old_fail_no_operation() {
     let mut servers = Servers::new();
     servers.sh("printf test-only > key").unwrap();
-    let [address] = servers.etcd("--bcrypt-cost 4 --auth-token jwt,priv-key=key,sign-method=HS256,ttl=2s");
+    // Without syncs, a busy disk cannot cause the outage that this test would blame on a token.
+    let [address] = servers
+        .etcd("--unsafe-no-fsync --bcrypt-cost 4 --auth-token jwt,priv-key=key,sign-method=HS256,ttl=2s");
     let etcd = Member(&servers, address);
     for step in [&format!("user add root:{PASSWORD}"), "user grant-role root root", "auth enable"] {
         etcd.ctl(step).unwrap();
