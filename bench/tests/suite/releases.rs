@@ -253,7 +253,8 @@ fn a_prediction_with_sites_keeps_the_keys_files_and_columns_of_recent_releases()
 #[test]
 fn turns_groups_and_dry_runs_keep_the_keys_and_columns_of_the_last_release() {
     let (dir, earlier) = (temp_dir(), run_dir(LAST, "run-turns"));
-    let flags = "--system unreplicated,raft --groups 2 --keys 100 --load closed:8 --turns 100ms \
+    // A row has the keys of its tail from 1,000 operations on. An open loop offers them at any speed.
+    let flags = "--system unreplicated,raft --groups 2 --keys 100 --load open:5000/constant --turns 100ms \
                  --warmup 100ms --measure 400ms --repeats 2";
     let printed = run(flags, dir.path());
     assert_has_keys(&printed.to_string(), &stored(LAST).join("json/run-turns.json"));
