@@ -128,6 +128,10 @@ impl<V: Stored> steps::Step for KeyedStep<V> {
         ITEM_BYTES + self.key.len() + self.step.value().map_or(0, V::size_bytes)
     }
 
+    fn kind(&self) -> &dyn std::fmt::Debug {
+        &self.step
+    }
+
     // Values can be long, and small messages should not wait behind them.
     fn is_bulk(&self) -> bool {
         self.step.value().is_some()

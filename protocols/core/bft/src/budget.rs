@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use qlab_kernel::knob::Knob;
-use qlab_kernel::{NodeId, Outgoing, Sink, Wire};
+use qlab_kernel::wire::encoded_len;
+use qlab_kernel::{NodeId, Outgoing, Wire};
 
 /// The longest interval that gets only the base allowance.
 const BASE_INTERVAL: Duration = Duration::from_millis(100);
@@ -59,9 +60,7 @@ impl Budget {
     /// Charges each message to its receiver.
     pub fn charge_sent(&mut self, sent: &[Outgoing<impl Wire>]) {
         for Outgoing { to, message, .. } in sent {
-            let mut length = Length(0);
-            message.encode(&mut length);
-            self.charge_bytes(*to, length.0);
+            self.charge_bytes(*to, encoded_len(message));
         }
     }
 
@@ -74,15 +73,6 @@ impl Budget {
 
     fn left(&self, peer: NodeId) -> usize {
         self.allowance.saturating_sub(self.spent.get(&peer).copied().unwrap_or_default())
-    }
-}
-
-/// Counts bytes without copying them.
-struct Length(usize);
-
-impl Sink for Length {
-    fn put(&mut self, bytes: &[u8]) {
-        self.0 += bytes.len();
     }
 }
 

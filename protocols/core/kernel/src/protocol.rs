@@ -109,6 +109,13 @@ pub trait Protocol: Sized {
 pub trait Message: Wire + Clone + Debug {
     /// The lane that the message is sent on.
     fn lane(&self) -> Lane;
+
+    /// Visits each value that it carries, with its bytes. Simulations add up the traffic by the names of
+    /// their variants.
+    #[doc(hidden)]
+    fn visit_parts(&self, visit: &mut dyn FnMut(&dyn Debug, usize)) {
+        visit(self, crate::wire::encoded_len(self));
+    }
 }
 
 impl Message for Infallible {

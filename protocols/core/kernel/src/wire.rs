@@ -72,6 +72,22 @@ impl Sink for BytesMut {
     }
 }
 
+/// The length of a value's encoding, without a copy of its bytes.
+#[doc(hidden)]
+pub fn encoded_len(value: &impl Wire) -> usize {
+    struct Length(usize);
+
+    impl Sink for Length {
+        fn put(&mut self, bytes: &[u8]) {
+            self.0 += bytes.len();
+        }
+    }
+
+    let mut length = Length(0);
+    value.encode(&mut length);
+    length.0
+}
+
 /// A value with an encoding.
 pub trait Wire: Sized {
     /// Appends this value's encoding.

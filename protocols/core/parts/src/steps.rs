@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 
+use qlab_kernel::wire::encoded_len;
 use qlab_kernel::{Lane, Reader, Sink, Wire, WireError};
 
 /// One protocol step: a request or an answer about a key or a range of keys.
@@ -12,6 +13,12 @@ pub trait Step: Wire + Clone + Debug {
     /// Whether the step can be large, as steps with values are. A message with such a step takes the bulk lane, where it does not
     /// delay messages of small steps.
     fn is_bulk(&self) -> bool;
+
+    /// The value whose variant names the step.
+    #[doc(hidden)]
+    fn kind(&self) -> &dyn Debug {
+        self
+    }
 }
 
 /// Maximum number of steps in one message.
@@ -27,6 +34,12 @@ pub struct Steps<S> {
 impl<S: Step> qlab_kernel::Message for Steps<S> {
     fn lane(&self) -> Lane {
         if self.steps.iter().any(Step::is_bulk) { Lane::Bulk } else { Lane::Control }
+    }
+
+    fn visit_parts(&self, visit: &mut dyn FnMut(&dyn Debug, usize)) {
+        for step in &self.steps {
+            visit(step.kind(), encoded_len(step));
+        }
     }
 }
 
