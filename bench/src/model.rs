@@ -22,7 +22,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use qlab_loadgen::clock::nanoseconds;
-use qlab_os::model::{Hardware, Seat};
+use qlab_os::model::{Hardware, Seat, Steps};
 
 pub(crate) use self::blueprint::Blueprint;
 pub(crate) use self::bottleneck::{Seen, prediction};
@@ -72,7 +72,7 @@ impl Model {
         }
         let processor = &self.blueprint.processor;
         let mut hardware = Hardware {
-            reference: Some(processor.reference()),
+            steps: Steps::Timed(Some(processor.reference())),
             costs: processor.costs(),
             ..Hardware::default()
         };

@@ -46,7 +46,7 @@ pub fn process_cpu_ns() -> u64 {
     if model::is_active() { model::with(Model::process_cpu_ns) } else { real_ns(ClockId::ProcessCPUTime) }
 }
 
-/// The real clocks at the moment at which virtual time begins.
+/// The clocks at the moment at which virtual time begins.
 #[derive(Clone, Copy)]
 pub(crate) struct Origin {
     pub(crate) monotonic_ns: u64,
@@ -55,6 +55,12 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
+    /// A day after the start of the machine, on 1 January 2026. Code sees only the distances between instants.
+    pub(crate) fn fixed() -> Self {
+        const SECOND_NS: u64 = 1_000_000_000;
+        Self { monotonic_ns: 86_400 * SECOND_NS, wall_ns: 1_767_225_600 * SECOND_NS, instant: real_instant() }
+    }
+
     pub(crate) fn now() -> Self {
         Self {
             monotonic_ns: real_ns(ClockId::Monotonic),

@@ -1,7 +1,8 @@
 //! The operating system under replicas and load generators: the real one, or a model of a cluster in virtual time. Only the laboratory's
 //! own crates use it, and nothing here is promised.
 //!
-//! Each call goes to Linux, unless the calling thread is inside `model::run`. So a prediction runs the code of a measurement.
+//! Each call goes to Linux, unless the calling thread is inside `model::run`. So a prediction, or a simulation
+//! of the whole stack, runs the code of a measurement.
 //!
 //! | module | holds |
 //! |---|---|

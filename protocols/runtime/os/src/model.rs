@@ -5,19 +5,26 @@
 //! between. The scheduler then plays that script on a virtual core, where it may be preempted, and runs the next step when it is over. So
 //! nothing is seen before the work that has made it is paid for.
 //!
+//! A step is *timed* on this machine, which makes a prediction. Or its work is *counted*, and then a seed
+//! replays exactly: see [`Steps`].
+//!
 //! The caller of [`run`] is no thread of the model. Its work takes no virtual time, and time passes only while it waits.
 //!
 //! | module | holds |
 //! |---|---|
 //! | `hardware` | the description of a cluster, and the costs of system calls |
 //! | `meter`, `pace` | the processor time of a step; the same on a named processor |
+//! | `work` | the cost of counted work |
 //! | `steps` | threads as their code sees them |
 //! | `scheduler`, `fair` | threads as cores see them; the choice among those of one core |
 //! | `network`, `disk`, `queue` | sockets and links; disks; their common queue |
 //! | `process` | start, pause and kill; standard input and output |
 //! | `task` | futures on a thread of the model |
 //! | `usage` | for how long each resource was busy |
+//! | `census`, `digest` | sums of what has happened; a hash of all events |
 
+pub mod census;
+mod digest;
 pub mod disk;
 mod fair;
 mod hardware;
@@ -32,19 +39,23 @@ pub mod task;
 #[cfg(test)]
 mod tests;
 mod usage;
+mod work;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-use rand_pcg::Pcg64Mcg;
+use rand::{Rng, SeedableRng};
+use rand_pcg::{Pcg64, Pcg64Mcg};
 
-pub use self::hardware::{Cost, Costs, Disk, Hardware, Link, Seat, Times, Waking};
+pub use self::digest::Digest;
+pub use self::hardware::{Cost, Costs, Disk, Hardware, Link, Seat, Steps, Times, Waking};
 pub use self::network::{Datagrams, Port, route_mtu};
 pub use self::pace::Reference;
 pub use self::process::{Launch, Process};
 pub use self::steps::{Thread, catch_up, compute, uncharged, waited_ns};
 pub(crate) use self::steps::{park, sleep_until, until};
 pub use self::usage::{SeatUsage, Usage};
+pub use self::work::{Work, count};
 use crate::clock::Origin;
 
 thread_local! {
@@ -57,6 +68,22 @@ thread_local! {
 #[inline]
 pub fn is_active() -> bool {
     IS_ACTIVE.get()
+}
+
+/// Whether the caller runs in a model that counts work.
+#[inline]
+pub fn is_counted() -> bool {
+    is_active() && with(|model| matches!(model.hardware.steps, Steps::Counted))
+}
+
+/// Bytes that follow from the seed of a counted model, in place of keys and other secret random values.
+/// Everywhere else there are none: a real process must ask the system.
+pub fn seeded_bytes<const N: usize>() -> Option<[u8; N]> {
+    is_counted().then(|| {
+        let mut bytes = [0; N];
+        with(|model| model.secrets.fill_bytes(&mut bytes));
+        bytes
+    })
 }
 
 /// Runs `work` with a model as its operating system, and then kills what still runs. Threads that it starts itself have the last seat.
@@ -106,6 +133,10 @@ pub(crate) struct Model {
     /// The waits of each seat for its disk.
     syncing: Vec<disk::Syncing>,
     rng: Pcg64Mcg,
+    secrets: Pcg64,
+    census: census::Census,
+    periods: Vec<census::Period>,
+    digest: Digest,
 }
 
 /// The time of an event, and its number, which keeps those of one time in order.
@@ -124,16 +155,30 @@ enum Event {
     Arrived(Box<network::Flight>),
 }
 
+impl Event {
+    /// The number of its core, thread or port.
+    fn place(&self) -> usize {
+        match self {
+            Self::Worked(core) => *core,
+            Self::Alarm(thread) => thread.0,
+            Self::Admitted(flight) | Self::Reached(flight) | Self::Arrived(flight) => flight.port.into(),
+        }
+    }
+}
+
 impl Model {
     fn new(hardware: Hardware, seed: u64) -> Self {
-        let origin = Origin::now();
+        let (origin, meter) = match hardware.steps {
+            Steps::Timed(_) => (Origin::now(), meter::Meter::timed()),
+            Steps::Counted => (Origin::fixed(), meter::Meter::Counted { work_ns: 0 }),
+        };
         Self {
             origin,
             now_ns: origin.monotonic_ns,
             events: BTreeMap::new(),
             scheduled: 0,
             step: None,
-            meter: meter::Meter::new(),
+            meter,
             pace: pace::Pace::default(),
             threads: Vec::new(),
             cores: hardware.core_speeds.iter().map(|_| Default::default()).collect(),
@@ -142,6 +187,10 @@ impl Model {
             disks: vec![Default::default(); hardware.disks.len()],
             syncing: vec![Default::default(); hardware.seats.len()],
             rng: Pcg64Mcg::new(seed.into()),
+            secrets: Pcg64::seed_from_u64(seed),
+            census: census::Census::default(),
+            periods: Vec::new(),
+            digest: Digest::default(),
             hardware,
         }
     }
@@ -164,6 +213,10 @@ impl Model {
         while let Some(first) = self.events.first_entry().filter(|first| first.key().0 <= deadline_ns) {
             let ((at_ns, _), event) = first.remove_entry();
             self.now_ns = at_ns;
+            self.sample_if_due();
+            self.census.events += 1;
+            self.digest.add(at_ns);
+            self.digest.add(event.place() as u64);
             match event {
                 Event::Worked(core) => {
                     if let Some(thread) = self.worked(core) {

@@ -12,8 +12,7 @@ use super::Reference;
 /// The resources of a cluster. Seats that name the same one share it.
 #[derive(Clone, Debug, Default)]
 pub struct Hardware {
-    /// `None` if a speed of 1 is that of this host machine, from moment to moment.
-    pub reference: Option<Reference>,
+    pub steps: Steps,
     /// The speed of each core.
     pub core_speeds: Vec<f64>,
     /// These cores become faster as far as their threads need it, so they limit nothing.
@@ -24,6 +23,22 @@ pub struct Hardware {
     /// If the last seat is spread over n sites: the time that a bit takes between each site and each seat. Its port p is at site p mod n.
     pub site_delays_ns: Vec<Vec<u64>>,
     pub costs: Costs,
+}
+
+/// How the processor time of a step is found.
+#[derive(Clone, Copy, Debug)]
+pub enum Steps {
+    /// It is measured here. Without a reference, a speed of 1 is that of this machine, from moment to moment.
+    Timed(Option<Reference>),
+    /// It follows from the [`Work`](super::Work) that the thread reports. Clocks begin at a fixed time and
+    /// keys follow from the seed, so nothing depends on this machine.
+    Counted,
+}
+
+impl Default for Steps {
+    fn default() -> Self {
+        Self::Timed(None)
+    }
 }
 
 /// Where a process runs. Resources are named by their places in [`Hardware`].

@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::queue::{Queue, time_ns};
 use super::scheduler::{Action, State, Wait};
 use super::steps::{call, catch_up, end_step};
-use super::{Cost, Event, Model, Thread, with};
+use super::{Cost, Event, Model, Steps, Thread, Work, with};
 use crate::clock::after_ns;
 
 /// Bytes that a datagram takes on a link besides its contents: UDP 8, IPv4 20, and Ethernet 38 with preamble and gap.
@@ -33,10 +33,26 @@ pub struct Datagrams {
     pub ecn: u8,
 }
 
+impl Datagrams {
+    fn count(&self) -> usize {
+        self.contents.len().div_ceil(self.segment_bytes)
+    }
+
+    /// What it takes to encrypt or decrypt them, unless that is part of a timed step.
+    fn counted_ns(&self, steps: Steps) -> u64 {
+        match steps {
+            Steps::Timed(_) => 0,
+            Steps::Counted => {
+                Work::Datagrams(self.count()).time_ns() + Work::Bytes(self.contents.len()).time_ns()
+            }
+        }
+    }
+}
+
 /// Datagrams on their way, as their receiver will see them.
 pub(super) struct Flight {
     datagrams: Datagrams,
-    port: u16,
+    pub(super) port: u16,
     /// The seat of their sender.
     seat: usize,
     /// The time that they took in their flow or on the link of their sender, whichever is longer.
@@ -107,7 +123,10 @@ impl Port {
         call(|model| {
             let mut datagrams = copy();
             let port = std::mem::replace(&mut datagrams.remote, self.0).port();
+            model.charge(datagrams.counted_ns(model.hardware.steps));
             model.charge_call(model.hardware.costs.send, datagrams.contents.len());
+            model.census.datagram_bytes += datagrams.contents.len() as u64;
+            model.digest.add(datagrams.contents.len() as u64);
             let seat = model.caller().seat;
             model.script(Action::Send(Box::new(Flight { datagrams, port, seat, sending_ns: 0 })));
         });
@@ -122,6 +141,7 @@ impl Port {
             for (number, datagrams) in socket.arrived.drain(..count).enumerate() {
                 socket.bytes -= datagrams.contents.len() + BOOKKEEPING_BYTES;
                 cost_ns += model.hardware.costs.receive.of(datagrams.contents.len());
+                cost_ns += datagrams.counted_ns(model.hardware.steps);
                 copy(number, &datagrams);
             }
             model.charge_call(Cost { call_ns: cost_ns as f64, ..model.hardware.costs.receive }, 0);
@@ -230,9 +250,8 @@ impl Model {
 impl Flight {
     /// When they begin to cross a link, and how long that takes; `None` if its queue is full.
     fn book(&self, queue: &mut Queue, bytes_per_s: f64, now_ns: u64) -> Option<(u64, u64)> {
-        let Datagrams { contents, segment_bytes, .. } = &self.datagrams;
-        let length_ns =
-            time_ns(contents.len() + FRAMING_BYTES * contents.len().div_ceil(*segment_bytes), bytes_per_s);
+        let bytes = self.datagrams.contents.len() + FRAMING_BYTES * self.datagrams.count();
+        let length_ns = time_ns(bytes, bytes_per_s);
         (queue.backlog_ns(now_ns) <= time_ns(BUFFER_BYTES, bytes_per_s))
             .then(|| (queue.book(now_ns, length_ns), length_ns))
     }

@@ -122,7 +122,12 @@ pub(crate) fn read_line() -> String {
 
 pub(crate) fn write_line(line: String) {
     catch_up();
-    call(|model| model.own_process().on_line.as_mut().map(|on_line| on_line(line)));
+    call(|model| {
+        model.digest.add_line(&line);
+        if let Some(on_line) = &mut model.own_process().on_line {
+            on_line(line);
+        }
+    });
 }
 
 pub(crate) fn variable(name: &str) -> Option<String> {

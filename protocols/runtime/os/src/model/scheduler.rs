@@ -194,6 +194,7 @@ impl Model {
     pub(super) fn wake(&mut self, thread: Thread, by: Option<Thread>) {
         let alarm = self.threads[thread.0].alarm.take();
         self.cancel(alarm);
+        self.census.wake_ups += 1;
         self.threads[thread.0].state = State::Ready;
         self.threads[thread.0].script.push_back((0, Action::Continue));
         self.add_work(thread, self.hardware.costs.switch_ns);

@@ -6,7 +6,8 @@ use std::time::Duration;
 use generator::{Generator, Gn};
 
 use super::scheduler::{Action, ThreadState, Wait};
-use super::{Cost, Model, is_active, with};
+use super::work::STEP_NS;
+use super::{Cost, Model, Steps, is_active, with};
 
 /// Size of a thread's stack in words: 8 MiB, as that of a main thread. Only the pages that are used take memory.
 const STACK_WORDS: usize = 1 << 20;
@@ -60,10 +61,14 @@ impl Thread {
     pub(super) fn step(self) {
         let begin = |model: &mut Model| {
             let coroutine = model.threads[self.0].coroutine.take()?;
-            let host_speed = model.hardware.reference.map_or(1.0, |reference| model.pace.speed(reference));
+            let host_speed = match model.hardware.steps {
+                Steps::Timed(Some(reference)) => model.pace.speed(reference),
+                Steps::Timed(None) | Steps::Counted => 1.0,
+            };
             let speed = model.speed(self);
             model.step = Some(Step { thread: self, speed, host_speed, worked_ns: 0, scripted_ns: 0 });
             model.meter.lap_ns();
+            model.meter.add(STEP_NS);
             Some(coroutine)
         };
         let Some(mut coroutine) = with(begin) else { return };

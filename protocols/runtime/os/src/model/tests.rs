@@ -110,9 +110,9 @@ fn real_work_is_scaled_to_the_reference_and_charged_without_a_real_pause() {
         std::thread::park_timeout(SECOND / 4);
     };
     let hardware = Hardware { core_speeds: vec![0.05; 3], ..three() };
-    let reference = Some(Reference { run_ns: || 1000, time_ns: 3000 });
+    let steps = Steps::Timed(Some(Reference { run_ns: || 1000, time_ns: 3000 }));
     let seconds = |hardware| run(hardware, 0, || start(0, work).seconds());
-    assert_eq!([hardware.clone(), Hardware { reference, ..hardware }].map(seconds), [1.0, 3.0]);
+    assert_eq!([hardware.clone(), Hardware { steps, ..hardware }].map(seconds), [1.0, 3.0]);
 }
 
 #[test]
@@ -213,4 +213,77 @@ fn a_paused_process_reads_its_input_when_it_continues() {
         reader.0.set_paused(false);
         assert_eq!(reader.seconds(), 86_401.0);
     });
+}
+
+fn counted() -> Hardware {
+    Hardware { steps: Steps::Counted, ..three() }
+}
+
+#[test]
+fn a_counted_step_takes_the_time_of_its_reported_work_alone() {
+    let signature = Work::Signatures(1);
+    let run_with = |real_work: Duration| {
+        run(Hardware { core_speeds: vec![0.5; 3], ..counted() }, 0, || {
+            let signatures = 1_000_000_000 / signature.time_ns();
+            let process = start(0, move || {
+                let until_ns = real_ns(ClockId::ThreadCPUTime) + real_work.as_nanos() as u64;
+                while real_ns(ClockId::ThreadCPUTime) < until_ns {}
+                (0..signatures).for_each(|_| count(signature));
+            });
+            (process.seconds(), monotonic_ns(), crate::clock::wall_ns(), Digest::now())
+        })
+    };
+    let (quick, slow) = (run_with(Duration::ZERO), run_with(SECOND / 20));
+    assert_eq!(quick.0, 2.0);
+    assert_eq!(quick, slow);
+}
+
+#[test]
+fn the_digest_changes_with_a_nanosecond_of_work_and_with_a_line_of_output() {
+    let digest = |bytes: usize, line: &'static str| {
+        run(counted(), 0, || {
+            let main = move || {
+                count(Work::Bytes(bytes));
+                crate::process::write_line(line.to_owned()).unwrap();
+            };
+            start(0, main).seconds();
+            Digest::now()
+        })
+    };
+    assert_eq!(digest(20, "a"), digest(20, "a"));
+    assert_ne!(digest(20, "a"), digest(40, "a"));
+    assert_ne!(digest(20, "a"), digest(20, "b"));
+}
+
+#[test]
+fn only_the_thread_of_a_counted_model_gets_seeded_bytes() {
+    let drawn = |seed| run(counted(), seed, || [seeded_bytes::<16>(), seeded_bytes()]);
+    assert!(drawn(1)[0].is_some() && drawn(1)[0] != drawn(1)[1]);
+    assert_eq!(drawn(1), drawn(1));
+    assert_ne!(drawn(1), drawn(2));
+    let beside = run(counted(), 1, || std::thread::spawn(seeded_bytes::<16>).join().unwrap());
+    let (in_prediction, afterwards) = (run(three(), 1, seeded_bytes::<16>), seeded_bytes::<16>());
+    assert_eq!([beside, in_prediction, afterwards], [None; 3]);
+}
+
+#[test]
+fn a_period_has_the_reports_of_its_own_time_even_of_a_process_that_was_killed() {
+    let periods = run(counted(), 0, || {
+        census::begin_period();
+        let process = start(0, || {
+            loop {
+                sleep(SECOND);
+                census::report(|census| census.retries += 1);
+                census::report_message("Probe", 10);
+            }
+        });
+        sleep(SECOND * 5 / 2);
+        census::begin_period();
+        sleep(3 * SECOND);
+        drop(process);
+        sleep(3 * SECOND);
+        census::periods()
+    });
+    let sums = periods.iter().map(|period| (period.sum().retries, period.traffic["Probe"].bytes));
+    assert_eq!(Vec::from_iter(sums), [(2, 20), (3, 30)]);
 }
