@@ -1,6 +1,6 @@
 //! Configurations of the replicas of a cluster.
 
-use std::hash::{BuildHasher, Hasher, RandomState};
+use std::hash::{BuildHasher, RandomState};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ pub(super) fn configurations(
     let fingerprints: Vec<_> = identities.iter().map(Identity::fingerprint).collect();
     let replica_keys: Vec<_> = identities.iter().map(PublicKey::of).collect();
     // Random: nothing that is measured depends on it.
-    let hash_key = RandomState::new().build_hasher().finish();
+    let hash_key = model::seeded_bytes().map_or_else(|| RandomState::new().hash_one(()), u64::from_le_bytes);
     // Not the process number: in containers every laboratory can have the same one.
     let cluster = format!("qlab-{}-{group}", &client.fingerprint().to_string()[..16]);
     let modelled_ns = model::seats().into_iter().flat_map(|seat| seat.delays_ns).max();

@@ -11,7 +11,7 @@
 //! A handshake that proves a listed key does not count, so a client can open any number of connections one after the other.
 
 use std::collections::HashSet;
-use std::hash::{BuildHasher, RandomState};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ impl Meter {
 #[derive(Debug)]
 pub(crate) struct Admission {
     replicas: HashSet<(IpAddr, u16)>,
-    secret: RandomState,
+    secret: [u8; 16],
     sources: Vec<Meter>,
     all_sources: Meter,
 }
@@ -62,7 +62,8 @@ impl Admission {
     pub(crate) fn new(replicas: impl Iterator<Item = SocketAddr>) -> Self {
         let replicas = replicas.map(|replica| (replica.ip().to_canonical(), replica.port())).collect();
         let sources = vec![Meter::default(); PLACES];
-        Self { replicas, secret: RandomState::new(), sources, all_sources: Meter::default() }
+        let secret = crate::random::bytes().expect("the system's random generator works");
+        Self { replicas, secret, sources, all_sources: Meter::default() }
     }
 
     /// Whether a datagram from `source` passes. `now` is the time since any fixed moment.
@@ -90,8 +91,10 @@ impl Admission {
         let address = source.ip().to_canonical();
         // A remote host has one limit for all its ports. On the loopback address, each port has its own, because it belongs to
         // another program.
-        self.secret.hash_one((address, if address.is_loopback() { source.port() } else { 0 })) as usize
-            % PLACES
+        let port = if address.is_loopback() { source.port() } else { 0 };
+        let mut hasher = DefaultHasher::new();
+        (self.secret, address, port).hash(&mut hasher);
+        hasher.finish() as usize % PLACES
     }
 }
 

@@ -60,9 +60,7 @@ pub struct Identity {
 impl Identity {
     /// A new key from the system's random generator.
     pub fn generate() -> Result<Self, IdentityError> {
-        let mut secret = [0; SECRET_BYTES];
-        let random = rustls::crypto::ring::default_provider().secure_random;
-        random.fill(&mut secret).map_err(|_| IdentityError::NoRandomness)?;
+        let secret = crate::random::bytes::<SECRET_BYTES>().map_err(|_| IdentityError::NoRandomness)?;
         Self::from_pkcs8([&PKCS8_PREFIX[..], &secret].concat().into())
     }
 

@@ -26,6 +26,7 @@
 //! | `device` | the system calls of a real or a modelled socket |
 //! | `admission` | limits the rate of packets that may begin a connection |
 //! | `quic`, `tls` | the configuration of QUIC, and authentication by raw public keys |
+//! | `random` | random values for keys and connection identifiers |
 //! | `framing`, [`queue`] | frames on a byte stream, and bounded queues of them |
 //! | `tuning` | the constants of the transport, each with its reason |
 //!
@@ -55,6 +56,7 @@ pub mod link;
 mod network;
 pub mod queue;
 mod quic;
+mod random;
 pub mod roster;
 pub mod socket;
 mod tls;

@@ -14,6 +14,7 @@ use std::{fmt, io};
 use bytes::Bytes;
 use qlab_kernel::Lane;
 pub(crate) use qlab_os::clock::now as clock;
+use qlab_os::model::{self, Work};
 use quinn_proto::crypto::rustls::QuicServerConfig;
 use quinn_proto::{
     ConnectError, ConnectionError, ConnectionHandle, DatagramEvent, Event, Incoming, StreamEvent,
@@ -94,7 +95,8 @@ impl Network {
         // This configuration is replaced for each connection, once its remote address is known.
         let address = udp.device.local_address()?;
         let server = crypto.clone().map(|crypto| Arc::new(quic::server_config(crypto, address)));
-        let quic = quinn_proto::Endpoint::new(config, server, udp.device.can_discover_mtu(), None);
+        let seed = model::seeded_bytes();
+        let quic = quinn_proto::Endpoint::new(config, server, udp.device.can_discover_mtu(), seed);
         Ok(Self {
             udp,
             quic,
@@ -317,6 +319,8 @@ impl Network {
     }
 
     fn add(&mut self, handle: ConnectionHandle, quic: quinn_proto::Connection, now: Instant) -> LinkId {
+        // Each side of a handshake signs, verifies, and exchanges a key.
+        model::count(Work::Signatures(3));
         self.started += 1;
         let link = LinkId(self.started << PLACE_BITS | handle.0 as u64);
         let place = link.place();

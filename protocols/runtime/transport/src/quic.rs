@@ -2,12 +2,11 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use quinn_proto::crypto::{CryptoError, HmacKey};
 use quinn_proto::{ConnectionError, ConnectionId, ConnectionIdGenerator, EndpointConfig, TransportErrorCode};
 use quinn_udp::EcnCodepoint;
-use rustls::crypto::SecureRandom;
 
 use crate::counters::Refused;
 use crate::tls::{self, Plane, TlsError};
@@ -34,11 +33,21 @@ pub(crate) fn server_config(
     config
         .transport_config(transport(remote))
         .migration(false)
+        .time_source(Arc::new(WallClock))
         .max_incoming(HANDSHAKES_MAX)
         .incoming_buffer_size(INCOMING_BUFFER_BYTES)
         .incoming_buffer_size_total(INCOMING_BUFFER_TOTAL_BYTES);
     config.validation_token.sent(0);
     config
+}
+
+/// Dates retry tokens, so that they expire in the virtual time of a model.
+struct WallClock;
+
+impl quinn_proto::TimeSource for WallClock {
+    fn now(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_nanos(qlab_os::clock::wall_ns())
+    }
 }
 
 /// The configuration for dialling `replica`.
@@ -110,17 +119,16 @@ pub(crate) fn udp_transmit<'a>(
 /// before.
 pub(crate) fn endpoint_config(identity: &Identity, datagram_bytes_max: u16) -> EndpointConfig {
     let mut config = EndpointConfig::new(Arc::new(ResetKey(identity.derive("qlab 2026 stateless reset"))));
-    config.cid_generator(|| Box::new(RandomIds(rustls::crypto::ring::default_provider().secure_random)));
+    config.cid_generator(|| Box::new(RandomIds));
     config.max_udp_payload_size(datagram_bytes_max).expect("the limit lies within QUIC's range");
     config
 }
 
-struct RandomIds(&'static dyn SecureRandom);
+struct RandomIds;
 
 impl ConnectionIdGenerator for RandomIds {
     fn generate_cid(&mut self) -> ConnectionId {
-        let mut id = [0; CONNECTION_ID_BYTES];
-        self.0.fill(&mut id).expect("the system's random generator works");
+        let id = crate::random::bytes::<CONNECTION_ID_BYTES>().expect("the system's random generator works");
         ConnectionId::new(&id)
     }
 
