@@ -5,6 +5,7 @@ use std::time::Duration;
 use qlab_trace::ProcessorWaits;
 use tokio::sync::mpsc::Sender;
 
+use super::counted::{self, Reported};
 use super::outcome::RunError;
 use super::spec::Spec;
 use super::stop::Stop;
@@ -32,6 +33,8 @@ pub(super) struct Shell<T> {
     history_taker: Option<Sender<Piece>>,
     pub(super) handed_over_ns: Option<u64>,
     pub(super) counters_before: Counters,
+    /// `None` unless it runs in a model that counts work.
+    reported: Option<Reported>,
 }
 
 impl<T: Target> Shell<T> {
@@ -74,6 +77,7 @@ impl<T: Target> Shell<T> {
             history_taker: spec.history_taker.clone(),
             handed_over_ns: None,
             counters_before: Counters::default(),
+            reported: qlab_os::model::is_counted().then(Reported::default),
         })
     }
 
@@ -158,9 +162,17 @@ impl<T: Target> Shell<T> {
 
     pub(super) fn carry_out(&mut self) {
         self.driver.advance(self.now_ns);
+        if let Some(reported) = &mut self.reported {
+            reported.update(self.driver.counters());
+        }
         for action in self.driver.actions() {
             match action {
-                Action::Send { link, request } => self.target.send(link, request),
+                Action::Send { link, request } => {
+                    if self.reported.is_some() {
+                        counted::sent(&request);
+                    }
+                    self.target.send(link, request);
+                }
                 Action::Redirect { link, leader } => self.target.redirect(link, leader),
             }
         }

@@ -17,6 +17,10 @@ use crate::tape::TAPE_ENTRIES_MAX;
 use crate::values::{ValueSizes, stream_seed};
 use crate::workload::Workload;
 
+/// The tape of a closed loop in a simulation, whose slow cores answer few operations. Drawing the usual one
+/// would take longer than the load.
+const SIMULATED_TAPE_ENTRIES: usize = 1 << 15;
+
 /// Parameters of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Spec {
@@ -209,6 +213,7 @@ impl Spec {
     pub(super) fn tape_entries(&self) -> usize {
         let seconds = (self.warmup + self.measure + self.cooldown).as_secs_f64();
         match self.load {
+            Load::Closed { .. } if qlab_os::model::is_counted() => SIMULATED_TAPE_ENTRIES,
             Load::Closed { .. } => TAPE_ENTRIES_MAX / 4,
             Load::Open { rate_per_s, .. } => ((rate_per_s * seconds) as usize).clamp(1, TAPE_ENTRIES_MAX),
         }

@@ -13,12 +13,12 @@ use qlab_journal::{Counters, JournalThread, Pressure};
 use qlab_kernel::client::split_request;
 use qlab_kernel::limits::BURST_INPUTS_MAX;
 use qlab_kernel::{Event, Index, Lsn, NodeId, NodeSet, Refusal, Request, Sink, Ticket, Time};
+use qlab_os::model::{self, census};
 use qlab_parts::votes::withholding::{Delivery, KEPT_BYTES_MAX, Withheld};
 use qlab_transport::{Arrival, Endpoint, LinkControl, LinkId, LinkRule};
 use rustc_hash::FxHashMap;
 
 use crate::clients::{CLIENT_QUEUE_BYTES, Clients};
-use crate::clock;
 use crate::control::{JournalStatus, Order, Report, Status, report};
 use crate::core_clock::{ClockOrder, CoreClock};
 use crate::hosted::Hosted;
@@ -26,6 +26,7 @@ use crate::observed::Observations;
 use crate::trace::Tracer;
 use crate::usage::{self, Memory};
 use crate::waker::Waker;
+use crate::{clock, counted};
 
 /// The state of the journal, set by the journal's thread and read by the host's.
 #[derive(Debug)]
@@ -227,11 +228,14 @@ impl Host<'_> {
         self.replica.send(&mut self.endpoint, &mut self.counts);
         self.replica.observe(now, &mut self.tracer, &mut self.observations);
         self.clients.note_queues(|client| self.endpoint.queued_bytes(client));
-        let elected_before = self.counts.elected;
+        let (elected_before, is_counted) = (self.counts.elected, model::is_counted());
         let Self { counts, observations, tracer, core_clock, .. } = self;
         let served =
             self.replica.serve(&|| core_clock.read(clock::now()), &mut self.clients, &mut |news, _| {
                 count(counts, &news);
+                if is_counted {
+                    counted::served(&news);
+                }
                 tracer.note(&news);
                 if let News::Event(event) = news
                     && !observations.note(&event, now)
@@ -253,6 +257,9 @@ impl Host<'_> {
             if let Some(withheld) = self.withheld.get_mut(&client) {
                 withheld.push(now, frame);
                 continue;
+            }
+            if is_counted {
+                counted::answered(&frame);
             }
             // If the client has disconnected or does not read, the answer is lost. The client then retries, here or at another
             // replica.
@@ -297,6 +304,7 @@ impl Host<'_> {
 
     fn status(&self) -> Status {
         let (chain, now) = (self.replica.chain(), clock::now());
+        census::report(|census| census.reported_backlog += self.replica.backlog() as u64);
         let mut status = self.counts.clone();
         let counters = self.replica.describe(self.core_clock.read(now), &mut status);
         Status {

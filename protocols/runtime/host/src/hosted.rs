@@ -7,14 +7,15 @@ use qlab_kernel::{
     Chain, Input, Lsn, Message, NodeId, NodeSet, Outgoing, Protocol, Request, Ticket, Time, Wire, WireError,
 };
 use qlab_machines::RestoreError;
+use qlab_os::model::{self, Work};
 use qlab_transport::Endpoint;
 
 use crate::clients::Clients;
-use crate::clock;
 use crate::control::{ContentStatus, Status};
 use crate::observed::Observations;
 use crate::tamper::Tamper;
 use crate::trace::Tracer;
+use crate::{clock, counted};
 
 /// A replica of any protocol, and the inputs of its next burst.
 pub(crate) trait Hosted {
@@ -46,14 +47,30 @@ pub(crate) struct Typed<P: Protocol, T> {
     pub(crate) replica: Replica<P>,
     pub(crate) tamper: T,
     pub(crate) inputs: Vec<Input<P::Message>>,
+    /// Whether it runs in a model that counts work.
+    pub(crate) is_counted: bool,
+}
+
+impl<P: Protocol, T> Typed<P, T> {
+    fn signatures(&self, now: Time) -> u64 {
+        self.replica.driver().core().readings(now).signatures.unwrap_or_default()
+    }
 }
 
 impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
     fn add_message(&mut self, from: NodeId, frame: Bytes) -> Result<(), WireError> {
-        P::Message::decode_all(frame).map(|message| self.inputs.push(Input::Message { from, message }))
+        let message = P::Message::decode_all(frame)?;
+        if self.is_counted {
+            counted::received(&message);
+        }
+        self.inputs.push(Input::Message { from, message });
+        Ok(())
     }
 
     fn add_request(&mut self, ticket: Ticket, request: Request, proof: Bytes) {
+        if self.is_counted {
+            counted::requested(&request);
+        }
         self.inputs.push(Input::Request { ticket, request, proof });
     }
 
@@ -66,9 +83,13 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
     }
 
     fn burst(&mut self, now: Time, durable: Lsn) {
+        let signed_before = self.is_counted.then(|| self.signatures(now));
         self.tamper.hear(now, &mut self.inputs);
         let change_effects = |effects: &mut _| self.tamper.speak(now, effects);
         self.replica.burst((now, clock::wall()), durable, self.inputs.drain(..), change_effects);
+        if let Some(before) = signed_before {
+            model::count(Work::Signatures((self.signatures(now) - before) as usize));
+        }
     }
 
     fn write(&mut self, journal: &mut JournalThread) -> anyhow::Result<Pressure> {
@@ -80,6 +101,9 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
     fn send(&mut self, endpoint: &mut Endpoint, counts: &mut Status) {
         for Outgoing { to, message, .. } in self.replica.driver_mut().take_sends() {
             counts.messages += 1;
+            if self.is_counted {
+                counted::sent(&message);
+            }
             // If the peer cannot be reached, the message is lost. Protocols retransmit what matters.
             let _ = endpoint.send(to, message.lane(), |sink| message.encode(sink));
         }

@@ -20,6 +20,7 @@
 //! | `core_clock` | the time that a core sees, which stands still between turns |
 //! | `observed` | observations of a replica that wait to be requested |
 //! | [`trace`] | the way of sampled commands through the replica, and its stalls |
+//! | `counted` | its work and its traffic, for a simulation of the whole stack |
 //! | `usage` | processor time and memory |
 //! | `waker` | wakes the main loop from other threads |
 
@@ -30,6 +31,7 @@ pub mod clock;
 pub mod config;
 pub mod control;
 mod core_clock;
+mod counted;
 mod disk;
 pub mod earlier;
 mod host;

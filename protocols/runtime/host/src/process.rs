@@ -20,6 +20,7 @@ use qlab_journal::{
 use qlab_kernel::limits::{BURST_INPUTS_MAX, SESSIONS_CEILING};
 use qlab_kernel::{Lsn, NodeId, Protocol};
 use qlab_machines::{Application, MachineKind};
+use qlab_os::model::{self, Work};
 use qlab_transport::{Endpoint, Identity, LinkControl, Options, ReplicaEntry, Roster, Socket};
 
 pub use crate::clients::CLIENT_QUEUE_BYTES;
@@ -72,9 +73,14 @@ pub fn serve<P: Protocol>(
     let check_journal =
         |application| earlier::check_journal::<P>(&config.data, config.seat(), options, application);
     let recover: Recover<'_> = Box::new(|application, records, last| {
+        for (_, record) in &records {
+            model::count(Work::Messages(1));
+            model::count(Work::Bytes(record.len()));
+        }
         let (records, now) = (decode::<P>(records)?, config.oscillator.read(clock::now()));
         let replica = Replica::recover(config.seat(), options, application, now, records.into_iter(), last);
-        Ok(Box::new(Typed { replica, tamper, inputs: Vec::with_capacity(BURST_INPUTS_MAX) }))
+        let inputs = Vec::with_capacity(BURST_INPUTS_MAX);
+        Ok(Box::new(Typed { replica, tamper, inputs, is_counted: model::is_counted() }))
     });
     serve_any(config, P::EVERY_REPLICA_ANSWERS, &check_journal, recover, Box::new(takes))
 }
@@ -217,7 +223,7 @@ fn open_disk(config: &Config, sizing: &Sizing) -> anyhow::Result<Box<dyn Disk + 
     let files = FileDisk::open(&config.data)
         .with_context(|| format!("cannot open the journal in {}", config.data.display()))?;
     let disk: Box<dyn Disk + Send> = match durability {
-        _ if qlab_os::model::is_active() => {
+        _ if model::is_active() => {
             Box::new(ModelledDisk::new(sizing.may_restart.then_some(files), durability))
         }
         Durability::Fdatasync => Box::new(files.bypassing_cache()),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
-use qlab_os::model::{disk, uncharged};
+use qlab_os::model::{census, disk, uncharged};
 
 use crate::frame::BLOCK_BYTES;
 use crate::mark::MARK_SEGMENT;
@@ -34,7 +34,8 @@ impl ModelledDisk {
     }
 
     fn in_files<T: Default>(&mut self, call: impl FnOnce(&mut FileDisk) -> io::Result<T>) -> io::Result<T> {
-        self.files.as_mut().map_or_else(|| Ok(T::default()), |files| uncharged(|| call(files)))
+        let Some(files) = &mut self.files else { return Ok(T::default()) };
+        uncharged(|| call(files)).inspect_err(|_| census::report(|census| census.file_errors += 1))
     }
 }
 
@@ -47,7 +48,7 @@ impl Disk for ModelledDisk {
         self.in_files(|files| files.reserve(segment, bytes))
     }
 
-    /// It is charged what it takes here to read from the kernel's cache.
+    /// A timed step is charged what it takes here to read from the kernel's cache.
     fn read(&mut self, segment: u64) -> io::Result<Bytes> {
         self.files.as_mut().ok_or(io::ErrorKind::NotFound)?.read(segment)
     }
