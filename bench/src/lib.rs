@@ -16,6 +16,7 @@
 //! | [`ab`] | `qlab ab`: whether a version is slower than another |
 //! | [`results`] | `qlab report`, `compare`, `trend`, `results validate`: stored runs |
 //! | [`sim`] | `qlab sim`: simulations with faults |
+//! | `stack` | `qlab sim --stack`: the whole stack in virtual time, and its laws of performance |
 //! | [`study`] | `qlab study`: logical clocks, replicated data types and the spread of gossip, without processes |
 //! | [`check`] | `qlab check`: verdicts on history files |
 //! | [`journal`] | `qlab journal inspect`: the contents of a replica's journal, and whether it would open |
@@ -39,6 +40,7 @@ pub mod plan;
 mod program;
 mod registry;
 pub mod run;
+mod stack;
 pub mod trial;
 pub mod workloads;
 

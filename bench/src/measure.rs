@@ -53,7 +53,7 @@ use self::generators::{Gathered, Generators, Loaded, gather};
 use self::live::Live;
 use self::nemesis::Strike;
 use self::probes::spread::visibility::Visibility;
-use self::probes::{Evidence, Probed};
+use self::probes::{Evidence, Probe, Probed};
 use self::tail::{Distances, Explained, Traced, Traces};
 use self::turns::Line;
 use self::watcher::{Concluded, Watcher};
@@ -109,11 +109,11 @@ pub struct Measurement {
 
 /// Starts a cluster, puts `spec`'s load on it, judges the run, and ends the cluster. `live` shows the progress.
 pub fn measure(trial: &Trial<'_>, spec: &Spec, live: Live<'_>) -> anyhow::Result<Measurement> {
-    let Some(model) = trial.model else { return Ok(carry_out(trial, spec, None, live)?.0) };
+    let Some(model) = trial.model else { return Ok(carry_out(trial, spec, None, None, live)?.0) };
     let mut hardware = model.hardware(trial.point)?;
     trial.handicap.unwrap_or_default().apply(&mut hardware);
     let (measured, seats) =
-        qlab_os::model::run(hardware.clone(), trial.seed(), || carry_out(trial, spec, None, live))?;
+        qlab_os::model::run(hardware.clone(), trial.seed(), || carry_out(trial, spec, None, None, live))?;
     let total = measured.outcome.recorder.total();
     let is_closed_loop = trial.point.has_load() && trial.point.load.rate_per_s().is_none();
     let keeps_up = !is_closed_loop
@@ -140,7 +140,17 @@ pub fn measure(trial: &Trial<'_>, spec: &Spec, live: Live<'_>) -> anyhow::Result
 pub(crate) fn in_turns(trial: &Trial<'_>, spec: &Spec, line: Line) -> anyhow::Result<Measurement> {
     let hidden = indicatif::ProgressBar::hidden();
     let live = Live::new(&hidden, "", false, trial.point.generators);
-    Ok(carry_out(trial, spec, Some(line), live)?.0)
+    Ok(carry_out(trial, spec, Some(line), None, live)?.0)
+}
+
+/// The same inside a model that the caller runs, with a further probe. Also returns what each seat has used.
+pub(crate) fn observed(
+    trial: &Trial<'_>,
+    spec: &Spec,
+    observer: &mut dyn Probe,
+) -> anyhow::Result<(Measurement, Vec<SeatUsage>)> {
+    let hidden = indicatif::ProgressBar::hidden();
+    carry_out(trial, spec, None, Some(observer), Live::new(&hidden, "", false, trial.point.generators))
 }
 
 /// In a model, it also returns what each seat has used.
@@ -148,6 +158,7 @@ fn carry_out(
     trial: &Trial<'_>,
     spec: &Spec,
     line: Option<Line>,
+    observer: Option<&mut dyn Probe>,
     live: Live<'_>,
 ) -> anyhow::Result<(Measurement, Vec<SeatUsage>)> {
     let (point, are_generators_here) = (trial.point, trial.point.generator_places.is_empty());
@@ -162,6 +173,9 @@ fn carry_out(
     let history_taker = taker.clone().filter(|_| are_generators_here);
     let (settled, is_settled) = watch::channel(false);
     let mut watcher = Watcher::new(trial, check, condition_watch, live, settled);
+    if let Some(observer) = observer {
+        watcher.add_observer(observer);
+    }
     watcher.prepare(&mut *cluster)?;
 
     let is_judged_meanwhile = history_taker.is_some();
@@ -206,7 +220,9 @@ fn carry_out(
         evidence::require_order(point, recorders.zip(clock_errors_ns.iter().copied()), &mut judgement);
     }
     remarks.extend(failures(point, &outcome, &window));
-    let is_traced = point.has_load() && point.system.capabilities().instructions;
+    // A simulation makes no row, and so needs no traces.
+    let is_traced =
+        point.has_load() && point.system.capabilities().instructions && !qlab_os::model::is_counted();
     // A violation gets its row even if a host machine is lost now.
     let is_violated = judgement.verdict == Verdict::Violated;
     let traces = is_traced.then(|| cluster.traces()).filter(|it| it.is_ok() || !is_violated).transpose()?;

@@ -1,4 +1,4 @@
-//! The cluster on which `qlab predict` runs a measurement in virtual time.
+//! The cluster on which `qlab predict` and `qlab sim --stack` run a measurement in virtual time.
 //!
 //! Formulas miss batching, and network simulators charge nothing for computing. So a prediction runs the real code, and all its threads
 //! take turns on one real thread.
@@ -41,6 +41,7 @@ const ACCURACY: &str = "these figures are predicted. In new cases, the median er
 pub(crate) struct Model {
     pub(crate) blueprint: Blueprint,
     pub(crate) calibration: Calibration,
+    steps: Steps,
 }
 
 /// The seat of the process that a replica has in a group, in a cluster of so many replicas.
@@ -58,7 +59,14 @@ impl Model {
 
     pub(crate) fn new(mut blueprint: Blueprint, calibration: Calibration) -> Self {
         blueprint.complete(&calibration);
-        Self { blueprint, calibration }
+        let steps = Steps::Timed(Some(blueprint.processor.reference()));
+        Self { blueprint, calibration, steps }
+    }
+
+    /// A model that counts work. The file must state its cores and its disks, and name the reference processor.
+    pub(crate) fn counted(blueprint: Blueprint) -> Self {
+        let calibration = Calibration { cores: 1, processor: None, disk: None, is_disturbed: false };
+        Self { steps: Steps::Counted, ..Self::new(blueprint, calibration) }
     }
 
     /// The resources of a point. Each process has a [seat](seat_of), and the clients have the last.
@@ -70,12 +78,8 @@ impl Model {
         if stated.is_none() {
             machines.push(self.for_clients(point, &machines[0]));
         }
-        let processor = &self.blueprint.processor;
-        let mut hardware = Hardware {
-            steps: Steps::Timed(Some(processor.reference())),
-            costs: processor.costs(),
-            ..Hardware::default()
-        };
+        let costs = self.blueprint.processor.costs();
+        let mut hardware = Hardware { steps: self.steps, costs, ..Hardware::default() };
         let mut cores = Vec::new();
         for machine in &machines {
             let first = hardware.core_speeds.len();

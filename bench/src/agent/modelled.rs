@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use qlab_host::internal::Sizing;
-use qlab_os::model::{self, Launch, Process};
+use qlab_os::model::{self, Launch, Process, census};
 
 use super::processes::write_files;
 use super::{Order, ProcessName, Report, Signal, Start};
@@ -69,7 +69,9 @@ impl Modelled {
             seat: seat_of(process.node, process.group, start.config.replicas.len()),
             variables: [(Sizing::VARIABLE.to_owned(), serde_json::to_string(&start.sizing)?)].into(),
             // The replica reports its error itself.
-            main: Box::new(move || _ = qlab_host::process::run(&path, serve)),
+            main: Box::new(move || {
+                let _ = qlab_host::process::run(&path, |config| serve(config).inspect_err(count_file_error));
+            }),
             on_line: Box::new(move |line| {
                 if let Some(report) = qlab_timed::lines::report(&line) {
                     let _ = said.send(Report::Said { process, incarnation, report });
@@ -82,6 +84,13 @@ impl Modelled {
         };
         self.running.insert(process, Process::start(launch));
         Ok(())
+    }
+}
+
+/// The report of an error is text, which does not show whether this machine has caused it.
+fn count_file_error(error: &anyhow::Error) {
+    if error.chain().any(census::is_real_error) {
+        census::report(|census| census.file_errors += 1);
     }
 }
 

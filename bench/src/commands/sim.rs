@@ -1,5 +1,7 @@
 //! `qlab sim`: a campaign of many seeds, one seed with its trace, or a scripted scenario.
 
+mod stack;
+
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -14,6 +16,7 @@ use qlab_engine::{Choice, Outcome, Schedule, Summary, Worlds, cut_down};
 use qlab_machines::MachineKind;
 use qlab_node::entry::Entry;
 use qlab_report::{Campaign, Code, campaign, numbers, utc};
+use qlab_system::Keys;
 
 use crate::common::clock::{Stopwatch, milliseconds};
 use crate::common::interrupt::Interrupt;
@@ -39,6 +42,9 @@ Examples:
   qlab sim raft --seed 42 --shrink --trace
                                      print the trace of the smallest simulation
                                      found that breaks the same invariant
+  qlab sim raft --stack --seeds 0..100
+                                     check laws of performance, with the real
+                                     client, QUIC, host and journal
   qlab sim --scenario protocols/raft/scenarios/figure-8-overwritten.txt
 
 Faults: loss duplicate replay reorder delay partition one-way partial kill
@@ -48,7 +54,7 @@ random subset of all but the last in each simulation.
 
 In the repository, cargo sim builds and starts qlab sim.
 
-Exit code: 0 when every invariant always holds, 1 when one is broken.";
+Exit code: 0 when every invariant and law holds, 1 when one is broken.";
 
 /// Flags of `sim`.
 #[derive(Args, Clone, Debug)]
@@ -72,6 +78,10 @@ pub struct SimArgs {
     /// Faults to inject: swarm, none, or kinds separated by commas; see below.
     #[arg(long, value_name = "KINDS", default_value = "swarm")]
     faults: String,
+    /// Simulate the whole stack of a store, from the load generator to the journal, and check the verdict and
+    /// five laws of performance. Each seed draws its own cluster, workload and faults.
+    #[arg(long, conflicts_with_all = ["machine", "variant", "faults", "trace", "shrink", "scenario"])]
+    stack: bool,
     /// Print a trace of the simulation of --seed.
     #[arg(long, requires = "seed")]
     trace: bool,
@@ -114,6 +124,9 @@ struct Report {
 
 /// Runs the simulation, and prints its report.
 pub fn run(args: &SimArgs) -> anyhow::Result<ExitCode> {
+    if args.stack {
+        super::predict::tune_allocator();
+    }
     match simulate(args, &Interrupt::listen()?) {
         Ok(report) => {
             console::print(&report.text)?;
@@ -145,16 +158,25 @@ fn simulate(args: &SimArgs, interrupt: &Interrupt) -> Result<Report, SimError> {
     let choice: Choice = args.faults.parse().map_err(|error| SimError::Usage(format!("{error}")))?;
     let mut chosen = Vec::new();
     for entry @ Entry { about, .. } in Registry::installed().entries() {
-        match (args.system.as_deref(), about.check_machine(args.machine)) {
+        let suits = if args.stack && about.keys == Keys::Nothing {
+            Err(format!("{} is no store, so no client can load it: leave --stack out", about.name))
+        } else {
+            about.check_machine(args.machine).map_err(|error| error.to_string())
+        };
+        match (args.system.as_deref(), suits) {
             (Some(system), _) if system != about.name => {}
             (_, Ok(())) => chosen.push(entry),
-            (Some(_), Err(error)) => return Err(SimError::Usage(error.to_string())),
+            (Some(_), Err(error)) => return Err(SimError::Usage(error)),
             (None, Err(_)) => {}
         }
     }
     let mut all = Report { text: String::new(), holds: true };
     for system in chosen {
-        let report = simulate_system(system, choice, args, interrupt)?;
+        let report = if args.stack {
+            stack::simulate_system(system.about.name.parse().map_err(SimError::Usage)?, args, interrupt)?
+        } else {
+            simulate_system(system, choice, args, interrupt)?
+        };
         all = Report { text: all.text + &report.text, holds: all.holds && report.holds };
         if interrupt.is_requested() {
             break;
@@ -289,11 +311,7 @@ fn simulate_campaign(
     args: &SimArgs,
     interrupt: &Interrupt,
 ) -> Result<Report, SimError> {
-    if let Some(out) = &args.out {
-        // Checked first: a campaign can take minutes, and its result could not be kept.
-        fs::create_dir_all(out)
-            .map_err(|error| anyhow::anyhow!("cannot write to {}: {error}", out.display()))?;
-    }
+    prepare_out(args)?;
     // Read first: the checkout may change during the campaign.
     let (began, code) = (utc::compact(utc::now()), code::code());
     let worlds_max = args.seeds.end - args.seeds.start;
@@ -302,11 +320,27 @@ fn simulate_campaign(
     let summary = run_all(worlds, args.seeds.clone(), &bar, interrupt);
     bar.finish_and_clear();
     let campaign = record(campaign_name(system, worlds), args, began, code, &summary, watch.elapsed());
-    let mut text = if args.json {
+    let text = if args.json {
         serde_json::to_string(&campaign).map_err(anyhow::Error::from)? + "\n"
     } else {
         as_text(&campaign) + &failures_as_text(system, worlds, &campaign, interrupt)
     };
+    keep(&campaign, text, args, interrupt)
+}
+
+/// Called first: a campaign can take minutes, and its result could not be kept.
+fn prepare_out(args: &SimArgs) -> anyhow::Result<()> {
+    let Some(out) = &args.out else { return Ok(()) };
+    fs::create_dir_all(out).map_err(|error| anyhow::anyhow!("cannot write to {}: {error}", out.display()))
+}
+
+/// Stores a campaign if that is asked for, and adds its path to `text`.
+fn keep(
+    campaign: &Campaign,
+    mut text: String,
+    args: &SimArgs,
+    interrupt: &Interrupt,
+) -> Result<Report, SimError> {
     if interrupt.is_requested() {
         console::note("interrupted: nothing is kept");
     } else if let Some(out) = &args.out {

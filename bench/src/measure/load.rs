@@ -20,7 +20,7 @@ const COOLDOWN: Duration = Duration::from_millis(300);
 const SLICE_MAX: Duration = Duration::from_secs(1);
 const SLICES_MIN: u32 = 6;
 /// Length of a slice in runs with faults: short enough to time the effects of each fault.
-const FAULT_SLICE: Duration = Duration::from_millis(100);
+pub(crate) const FAULT_SLICE: Duration = Duration::from_millis(100);
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(20);
 const GIVE_UP: Duration = Duration::from_secs(10);
 

@@ -49,7 +49,9 @@ pub trait Probe {
     }
 
     /// Computes the figures, and adds what the probe has found to the judgement.
-    fn report(&self, evidence: &Evidence<'_>, judgement: &mut Judgement) -> Probed;
+    fn report(&self, _evidence: &Evidence<'_>, _judgement: &mut Judgement) -> Probed {
+        Probed::default()
+    }
 }
 
 /// What the rest of a measurement has found.

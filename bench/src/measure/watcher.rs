@@ -28,6 +28,8 @@ pub(super) struct Watcher<'a> {
     nemesis: Nemesis,
     check: Box<dyn Check>,
     probe: Option<Box<dyn Probe>>,
+    /// A probe of the caller, which keeps what it finds.
+    observer: Option<&'a mut dyn Probe>,
     condition_watch: ConditionWatch,
     live: Live<'a>,
     /// The replicas' resources at the start of the window, at its end, and when the replicas had converged.
@@ -93,6 +95,7 @@ impl<'a> Watcher<'a> {
             nemesis,
             check,
             probe,
+            observer: None,
             condition_watch,
             live,
             edges: Vec::new(),
@@ -101,6 +104,10 @@ impl<'a> Watcher<'a> {
             converged_after_ns: None,
             settled,
         }
+    }
+
+    pub(super) fn add_observer(&mut self, observer: &'a mut dyn Probe) {
+        self.observer = Some(observer);
     }
 
     pub(super) const fn clocks(&self) -> &Clocks {
@@ -115,6 +122,9 @@ impl<'a> Watcher<'a> {
                 .usual_links()
                 .map_or(Ok(()), |order| cluster.instruct(Instruction::UsualLinks(order)))?;
             probe.prepare(cluster, self.trial)?;
+        }
+        if let Some(observer) = &mut self.observer {
+            observer.prepare(cluster, self.trial)?;
         }
         self.check.begin(&mut Checked {
             cluster,
@@ -131,6 +141,9 @@ impl<'a> Watcher<'a> {
         moment: Option<(Moment, u64)>,
     ) -> anyhow::Result<Duration> {
         let mut next = WATCH_INTERVAL;
+        if let Some(observer) = &mut self.observer {
+            next = next.min(observer.watch(cluster, moment.as_ref().map(|(moment, _)| moment))?);
+        }
         if let Some(probe) = &mut self.probe {
             next = next.min(probe.watch(cluster, moment.as_ref().map(|(moment, _)| moment))?);
         }
@@ -162,6 +175,9 @@ impl<'a> Watcher<'a> {
         outcome: &mut Outcome,
     ) -> anyhow::Result<Concluded> {
         let probed = self.probe.as_mut().map_or(Ok(()), |probe| probe.conclude(cluster, self.trial));
+        if let Some(observer) = &mut self.observer {
+            observer.conclude(cluster, self.trial)?;
+        }
         let Self { trial, nemesis, check, probe, condition_watch, memory_peaks, .. } = self;
         let findings = check.finish(
             outcome,

@@ -10,7 +10,7 @@ use super::{Plan, Point};
 /// Highest number of groups.
 pub(super) const GROUPS_MAX: i64 = 64;
 /// With smaller segments, a busy journal would change them several times a second.
-const SEGMENT_BYTES_MIN: u64 = 16 << 20;
+pub(crate) const SEGMENT_BYTES_MIN: u64 = 16 << 20;
 const _: () = assert!(SEGMENT_BYTES_MIN >= 2 * RECORD_BYTES_MAX as u64);
 /// Memory of a process that is idle.
 const IDLE_BYTES: u64 = 20 << 20;

@@ -20,7 +20,7 @@ const SEPARATOR: char = '+';
 /// Stands for every site that `sites` names.
 pub(super) const ALL: &str = "all";
 /// Shortest round-trip time that timeouts assume. It gives about the protocols' defaults.
-const ROUND_TRIP_MIN: Duration = Duration::from_millis(40);
+pub(crate) const ROUND_TRIP_MIN: Duration = Duration::from_millis(40);
 
 /// The sites of a cell as the plan names them. By default, everything is at one place.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -37,6 +37,7 @@ mod running;
 mod schedules;
 mod sessions;
 mod sites;
+mod stack;
 mod stored;
 mod stored_sessions;
 mod sweeps;

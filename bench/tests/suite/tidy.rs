@@ -38,6 +38,7 @@ const MODULE_FOLDERS: [(&str, &[&str]); 2] = [
             "trial",
             "cluster",
             "measure",
+            "stack",
             "run",
             "commands",
             "program",

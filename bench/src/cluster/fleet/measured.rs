@@ -29,7 +29,7 @@ use crate::common::interrupt::Interrupt;
 use crate::common::machine;
 use crate::hosts::clock::Clocks;
 use crate::model::Handicap;
-use crate::plan::{CLOSED_LOOP_PER_S, Kind, Load, Placement, Subject};
+use crate::plan::{CLOSED_LOOP_PER_S, Kind, Load, Placement, SEGMENT_BYTES_MIN, Subject};
 use crate::trial::Trial;
 
 /// Longest time until each group has its planned leader.
@@ -300,14 +300,16 @@ fn sizing(trial: &Trial<'_>) -> Sizing {
         / u64::from(point.all_processes());
     // With faults, replicas are asked for their status every few milliseconds, and counting warmed pages would slow them.
     let warms = point.is_service() && (point.faults.is_overload_only() || trial.model.is_some());
+    // Counted work has no page faults. A restart reads a whole segment, in real time.
+    let is_counted = qlab_os::model::is_counted();
     Sizing {
         // The rest is for sessions that clients have given up.
         sessions: (2 * point.connections as usize).clamp(SESSIONS_MAX, SESSIONS_CEILING),
         datagram_bytes: point.datagram_bytes,
-        warm_bytes: if warms { growth.min(share).min(WARM_BYTES_MAX) } else { 0 },
+        warm_bytes: if warms && !is_counted { growth.min(share).min(WARM_BYTES_MAX) } else { 0 },
         may_restart: trial.faults().kills(),
         cores: Vec::from_iter(emulated(trial).leader_core),
-        segment_bytes: point.segment_bytes(),
+        segment_bytes: if is_counted { SEGMENT_BYTES_MIN } else { point.segment_bytes() },
         link_bytes_per_s: emulated(trial).link_bytes_per_s,
         client_delays: Vec::new(),
     }

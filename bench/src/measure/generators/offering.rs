@@ -91,6 +91,10 @@ impl Offering {
             let (moments, turns) = (sender.clone(), sender.clone());
             let observe = move |moment, now_ns| {
                 qlab_os::model::catch_up();
+                // The watcher may be waiting for a replica, and would see the moment too late.
+                if matches!(moment, Moment::Connected | Moment::MeasureStart | Moment::Drained) {
+                    qlab_os::model::census::begin_period();
+                }
                 let _ = moments.send((number, News::Moment(moment, now_ns)));
             };
             let took = move |taken| _ = turns.send((number, News::Took(Box::new(taken))));

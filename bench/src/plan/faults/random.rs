@@ -35,6 +35,11 @@ impl Random {
     /// The shortest window, in whole seconds, that has room for a fault.
     pub(in crate::plan) const WINDOW_MIN: Duration = Duration::from_secs(4);
 
+    /// The schedule of the plan's seed.
+    pub(crate) const fn of_plan() -> Self {
+        Self { seed: None }
+    }
+
     /// Reads a schedule if it asks for a random one.
     pub(in crate::plan) fn read(text: &str) -> Result<Option<Self>, String> {
         let is_random = |piece: &str| {
@@ -53,7 +58,7 @@ impl Random {
     }
 
     /// Draws faults that the point can take. `measure` is the length of the window, if the plan sets one.
-    pub(in crate::plan) fn draw(
+    pub(crate) fn draw(
         self,
         point: &Point,
         plan_seed: u64,

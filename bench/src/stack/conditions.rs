@@ -1,0 +1,256 @@
+//! The conditions that a seed draws: cluster, workload, load and faults.
+//!
+//! Cores have a few percent of the speed of the reference processor. That makes a saturated second cheap to
+//! simulate, and leaves fault-free latencies well below the timeouts.
+
+use std::time::Duration;
+
+use qlab_input::written_duration as written;
+use qlab_loadgen::keys::{KeyDistribution, YCSB_SKEW};
+use qlab_report::numbers::bytes;
+use qlab_system::Options;
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use rand_pcg::Pcg64;
+
+use super::experiment::Experiment;
+use super::numbers::{percent, seconds};
+use crate::model::Blueprint;
+use crate::plan::{Draft, Placement, Plan, Point, ROUND_TRIP_MIN, System};
+
+/// The sites of distant clusters. Their longest round trips are about 25, 75 and 140 ms.
+const NEAR: &str = "ireland+london+frankfurt";
+const FAR: &str = "virginia+oregon+iowa";
+const FARTHEST: &str = "virginia+ireland+california";
+/// Most bytes of all values together. Each run writes and reads all keys once.
+const STATE_BYTES_MAX: u32 = 2 << 20;
+/// Most connections of all groups to all replicas together. Their handshakes take a millisecond of real time each.
+const HANDSHAKES_MAX: u32 = 2048;
+/// The largest values of a seed whose clients pack their operations into few requests.
+const PACKED_BYTES_MAX: u32 = 128;
+/// The size from which values can fill a link.
+const LARGE_BYTES: u32 = 4096;
+
+#[derive(Clone, Debug)]
+pub(super) struct Conditions {
+    pub(super) seed: u64,
+    /// The cell, with a load of one request and without faults.
+    pub(super) point: Point,
+    /// Its keys as lines of a plan.
+    cell: String,
+    pub(super) machine: Machine,
+    pub(super) experiment: Experiment,
+}
+
+/// The machine of each replica.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Machine {
+    cores: u32,
+    /// As a share of that of the reference processor.
+    pub(super) speed: f64,
+    link_mbit_per_s: u32,
+    mtu: u32,
+    sync: Duration,
+    disk_mb_per_s: u32,
+}
+
+impl Conditions {
+    pub(super) fn draw(system: System, seed: u64) -> anyhow::Result<Self> {
+        let chance = &mut Pcg64::seed_from_u64(seed);
+        let cell = draw_cell(system, chance);
+        let point = plan(seed, &cell, "", "load = 'closed:1'")?.points.remove(0);
+        let machine = Machine::draw(&point, chance);
+        let experiment = Experiment::draw(&point, stretch(&point), chance).map_err(anyhow::Error::msg)?;
+        Ok(Self { seed, point, cell, machine, experiment })
+    }
+
+    /// The plan of one run. `load` has further lines of its cell.
+    pub(super) fn plan(&self, measure: Duration, load: &str) -> anyhow::Result<Plan> {
+        plan(self.seed, &self.cell, &format!("measure = '{}ms'", measure.as_millis()), load)
+    }
+
+    pub(super) fn blueprint(&self) -> Result<Blueprint, String> {
+        let Machine { cores, speed, link_mbit_per_s, mtu, sync, disk_mb_per_s } = self.machine;
+        let (sync, sync_p99) = (written(sync), written(2 * sync));
+        // The kernel's costs for bytes are a tenth of the reference's, like those of counted work. A send
+        // costs more, so that replicas batch even at a low load, which takes less real time. An arrival costs
+        // little, so that single requests leave the capacity that batches have shown.
+        let text = format!(
+            "processor = 'reference'\ncores = {cores}\nspeed = {speed}\n\
+             bandwidth = '{link_mbit_per_s} Mbit/s'\nmtu = {mtu}\n\
+             sync = '{sync}'\nsync_p99 = '{sync_p99}'\ndisk_bandwidth = '{disk_mb_per_s} MB/s'\n\
+             [costs]\nsend = '15us'\nreceive = '500ns'\n\
+             send_per_kb = '36ns'\nreceive_per_kb = '24ns'\nsynced_write_per_kb = '48ns'"
+        );
+        Blueprint::parse("simulated", &text)
+    }
+
+    /// Zero without sites.
+    pub(super) fn round_trip(&self) -> Duration {
+        self.point.placement.as_ref().map(Placement::longest_round_trip).unwrap_or_default()
+    }
+
+    /// A time for near replicas, stretched as the timeouts of distant ones are.
+    pub(super) fn stretched(&self, time: Duration) -> Duration {
+        Duration::from_millis(time.mul_f64(stretch(&self.point)).as_millis() as u64)
+    }
+
+    /// Sessions of all groups.
+    pub(super) fn sessions(&self) -> u64 {
+        u64::from(self.point.connections) * u64::from(self.point.groups)
+    }
+
+    /// The cluster, the machines and the workload in words.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let (point, Machine { cores, speed, link_mbit_per_s, mtu, sync, disk_mb_per_s }) =
+            (&self.point, self.machine);
+        let sites = point.placement.as_ref().map(|placement| {
+            format!(
+                ", sites {} (round trips up to {})",
+                placement.replicas[..3.min(placement.replicas.len())].join("+"),
+                seconds(self.round_trip())
+            )
+        });
+        vec![
+            format!(
+                "cluster: replicas {}, groups {}, connections {}{}",
+                point.replicas,
+                point.groups,
+                point.connections,
+                sites.unwrap_or_default()
+            ),
+            format!(
+                "machines: cores {cores} at {} speed, link {link_mbit_per_s} Mbit/s, MTU {mtu}, sync {}, disk {disk_mb_per_s} MB/s",
+                percent(speed),
+                written(sync)
+            ),
+            format!(
+                "workload: values of {}, {} reads, keys {} ({}), pack {}",
+                bytes(point.values.mean().into()),
+                percent(point.mix.read_fraction()),
+                point.keys,
+                point.key_distribution,
+                point.pack
+            ),
+        ]
+    }
+}
+
+impl Machine {
+    /// Longer timeouts allow slower cores, so a distant cluster takes little more real time. Packed requests
+    /// are cheap to simulate even on faster cores, and large values on slow links with jumbo frames.
+    fn draw(point: &Point, chance: &mut Pcg64) -> Self {
+        let per_mille = f64::from(pick(if point.pack > 1 { &[100, 150] } else { &[20, 20, 20, 30] }, chance));
+        let is_cheap = chance.random_ratio(5, 6) && point.values.largest() >= LARGE_BYTES;
+        let link_mbit_per_s = pick(&[100, 300, 1000, 10_000], chance);
+        Self {
+            cores: pick(&[1, 1, 2], chance),
+            speed: (per_mille / stretch(point)).round().max(10.0) / 1000.0,
+            link_mbit_per_s: if is_cheap { 100 } else { link_mbit_per_s },
+            mtu: if is_cheap || link_mbit_per_s == 10_000 { 9000 } else { 1500 },
+            sync: Duration::from_micros(pick(&[100, 500, 2000, 10_000], chance)),
+            disk_mb_per_s: pick(&[20, 50, 1000], chance),
+        }
+    }
+
+    pub(super) fn link_bytes_per_s(&self) -> f64 {
+        f64::from(self.link_mbit_per_s) * 1e6 / 8.0
+    }
+}
+
+/// How much longer the timeouts of a point are than those of near replicas.
+fn stretch(point: &Point) -> f64 {
+    let round_trip = point.placement.as_ref().map(Placement::longest_round_trip).unwrap_or_default();
+    round_trip.max(ROUND_TRIP_MIN).div_duration_f64(ROUND_TRIP_MIN)
+}
+
+/// Every system gets the same workload from a seed, as far as it can take it. Large clusters, large
+/// values and many connections are rare, because they take long to simulate.
+fn draw_cell(system: System, chance: &mut Pcg64) -> String {
+    let value_bytes =
+        16 << pick(&[0, 0, 0, 1, 1, 2, 2, 3, 3, 4, 4, 4, 5, 5, 6, 6, 7, 8, 9, 10, 11, 12, 13], chance);
+    let is_larger = chance.random_ratio(1, if value_bytes < LARGE_BYTES { 3 } else { 10 });
+    let size = if is_larger { pick(&[4, 4, 4, 5, 5, 5, 5, 5, 6, 7, 7, 8, 9], chance) } else { 3 };
+    let replicas = nearest_size(system, size);
+    let has_many = chance.random_ratio(1, 24);
+    let connections = pick(if has_many { &[32, 32, 64, 64, 128, 512] } else { &[1, 1, 2, 4, 8, 16] }, chance);
+    let connections = connections.min(HANDSHAKES_MAX / replicas);
+    let groups = if chance.random_ratio(1, 8) { pick(&[2, 2, 4], chance) } else { 1 };
+    let groups = groups.min(HANDSHAKES_MAX / replicas / connections);
+    let read_fraction = pick(&[0.0, 0.0, 0.5, 0.5, 0.9], chance);
+    let skewed = KeyDistribution::Zipf { skew: YCSB_SKEW };
+    // Of at least 16 keys, this share makes a single one hot.
+    let one_hot = KeyDistribution::Hotspot { keys: 0.001, operations: pick(&[0.5, 0.9], chance) };
+    let distributions = [KeyDistribution::Uniform, skewed, one_hot, KeyDistribution::Fresh];
+    let distribution = pick(&distributions, chance);
+    // Many small operations on ever new keys make the longest logs and the most repairs.
+    let is_packed = chance.random_ratio(1, 4) && value_bytes <= PACKED_BYTES_MAX;
+    let distribution = if is_packed || system.writes_once() { KeyDistribution::Fresh } else { distribution };
+    let keys = pick(&[16, 100, 500], chance).min(STATE_BYTES_MAX / value_bytes);
+    let mut cell = format!(
+        "system = '{system}'\nreplicas = {replicas}\ngroups = {groups}\nconnections = {connections}\n\
+         value_bytes = {value_bytes}\nread_fraction = {read_fraction:?}\nkeys = {keys}\nkey_distribution = '{distribution}'\n"
+    );
+    if is_packed {
+        cell += "pack = 64\ngather_us = 5000\n";
+    }
+    let sites = chance.random_ratio(1, 5).then(|| pick(&[NEAR, NEAR, NEAR, FAR, FAR, FARTHEST], chance));
+    // A single server is at the site of its clients.
+    if let Some(sites) = sites.filter(|_| replicas > 1) {
+        cell += &format!("sites = '{sites}'\n");
+    }
+    cell
+}
+
+/// The largest cluster up to this size that the system can have, or else its usual one.
+fn nearest_size(system: System, size: u32) -> u32 {
+    let usual = system.about().replicas;
+    let is_valid = |replicas: &u32| {
+        system.entry().is_some_and(|entry| (entry.configure)(&Options::new(), *replicas as usize).is_ok())
+    };
+    if system == system.floor() { usual } else { (usual..=size).rev().find(is_valid).unwrap_or(usual) }
+}
+
+fn pick<T: Copy>(choices: &[T], chance: &mut Pcg64) -> T {
+    *choices.choose(chance).expect("there is a choice")
+}
+
+fn plan(seed: u64, cell: &str, header: &str, load: &str) -> anyhow::Result<Plan> {
+    let text = format!("name = 'stack'\nwarmup = '0s'\n{header}\n[[cell]]\nname = 'drawn'\n{cell}{load}");
+    Ok(Plan { seed, ..Draft::parse(&format!("the conditions of seed {seed}"), &text)?.finish()? })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use qlab_system::Keys;
+
+    use super::*;
+    use crate::registry::Registry;
+
+    #[test]
+    fn every_store_can_take_the_conditions_of_its_seeds() {
+        for entry in Registry::installed().entries().filter(|entry| entry.about.keys != Keys::Nothing) {
+            for seed in 0..60 {
+                let conditions = Conditions::draw(entry.about.name.parse().unwrap(), seed).unwrap();
+                conditions.blueprint().unwrap();
+            }
+        }
+    }
+
+    #[test]
+    fn seeds_reach_both_ends_of_each_range() {
+        let all = Vec::from_iter((0..500).map(|seed| Conditions::draw(System::DEFAULT, seed).unwrap()));
+        let ends = |of: fn(&Conditions) -> u32| {
+            let values = BTreeSet::from_iter(all.iter().map(of));
+            [values.first(), values.last()].map(|end| *end.unwrap())
+        };
+        assert_eq!(ends(|it| it.point.replicas), [3, 9]);
+        assert_eq!(ends(|it| it.point.groups.into()), [1, 4]);
+        assert_eq!(ends(|it| it.point.values.largest()), [16, 128 << 10]);
+        assert_eq!(ends(|it| it.point.connections), [1, 512]);
+        assert_eq!(ends(|it| it.machine.link_mbit_per_s), [100, 10_000]);
+        assert_eq!(ends(|it| it.round_trip().as_millis() as u32), [0, 138]);
+    }
+}

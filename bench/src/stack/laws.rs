@@ -1,0 +1,146 @@
+//! The laws of performance. They compare a system with itself under the same conditions, and target
+//! metastable failures: an overload that goes on after its trigger has ended (Bronson et al., HotOS 2021).
+//!
+//! Each bound follows from timeouts, round trips and capacity. Change one only with an argument from the
+//! protocol or from queueing, written beside it.
+
+mod bounded_retries;
+mod harmless_minority;
+mod no_collapse;
+mod quiet;
+mod recovery;
+mod responses;
+#[cfg(test)]
+mod tests;
+
+use qlab_report::Verdict;
+
+use self::recovery::Timetable;
+use super::capacity::Capacity;
+use super::conditions::Conditions;
+use super::experiment::Experiment;
+use super::observer::Stage;
+use super::runs::{Failure, Load, Offer, Run};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Law {
+    /// The run passes the consistency check of `qlab run`.
+    Verdict,
+    NoCollapse,
+    Recovery,
+    BoundedRetries,
+    HarmlessMinority,
+    QuietAfterwards,
+}
+
+impl Law {
+    pub(crate) const ALL: [Self; 6] = [
+        Self::Verdict,
+        Self::NoCollapse,
+        Self::Recovery,
+        Self::BoundedRetries,
+        Self::HarmlessMinority,
+        Self::QuietAfterwards,
+    ];
+
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Verdict => "verdict",
+            Self::NoCollapse => "no collapse",
+            Self::Recovery => "recovery",
+            Self::BoundedRetries => "bounded retries",
+            Self::HarmlessMinority => "harmless minority",
+            Self::QuietAfterwards => "quiet afterwards",
+        }
+    }
+}
+
+/// A value and the bound that it misses, in words.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Broken(pub(super) String);
+
+/// One part of a law, applied to a run.
+#[derive(Debug)]
+pub(super) struct Check {
+    pub(super) law: Law,
+    /// The part of the run that shows a violation.
+    pub(super) stage: Stage,
+    pub(super) outcome: Result<(), Broken>,
+}
+
+/// What the bounds of a run follow from.
+pub(super) struct Basis<'a> {
+    pub(super) conditions: &'a Conditions,
+    /// During the search, the best result so far.
+    pub(super) capacity: Capacity,
+}
+
+/// The load of the seed's experiment; `None` if the capacity has needed the deepest queue already.
+pub(super) fn offer(basis: &Basis<'_>) -> Option<Offer> {
+    match &basis.conditions.experiment {
+        Experiment::DeepQueue { depth } => no_collapse::deep_queue(basis, *depth),
+        Experiment::Overload => Some(no_collapse::overload(basis)),
+        Experiment::Faults(faults) => Some(Timetable::of(basis, faults).offer(faults)),
+    }
+}
+
+/// Checks all laws that apply to a run.
+pub(super) fn check(basis: &Basis<'_>, run: &Run) -> Vec<Check> {
+    let (conditions, offer, mut checks) = (basis.conditions, &run.offer, Vec::new());
+    let mut add = |law, stage, outcome| checks.push(Check { law, stage, outcome });
+    add(Law::BoundedRetries, Stage::Opening, bounded_retries::check_openings(conditions, &run.record));
+    let load = match &run.outcome {
+        Ok(load) => load,
+        Err(failure) => {
+            checks.push(of_failure(failure, run.record.last_stage().unwrap_or(Stage::Opening)));
+            return checks;
+        }
+    };
+    match &conditions.experiment {
+        Experiment::Faults(faults) if !offer.faults.is_empty() => {
+            let timetable = Timetable::of(basis, faults);
+            add(Law::Recovery, Stage::Load, timetable.check_backlog(load));
+            add(Law::Recovery, Stage::LastReads, timetable.check_convergence(conditions, load));
+            if faults.is_minority {
+                add(Law::HarmlessMinority, Stage::Load, harmless_minority::check(conditions, offer, load));
+            }
+        }
+        _ => {
+            add(Law::NoCollapse, Stage::Load, no_collapse::check_throughput(basis, offer, load));
+            add(Law::NoCollapse, Stage::Load, no_collapse::check_bytes(basis, offer, load));
+        }
+    }
+    add(Law::BoundedRetries, Stage::Load, bounded_retries::check_commands(conditions, offer, load));
+    if let Some((before, after)) = run.record.idle_before.zip(run.record.idle_after) {
+        add(Law::QuietAfterwards, Stage::LastReads, quiet::check(conditions.point.replicas, &before, &after));
+    }
+    add_verdict(&mut checks, load);
+    checks
+}
+
+/// After a collapse, keys stay unread and replicas lag. That law then explains an unknown verdict.
+fn add_verdict(checks: &mut Vec<Check>, load: &Load) {
+    let is_collapse = |it: &Check| matches!(it.law, Law::NoCollapse | Law::Recovery) && it.outcome.is_err();
+    if !load.is_read_back && !checks.iter().any(is_collapse) {
+        let broken = Broken("after the load, not all keys could be read".to_owned());
+        checks.push(Check { law: Law::NoCollapse, stage: Stage::LastReads, outcome: Err(broken) });
+    }
+    let outcome = match load.verdict {
+        Verdict::Unknown if checks.iter().any(is_collapse) => return,
+        verdict if verdict.holds() => Ok(()),
+        verdict => Err(Broken(format!("{}: {}", verdict.name(), load.explanation))),
+    };
+    checks.push(Check { law: Law::Verdict, stage: Stage::Load, outcome });
+}
+
+/// A cluster that runs and never serves its clients has collapsed. Any other failure leaves no verdict.
+fn of_failure(failure: &Failure, stage: Stage) -> Check {
+    let (law, what) = match (failure, stage) {
+        (Failure::Unserved, Stage::Opening) => (Law::NoCollapse, "not all sessions opened".to_owned()),
+        (Failure::Unserved, _) => {
+            (Law::NoCollapse, "not all keys could be written before the load".to_owned())
+        }
+        (Failure::Error(error), _) => (Law::Verdict, format!("the run ended without a verdict: {error}")),
+    };
+    Check { law, stage, outcome: Err(Broken(what)) }
+}

@@ -1,0 +1,140 @@
+//! No collapse: more outstanding requests, or an overload, do not lower the throughput. If a link is the
+//! limit, it carries useful bytes.
+//!
+//! A request that waits in a queue costs nothing, so a server that does each piece of work once keeps its
+//! throughput at any depth.
+
+use std::time::Duration;
+
+use qlab_loadgen::keys::KeyDistribution;
+use qlab_report::numbers::{bytes, count};
+use qlab_system::Keys;
+
+use super::{Basis, Broken, quiet};
+use crate::plan::{Fault, Kind, OVERLOAD, Point};
+use crate::stack::capacity::{Capacity, bytes_per_operation, outstanding_max, throughput_per_s};
+use crate::stack::numbers::percent;
+use crate::stack::runs::{Arrivals, Load, Offer};
+
+/// The share of the capacity that must be left. The rest allows for the sizes of batches, and for short runs.
+const THROUGHPUT_SHARE_MIN: f64 = 0.8;
+/// The use from which a link counts as the limit, and how many times the needed bytes it may then carry.
+const FULL_LINK: f64 = 0.8;
+const BYTES_FACTOR_MAX: f64 = 2.0;
+/// The headers, votes and signatures of an operation for each pair of replicas, if it shares none of them.
+const PAIR_BYTES: f64 = 512.0;
+/// Fewer operations may lack the writes of their mix, and so do not show the bytes that it needs.
+const MIX_OPERATIONS_MIN: u64 = 50;
+/// The longest wait in the deep queue. Clients give an operation up after 10 s, which is no collapse.
+const QUEUE_TIME_MAX: Duration = Duration::from_secs(4);
+/// The shortest deep loop, in timeouts of its clients. Retries must have time to begin.
+const TIMEOUTS_MIN: f64 = 1.5;
+/// The load around an overload, as a share of the capacity. The overload doubles it.
+const AROUND_OVERLOAD: f64 = 0.75;
+/// The time before the overload and after it, and its length.
+const OVERLOAD_MARGIN: Duration = Duration::from_millis(500);
+const OVERLOAD_TIME: Duration = Duration::from_secs(2);
+
+/// A closed loop that is deeper than the one that gave the capacity; `None` if a plan allows none.
+pub(super) fn deep_queue(Basis { conditions, capacity }: &Basis<'_>, depth: f64) -> Option<Offer> {
+    let least = f64::from(2 * capacity.outstanding);
+    let most = f64::from(outstanding_max(conditions)).min(capacity.per_s * QUEUE_TIME_MAX.as_secs_f64());
+    if most < least {
+        return None;
+    }
+    let outstanding = (least + depth * (most - least)).round() as u32;
+    let length = conditions.point.client_timeout().mul_f64(TIMEOUTS_MIN);
+    Some(Offer { is_quiet: Some(quiet::holds), ..Offer::closed(outstanding, length) })
+}
+
+/// An open loop that offers 1.5 times the capacity for a while. The backlog then lasts until the load ends.
+pub(super) fn overload(Basis { conditions, capacity }: &Basis<'_>) -> Offer {
+    let [margin, duration] = [OVERLOAD_MARGIN, OVERLOAD_TIME].map(|time| conditions.stretched(time));
+    Offer {
+        arrivals: Arrivals::Open { per_s: AROUND_OVERLOAD * capacity.per_s },
+        length: duration + 2 * margin,
+        faults: [Fault { kind: Kind::Overload, start: margin, duration }].into_iter().collect(),
+        is_quiet: Some(quiet::holds),
+    }
+}
+
+/// The system has a backlog from the start of the queue or the overload until it has answered everything.
+pub(super) fn check_throughput(basis: &Basis<'_>, offer: &Offer, load: &Load) -> Result<(), Broken> {
+    let (point, capacity) = (&basis.conditions.point, basis.capacity);
+    if load.end().census.answers == 0 {
+        return Err(Broken(format!("{} completed no operation", offer.load())));
+    }
+    let per_s = throughput_per_s(basis.conditions, load, offer.first_fault());
+    let cause = if offer.faults.is_empty() { offer.load() } else { "the overload".to_owned() };
+    let growth = siblings(point, outstanding(basis, offer)) / siblings(point, capacity.outstanding);
+    let share_min = THROUGHPUT_SHARE_MIN / growth.max(1.0);
+    if per_s >= share_min * capacity.per_s {
+        return Ok(());
+    }
+    Err(Broken(format!(
+        "{cause} gave {}/s, {} of the {}/s of closed:{}; at least {} must be left",
+        count(per_s),
+        percent(per_s / capacity.per_s),
+        count(capacity.per_s),
+        capacity.outstanding,
+        percent(share_min)
+    )))
+}
+
+/// An operation needs no more bytes than it takes in a short queue. Nor does it need more than a copy of its value for
+/// each replica, from the client and in each round trip, plus the votes of all replicas to each other.
+pub(super) fn check_bytes(basis: &Basis<'_>, offer: &Offer, load: &Load) -> Result<(), Broken> {
+    let point = &basis.conditions.point;
+    let replicas = f64::from(point.replicas);
+    let copies = replicas * f64::from(1 + point.system.about().quorum_round_trips);
+    let by_formula = copies * f64::from(point.values.mean()) + replicas * replicas * PAIR_BYTES;
+    let Capacity { unqueued_bytes, unqueued_operations, .. } = basis.capacity;
+    let unqueued = if unqueued_operations >= MIX_OPERATIONS_MIN { unqueued_bytes } else { f64::INFINITY };
+    let needed = by_formula.min(unqueued) * siblings(point, outstanding(basis, offer));
+    let sent = bytes_per_operation(load);
+    if load.link_use < FULL_LINK || sent <= BYTES_FACTOR_MAX * needed {
+        return Ok(());
+    }
+    Err(Broken(format!(
+        "a link was full, and an operation sent {}; it needs {}, and may send twice that",
+        bytes(sent),
+        bytes(needed)
+    )))
+}
+
+/// An overload adds half of the capacity to the queue, as far as the windows of the connections allow.
+fn outstanding(Basis { conditions, capacity }: &Basis<'_>, offer: &Offer) -> u32 {
+    match offer.arrivals {
+        Arrivals::Closed { outstanding } => outstanding,
+        Arrivals::Open { per_s } => {
+            let excess =
+                (OVERLOAD * per_s - capacity.per_s) * conditions.stretched(OVERLOAD_TIME).as_secs_f64();
+            outstanding_max(conditions).min(capacity.outstanding + excess as u32)
+        }
+    }
+}
+
+/// The values that an operation meets at its key. The one exception to the law: a store with siblings must
+/// keep and return all concurrent writes (DeCandia et al., SOSP 2007, §4.4), so its work grows with them.
+fn siblings(point: &Point, outstanding: u32) -> f64 {
+    if point.system.about().keys != Keys::Siblings {
+        return 1.0;
+    }
+    let other_writes = f64::from(outstanding.saturating_sub(1)) * (1.0 - point.mix.read_fraction());
+    1.0 + other_writes * same_key_probability(point.key_distribution, point.keys)
+}
+
+/// The probability that two writes have the same key, for the distributions that seeds draw.
+fn same_key_probability(distribution: KeyDistribution, keys: u32) -> f64 {
+    match distribution {
+        KeyDistribution::Fresh => 0.0,
+        KeyDistribution::Zipf { skew } => {
+            let sum = |power: f64| (1..=keys).map(|rank| f64::from(rank).powf(-power)).sum::<f64>();
+            sum(2.0 * skew) / sum(skew).powi(2)
+        }
+        KeyDistribution::Hotspot { operations, .. } => {
+            operations.powi(2) + (1.0 - operations).powi(2) / f64::from(keys - 1)
+        }
+        KeyDistribution::Uniform | KeyDistribution::Latest { .. } => 1.0 / f64::from(keys),
+    }
+}

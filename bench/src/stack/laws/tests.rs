@@ -1,0 +1,255 @@
+//! Each law against made-up runs: one of a system that keeps it, and those of systems that break it.
+
+use std::time::Duration;
+
+use hdrhistogram::Histogram;
+use qlab_loadgen::clock::nanoseconds;
+use qlab_loadgen::recorder::Slice;
+use qlab_os::model::Digest;
+use qlab_os::model::census::{Census, Period, Sample};
+
+use super::*;
+use crate::plan::tests::plan;
+use crate::plan::{Fault, System};
+use crate::stack::experiment::Faults;
+use crate::stack::observer::Record;
+use crate::stack::runs::Arrivals;
+
+const CAPACITY: Capacity =
+    Capacity { per_s: 1000.0, outstanding: 64, unqueued_bytes: 1000.0, unqueued_operations: 100 };
+const SLICE: Duration = Duration::from_millis(100);
+const USUAL_S: f64 = 0.01;
+
+/// The conditions of a cell with 16 connections and links of 100 Mbit/s.
+fn conditions(cell: &str, experiment: Experiment) -> Conditions {
+    let mut drawn = (0..).map(|seed| Conditions::draw(System::DEFAULT, seed).unwrap());
+    let mut conditions = drawn.find(|it| it.machine.link_bytes_per_s() == 12.5e6).unwrap();
+    (conditions.point, conditions.experiment) = (plan(cell).unwrap().points.remove(0), experiment);
+    conditions
+}
+
+/// A load of 400 operations per second, whose fault begins after 0.8 s and ends after 2.8 s.
+fn with_fault(cell: &str, kind: &str) -> Conditions {
+    let faults = vec![Fault { kind: kind.parse().unwrap(), start: Duration::ZERO, duration: 20 * SLICE }];
+    let is_minority = kind.ends_with("follower");
+    conditions(cell, Experiment::Faults(Faults { load_share: 0.4, faults, is_minority }))
+}
+
+fn deep_queue(cell: &str) -> Conditions {
+    conditions(cell, Experiment::DeepQueue { depth: 0.5 })
+}
+
+/// The seed's experiment. Its operations are due at `due_s`, and `answered_s` says when each gets its answer.
+/// One without an answer is given up after ten seconds.
+fn run_of(conditions: &Conditions, due_s: &[f64], answered_s: impl Fn(f64) -> Option<f64>) -> Run {
+    let offer = offer(&Basis { conditions, capacity: CAPACITY }).unwrap();
+    let response = Histogram::new(2).unwrap();
+    let empty = Slice { offered: 0, completed: 0, errors: 0, unknown: 0, abandoned: 0, response };
+    let mut slices = vec![empty; offer.length.div_duration_f64(SLICE).round() as usize];
+    let ends = Vec::from_iter(due_s.iter().map(|due| (*due, answered_s(*due))));
+    for (due, answered) in ends.iter().copied() {
+        let (end, slice) = (answered.unwrap_or(due + 10.0), &mut slices[(10.0 * due) as usize]);
+        slice.offered += 1;
+        slice.unknown += u64::from(answered.is_none());
+        slice.response.record(((end - due) * 1e9) as u64).unwrap();
+        if let Some(slice) = slices.get_mut((10.0 * end) as usize) {
+            *if answered.is_some() { &mut slice.completed } else { &mut slice.abandoned } += 1;
+        }
+    }
+    let last_s = ends.iter().map(|(due, answered)| answered.unwrap_or(due + 10.0)).fold(0.0, f64::max);
+    let sample = |step: u32| {
+        let at_s = f64::from(step) / 10.0;
+        let answers =
+            ends.iter().filter(|(_, answered)| answered.is_some_and(|it| it <= at_s)).count() as u64;
+        let commands = due_s.iter().filter(|due| **due < at_s).count() as u64;
+        let census = Census { commands, answers, datagram_bytes: 1000 * answers, ..Census::default() };
+        Sample { at_ns: nanoseconds(step * SLICE), census }
+    };
+    let steps = (10.0 * last_s.max(offer.length.as_secs_f64())).ceil() as u32;
+    let load = Load {
+        samples: (0..=steps).map(sample).collect(),
+        slices,
+        slice: SLICE,
+        length: offer.length,
+        client_timeout: Duration::from_millis(if offer.faults.is_overload_only() { 1000 } else { 250 }),
+        converged_after: Some(Duration::ZERO),
+        is_read_back: true,
+        verdict: Verdict::Linearizable,
+        ..Load::default()
+    };
+    let (record, digest) = (Record::default(), Digest::default());
+    Run { offer, record, outcome: Ok(load), digest, events: 0, simulated: Duration::ZERO }
+}
+
+fn open_loop(conditions: &Conditions, answered_s: impl Fn(f64) -> Option<f64>) -> Run {
+    let offer = offer(&Basis { conditions, capacity: CAPACITY }).unwrap();
+    assert!(matches!(offer.arrivals, Arrivals::Open { per_s: 400.0 }), "{offer:?}");
+    let count = 2 * offer.length.as_millis() / 5;
+    run_of(conditions, &Vec::from_iter((0..count).map(|number| (number as f64 + 0.5) / 400.0)), answered_s)
+}
+
+/// A closed loop that answers at this rate until `until_s`. Its last operations get their answers at `last_s`.
+fn closed_loop(conditions: &Conditions, per_s: f64, until_s: f64, last_s: f64) -> Run {
+    let due_s = Vec::from_iter((0..(per_s * until_s) as u32).map(|number| f64::from(number) / per_s));
+    run_of(conditions, &due_s, |due| Some(if due < 0.98 * until_s { due + USUAL_S } else { last_s }))
+}
+
+/// A server that stands still between two times, and then answers at this rate until its queue is empty.
+fn stalling(from_s: f64, until_s: f64, per_s: f64) -> impl Fn(f64) -> Option<f64> {
+    move |due| {
+        let queued = if due < from_s { 0.0 } else { until_s + (due - from_s) * 400.0 / per_s };
+        Some(queued.max(due + USUAL_S))
+    }
+}
+
+fn changed(mut run: Run, change: impl FnOnce(&mut Load)) -> Run {
+    change(run.outcome.as_mut().unwrap());
+    run
+}
+
+fn with_sums(run: Run, change: impl FnOnce(&mut Census)) -> Run {
+    changed(run, |load| change(&mut load.samples.last_mut().unwrap().census))
+}
+
+fn broken(conditions: &Conditions, run: &Run) -> Vec<Law> {
+    let checks = check(&Basis { conditions, capacity: CAPACITY }, run);
+    checks.into_iter().filter(|check| check.outcome.is_err()).map(|check| check.law).collect()
+}
+
+#[test]
+fn a_deep_queue_must_keep_four_fifths_of_the_capacity_until_its_end() {
+    let deep = &deep_queue("");
+    assert_eq!(broken(deep, &closed_loop(deep, 850.0, 1.5, 1.5)), []);
+    assert_eq!(broken(deep, &closed_loop(deep, 750.0, 1.5, 1.5)), [Law::NoCollapse]);
+    assert_eq!(broken(deep, &closed_loop(deep, 1000.0, 0.3, 1.5)), [Law::NoCollapse], "it stalls");
+    assert_eq!(broken(deep, &closed_loop(deep, 1000.0, 1.5, 5.0)), [], "a few operations are late");
+}
+
+#[test]
+fn only_siblings_of_one_key_may_lower_the_throughput() {
+    for (cell, expected) in [
+        ("system = 'dynamo'\nkeys = 16", &[][..]),
+        ("system = 'dynamo'\nkey_distribution = 'fresh'", &[Law::NoCollapse]),
+        ("system = 'abd'\nkeys = 16", &[Law::NoCollapse]),
+    ] {
+        let deep = &deep_queue(cell);
+        assert_eq!(broken(deep, &closed_loop(deep, 300.0, 1.5, 1.5)), expected, "{cell}");
+    }
+}
+
+#[test]
+fn a_full_link_may_carry_twice_the_needed_bytes() {
+    let deep = &deep_queue("");
+    let sending = |times: u64, link_use| {
+        let run = with_sums(closed_loop(deep, 1000.0, 1.5, 1.5), |census| census.datagram_bytes *= times);
+        broken(deep, &changed(run, |load| load.link_use = link_use))
+    };
+    assert_eq!([sending(2, 1.0), sending(3, 1.0), sending(3, 0.5)], [vec![], vec![Law::NoCollapse], vec![]]);
+}
+
+#[test]
+fn the_backlog_must_be_gone_by_a_deadline_that_follows_from_the_spare_capacity() {
+    let cut = &with_fault("", "partition");
+    // An outage of 2 s, and three times 800 operations at a spare 600 per second. The load goes on for 0.8 s.
+    assert_eq!(open_loop(cut, Some).offer.length, Duration::from_millis(2800 + 2000 + 4000 + 800));
+    assert_eq!(broken(cut, &open_loop(cut, stalling(0.8, 4.0, 1000.0))), []);
+    assert_eq!(broken(cut, &open_loop(cut, stalling(0.8, 2.8, 450.0))), [Law::Recovery]);
+    let serves_newest = |due| Some(if (0.8..2.8).contains(&due) { 10.5 } else { due + USUAL_S });
+    assert_eq!(broken(cut, &open_loop(cut, serves_newest)), [Law::Recovery]);
+}
+
+#[test]
+fn operations_that_a_fault_strikes_or_that_are_given_up_do_not_loosen_the_bounds() {
+    let cut = &with_fault("", "partition");
+    assert_eq!(broken(cut, &open_loop(cut, |due| (due < 0.45).then_some(due + USUAL_S))), [Law::Recovery]);
+    let gives_up_at_once = changed(open_loop(cut, |due| Some(due + USUAL_S)), |load| {
+        load.slices.iter_mut().for_each(|slice| slice.unknown = slice.offered / 2);
+    });
+    assert_eq!(broken(cut, &gives_up_at_once), [Law::Recovery]);
+}
+
+#[test]
+fn an_eventual_store_may_wait_for_its_anti_entropy_only_after_a_kill() {
+    let converging = |kind, after| {
+        let conditions = &with_fault("system = 'dynamo'\nreplicas = 5\nkeys = 10", kind);
+        let run = open_loop(conditions, |due| Some(due + USUAL_S));
+        broken(conditions, &changed(run, |load| load.converged_after = after))
+    };
+    let (soon, later) = (Some(10 * SLICE), Some(50 * SLICE));
+    assert_eq!([converging("partition:2", soon), converging("kill:2", later)], [[]; 2]);
+    assert_eq!([converging("partition:2", later), converging("kill:2", None)], [[Law::Recovery]; 2]);
+}
+
+#[test]
+fn retries_are_bounded_by_the_delayed_operations_and_the_addressed_replicas() {
+    // About 1,350 operations are delayed.
+    let retrying = |cell, retries| {
+        let cut = &with_fault(cell, "partition");
+        broken(cut, &with_sums(open_loop(cut, stalling(0.8, 2.8, 1000.0)), |census| census.retries = retries))
+    };
+    assert_eq!([retrying("", 11_000), retrying("system = 'pbft'", 3500)], [[]; 2]);
+    assert_eq!([retrying("", 14_000), retrying("system = 'pbft'", 5000)], [[Law::BoundedRetries]; 2]);
+    let deep = &deep_queue("");
+    let calm =
+        |retries| broken(deep, &with_sums(closed_loop(deep, 1000.0, 1.5, 1.5), |it| it.retries = retries));
+    assert_eq!([calm(20), calm(100)], [vec![], vec![Law::BoundedRetries]]);
+}
+
+#[test]
+fn sessions_must_open_with_few_attempts() {
+    let deep = &deep_queue("");
+    let opening = |openings, failure: Option<Failure>| {
+        let samples = [0, openings]
+            .map(|openings| Sample { at_ns: 0, census: Census { openings, ..Census::default() } });
+        let periods = vec![Period { samples: samples.into(), ..Period::default() }];
+        let run = closed_loop(deep, 1000.0, 1.5, 1.5);
+        let outcome = failure.map_or(run.outcome, Err);
+        broken(deep, &Run { record: Record { periods, ..Record::default() }, outcome, ..run })
+    };
+    assert_eq!([opening(160, None), opening(161, None)], [vec![], vec![Law::BoundedRetries]]);
+    assert_eq!(opening(16, Some(Failure::Unserved)), [Law::NoCollapse]);
+    assert_eq!(opening(16, Some(Failure::Error("replica 1 panicked".to_owned()))), [Law::Verdict]);
+}
+
+#[test]
+fn a_returning_follower_may_cost_one_window_and_no_election() {
+    let away = &with_fault("", "kill-follower");
+    assert_eq!(broken(away, &open_loop(away, stalling(2.8, 3.1, 1000.0))), []);
+    assert_eq!(broken(away, &open_loop(away, stalling(2.8, 3.4, 1000.0))), [Law::HarmlessMinority]);
+    let elects = with_sums(open_loop(away, |due| Some(due + USUAL_S)), |census| census.elections = 1);
+    assert_eq!(broken(away, &elects), [Law::HarmlessMinority]);
+}
+
+#[test]
+fn without_a_leader_only_the_clients_of_the_victim_may_wait() {
+    let away = &with_fault("system = 'abd'", "pause-follower");
+    let is_of_victim = |due: f64| due >= 0.8 && ((400.0 * due) as u32).is_multiple_of(4);
+    let own_clients = |due: f64| Some(USUAL_S + if is_of_victim(due) { due.max(2.8) } else { due });
+    assert_eq!(broken(away, &open_loop(away, own_clients)), []);
+    assert!(broken(away, &open_loop(away, stalling(0.8, 2.8, 10_000.0))).contains(&Law::HarmlessMinority));
+    assert_eq!(broken(away, &open_loop(away, stalling(2.8, 3.8, 10_000.0))), [Law::HarmlessMinority]);
+}
+
+#[test]
+fn an_idle_cluster_may_have_twice_its_earlier_activity_and_no_queue() {
+    let before = Census { datagram_bytes: 10_000, wake_ups: 100, ..Census::default() };
+    let is_quiet = |after| quiet::holds(3, &before, &after);
+    assert!(is_quiet(Census { datagram_bytes: 25_000, wake_ups: 200, ..before }));
+    assert!(!is_quiet(Census { datagram_bytes: 26_000, ..before }));
+    assert!(!is_quiet(Census { wake_ups: 201, ..before }));
+    assert!(!is_quiet(Census { reported_backlog: 1, ..before }));
+}
+
+#[test]
+fn only_a_collapse_excuses_an_unknown_verdict_and_nothing_a_violation() {
+    let deep = &deep_queue("");
+    let judged = |per_s, retries, verdict| {
+        let run = with_sums(closed_loop(deep, per_s, 1.5, 1.5), |census| census.retries = retries);
+        broken(deep, &changed(run, |load| load.verdict = verdict))
+    };
+    assert_eq!(judged(100.0, 0, Verdict::Unknown), [Law::NoCollapse]);
+    assert_eq!(judged(1000.0, 500, Verdict::Unknown), [Law::BoundedRetries, Law::Verdict]);
+    assert_eq!(judged(100.0, 0, Verdict::Violated), [Law::NoCollapse, Law::Verdict]);
+    let unread = changed(closed_loop(deep, 1000.0, 1.5, 1.5), |load| load.is_read_back = false);
+    assert_eq!(broken(deep, &unread), [Law::NoCollapse]);
+}
