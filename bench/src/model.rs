@@ -63,7 +63,7 @@ impl Model {
         Self { blueprint, calibration, steps }
     }
 
-    /// A model that counts work. The file must state its cores and its disks, and name the reference processor.
+    /// A model that counts work. The file must state its cores and disks, and name the reference processor.
     pub(crate) fn counted(blueprint: Blueprint) -> Self {
         let calibration = Calibration { cores: 1, processor: None, disk: None, is_disturbed: false };
         Self { steps: Steps::Counted, ..Self::new(blueprint, calibration) }

@@ -2,12 +2,12 @@
 //! time of a model that counts work.
 //!
 //! A seed draws conditions and makes several runs under them, each on a new cluster. Closed loops of growing
-//! depth find the fault-free capacity. One experiment follows: a deep queue, an overload, or an open loop with
-//! faults. The laws compare it with the capacity, and with the time before its faults.
+//! depth find the fault-free capacity. One experiment follows: a deep queue, an overload, or an open loop
+//! with faults. The laws compare it with the capacity, and with the time before its faults.
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | `conditions`, `experiment` | what a seed draws |
+//! | `conditions`, `machine`, `experiment` | what a seed draws |
 //! | `observer`, `runs` | what is recorded of a run; how it is made |
 //! | `capacity` | the search for the fault-free throughput |
 //! | `laws` | the laws, each with its bound and the argument for it |
@@ -18,6 +18,7 @@ mod conditions;
 mod experiment;
 mod explanation;
 mod laws;
+mod machine;
 mod numbers;
 mod observer;
 mod runs;

@@ -86,8 +86,9 @@ pub(super) fn outstanding_max(conditions: &Conditions) -> u32 {
     conditions.point.window() * conditions.point.connections
 }
 
-/// The throughput from a time of the load until it has ended, and nearly all its operations are answered. A fixed window would
-/// cut through batches. An eventually consistent store has done its work when it has converged.
+/// The throughput from a time of the load until it has ended, and nearly all its operations are answered. A
+/// fixed window would cut through batches. An eventually consistent store has done its work when it has
+/// converged.
 pub(super) fn throughput_per_s(conditions: &Conditions, load: &Load, from: Duration) -> f64 {
     let (start, end) = (load.sample_at(from), load.end());
     let prompt = (PROMPT_SHARE * end.census.commands as f64).ceil() as u64;

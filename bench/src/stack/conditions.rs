@@ -1,21 +1,16 @@
-//! The conditions that a seed draws: cluster, workload, load and faults.
-//!
-//! Cores have a few percent of the speed of the reference processor. That makes a saturated second cheap to
-//! simulate, and leaves fault-free latencies well below the timeouts.
+//! The conditions that a seed draws: cluster, workload, machines and experiment.
 
 use std::time::Duration;
 
-use qlab_input::written_duration as written;
 use qlab_loadgen::keys::{KeyDistribution, YCSB_SKEW};
 use qlab_report::numbers::bytes;
 use qlab_system::Options;
-use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 
 use super::experiment::Experiment;
+use super::machine::{LARGE_BYTES, Machine, pick};
 use super::numbers::{percent, seconds};
-use crate::model::Blueprint;
 use crate::plan::{Draft, Placement, Plan, Point, ROUND_TRIP_MIN, System};
 
 /// The sites of distant clusters. Their longest round trips are about 25, 75 and 140 ms.
@@ -24,12 +19,11 @@ const FAR: &str = "virginia+oregon+iowa";
 const FARTHEST: &str = "virginia+ireland+california";
 /// Most bytes of all values together. Each run writes and reads all keys once.
 const STATE_BYTES_MAX: u32 = 2 << 20;
-/// Most connections of all groups to all replicas together. Their handshakes take a millisecond of real time each.
+/// Most connections of all groups to all replicas together. Their handshakes take a millisecond of real time
+/// each.
 const HANDSHAKES_MAX: u32 = 2048;
 /// The largest values of a seed whose clients pack their operations into few requests.
 const PACKED_BYTES_MAX: u32 = 128;
-/// The size from which values can fill a link.
-const LARGE_BYTES: u32 = 4096;
 
 #[derive(Clone, Debug)]
 pub(super) struct Conditions {
@@ -42,24 +36,12 @@ pub(super) struct Conditions {
     pub(super) experiment: Experiment,
 }
 
-/// The machine of each replica.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Machine {
-    cores: u32,
-    /// As a share of that of the reference processor.
-    pub(super) speed: f64,
-    link_mbit_per_s: u32,
-    mtu: u32,
-    sync: Duration,
-    disk_mb_per_s: u32,
-}
-
 impl Conditions {
     pub(super) fn draw(system: System, seed: u64) -> anyhow::Result<Self> {
         let chance = &mut Pcg64::seed_from_u64(seed);
         let cell = draw_cell(system, chance);
         let point = plan(seed, &cell, "", "load = 'closed:1'")?.points.remove(0);
-        let machine = Machine::draw(&point, chance);
+        let machine = Machine::draw(&point, stretch(&point), chance);
         let experiment = Experiment::draw(&point, stretch(&point), chance).map_err(anyhow::Error::msg)?;
         Ok(Self { seed, point, cell, machine, experiment })
     }
@@ -67,22 +49,6 @@ impl Conditions {
     /// The plan of one run. `load` has further lines of its cell.
     pub(super) fn plan(&self, measure: Duration, load: &str) -> anyhow::Result<Plan> {
         plan(self.seed, &self.cell, &format!("measure = '{}ms'", measure.as_millis()), load)
-    }
-
-    pub(super) fn blueprint(&self) -> Result<Blueprint, String> {
-        let Machine { cores, speed, link_mbit_per_s, mtu, sync, disk_mb_per_s } = self.machine;
-        let (sync, sync_p99) = (written(sync), written(2 * sync));
-        // The kernel's costs for bytes are a tenth of the reference's, like those of counted work. A send
-        // costs more, so that replicas batch even at a low load, which takes less real time. An arrival costs
-        // little, so that single requests leave the capacity that batches have shown.
-        let text = format!(
-            "processor = 'reference'\ncores = {cores}\nspeed = {speed}\n\
-             bandwidth = '{link_mbit_per_s} Mbit/s'\nmtu = {mtu}\n\
-             sync = '{sync}'\nsync_p99 = '{sync_p99}'\ndisk_bandwidth = '{disk_mb_per_s} MB/s'\n\
-             [costs]\nsend = '15us'\nreceive = '500ns'\n\
-             send_per_kb = '36ns'\nreceive_per_kb = '24ns'\nsynced_write_per_kb = '48ns'"
-        );
-        Blueprint::parse("simulated", &text)
     }
 
     /// Zero without sites.
@@ -102,8 +68,7 @@ impl Conditions {
 
     /// The cluster, the machines and the workload in words.
     pub(super) fn lines(&self) -> Vec<String> {
-        let (point, Machine { cores, speed, link_mbit_per_s, mtu, sync, disk_mb_per_s }) =
-            (&self.point, self.machine);
+        let point = &self.point;
         let sites = point.placement.as_ref().map(|placement| {
             format!(
                 ", sites {} (round trips up to {})",
@@ -119,11 +84,7 @@ impl Conditions {
                 point.connections,
                 sites.unwrap_or_default()
             ),
-            format!(
-                "machines: cores {cores} at {} speed, link {link_mbit_per_s} Mbit/s, MTU {mtu}, sync {}, disk {disk_mb_per_s} MB/s",
-                percent(speed),
-                written(sync)
-            ),
+            self.machine.line(),
             format!(
                 "workload: values of {}, {} reads, keys {} ({}), pack {}",
                 bytes(point.values.mean().into()),
@@ -133,28 +94,6 @@ impl Conditions {
                 point.pack
             ),
         ]
-    }
-}
-
-impl Machine {
-    /// Longer timeouts allow slower cores, so a distant cluster takes little more real time. Packed requests
-    /// are cheap to simulate even on faster cores, and large values on slow links with jumbo frames.
-    fn draw(point: &Point, chance: &mut Pcg64) -> Self {
-        let per_mille = f64::from(pick(if point.pack > 1 { &[100, 150] } else { &[20, 20, 20, 30] }, chance));
-        let is_cheap = chance.random_ratio(5, 6) && point.values.largest() >= LARGE_BYTES;
-        let link_mbit_per_s = pick(&[100, 300, 1000, 10_000], chance);
-        Self {
-            cores: pick(&[1, 1, 2], chance),
-            speed: (per_mille / stretch(point)).round().max(10.0) / 1000.0,
-            link_mbit_per_s: if is_cheap { 100 } else { link_mbit_per_s },
-            mtu: if is_cheap || link_mbit_per_s == 10_000 { 9000 } else { 1500 },
-            sync: Duration::from_micros(pick(&[100, 500, 2000, 10_000], chance)),
-            disk_mb_per_s: pick(&[20, 50, 1000], chance),
-        }
-    }
-
-    pub(super) fn link_bytes_per_s(&self) -> f64 {
-        f64::from(self.link_mbit_per_s) * 1e6 / 8.0
     }
 }
 
@@ -189,7 +128,8 @@ fn draw_cell(system: System, chance: &mut Pcg64) -> String {
     let keys = pick(&[16, 100, 500], chance).min(STATE_BYTES_MAX / value_bytes);
     let mut cell = format!(
         "system = '{system}'\nreplicas = {replicas}\ngroups = {groups}\nconnections = {connections}\n\
-         value_bytes = {value_bytes}\nread_fraction = {read_fraction:?}\nkeys = {keys}\nkey_distribution = '{distribution}'\n"
+         value_bytes = {value_bytes}\nread_fraction = {read_fraction:?}\nkeys = {keys}\n\
+         key_distribution = '{distribution}'\n"
     );
     if is_packed {
         cell += "pack = 64\ngather_us = 5000\n";
@@ -211,10 +151,6 @@ fn nearest_size(system: System, size: u32) -> u32 {
     if system == system.floor() { usual } else { (usual..=size).rev().find(is_valid).unwrap_or(usual) }
 }
 
-fn pick<T: Copy>(choices: &[T], chance: &mut Pcg64) -> T {
-    *choices.choose(chance).expect("there is a choice")
-}
-
 fn plan(seed: u64, cell: &str, header: &str, load: &str) -> anyhow::Result<Plan> {
     let text = format!("name = 'stack'\nwarmup = '0s'\n{header}\n[[cell]]\nname = 'drawn'\n{cell}{load}");
     Ok(Plan { seed, ..Draft::parse(&format!("the conditions of seed {seed}"), &text)?.finish()? })
@@ -234,7 +170,7 @@ mod tests {
         for entry in Registry::installed().entries().filter(|entry| entry.about.keys != Keys::Nothing) {
             for seed in 0..60 {
                 let conditions = Conditions::draw(entry.about.name.parse().unwrap(), seed).unwrap();
-                conditions.blueprint().unwrap();
+                conditions.machine.blueprint().unwrap();
             }
         }
     }
@@ -250,7 +186,7 @@ mod tests {
         assert_eq!(ends(|it| it.point.groups.into()), [1, 4]);
         assert_eq!(ends(|it| it.point.values.largest()), [16, 128 << 10]);
         assert_eq!(ends(|it| it.point.connections), [1, 512]);
-        assert_eq!(ends(|it| it.machine.link_mbit_per_s), [100, 10_000]);
+        assert_eq!(ends(|it| (it.machine.link_bytes_per_s() * 8e-6).round() as u32), [100, 10_000]);
         assert_eq!(ends(|it| it.round_trip().as_millis() as u32), [0, 138]);
     }
 }

@@ -99,8 +99,8 @@ impl<'a> Observer<'a> {
     }
 
     /// Whether most operations of the load never completed, although its clients have waited long for them.
-    /// Reading all keys and waiting for quiet would then take most of the real time of the seed. The history is
-    /// still checked.
+    /// Reading all keys and waiting for quiet would then take most of the real time of the seed. The history
+    /// is still checked.
     fn has_collapsed(&self) -> bool {
         let load = census::periods()[Stage::Load as usize].sum();
         2 * load.answers < load.commands && monotonic_ns() > self.load_end_ns + nanoseconds(COLLAPSED_DRAIN)

@@ -127,7 +127,7 @@ impl<'a> Runner<'a> {
         dir: &'a Path,
         interrupt: &'a Interrupt,
     ) -> anyhow::Result<Self> {
-        let model = Model::counted(conditions.blueprint().map_err(anyhow::Error::msg)?);
+        let model = Model::counted(conditions.machine.blueprint().map_err(anyhow::Error::msg)?);
         Ok(Self { conditions, model, dir, interrupt })
     }
 

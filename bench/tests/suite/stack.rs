@@ -1,5 +1,5 @@
-//! `qlab sim --stack`. Known faults still break laws of performance, so these tests ask only for exact replays
-//! and for verdicts.
+//! `qlab sim --stack`. Known faults still break laws of performance, so these tests ask only for exact
+//! replays and for verdicts.
 
 use laboratory::cluster::fleet::Fleet;
 use laboratory::common::interrupt::Interrupt;

@@ -46,8 +46,8 @@ pub(super) fn check(conditions: &Conditions, offer: &Offer, load: &Load) -> Resu
     if point.system.has_leader() {
         return check("from the fault of one follower on", (fault.start, offer.length), 0.99, allowed);
     }
-    // Without a leader, the victim serves its share of the clients, who have no healthy quorum. Operations that
-    // conflict with theirs wait until those are recovered (Moraru et al., SOSP 2013, §4.7). Such a low
+    // Without a leader, the victim serves its share of the clients, who have no healthy quorum. Operations
+    // that conflict with theirs wait until those are recovered (Moraru et al., SOSP 2013, §4.7). Such a low
     // quantile would hide a stall in a long time, so the fault and the return are judged apart.
     let quantile = 0.99 - 1.0 / f64::from(point.replicas);
     check(

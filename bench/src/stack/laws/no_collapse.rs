@@ -81,8 +81,9 @@ pub(super) fn check_throughput(basis: &Basis<'_>, offer: &Offer, load: &Load) ->
     )))
 }
 
-/// An operation needs no more bytes than it takes in a short queue. Nor does it need more than a copy of its value for
-/// each replica, from the client and in each round trip, plus the votes of all replicas to each other.
+/// An operation needs no more bytes than it takes in a short queue. Nor does it need more than a copy of its
+/// value for each replica, from the client and in each round trip, plus the votes of all replicas to each
+/// other.
 pub(super) fn check_bytes(basis: &Basis<'_>, offer: &Offer, load: &Load) -> Result<(), Broken> {
     let point = &basis.conditions.point;
     let replicas = f64::from(point.replicas);

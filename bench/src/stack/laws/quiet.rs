@@ -1,7 +1,7 @@
 //! Quiet afterwards: after faults and load, traffic, wake-ups and queues return to their idle level.
 //!
-//! An idle cluster only exchanges heartbeats and digests, whatever it has been through. Twice the level before
-//! allows for their jitter. In a new cluster they are also shorter, because their vectors are empty.
+//! An idle cluster only exchanges heartbeats and digests, whatever it has been through. Twice the level
+//! before allows for their jitter. In a new cluster they are also shorter, because their vectors are empty.
 
 use qlab_os::model::census::Census;
 use qlab_report::numbers::{bytes, count};

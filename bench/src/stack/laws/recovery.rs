@@ -24,8 +24,8 @@ use crate::stack::experiment::Faults;
 use crate::stack::numbers::{percent, seconds};
 use crate::stack::runs::{Arrivals, Load, Offer};
 
-/// The longest election, in round trips of at least [`ROUND_TRIP_MIN`]. This is an assumption about the system's
-/// timeouts: the Raft paper (§5.6) puts them one order of magnitude above the round trip.
+/// The longest election, in round trips of at least [`ROUND_TRIP_MIN`]. This is an assumption about the
+/// system's timeouts: the Raft paper (§5.6) puts them one order of magnitude above the round trip.
 const ELECTION_ROUND_TRIPS: u32 = 13;
 const RATE_PER_S_MIN: f64 = 1.0;
 /// The highest rate, and the most traffic on all links together. More would take long to simulate.
@@ -148,8 +148,8 @@ pub(super) fn election(conditions: &Conditions) -> Duration {
     ELECTION_ROUND_TRIPS * conditions.round_trip().max(ROUND_TRIP_MIN)
 }
 
-/// A replica executes its log again, which is no slower than the capacity. The log has the `operations` of the
-/// load, and the first write of each key. The replica also makes a handshake for each session.
+/// A replica executes its log again, which is no slower than the capacity. The log has the `operations` of
+/// the load, and the first write of each key. The replica also makes a handshake for each session.
 fn restart(conditions: &Conditions, operations: f64, capacity_per_s: f64) -> Duration {
     let preloaded = if conditions.point.preloads() { conditions.point.keys } else { 0 };
     let handshakes = Duration::from_nanos(conditions.sessions() * Work::Signatures(3).time_ns());

@@ -88,7 +88,8 @@ fn open_loop(conditions: &Conditions, answered_s: impl Fn(f64) -> Option<f64>) -
     run_of(conditions, &Vec::from_iter((0..count).map(|number| (number as f64 + 0.5) / 400.0)), answered_s)
 }
 
-/// A closed loop that answers at this rate until `until_s`. Its last operations get their answers at `last_s`.
+/// A closed loop that answers at this rate until `until_s`. Its last operations get their answers at
+/// `last_s`.
 fn closed_loop(conditions: &Conditions, per_s: f64, until_s: f64, last_s: f64) -> Run {
     let due_s = Vec::from_iter((0..(per_s * until_s) as u32).map(|number| f64::from(number) / per_s));
     run_of(conditions, &due_s, |due| Some(if due < 0.98 * until_s { due + USUAL_S } else { last_s }))
