@@ -118,7 +118,8 @@ pub(super) fn check(basis: &Basis<'_>, run: &Run) -> Vec<Check> {
     checks
 }
 
-/// After a collapse, keys stay unread and replicas lag. That law then explains an unknown verdict.
+/// After a collapse, keys stay unread and replicas lag. That law then explains an unknown verdict. A run
+/// without any write has one, too, and the system is not at fault.
 fn add_verdict(checks: &mut Vec<Check>, load: &Load) {
     let is_collapse = |it: &Check| matches!(it.law, Law::NoCollapse | Law::Recovery) && it.outcome.is_err();
     if !load.is_read_back && !checks.iter().any(is_collapse) {
@@ -126,7 +127,7 @@ fn add_verdict(checks: &mut Vec<Check>, load: &Load) {
         checks.push(Check { law: Law::NoCollapse, stage: Stage::LastReads, outcome: Err(broken) });
     }
     let outcome = match load.verdict {
-        Verdict::Unknown if checks.iter().any(is_collapse) => return,
+        Verdict::Unknown if load.has_only_reads || checks.iter().any(is_collapse) => return,
         verdict if verdict.holds() => Ok(()),
         verdict => Err(Broken(format!("{}: {}", verdict.name(), load.explanation))),
     };

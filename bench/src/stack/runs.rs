@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use qlab_loadgen::clock::monotonic_ns;
 use qlab_loadgen::history::HISTORY_OPERATIONS_MAX;
+use qlab_loadgen::mix::Class;
 use qlab_loadgen::recorder::Slice;
 use qlab_loadgen::run::{RunError, Spec};
 use qlab_os::model::census::{self, Census, Sample};
@@ -84,6 +85,8 @@ pub(super) struct Load {
     pub(super) struck: Vec<Kind>,
     /// Whether every key was read after the load.
     pub(super) is_read_back: bool,
+    /// Whether the run wrote nothing: a short loop may draw only reads of new keys.
+    pub(super) has_only_reads: bool,
     pub(super) verdict: Verdict,
     pub(super) explanation: String,
     pub(super) judged_operations: u64,
@@ -210,6 +213,7 @@ impl Load {
             link_use: seats.iter().map(|seat| seat.link_out.max(seat.link_in)).fold(0.0, f64::max),
             struck: strikes.iter().filter(|it| it.at_ns.is_some()).map(|it| it.fault.kind).collect(),
             is_read_back: outcome.verified,
+            has_only_reads: !spec.preload && outcome.recorder.class(Class::Write).offered() == 0,
             verdict: judgement.verdict,
             explanation: judgement.explanation,
             judged_operations: judgement.judged_ops,

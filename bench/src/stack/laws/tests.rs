@@ -254,3 +254,13 @@ fn only_a_collapse_excuses_an_unknown_verdict_and_nothing_a_violation() {
     let unread = changed(closed_loop(deep, 1000.0, 1.5, 1.5), |load| load.is_read_back = false);
     assert_eq!(broken(deep, &unread), [Law::NoCollapse]);
 }
+
+#[test]
+fn a_run_without_writes_may_have_an_unknown_verdict_but_no_violation() {
+    let deep = &deep_queue("");
+    let judged = |verdict| {
+        let run = closed_loop(deep, 1000.0, 1.5, 1.5);
+        broken(deep, &changed(run, |load| (load.has_only_reads, load.verdict) = (true, verdict)))
+    };
+    assert_eq!([judged(Verdict::Unknown), judged(Verdict::Violated)], [vec![], vec![Law::Verdict]]);
+}
