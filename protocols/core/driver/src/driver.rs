@@ -11,6 +11,7 @@ use std::vec::Drain;
 
 use qlab_kernel::eventual::Holding;
 use qlab_kernel::knob::Knob;
+use qlab_kernel::path::Path;
 use qlab_kernel::{
     Batch, Commit, Effects, Event, Input, Lsn, Outgoing, Protocol, Refused, Reply, Seat, Time, WallTime,
 };
@@ -121,6 +122,12 @@ impl<P: Protocol> Driver<P> {
     /// The core, for calls that only its own protocol has, beside [`Input`]s.
     pub const fn core_mut(&mut self) -> &mut P {
         &mut self.core
+    }
+
+    /// Tells the core what became of its messages: see [`Effects::set_paths`].
+    #[doc(hidden)]
+    pub fn set_paths(&mut self, paths: &[Path]) {
+        self.effects.set_paths(paths);
     }
 
     /// The last record that was reported to the core as durable.

@@ -8,6 +8,7 @@
 use bytes::Bytes;
 
 use crate::eventual::Holding;
+use crate::path::Path;
 use crate::{Batch, Image, Index, Lsn, NodeId, Outcome, Protocol, Sequence, SessionId, Term, Ticket};
 
 /// A channel for messages between two replicas. Lanes do not block each other.
@@ -173,6 +174,8 @@ pub struct Effects<P: Protocol> {
     events: Vec<Event>,
     holdings: Vec<Holding>,
     batched: Vec<Batch>,
+    /// By the number of the peer.
+    paths: Vec<Path>,
 }
 
 impl<P: Protocol> Effects<P> {
@@ -191,6 +194,7 @@ impl<P: Protocol> Effects<P> {
             events: Vec::new(),
             holdings: Vec::new(),
             batched: Vec::new(),
+            paths: Vec::new(),
         }
     }
 
@@ -238,6 +242,19 @@ impl<P: Protocol> Effects<P> {
     /// Sends a message at once. Each caller gives the reason why that is safe.
     pub fn send_early(&mut self, to: NodeId, message: P::Message) {
         self.sends.push(Outgoing { to, after: Lsn::ZERO, message });
+    }
+
+    /// What became of the messages to a peer, as far as the host knew before this burst.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn path(&self, to: NodeId) -> Path {
+        self.paths.get(usize::from(to.0)).copied().unwrap_or(Path::UNKNOWN)
+    }
+
+    /// Sets the paths to all replicas, by their numbers. They hold until the next call.
+    #[doc(hidden)]
+    pub fn set_paths(&mut self, paths: &[Path]) {
+        paths.clone_into(&mut self.paths);
     }
 
     /// Adds work for the state machine.

@@ -14,6 +14,7 @@
 //! | [`batch`] | immutable encoded commands, the same bytes from the client to the state machine |
 //! | [`protocol`] | the trait that protocols implement, its inputs, and a replica's identity |
 //! | [`effects`] | the outputs of a replica, and the durability gate |
+//! | `path` | what became of the messages to a peer, and when to send one again |
 //! | [`command`] | commands to a key-value store, and their statuses |
 //! | [`outcome`] | the result of a write |
 //! | [`cursor`] | a reader that borrows from a command |
@@ -45,6 +46,8 @@ pub mod limits;
 pub mod mutants;
 pub mod node_set;
 pub mod outcome;
+#[doc(hidden)]
+pub mod path;
 pub mod protocol;
 pub mod readings;
 pub mod sections;

@@ -23,6 +23,7 @@ use crate::control::{JournalStatus, Order, Report, Status, report};
 use crate::core_clock::{ClockOrder, CoreClock};
 use crate::hosted::Hosted;
 use crate::observed::Observations;
+use crate::paths::Paths;
 use crate::trace::Tracer;
 use crate::usage::{self, Memory};
 use crate::waker::Waker;
@@ -83,6 +84,7 @@ pub(crate) struct Host<'a> {
     /// The connections whose clients take their answers from other replicas.
     pub(crate) withheld: FxHashMap<LinkId, Withheld>,
     pub(crate) endpoint: Endpoint,
+    pub(crate) paths: Paths,
     pub(crate) journal: JournalThread,
     pub(crate) journal_counters: Arc<Counters>,
     pub(crate) durability: Arc<Durability>,
@@ -121,7 +123,7 @@ impl Host<'_> {
                 return Err(anyhow!(reason.clone()).context(JOURNAL_FAILED));
             }
             arrivals.drain(..).for_each(|arrival| self.take_arrival(arrival));
-            self.replica.burst(now, durable);
+            self.replica.burst(now, durable, self.paths.read(&mut self.endpoint, now));
             self.counts.bursts += 1;
             self.carry_out(host_now)?;
         }
@@ -194,7 +196,10 @@ impl Host<'_> {
                 self.withheld.remove(&client);
                 self.clients.disconnect(client);
             }
-            Arrival::PeerUp(node) => tracing::info!(%node, "peer connected"),
+            Arrival::PeerUp(node) => {
+                tracing::info!(%node, "peer connected");
+                self.paths.note_loss(node);
+            }
             Arrival::PeerDown(node) => tracing::info!(%node, "peer disconnected"),
         }
     }
@@ -225,7 +230,7 @@ impl Host<'_> {
     /// Carries out the replica's effects.
     pub(crate) fn carry_out(&mut self, now: Time) -> anyhow::Result<()> {
         self.pressure = self.replica.write(&mut self.journal).context(JOURNAL_FAILED)?;
-        self.replica.send(&mut self.endpoint, &mut self.counts);
+        self.replica.send(&mut self.endpoint, &mut self.paths, &mut self.counts);
         self.replica.observe(now, &mut self.tracer, &mut self.observations);
         self.clients.note_queues(|client| self.endpoint.queued_bytes(client));
         let (elected_before, is_counted) = (self.counts.elected, model::is_counted());

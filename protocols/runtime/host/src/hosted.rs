@@ -3,8 +3,10 @@
 use bytes::Bytes;
 use qlab_driver::{News, Replica};
 use qlab_journal::{JournalThread, Pressure};
+use qlab_kernel::path::Path;
 use qlab_kernel::{
-    Chain, Input, Lsn, Message, NodeId, NodeSet, Outgoing, Protocol, Request, Ticket, Time, Wire, WireError,
+    Chain, Input, Lane, Lsn, Message, NodeId, NodeSet, Outgoing, Protocol, Request, Ticket, Time, Wire,
+    WireError,
 };
 use qlab_machines::RestoreError;
 use qlab_os::model::{self, Work};
@@ -13,6 +15,7 @@ use qlab_transport::Endpoint;
 use crate::clients::Clients;
 use crate::control::{ContentStatus, Status};
 use crate::observed::Observations;
+use crate::paths::Paths;
 use crate::tamper::Tamper;
 use crate::trace::Tracer;
 use crate::{clock, counted};
@@ -23,9 +26,9 @@ pub(crate) trait Hosted {
     fn add_request(&mut self, ticket: Ticket, request: Request, proof: Bytes);
     fn add_yield(&mut self, to: Option<NodeId>);
     fn change_members(&mut self, voters: NodeSet);
-    fn burst(&mut self, now: Time, durable: Lsn);
+    fn burst(&mut self, now: Time, durable: Lsn, paths: &[Path]);
     fn write(&mut self, journal: &mut JournalThread) -> anyhow::Result<Pressure>;
-    fn send(&mut self, endpoint: &mut Endpoint, counts: &mut Status);
+    fn send(&mut self, endpoint: &mut Endpoint, paths: &mut Paths, counts: &mut Status);
     fn observe(&mut self, now: Time, tracer: &mut Tracer, observations: &mut Observations);
     fn serve(
         &mut self,
@@ -82,7 +85,8 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
         self.replica.driver_mut().core_mut().change_members(voters);
     }
 
-    fn burst(&mut self, now: Time, durable: Lsn) {
+    fn burst(&mut self, now: Time, durable: Lsn, paths: &[Path]) {
+        self.replica.driver_mut().set_paths(paths);
         let signed_before = self.is_counted.then(|| self.signatures(now));
         self.tamper.hear(now, &mut self.inputs);
         let change_effects = |effects: &mut _| self.tamper.speak(now, effects);
@@ -98,14 +102,16 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
         Ok(journal.submit(driver.records(), driver.needed_from(), driver.awaited())?)
     }
 
-    fn send(&mut self, endpoint: &mut Endpoint, counts: &mut Status) {
+    fn send(&mut self, endpoint: &mut Endpoint, paths: &mut Paths, counts: &mut Status) {
         for Outgoing { to, message, .. } in self.replica.driver_mut().take_sends() {
             counts.messages += 1;
             if self.is_counted {
                 counted::sent(&message);
             }
-            // If the peer cannot be reached, the message is lost. Protocols retransmit what matters.
-            let _ = endpoint.send(to, message.lane(), |sink| message.encode(sink));
+            let lane = message.lane();
+            if endpoint.send(to, lane, |sink| message.encode(sink)).is_err() && lane != Lane::Datagram {
+                paths.note_loss(to);
+            }
         }
     }
 

@@ -15,6 +15,7 @@
 //! | `host` | the main loop: wait for inputs, step the replica, carry out its effects |
 //! | `hosted` | the part of it that depends on the protocol |
 //! | `clients` | the connections of clients, their sessions, and answers to be sent |
+//! | `paths` | what the core is told about its messages |
 //! | `tamper` | changes a correct replica into a Byzantine one |
 //! | [`clock`] | the only place that reads clocks, and clock errors for experiments |
 //! | `core_clock` | the time that a core sees, which stands still between turns |
@@ -40,6 +41,7 @@ mod hosted;
 pub mod internal;
 pub mod keys;
 mod observed;
+mod paths;
 pub mod process;
 mod records;
 mod tamper;

@@ -33,6 +33,7 @@ use crate::host::{self, Host, Line};
 use crate::hosted::{Hosted, Typed};
 use crate::internal::Sizing;
 use crate::observed::Observations;
+use crate::paths::Paths;
 use crate::records::decode;
 use crate::tamper::Tamper;
 use crate::trace::{JournalTrace, Tracer};
@@ -120,6 +121,7 @@ fn serve_any(
         clients,
         withheld: Default::default(),
         endpoint,
+        paths: Paths::new(config.replicas.len()),
         journal_counters: thread.counters(),
         journal: thread,
         durability,

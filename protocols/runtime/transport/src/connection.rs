@@ -13,6 +13,7 @@ use crate::counters::Refused;
 use crate::endpoint::Options;
 use crate::framing::{FrameDecoder, OversizedFrame};
 use crate::queue::{Dropped, FrameSink, Queue, encode_alone};
+use crate::receipts::{Receipts, UnderWay};
 use crate::tls::Plane;
 use crate::tuning::{FRAMES_PER_READ, HANDSHAKE_DEADLINE};
 
@@ -82,6 +83,8 @@ struct Writer {
     queue: Queue,
     /// Contents of the queue that QUIC has not taken completely.
     pieces: Vec<Bytes>,
+    /// `None` between a client and a replica.
+    receipts: Option<Receipts>,
 }
 
 /// A stream that this side reads.
@@ -143,6 +146,7 @@ impl Connection {
                 stream,
                 queue: Queue::new(tag, limit_bytes),
                 pieces: Vec::new(),
+                receipts: (plane == Plane::Peer).then(|| Receipts::new(qlab_os::clock::now())),
             });
         };
         match plane {
@@ -229,6 +233,12 @@ impl Connection {
         self.writers.iter().map(|writer| writer.queue.bytes()).sum()
     }
 
+    /// What was passed to [`write`](Self::write) and is not acknowledged.
+    pub(crate) fn under_way(&mut self) -> UnderWay {
+        let receipts = self.writers.iter_mut().filter_map(|writer| writer.receipts.as_mut());
+        receipts.map(Receipts::under_way).fold(UnderWay::default(), UnderWay::and)
+    }
+
     /// Passes a frame to QUIC as one datagram. The only queue is QUIC's.
     fn push_datagram(&mut self, encode: impl FnOnce(&mut FrameSink<'_>)) -> Result<usize, Dropped> {
         let frame = encode_alone(encode)?;
@@ -243,10 +253,14 @@ impl Connection {
     }
 
     /// Passes to QUIC what waits, as far as its windows allow.
-    pub(crate) fn write(&mut self) {
+    pub(crate) fn write(&mut self, now: Instant) {
         for writer in &mut self.writers {
             let Some(stream) = writer.stream else { continue };
+            let earlier = writer.pieces.len();
             writer.queue.take(&mut writer.pieces);
+            if let Some(receipts) = &mut writer.receipts {
+                receipts.attach(&mut writer.pieces[earlier..], now);
+            }
             if writer.pieces.is_empty() {
                 continue;
             }

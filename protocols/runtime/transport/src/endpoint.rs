@@ -17,7 +17,7 @@ use crate::dialer::Dialer;
 use crate::link::LinkControl;
 use crate::network::{Change, LinkId, Network, clock};
 use crate::tls::{Plane, TlsError};
-use crate::{Counts, Dropped, FrameSink, Identity, Role, Roster, Socket, tls};
+use crate::{Counts, Dropped, FrameSink, Identity, Role, Roster, Socket, UnderWay, tls};
 
 /// Settings that may differ between the endpoints of one cluster.
 #[derive(Clone, Debug)]
@@ -210,6 +210,12 @@ impl Endpoint {
     #[doc(hidden)]
     pub fn queued_bytes(&mut self, client: LinkId) -> usize {
         self.network.queued_bytes(client)
+    }
+
+    /// What was flushed to a replica and is not acknowledged; `None` without a connection.
+    #[doc(hidden)]
+    pub fn under_way(&mut self, to: NodeId) -> Option<UnderWay> {
+        self.network.under_way(*self.peers.get(&to)?)
     }
 
     /// Sends everything that is queued.

@@ -28,6 +28,7 @@
 //! | `quic`, `tls` | the configuration of QUIC, and authentication by raw public keys |
 //! | `random` | random values for keys and connection identifiers |
 //! | `framing`, [`queue`] | frames on a byte stream, and bounded queues of them |
+//! | `receipts` | which frames the other side has acknowledged |
 //! | `tuning` | the constants of the transport, each with its reason |
 //!
 //! # Trade-offs
@@ -57,6 +58,7 @@ mod network;
 pub mod queue;
 mod quic;
 mod random;
+mod receipts;
 pub mod roster;
 pub mod socket;
 mod tls;
@@ -71,6 +73,8 @@ pub use link::{LinkControl, LinkRule};
 pub use network::LinkId;
 pub use queue::{Dropped, FrameSink};
 pub use quic::Reference;
+#[doc(hidden)]
+pub use receipts::UnderWay;
 pub use roster::{ReplicaEntry, Role, Roster, RosterError};
 pub use socket::Socket;
 pub use tls::TlsError;

@@ -29,7 +29,7 @@ use crate::tuning::{
     HANDSHAKES_MAX, RECEIVES_PER_TURN, TRANSMITS_PER_TURN, UNVALIDATED_HANDSHAKES_MAX, connections_per_turn,
 };
 use crate::udp::{Received, Udp};
-use crate::{Dropped, FrameSink, Identity, Socket, quic};
+use crate::{Dropped, FrameSink, Identity, Socket, UnderWay, quic};
 
 /// Number of a connection. An endpoint never uses a number twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -225,6 +225,10 @@ impl Network {
 
     pub(crate) fn queued_bytes(&mut self, link: LinkId) -> usize {
         find(&mut self.connections, link).map_or(0, |connection| connection.queued_bytes())
+    }
+
+    pub(crate) fn under_way(&mut self, link: LinkId) -> Option<UnderWay> {
+        find(&mut self.connections, link).map(Connection::under_way)
     }
 
     /// Sends everything that is queued, as far as the windows allow.
@@ -469,7 +473,7 @@ impl Network {
     fn transmit(&mut self, link: LinkId, now: Instant) {
         let Some(connection) = find(&mut self.connections, link) else { return };
         connection.is_active = false;
-        connection.write();
+        connection.write(now);
         let segments_max = self.udp.segments_max(connection.quic.current_mtu());
         for number in 0..TRANSMITS_PER_TURN {
             self.packet.clear();

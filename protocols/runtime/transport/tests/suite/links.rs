@@ -6,7 +6,7 @@ use crate::cluster::{Host, TestCluster, eventually, now};
 use crate::virtual_time::in_virtual_time;
 use bytes::Bytes;
 use qlab_kernel::{Lane, NodeId, NodeSet, Sink};
-use qlab_transport::{Arrival, Dropped, Endpoint, LinkControl, LinkRule, Options};
+use qlab_transport::{Arrival, Dropped, Endpoint, LinkControl, LinkRule, Options, UnderWay};
 
 fn pair(cluster: &mut TestCluster, options: Options) -> (Host, Host) {
     let (mut a, mut b) = (cluster.start(0, options.clone()), cluster.start(1, options));
@@ -35,6 +35,34 @@ fn both_lanes_carry_frames_in_order_both_ways() {
     let counts = a.counts();
     assert_eq!((counts.peer_frames_out, counts.peer_frames_in, counts.peer_bytes_in), (200, 200, 1600));
     assert!(counts.udp_datagrams_out > 0 && counts.udp_bytes_in > 1600);
+}
+
+#[test]
+fn frames_are_under_way_until_the_peer_has_acknowledged_them() {
+    let turn = |endpoint: &mut Endpoint| {
+        endpoint.flush();
+        qlab_os::thread::sleep(Duration::from_millis(1));
+        endpoint.receive(&mut Vec::new(), 1024);
+    };
+    in_virtual_time(move || {
+        let mut cluster = TestCluster::new(2);
+        let mut both = [0, 1].map(|node| cluster.endpoint(node, cluster.roster(), Options::default()));
+        assert_eq!(both[0].under_way(NodeId(1)), None);
+        (0..100).for_each(|_| both.iter_mut().for_each(turn));
+        let (began, large) = (now(), Bytes::from(vec![7; 500_000]));
+        // Together they exceed the window of the stream.
+        for _ in 0..12 {
+            both[0].send(NodeId(1), Lane::Bulk, |sink| sink.put_shared(&large)).unwrap();
+            turn(&mut both[0]);
+        }
+        both[0].send(NodeId(1), Lane::Control, |sink| sink.put(b"vote")).unwrap();
+        (0..100).for_each(|_| turn(&mut both[0]));
+        let under_way = both[0].under_way(NodeId(1)).unwrap();
+        assert_eq!(under_way.bytes, 12 * 500_004 + 8);
+        assert!(under_way.since.is_some_and(|since| since <= began));
+        (0..1000).for_each(|_| both.iter_mut().for_each(turn));
+        assert_eq!(both[0].under_way(NodeId(1)), Some(UnderWay::default()));
+    });
 }
 
 #[test]
