@@ -33,6 +33,7 @@ pub trait Target {
     fn retry(&self) -> Retry;
 
     /// Whether a replica that answers may still ignore some commands on purpose. Only a redirect gets those executed.
+    /// Such a target loses no request in a redirect without a leader, and all its replicas share the sessions.
     fn may_censor(&self) -> bool {
         false
     }

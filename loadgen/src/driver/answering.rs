@@ -8,7 +8,8 @@ use qlab_machines::kv;
 use qlab_trace::CommandId;
 
 use super::lane::Op;
-use super::session::{Opening, number_of};
+use super::session::{LaneKind, Opening, kind_of, number_of};
+use super::timeouts::Attempts;
 use super::{Driver, Source};
 use crate::audit::Check;
 use crate::history::{ABSENT, End, FOREIGN, Kind};
@@ -22,7 +23,7 @@ impl Driver {
             _ if !self.has_lane(number, answer) => self.results.counters.stale += 1,
             AnswerBody::Refused(refusal) => self.refused(number, answer, refusal, now_ns),
             AnswerBody::Written(outcomes) if answer.first == Sequence::ZERO => {
-                self.opened(number, outcomes.iter().next());
+                self.opened(number, outcomes.iter().next(), now_ns);
             }
             AnswerBody::Written(outcomes) => {
                 self.progress(number);
@@ -63,8 +64,9 @@ impl Driver {
         }
     }
 
-    fn opened(&mut self, number: usize, outcome: Option<Outcome>) {
+    fn opened(&mut self, number: usize, outcome: Option<Outcome>, now_ns: u64) {
         let session = &mut self.sessions[number];
+        let opening = session.opening;
         match outcome {
             Some(Outcome { status: Outcome::OPENED, .. }) => session.opening = Opening::Open,
             // A session of this generation was evicted, perhaps one of another load with the same identity.
@@ -75,6 +77,10 @@ impl Driver {
                 session.renew(number, &mut self.rng);
             }
             _ => return,
+        }
+        if let Opening::Asked { at_ns } = opening {
+            let progress = &mut self.by_group[self.groups.of_number(number)].progress;
+            progress.note(LaneKind::Writes, Attempts { first_ns: at_ns, last_ns: at_ns }, now_ns);
         }
         self.progress(number);
         self.mark(number);
@@ -203,12 +209,8 @@ impl Driver {
         match &op {
             None => self.results.counters.stale += 1,
             Some(op) => {
-                let (link, group) =
-                    (&mut self.links[self.sessions[number].link], self.groups.of_number(number));
-                for progress in [&mut link.progress, &mut self.by_group[group].progress] {
-                    progress.answered_ns = link.last_frame_ns;
-                    progress.attempt_ns = progress.attempt_ns.max(op.attempt_ns);
-                }
+                let group = self.groups.of_number(number);
+                self.by_group[group].progress.note(kind_of(answer.session), op.into(), now_ns);
                 if op.kind == Kind::Put {
                     let took_ns = now_ns.saturating_sub(op.sent_ns);
                     self.round_trip_ns = Some(self.round_trip_ns.map_or(took_ns, |ns| ns.min(took_ns)));
@@ -262,7 +264,8 @@ impl Driver {
     fn progress(&mut self, number: usize) {
         let session = &mut self.sessions[number];
         session.pauses = 0;
-        self.links[session.link].moves = 0;
+        let link = session.link;
+        self.link_answered(link);
     }
 }
 

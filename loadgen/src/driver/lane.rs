@@ -55,6 +55,29 @@ enum State {
 struct Slot {
     op: Op,
     state: State,
+    /// The lowest unanswered number when it was first sent.
+    settled: u64,
+}
+
+/// What a lane may send now.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Allowance {
+    /// Whether parked commands are due.
+    pub(crate) again: bool,
+    /// New commands beyond the last answered one.
+    pub(crate) window: u64,
+    /// If the connection is probing, when it came up. The lane then sends one parked command, and one new one
+    /// since that time.
+    pub(crate) probing_since_ns: Option<u64>,
+}
+
+/// A command that is sent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Due<'a> {
+    pub(crate) number: Sequence,
+    /// All numbers below this one are answered or given up.
+    pub(crate) settled: Sequence,
+    pub(crate) op: &'a Op,
 }
 
 /// The commands of one id from the lowest unanswered number on.
@@ -70,21 +93,13 @@ pub(crate) struct Lane {
     answered: u64,
     /// Number of slots to be sent again.
     parked: usize,
-    /// No waiting command was last sent before this time.
-    oldest_attempt_ns: u64,
+    /// The latest time at which an answered command was last sent.
+    answered_attempt_ns: u64,
 }
 
 impl Lane {
     pub(crate) fn new(id: SessionId) -> Self {
-        Self {
-            id,
-            base: 1,
-            slots: VecDeque::new(),
-            fresh: 0,
-            answered: 0,
-            parked: 0,
-            oldest_attempt_ns: u64::MAX,
-        }
+        Self { id, base: 1, slots: VecDeque::new(), fresh: 0, answered: 0, parked: 0, answered_attempt_ns: 0 }
     }
 
     pub(crate) fn id(&self) -> SessionId {
@@ -96,14 +111,9 @@ impl Lane {
         self.slots.len()
     }
 
-    /// All numbers below this one are answered or given up.
-    pub(crate) fn settled(&self) -> Sequence {
-        Sequence(self.base)
-    }
-
     /// Gives a command the next number; it is sent with the next pack.
     pub(crate) fn push(&mut self, op: Op) {
-        self.slots.push_back(Slot { op, state: State::Queued });
+        self.slots.push_back(Slot { op, state: State::Queued, settled: 0 });
     }
 
     /// Whether a command that was never sent fits into the window.
@@ -129,6 +139,7 @@ impl Lane {
         slot.state = State::Done;
         let op = slot.op;
         self.answered = self.answered.max(number.0);
+        self.answered_attempt_ns = self.answered_attempt_ns.max(op.attempt_ns);
         self.parked -= usize::from(was_parked);
         self.settle();
         Some(op)
@@ -159,73 +170,91 @@ impl Lane {
         self.park(Sequence(self.base), u32::MAX);
     }
 
-    /// Calls `send` with the number and the operation of every command that is due: the parked ones if `again`, then the new ones
-    /// up to `window` beyond the last answered one. Returns how many were sent for the first time, and how many again.
+    /// Calls `send` with every command that is due: parked ones first. Returns how many were sent for the first
+    /// time, and how many again.
     pub(crate) fn send_due(
         &mut self,
         now_ns: u64,
-        again: bool,
-        window: u64,
-        mut send: impl FnMut(Sequence, &Op),
+        allowance: Allowance,
+        mut send: impl FnMut(Due<'_>),
     ) -> (u64, u64) {
         let mut resent = 0;
-        if again && self.parked > 0 {
-            resent = self.resend(now_ns, &mut send);
+        if allowance.again && self.parked > 0 {
+            resent = self.resend(now_ns, allowance.probing_since_ns.is_some(), &mut send);
         }
         let overtaken = (self.answered + 1).saturating_sub(self.base);
-        let end = self.slots.len().min((overtaken + window).min(SESSION_WINDOW) as usize);
+        let mut end = self.slots.len().min((overtaken + allowance.window).min(SESSION_WINDOW) as usize);
         let first = self.fresh;
+        if let Some(since_ns) = allowance.probing_since_ns {
+            let has_probed = first > 0 && self.slots[first - 1].op.sent_ns >= since_ns;
+            end = end.min(first + usize::from(!has_probed));
+        }
         for at in first..end {
             let slot = &mut self.slots[at];
-            slot.state = State::Sent;
+            (slot.state, slot.settled) = (State::Sent, self.base);
             slot.op.sent_ns = now_ns;
             slot.op.attempt_ns = now_ns;
             if slot.op.started_ns == 0 {
                 slot.op.started_ns = now_ns;
             }
-            send(Sequence(self.base + at as u64), &slot.op);
+            send(Due { number: Sequence(self.base + at as u64), settled: Sequence(self.base), op: &slot.op });
         }
-        // Those that the window holds back wait for the replica, not for the load generator.
+        // Those that are held back wait for the replica, not for the load generator.
         let held = self.slots.range_mut(end..).rev().take_while(|slot| slot.op.started_ns == 0);
         held.for_each(|slot| slot.op.started_ns = now_ns);
-        if end > first {
-            self.fresh = end;
-            self.oldest_attempt_ns = self.oldest_attempt_ns.min(now_ns);
-        }
+        self.fresh = end.max(first);
         (end.saturating_sub(first) as u64, resent)
     }
 
-    /// Parks every command last sent before `attempt_ns`. Gives up every command first sent before `sent_ns` and passes it to
-    /// `lost`. Returns how many were parked.
-    pub(crate) fn expire(&mut self, attempt_ns: u64, sent_ns: u64, mut lost: impl FnMut(Op)) -> usize {
-        if self.oldest_attempt_ns >= attempt_ns.max(sent_ns) {
-            return 0;
+    /// The earliest time at which a command that is not parked was last sent; [`u64::MAX`] if there is none.
+    pub(crate) fn oldest_attempt_ns(&self) -> u64 {
+        let mut oldest_ns = u64::MAX;
+        for slot in self.slots.range(..self.fresh) {
+            // Commands are first sent in the order of their numbers.
+            if slot.op.sent_ns >= oldest_ns {
+                break;
+            }
+            if slot.state == State::Sent {
+                oldest_ns = oldest_ns.min(slot.op.attempt_ns);
+            }
         }
-        let (mut expired, mut oldest_attempt_ns) = (0, u64::MAX);
-        for slot in self.slots.range_mut(..self.fresh).filter(|slot| slot.state != State::Done) {
-            if slot.op.sent_ns < sent_ns {
-                self.parked -= usize::from(slot.state == State::Parked);
-                slot.state = State::Done;
-                lost(slot.op);
-                continue;
+        oldest_ns
+    }
+
+    /// Commands that were last sent before this time were overtaken by one that is answered.
+    pub(crate) const fn overtaken_before_ns(&self) -> u64 {
+        self.answered_attempt_ns
+    }
+
+    /// Parks the first `count_max` commands that were last sent before `attempt_ns`. Returns how many.
+    pub(crate) fn park_before(&mut self, attempt_ns: u64, count_max: usize) -> usize {
+        let mut parked = 0;
+        for slot in self.slots.range_mut(..self.fresh) {
+            if parked == count_max || slot.op.sent_ns >= attempt_ns {
+                break;
             }
             if slot.state == State::Sent && slot.op.attempt_ns < attempt_ns {
                 slot.state = State::Parked;
-                expired += 1;
+                parked += 1;
             }
-            // A parked command can still be given up, which depends on its first send.
-            let awaited_ns = if slot.state == State::Parked { slot.op.sent_ns } else { slot.op.attempt_ns };
-            oldest_attempt_ns = oldest_attempt_ns.min(awaited_ns);
         }
-        self.parked += expired;
-        self.oldest_attempt_ns = oldest_attempt_ns;
-        self.settle();
-        expired
+        self.parked += parked;
+        parked
+    }
+
+    /// Gives up every command that was first sent before `sent_ns`, and passes it to `lost`.
+    pub(crate) fn give_up_before(&mut self, sent_ns: u64, mut lost: impl FnMut(Op)) {
+        while self.has_sent() && self.slots[0].op.sent_ns < sent_ns {
+            self.parked -= usize::from(self.slots[0].state == State::Parked);
+            self.slots[0].state = State::Done;
+            lost(self.slots[0].op);
+            self.settle();
+        }
     }
 
     /// Gives up every command that was sent and has no answer, and passes it to `lost`.
     pub(crate) fn give_up_sent(&mut self, lost: impl FnMut(Op)) {
-        self.expire(0, u64::MAX, lost);
+        self.give_up_before(u64::MAX, lost);
     }
 
     /// Continues under another id, from number 1. Commands that were sent must have been given up before.
@@ -241,14 +270,29 @@ impl Lane {
         self.slots.drain(self.fresh..).map(|slot| slot.op)
     }
 
-    fn resend(&mut self, now_ns: u64, send: &mut impl FnMut(Sequence, &Op)) -> u64 {
-        let parked = self.slots.range_mut(..self.fresh).enumerate();
-        for (at, slot) in parked.filter(|(_, slot)| slot.state == State::Parked) {
-            slot.state = State::Sent;
-            slot.op.attempt_ns = now_ns;
-            send(Sequence(self.base + at as u64), &slot.op);
+    /// Probes take turns, so that a command which cannot be answered does not hold the others back.
+    fn resend(&mut self, now_ns: u64, is_probe: bool, send: &mut impl FnMut(Due<'_>)) -> u64 {
+        let mut due = 0..self.fresh;
+        if is_probe {
+            let parked = due.clone().filter(|at| self.slots[*at].state == State::Parked);
+            let at = parked.min_by_key(|at| self.slots[*at].op.attempt_ns).expect("a command is parked");
+            due = at..at + 1;
         }
-        std::mem::take(&mut self.parked) as u64
+        let mut resent = 0;
+        for at in due {
+            let slot = &mut self.slots[at];
+            if slot.state != State::Parked {
+                continue;
+            }
+            // Byzantine fault-tolerant replicas recognise a copy by its bytes, so the first retry has those of
+            // the original. Later ones must say what is settled: a host reserves room for the next answer.
+            let settled = if slot.op.attempt_ns == slot.op.sent_ns { slot.settled } else { self.base };
+            (slot.state, slot.op.attempt_ns) = (State::Sent, now_ns);
+            send(Due { number: Sequence(self.base + at as u64), settled: Sequence(settled), op: &slot.op });
+            resent += 1;
+        }
+        self.parked -= resent;
+        resent as u64
     }
 
     fn sent_slot(&mut self, number: Sequence) -> Option<&mut Slot> {

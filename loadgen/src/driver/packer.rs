@@ -24,8 +24,8 @@ pub(crate) struct Packer {
     /// Most commands in one batch of a load; `None` during a sweep, which packs whatever waits.
     commands_max: Option<u32>,
     packed: Packed,
-    /// The open burst: its session, and the number that can continue it.
-    burst: Option<(SessionId, Sequence)>,
+    /// The open burst: its session, the number that can continue it, and what it calls settled.
+    burst: Option<(SessionId, Sequence, Sequence)>,
 }
 
 /// Requests of a load, and the commands in them.
@@ -75,11 +75,11 @@ impl Packer {
         let is_full = self.commands_max.is_some_and(|commands_max| self.commands >= commands_max);
         let full = if is_full { self.finish() } else { self.make_room(4 + len) };
         self.commands += 1;
-        if self.burst != Some((session, number)) {
+        if self.burst != Some((session, number, settled)) {
             self.builder.begin(session, number, settled);
         }
         self.builder.push(len, write);
-        self.burst = Some((session, number.next()));
+        self.burst = Some((session, number.next(), settled));
         full
     }
 

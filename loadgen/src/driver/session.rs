@@ -62,11 +62,14 @@ impl Session {
 
     /// The lane with this id; `None` if the session has another id by now.
     pub(crate) fn lane(&mut self, id: SessionId) -> Option<&mut Lane> {
-        let lane = match kind_of(id) {
+        Some(self.lane_of(kind_of(id))).filter(|lane| lane.id() == id)
+    }
+
+    pub(crate) const fn lane_of(&mut self, kind: LaneKind) -> &mut Lane {
+        match kind {
             LaneKind::Writes => &mut self.writes,
             LaneKind::Reads => &mut self.reads,
-        };
-        (lane.id() == id).then_some(lane)
+        }
     }
 
     /// Whether both lanes have fewer than `window` slots in use.
@@ -76,9 +79,12 @@ impl Session {
 
     /// Whether it waits for an answer or for the end of a pause.
     pub(crate) fn waits(&self) -> bool {
-        self.opening != Opening::Open
-            || self.again_at_ns.is_some()
-            || self.writes.len() + self.reads.len() > 0
+        self.has_commands() || self.again_at_ns.is_some()
+    }
+
+    /// Whether a command or the opening is unanswered.
+    pub(crate) fn has_commands(&self) -> bool {
+        self.opening != Opening::Open || self.writes.len() + self.reads.len() > 0
     }
 
     /// Delays parked commands, for longer with each refusal in a row. Returns when the pause ends.
@@ -110,6 +116,10 @@ pub(crate) enum LaneKind {
     Reads,
 }
 
+impl LaneKind {
+    pub(crate) const BOTH: [Self; 2] = [Self::Writes, Self::Reads];
+}
+
 const NUMBER_BITS: u32 = 13;
 
 /// A random id whose lowest bits identify the session and its lane, so that an answer finds its lane without a table.
@@ -123,7 +133,7 @@ pub(crate) fn number_of(id: SessionId) -> usize {
     (id.0 >> 1) as usize & ((1 << NUMBER_BITS) - 1)
 }
 
-fn kind_of(id: SessionId) -> LaneKind {
+pub(crate) fn kind_of(id: SessionId) -> LaneKind {
     if id.0 & 1 == 0 { LaneKind::Writes } else { LaneKind::Reads }
 }
 

@@ -4,6 +4,7 @@ mod at_most_once;
 mod gathering;
 mod generations;
 mod groups;
+mod outages;
 mod queues;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -267,12 +268,18 @@ fn commands_refused_by_a_follower_are_sent_to_the_leader_with_the_same_numbers()
 }
 
 #[test]
-fn outstanding_commands_are_sent_again_when_a_connection_is_restored() {
+fn a_restored_connection_sends_a_probe_in_each_lane_and_the_rest_after_an_answer() {
     let mut world = World::open(driver("closed:8", "a", config(1, 2, 64)));
     let mut sent = numbers_of(&world.sent());
     world.driver.link_down(0, world.now_ns);
     world.driver.link_up(0);
-    let mut again = numbers_of(&world.sent());
+    world.driver.end_load(world.now_ns);
+    let probes = world.sent();
+    assert_eq!(numbers_of(&probes), [1; 4]);
+    assert!(world.sent().is_empty());
+    world.execute(0, &probes[0].1);
+    world.deliver();
+    let mut again = numbers_of(&[probes, world.sent()].concat());
     sent.sort_unstable();
     again.sort_unstable();
     assert_eq!(again, sent);

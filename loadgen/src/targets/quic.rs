@@ -105,8 +105,10 @@ impl Target for Quic {
 
     async fn receive(&mut self, events: &mut Vec<Event>) {
         let Some(standby) = &mut self.standby else { return self.links.receive(events, None).await };
-        while standby.events.is_empty() {
-            self.links.receive(&mut self.received, standby.deadline_ns).await;
+        loop {
+            // The socket is read even if events wait.
+            let until_ns = if standby.events.is_empty() { standby.deadline_ns } else { Some(0) };
+            self.links.receive(&mut self.received, until_ns).await;
             for event in self.received.drain(..) {
                 if let Event::Up { link } = event {
                     self.links.connections.subscribe(link);
@@ -114,8 +116,10 @@ impl Target for Quic {
                 standby.note(event);
             }
             standby.advance(monotonic_ns());
+            if !standby.events.is_empty() {
+                return events.append(&mut standby.events);
+            }
         }
-        events.append(&mut standby.events);
     }
 }
 

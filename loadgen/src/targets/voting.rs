@@ -2,9 +2,9 @@
 //!
 //! A connection of this target is a bundle: one QUIC connection to each replica. Where replicas answer reads without ordering
 //! them, a read goes to all of them, without a proof. Any other request goes to the primary that the replicas named last,
-//! followed by a proof of the client's identity. If no answer comes, the driver sends it again, to all replicas; then the
-//! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). All further requests go to all replicas, too, until f + 1 of
-//! them name a primary again. An opening and the first request of a session go to all replicas, so that each knows which generator
+//! followed by a proof of the client's identity. If no answer comes, the driver sends a probe, to all replicas; then the
+//! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). Other requests go to the primary alone, until f + 1 replicas
+//! name another one. An opening and the first request of a session go to all replicas, so that each knows which generator
 //! awaits its answers. Sessions of reads have no opening.
 //! Answers of all bundles are counted together, because a replica may answer over any of them.
 //!
@@ -78,7 +78,7 @@ struct Bundle {
     connected: Vec<bool>,
     /// Whether the driver may use it. It comes up when all but f replicas are connected, and goes down when fewer than f + 1 are.
     up: bool,
-    /// The sessions that all replicas have heard of since the last of them connected.
+    /// The sessions that all replicas have heard of since the last of them connected, and since the last redirect.
     introduced: BTreeSet<SessionId>,
 }
 
@@ -255,11 +255,9 @@ impl<P: Prove> Voting<P> {
         let Some(leader) = votes.leader().filter(|leader| usize::from(leader.0) < self.replicas.len()) else {
             return;
         };
-        match primary.replace(leader.0.into()) {
-            // The request went to all replicas, the new primary included.
-            None => {}
-            Some(before) if before == usize::from(leader.0) => {}
-            Some(_) => self.report_primary(self.groups.of_number(link), leader),
+        // Until a primary is known, requests go to all replicas.
+        if primary.replace(leader.0.into()).is_some_and(|before| before != usize::from(leader.0)) {
+            self.report_primary(self.groups.of_number(link), leader);
         }
     }
 
@@ -307,15 +305,15 @@ impl<P: Prove> Target for Voting<P> {
         }
     }
 
-    /// Makes no new connection. Without a leader, requests go to all replicas from now on, and outstanding commands are sent
-    /// again. A given leader is the one that this target reported, so it is the primary already.
+    /// Makes no new connection. Without a leader, the next request of each session goes to all replicas. A
+    /// given leader is the one that this target reported, so it is the primary already.
     fn redirect(&mut self, link: usize, leader: Option<NodeId>) {
         self.update_responders(self.groups.of_number(link), |responders| {
             responders.recall(Time(monotonic_ns()))
         });
         if leader.is_none() {
             self.group(link).votes.forget_leader();
-            self.group(link).primary = None;
+            self.bundles[link].introduced.clear();
         }
         if self.bundles[link].up {
             self.output.push(Event::Up { link });
@@ -323,10 +321,12 @@ impl<P: Prove> Target for Voting<P> {
     }
 
     async fn receive(&mut self, events: &mut Vec<Event>) {
-        while self.output.is_empty() {
+        loop {
             let deadline =
                 self.by_group.iter().filter_map(|group| group.responders.as_ref()?.deadline()).min();
-            self.links.receive(&mut self.received, deadline.map(|deadline| deadline.0)).await;
+            // The socket is read even if events wait: a driver that redirects in every turn must see answers.
+            let until_ns = if self.output.is_empty() { deadline.map(|deadline| deadline.0) } else { Some(0) };
+            self.links.receive(&mut self.received, until_ns).await;
             let now = Time(monotonic_ns());
             let mut received = std::mem::take(&mut self.received);
             received.drain(..).for_each(|event| self.on_event(now, event));
@@ -334,7 +334,9 @@ impl<P: Prove> Target for Voting<P> {
             for group in 0..self.by_group.len() {
                 self.update_responders(group, |responders| responders.advance(now));
             }
+            if !self.output.is_empty() {
+                return events.append(&mut self.output);
+            }
         }
-        events.append(&mut self.output);
     }
 }

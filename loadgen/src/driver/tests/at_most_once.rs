@@ -9,7 +9,11 @@ fn without_exactly_once_a_write_is_not_sent_twice() {
     world.act(|_| false);
     world.driver.link_down(0, world.now_ns);
     world.driver.link_up(0);
-    let sent = world.sent();
+    let mut sent = world.sent();
+    world.driver.end_load(world.now_ns);
+    sent.iter().for_each(|(link, request)| world.execute(*link, request));
+    world.deliver();
+    sent.extend(world.sent());
     let (writes, reads): (Vec<_>, Vec<_>) =
         sent.into_iter().partition(|(_, request)| matches!(request, Request::Write(_)));
     let counters = world.driver.counters();

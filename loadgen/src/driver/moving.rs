@@ -1,0 +1,211 @@
+//! Connections that move to another replica.
+//!
+//! A move costs a handshake, and another copy of every unanswered command. Two rules keep an outage from
+//! multiplying these costs:
+//!
+//! - **Probing.** After a move, each lane sends one old and one new command. The first answer releases the
+//!   rest. Only a first move to a named leader sends everything at once.
+//! - **Scouting.** While a group answers nothing, one connection looks for a replica that serves. The others
+//!   follow as soon as it is told of a new leader, or is answered.
+//!
+//! A group always has a scout while commands wait: the role is free once its holder is answered, has no
+//! commands, or has not moved for two timeouts.
+
+use std::ops::Range;
+
+use qlab_kernel::NodeId;
+
+use super::session::{Opening, backoff_ns};
+use super::{Action, Driver, Retry};
+
+/// A connection, as the driver sees it.
+#[derive(Debug, Default)]
+pub(super) struct Link {
+    pub(super) up: bool,
+    /// When it last came up.
+    pub(super) up_ns: u64,
+    /// Whether its lanes send only probes until it gets an answer.
+    pub(super) is_probing: bool,
+    /// Sessions of this connection that have something to send.
+    pub(super) dirty: Vec<usize>,
+    /// Time of the last frame, or of the connection's start.
+    pub(super) last_frame_ns: u64,
+    delayed: Option<Move>,
+    /// Moves since the last answer.
+    moves: u32,
+    /// The group's leader when it last moved or was answered.
+    leader: Option<NodeId>,
+    /// Whether the target keeps the connection in its present move, so that nothing is lost.
+    is_kept: bool,
+}
+
+/// A move that has not begun.
+#[derive(Clone, Copy, Debug)]
+struct Move {
+    to: Option<NodeId>,
+    /// The end of its pause.
+    at_ns: u64,
+    /// Since when it waits for news from the scout; `None` if it needs none.
+    waits_since_ns: Option<u64>,
+}
+
+/// The search for a replica of a group that serves.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Search {
+    /// The leader that a replica has named last.
+    leader: Option<NodeId>,
+    scout: Option<Scout>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Scout {
+    link: usize,
+    moved_ns: u64,
+}
+
+impl Driver {
+    /// A connection to some replica is up: its sessions resend the commands that await an answer.
+    pub fn link_up(&mut self, link: usize) {
+        let state = &mut self.links[link];
+        if state.up {
+            // The target itself has moved the connection.
+            self.results.counters.redirects += 1;
+            state.is_probing = true;
+        }
+        (state.up, state.delayed) = (true, None);
+        (state.up_ns, state.last_frame_ns) = (self.woken_ns, self.woken_ns);
+        let is_kept = std::mem::take(&mut state.is_kept);
+        for number in self.sessions_of(link) {
+            let session = &mut self.sessions[number];
+            match session.opening {
+                // Byzantine fault tolerance needs sessions that all replicas share. So a late answer counts.
+                Opening::Asked { .. } if self.may_be_censored => session.opening = Opening::Wanted,
+                // The replica asked before may have opened this session for itself. Two replicas would then
+                // accept the same writes.
+                Opening::Asked { .. } => session.renew(number, &mut self.rng),
+                Opening::Wanted | Opening::Open => {}
+            }
+            if !is_kept {
+                session.writes.park_all();
+                session.reads.park_all();
+            }
+            session.again_at_ns = Some(0);
+            self.mark(number);
+        }
+    }
+
+    /// A connection broke; the target connects it again, to the next replica.
+    pub fn link_down(&mut self, link: usize, now_ns: u64) {
+        self.results.counters.disconnects += 1;
+        let state = &mut self.links[link];
+        (state.up, state.is_probing, state.is_kept) = (false, true, false);
+        self.abandon(link, now_ns);
+    }
+
+    /// The replica of a connection serves.
+    pub(super) fn link_answered(&mut self, link: usize) {
+        let state = &mut self.links[link];
+        (state.moves, state.leader) = (0, self.by_group[self.groups.of_number(link)].search.leader);
+        if state.up && std::mem::take(&mut state.is_probing) {
+            self.sessions_of(link).for_each(|number| self.resend_parked(number, 0));
+            // Other connections may wait for this answer.
+            self.housekeeping_ns = 0;
+        }
+    }
+
+    /// The replica of a connection does not lead.
+    pub(super) fn redirect(&mut self, link: usize, leader: Option<NodeId>, now_ns: u64) {
+        let search = &mut self.by_group[self.groups.of_number(link)].search;
+        if leader.is_some() && std::mem::replace(&mut search.leader, leader) != leader {
+            // Other connections may wait for this name.
+            self.housekeeping_ns = 0;
+        }
+        self.links[link].is_kept = false;
+        let is_first_hint = leader.is_some() && self.links[link].moves == 0;
+        self.begin_move(link, leader, (!is_first_hint).then_some(now_ns), now_ns);
+    }
+
+    /// The replica of a connection is late.
+    pub(super) fn leave(&mut self, link: usize, now_ns: u64) {
+        if self.links[link].up {
+            self.links[link].is_kept = self.may_be_censored && !self.has_new_leader(link);
+            self.begin_move(link, None, None, now_ns);
+        }
+    }
+
+    /// The first move begins at once. Later ones follow growing pauses, until an answer arrives.
+    fn begin_move(&mut self, link: usize, to: Option<NodeId>, waits_since_ns: Option<u64>, now_ns: u64) {
+        let state = &mut self.links[link];
+        if !state.up {
+            return;
+        }
+        let at_ns = now_ns + state.moves.checked_sub(1).map_or(0, backoff_ns);
+        (state.up, state.delayed) = (false, Some(Move { to, at_ns, waits_since_ns }));
+        state.moves += 1;
+        self.results.counters.redirects += 1;
+        self.abandon(link, now_ns);
+        self.move_if_due(link, now_ns);
+    }
+
+    pub(super) fn move_if_due(&mut self, link: usize, now_ns: u64) {
+        let Some(Move { to, at_ns, waits_since_ns }) = self.links[link].delayed else { return };
+        if now_ns < at_ns {
+            self.housekeeping_ns = self.housekeeping_ns.min(at_ns);
+            return self.watched_links.push(link);
+        }
+        let group = self.by_group[self.groups.of_number(link)];
+        let is_new = self.has_new_leader(link);
+        let waits = waits_since_ns.is_some_and(|since_ns| group.progress.answered_ns <= since_ns);
+        if waits && !is_new && self.has_commands(link) && !self.take_scouting(link, now_ns) {
+            return self.watched_links.push(link);
+        }
+        let leader = if is_new { group.search.leader } else { to };
+        let state = &mut self.links[link];
+        (state.delayed, state.leader) = (None, group.search.leader);
+        state.is_probing = leader.is_none() || state.moves > 1;
+        self.actions.push(Action::Redirect { link, leader });
+    }
+
+    /// Whether the group has named a leader that this connection has not tried.
+    pub(super) fn has_new_leader(&self, link: usize) -> bool {
+        self.by_group[self.groups.of_number(link)].search.leader != self.links[link].leader
+    }
+
+    /// Makes a connection the scout of its group for a move, unless another one is.
+    pub(super) fn take_scouting(&mut self, link: usize, now_ns: u64) -> bool {
+        let group = self.groups.of_number(link);
+        if let Some(scout) = self.by_group[group].search.scout
+            && scout.link != link
+            && now_ns.saturating_sub(scout.moved_ns) < 2 * self.patience_ns(link, now_ns)
+            && self.links[scout.link].moves > 0
+            && self.has_commands(scout.link)
+        {
+            return false;
+        }
+        self.by_group[group].search.scout = Some(Scout { link, moved_ns: now_ns });
+        true
+    }
+
+    fn has_commands(&self, link: usize) -> bool {
+        self.sessions_of(link).any(|number| self.sessions[number].has_commands())
+    }
+
+    /// Whether leaving a connection would lose the outcomes of writes that may still be answered over it.
+    pub(super) fn is_held(&self, link: usize) -> bool {
+        self.config.retry == Retry::ReadsOnly
+            && self.sessions_of(link).any(|number| self.sessions[number].writes.has_sent())
+    }
+
+    /// Gives up the writes that must not be sent twice, on a connection that will deliver no more answers.
+    fn abandon(&mut self, link: usize, now_ns: u64) {
+        if self.config.retry == Retry::ReadsOnly {
+            self.sessions_of(link).for_each(|number| self.give_up_writes(number, now_ns));
+        }
+    }
+
+    /// Numbers of the sessions that use a connection.
+    pub(super) fn sessions_of(&self, link: usize) -> impl Iterator<Item = usize> + use<> {
+        let all: Range<usize> = link..self.sessions.len();
+        all.step_by(self.links.len())
+    }
+}

@@ -1,0 +1,160 @@
+//! When a command is late, and what the client does about it.
+//!
+//! A connection loses nothing while it lives, so silence mostly means a queue. A command is *late* once it has
+//! waited for the timeout, and for twice as long as recent answers of its group have taken. Then:
+//!
+//! - If a later command of its lane was answered, it was lost or ignored. It is sent again.
+//! - If its group has named another leader, or has answered later commands, its connection moves.
+//! - Otherwise the whole group is silent. Only its scout moves, and the other connections wait: see `moving`.
+//!
+//! This follows TCP's loss detection by time, with a probe for the tail (RFC 8985).
+//!
+//! A leader cannot starve a command by keeping a queue in motion: the allowance for queues ends at half the
+//! time after which a command is given up. Where a replica may censor, every late command makes the target
+//! address all replicas.
+
+use std::time::Duration;
+
+use super::lane::Op;
+use super::session::{LaneKind, Opening};
+use super::{Driver, Retry, Source, nanoseconds};
+use crate::mix::Class;
+
+/// Shortest timeout of a sweep's writes, unless a replica may censor them. Where a session belongs to one
+/// replica, leaving it during a stall would lose their outcomes.
+const SWEEP_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a group's timeout is doubled while it stays silent, at most.
+const DOUBLINGS_MAX: u32 = 3;
+
+/// What the answers of a group have shown.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Progress {
+    /// When a command was last answered.
+    pub(super) answered_ns: u64,
+    /// The latest time at which an answered write, and an answered read, was first sent. An answer to a
+    /// repeated command may be that to its first copy.
+    sent_ns: [u64; 2],
+    /// Each answer counts as a sign of a queue for as long as it has taken.
+    queued_until_ns: u64,
+    /// Timeouts of the scout since the last answer.
+    timeouts: u32,
+}
+
+impl Progress {
+    pub(super) fn note(&mut self, kind: LaneKind, Attempts { first_ns, last_ns }: Attempts, now_ns: u64) {
+        self.answered_ns = now_ns;
+        self.sent_ns[kind as usize] = self.sent_ns[kind as usize].max(first_ns);
+        self.queued_until_ns = self.queued_until_ns.max(now_ns + now_ns.saturating_sub(last_ns));
+        self.timeouts = 0;
+    }
+
+    /// How long the latest command that was answered has waited.
+    pub(super) fn latest_wait_ns(&self) -> u64 {
+        self.answered_ns.saturating_sub(self.sent_ns[0].max(self.sent_ns[1]))
+    }
+}
+
+/// When an answered command or opening was sent.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Attempts {
+    pub(super) first_ns: u64,
+    pub(super) last_ns: u64,
+}
+
+impl From<&Op> for Attempts {
+    fn from(op: &Op) -> Self {
+        Self { first_ns: op.sent_ns, last_ns: op.attempt_ns }
+    }
+}
+
+impl Driver {
+    /// Acts on the late commands of a session's lane.
+    pub(super) fn check_lane(&mut self, number: usize, kind: LaneKind, now_ns: u64) {
+        let link = self.sessions[number].link;
+        if !self.links[link].up {
+            return;
+        }
+        let late_before_ns = self.late_before_ns(link, kind, now_ns);
+        let session = &mut self.sessions[number];
+        let opening_ns = match session.opening {
+            Opening::Asked { at_ns } if kind == LaneKind::Writes => at_ns,
+            _ => u64::MAX,
+        };
+        if opening_ns < now_ns.saturating_sub(self.patience_ns(link, now_ns)) {
+            return self.on_silence(link, kind, opening_ns, now_ns);
+        }
+        let lane = self.sessions[number].lane_of(kind);
+        if lane.oldest_attempt_ns() >= late_before_ns {
+            return;
+        }
+        let lost = lane.park_before(late_before_ns.min(lane.overtaken_before_ns()), usize::MAX);
+        let oldest_ns = lane.oldest_attempt_ns();
+        self.results.counters.timeouts += lost as u64;
+        if lost > 0 && self.may_be_censored {
+            self.leave(link, now_ns);
+        } else if lost > 0 {
+            self.resend_parked(number, now_ns);
+        }
+        if self.links[link].up && oldest_ns.max(self.links[link].up_ns) < late_before_ns {
+            self.on_silence(link, kind, oldest_ns, now_ns);
+        }
+    }
+
+    /// A lane has had no answer to anything that it has sent since `since_ns`.
+    fn on_silence(&mut self, link: usize, kind: LaneKind, since_ns: u64, now_ns: u64) {
+        let group = self.groups.of_number(link);
+        let is_overtaken = self.by_group[group].progress.sent_ns[kind as usize] > since_ns;
+        if self.is_held(link) {
+            self.park_late(link, now_ns);
+        } else if is_overtaken || self.has_new_leader(link) {
+            self.park_late(link, now_ns);
+            self.leave(link, now_ns);
+        } else if self.take_scouting(link, now_ns) {
+            self.park_late(link, now_ns);
+            self.by_group[group].progress.timeouts += 1;
+            self.leave(link, now_ns);
+        } else {
+            self.links[link].is_probing = true;
+        }
+    }
+
+    /// Marks the late commands of a connection to be sent again. Where a replica may censor, the connection
+    /// stays, and so the oldest of each lane is enough.
+    fn park_late(&mut self, link: usize, now_ns: u64) {
+        let count_max = if self.may_be_censored { 1 } else { usize::MAX };
+        for kind in LaneKind::BOTH {
+            let before_ns = self.late_before_ns(link, kind, now_ns);
+            for number in self.sessions_of(link) {
+                let parked = self.sessions[number].lane_of(kind).park_before(before_ns, count_max);
+                self.results.counters.timeouts += parked as u64;
+                if parked > 0 {
+                    self.resend_parked(number, now_ns);
+                }
+            }
+        }
+    }
+
+    /// Commands that were last sent before the returned time are late. Writes that must not be sent twice
+    /// never are: they go on waiting.
+    fn late_before_ns(&self, link: usize, kind: LaneKind, now_ns: u64) -> u64 {
+        let before_ns = now_ns.saturating_sub(self.patience_ns(link, now_ns));
+        let is_preloading = matches!(self.source, Source::Sweep { class: Class::Write, end: 1.., .. });
+        match (kind, self.config.retry) {
+            (LaneKind::Writes, Retry::ReadsOnly) => 0,
+            (LaneKind::Writes, Retry::SameNumber) if is_preloading && !self.may_be_censored => {
+                before_ns.min(now_ns.saturating_sub(nanoseconds(SWEEP_WRITE_TIMEOUT)))
+            }
+            _ => before_ns,
+        }
+    }
+
+    /// How long a command may wait. The timeout doubles from the third one in a row, so a failover that meets
+    /// one more silent replica is not delayed.
+    pub(super) fn patience_ns(&self, link: usize, now_ns: u64) -> u64 {
+        let progress = &self.by_group[self.groups.of_number(link)].progress;
+        let doublings = progress.timeouts.saturating_sub(1).min(DOUBLINGS_MAX);
+        let queue_ns = 2 * progress.queued_until_ns.saturating_sub(now_ns);
+        let allowance_ns = queue_ns.min(nanoseconds(self.config.give_up) / 2);
+        nanoseconds(self.config.timeout * (1 << doublings)).saturating_add(allowance_ns)
+    }
+}
