@@ -66,6 +66,12 @@ impl Path {
         }
     }
 
+    /// Whether a message that is sent now waits behind nothing that is older than `interval`.
+    #[must_use]
+    pub fn is_clear(&self, now: Time, interval: Duration) -> bool {
+        matches!(self.fate(now - interval), Fate::Arrived | Fate::Lost)
+    }
+
     /// Whether to repeat an unanswered message. `interval` is the wait for one that may be lost.
     #[must_use]
     pub fn is_resend_due(&self, now: Time, sent_at: Time, interval: Duration) -> bool {

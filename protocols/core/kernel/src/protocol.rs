@@ -101,6 +101,13 @@ pub trait Protocol: Sized {
         0
     }
 
+    /// Bytes of requests that the replica takes without a refusal, even if the last request begins within them
+    /// and has the largest size. A host reads no more in one burst.
+    #[doc(hidden)]
+    fn request_room(&self) -> usize {
+        usize::MAX
+    }
+
     /// Panics if an invariant that concerns only this replica is violated.
     fn check(&self);
 }

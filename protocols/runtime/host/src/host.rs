@@ -8,16 +8,17 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use bytes::Bytes;
-use qlab_driver::{Clients as _, News};
+use qlab_driver::News;
 use qlab_journal::{Counters, JournalThread, Pressure};
 use qlab_kernel::client::split_request;
 use qlab_kernel::limits::BURST_INPUTS_MAX;
-use qlab_kernel::{Event, Index, Lsn, NodeId, NodeSet, Refusal, Request, Sink, Ticket, Time};
+use qlab_kernel::{Event, Index, Lsn, NodeId, NodeSet, Request, Sink, Ticket, Time};
 use qlab_os::model::{self, census};
 use qlab_parts::votes::withholding::{Delivery, KEPT_BYTES_MAX, Withheld};
-use qlab_transport::{Arrival, Endpoint, LinkControl, LinkId, LinkRule};
+use qlab_transport::{Arrival, Endpoint, LinkControl, LinkId, LinkRule, Room};
 use rustc_hash::FxHashMap;
 
+use crate::back_pressure::BackPressure;
 use crate::clients::{CLIENT_QUEUE_BYTES, Clients};
 use crate::control::{JournalStatus, Order, Report, Status, report};
 use crate::core_clock::{ClockOrder, CoreClock};
@@ -97,8 +98,7 @@ pub(crate) struct Host<'a> {
     pub(crate) tracer: Tracer,
     /// Time for which the loop looks for news before it sleeps.
     pub(crate) spin: Duration,
-    /// The [backlog](qlab_kernel::Protocol::backlog) from which no further requests are read.
-    pub(crate) backlog_max: usize,
+    pub(crate) back_pressure: BackPressure,
     pub(crate) core_clock: CoreClock,
     pub(crate) memory: Memory,
 }
@@ -107,15 +107,16 @@ impl Host<'_> {
     /// Runs until an order stops the replica, standard input closes, or an error is final.
     pub(crate) fn run(mut self) -> anyhow::Result<()> {
         let mut arrivals = Vec::with_capacity(BURST_INPUTS_MAX);
+        let mut host_now = clock::now();
         loop {
-            match self.wait(&mut arrivals) {
+            match self.wait(host_now, &mut arrivals) {
                 Some(Line::Order(Order::Stop)) => return self.stop(),
                 Some(Line::Order(order)) => self.execute_order(order)?,
                 Some(Line::Clock(order)) => self.core_clock.carry_out(order, clock::now()),
                 None => {}
             }
             // The clock is read after the burst has been received: a lease that holds now covers every read in it.
-            let host_now = clock::now();
+            host_now = clock::now();
             let now = self.core_clock.read(host_now);
             let durable = self.durability.lsn();
             self.tracer.begin_burst(host_now, durable);
@@ -130,11 +131,15 @@ impl Host<'_> {
     }
 
     /// Sends what the last burst has queued, then waits for an input, a deadline or an order. Returns the order, if there is one.
-    fn wait(&mut self, arrivals: &mut Vec<Arrival>) -> Option<Line> {
-        let began = clock::now();
-        let holds_clients = self.replica.backlog() >= self.backlog_max;
-        self.endpoint.hold_clients(holds_clients);
-        self.tracer.hold_clients(holds_clients, began);
+    fn wait(&mut self, burst_began: Time, arrivals: &mut Vec<Arrival>) -> Option<Line> {
+        let (began, backlog) = (clock::now(), self.replica.backlog());
+        self.back_pressure.end_burst(burst_began, began, backlog);
+        let room = match self.pressure {
+            Pressure::High => Room::NONE,
+            Pressure::Room => self.back_pressure.room(backlog, self.replica.request_room()),
+        };
+        self.endpoint.limit_clients(room);
+        self.tracer.hold_clients(!room.is_open(), began);
         loop {
             self.endpoint.flush();
             self.endpoint.receive(arrivals, BURST_INPUTS_MAX);
@@ -217,11 +222,7 @@ impl Host<'_> {
             tracing::warn!(client = from.0, "a client sent a request in a session of another client");
             return self.endpoint.reject_client(from);
         }
-        let is_overloaded = matches!(request, Request::Write(_)) && self.pressure == Pressure::High;
-        if is_overloaded {
-            self.counts.refused += 1;
-            return self.clients.refuse(Ticket(from.0), batch, Refusal::Busy);
-        }
+        self.back_pressure.requested(batch.commands(), batch.len());
         self.clients.set_routes(from, batch);
         self.tracer.arrived(&request);
         self.replica.add_request(Ticket(from.0), request, proof);
@@ -263,6 +264,7 @@ impl Host<'_> {
                 withheld.push(now, frame);
                 continue;
             }
+            self.back_pressure.answered(frame.len());
             if is_counted {
                 counted::answered(&frame);
             }

@@ -40,6 +40,7 @@ pub(crate) trait Hosted {
     fn has_news(&self, durable: Lsn) -> bool;
     fn deadline(&self) -> Option<Time>;
     fn backlog(&self) -> usize;
+    fn request_room(&self) -> usize;
     fn leads(&self) -> bool;
     fn chain(&self) -> Chain;
     /// Fills in what the core knows, and returns its counters.
@@ -143,6 +144,10 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
 
     fn backlog(&self) -> usize {
         self.replica.driver().core().backlog()
+    }
+
+    fn request_room(&self) -> usize {
+        self.replica.driver().core().request_room()
     }
 
     fn leads(&self) -> bool {

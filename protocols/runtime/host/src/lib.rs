@@ -15,6 +15,7 @@
 //! | `host` | the main loop: wait for inputs, step the replica, carry out its effects |
 //! | `hosted` | the part of it that depends on the protocol |
 //! | `clients` | the connections of clients, their sessions, and answers to be sent |
+//! | `back_pressure` | how much it reads from clients |
 //! | `paths` | what the core is told about its messages |
 //! | `tamper` | changes a correct replica into a Byzantine one |
 //! | [`clock`] | the only place that reads clocks, and clock errors for experiments |
@@ -27,6 +28,7 @@
 
 #![forbid(unsafe_code)]
 
+mod back_pressure;
 mod clients;
 pub mod clock;
 pub mod config;

@@ -1,7 +1,4 @@
 //! A replica process from start to end.
-//!
-//! `BACKLOG_MAX` sets the back-pressure on clients. In `pbft` and `jolteon`, the backups of a stable leader continue to read requests, and
-//! refuse a client beyond `client_bytes_max`.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -23,6 +20,7 @@ use qlab_machines::{Application, MachineKind};
 use qlab_os::model::{self, Work};
 use qlab_transport::{Endpoint, Identity, LinkControl, Options, ReplicaEntry, Roster, Socket};
 
+use crate::back_pressure::BackPressure;
 pub use crate::clients::CLIENT_QUEUE_BYTES;
 use crate::clients::Clients;
 use crate::config::{Config, Distances};
@@ -43,11 +41,6 @@ use crate::{clock, earlier};
 
 /// Connections of clients: one for each session, and as many whose end the replica has not noticed yet.
 const CLIENTS_MAX: usize = 2 * SESSIONS_CEILING;
-/// Commands that may wait at a replica whose peers are near. Further requests stay in the clients' connections. With
-/// 2,048, so many commands of CASPaxos compete for their keys that some never succeed.
-const BACKLOG_MAX: usize = 512;
-/// One more may wait for every so many microseconds of the round trip, so that the limit allows 200,000 commands per second.
-const BACKLOG_GAP_US: u64 = 5;
 
 /// Reads a replica's configuration, and passes it to `serve`. An error is also reported on standard output.
 pub fn run(config: &Path, serve: impl FnOnce(&Config) -> anyhow::Result<()>) -> anyhow::Result<()> {
@@ -133,7 +126,7 @@ fn serve_any(
         observations: Observations::default(),
         tracer,
         spin: Duration::from_micros(config.spin_us),
-        backlog_max: BACKLOG_MAX + (config.round_trip_us / BACKLOG_GAP_US) as usize,
+        back_pressure: BackPressure::new(Duration::from_micros(config.round_trip_us)),
         core_clock: CoreClock::new(config.oscillator),
         memory,
     };

@@ -10,7 +10,7 @@ use qlab_kernel::{Lane, NodeId};
 use qlab_os::model::Port;
 use quinn_proto::ConnectError;
 
-use crate::connection::CloseReason;
+use crate::connection::{CloseReason, Room};
 use crate::device::Device;
 use crate::network::{Change, LinkId, Network};
 use crate::tls::{Plane, TlsError};
@@ -153,7 +153,7 @@ impl ClientEndpoint {
         while events.len() < end
             && let Some(from) = self.readable.pop_front()
         {
-            let room = end - events.len();
+            let room = Room::for_frames(end - events.len());
             if self.network.read(from, room, |_, frame| events.push(ClientEvent::Frame { from, frame })) {
                 self.readable.push_back(from);
             }

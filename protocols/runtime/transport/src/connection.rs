@@ -51,6 +51,35 @@ impl CloseReason {
     }
 }
 
+/// How much may be read. The last frame may exceed the bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Room {
+    /// Frames.
+    pub frames: usize,
+    /// Their bytes.
+    pub bytes: usize,
+}
+
+impl Room {
+    /// Nothing.
+    pub const NONE: Self = Self { frames: 0, bytes: 0 };
+
+    pub(crate) const fn for_frames(frames: usize) -> Self {
+        Self { frames, bytes: usize::MAX }
+    }
+
+    /// Whether another frame may be read.
+    #[must_use]
+    pub const fn is_open(self) -> bool {
+        self.frames > 0 && self.bytes > 0
+    }
+
+    pub(crate) const fn take(&mut self, frame: &[u8]) {
+        self.frames -= 1;
+        self.bytes = self.bytes.saturating_sub(frame.len());
+    }
+}
+
 /// A connection.
 #[derive(Debug)]
 pub(crate) struct Connection {
@@ -146,7 +175,7 @@ impl Connection {
                 stream,
                 queue: Queue::new(tag, limit_bytes),
                 pieces: Vec::new(),
-                receipts: (plane == Plane::Peer).then(|| Receipts::new(qlab_os::clock::now())),
+                receipts: (plane == Plane::Peer).then(Receipts::default),
             });
         };
         match plane {
@@ -253,13 +282,13 @@ impl Connection {
     }
 
     /// Passes to QUIC what waits, as far as its windows allow.
-    pub(crate) fn write(&mut self, now: Instant) {
+    pub(crate) fn write(&mut self, queued_after: Instant) {
         for writer in &mut self.writers {
             let Some(stream) = writer.stream else { continue };
             let earlier = writer.pieces.len();
             writer.queue.take(&mut writer.pieces);
             if let Some(receipts) = &mut writer.receipts {
-                receipts.attach(&mut writer.pieces[earlier..], now);
+                receipts.attach(&mut writer.pieces[earlier..], queued_after);
             }
             if writer.pieces.is_empty() {
                 continue;
@@ -272,25 +301,24 @@ impl Connection {
         }
     }
 
-    /// Takes frames that have arrived, up to `max` and a fixed number. Returns whether there may be more.
-    pub(crate) fn read(&mut self, max: usize, mut take: impl FnMut(Lane, Bytes)) -> Result<bool, Violation> {
-        let max = max.min(FRAMES_PER_READ);
-        let mut taken = 0;
-        while taken < max && self.has_datagrams {
+    /// Takes frames that have arrived, up to `room` and a fixed number. Returns whether there may be more.
+    pub(crate) fn read(&mut self, room: Room, mut take: impl FnMut(Lane, Bytes)) -> Result<bool, Violation> {
+        let mut room = Room { frames: room.frames.min(FRAMES_PER_READ), ..room };
+        while room.is_open() && self.has_datagrams {
             match self.quic.datagrams().recv() {
                 Some(frame) => {
+                    room.take(&frame);
                     take(Lane::Datagram, frame);
-                    taken += 1;
                 }
                 None => self.has_datagrams = false,
             }
         }
         for at in 0..self.readers.len() {
-            while taken < max && self.readers[at].is_readable {
+            while room.is_open() && self.readers[at].is_readable {
                 match self.next_frame(at)? {
                     Some((lane, frame)) => {
+                        room.take(&frame);
                         take(lane, frame);
-                        taken += 1;
                     }
                     None => self.readers[at].is_readable = false,
                 }

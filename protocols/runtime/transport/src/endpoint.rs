@@ -11,7 +11,7 @@ use bytes::Bytes;
 use qlab_kernel::{Lane, NodeId, NodeSet};
 
 use crate::admission::Admission;
-use crate::connection::CloseReason;
+use crate::connection::{CloseReason, Room};
 use crate::counters::Refused;
 use crate::dialer::Dialer;
 use crate::link::LinkControl;
@@ -115,7 +115,8 @@ pub struct Endpoint {
     /// Connections with frames to read, in turn.
     readable_peers: VecDeque<(LinkId, NodeId)>,
     readable_clients: VecDeque<LinkId>,
-    holds_clients: bool,
+    /// What each call of `receive` may take from clients.
+    client_room: Room,
 }
 
 impl Endpoint {
@@ -148,7 +149,7 @@ impl Endpoint {
             changes: VecDeque::new(),
             readable_peers: VecDeque::new(),
             readable_clients: VecDeque::new(),
-            holds_clients: false,
+            client_room: Room::for_frames(usize::MAX),
         })
     }
 
@@ -182,7 +183,13 @@ impl Endpoint {
 
     /// While this is set, the frames of clients stay with QUIC. Those of peers still arrive.
     pub const fn hold_clients(&mut self, holds: bool) {
-        self.holds_clients = holds;
+        self.limit_clients(if holds { Room::NONE } else { Room::for_frames(usize::MAX) });
+    }
+
+    /// Limits what each call of [`receive`](Self::receive) takes from clients.
+    #[doc(hidden)]
+    pub const fn limit_clients(&mut self, room: Room) {
+        self.client_room = room;
     }
 
     /// Queues a frame for a replica. Never waits: without a connection or room in the queue, the frame is dropped and counted.
@@ -225,8 +232,8 @@ impl Endpoint {
 
     /// Blocks until there is something to [`receive`](Self::receive), `other` can be read, or `time_max` has passed.
     pub fn wait(&self, other: Option<BorrowedFd<'_>>, time_max: Duration) {
-        let has_frames =
-            !self.readable_peers.is_empty() || !self.holds_clients && !self.readable_clients.is_empty();
+        let has_frames = !self.readable_peers.is_empty()
+            || self.client_room.is_open() && !self.readable_clients.is_empty();
         if !has_frames && self.changes.is_empty() {
             let dials = self.dialers.iter().filter_map(Dialer::due);
             let dial = dials.min().map(|at| at.saturating_duration_since(clock()));
@@ -374,7 +381,7 @@ impl Endpoint {
         while burst.len() < end
             && let Some((link, from)) = self.readable_peers.pop_front()
         {
-            let room = end - burst.len();
+            let room = Room::for_frames(end - burst.len());
             if self.network.read(link, room, |lane, frame| burst.push(Arrival::Peer { from, lane, frame })) {
                 self.readable_peers.push_back((link, from));
             }
@@ -382,12 +389,15 @@ impl Endpoint {
     }
 
     fn read_clients(&mut self, burst: &mut Vec<Arrival>, end: usize) {
-        while !self.holds_clients
-            && burst.len() < end
+        let mut room = Room { frames: self.client_room.frames.min(end - burst.len()), ..self.client_room };
+        while room.is_open()
             && let Some(from) = self.readable_clients.pop_front()
         {
-            let room = end - burst.len();
-            if self.network.read(from, room, |_, frame| burst.push(Arrival::Client { from, frame })) {
+            let has_more = self.network.read(from, room, |_, frame| {
+                room.take(&frame);
+                burst.push(Arrival::Client { from, frame });
+            });
+            if has_more {
                 self.readable_clients.push_back(from);
             }
         }

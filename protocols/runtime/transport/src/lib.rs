@@ -66,6 +66,8 @@ mod tuning;
 mod udp;
 
 pub use client::{ClientEndpoint, ClientEvent, DialError};
+#[doc(hidden)]
+pub use connection::Room;
 pub use counters::Counts;
 pub use endpoint::{Arrival, Endpoint, Options, StartError};
 pub use identity::{Fingerprint, FingerprintError, Identity, IdentityError};

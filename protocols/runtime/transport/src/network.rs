@@ -21,7 +21,7 @@ use quinn_proto::{
 };
 
 use crate::admission::Admission;
-use crate::connection::{CloseReason, Connection};
+use crate::connection::{CloseReason, Connection, Room};
 use crate::counters::{Counts, Refused};
 use crate::device::Device;
 use crate::link::LinkControl;
@@ -77,6 +77,8 @@ pub(crate) struct Network {
     received: VecDeque<Received>,
     /// Whether the last turn has taken everything that had arrived.
     is_drained: bool,
+    /// When the last turn began.
+    received_at: Instant,
     packet: Vec<u8>,
     pub(crate) counts: Counts,
 }
@@ -110,6 +112,7 @@ impl Network {
             handshakes: 0,
             received: VecDeque::new(),
             is_drained: true,
+            received_at: clock(),
             packet: Vec::new(),
             counts: Counts::default(),
         })
@@ -151,6 +154,7 @@ impl Network {
     /// Takes what has arrived for up to [`connections_per_turn`] connections, and lets timers expire.
     pub(crate) fn receive(&mut self) {
         let (now, end) = (clock(), self.active.len() + connections_per_turn(self.quic.open_connections()));
+        self.received_at = now;
         self.take_received(end, now);
         for _ in 0..RECEIVES_PER_TURN {
             self.is_drained =
@@ -177,16 +181,16 @@ impl Network {
         self.readable.pop_front()
     }
 
-    /// Takes up to `max` frames that have arrived on a connection. Returns whether there may be more. If not, the connection is
+    /// Takes frames that have arrived on a connection, up to `room`. Returns whether there may be more. If not, the connection is
     /// reported as readable when more arrives.
-    pub(crate) fn read(&mut self, link: LinkId, max: usize, mut take: impl FnMut(Lane, Bytes)) -> bool {
+    pub(crate) fn read(&mut self, link: LinkId, room: Room, mut take: impl FnMut(Lane, Bytes)) -> bool {
         let Some(connection) = find(&mut self.connections, link).filter(|it| !it.is_closed) else {
             return false;
         };
         // Reading may open a window, which the other side must be told.
         activate(&mut self.active, link, connection);
         let (plane, counts) = (connection.plane(), &mut self.counts);
-        let read = connection.read(max, |lane, frame| {
+        let read = connection.read(room, |lane, frame| {
             counts.received(plane, lane, frame.len());
             take(lane, frame);
         });
@@ -473,7 +477,7 @@ impl Network {
     fn transmit(&mut self, link: LinkId, now: Instant) {
         let Some(connection) = find(&mut self.connections, link) else { return };
         connection.is_active = false;
-        connection.write(now);
+        connection.write(self.received_at);
         let segments_max = self.udp.segments_max(connection.quic.current_mtu());
         for number in 0..TRANSMITS_PER_TURN {
             self.packet.clear();

@@ -26,11 +26,10 @@ impl UnderWay {
 }
 
 /// The writes of one stream that are not acknowledged.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Receipts {
     writes: VecDeque<Write>,
     bytes: usize,
-    last_write_at: Instant,
     /// The receipts that QUIC has dropped, and those of them that have left `writes`.
     dropped: Arc<AtomicU64>,
     removed: u64,
@@ -60,13 +59,8 @@ impl Drop for Receipt {
 }
 
 impl Receipts {
-    pub(crate) fn new(now: Instant) -> Self {
-        Self { writes: VecDeque::new(), bytes: 0, last_write_at: now, dropped: Arc::default(), removed: 0 }
-    }
-
     /// `pieces` are all that was queued since the last call.
-    pub(crate) fn attach(&mut self, pieces: &mut [Bytes], now: Instant) {
-        let queued_after = std::mem::replace(&mut self.last_write_at, now);
+    pub(crate) fn attach(&mut self, pieces: &mut [Bytes], queued_after: Instant) {
         let bytes = pieces.iter().map(Bytes::len).sum();
         let Some(last) = pieces.last_mut() else { return };
         *last =

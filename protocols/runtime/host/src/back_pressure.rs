@@ -1,0 +1,145 @@
+//! How much a replica reads from its clients. What it does not read waits in their connections, and not among
+//! the replicas' own messages.
+//!
+//! The core's [backlog](qlab_kernel::Protocol::backlog) is limited in commands and in bytes. Its bytes are
+//! estimated from recent requests and answers, so a small read of a large value counts as large.
+//!
+//! Heartbeats and votes wait for the end of a burst. So a replica whose bursts take long reads fewer requests,
+//! which also makes its entries smaller. On a core that is neither slow nor crowded, that limit does not apply.
+
+use std::time::Duration;
+
+use qlab_kernel::Time;
+use qlab_kernel::limits::BURST_INPUTS_MAX;
+use qlab_transport::Room;
+
+/// Commands that may wait at a replica whose peers are near. With 2,048, so many commands of CASPaxos compete
+/// for their keys that some never succeed.
+const COMMANDS_MAX: usize = 512;
+/// One more may wait for every so many microseconds of the round trip. That allows 333,000 commands per
+/// second, or half as many if each takes two round trips.
+const COMMAND_GAP_US: usize = 3;
+/// Bytes that may wait at a replica whose peers are near: two of the largest entries.
+const BYTES_MAX: usize = 2 << 20;
+/// Further bytes for each microsecond of the round trip, which allows 400 MB/s.
+const BYTES_PER_US: usize = 400;
+/// The commands over which the mean size is taken, at most.
+const RECENT_COMMANDS: usize = 4096;
+/// A burst should be much shorter than an election timeout.
+const BURST_TIME_MAX: Duration = Duration::from_millis(50);
+/// Requests that a burst may always take. With fewer, its fixed costs would dominate.
+const BURST_REQUESTS_MIN: usize = 64;
+/// The limit of requests does not grow for so many times the length of a burst. The work that they cause comes
+/// in later bursts.
+const CALM_BURSTS: u32 = 4;
+
+#[derive(Debug)]
+pub(crate) struct BackPressure {
+    /// Commands that may wait because of the distance.
+    distant_commands: usize,
+    bytes_max: usize,
+    recent_commands: usize,
+    /// Those of their requests and answers.
+    recent_bytes: usize,
+    /// The requests that a burst may take, and those that the present one has taken.
+    requests_max: usize,
+    requests: usize,
+    grows_from: Time,
+}
+
+impl BackPressure {
+    pub(crate) const fn new(round_trip: Duration) -> Self {
+        let round_trip_us = round_trip.as_micros() as usize;
+        Self {
+            distant_commands: round_trip_us / COMMAND_GAP_US,
+            bytes_max: BYTES_MAX + round_trip_us * BYTES_PER_US,
+            recent_commands: 0,
+            recent_bytes: 0,
+            requests_max: 2 * BURST_REQUESTS_MIN,
+            requests: 0,
+            grows_from: Time(0),
+        }
+    }
+
+    pub(crate) const fn requested(&mut self, commands: usize, bytes: usize) {
+        self.requests += 1;
+        self.recent_commands += commands;
+        self.recent_bytes += bytes;
+        if self.recent_commands > RECENT_COMMANDS {
+            self.recent_commands /= 2;
+            self.recent_bytes /= 2;
+        }
+    }
+
+    pub(crate) const fn answered(&mut self, bytes: usize) {
+        self.recent_bytes += bytes;
+    }
+
+    /// A burst has ended, and has left this backlog.
+    pub(crate) fn end_burst(&mut self, began: Time, now: Time, backlog: usize) {
+        let took = now.since(began);
+        let is_limited =
+            std::mem::take(&mut self.requests).max(backlog) >= self.requests_max.min(COMMANDS_MAX);
+        if took > BURST_TIME_MAX {
+            self.requests_max = BURST_REQUESTS_MIN.max(self.requests_max / 2);
+        } else if took <= BURST_TIME_MAX / 2 {
+            if !is_limited || now < self.grows_from {
+                return;
+            }
+            self.requests_max = BURST_INPUTS_MAX.min(self.requests_max * 2);
+        }
+        // A single long stall must not limit the bursts for long.
+        self.grows_from = now + took.min(BURST_TIME_MAX) * CALM_BURSTS;
+    }
+
+    /// What the next burst may take from clients. `core_bytes` is what the core takes without a refusal.
+    pub(crate) fn room(&self, backlog: usize, core_bytes: usize) -> Room {
+        if backlog >= COMMANDS_MAX.min(self.requests_max) + self.distant_commands {
+            return Room::NONE;
+        }
+        let command_bytes = (self.recent_bytes / self.recent_commands.max(1)).clamp(1, self.bytes_max);
+        let bytes = self.bytes_max.saturating_sub(backlog * command_bytes).min(core_bytes);
+        Room { frames: bytes.div_ceil(command_bytes).min(self.requests_max), bytes }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_commands_are_limited_by_their_number_and_large_ones_by_their_bytes() {
+        let backlog_max = |round_trip_ms, request_bytes, answer_bytes| {
+            let mut pressure = BackPressure::new(Duration::from_millis(round_trip_ms));
+            pressure.requests_max = BURST_INPUTS_MAX;
+            for _ in 0..RECENT_COMMANDS {
+                pressure.requested(1, request_bytes);
+                pressure.answered(answer_bytes);
+            }
+            (0..).find(|backlog| pressure.room(*backlog, usize::MAX) == Room::NONE).unwrap()
+        };
+        assert_eq!([backlog_max(0, 256, 0), backlog_max(30, 256, 0)], [512, 10_512]);
+        assert_eq!([backlog_max(0, 1 << 16, 0), backlog_max(0, 0, 1 << 16)], [32, 32]);
+        assert_eq!(backlog_max(30, 1 << 16, 0), 216);
+        assert_eq!(backlog_max(0, 0, 8 << 20), 1);
+        assert_eq!(BackPressure::new(Duration::ZERO).room(0, 0), Room::NONE);
+    }
+
+    #[test]
+    fn bursts_are_short_on_a_slow_core_and_soon_full_on_a_fast_one() {
+        let bursts = |request_us| {
+            let (mut pressure, mut now) = (BackPressure::new(Duration::ZERO), Time(0));
+            let burst = |_| {
+                let (began, requests) = (now, pressure.room(0, usize::MAX).frames);
+                (0..requests).for_each(|_| pressure.requested(1, 100));
+                now = now + Duration::from_micros(request_us * requests as u64);
+                pressure.end_burst(began, now, 0);
+                requests
+            };
+            Vec::from_iter((0..100).map(burst))
+        };
+        assert_eq!(bursts(2)[20..], [1024; 80]);
+        assert_eq!(bursts(180)[20..], [256; 80]);
+        assert_eq!(bursts(1000)[1..], [64; 99]);
+    }
+}
