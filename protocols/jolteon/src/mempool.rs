@@ -40,7 +40,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use qlab_bft::pool::{Place, Pool};
-use qlab_bft::request::ClientRequest;
+use qlab_bft::request::{ClientRequest, room_beside};
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{NodeId, NodeSet, Time};
 use qlab_keys::Digest;
@@ -98,6 +98,13 @@ impl Mempool {
             self.insert(now, request, false);
         }
         true
+    }
+
+    /// See [`Protocol::request_room`](qlab_kernel::Protocol::request_room).
+    pub(crate) fn room(&self, client_bytes_max: usize) -> usize {
+        let fullest = self.client_bytes.values().copied().max().unwrap_or(0);
+        let of_all = room_beside(self.bytes, client_bytes_max.saturating_mul(FULL_SHARES.get()));
+        room_beside(fullest, client_bytes_max).min(of_all)
     }
 
     pub(crate) fn add_relayed(&mut self, now: Time, from: NodeId, request: ClientRequest) {

@@ -149,15 +149,15 @@ impl Protocol for Jolteon {
     }
 
     fn backlog(&self) -> usize {
-        // A replica goes on reading while it may need the same requests as its peers: for an outline, or to confirm one.
-        let keeps_up =
-            self.outlines.is_empty() && self.status_at < self.voting.voted_at + self.config.round_timeout;
-        let proposes = self.is_stable_leader() || self.config.leader == Leader::Rotating && keeps_up;
-        if !proposes || self.intake.is_wary() {
+        if !self.may_hold_clients() {
             return 0;
         }
         let proposed = self.requests_up_to(self.safety.voted);
         self.mempool.len().saturating_sub(proposed.unwrap_or_default())
+    }
+
+    fn request_room(&self) -> usize {
+        if self.may_hold_clients() { self.mempool.room(self.config.client_bytes_max) } else { usize::MAX }
     }
 
     fn check(&self) {
@@ -175,6 +175,15 @@ impl Protocol for Jolteon {
 }
 
 impl Jolteon {
+    /// A replica goes on reading while it may need the same requests as its peers: for an outline, or to confirm
+    /// one.
+    fn may_hold_clients(&self) -> bool {
+        let keeps_up =
+            self.outlines.is_empty() && self.status_at < self.voting.voted_at + self.config.round_timeout;
+        let proposes = self.is_stable_leader() || self.config.leader == Leader::Rotating && keeps_up;
+        proposes && !self.intake.is_wary()
+    }
+
     fn on_message(
         &mut self,
         now: Time,
@@ -209,6 +218,8 @@ impl Jolteon {
             Message::Relay(request) => self.on_relay(now, from, request),
             Message::Doubt => self.become_wary(now),
             Message::Fetch { .. } if !self.sent_blocks.has_room(from) => {}
+            // The last answer may still be under way.
+            Message::Fetch { .. } if !effects.path(from).is_clear(now, self.config.status_interval) => {}
             Message::Fetch { qc, fetched, executed } => {
                 self.checkpoints.transfer.keep_for(from, now);
                 self.on_fetch(from, &qc, [fetched, executed], effects)?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use qlab_bft::pool::Pool;
+use qlab_bft::request::room_beside;
 use qlab_kernel::Time;
 use qlab_keys::Digest;
 
@@ -64,6 +65,12 @@ impl Backlog {
         self.arrivals += 1;
         self.known.insert(Known { request, at: now, arrival: self.arrivals });
         Added::New
+    }
+
+    /// See [`Protocol::request_room`](qlab_kernel::Protocol::request_room).
+    pub(crate) fn room(&self, config: &Config) -> usize {
+        let fullest = self.client_bytes.values().copied().max().unwrap_or(0);
+        room_beside(fullest, config.client_bytes_max).min(room_beside(self.bytes, config.intake_bytes_max))
     }
 
     /// Discards all requests: they were executed elsewhere, or their clients will retry.

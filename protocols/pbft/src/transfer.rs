@@ -3,11 +3,16 @@
 //! Replicas broadcast their progress at intervals; a peer that is ahead sends what is missing. A replica that is only slow is not
 //! helped, because its next status shows progress. A replica that is far behind takes up to half a window of entries at a time, and
 //! sends its next status as soon as it has executed them. A status promises nothing, so its time does not matter for safety.
+//!
+//! On a full link, no progress is no sign of a loss. So requests and votes are sent again only into a path that
+//! is [clear](qlab_kernel::path::Path::is_clear). A peer that the others need stops their progress, and then
+//! its path clears.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use qlab_kernel::knob::Knob;
+use qlab_kernel::path::Fate;
 use qlab_kernel::{Effects, Index, NodeId, Term, Time};
 use qlab_keys::Digest;
 
@@ -37,12 +42,28 @@ pub(crate) struct Transfer {
     taken_until: Option<Index>,
     /// Selects the next peer to ask.
     turn: usize,
+    /// When pre-prepares were last sent to each peer again.
+    resent_at: BTreeMap<NodeId, Time>,
+}
+
+/// The contents of [`Message::Status`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Status {
+    pub(crate) view: Term,
+    pub(crate) active: bool,
+    pub(crate) stable: Index,
+    pub(crate) executed: Index,
 }
 
 impl Pbft {
     /// Whether a stable checkpoint is known that this replica has not reached.
     pub(crate) fn is_behind(&self) -> bool {
         self.checkpoints.wanted.as_ref().is_some_and(|wanted| wanted.seq > self.executed)
+    }
+
+    /// Whether a peer has received all that was sent to it before the last status interval.
+    pub(crate) fn is_clear(&self, now: Time, peer: NodeId, effects: &Effects<Self>) -> bool {
+        effects.path(peer).is_clear(now, self.config.status_interval)
     }
 
     pub(crate) fn send_status(&self, effects: &mut Effects<Self>) {
@@ -63,7 +84,7 @@ impl Pbft {
 
     /// Sends votes, checkpoints and waiting requests again. Asks for missing data if nothing was executed since the last interval.
     pub(crate) fn retransmit(&mut self, now: Time, effects: &mut Effects<Self>) {
-        self.send_vote(effects);
+        self.repeat_vote(now, effects);
         self.views.collected.ask_again();
         self.send_checkpoints(effects);
         self.repeat_demands(now, effects);
@@ -90,11 +111,9 @@ impl Pbft {
 
     pub(crate) fn on_status(
         &mut self,
+        now: Time,
         from: NodeId,
-        view: Term,
-        active: bool,
-        stable: Index,
-        executed: Index,
+        Status { view, active, stable, executed }: Status,
         effects: &mut Effects<Self>,
     ) {
         let makes_no_progress = self.transfer.peers_executed.insert(from, executed) == Some(executed);
@@ -117,7 +136,7 @@ impl Pbft {
             return;
         }
         if self.active && active && view == self.view && makes_no_progress {
-            self.resend_messages(from, executed, effects);
+            self.resend_messages(now, from, executed, effects);
         }
     }
 
@@ -129,7 +148,10 @@ impl Pbft {
         }
     }
 
-    pub(crate) fn on_fetch_votes(&self, from: NodeId, view: Term, effects: &mut Effects<Self>) {
+    pub(crate) fn on_fetch_votes(&self, now: Time, from: NodeId, view: Term, effects: &mut Effects<Self>) {
+        if !self.is_clear(now, from, effects) {
+            return;
+        }
         let Some((_, votes)) = self.views.begun.as_ref().filter(|(new_view, _)| new_view.view == view) else {
             return;
         };
@@ -189,7 +211,7 @@ impl Pbft {
 
     /// Sends this replica's messages of the current view again, for the entries that either replica has not executed. The peer
     /// may have received some of these entries in a snapshot, and may not have voted for them since.
-    fn resend_messages(&mut self, to: NodeId, executed: Index, effects: &mut Effects<Self>) {
+    fn resend_messages(&mut self, now: Time, to: NodeId, executed: Index, effects: &mut Effects<Self>) {
         let open = self.slots.after(executed.min(self.executed));
         let seqs: Vec<Index> = open.map(|(seq, _)| seq).take(RESENT_ENTRIES.get()).collect();
         let mut bytes = 0;
@@ -197,12 +219,31 @@ impl Pbft {
             if self.is_primary()
                 && self.may_prepare(seq)
                 && bytes < RESENT_BYTES.get()
+                && self.may_lack_proposal(now, to, seq, effects)
                 && let Some(pre_prepare) = self.pre_prepare_of(seq)
             {
                 bytes += pre_prepare.requests.bytes();
                 self.send_in_view(to, Message::PrePrepare(pre_prepare), effects);
             }
             self.resend_votes(to, seq, effects);
+        }
+        if bytes > 0 {
+            self.transfer.resent_at.insert(to, now);
+        }
+    }
+
+    /// A backup also drops a pre-prepare that has arrived, if that is beyond its watermarks or its view. Then it
+    /// sends no prepare.
+    fn may_lack_proposal(&self, now: Time, peer: NodeId, seq: Index, effects: &Effects<Self>) -> bool {
+        let Some((slot, accepted)) = self.slots.get(seq).and_then(|slot| Some((slot, slot.accepted?))) else {
+            return false;
+        };
+        let sent_at = accepted.at.max(self.transfer.resent_at.get(&peer).copied().unwrap_or_default());
+        let (path, interval) = (effects.path(peer), self.config.status_interval);
+        match path.fate(sent_at) {
+            Fate::Lost => true,
+            Fate::Arrived if slot.prepare_of(peer).is_none() => sent_at + interval <= now,
+            _ => path.is_resend_due(now, sent_at, interval),
         }
     }
 
@@ -234,12 +275,15 @@ impl Pbft {
 
     pub(crate) fn on_fetch_body(
         &self,
+        now: Time,
         from: NodeId,
         seq: Index,
         digest: Digest,
         effects: &mut Effects<Self>,
     ) {
-        if let Some(requests) = self.body(seq, &digest) {
+        if self.is_clear(now, from, effects)
+            && let Some(requests) = self.body(seq, &digest)
+        {
             // Early: the receiver checks the requests by their digest.
             effects.send_early(from, Message::Body { seq, requests: requests.clone() });
         }

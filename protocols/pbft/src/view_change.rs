@@ -13,6 +13,7 @@ use qlab_keys::{Digest, SIGNATURE_BYTES, Signature};
 use crate::Pbft;
 use crate::message::{Message, NewView, Prepared, ViewChange};
 use crate::record::Record;
+use crate::repeated_votes::Repetition;
 use crate::vote_choice::Collected;
 
 /// Maximum number of messages of later views kept for each peer: messages of a view may arrive before it begins here.
@@ -38,6 +39,7 @@ pub(crate) struct Views {
     beyond_budget: BTreeSet<NodeId>,
     /// Requests that this replica has fetched in order to begin its view.
     pub(crate) collected: Collected,
+    pub(crate) repetition: Repetition,
     ahead: BTreeMap<NodeId, VecDeque<Message>>,
 }
 
@@ -126,7 +128,7 @@ impl Pbft {
         self.view_lsn = effects.persist(Record::Voted(Arc::clone(&vote)));
         self.views.votes.insert(self.seat.me, vote);
         effects.event(Event::Campaigned(view));
-        self.send_vote(effects);
+        self.send_first_vote(now, effects);
         self.consider_votes(now, effects);
     }
 
@@ -138,15 +140,6 @@ impl Pbft {
         let mut vote = ViewChange { view, voter: self.seat.me, stable, prepared, signature: unsigned };
         vote.signature = self.authenticator.sign(&vote.digest());
         vote
-    }
-
-    /// Sends this replica's vote, for the first time or again.
-    pub(crate) fn send_vote(&self, effects: &mut Effects<Self>) {
-        let Some(vote) = self.views.votes.get(&self.seat.me).filter(|_| !self.active) else { return };
-        for peer in self.seat.peers().iter() {
-            // Gated: the vote states that this replica has left earlier views, and that the certificates in it are durable.
-            effects.send(peer, Message::ViewChange(Arc::clone(vote)));
-        }
     }
 
     pub(crate) fn on_view_change(
@@ -170,7 +163,7 @@ impl Pbft {
         let is_awaited = is_named && vote.view == self.view && from == self.quorum.primary(self.view);
         let has_room = self.budgets.signatures.has_room(from)
             || is_awaited && self.views.beyond_budget.insert(vote.voter);
-        // A vote that is ignored is sent or fetched again in each status interval.
+        // A vote that is ignored is sent or fetched again.
         if !has_room {
             return;
         }
@@ -231,7 +224,8 @@ impl Pbft {
         is_named && !self.views.named.contains_key(&name)
     }
 
-    /// Votes for a later view if f + 1 replicas have done so, and begins the next view once 2f + 1 replicas have voted for it.
+    /// Votes for a later view if f + 1 replicas or the primary have done so. Begins the next view once 2f + 1
+    /// replicas have voted for it.
     fn consider_votes(&mut self, now: Time, effects: &mut Effects<Self>) {
         let mut later: Vec<Term> =
             self.views.votes.values().map(|vote| vote.view).filter(|view| *view > self.view).collect();
@@ -239,6 +233,12 @@ impl Pbft {
         if later.len() >= self.quorum.weak() {
             // At least one of them is correct and has a reason to leave. The smallest of their views is sufficient (§4.5.2).
             self.change_view(now, later[0], effects);
+            return;
+        }
+        let primary_vote = self.views.votes.get(&self.quorum.primary(self.view));
+        if self.active && primary_vote.is_some_and(|vote| vote.view > self.view) {
+            // Only to the next view: a Byzantine primary must not choose its successor.
+            self.change_view(now, self.view.next(), effects);
             return;
         }
         // Votes for later views count, too: those replicas have left the same view and will not return for this one. If the timer

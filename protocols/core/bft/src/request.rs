@@ -275,6 +275,15 @@ fn fits(list: &[ClientRequest]) -> bool {
     list.len() <= REQUESTS_MAX && batches <= BATCH_BYTES_MAX && all <= BODY_BYTES_MAX
 }
 
+/// The bytes that a host may read for a queue with this content and limit, so that its last request fits too.
+/// An empty queue takes any request.
+#[doc(hidden)]
+#[must_use]
+pub fn room_beside(bytes: usize, bytes_max: usize) -> usize {
+    let room = bytes_max.saturating_sub(bytes + qlab_kernel::limits::FRAME_BYTES_MAX);
+    if bytes == 0 { room.max(1) } else { room }
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use qlab_kernel::{Sequence, SessionId};

@@ -44,7 +44,8 @@ fn a_vote_that_arrives_while_a_replica_is_behind_does_not_make_it_leave_its_view
         _ => to.0 == 3 && from.0 != 3,
     });
     world.write_to(0, 0);
-    world.run_until(5 * SECOND, |_| *votes.borrow() > 20);
+    world.run_until(5 * SECOND, |_| *votes.borrow() > 0);
+    world.pass(2 * SECOND);
     assert_eq!([0, 3].map(|place| world.core(place).executed().0), [10, 0]);
 
     // It reaches the stable checkpoint, and needs a moment for the entries after it.

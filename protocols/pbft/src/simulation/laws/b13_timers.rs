@@ -1,5 +1,6 @@
 //! B13 (OSDI '99 §4.5.2): a replica leaves its view only after a timeout, unless another correct replica has voted for the new view or
-//! a later one. The timeout doubles with each view in which the replica executes nothing. It is measured on the replica's own clock.
+//! a later one, or the view's own primary has left it.
+//! The timeout doubles with each view in which the replica executes nothing. It is measured on the replica's own clock.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -67,7 +68,11 @@ impl Timers {
                 let is_joining = others.map(|(_, view)| *view).max() >= Some(vote.view);
                 let timeout = self.timeout * 2_u32.pow(wait.views_without_progress.min(DOUBLINGS_MAX));
                 let is_early = clock < wait.since + timeout;
-                if is_early && !is_joining && !wait.began_as_primary {
+                let primary_vote = burst.core.views.votes.get(&burst.core.quorum.primary(wait.view));
+                let follows_primary = wait.active
+                    && vote.view == wait.view.next()
+                    && primary_vote.is_some_and(|it| it.voter != node && it.view > wait.view);
+                if is_early && !is_joining && !follows_primary && !wait.began_as_primary {
                     let (view, views) = (vote.view, wait.views_without_progress);
                     let waited = Duration::from_nanos(clock.0.saturating_sub(wait.since.0));
                     let what = format!(

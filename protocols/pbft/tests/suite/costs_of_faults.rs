@@ -1,0 +1,81 @@
+//! What a fault costs with the default options and many waiting requests.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use qlab_kernel::{NodeId, Term, Wire};
+use qlab_pbft::Message;
+
+use crate::world::{SECOND, World, clients, config};
+
+/// Sums a measure over all messages from now on. The links of `cut` lose everything.
+fn tally(world: &mut World, cut: Option<u16>, measure: fn(&Message) -> usize) -> Rc<Cell<usize>> {
+    let sum = Rc::new(Cell::new(0));
+    let counted = Rc::clone(&sum);
+    world.network = Box::new(move |from, to, message| {
+        counted.set(counted.get() + measure(&message));
+        (cut != Some(from.0) && cut != Some(to.0)).then_some(message)
+    });
+    sum
+}
+
+/// One relay of each request by each backup, with its vouches, makes 21 messages. A single request is enough to depose the primary.
+#[test]
+fn backups_do_not_flood_each_other_while_the_primary_is_cut_off() {
+    let mut world = World::new(config());
+    let is_demand = |message: &Message| matches!(message, Message::Relay(_) | Message::Vouch { .. }).into();
+    let messages = tally(&mut world, Some(0), is_demand);
+    (0..1_000).for_each(|_| world.write_to_all(0));
+    world.settle();
+    world.pass(Duration::from_millis(490));
+    assert!(messages.get() <= 25_000, "{} relays and vouches for 1,000 requests in 490 ms", messages.get());
+}
+
+/// A primary that stops reading finds several retries of each request in its streams afterwards.
+#[test]
+fn retries_that_waited_in_a_stream_are_not_each_ordered_again() {
+    let mut world = World::new(config());
+    let requests = Vec::from_iter((0..100).map(|_| world.write(0)));
+    for _ in 0..6 {
+        requests.iter().for_each(|request| world.ask(0, request.clone()));
+        world.settle();
+        world.pass(Duration::from_millis(5));
+    }
+    assert!(world.commands(1) <= 200, "100 requests were ordered {} times in 30 ms", world.commands(1));
+}
+
+/// No replica may prepare in the old view, and its primary has resigned. There is nothing to wait for.
+#[test]
+fn a_cluster_that_restarts_whole_does_not_wait_for_a_view_timeout() {
+    let mut world = World::new(config());
+    world.members.iter_mut().for_each(|member| member.restart());
+    let began = world.members[0].now;
+    world.write_to_all(0);
+    world.settle();
+    world.run_until(5 * SECOND, |world| world.have_executed(0..4, 1));
+    let waited = world.members[0].now.since(began);
+    assert!(waited <= 2 * world.config.status_interval, "the first write took {waited:?}");
+}
+
+#[test]
+fn a_backup_that_left_its_view_alone_does_not_send_its_whole_vote_for_ever() {
+    let mut world = World::new(config());
+    world.write_in_turn(0, clients(1_000));
+    // Replica 3 accepts one more proposal, and is then cut off for a second.
+    world.write_to(0, 0);
+    world.deliver();
+    world.disconnected.insert(NodeId(3));
+    world.settle();
+    world.pass(SECOND);
+    world.disconnected.remove(NodeId(3));
+    world.pass(30 * SECOND);
+    assert_eq!((world.core(0).view(), world.core(3).executed()), (Term(0), world.core(0).executed()));
+    let bytes = tally(&mut world, None, |message| message.to_bytes().len());
+    world.pass(SECOND);
+    assert!(
+        bytes.get() < 1 << 20,
+        "an idle cluster sends {} bytes per second, 30 s after the fault",
+        bytes.get()
+    );
+}
