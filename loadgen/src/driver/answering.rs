@@ -26,13 +26,13 @@ impl Driver {
                 self.opened(number, outcomes.iter().next(), now_ns);
             }
             AnswerBody::Written(outcomes) => {
-                self.progress(number);
+                self.progress(number, now_ns);
                 for (sequence, outcome) in numbers(answer).zip(outcomes.iter()) {
                     self.written(number, answer, sequence, outcome, now_ns);
                 }
             }
             AnswerBody::Values(values) => {
-                self.progress(number);
+                self.progress(number, now_ns);
                 for (sequence, (status, value)) in numbers(answer).zip(values.iter()) {
                     self.found(number, answer, sequence, status, value, now_ns);
                 }
@@ -78,11 +78,11 @@ impl Driver {
             }
             _ => return,
         }
+        self.progress(number, now_ns);
         if let Opening::Asked { at_ns } = opening {
             let progress = &mut self.by_group[self.groups.of_number(number)].progress;
             progress.note(LaneKind::Writes, Attempts { first_ns: at_ns, last_ns: at_ns }, now_ns);
         }
-        self.progress(number);
         self.mark(number);
     }
 
@@ -261,11 +261,11 @@ impl Driver {
     }
 
     /// An answer arrived: resets the pauses.
-    fn progress(&mut self, number: usize) {
+    fn progress(&mut self, number: usize, now_ns: u64) {
         let session = &mut self.sessions[number];
         session.pauses = 0;
         let link = session.link;
-        self.link_answered(link);
+        self.link_answered(link, now_ns);
     }
 }
 

@@ -103,11 +103,12 @@ impl Driver {
     }
 
     /// The replica of a connection serves.
-    pub(super) fn link_answered(&mut self, link: usize) {
+    pub(super) fn link_answered(&mut self, link: usize, now_ns: u64) {
         let state = &mut self.links[link];
         (state.moves, state.leader) = (0, self.by_group[self.groups.of_number(link)].search.leader);
         if state.up && std::mem::take(&mut state.is_probing) {
-            self.sessions_of(link).for_each(|number| self.resend_parked(number, 0));
+            self.sessions_of(link).for_each(|number| self.resend_parked(number, now_ns));
+            self.by_group[self.groups.of_number(link)].progress.released_ns = now_ns;
             // Other connections may wait for this answer.
             self.housekeeping_ns = 0;
         }

@@ -36,8 +36,11 @@ pub(super) struct Progress {
     sent_ns: [u64; 2],
     /// Each answer counts as a sign of a queue for as long as it has taken.
     queued_until_ns: u64,
-    /// Timeouts of the scout since the last answer.
+    /// Timeouts of the scout in a row. An answer to a probe does not end them: the commands that it releases
+    /// may need longer than the timeout again.
     timeouts: u32,
+    /// When an answer last released the commands of a connection.
+    pub(super) released_ns: u64,
 }
 
 impl Progress {
@@ -45,7 +48,9 @@ impl Progress {
         self.answered_ns = now_ns;
         self.sent_ns[kind as usize] = self.sent_ns[kind as usize].max(first_ns);
         self.queued_until_ns = self.queued_until_ns.max(now_ns + now_ns.saturating_sub(last_ns));
-        self.timeouts = 0;
+        if last_ns >= self.released_ns {
+            self.timeouts = 0;
+        }
     }
 
     /// How long the latest command that was answered has waited.

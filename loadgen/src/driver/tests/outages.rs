@@ -134,6 +134,20 @@ fn a_probe_that_is_never_answered_does_not_hold_the_other_commands_back() {
 }
 
 #[test]
+fn a_backlog_that_takes_longer_than_the_timeout_is_answered_in_the_end() {
+    let mut outage = Outage::loaded("closed:100", 1, false);
+    let mut waited_ms = 0;
+    // The replica answers all requests together, and needs 3 ms for each.
+    while outage.counters().completed < 100 {
+        assert!(outage.counters().retries < 500, "{:?}", outage.counters());
+        let is_ready = waited_ms >= 3 * outage.queue.len();
+        let moves = outage.world.redirects.len();
+        outage.pass(10, Replica::Serves(if is_ready { outage.queue.len() } else { 0 }));
+        waited_ms = if is_ready || outage.world.redirects.len() > moves { 0 } else { waited_ms + 10 };
+    }
+}
+
+#[test]
 fn a_group_is_still_probed_after_all_sent_commands_were_given_up() {
     let mut outage = Outage::loaded("closed:40", 4, false);
     outage.pass(25_000, STALLED);
