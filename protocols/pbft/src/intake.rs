@@ -2,13 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use qlab_bft::pool::Pool;
+use qlab_bft::pool::{Place, Pool};
 use qlab_bft::request::room_beside;
 use qlab_kernel::Time;
+use qlab_kernel::knob::Knob;
 use qlab_keys::Digest;
 
 use crate::config::Config;
 use crate::request::{ClientRequest, REQUESTS_MAX};
+
+/// Requests that a backup keeps, besides one of each client.
+const BACKUP_REQUESTS_MAX: Knob = Knob { usual: 64, tiny: 4 };
 
 /// The result of adding a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +75,28 @@ impl Backlog {
     pub(crate) fn room(&self, config: &Config) -> usize {
         let fullest = self.client_bytes.values().copied().max().unwrap_or(0);
         room_beside(fullest, config.client_bytes_max).min(room_beside(self.bytes, config.intake_bytes_max))
+    }
+
+    /// Whether a backup keeps this request: see `relaying`.
+    pub(crate) fn has_place_at_backup(&self, request: &ClientRequest) -> bool {
+        self.known.len() < BACKUP_REQUESTS_MAX.get() || !self.client_bytes.contains_key(&request.client())
+    }
+
+    /// Discards the newest requests until a backup would keep the rest.
+    pub(crate) fn shrink_for_backup(&mut self) {
+        for place in self.by_arrival().into_iter().skip(BACKUP_REQUESTS_MAX.get()).rev() {
+            let request = &self.known[place].request;
+            if self.client_bytes[&request.client()] > request.len() {
+                let digest = *request.digest();
+                self.remove(&digest);
+            }
+        }
+    }
+
+    fn by_arrival(&self) -> Vec<Place> {
+        let mut places = Vec::from_iter(self.known.places());
+        places.sort_unstable_by_key(|place| self.known[*place].arrival);
+        places
     }
 
     /// Discards all requests: they were executed elsewhere, or their clients will retry.
@@ -183,9 +209,7 @@ impl Backlog {
 
     /// Queues all requests again, in order of arrival: proposals and demands of the old view no longer count.
     pub(crate) fn requeue(&mut self) {
-        let mut places = Vec::from_iter(self.known.places());
-        places.sort_unstable_by_key(|place| self.known[*place].arrival);
-        places.into_iter().for_each(|place| self.known.enqueue(place));
+        self.by_arrival().into_iter().for_each(|place| self.known.enqueue(place));
     }
 
     pub(crate) fn check(&self) {

@@ -2,6 +2,11 @@
 //!
 //! Verifying votes is charged to their sender. That must not delay a correct primary's view, so the primary that a replica waits for can
 //! also send it one named vote of each voter. A correct primary needs no more, and a Byzantine one gets this only once in its own view.
+//!
+//! A backup that returns after a fault often votes alone, and verifying its certificates would stall all others.
+//! So a replica *defers* a vote that could have no effect: fewer than f + 1 replicas have left, the voter is not
+//! the primary, and the vote shows no entry that is unexecuted here. That equals a delay in the network, which
+//! is safe. The delay ends with the next vote that is not deferred, and when the view changes here.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -40,6 +45,8 @@ pub(crate) struct Views {
     /// Requests that this replica has fetched in order to begin its view.
     pub(crate) collected: Collected,
     pub(crate) repetition: Repetition,
+    /// The last deferred vote of each peer. It is not verified.
+    deferred: BTreeMap<NodeId, Arc<ViewChange>>,
     ahead: BTreeMap<NodeId, VecDeque<Message>>,
 }
 
@@ -130,6 +137,7 @@ impl Pbft {
         effects.event(Event::Campaigned(view));
         self.send_first_vote(now, effects);
         self.consider_votes(now, effects);
+        self.take_deferred_votes(now, effects);
     }
 
     pub(crate) fn vote_for(&self, view: Term) -> ViewChange {
@@ -149,6 +157,34 @@ impl Pbft {
         vote: Arc<ViewChange>,
         effects: &mut Effects<Self>,
     ) {
+        if self.may_defer(from, &vote) {
+            self.views.deferred.insert(from, vote);
+            return;
+        }
+        self.take_deferred_votes(now, effects);
+        self.take_vote(now, from, vote, effects);
+    }
+
+    fn may_defer(&self, from: NodeId, vote: &ViewChange) -> bool {
+        let Views { votes, deferred, pending, .. } = &self.views;
+        let later = votes.values().filter(|held| held.view > self.view).map(|held| held.voter);
+        let voters: NodeSet = later.chain(deferred.keys().copied()).chain([from]).collect();
+        self.active
+            && vote.voter == from
+            && vote.view > self.view
+            && from != self.quorum.primary(self.view)
+            && voters.len() < self.quorum.weak()
+            && vote.prepared.iter().all(|prepared| prepared.seq <= self.executed)
+            && pending.is_empty()
+    }
+
+    pub(crate) fn take_deferred_votes(&mut self, now: Time, effects: &mut Effects<Self>) {
+        for (from, vote) in std::mem::take(&mut self.views.deferred) {
+            self.take_vote(now, from, vote, effects);
+        }
+    }
+
+    fn take_vote(&mut self, now: Time, from: NodeId, vote: Arc<ViewChange>, effects: &mut Effects<Self>) {
         let is_newer = self.views.votes.get(&vote.voter).is_none_or(|held| held.view < vote.view);
         let is_open = vote.view > self.view || vote.view == self.view && !self.active;
         let is_named = self.is_named(&vote);

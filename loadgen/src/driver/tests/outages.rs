@@ -83,7 +83,7 @@ fn a_stall_costs_a_few_probes_however_many_commands_wait() {
         let mut outage = Outage::loaded("open:4000/constant", 16, may_censor);
         outage.pass(7_000, STALLED);
         assert!(outage.counters().retries <= 16, "{:?}", outage.counters());
-        assert_eq!(outage.world.driver.outstanding(), 28_001);
+        assert_eq!(outage.world.driver.outstanding(), 28_000);
         outage.pass(100, QUICK);
         assert_eq!((outage.world.driver.outstanding(), outage.counters().unknown), (0, 0));
         assert!(outage.counters().retries <= 1000, "{:?}", outage.counters());

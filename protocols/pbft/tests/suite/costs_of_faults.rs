@@ -58,17 +58,48 @@ fn a_cluster_that_restarts_whole_does_not_wait_for_a_view_timeout() {
     assert!(waited <= 2 * world.config.status_interval, "the first write took {waited:?}");
 }
 
-#[test]
-fn a_backup_that_left_its_view_alone_does_not_send_its_whole_vote_for_ever() {
+/// Replica 3 accepts a last proposal, is cut off for a second, and has just returned.
+fn after_a_lone_vote() -> World {
     let mut world = World::new(config());
     world.write_in_turn(0, clients(1_000));
-    // Replica 3 accepts one more proposal, and is then cut off for a second.
     world.write_to(0, 0);
     world.deliver();
     world.disconnected.insert(NodeId(3));
     world.settle();
     world.pass(SECOND);
     world.disconnected.remove(NodeId(3));
+    world
+}
+
+#[test]
+fn a_lone_vote_is_verified_only_when_a_view_change_needs_it() {
+    let mut world = after_a_lone_vote();
+    let before = world.core(1).work().verified();
+    world.pass(5 * SECOND);
+    assert_eq!((world.core(3).view(), world.core(1).work().verified()), (Term(1), before));
+    world.disconnected.insert(NodeId(0));
+    world.write_to_all(0);
+    world.run_until(SECOND, |world| world.have_executed(1..4, 1_002));
+}
+
+#[test]
+fn a_deposed_primary_does_not_demand_its_whole_queue() {
+    let mut world = World::new(config());
+    let relays = tally(&mut world, None, |message| matches!(message, Message::Relay(_)).into());
+    world.disconnected.insert(NodeId(0));
+    (0..1_000).for_each(|_| world.write_to(0, 0));
+    world.write_to_all(1);
+    world.run_until(5 * SECOND, |world| world.have_executed(1..4, 1));
+    world.disconnected.remove(NodeId(0));
+    world.pass(5 * SECOND);
+    assert_eq!(world.core(0).view(), Term(1));
+    assert!((64..70).contains(&world.commands(1)), "{} commands", world.commands(1));
+    assert!(relays.get() < 1_000, "{} relays", relays.get());
+}
+
+#[test]
+fn a_backup_that_left_its_view_alone_does_not_send_its_whole_vote_for_ever() {
+    let mut world = after_a_lone_vote();
     world.pass(30 * SECOND);
     assert_eq!((world.core(0).view(), world.core(3).executed()), (Term(0), world.core(0).executed()));
     let bytes = tally(&mut world, None, |message| message.to_bytes().len());
