@@ -85,10 +85,11 @@ impl Driver {
         (0..lost).for_each(|_| self.ended(number));
         // A probe may be among them, and a window may have moved.
         self.resend_parked(number, now_ns);
-        // Writes that must not be sent twice are never late, so only this shows that their replica has failed.
+        // Some commands are never late, such as writes that must not be sent twice. Only this shows that their
+        // replica has failed.
         let is_silent =
             self.links[link].last_frame_ns < now_ns.saturating_sub(nanoseconds(self.config.give_up));
-        if self.config.retry == Retry::ReadsOnly && (is_silent || !self.is_held(link)) {
+        if is_silent || self.config.retry == Retry::ReadsOnly && !self.is_held(link) {
             self.leave(link, now_ns);
         }
     }

@@ -47,6 +47,8 @@ struct Move {
     at_ns: u64,
     /// Since when it waits for news from the scout; `None` if it needs none.
     waits_since_ns: Option<u64>,
+    /// Whether the parked commands are known to be lost, so that they need no probe.
+    is_loss: bool,
 }
 
 /// The search for a replica of a group that serves.
@@ -123,25 +125,35 @@ impl Driver {
         }
         self.links[link].is_kept = false;
         let is_first_hint = leader.is_some() && self.links[link].moves == 0;
-        self.begin_move(link, leader, (!is_first_hint).then_some(now_ns), now_ns);
+        let waits_since_ns = (!is_first_hint).then_some(now_ns);
+        self.begin_move(link, Move { to: leader, at_ns: now_ns, waits_since_ns, is_loss: false }, now_ns);
     }
 
-    /// The replica of a connection is late.
+    /// The replica of a connection is silent.
     pub(super) fn leave(&mut self, link: usize, now_ns: u64) {
+        self.move_on(link, false, now_ns);
+    }
+
+    /// The parked commands of a connection may have been censored, so they go to all replicas.
+    pub(super) fn complain(&mut self, link: usize, now_ns: u64) {
+        self.move_on(link, true, now_ns);
+    }
+
+    fn move_on(&mut self, link: usize, is_loss: bool, now_ns: u64) {
         if self.links[link].up {
             self.links[link].is_kept = self.may_be_censored && !self.has_new_leader(link);
-            self.begin_move(link, None, None, now_ns);
+            self.begin_move(link, Move { to: None, at_ns: now_ns, waits_since_ns: None, is_loss }, now_ns);
         }
     }
 
     /// The first move begins at once. Later ones follow growing pauses, until an answer arrives.
-    fn begin_move(&mut self, link: usize, to: Option<NodeId>, waits_since_ns: Option<u64>, now_ns: u64) {
+    fn begin_move(&mut self, link: usize, mut delayed: Move, now_ns: u64) {
         let state = &mut self.links[link];
         if !state.up {
             return;
         }
-        let at_ns = now_ns + state.moves.checked_sub(1).map_or(0, backoff_ns);
-        (state.up, state.delayed) = (false, Some(Move { to, at_ns, waits_since_ns }));
+        delayed.at_ns += state.moves.checked_sub(1).map_or(0, backoff_ns);
+        (state.up, state.delayed) = (false, Some(delayed));
         state.moves += 1;
         self.results.counters.redirects += 1;
         self.abandon(link, now_ns);
@@ -149,21 +161,21 @@ impl Driver {
     }
 
     pub(super) fn move_if_due(&mut self, link: usize, now_ns: u64) {
-        let Some(Move { to, at_ns, waits_since_ns }) = self.links[link].delayed else { return };
+        let Some(Move { to, at_ns, waits_since_ns, is_loss }) = self.links[link].delayed else { return };
         if now_ns < at_ns {
             self.housekeeping_ns = self.housekeeping_ns.min(at_ns);
             return self.watched_links.push(link);
         }
         let group = self.by_group[self.groups.of_number(link)];
         let is_new = self.has_new_leader(link);
-        let waits = waits_since_ns.is_some_and(|since_ns| group.progress.answered_ns <= since_ns);
+        let waits = waits_since_ns.is_some_and(|since_ns| group.progress.answered_ns() <= since_ns);
         if waits && !is_new && self.has_commands(link) && !self.take_scouting(link, now_ns) {
             return self.watched_links.push(link);
         }
         let leader = if is_new { group.search.leader } else { to };
         let state = &mut self.links[link];
         (state.delayed, state.leader) = (None, group.search.leader);
-        state.is_probing = leader.is_none() || state.moves > 1;
+        state.is_probing = !is_loss && (leader.is_none() || state.moves > 1);
         self.actions.push(Action::Redirect { link, leader });
     }
 

@@ -9,9 +9,8 @@
 //!
 //! This follows TCP's loss detection by time, with a probe for the tail (RFC 8985).
 //!
-//! A leader cannot starve a command by keeping a queue in motion: the allowance for queues ends at half the
-//! time after which a command is given up. Where a replica may censor, every late command makes the target
-//! address all replicas.
+//! A Byzantine leader cannot starve a client by keeping a queue in motion. The wait ends well before a command
+//! is given up. Where a replica may censor, probes and lost commands go to all replicas.
 
 use std::time::Duration;
 
@@ -29,8 +28,8 @@ const DOUBLINGS_MAX: u32 = 3;
 /// What the answers of a group have shown.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Progress {
-    /// When a command was last answered.
-    pub(super) answered_ns: u64,
+    /// When a write, and a read, was last answered.
+    answered_ns: [u64; 2],
     /// The latest time at which an answered write, and an answered read, was first sent. An answer to a
     /// repeated command may be that to its first copy.
     sent_ns: [u64; 2],
@@ -45,7 +44,7 @@ pub(super) struct Progress {
 
 impl Progress {
     pub(super) fn note(&mut self, kind: LaneKind, Attempts { first_ns, last_ns }: Attempts, now_ns: u64) {
-        self.answered_ns = now_ns;
+        self.answered_ns[kind as usize] = now_ns;
         self.sent_ns[kind as usize] = self.sent_ns[kind as usize].max(first_ns);
         self.queued_until_ns = self.queued_until_ns.max(now_ns + now_ns.saturating_sub(last_ns));
         if last_ns >= self.released_ns {
@@ -53,9 +52,14 @@ impl Progress {
         }
     }
 
+    /// When a command was last answered.
+    pub(super) fn answered_ns(&self) -> u64 {
+        self.answered_ns[0].max(self.answered_ns[1])
+    }
+
     /// How long the latest command that was answered has waited.
     pub(super) fn latest_wait_ns(&self) -> u64 {
-        self.answered_ns.saturating_sub(self.sent_ns[0].max(self.sent_ns[1]))
+        self.answered_ns().saturating_sub(self.sent_ns[0].max(self.sent_ns[1]))
     }
 }
 
@@ -96,7 +100,7 @@ impl Driver {
         let oldest_ns = lane.oldest_attempt_ns();
         self.results.counters.timeouts += lost as u64;
         if lost > 0 && self.may_be_censored {
-            self.leave(link, now_ns);
+            self.complain(link, now_ns);
         } else if lost > 0 {
             self.resend_parked(number, now_ns);
         }
@@ -108,12 +112,16 @@ impl Driver {
     /// A lane has had no answer to anything that it has sent since `since_ns`.
     fn on_silence(&mut self, link: usize, kind: LaneKind, since_ns: u64, now_ns: u64) {
         let group = self.groups.of_number(link);
-        let is_overtaken = self.by_group[group].progress.sent_ns[kind as usize] > since_ns;
+        let progress = &self.by_group[group].progress;
+        let is_overtaken = progress.sent_ns[kind as usize] > since_ns;
+        let is_moving = now_ns < progress.answered_ns[kind as usize] + nanoseconds(self.config.timeout);
         if self.is_held(link) {
             self.park_late(link, now_ns);
         } else if is_overtaken || self.has_new_leader(link) {
             self.park_late(link, now_ns);
             self.leave(link, now_ns);
+        } else if is_moving && !self.may_be_censored {
+            // The group still answers older commands. Leaving would only lengthen its queue.
         } else if self.take_scouting(link, now_ns) {
             self.park_late(link, now_ns);
             self.by_group[group].progress.timeouts += 1;
@@ -158,8 +166,9 @@ impl Driver {
     pub(super) fn patience_ns(&self, link: usize, now_ns: u64) -> u64 {
         let progress = &self.by_group[self.groups.of_number(link)].progress;
         let doublings = progress.timeouts.saturating_sub(1).min(DOUBLINGS_MAX);
+        let (timeout_ns, give_up_ns) = (nanoseconds(self.config.timeout), nanoseconds(self.config.give_up));
         let queue_ns = 2 * progress.queued_until_ns.saturating_sub(now_ns);
-        let allowance_ns = queue_ns.min(nanoseconds(self.config.give_up) / 2);
-        nanoseconds(self.config.timeout * (1 << doublings)).saturating_add(allowance_ns)
+        let patience_ns = timeout_ns.saturating_mul(1 << doublings).saturating_add(queue_ns);
+        patience_ns.min(give_up_ns / 4 * 3).max(timeout_ns)
     }
 }

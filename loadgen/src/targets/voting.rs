@@ -3,8 +3,8 @@
 //! A connection of this target is a bundle: one QUIC connection to each replica. Where replicas answer reads without ordering
 //! them, a read goes to all of them, without a proof. Any other request goes to the primary that the replicas named last,
 //! followed by a proof of the client's identity. If no answer comes, the driver sends a probe, to all replicas; then the
-//! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). Other requests go to the primary alone, until f + 1 replicas
-//! name another one. An opening and the first request of a session go to all replicas, so that each knows which generator
+//! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). Further requests go to all replicas too, until f + 1 of
+//! them name a primary again. An opening and the first request of a session go to all replicas, so that each knows which generator
 //! awaits its answers. Sessions of reads have no opening.
 //! Answers of all bundles are counted together, because a replica may answer over any of them.
 //!
@@ -68,7 +68,7 @@ struct Group<P> {
     responders: Option<Responders>,
     /// The replicas that were last told to withhold their answers.
     withholding: NodeSet,
-    /// Index of the primary; while it is unknown, requests go to all replicas.
+    /// Index of the primary that was named last.
     primary: Option<usize>,
 }
 
@@ -197,7 +197,8 @@ impl<P: Prove> Voting<P> {
         let (Request::Write(batch) | Request::Read(batch)) = request;
         let new_sessions =
             batch.bursts().filter(|burst| self.bundles[link].introduced.insert(burst.session)).count();
-        let primary = self.group(link).primary.filter(|primary| self.bundles[link].connected[*primary])?;
+        let primary = self.group(link).votes.leader().and(self.group(link).primary);
+        let primary = primary.filter(|primary| self.bundles[link].connected[*primary])?;
         (new_sessions == 0 && !batch.opens_session()).then_some(primary)
     }
 
@@ -305,8 +306,8 @@ impl<P: Prove> Target for Voting<P> {
         }
     }
 
-    /// Makes no new connection. Without a leader, the next request of each session goes to all replicas. A
-    /// given leader is the one that this target reported, so it is the primary already.
+    /// Makes no new connection. Without a leader, requests go to all replicas until they name one, and so
+    /// does the next request of each session. A given leader is the one that this target reported, so it is the primary already.
     fn redirect(&mut self, link: usize, leader: Option<NodeId>) {
         self.update_responders(self.groups.of_number(link), |responders| {
             responders.recall(Time(monotonic_ns()))

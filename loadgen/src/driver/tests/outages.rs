@@ -148,6 +148,26 @@ fn a_backlog_that_takes_longer_than_the_timeout_is_answered_in_the_end() {
 }
 
 #[test]
+fn censored_commands_go_to_all_replicas_together() {
+    let mut outage = Outage::loaded("closed:64", 1, true);
+    outage.pass(10, STALLED);
+    outage.queue.clear();
+    outage.world.driver.end_load(outage.world.now_ns);
+    while outage.world.redirects.len() < 2 {
+        outage.pass(10, QUICK);
+    }
+    outage.pass(10, STALLED);
+    assert_eq!((outage.counters().completed, outage.queue.len()), (1, 63));
+}
+
+#[test]
+fn a_replica_is_not_left_while_it_answers_a_queue_that_takes_almost_until_giving_up() {
+    let mut outage = Outage::loaded("closed:900", 1, false);
+    outage.pass(12_000, Replica::Serves(1));
+    assert_eq!((outage.counters().retries, outage.counters().unknown, outage.moved_links()), (0, 0, 0));
+}
+
+#[test]
 fn a_group_is_still_probed_after_all_sent_commands_were_given_up() {
     let mut outage = Outage::loaded("closed:40", 4, false);
     outage.pass(25_000, STALLED);
