@@ -11,7 +11,7 @@ use qlab_keys::Digest;
 use crate::config::Config;
 use crate::request::{ClientRequest, REQUESTS_MAX};
 
-/// Requests that a backup keeps, besides one of each client.
+/// Requests of one client that a backup keeps.
 const BACKUP_REQUESTS_MAX: Knob = Knob { usual: 64, tiny: 4 };
 
 /// The result of adding a request.
@@ -31,6 +31,7 @@ pub(crate) struct Backlog {
     /// Those in proposals or demands are not queued.
     known: Pool<Known>,
     client_bytes: BTreeMap<u16, usize>,
+    client_requests: BTreeMap<u16, usize>,
     bytes: usize,
     /// The client whose request was taken last.
     turn: u16,
@@ -65,6 +66,7 @@ impl Backlog {
             return Added::Full;
         }
         *of_client += bytes;
+        *self.client_requests.entry(request.client()).or_default() += 1;
         self.bytes += bytes;
         self.arrivals += 1;
         self.known.insert(Known { request, at: now, arrival: self.arrivals });
@@ -79,14 +81,14 @@ impl Backlog {
 
     /// Whether a backup keeps this request: see `relaying`.
     pub(crate) fn has_place_at_backup(&self, request: &ClientRequest) -> bool {
-        self.known.len() < BACKUP_REQUESTS_MAX.get() || !self.client_bytes.contains_key(&request.client())
+        self.client_requests.get(&request.client()).is_none_or(|count| *count < BACKUP_REQUESTS_MAX.get())
     }
 
     /// Discards the newest requests until a backup would keep the rest.
     pub(crate) fn shrink_for_backup(&mut self) {
-        for place in self.by_arrival().into_iter().skip(BACKUP_REQUESTS_MAX.get()).rev() {
+        for place in self.by_arrival().into_iter().rev() {
             let request = &self.known[place].request;
-            if self.client_bytes[&request.client()] > request.len() {
+            if self.client_requests[&request.client()] > BACKUP_REQUESTS_MAX.get() {
                 let digest = *request.digest();
                 self.remove(&digest);
             }
@@ -191,6 +193,7 @@ impl Backlog {
         let Known { request, .. } = self.known.remove(place);
         let client = request.client();
         self.bytes -= request.len();
+        self.client_requests.entry(client).and_modify(|count| *count -= 1);
         if let Some(bytes) = self.client_bytes.get_mut(&client) {
             *bytes -= request.len();
             if *bytes == 0 {
