@@ -15,6 +15,8 @@ use crate::Time;
 /// Intervals for which the answer to a message that has arrived may take. It is lost only if the peer's own
 /// queue was full, or if the peer has ignored the message.
 const ANSWER_INTERVALS: u32 = 8;
+/// More than the votes and statuses of a long round trip, and 21 ms on a link of 100 Mbit/s.
+const CLEAR_BYTES_MAX: usize = 256 << 10;
 
 /// The way to one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,10 +68,15 @@ impl Path {
         }
     }
 
-    /// Whether a message that is sent now waits behind nothing that is older than `interval`.
+    /// Whether a message that is sent now waits behind little, or behind nothing that is older than `interval`.
+    /// The first case keeps a path clear whose round trip exceeds the interval.
     #[must_use]
     pub fn is_clear(&self, now: Time, interval: Duration) -> bool {
-        matches!(self.fate(now - interval), Fate::Arrived | Fate::Lost)
+        match self.fate(now - interval) {
+            Fate::Arrived | Fate::Lost => true,
+            Fate::UnderWay => self.unacknowledged_bytes <= CLEAR_BYTES_MAX,
+            Fate::Unreachable => false,
+        }
     }
 
     /// Whether to repeat an unanswered message. `interval` is the wait for one that may be lost.
@@ -96,5 +103,14 @@ mod tests {
         assert_eq!([10, 11, 29, 30].map(|at| first_due(path, at)), [Some(15), Some(51), Some(69), None]);
         assert_eq!(first_due(Path { is_connected: false, ..path }, 10), None);
         assert_eq!(first_due(Path::UNKNOWN, 30), Some(35));
+    }
+
+    #[test]
+    fn a_path_is_backed_up_only_by_many_bytes_that_are_old() {
+        let is_clear = |since, unacknowledged_bytes| {
+            let path = Path { under_way_since: Some(Time(since)), unacknowledged_bytes, ..Path::UNKNOWN };
+            path.is_clear(Time(100), Duration::from_nanos(10))
+        };
+        assert_eq!([is_clear(0, 1000), is_clear(95, 1 << 20), is_clear(0, 1 << 20)], [true, true, false]);
     }
 }

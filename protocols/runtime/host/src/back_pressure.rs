@@ -38,23 +38,45 @@ pub(crate) struct BackPressure {
     /// Commands that may wait because of the distance.
     distant_commands: usize,
     bytes_max: usize,
-    recent_commands: usize,
-    /// Those of their requests and answers.
-    recent_bytes: usize,
+    /// A backup of a Byzantine system answers far more commands than it is sent.
+    requested: MeanSize,
+    answered: MeanSize,
     /// The requests that a burst may take, and those that the present one has taken.
     requests_max: usize,
     requests: usize,
     grows_from: Time,
 }
 
+/// The size of recent commands.
+#[derive(Debug, Default)]
+struct MeanSize {
+    commands: usize,
+    bytes: usize,
+}
+
+impl MeanSize {
+    const fn add(&mut self, commands: usize, bytes: usize) {
+        self.commands += commands;
+        self.bytes += bytes;
+        if self.commands > RECENT_COMMANDS {
+            self.commands /= 2;
+            self.bytes /= 2;
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        self.bytes / self.commands.max(1)
+    }
+}
+
 impl BackPressure {
-    pub(crate) const fn new(round_trip: Duration) -> Self {
+    pub(crate) fn new(round_trip: Duration) -> Self {
         let round_trip_us = round_trip.as_micros() as usize;
         Self {
             distant_commands: round_trip_us / COMMAND_GAP_US,
             bytes_max: BYTES_MAX + round_trip_us * BYTES_PER_US,
-            recent_commands: 0,
-            recent_bytes: 0,
+            requested: MeanSize::default(),
+            answered: MeanSize::default(),
             requests_max: 2 * BURST_REQUESTS_MIN,
             requests: 0,
             grows_from: Time(0),
@@ -63,16 +85,11 @@ impl BackPressure {
 
     pub(crate) const fn requested(&mut self, commands: usize, bytes: usize) {
         self.requests += 1;
-        self.recent_commands += commands;
-        self.recent_bytes += bytes;
-        if self.recent_commands > RECENT_COMMANDS {
-            self.recent_commands /= 2;
-            self.recent_bytes /= 2;
-        }
+        self.requested.add(commands, bytes);
     }
 
-    pub(crate) const fn answered(&mut self, bytes: usize) {
-        self.recent_bytes += bytes;
+    pub(crate) const fn answered(&mut self, commands: usize, bytes: usize) {
+        self.answered.add(commands, bytes);
     }
 
     /// A burst has ended, and has left this backlog.
@@ -97,7 +114,7 @@ impl BackPressure {
         if backlog >= COMMANDS_MAX.min(self.requests_max) + self.distant_commands {
             return Room::NONE;
         }
-        let command_bytes = (self.recent_bytes / self.recent_commands.max(1)).clamp(1, self.bytes_max);
+        let command_bytes = (self.requested.bytes() + self.answered.bytes()).clamp(1, self.bytes_max);
         let bytes = self.bytes_max.saturating_sub(backlog * command_bytes).min(core_bytes);
         Room { frames: bytes.div_ceil(command_bytes).min(self.requests_max), bytes }
     }
@@ -114,7 +131,7 @@ mod tests {
             pressure.requests_max = BURST_INPUTS_MAX;
             for _ in 0..RECENT_COMMANDS {
                 pressure.requested(1, request_bytes);
-                pressure.answered(answer_bytes);
+                pressure.answered(1, answer_bytes);
             }
             (0..).find(|backlog| pressure.room(*backlog, usize::MAX) == Room::NONE).unwrap()
         };
@@ -123,6 +140,14 @@ mod tests {
         assert_eq!(backlog_max(30, 1 << 16, 0), 216);
         assert_eq!(backlog_max(0, 0, 8 << 20), 1);
         assert_eq!(BackPressure::new(Duration::ZERO).room(0, 0), Room::NONE);
+    }
+
+    #[test]
+    fn a_backup_that_only_answers_does_not_take_its_commands_for_large_ones() {
+        let mut pressure = BackPressure::new(Duration::ZERO);
+        pressure.requested(1, 24);
+        (0..100_000).for_each(|_| pressure.answered(10, 10_000));
+        assert_eq!(pressure.room(100, usize::MAX).frames, pressure.requests_max);
     }
 
     #[test]

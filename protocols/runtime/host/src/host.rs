@@ -235,6 +235,7 @@ impl Host<'_> {
         self.replica.observe(now, &mut self.tracer, &mut self.observations);
         self.clients.note_queues(|client| self.endpoint.queued_bytes(client));
         let (elected_before, is_counted) = (self.counts.elected, model::is_counted());
+        let served_before = served_commands(&self.counts);
         let Self { counts, observations, tracer, core_clock, .. } = self;
         let served =
             self.replica.serve(&|| core_clock.read(clock::now()), &mut self.clients, &mut |news, _| {
@@ -253,7 +254,7 @@ impl Host<'_> {
         if self.counts.elected > elected_before && self.replica.leads() {
             self.clients.announce(self.endpoint.node());
         }
-        let mut answered_at = None;
+        let (mut answered_at, mut answer_bytes) = (None, 0);
         for (client, frame) in self.clients.take_frames() {
             self.tracer.answered(
                 &frame,
@@ -264,7 +265,7 @@ impl Host<'_> {
                 withheld.push(now, frame);
                 continue;
             }
-            self.back_pressure.answered(frame.len());
+            answer_bytes += frame.len();
             if is_counted {
                 counted::answered(&frame);
             }
@@ -272,6 +273,7 @@ impl Host<'_> {
             // replica.
             let _ = self.endpoint.reply(client, |sink| sink.put_shared(&frame));
         }
+        self.back_pressure.answered((served_commands(&self.counts) - served_before) as usize, answer_bytes);
         Ok(())
     }
 
@@ -335,6 +337,10 @@ impl Host<'_> {
         self.endpoint.close();
         Ok(())
     }
+}
+
+const fn served_commands(counts: &Status) -> u64 {
+    counts.commands + counts.queries + counts.replies
 }
 
 fn count(counts: &mut Status, news: &News<'_>) {
