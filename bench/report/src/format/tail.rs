@@ -72,7 +72,7 @@ pub enum Cause {
     Election,
     /// The client had to send the request again, or had not yet found the new leader.
     Retry,
-    /// A replica read no requests, because too many were in progress.
+    /// A replica read no requests, because too many were in progress or its disk was far behind.
     Backlog,
 }
 
