@@ -115,6 +115,15 @@ impl Application {
         }
     }
 
+    /// See [`Service::repeat_outcomes`].
+    #[doc(hidden)]
+    pub fn repeat_outcomes(&self, batch: &Batch, answers: &mut impl Answers) -> bool {
+        match &self.0 {
+            State::Kv(service) => service.repeat_outcomes(batch, answers),
+            State::Locks(state) => state.service.repeat_outcomes(batch, answers),
+        }
+    }
+
     /// Executes an entry that can be undone: [`Service::apply_tentatively`].
     pub fn apply_tentatively(&mut self, index: Index, batch: &Batch, view: Term, answers: &mut impl Answers) {
         match &mut self.0 {

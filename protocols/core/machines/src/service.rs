@@ -129,6 +129,25 @@ impl<M: Machine> Service<M> {
         }
     }
 
+    /// Answers those of these writes again that were executed. If a session is unknown, it answers nothing and
+    /// returns false.
+    #[doc(hidden)]
+    pub fn repeat_outcomes(&self, batch: &Batch, answers: &mut impl Answers) -> bool {
+        if !batch.bursts().all(|burst| self.sessions.contains(burst.session)) {
+            return false;
+        }
+        for burst in batch.bursts() {
+            for (sequence, _) in burst.commands() {
+                if let Some(outcome) = self.sessions.outcome(burst.session, sequence)
+                    && let Some(answer) = self.begin_outcomes(burst.session, sequence, 1, answers)
+                {
+                    answer.push_outcome(outcome);
+                }
+            }
+        }
+        true
+    }
+
     pub(crate) fn query_one(
         &self,
         (session, sequence): (SessionId, Sequence),

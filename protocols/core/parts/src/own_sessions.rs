@@ -149,7 +149,7 @@ impl OwnSessions {
     #[doc(hidden)]
     #[must_use]
     pub fn is_retry(&self, (session, sequence): Client) -> bool {
-        self.open.has_outcome(session, sequence)
+        self.open.outcome(session, sequence).is_some()
     }
 
     /// Admits a read, which needs no session. Returns false if it is in progress: a retry is answered together with it.

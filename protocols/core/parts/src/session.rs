@@ -203,12 +203,20 @@ impl Sessions {
         forgotten.into_iter().map(|(_, id)| id).collect()
     }
 
-    /// Whether the session holds the outcome of this command.
-    pub(crate) fn has_outcome(&self, id: SessionId, sequence: Sequence) -> bool {
-        self.table.get(&id).is_some_and(|session| {
-            let offset = sequence.0.checked_sub(session.settled.0).and_then(|at| usize::try_from(at).ok());
-            offset.and_then(|offset| *session.answers.get(offset)?).is_some()
-        })
+    /// Whether the session is open.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn contains(&self, id: SessionId) -> bool {
+        self.table.get(&id).is_some()
+    }
+
+    /// The outcome of this command, if its session holds it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn outcome(&self, id: SessionId, sequence: Sequence) -> Option<Outcome> {
+        let session = self.table.get(&id)?;
+        let offset = usize::try_from(sequence.0.checked_sub(session.settled.0)?).ok()?;
+        *session.answers.get(offset)?
     }
 
     /// Forgets the answers below `settled` and returns the session, for [`OpenSession::once`]; `None` if the session is unknown

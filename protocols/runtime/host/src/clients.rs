@@ -22,6 +22,8 @@ use qlab_parts::SharedTable;
 use qlab_transport::LinkId;
 use rustc_hash::FxHashMap;
 
+use crate::taken::Taken;
+
 /// Bytes that may wait on a client's connection: requests at the client, and answers at the replica. A frame that finds the queue
 /// full is lost until the client retries.
 pub const CLIENT_QUEUE_BYTES: usize = 64 << 20;
@@ -51,6 +53,7 @@ pub(crate) struct Clients {
     growing: Option<(LinkId, usize)>,
     /// Bytes of earlier bursts that connections have not sent yet. Kept only if every session is answered.
     queued: FxHashMap<LinkId, usize>,
+    leader_changes: u64,
 }
 
 /// What the last request of a session has shown.
@@ -62,6 +65,7 @@ struct Route {
     reserved_answers: u32,
     /// The first entry that can give it another.
     next_entry: Index,
+    taken: Taken,
 }
 
 struct Connection {
@@ -87,6 +91,7 @@ impl Clients {
             client_bytes: FxHashMap::default(),
             growing: None,
             queued: FxHashMap::default(),
+            leader_changes: 0,
         }
     }
 
@@ -125,19 +130,26 @@ impl Clients {
         self.connections.get(&client).is_some_and(|connection| batch.belongs_to(connection.owner))
     }
 
-    /// Routes the answers of the sessions in a request to the connection over which it came.
-    pub(crate) fn set_routes(&mut self, client: LinkId, batch: &Batch) {
+    /// Routes the answers of the sessions in a request to the connection over which it came. Returns whether
+    /// the request only repeats commands that were taken.
+    pub(crate) fn set_routes(&mut self, client: LinkId, batch: &Batch) -> bool {
+        let mut is_repeated = true;
         for burst in batch.bursts() {
             let awaited = burst.settled.min(burst.first);
-            let fresh = Route { link: client, awaited, reserved_answers: 0, next_entry: Index::ZERO };
-            if let Some(route) = self.routes.use_entry(&burst.session) {
-                *route = fresh;
+            let route =
+                |taken| Route { link: client, awaited, reserved_answers: 0, next_entry: Index::ZERO, taken };
+            if let Some(known) = self.routes.use_entry(&burst.session) {
+                is_repeated &= known.taken.note(&burst, self.leader_changes);
+                *known = route(std::mem::take(&mut known.taken));
                 continue;
             }
+            let mut taken = Taken::default();
+            is_repeated &= taken.note(&burst, self.leader_changes);
             let owner = burst.session.owner();
             while self.routes.make_room(owner, 1).is_some() {}
-            self.routes.insert(owner, burst.session, 1, fresh);
+            self.routes.insert(owner, burst.session, 1, route(taken));
         }
+        is_repeated
     }
 
     /// Learns how many bytes still wait in the connections that were answered.
@@ -217,6 +229,9 @@ impl Clients {
 impl qlab_driver::Clients for Clients {
     fn refuse(&mut self, ticket: Ticket, batch: &Batch, refusal: Refusal) {
         for burst in batch.bursts() {
+            if let Some(route) = self.routes.get_mut(&burst.session) {
+                route.taken = Taken::default();
+            }
             if let Some(answer) = self.builder(LinkId(ticket.0), 64) {
                 answer.refuse(&burst, refusal);
             }
@@ -224,6 +239,7 @@ impl qlab_driver::Clients for Clients {
     }
 
     fn moved(&mut self, leader: Option<NodeId>) {
+        self.leader_changes += 1;
         for client in self.connections.keys().copied().collect::<Vec<_>>() {
             if let Some(answer) = self.builder(client, 64) {
                 answer.moved(leader);
@@ -330,7 +346,7 @@ mod tests {
         let mut queued = 0;
         for entry in 3..13 {
             clients.note_queues(|_| queued);
-            [read(reader, 301, 1), write(2)].iter().for_each(|retry| clients.set_routes(link, retry));
+            [read(reader, 301, 1), write(2)].iter().for_each(|retry| _ = clients.set_routes(link, retry));
             for session in [stranger, reader, idle] {
                 store.query(&read(session, 1, 300), None, &mut clients);
             }
@@ -392,6 +408,43 @@ mod tests {
                 .for_each(|((_, from), frame)| votes.take(NodeId(*from), frame, &mut agreed).unwrap());
             assert_eq!(agreed.len(), 1, "a repetition in every {gap} entries");
         }
+    }
+
+    #[test]
+    fn a_retry_of_taken_writes_is_recognised_once_unless_they_were_refused_or_the_leader_has_changed() {
+        use qlab_driver::Clients as _;
+        let write = |number| {
+            let mut batch = BatchBuilder::new();
+            batch.begin(SessionId(1), Sequence(number), Sequence(1));
+            batch.push(1, |bytes| bytes.extend_from_slice(b"x"));
+            batch.finish()
+        };
+        let recognised = |meanwhile: &dyn Fn(&mut Clients)| {
+            let mut clients = Clients::new(false);
+            assert!((1..=3).all(|number| !clients.set_routes(LinkId(1), &write(number))));
+            meanwhile(&mut clients);
+            [1, 9, 2, 3, 4, 3].map(|number| clients.set_routes(LinkId(2), &write(number)))
+        };
+        assert_eq!(recognised(&|_| {}), [true, false, true, true, false, false]);
+        let afresh = [false, false, false, false, false, true];
+        assert_eq!(recognised(&|clients| clients.moved(None)), afresh);
+        assert_eq!(recognised(&|clients| clients.refuse(Ticket(1), &write(2), Refusal::Busy)), afresh);
+    }
+
+    #[test]
+    fn a_repeated_write_gets_its_outcome_if_it_is_executed_and_must_be_ordered_if_its_session_is_unknown() {
+        let (mut store, mut clients, session) = (Service::<Kv>::default(), Clients::new(false), SessionId(1));
+        let put = Command::Put { key: b"k", value: b"v" }.to_bytes();
+        let both = Batch::of(session, Sequence(1), &[&put, &put]);
+        clients.connect(LinkId(1), 0);
+        clients.set_routes(LinkId(1), &both);
+        assert!(!store.repeat_outcomes(&both, &mut clients));
+        store.apply(Index(1), &opening(std::iter::once(session)), &mut NoClients);
+        store.apply(Index(2), &Batch::of(session, Sequence(1), &[&put]), &mut NoClients);
+        assert!(store.repeat_outcomes(&both, &mut clients));
+        let (_, frame) = clients.take_frames().next().unwrap();
+        let answers = qlab_kernel::client::answers(&frame).flatten().map(|it| (it.first.0, it.count));
+        assert_eq!(Vec::from_iter(answers), [(1, 1)]);
     }
 
     #[test]

@@ -223,8 +223,16 @@ impl Host<'_> {
             return self.endpoint.reject_client(from);
         }
         self.back_pressure.requested(batch.commands(), batch.len());
-        self.clients.set_routes(from, batch);
+        let is_repeated = self.clients.set_routes(from, batch);
         self.tracer.arrived(&request);
+        // Answers that clients compare must come from the same entry.
+        if is_repeated
+            && !self.every_replica_answers
+            && matches!(request, Request::Write(_))
+            && self.replica.repeat_outcomes(batch, &mut self.clients)
+        {
+            return;
+        }
         self.replica.add_request(Ticket(from.0), request, proof);
     }
 

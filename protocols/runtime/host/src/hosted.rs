@@ -5,8 +5,8 @@ use qlab_driver::{News, Replica};
 use qlab_journal::{JournalThread, Pressure};
 use qlab_kernel::path::Path;
 use qlab_kernel::{
-    Chain, Input, Lane, Lsn, Message, NodeId, NodeSet, Outgoing, Protocol, Request, Ticket, Time, Wire,
-    WireError,
+    Batch, Chain, Input, Lane, Lsn, Message, NodeId, NodeSet, Outgoing, Protocol, Request, Ticket, Time,
+    Wire, WireError,
 };
 use qlab_machines::RestoreError;
 use qlab_os::model::{self, Work};
@@ -24,6 +24,8 @@ use crate::{clock, counted};
 pub(crate) trait Hosted {
     fn add_message(&mut self, from: NodeId, frame: Bytes) -> Result<(), WireError>;
     fn add_request(&mut self, ticket: Ticket, request: Request, proof: Bytes);
+    /// Answers the executed writes of a retry. Returns false if the core must get it.
+    fn repeat_outcomes(&self, batch: &Batch, clients: &mut Clients) -> bool;
     fn add_yield(&mut self, to: Option<NodeId>);
     fn change_members(&mut self, voters: NodeSet);
     fn burst(&mut self, now: Time, durable: Lsn, paths: &[Path]);
@@ -76,6 +78,10 @@ impl<P: Protocol, T: Tamper<P>> Hosted for Typed<P, T> {
             counted::requested(&request);
         }
         self.inputs.push(Input::Request { ticket, request, proof });
+    }
+
+    fn repeat_outcomes(&self, batch: &Batch, clients: &mut Clients) -> bool {
+        self.replica.leads() && self.replica.application().repeat_outcomes(batch, clients)
     }
 
     fn add_yield(&mut self, to: Option<NodeId>) {

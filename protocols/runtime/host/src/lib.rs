@@ -16,6 +16,7 @@
 //! | `hosted` | the part of it that depends on the protocol |
 //! | `clients` | the connections of clients, their sessions, and answers to be sent |
 //! | `back_pressure` | how much it reads from clients |
+//! | `taken` | retries of writes that it has taken already |
 //! | `paths` | what the core is told about its messages |
 //! | `tamper` | changes a correct replica into a Byzantine one |
 //! | [`clock`] | the only place that reads clocks, and clock errors for experiments |
@@ -46,6 +47,7 @@ mod observed;
 mod paths;
 pub mod process;
 mod records;
+mod taken;
 mod tamper;
 pub mod trace;
 mod usage;
