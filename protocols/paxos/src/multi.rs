@@ -27,7 +27,8 @@
 //!    quorum of phase 2, so by 2 and 3 every later ballot proposes the same value. Each slot therefore has one value for ever.
 //! 5. A learner takes a slot as chosen in two cases. Either its leader reports all slots up to there as chosen *and* this replica
 //!    accepted the slot in the leader's ballot, which has only one value for it. Or a peer sends the chosen value. A leader
-//!    relies only on its own count, so that its reports refer to its own ballot.
+//!    relies only on its own count, so that its reports refer to its own ballot. A restarted replica knows
+//!    some of what it had learned from its journal: see `decisions`.
 //! 6. The journal releases the records of slots only after a snapshot that covers these slots is durable.
 //! 7. A message leaves before the records that precede it are durable only if a crash cannot make it false. The comment at each
 //!    such send gives the reason.
@@ -54,18 +55,20 @@
 //! | `stream` | the leader's state for one acceptor: what to send, and what was lost |
 //! | [`learning`] | learning missed slots, one by one or by snapshot |
 //! | [`read`] | confirmed reads and leases |
+//! | `decisions` | records from which a restarted replica knows how far the log is chosen |
 //! | `compaction` | snapshots that replace old slots |
 //! | `recovery` | restart from the journal |
 //! | `invariant` | invariants of one replica, checked after every flush |
 //!
 //! # Trade-offs
 //!
-//! A decision gets no journal record. A restarted replica begins with its snapshot and learns all later decisions again. In
-//! return, an accept needs one record and a decision none.
+//! Only about one decision in fifty gets a journal record, which repeats its value and needs no sync. After a
+//! restart, a replica learns the later decisions again, or its leader proposes them again.
 
 pub mod agreement;
 mod compaction;
 pub mod config;
+mod decisions;
 pub mod election;
 mod invariant;
 pub mod learning;
@@ -93,6 +96,7 @@ pub use message::{Message, Run, Span};
 pub use record::Record;
 
 use agreement::{Following, Leader};
+use decisions::Decisions;
 use learning::Learning;
 use omni::BallotElection;
 use phase1::Candidacy;
@@ -118,6 +122,7 @@ pub struct MultiPaxos {
     /// The last slot up to which all slots are known to be chosen, and the last slot applied to the state machine.
     chosen: Index,
     applied: Index,
+    decisions: Decisions,
 
     pub(crate) role: Role,
     /// Values fetched in phase 1, with the ballots in which they were accepted. A ballot has one value per slot, so they remain
@@ -342,9 +347,10 @@ impl MultiPaxos {
     fn apply(&mut self, effects: &mut Effects<Self>) {
         while self.applied < self.chosen {
             self.applied = self.applied.next();
-            let batch = self.slots.batch(self.applied);
-            self.images.log_grew(batch.len());
-            effects.commit(Commit::Apply { index: self.applied, batch });
+            let slot = self.slots.get(self.applied).expect("a chosen value must be in memory");
+            self.decisions.record(self.applied, slot, effects);
+            self.images.log_grew(slot.batch.len());
+            effects.commit(Commit::Apply { index: self.applied, batch: slot.batch.clone() });
         }
     }
 }

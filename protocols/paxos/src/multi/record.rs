@@ -1,4 +1,4 @@
-//! Journal records of a Multi-Paxos replica. A decision needs no record, because the next leader finds it again in phase 1.
+//! Journal records of a Multi-Paxos replica.
 
 use qlab_kernel::{Batch, Index, wire};
 use qlab_parts::snapshot::Chunk;
@@ -15,7 +15,7 @@ pub enum Record {
     },
     /// The value is accepted in a slot, and replaces any value accepted there before.
     Accept {
-        /// The ballot.
+        /// The ballot; [`Ballot::CHOSEN`] if this slot and all before it are chosen.
         ballot: Ballot,
         /// The slot.
         index: Index,

@@ -11,6 +11,7 @@ use qlab_parts::snapshot::Assembly;
 use qlab_parts::{ElectionTimer, Images, Snapshot};
 
 use super::agreement::Following;
+use super::decisions::Decisions;
 use super::learning::Learning;
 use super::omni::BallotElection;
 use super::record::Record;
@@ -29,10 +30,14 @@ pub(crate) fn recover(
     for (lsn, record) in records {
         found.replay(lsn, record);
     }
-    let Found { promised, promise_lsn, slots, snapshot, .. } = found;
+    let Found { promised, promise_lsn, slots, snapshot, last_decision, .. } = found;
     mutant!("multi-paxos: a restarted replica forgets its promise", promised = Ballot::ZERO);
     mutant!("multi-paxos: a restarted replica forgets accepted values", slots = Slots::after(slots.base()));
     let start = snapshot.as_ref().map_or(Index::ZERO, |snapshot| snapshot.index);
+    let mut chosen = start;
+    while chosen < last_decision && slots.get(chosen.next()).is_some() {
+        chosen = chosen.next();
+    }
     let replicas = seat.members.len();
     let images = Images::recover(seat, snapshot, config.snapshot_log_bytes as u64, effects);
     MultiPaxos {
@@ -44,8 +49,9 @@ pub(crate) fn recover(
         seen: promised,
         slots,
         durable: effects.last(),
-        chosen: start,
+        chosen,
         applied: start,
+        decisions: Decisions::after(chosen),
         role: Role::Follower,
         fetched: BTreeMap::new(),
         leader: None,
@@ -67,6 +73,8 @@ struct Found {
     promised: Ballot,
     promise_lsn: Lsn,
     slots: Slots,
+    /// The last slot with a record of its chosen value: see `decisions`.
+    last_decision: Index,
     assembly: Assembly,
     snapshot: Option<Snapshot>,
 }
@@ -76,6 +84,9 @@ impl Found {
         match record {
             Record::Promise { ballot } => (self.promised, self.promise_lsn) = (ballot, lsn),
             Record::Accept { ballot, index, batch } => {
+                if ballot == Ballot::CHOSEN {
+                    self.last_decision = index;
+                }
                 if index > self.slots.base() {
                     self.slots.accept(index, ballot, batch, lsn);
                 }

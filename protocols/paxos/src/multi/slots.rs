@@ -26,8 +26,8 @@ pub(crate) struct Slot {
     /// The ballot in which the value was accepted; [`Ballot::CHOSEN`] if a peer sent it as chosen.
     pub(crate) ballot: Ballot,
     pub(crate) batch: Batch,
-    /// The journal record of the value last accepted here. A value that a peer sent as chosen has no record, and the replica asks
-    /// for it again after a crash. Until then, the record of the value accepted before it must be kept.
+    /// The journal record of the value last accepted here. A value that a peer sent as chosen has no record
+    /// before it is applied. So the record of the value accepted before it must be kept.
     pub(crate) lsn: Option<Lsn>,
 }
 

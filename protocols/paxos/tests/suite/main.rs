@@ -4,6 +4,7 @@ mod cas;
 mod explore;
 mod multi;
 mod omni;
+mod restart;
 mod single;
 
 use bytes::Bytes;

@@ -23,8 +23,8 @@ use qlab_engine::laws::{Laws, ObservedBurst, Verdict};
 use qlab_kernel::{Batch, Index, Lsn, NodeId, SessionId};
 
 use super::ballots::Ballots;
-use crate::MultiPaxos;
 use crate::multi::{Config, Message, Record};
+use crate::{Ballot, MultiPaxos};
 
 const PROPOSALS: &str = "P5 higher ballots propose the chosen value of a slot";
 
@@ -41,6 +41,9 @@ impl MultiPaxosLaws {
     fn check_record(&mut self, burst: &ObservedBurst<'_, MultiPaxos>, record: &Record) -> Verdict {
         p3_promises::check_record(burst.process, record, &self.ledger)?;
         let Record::Accept { ballot, index, batch } = record else { return Ok(()) };
+        if *ballot == Ballot::CHOSEN {
+            return p6_learning::check_decision(burst.process, *index, batch, &self.ledger);
+        }
         // The leader of a ballot persists each value before it sends the value to others.
         if ballot.node == burst.node {
             self.ballots.check_proposal(burst.process, index, *ballot, batch)?;

@@ -37,6 +37,7 @@ impl Content for Acceptor {
     fn apply(&mut self, record: &Record) {
         match record {
             Record::Promise { ballot } => self.promised = *ballot,
+            Record::Accept { ballot: Ballot::CHOSEN, .. } => {}
             Record::Accept { ballot, index, .. } => {
                 self.promised = self.promised.max(*ballot);
                 self.accepted.insert(*index, *ballot);
@@ -79,7 +80,9 @@ impl Ledger {
 
     pub(crate) fn synced(&mut self, process: usize, durable: Lsn) -> Verdict {
         for record in self.disks.synced(process, durable) {
-            if let Record::Accept { ballot, index, batch } = record {
+            if let Record::Accept { ballot, index, batch } = record
+                && ballot != Ballot::CHOSEN
+            {
                 self.count(process, index, ballot, batch)?;
             }
         }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use qlab_engine::laws::{ObservedBurst, Verdict, broken};
 use qlab_engine::process::Done;
-use qlab_kernel::Index;
+use qlab_kernel::{Batch, Index};
 
 use super::ledger::Ledger;
 use crate::MultiPaxos;
@@ -60,4 +60,12 @@ impl Learning {
     pub(crate) fn ended(&mut self, process: usize) {
         self.known.remove(&process);
     }
+}
+
+/// Checks the record of a chosen value, which also states that all earlier slots are chosen.
+pub(crate) fn check_decision(process: usize, index: Index, batch: &Batch, ledger: &Ledger) -> Verdict {
+    if index <= ledger.prefix() && ledger.chosen.get(&index).is_some_and(|chosen| chosen.value == *batch) {
+        return Ok(());
+    }
+    broken(CHOSEN, format!("process {process} records a decision of {index} that was not made"))
 }
