@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use qlab_kernel::path::Path;
 use qlab_kernel::{
     Batch, BatchBuilder, Chain, Command, Commit, Event, Input, Lsn, NodeId, NodeSet, Outgoing, Protocol,
     Refusal, ReplyBody, Request, Seat, Sequence, SessionId, Ticket, Time, WallTime,
@@ -122,6 +123,12 @@ impl<P: Protocol> Member<P> {
     pub fn change_members(&mut self, voters: NodeSet) {
         self.driver.core_mut().change_members(voters);
         self.burst(None);
+    }
+
+    /// Tells the core what became of its messages to each replica, until the next call or restart.
+    #[doc(hidden)]
+    pub fn set_paths(&mut self, paths: &[Path]) {
+        self.driver.set_paths(paths);
     }
 
     /// Processes one input, with a disk that syncs at once.

@@ -1,9 +1,13 @@
 //! Timers of operations that have not ended.
+//!
+//! An alarm repeats a request only to the peers for which [`qlab_kernel::path`] allows it. While it allows
+//! none, the alarm rings after each shortest wait, so a new connection is used soon. The wait grows with each
+//! repetition until it is long enough for a request that has arrived. So every silent peer is asked again.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use qlab_kernel::Time;
+use qlab_kernel::{Effects, NodeSet, Protocol, Time};
 
 /// Maximum number of times that a wait is doubled.
 const DOUBLED_MAX: usize = 3;
@@ -23,8 +27,18 @@ pub struct Alarm {
     at: Time,
     /// The round.
     pub round: u64,
-    /// Number of earlier alarms of this round.
+    /// When the request was last sent, and how often it was repeated.
+    sent_at: Time,
     repeats: usize,
+}
+
+impl Alarm {
+    /// Whether the request was sent only once so far.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_first(&self) -> bool {
+        self.repeats == 0
+    }
 }
 
 impl Alarms {
@@ -44,10 +58,35 @@ impl Alarms {
         self.set_after(now, alarm.round, alarm.repeats + 1);
     }
 
+    /// Sets the next alarm of the same round, and returns the peers to ask now: those of the `silent` ones
+    /// that need the request again, and the `unasked` ones.
+    #[doc(hidden)]
+    pub fn repeat<P: Protocol>(
+        &mut self,
+        now: Time,
+        alarm: Alarm,
+        silent: NodeSet,
+        unasked: NodeSet,
+        effects: &Effects<P>,
+    ) -> NodeSet {
+        let mut due = unasked;
+        for peer in silent.iter() {
+            if effects.path(peer).is_resend_due(now, alarm.sent_at, self.wait) {
+                due.insert(peer);
+            }
+        }
+        if due.is_empty() {
+            self.queues[0].push_back(Alarm { at: now + self.wait, ..alarm });
+        } else {
+            self.set_again(now, alarm);
+        }
+        due
+    }
+
     fn set_after(&mut self, now: Time, round: u64, repeats: usize) {
         let doubled = repeats.min(DOUBLED_MAX);
         let at = now + self.wait * (1 << doubled);
-        self.queues[doubled].push_back(Alarm { at, round, repeats });
+        self.queues[doubled].push_back(Alarm { at, round, sent_at: now, repeats });
     }
 
     /// Time of the earliest alarm.

@@ -1,9 +1,11 @@
 //! Parts that only the crates of this workspace use.
 
+mod bulk_window;
 mod copies;
 mod prefetch;
 mod rounds;
 
+pub use bulk_window::BulkWindow;
 pub use copies::{LogMemory, Scratch, ShortKey, detached, keep};
 /// These have a fast hash function with a random seed. No output may depend on their order.
 pub use hashbrown::{HashMap, HashSet};

@@ -1,7 +1,12 @@
 //! The entries in flight to one follower, and its progress, which shows whether any of them were lost.
+//!
+//! A leader sends entries again when heartbeat replies show no progress for a timeout. On a slow link, the
+//! replies overtake the entries. So the timeout begins only when the transport has delivered or dropped all
+//! of them. A follower that lacks an entry stops the window, so that time comes. See [`qlab_kernel::path`].
 
 use std::collections::VecDeque;
 
+use qlab_kernel::path::{Fate, Path};
 use qlab_kernel::{Index, Time};
 
 /// Entries that a leader has sent to a follower and that are not acknowledged, in order.
@@ -16,6 +21,8 @@ pub struct Window {
     /// When the follower last made progress, or when the leader began to send after everything earlier was acknowledged. Progress
     /// is what the follower has received, durable or not, so that a slow disk is not mistaken for a lossy network.
     pub progress_at: Time,
+    /// When the leader last sent an entry, a probe or a chunk of a snapshot.
+    sent_at: Time,
 }
 
 /// An entry in flight.
@@ -33,7 +40,14 @@ impl Window {
     /// An empty window.
     #[must_use]
     pub const fn new(now: Time) -> Self {
-        Self { sent: VecDeque::new(), bytes: 0, received: Index::ZERO, round: 0, progress_at: now }
+        Self {
+            sent: VecDeque::new(),
+            bytes: 0,
+            received: Index::ZERO,
+            round: 0,
+            progress_at: now,
+            sent_at: now,
+        }
     }
 
     /// Whether another entry may be sent. An empty window has room for an entry of any size.
@@ -49,6 +63,23 @@ impl Window {
         }
         self.bytes += sent.bytes;
         self.sent.push_back(sent);
+        self.sent_at = now;
+    }
+
+    /// Notes that a probe or a chunk of a snapshot was sent.
+    #[doc(hidden)]
+    pub const fn note_sent(&mut self, now: Time) {
+        self.sent_at = now;
+    }
+
+    /// Whether the leader must wait for the transport before it repeats anything. That counts as progress.
+    #[doc(hidden)]
+    pub fn waits_for_transport(&mut self, now: Time, path: Path) -> bool {
+        let waits = matches!(path.fate(self.sent_at), Fate::UnderWay | Fate::Unreachable);
+        if waits {
+            self.progress_at = now;
+        }
+        waits
     }
 
     /// The entries in flight, oldest first.
