@@ -353,7 +353,7 @@ impl Raft {
                 self.on_heartbeat(from, round, commit, effects);
             }
             Message::HeartbeatReply { round, received, .. } => {
-                self.on_heartbeat_reply(now, from, round, received)
+                self.on_heartbeat_reply(now, from, round, received, effects.path(from))
             }
             Message::Install { chunk, membership, .. } => {
                 self.follow(now, from);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use qlab_kernel::knob::Knob;
+use qlab_kernel::path::Path;
 use qlab_kernel::{Effects, Index, NodeId, Term, Time, mutant};
 use qlab_parts::handover::Follower;
 use qlab_parts::window::Sent;
@@ -175,6 +176,7 @@ impl Peer {
         if self.probe_due || self.window.first().is_none() {
             self.window.progress_at = view.now;
         }
+        self.window.note_sent(view.now);
         self.probe_due = false;
         self.sent_round = view.round;
         if let Some(bytes) = entry_bytes {
@@ -219,6 +221,7 @@ impl Peer {
         while *sent_bytes == 0 || *sent_bytes < until.min(snapshot.image.len()) {
             let chunk = snapshot.chunk(*sent_bytes, chunk_bytes);
             *sent_bytes = chunk.end().max(1);
+            self.window.note_sent(view.now);
             let membership = view.memberships.at(snapshot.index);
             // Early: the snapshot holds only committed entries, and the follower acknowledges it only once it is durable there.
             effects.send_early(self.node, Message::Install { term: view.term, chunk, membership });
@@ -271,10 +274,10 @@ impl Peer {
     pub(crate) fn on_heartbeat_reply(
         &mut self,
         now: Time,
-        round: u64,
-        received: Index,
+        (round, received): (u64, Index),
         commit: Index,
         timeout: Duration,
+        path: Path,
         handover: &Handover,
     ) {
         if !self.window.hear(now, round, received) {
@@ -285,7 +288,9 @@ impl Peer {
         let (held, sent_round) =
             missing.map_or((received, self.sent_round), |sent| (sent.index.previous(), sent.round));
         let is_urgent = handover.hurries(sent_round, round) && held >= commit;
-        let stalled = is_urgent || round > self.sent_round && now >= self.window.progress_at + timeout;
+        let waits = self.window.waits_for_transport(now, path);
+        let is_late = round > self.sent_round && now >= self.window.progress_at + timeout;
+        let stalled = !waits && (is_urgent || is_late);
         match &mut self.phase {
             // The follower has received nothing new for `timeout`, although messages are in flight: they were lost. The check
             // compares received entries, not durable ones, so that a slow disk is not mistaken for a lossy network.

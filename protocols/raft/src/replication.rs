@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use qlab_kernel::path::Path;
 use qlab_kernel::{Batch, Effects, Event, Index, NodeId, NodeSet, Time, mutant};
 use qlab_parts::intake::Requests;
 use qlab_parts::{Handover, Snapshot};
@@ -229,7 +230,14 @@ impl Raft {
         effects.send_early(from, reply);
     }
 
-    pub(crate) fn on_heartbeat_reply(&mut self, now: Time, from: NodeId, round: u64, received: Index) {
+    pub(crate) fn on_heartbeat_reply(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        round: u64,
+        received: Index,
+        path: Path,
+    ) {
         let last = self.log.last_index();
         // The same timeout as for a silent leader: on a slow link, small messages can arrive long before large ones.
         let timeout = self.config.election_timeout_min;
@@ -237,7 +245,7 @@ impl Raft {
             && let Some(peer) = leader.peers.iter_mut().find(|peer| peer.node == from)
             && received <= last
         {
-            peer.on_heartbeat_reply(now, round, received, self.commit, timeout, &leader.handover);
+            peer.on_heartbeat_reply(now, (round, received), self.commit, timeout, path, &leader.handover);
         }
     }
 
