@@ -54,6 +54,7 @@
 //! | [`agreement`] | proposing, accepting, acknowledgements, **when a value is chosen** |
 //! | `stream` | the leader's state for one acceptor: what to send, and what was lost |
 //! | [`learning`] | learning missed slots, one by one or by snapshot |
+//! | `catch_up` | the answers to a replica that learns, and their pace |
 //! | [`read`] | confirmed reads and leases |
 //! | `decisions` | records from which a restarted replica knows how far the log is chosen |
 //! | `compaction` | snapshots that replace old slots |
@@ -66,6 +67,7 @@
 //! restart, a replica learns the later decisions again, or its leader proposes them again.
 
 pub mod agreement;
+pub(crate) mod catch_up;
 mod compaction;
 pub mod config;
 mod decisions;
@@ -96,10 +98,11 @@ pub use message::{Message, Run, Span};
 pub use record::Record;
 
 use agreement::{Following, Leader};
+use catch_up::CatchUp;
 use decisions::Decisions;
 use learning::Learning;
 use omni::BallotElection;
-use phase1::Candidacy;
+use phase1::{Candidacy, SentValue};
 use slots::Slots;
 
 /// A Multi-Paxos replica: proposer, acceptor and learner in one.
@@ -128,12 +131,15 @@ pub struct MultiPaxos {
     /// Values fetched in phase 1, with the ballots in which they were accepted. A ballot has one value per slot, so they remain
     /// valid for the next candidacy if this one fails. Each candidacy therefore gets further than the one before.
     fetched: BTreeMap<Index, (Ballot, Batch)>,
+    /// The last value that each candidate has fetched from this replica.
+    sent_values: BTreeMap<NodeId, SentValue>,
     leader: Option<NodeId>,
     election_timer: ElectionTimer,
     /// Present if the replicas elect as Omni-Paxos does.
     omni: Option<BallotElection>,
     following: Following,
     learning: Learning,
+    catch_up: CatchUp,
     images: Images,
 }
 
@@ -172,7 +178,7 @@ impl Protocol for MultiPaxos {
             Input::Message { from, message } => self.on_message(now, from, message, effects),
             Input::Request { ticket, request, .. } => self.on_request(ticket, request, effects),
             Input::Durable(lsn) => self.on_durable(lsn, effects),
-            Input::Captured { index, image } => self.on_captured(index, image, effects),
+            Input::Captured { index, image } => self.on_captured(now, index, image, effects),
             Input::Timeout => self.on_timeout(now, effects),
             Input::Yield { to } => self.on_yield(now, to),
         }
@@ -273,7 +279,7 @@ impl MultiPaxos {
                 self.on_prepare(now, from, ballot, first, handover, effects)
             }
             Message::Fetch { ballot, index, accepted_in } => {
-                self.on_fetch(from, ballot, index, accepted_in, effects)
+                self.on_fetch(now, from, ballot, index, accepted_in, effects)
             }
             Message::Accept { ballot, index, commit, batch } => {
                 if self.follow(now, from, ballot, effects) {
@@ -291,7 +297,7 @@ impl MultiPaxos {
                 }
             }
             Message::Learn { first, image, have_bytes } => {
-                self.on_learn(now, from, first, image, have_bytes, effects)
+                self.on_learn(now, from, first, (image, have_bytes), effects)
             }
             Message::Chosen { index, batch, last } => self.on_chosen(now, index, batch, last, effects),
             Message::Image { chunk, last } => self.on_image(now, &chunk, last, effects),
@@ -321,7 +327,7 @@ impl MultiPaxos {
                 self.on_accepted(now, from, &spans);
             }
             Message::HeartbeatReply { ballot, round, received } if ballot == self.promised => {
-                self.on_heartbeat_reply(now, from, round, received);
+                self.on_heartbeat_reply(now, from, round, received, effects.path(from));
             }
             _ => {}
         }

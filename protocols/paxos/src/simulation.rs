@@ -126,7 +126,7 @@ impl Subject for MultiPaxos {
         }
         let entry_bytes = config.entry_bytes.max(load.request_bytes);
         let in_flight = (config.window_entries + load.applied_entries + 1) * entry_bytes;
-        let answer = config.window_bytes + multi::learning::ANSWER_SLOTS_MIN * entry_bytes;
+        let answer = config.window_bytes + multi::catch_up::ANSWER_SLOTS_MIN * entry_bytes;
         let limit = config.slot_bytes_max() + load.snapshot_bytes + load.recovered_bytes + in_flight + answer;
         at_most("bytes of slots", core.slots.bytes(), limit)
     }

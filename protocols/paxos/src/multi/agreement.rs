@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use qlab_kernel::knob::Knob;
+use qlab_kernel::path::Path;
 use qlab_kernel::{Batch, Effects, Index, Lsn, NodeId, NodeSet, Seat, Time, mutant};
 use qlab_parts::Handover;
 use qlab_parts::intake::Requests;
@@ -285,13 +286,20 @@ impl MultiPaxos {
         }
     }
 
-    pub(super) fn on_heartbeat_reply(&mut self, now: Time, from: NodeId, round: u64, received: Index) {
+    pub(super) fn on_heartbeat_reply(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        round: u64,
+        received: Index,
+        path: Path,
+    ) {
         // As long as followers wait for a silent leader: on a slow link, small messages can arrive long before large ones.
         let (chosen, timeout) = (self.chosen, self.config.election_timeout_min);
         let Role::Leader(leader) = &mut self.role else { return };
         if let Some(stream) = leader.streams.iter_mut().find(|stream| stream.node == from) {
             stream.last_message_at = now;
-            stream.on_heartbeat_reply(now, round, received, chosen, timeout, &leader.handover);
+            stream.on_heartbeat_reply(now, (round, received), chosen, timeout, path, &leader.handover);
         }
     }
 
@@ -395,6 +403,10 @@ impl Leader {
     /// The last slot in which a value may have been chosen in an earlier ballot.
     pub(crate) const fn inherited_last(&self) -> Index {
         self.inherited_last
+    }
+
+    pub(crate) fn is_handing_over(&self) -> bool {
+        self.handover.is_active()
     }
 
     /// The next value to propose, if there is one.

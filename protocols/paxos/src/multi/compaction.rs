@@ -17,7 +17,7 @@ use super::record::Record;
 impl MultiPaxos {
     /// Requests a snapshot from the state machine if enough was applied since the last one, or another replica needs one.
     pub(super) fn request_snapshot(&mut self, now: Time, effects: &mut Effects<Self>) {
-        let is_needed = self.learning.needs_snapshot(now, self.config.election_timeout_max);
+        let is_needed = self.catch_up.needs_snapshot(now, self.config.election_timeout_max);
         let next = effects.last().next();
         let needed_from = || {
             let needed_from = self.slots.first_record_after(self.applied).unwrap_or(next);
@@ -29,10 +29,10 @@ impl MultiPaxos {
     }
 
     /// Receives the requested snapshot, which covers all slots up to `index`.
-    pub(super) fn on_captured(&mut self, index: Index, image: Image, effects: &mut Effects<Self>) {
+    pub(super) fn on_captured(&mut self, now: Time, index: Index, image: Image, effects: &mut Effects<Self>) {
         // A snapshot of chosen values is the same in every ballot.
         let snapshot = Snapshot { index, term: Term::ZERO, image };
-        self.start_snapshots(&snapshot, effects);
+        self.start_snapshots(now, &snapshot, effects);
         self.images.captured(&snapshot);
     }
 
@@ -49,7 +49,7 @@ impl MultiPaxos {
     pub(super) fn compact_slots(&mut self) {
         let retained_bytes = self.config.retained_log_bytes;
         let bytes = self.slots.bytes().saturating_sub(retained_bytes);
-        let until = removable_up_to(self.applied, bytes, self.learning.sent_snapshots());
+        let until = removable_up_to(self.applied, bytes, self.catch_up.sent_snapshots());
         self.slots.compact(until, retained_bytes);
     }
 

@@ -10,10 +10,14 @@
 //! start no election and grant no canvass. The acceptors that have finished are no quorum, so only replicas that have not promised can help
 //! one of them to win. This is safe, because any replica may wait or ignore a candidate. It ends, because reports are finite and repeated
 //! parts do not count for the candidate. Fetched values need no such rule: they remain valid in the next ballot.
+//!
+//! A candidate repeats its fetches at short intervals. An acceptor ignores a repeated fetch while its answer
+//! is under way. That equals a lost message, and ends when the transport has delivered or dropped the answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use qlab_kernel::knob::Knob;
+use qlab_kernel::path::Fate;
 use qlab_kernel::{Batch, Effects, Index, NodeId, Time, mutant};
 
 use super::message::{Message, Run};
@@ -48,6 +52,14 @@ struct Report {
     runs: Vec<Run>,
     /// The first slot that the acceptor has not reported yet; `None` once its report is complete.
     next: Option<Index>,
+}
+
+/// An answer to a fetch.
+#[derive(Debug)]
+pub(crate) struct SentValue {
+    ballot: Ballot,
+    index: Index,
+    at: Time,
 }
 
 impl Candidacy {
@@ -196,16 +208,26 @@ impl MultiPaxos {
 
     pub(super) fn on_fetch(
         &mut self,
+        now: Time,
         from: NodeId,
         ballot: Ballot,
         index: Index,
         accepted_in: Ballot,
         effects: &mut Effects<Self>,
     ) {
+        // A candidate fetches in the order of the slots.
+        if let Some(sent) = self.sent_values.get(&from)
+            && sent.ballot == ballot
+            && index <= sent.index
+            && effects.path(from).fate(sent.at) == Fate::UnderWay
+        {
+            return;
+        }
         let Some(slot) = self.slots.get(index) else { return };
         let known = if index <= self.chosen { Ballot::CHOSEN } else { slot.ballot };
         if known == accepted_in || known == Ballot::CHOSEN {
             let batch = slot.batch.clone();
+            self.sent_values.insert(from, SentValue { ballot, index, at: now });
             // Early: the ballot's value for this slot was fixed when it was proposed, and the promise has already stated that it
             // was accepted.
             effects.send_early(from, Message::Value { ballot, index, accepted_in: known, batch });

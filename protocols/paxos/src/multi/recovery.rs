@@ -11,6 +11,7 @@ use qlab_parts::snapshot::Assembly;
 use qlab_parts::{ElectionTimer, Images, Snapshot};
 
 use super::agreement::Following;
+use super::catch_up::CatchUp;
 use super::decisions::Decisions;
 use super::learning::Learning;
 use super::omni::BallotElection;
@@ -54,6 +55,7 @@ pub(crate) fn recover(
         decisions: Decisions::after(chosen),
         role: Role::Follower,
         fetched: BTreeMap::new(),
+        sent_values: BTreeMap::new(),
         leader: None,
         election_timer: ElectionTimer::new(
             seat,
@@ -64,6 +66,7 @@ pub(crate) fn recover(
         omni: BallotElection::new(config.election, promised, now),
         following: Following::default(),
         learning: Learning::default(),
+        catch_up: CatchUp::default(),
         images,
     }
 }

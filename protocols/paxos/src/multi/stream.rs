@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use qlab_kernel::knob::Knob;
+use qlab_kernel::path::Path;
 use qlab_kernel::{Effects, Index, NodeId, Time};
 use qlab_parts::handover::Follower;
 use qlab_parts::window::Sent;
@@ -87,13 +88,13 @@ impl Stream {
     pub(crate) fn on_heartbeat_reply(
         &mut self,
         now: Time,
-        round: u64,
-        received: Index,
+        (round, received): (u64, Index),
         chosen: Index,
         timeout: Duration,
+        path: Path,
         handover: &Handover,
     ) {
-        if !self.window.hear(now, round, received) {
+        if !self.window.hear(now, round, received) || self.window.waits_for_transport(now, path) {
             return;
         }
         // The acceptor has replied to a later heartbeat, but made no progress for `timeout` although a slot is in flight: the

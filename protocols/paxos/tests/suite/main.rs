@@ -1,6 +1,7 @@
 //! Paxos, CASPaxos and Multi-Paxos replicas in one thread.
 
 mod cas;
+mod catch_up;
 mod explore;
 mod multi;
 mod omni;
@@ -9,12 +10,16 @@ mod single;
 
 use bytes::Bytes;
 use qlab_driver::cluster::{Cluster, Member};
-use qlab_kernel::{Command, Event, Input, NodeId, Outcome, Protocol, Refusal, ReplyBody, command};
+use qlab_kernel::path::Path;
+use qlab_kernel::{Command, Event, Input, NodeId, Outcome, Protocol, Refusal, ReplyBody, Time, command};
 use qlab_paxos::message::{KeyedStep, Message, Step};
 
 const KEY: &[u8] = b"key";
 const GET: Command<'static> = Command::Get { key: KEY };
 const STORED: ReplyBody = written(command::STORED);
+/// Paths on which the transport has delivered every message, and none.
+const DELIVERED: [Path; 3] = [Path { lost_until: Time(0), ..Path::UNKNOWN }; 3];
+const UNDER_WAY: [Path; 3] = [Path { under_way_since: Some(Time(0)), ..DELIVERED[0] }; 3];
 
 const fn written(status: u8) -> ReplyBody {
     ReplyBody::Written(Outcome::of(status))

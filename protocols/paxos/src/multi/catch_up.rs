@@ -1,0 +1,179 @@
+//! Answers to a replica that lacks chosen values: slots, or chunks of a snapshot.
+//!
+//! One answer is in flight to a replica at a time, and the next question acknowledges it. While there is a
+//! leader, an answer is one batch of a [`BulkWindow`], because it shares a link with the requests of clients.
+//! Without a leader, and while one hands over, clients wait for the replica that asks. Answers are then as
+//! large as the configuration allows.
+//!
+//! A question that acknowledges less than the last answer reports a gap. It is ignored while that answer is
+//! under way, and otherwise answered from the gap on.
+//!
+//! Answers hold only chosen values, so neither their size nor their time matters for safety. Each has at
+//! least one slot or chunk, no answer stays under way, and a replica repeats its question while it is behind.
+//! So it catches up.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use qlab_kernel::knob::Knob;
+use qlab_kernel::path::Fate;
+use qlab_kernel::{Effects, Index, NodeId, Time};
+use qlab_parts::Snapshot;
+use qlab_parts::internal::BulkWindow;
+
+use super::message::Message;
+use super::{MultiPaxos, Role};
+
+/// How long a snapshot is kept for a replica that has stopped asking, in multiples of `election_timeout_max`.
+const SNAPSHOT_TIMEOUTS: u32 = 10;
+/// Maximum number of slots in one answer.
+const ANSWER_SLOTS: Knob = Knob { usual: 256, tiny: 3 };
+/// From this number of slots on, an answer ends once its values reach `window_bytes`. Otherwise a small
+/// window would cost a round trip for each slot, during which an elected replica that is behind cannot lead.
+pub(crate) const ANSWER_SLOTS_MIN: usize = 8;
+/// Maximum number of snapshot chunks in one answer.
+const ANSWER_CHUNKS: Knob = Knob { usual: 8, tiny: 2 };
+
+/// The replicas that have asked this one for chosen values.
+#[derive(Debug, Default)]
+pub(crate) struct CatchUp {
+    learners: BTreeMap<NodeId, Learner>,
+}
+
+#[derive(Debug, Default)]
+struct Learner {
+    /// Time of its last question.
+    asked_at: Time,
+    /// The last slot of the snapshot of which it has a part, and the bytes that it has. They may come from
+    /// another sender, because all replicas make the same snapshot of a slot.
+    progress: (Index, u64),
+    needs_snapshot: bool,
+    /// `None` until the state machine has made one.
+    snapshot: Option<Snapshot>,
+    window: BulkWindow,
+    /// The last slot in the last answer. If that had chunks, also the offset at which they ended.
+    answered: (Index, Option<u64>),
+}
+
+impl CatchUp {
+    /// Whether another replica waits for a snapshot. A replica that has stopped asking is dropped. Otherwise
+    /// its snapshot would keep the old state in memory for as long as it is unreachable.
+    pub(super) fn needs_snapshot(&mut self, now: Time, election_timeout: Duration) -> bool {
+        self.learners.retain(|_, learner| learner.asked_at + election_timeout * SNAPSHOT_TIMEOUTS >= now);
+        self.learners.values().any(Learner::waits_for_snapshot)
+    }
+
+    /// The snapshots that are being sent.
+    pub(super) fn sent_snapshots(&self) -> impl Iterator<Item = &Snapshot> {
+        self.learners.values().filter_map(|learner| learner.snapshot.as_ref())
+    }
+
+    fn learner(&mut self, node: NodeId) -> &mut Learner {
+        self.learners.entry(node).or_default()
+    }
+}
+
+impl Learner {
+    const fn waits_for_snapshot(&self) -> bool {
+        self.needs_snapshot && self.snapshot.is_none()
+    }
+
+    /// Whether it has all of the last answer, if it asks for the slots from `first` on.
+    fn has_answer(&self, first: Index) -> bool {
+        let ((last, end), (image, have_bytes)) = (self.answered, self.progress);
+        first > last || (image == last && end.is_some_and(|end| have_bytes >= end))
+    }
+}
+
+impl MultiPaxos {
+    /// Answers a replica that lacks the chosen values from `first` on.
+    pub(super) fn on_learn(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        first: Index,
+        progress: (Index, u64),
+        effects: &mut Effects<Self>,
+    ) {
+        let learner = self.catch_up.learner(from);
+        (learner.asked_at, learner.progress) = (now, progress);
+        if let Some(sent_at) = learner.window.sent_at() {
+            if learner.has_answer(first) {
+                learner.window.acknowledge(now);
+            } else if effects.path(from).fate(sent_at) == Fate::UnderWay {
+                return;
+            } else {
+                learner.window.lose();
+            }
+        }
+        learner.needs_snapshot = first <= self.slots.base();
+        if learner.needs_snapshot {
+            // A snapshot is useless to a replica that has learned more slots than it covers.
+            learner.snapshot.take_if(|snapshot| snapshot.index < first);
+            self.send_snapshot(now, from, effects);
+        } else {
+            learner.snapshot = None;
+            self.send_slots(now, from, first, effects);
+        }
+    }
+
+    /// Sends `snapshot` to every replica that waits for one.
+    pub(super) fn start_snapshots(&mut self, now: Time, snapshot: &Snapshot, effects: &mut Effects<Self>) {
+        for peer in self.seat.peers().iter() {
+            if let Some(learner) = self.catch_up.learners.get_mut(&peer)
+                && learner.waits_for_snapshot()
+            {
+                learner.snapshot = Some(snapshot.clone());
+                self.send_snapshot(now, peer, effects);
+            }
+        }
+    }
+
+    fn send_slots(&mut self, now: Time, to: NodeId, first: Index, effects: &mut Effects<Self>) {
+        let is_paced = self.has_serving_leader();
+        let learner = self.catch_up.learner(to);
+        let mut bytes = 0;
+        for (count, index) in (1..).zip((first.0..=self.chosen.0).map(Index)) {
+            let batch = self.slots.batch(index);
+            bytes += batch.len();
+            learner.window.push(now, batch.len());
+            learner.answered = (index, None);
+            let is_full = count == ANSWER_SLOTS.get()
+                || (count >= ANSWER_SLOTS_MIN && bytes >= self.config.window_bytes)
+                || (is_paced && !learner.window.has_room());
+            let last = is_full || index == self.chosen;
+            // Early: a chosen value is durable on a quorum, whatever this replica loses in a crash.
+            effects.send_early(to, Message::Chosen { index, batch, last });
+            if last {
+                return;
+            }
+        }
+    }
+
+    fn send_snapshot(&mut self, now: Time, to: NodeId, effects: &mut Effects<Self>) {
+        let is_paced = self.has_serving_leader();
+        let learner = self.catch_up.learner(to);
+        let Some(snapshot) = &learner.snapshot else { return };
+        let (image, have_bytes) = learner.progress;
+        let offset = if snapshot.index == image { have_bytes } else { 0 };
+        for (count, chunk) in (1..).zip(snapshot.chunks_from(offset, self.config.snapshot_chunk_bytes)) {
+            learner.window.push(now, chunk.bytes.len());
+            learner.answered = (snapshot.index, Some(chunk.end()));
+            let is_full = count == ANSWER_CHUNKS.get() || (is_paced && !learner.window.has_room());
+            let last = is_full || chunk.is_last();
+            // Early: the snapshot holds only chosen values.
+            effects.send_early(to, Message::Image { chunk, last });
+            if last {
+                return;
+            }
+        }
+    }
+
+    /// Whether a leader serves clients, as far as this replica knows.
+    fn has_serving_leader(&self) -> bool {
+        match &self.role {
+            Role::Leader(leader) => !leader.is_handing_over(),
+            _ => self.leader.is_some(),
+        }
+    }
+}
