@@ -23,6 +23,8 @@ pub(crate) struct Attempt<V, C> {
     pub(crate) rejections: u32,
     /// How often a step was repeated for lack of answers.
     pub(crate) repeats: u32,
+    /// When the question of the phase was last sent.
+    pub(crate) asked_at: Time,
     /// Round trips since the last decision.
     pub(crate) round_trips: u64,
 }
@@ -49,7 +51,15 @@ pub(crate) enum Phase<V> {
 impl<V, C> Attempt<V, C> {
     pub(crate) const fn new(commands: C) -> Self {
         let phase = Phase::BackingOff;
-        Self { phase, commands, seen: Ballot::ZERO, rejections: 0, repeats: 0, round_trips: 0 }
+        Self {
+            phase,
+            commands,
+            seen: Ballot::ZERO,
+            rejections: 0,
+            repeats: 0,
+            asked_at: Time(0),
+            round_trips: 0,
+        }
     }
 }
 

@@ -2,12 +2,16 @@
 //!
 //! The protocols define the phases: which values acceptors accept, which values proposers propose, and when a value is chosen. This
 //! module sends their steps, collects the answers, repeats steps without enough answers, and backs off after rejections.
+//!
+//! A step is repeated only to the peers for which [`qlab_kernel::path`] allows it. To the others, that equals
+//! a lost message, so it is safe. The wait grows until it is long enough for a step that has arrived, so
+//! every silent peer is asked again.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_kernel::readings::{Decisions, Readings};
-use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, Protocol, Seat, Time};
+use qlab_kernel::{Effects, Event, Input, Lsn, NodeId, NodeSet, Protocol, Seat, Time};
 use qlab_parts::internal::{AHEAD, Scratch, next_group};
 use qlab_parts::{Coordinator, Limits, Outbox};
 use rand::RngExt;
@@ -140,9 +144,9 @@ impl<V: Stored, C> Instances<V, C> {
         }
     }
 
-    /// Sends the question of the current phase to the peers that have not agreed yet.
-    fn ask(&mut self, place: Place, send: SendStep<V>) {
-        for peer in self.seat.peers().iter() {
+    /// Sends the question of the current phase to those of `peers` that have not agreed yet.
+    fn ask(&mut self, peers: NodeSet, place: Place, send: SendStep<V>) {
+        for peer in peers.iter() {
             if let Some(step) = self.attempts.get(place).and_then(|attempt| attempt.phase.question(peer)) {
                 self.send(peer, place, step, send);
             }
@@ -160,13 +164,25 @@ impl<V: Stored, C> Instances<V, C> {
     }
 
     /// Sends a question again that has not enough answers.
-    fn ask_again(&mut self, now: Time, place: Place) {
+    fn ask_again<P: Protocol>(&mut self, now: Time, place: Place, effects: &Effects<P>) {
         let Some(attempt) = self.attempts.get_mut(place) else { return };
+        let mut due = NodeSet::EMPTY;
+        for peer in self.seat.peers().iter() {
+            if effects.path(peer).is_resend_due(now, attempt.asked_at, self.retry_interval)
+                && attempt.phase.question(peer).is_some()
+            {
+                due.insert(peer);
+            }
+        }
+        if due.is_empty() {
+            return self.attempts.set_alarm(place, now + self.retry_interval);
+        }
         let wait = retry_after(self.retry_interval, attempt.repeats);
         attempt.repeats += 1;
+        attempt.asked_at = now;
         self.attempts.set_alarm(place, now + wait);
         // Gated, because a repeated message is not urgent.
-        self.ask(place, Outbox::gated);
+        self.ask(due, place, Outbox::gated);
     }
 
     /// Backs off once so many acceptors have rejected the ballot that the others are no quorum.
@@ -264,7 +280,7 @@ pub(crate) trait RegisterProtocol:
             Input::Durable(lsn) => self.instances().journal.set_durable(lsn),
             Input::Timeout => {
                 while let Some(place) = self.instances().attempts.due(now) {
-                    self.on_timeout(now, place);
+                    self.on_timeout(now, place, effects);
                 }
             }
             // There is no state machine to take a snapshot of, and no leadership to transfer.
@@ -335,8 +351,9 @@ pub(crate) trait RegisterProtocol:
         let (me, question) = (instances.seat.me, phase.question(instances.seat.me));
         attempt.phase = phase;
         attempt.round_trips += 1;
+        attempt.asked_at = now;
         instances.attempts.set_alarm(place, now + instances.retry_interval);
-        instances.ask(place, send);
+        instances.ask(instances.seat.peers(), place, send);
         if let Some(question) = question {
             let key = instances.scratch.copy(&instances.registers.get(place).key);
             self.on_question(me, &key, question);
@@ -344,7 +361,7 @@ pub(crate) trait RegisterProtocol:
     }
 
     /// Repeats a question without enough answers, or proposes again after a back-off.
-    fn on_timeout(&mut self, now: Time, place: Place) {
+    fn on_timeout(&mut self, now: Time, place: Place, effects: &Effects<Self>) {
         let instances = self.instances();
         let Some(attempt) = instances.attempts.get_mut(place) else { return };
         match &mut attempt.phase {
@@ -355,7 +372,7 @@ pub(crate) trait RegisterProtocol:
             Phase::Preparing { rejected, .. } | Phase::Accepting { rejected, .. } if !rejected.is_empty() => {
                 instances.back_off(now, place);
             }
-            _ => instances.ask_again(now, place),
+            _ => instances.ask_again(now, place, effects),
         }
     }
 
