@@ -150,7 +150,7 @@ impl Protocol for Abd {
                 self.durable = self.durable.max(lsn);
                 self.process_own_answers(now, effects);
             }
-            Input::Timeout => self.on_timeout(now),
+            Input::Timeout => self.on_timeout(now, effects),
             // ABD has no state machine to take a snapshot of, and no leadership to hand over.
             Input::Captured { .. } | Input::Yield { .. } => {}
         }

@@ -150,12 +150,12 @@ impl Abd {
         let round = self.incarnation.next_round();
         self.round_trips += 1;
         self.operations.insert(round, operation);
-        self.ask(round);
+        self.ask(round, self.seat.peers());
         self.alarms.set(now, round);
         round
     }
 
-    fn ask(&mut self, round: u64) {
+    fn ask(&mut self, round: u64, peers: NodeSet) {
         let Some(Operation { key, phase, .. }) = self.operations.get(round) else { return };
         let step = || match phase {
             Phase::AskingTag { .. } => Step::AskTag { round, key: key.clone() },
@@ -165,20 +165,20 @@ impl Abd {
             }
         };
         let answered = phase.answered();
-        for peer in self.seat.peers().iter().filter(|peer| !answered.contains(*peer)) {
+        for peer in peers.difference(answered).iter() {
             // Early: a request promises nothing. A tag in it contains the incarnation, so it is never given to another value,
             // even if this replica loses its own record of it.
             self.outbox.early(peer, step());
         }
     }
 
-    /// Sends the requests again whose timers have expired.
-    pub(super) fn on_timeout(&mut self, now: Time) {
+    /// Sends the requests again whose timers have expired, if they may be lost. Safety holds under any loss.
+    pub(super) fn on_timeout(&mut self, now: Time, effects: &Effects<Self>) {
         while let Some(alarm) = self.alarms.take_due(now) {
-            if self.operations.contains(alarm.round) {
-                self.ask(alarm.round);
-                self.alarms.set_again(now, alarm);
-            }
+            let Some(operation) = self.operations.get(alarm.round) else { continue };
+            let silent = self.seat.peers().difference(operation.phase.answered());
+            let due = self.alarms.repeat(now, alarm, silent, NodeSet::EMPTY, effects);
+            self.ask(alarm.round, due);
         }
     }
 }

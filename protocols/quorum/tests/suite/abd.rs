@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_kernel::command::{ABSENT, DELETED, FOUND, STORED};
+use qlab_kernel::path::Path;
 use qlab_kernel::{Command, Input, Lsn, NodeId, NodeSet, Outcome, Refusal, ReplyBody};
 use qlab_parts::Limits;
 use qlab_quorum::Abd;
 use qlab_quorum::abd::{Config, Message, Step, Tag, Version};
 
-use super::{GET, ask, deliver_all, open, written};
+use super::{DELIVERED, GET, UNDER_WAY, ask, deliver_all, open, written};
 
 type Cluster = qlab_driver::cluster::Cluster<Abd>;
 
@@ -214,4 +215,23 @@ fn unexpected_answers_are_ignored() {
     let steps = vec![Step::Stored { round: 1, tag: Tag::ZERO }];
     cluster.members[0].give(Input::Message { from: NodeId(1), message: Message { steps } });
     assert_eq!(version(&cluster, 0), Version::default());
+}
+
+#[test]
+fn a_request_is_repeated_soon_if_lost_late_if_arrived_and_never_while_under_way() {
+    let mut cluster = cluster();
+    let coordinator = &mut cluster.members[0];
+    coordinator.ask(8, 1, GET);
+    let mut repeats = |path, intervals| {
+        coordinator.set_paths(&[path, path, UNDER_WAY]);
+        coordinator.sends.clear();
+        (0..intervals).for_each(|_| coordinator.pass(Config::default().retry_interval));
+        assert!(coordinator.sends.iter().all(|sent| sent.to == NodeId(1)));
+        coordinator.sends.len()
+    };
+    assert_eq!(repeats(UNDER_WAY, 20), 0);
+    assert_eq!(repeats(Path { is_connected: false, ..Path::UNKNOWN }, 20), 0);
+    assert_eq!(repeats(Path::UNKNOWN, 1), 1);
+    assert_eq!(repeats(DELIVERED, 7), 0);
+    assert_eq!(repeats(DELIVERED, 1), 1);
 }

@@ -4,9 +4,13 @@ mod abd;
 mod dynamo;
 
 use qlab_driver::cluster::Cluster;
-use qlab_kernel::{Command, Outcome, Protocol, ReplyBody};
+use qlab_kernel::path::Path;
+use qlab_kernel::{Command, Outcome, Protocol, ReplyBody, Time};
 
 const GET: Command<'_> = Command::Get { key: b"key" };
+/// Paths on which the transport has delivered every message, and none.
+const DELIVERED: Path = Path { lost_until: Time(0), ..Path::UNKNOWN };
+const UNDER_WAY: Path = Path { under_way_since: Some(Time(0)), ..DELIVERED };
 
 const fn written(status: u8) -> Option<ReplyBody> {
     Some(ReplyBody::Written(Outcome::of(status)))
