@@ -173,12 +173,8 @@ pub struct Dynamo {
     /// By range.
     spent: BTreeMap<u16, full_homes::Spent>,
 
-    /// Hinted handoff: keys that some home may lack, each with the time at which its state is sent again.
-    handoffs: VecDeque<handoff::Timer>,
-    /// Number of such timers so far.
-    handoff_timers: u64,
-    /// No handoff takes place before this time.
-    handoffs_at: Time,
+    /// Hinted handoff: the keys that each replica may lack, by its number.
+    hints: Vec<handoff::Hints>,
     /// Hints that a crash would restore, each with the record that forgets it.
     forgetting: BTreeMap<Bytes, Lsn>,
     /// The tombstones held, each with the end of its grace period, its key and its digest. A key that was deleted again has a new
@@ -190,8 +186,10 @@ pub struct Dynamo {
     pairs: Vec<(NodeId, u16)>,
     compared: usize,
     compare_at: Time,
-    /// The pairs whose comparison has left out differing branches, at most one for each range.
-    unfinished: VecDeque<(NodeId, u16)>,
+    /// The peers that are compared again as soon as their differences are repaired.
+    lagging: NodeSet,
+    /// The last journal record at the turn before the last one, and at the last one.
+    last_records: [Lsn; 2],
     counts: Counts,
 }
 
@@ -250,9 +248,11 @@ impl Protocol for Dynamo {
         }
     }
 
-    fn flush(&mut self, _: Time, effects: &mut Effects<Self>) {
+    fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.answer_bytes = 0;
         self.write_incarnation(effects);
+        self.send_handoffs(now, effects);
+        self.compare_lagging();
         self.outbox.emit(self.incarnation.is_durable(self.durable), effects);
         self.rewrite(effects);
         self.alarms.forget_ended(|round| self.operations.contains(round));
@@ -261,7 +261,7 @@ impl Protocol for Dynamo {
     fn deadline(&self) -> Option<Time> {
         let alarm = self.alarms.next();
         let uncompared = (!self.uncompared.is_empty()).then_some(self.uncompared_at);
-        let handoff = self.handoffs.front().map(|timer| self.handoffs_at.max(timer.at));
+        let handoff = self.hints.iter().filter_map(|hints| hints.check_at).min();
         let tombstone = self.tombstones.front().map(|(at, ..)| *at);
         let compare = (!self.pairs.is_empty()).then_some(self.compare_at);
         [alarm, uncompared, handoff, tombstone, compare].into_iter().flatten().min()
@@ -359,13 +359,13 @@ impl Dynamo {
             Step::Same { round } => self.on_same(now, from, round, effects),
             Step::Told { round, state } => self.on_state(now, from, round, &state, effects),
             Step::Store { round, key, state } => self.on_store(now, from, (round, key), state, effects),
-            Step::Stored { round, key } => self.on_stored(from, round, &key, effects),
+            Step::Stored { round, key } => self.on_stored(now, from, round, &key, effects),
             Step::Root { range, root } => self.on_root(from, range, root),
             Step::Branch { range, level, index, children } => {
                 self.on_branch(from, range, (level, index), &children);
             }
             Step::Bucket { range, bucket, is_answer, keys } => {
-                self.on_bucket(from, (range, bucket), is_answer, &keys);
+                self.on_bucket(now, from, (range, bucket), is_answer, &keys);
             }
         }
     }
@@ -373,8 +373,7 @@ impl Dynamo {
     fn on_timeout(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.check_timeouts(now, effects);
         self.compare_reads(now, effects);
-        self.send_handoffs(now, effects);
         self.examine_tombstones(now, effects);
-        self.compare(now);
+        self.compare(now, effects.last());
     }
 }

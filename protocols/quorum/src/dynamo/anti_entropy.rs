@@ -2,14 +2,18 @@
 //! another home. The two replicas follow differing branches, a few at a time, down to the buckets that differ. Then they send
 //! each other the states that differ.
 //!
-//! If a comparison leaves out branches, they would wait until all other ranges have had their turn. So in each interval, a replica also
-//! repeats one such comparison. A repeat only joins durable states, like any comparison, so it is safe at any time. It takes no turn away,
-//! so a lost repeat or a restart only delays the repair. Even if writes keep the trees apart, a replica begins at most two comparisons in an
-//! interval.
+//! These states leave as hints, so acknowledgements set their pace: see `handoff`.
+//!
+//! A comparison reaches at most 64 buckets. If it shows that the other home lacks a state that has been here
+//! for a whole interval, that home has probably missed more. All ranges of the two are then compared again as
+//! soon as the states are acknowledged. Writes in flight are younger, so they cause no repeat.
+//!
+//! A repeat only joins durable states, like any comparison, so it is safe at any time. It takes no turn away,
+//! so a lost repeat or a restart only delays the repair. Each repeat follows a repair, so the repeats end.
 
 use bytes::Bytes;
 use qlab_kernel::knob::Knob;
-use qlab_kernel::{NodeId, Time, mutant};
+use qlab_kernel::{Lsn, NodeId, Time, mutant};
 
 use super::Dynamo;
 use super::content::is_tombstone;
@@ -22,19 +26,40 @@ const BUCKET_KEYS_KNOB: Knob = Knob { usual: BUCKET_KEYS_MAX, tiny: 1 };
 const BRANCHES_MAX: Knob = Knob { usual: 4, tiny: 1 };
 
 impl Dynamo {
-    /// Begins the comparison whose turn it is, of one range with one other home, and repeats an unfinished one.
-    pub(super) fn compare(&mut self, now: Time) {
+    /// Begins the comparison whose turn it is, of one range with one other home.
+    pub(super) fn compare(&mut self, now: Time, last_record: Lsn) {
         if now < self.compare_at {
             return;
         }
         self.compare_at = now + self.config.anti_entropy_interval;
+        self.last_records = [self.last_records[1], last_record];
         let Some((peer, range)) = self.pairs.get(self.compared % self.pairs.len().max(1)).copied() else {
             return;
         };
         self.compared += 1;
         self.send_root(peer, range);
-        if let Some((peer, range)) = self.unfinished.pop_front_if(|repeat| *repeat != (peer, range)) {
-            self.send_root(peer, range);
+    }
+
+    /// Notes that a peer seems to lack the state of `key`, which is in record `lsn` here.
+    pub(super) fn note_lag(&mut self, peer: NodeId, key: &[u8], lsn: Lsn) {
+        if lsn <= self.last_records[0] && self.homes_of(key).contains(peer) {
+            self.lagging.insert(peer);
+        }
+    }
+
+    /// Compares all ranges with each lagging peer whose known differences are repaired.
+    pub(super) fn compare_lagging(&mut self) {
+        for peer in self.lagging.iter() {
+            if self.hints[usize::from(peer.0)].is_repairing() {
+                continue;
+            }
+            self.lagging.remove(peer);
+            for range in 0..self.ring.ranges() as u16 {
+                let homes = self.ring.homes(range);
+                if homes.contains(peer) && homes.contains(self.seat.me) {
+                    self.send_root(peer, range);
+                }
+            }
         }
     }
 
@@ -71,17 +96,13 @@ impl Dynamo {
     ) {
         let mine = self.store.tree(range).and_then(|tree| tree.children(level, index));
         let Some(mine) = mine else { return };
-        let mut differing = differing(self.seat.me, &mine, theirs);
-        for at in differing.by_ref().take(BRANCHES_MAX.get()) {
+        for at in differing(self.seat.me, &mine, theirs).take(BRANCHES_MAX.get()) {
             let child = index * CHILDREN as u16 + at as u16;
             if level + 1 == LEVELS {
                 self.send_bucket(from, range, child, false);
             } else {
                 self.send_branch(from, range, level + 1, child);
             }
-        }
-        if differing.next().is_some() && self.unfinished.iter().all(|(_, queued)| *queued != range) {
-            self.unfinished.push_back((from, range));
         }
     }
 
@@ -94,6 +115,7 @@ impl Dynamo {
     /// Sends the states that the peer lacks or that differ. The peer does the same with the answer.
     pub(super) fn on_bucket(
         &mut self,
+        now: Time,
         from: NodeId,
         (range, bucket): (u16, u16),
         is_answer: bool,
@@ -102,6 +124,7 @@ impl Dynamo {
         if !is_answer {
             self.send_bucket(from, range, bucket, true);
         }
+        let is_whole_bucket = theirs.len() < BUCKET_KEYS_KNOB.get();
         let theirs: std::collections::HashMap<&[u8], Digest> =
             theirs.iter().map(|(key, digest)| (&key[..], *digest)).collect();
         // A tombstone is sent only to a peer that holds the key. Another peer may have removed the tombstone already.
@@ -109,13 +132,13 @@ impl Dynamo {
             Some(digest) => *digest != entry.digest,
             None => !is_tombstone(&entry.state),
         });
-        let lacked: Vec<_> = lacked
-            .map(|entry| (Bytes::copy_from_slice(&entry.key), entry.state.clone(), entry.lsn))
-            .collect();
-        for (key, state, lsn) in lacked {
-            self.counts.exchanged += 1;
-            let round = self.incarnation.next_round();
-            self.send_after(lsn, from, Step::Store { round, key, state });
+        let lacked: Vec<_> = lacked.map(|entry| (entry.key.clone(), entry.lsn)).collect();
+        for (key, lsn) in lacked {
+            // If the peer has another state, that state shows which of the two replicas lags.
+            let is_absent = is_whole_bucket && !theirs.contains_key(&key[..]);
+            if self.hand_off_difference(now, from, key.clone()) && is_absent {
+                self.note_lag(from, &key, lsn);
+            }
         }
     }
 }

@@ -32,7 +32,8 @@ pub struct Config {
     /// Time after which an unanswered request is sent again. Hinted handoff repeats without end.
     #[serde(rename = "retry_interval_ms", deserialize_with = "millis")]
     pub retry_interval: Duration,
-    /// Time between two comparisons by a replica, each of one range with one other home. Each time, it may also repeat one that left out differences.
+    /// Time between two comparisons by a replica, each of one range with one other home. If one finds older
+    /// differences, all ranges of the two are compared once these are repaired.
     #[serde(rename = "anti_entropy_interval_ms", deserialize_with = "millis")]
     pub anti_entropy_interval: Duration,
     /// Minimum lifetime of a tombstone. A delayed message or a waiting operation may bring back a deleted value after that time.

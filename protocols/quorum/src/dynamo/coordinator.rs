@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use qlab_kernel::{Effects, Lsn, NodeId, NodeSet, Time};
+use qlab_parts::alarms::Alarm;
 
 use super::Dynamo;
 use super::content::State;
@@ -75,31 +76,33 @@ impl Dynamo {
                 Task::Store { .. } if operation.client.is_none() => self.end_store(now, round),
                 Task::Read(_) if operation.client.is_none() => self.end_read(now, round, effects),
                 Task::ConfirmTombstone { .. } => self.examine_again(now, round),
-                _ => {
-                    self.resend(round);
-                    self.alarms.set_again(now, alarm);
-                }
+                _ => self.resend(now, alarm, effects),
             }
         }
     }
 
-    fn resend(&mut self, round: u64) {
-        self.counts.repeats += 1;
+    /// Sends the request again where it may be lost, and to the replicas that were not asked at first.
+    fn resend(&mut self, now: Time, alarm: Alarm, effects: &Effects<Self>) {
+        let round = alarm.round;
         let Some(operation) = self.operations.get_mut(round) else { return };
         let (key, homes) = (operation.key.clone(), operation.homes);
         let stand_ins: NodeSet = self.ring.stand_ins(&key).filter(|_| self.config.sloppy).collect();
-        let all: NodeSet = homes.iter().chain(stand_ins.iter()).collect();
-        let (answered, state) = match &mut operation.task {
+        let all = homes.union(stand_ins);
+        let (first_asked, awaited, state) = match &mut operation.task {
             Task::Read(read) => {
-                read.asked = all;
-                (read.answered(), None)
+                (std::mem::replace(&mut read.asked, all), all.difference(read.answered()), None)
             }
-            Task::Store { holders, state, .. } => (*holders, Some(state.clone())),
-            Task::Learn(_) | Task::ConfirmTombstone { .. } => (NodeSet::EMPTY, None),
+            Task::Store { holders, state, .. } => (homes, all.difference(*holders), Some(state.clone())),
+            Task::Learn(_) | Task::ConfirmTombstone { .. } => {
+                (self.ring.homes_in_order(&key).take(1).collect(), homes, None)
+            }
         };
-        let asked = if matches!(operation.task, Task::Learn(_)) { homes } else { all };
+        let awaited = awaited.without(self.seat.me);
+        let unasked = if alarm.is_first() { awaited.difference(first_asked) } else { NodeSet::EMPTY };
+        let due = self.alarms.repeat(now, alarm, awaited, unasked, effects);
+        self.counts.repeats += u64::from(!due.is_empty());
         let lsn = self.store.get(&key).map_or(Lsn::ZERO, |entry| entry.lsn);
-        for peer in asked.without(self.seat.me).iter().filter(|peer| !answered.contains(*peer)) {
+        for peer in due.iter() {
             match &state {
                 Some(state) => {
                     let step = Step::Store { round, key: key.clone(), state: state.clone() };

@@ -6,7 +6,9 @@ use super::tombstones::SPARE_TIMERS;
 pub(crate) fn check(dynamo: &Dynamo) {
     assert!(dynamo.sessions.in_progress() <= dynamo.operations.count(), "a waiting command has no operation");
     assert!(dynamo.alarms.count() >= dynamo.operations.count(), "an operation has no alarm");
-    assert!(dynamo.handoffs.len() <= 2 * dynamo.store.len() + SPARE_TIMERS, "timers of handoffs pile up");
+    for hints in &dynamo.hints {
+        assert!(hints.len() <= 2 * dynamo.store.len() + SPARE_TIMERS, "hints pile up");
+    }
     let waits = dynamo.own.front().is_none_or(|(lsn, _)| *lsn > dynamo.durable);
     assert!(waits, "an own answer whose record is durable was not processed");
 }

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use bytes::Bytes;
-use qlab_kernel::{Effects, Lsn, Seat, Time, WallTime};
+use qlab_kernel::{Effects, Lsn, NodeSet, Seat, Time, WallTime};
 
 use super::content::is_tombstone;
+use super::handoff::Hints;
 use super::record::{Forgotten, Record, item_bytes};
 use super::ring::Ring;
 use super::store::Store;
@@ -45,15 +46,14 @@ pub(crate) fn recover(
         uncompared_at: now,
         learning: HashMap::new(),
         spent: BTreeMap::new(),
-        handoffs: VecDeque::new(),
-        handoff_timers: 0,
+        hints: vec![Hints::default(); seat.members.len()],
         forgetting: BTreeMap::new(),
-        handoffs_at: now,
         tombstones: VecDeque::new(),
         pairs: pairs(ring, seat),
         compared: 0,
         compare_at: now + config.anti_entropy_interval,
-        unfinished: VecDeque::new(),
+        lagging: NodeSet::EMPTY,
+        last_records: [effects.last(); 2],
         counts: Counts::default(),
     };
     records.for_each(|(lsn, record)| dynamo.replay(lsn, record));
@@ -120,7 +120,7 @@ impl Dynamo {
 mod tests {
     use std::collections::BTreeSet;
 
-    use qlab_kernel::{NodeId, NodeSet};
+    use qlab_kernel::NodeId;
 
     use super::*;
 

@@ -40,6 +40,7 @@ impl Dynamo {
         let (has_value, last_record) = (state.values().any(|it| !it.is_deletion()), effects.last());
         let lsn = self.absorb(now, &key, state, effects);
         if has_value && lsn <= last_record {
+            self.note_lag(from, &key, lsn);
             self.tell_of_deletion(from, &key);
         }
         self.send_after(lsn, from, Step::Stored { round, key });

@@ -1,6 +1,6 @@
 //! The keys and states that a replica holds, and the Merkle trees of its ranges.
 
-use qlab_kernel::{Lsn, NodeId, NodeSet};
+use qlab_kernel::{Lsn, NodeId, NodeSet, Time};
 use qlab_parts::internal::{Group, ShortKey};
 use qlab_parts::{Keyed, Table};
 
@@ -21,10 +21,11 @@ pub(crate) struct Entry {
     pub(crate) lsn: Lsn,
     /// Homes that have not acknowledged this state. It is sent to them until they do (hinted handoff).
     pub(crate) unacknowledged: NodeSet,
-    /// Round of the handoff. It changes with the state, so that the acknowledgement of an older state does not count for this one.
+    /// Round of the handoff. It changes with each write of this replica, and outside the homes with every new
+    /// state. So the acknowledgement of an older state does not count.
     pub(crate) round: u64,
-    /// The number of the timer of its handoff, if one is scheduled.
-    pub(crate) timer: Option<u64>,
+    /// When a write sent the state of this round to the homes; `None` if none did.
+    pub(crate) sent_at: Option<Time>,
 }
 
 impl Keyed for Entry {

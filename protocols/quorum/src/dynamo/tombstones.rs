@@ -16,7 +16,7 @@ use super::operation::{Operation, Task};
 
 /// Maximum number of tombstones that are examined at a time.
 const TOMBSTONES_MAX: Knob = Knob { usual: 256, tiny: 1 };
-/// Timers of tombstones, or of handoffs, beyond two for each key, from which the obsolete ones are dropped.
+/// Timers of tombstones, or hints for a home, beyond two for each key, from which obsolete ones are dropped.
 pub(crate) const SPARE_TIMERS: usize = 16;
 
 impl Dynamo {

@@ -111,7 +111,7 @@ impl Dynamo {
         let round = self.begin(now, Operation { key: key.clone(), homes, client: Some(client), task });
         if let Some(entry) = self.store.get_mut(&key) {
             entry.unacknowledged = homes.without(me);
-            entry.round = round;
+            (entry.round, entry.sent_at) = (round, Some(now));
         }
         for home in homes.without(me).iter() {
             // Gated: the dot must be durable first, or it could be given to another write after a crash.
@@ -145,8 +145,16 @@ impl Dynamo {
         }
     }
 
-    pub(super) fn on_stored(&mut self, from: NodeId, round: u64, key: &[u8], effects: &mut Effects<Self>) {
+    pub(super) fn on_stored(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        round: u64,
+        key: &[u8],
+        effects: &mut Effects<Self>,
+    ) {
         self.renew_credit(round);
+        self.hints[usize::from(from.0)].acknowledge(now, round);
         self.add_holder(round, from);
         self.progress_store(round, effects);
         if let Some(entry) = self.store.get_mut(key).filter(|entry| entry.round == round) {
@@ -170,7 +178,7 @@ impl Dynamo {
             effects.reply_early(client.0, client.1, ReplyBody::Written(outcome));
         }
         if operation.client.is_none() && homes.iter().all(|home| held.contains(home)) {
-            // No handoff is needed. A later state of the key has an operation or a timer of its own.
+            // No handoff is needed. A later state of the key has an operation or a hint of its own.
             self.operations.remove(round);
         }
     }
