@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use qlab_kernel::{NodeId, NodeSet};
+use qlab_kernel::{NodeId, NodeSet, Time};
 
 use crate::ids::{Ballot, Id, Prefix};
 use crate::record::Decision;
@@ -20,6 +20,8 @@ pub(crate) struct Attempt {
     pub(crate) answered: NodeSet,
     /// Ticks since the stage began.
     pub(crate) ticks: u64,
+    /// When the question was last sent, or the proposal that it needs.
+    pub(crate) asked_at: Time,
 }
 
 #[derive(Debug)]
@@ -44,15 +46,18 @@ pub(crate) enum Stage {
 }
 
 impl Attempt {
-    pub(crate) const fn new(stage: Stage) -> Self {
-        Self { stage, answered: NodeSet::EMPTY, ticks: 0 }
+    pub(crate) const fn new(stage: Stage, asked_at: Time) -> Self {
+        Self { stage, answered: NodeSet::EMPTY, ticks: 0, asked_at }
     }
 }
 
 impl EPaxos {
     /// Begins a stage.
     pub(crate) fn enter(&mut self, id: Id, stage: Stage) {
-        self.attempts.insert(id, Attempt::new(stage));
+        let instance = self.instances.held(id);
+        // In the first ballot, the proposal left before the question.
+        let asked_at = if instance.promised == Ballot::FIRST { instance.proposed_at } else { self.now };
+        self.attempts.insert(id, Attempt::new(stage, asked_at));
         self.ask(id, self.seat.members);
     }
 

@@ -5,10 +5,12 @@
 //! peer had discarded before the first, and it discards them too. It keeps its votes and promises for all other instances.
 //!
 //! An answer may take many timeouts, if each of its messages takes less than one. A fetch is repeated only when its answer stops arriving.
+//! The peer ignores the repeated fetch while that answer is under way, which equals a lost message.
 //!
 //! A replica whose syncs take longer than a timeout is silent for that long, and its peers report it as disconnected. So it also fetches from
 //! such peers, and a copy continues while answers arrive. The argument above holds for any peer and any duration of a copy.
 
+use qlab_kernel::path::Fate;
 use qlab_kernel::{Event, Index, NodeId, mutant};
 
 use crate::ids::{Id, Prefix};
@@ -41,6 +43,13 @@ struct Copying {
     next_place: u64,
     /// Fetches since the last piece.
     unanswered: u32,
+}
+
+/// Where the answer to a fetch begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Start {
+    Instance(Option<Id>),
+    Place(u64),
 }
 
 impl CatchUp {
@@ -104,7 +113,10 @@ impl EPaxos {
         }
     }
 
-    pub(crate) fn on_fetch(&mut self, from: NodeId, round: u64, ids: &[Id]) {
+    pub(crate) fn on_fetch(&mut self, from: NodeId, round: u64, ids: &[Id], effects: &Effects) {
+        if !self.begin_answer(from, Start::Instance(ids.first().copied()), effects) {
+            return;
+        }
         if ids.iter().any(|id| self.instances.floor.discarded.contains(*id)) {
             return self.send_registers(from, round, 0);
         }
@@ -119,7 +131,25 @@ impl EPaxos {
         self.send(from, Step::Fetched { round });
     }
 
-    pub(crate) fn send_registers(&mut self, to: NodeId, round: u64, mut place: usize) {
+    pub(crate) fn on_fetch_registers(&mut self, from: NodeId, round: u64, place: u64, effects: &Effects) {
+        if self.begin_answer(from, Start::Place(place), effects) {
+            self.send_registers(from, round, place as usize);
+        }
+    }
+
+    /// Returns false if the same answer is still under way.
+    fn begin_answer(&mut self, to: NodeId, start: Start, effects: &Effects) -> bool {
+        if let Some((last, sent_at)) = self.last_answers.get(&to)
+            && *last == start
+            && effects.path(to).fate(*sent_at) == Fate::UnderWay
+        {
+            return false;
+        }
+        self.last_answers.insert(to, (start, self.now));
+        true
+    }
+
+    fn send_registers(&mut self, to: NodeId, round: u64, mut place: usize) {
         for _ in 0..self.config.bounds.answer_records {
             let copies = self.store.copies(place, self.config.limits.record_bytes());
             let (incarnation, floor) = (self.incarnation.number(), self.instances.floor.clone());

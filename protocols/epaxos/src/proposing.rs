@@ -100,7 +100,7 @@ impl EPaxos {
         self.proposing.uncommitted.insert(id);
         self.counts.instances += 1;
         let initial = proposal.initial.clone();
-        self.attempts.insert(id, Attempt::new(Stage::PreAccepting(initial.clone())));
+        self.attempts.insert(id, Attempt::new(Stage::PreAccepting(initial.clone()), self.now));
         // Early: see the rules of this module.
         self.broadcast_early(&Step::Proposal { id, proposal });
         self.broadcast_early(&Step::Ask { id, ballot: Ballot::FIRST, question: Question::PreAccept });

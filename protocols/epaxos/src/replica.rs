@@ -7,7 +7,7 @@ use qlab_kernel::{Input, Lsn, NodeId, Protocol, Readings, Seat, Time};
 use qlab_parts::{Configuration, Coordinator, Incarnation, Outbox, OwnSessions, Steps};
 
 use crate::attempt::Attempt;
-use crate::catch_up::CatchUp;
+use crate::catch_up::{CatchUp, Start};
 use crate::ids::Id;
 use crate::instances::Instances;
 use crate::journal::Journal;
@@ -50,6 +50,8 @@ pub struct EPaxos {
 
     pub(crate) peers: Peers,
     pub(crate) catch_up: Option<CatchUp>,
+    /// The last answer to each peer's fetches, and when it was sent.
+    pub(crate) last_answers: BTreeMap<NodeId, (Start, Time)>,
     pub(crate) next_tick: Time,
     /// The record for which the messages of the last tick wait.
     pub(crate) tick_record: Lsn,
@@ -162,6 +164,7 @@ impl EPaxos {
             blocked: BTreeMap::new(),
             peers: Peers::new(seat.peers()),
             catch_up: None,
+            last_answers: BTreeMap::new(),
             next_tick: now,
             tick_record: Lsn::ZERO,
             outbox: Outbox::new(seat.peers()),
@@ -186,8 +189,8 @@ impl EPaxos {
             Step::Progress { committed, discarded, receives, has_majority } => {
                 self.peers.on_progress(from, &committed, &discarded, receives, has_majority)
             }
-            Step::Fetch { round, ids } => self.on_fetch(from, round, &ids),
-            Step::FetchRegisters { round, place } => self.send_registers(from, round, place as usize),
+            Step::Fetch { round, ids } => self.on_fetch(from, round, &ids, effects),
+            Step::FetchRegisters { round, place } => self.on_fetch_registers(from, round, place, effects),
             Step::Registers { piece } => self.on_registers(from, piece, effects),
             Step::Fetched { round } => self.on_fetched(round),
         }

@@ -5,8 +5,12 @@
 //!
 //! The writes of a no-op return in a new instance, whose ballots begin anew. So each owner has a back-off too, which grows when its proposals
 //! become no-ops. It applies only while the owner is connected to this replica and to a majority, and so can finish its instances.
+//!
+//! A question is repeated only to the peers for which [`qlab_kernel::path`] allows it, which it does after a
+//! bounded time on every working connection.
 
-use qlab_kernel::{NodeId, NodeSet};
+use qlab_kernel::path::Fate;
+use qlab_kernel::{NodeId, NodeSet, Time};
 
 use crate::attempt::Stage;
 use crate::config::WINDOW_INSTANCES_MAX;
@@ -35,9 +39,9 @@ impl EPaxos {
             return;
         }
         self.report_progress();
-        self.retry_attempts();
+        self.retry_attempts(effects);
         self.take_own_steps(effects);
-        self.retry_reads();
+        self.retry_reads(effects);
         self.retry_catch_up();
         self.seat.members.iter().for_each(|owner| self.recover_overdue(owner, effects));
         self.take_own_steps(effects);
@@ -58,11 +62,28 @@ impl EPaxos {
         }
     }
 
-    fn retry_attempts(&mut self) {
+    /// The connected peers that need a question again if they have not answered it, once its retry is due.
+    pub(crate) fn peers_to_ask_again(&self, asked_at: Time, effects: &Effects) -> NodeSet {
+        let interval = self.config.recovery_timeout * RETRY_TICKS as u32 / TIMEOUT_TICKS as u32;
+        let needs_it = |peer: &NodeId| {
+            let path = effects.path(*peer);
+            // The ticks have measured the wait for a lost question.
+            path.fate(asked_at) == Fate::Lost || path.is_resend_due(self.now, asked_at, interval)
+        };
+        self.peers.connected().iter().filter(needs_it).collect()
+    }
+
+    fn retry_attempts(&mut self, effects: &Effects) {
         let due = self.attempts.iter_mut().filter_map(|(id, it)| is_retry_due(&mut it.ticks).then_some(*id));
         for id in due.collect::<Vec<_>>() {
-            if !self.take_slow_path(id) {
-                self.ask(id, self.peers.connected());
+            if self.take_slow_path(id) {
+                continue;
+            }
+            let attempt = &self.attempts[&id];
+            let peers = self.peers_to_ask_again(attempt.asked_at, effects).difference(attempt.answered);
+            if !peers.is_empty() {
+                self.attempts.entry(id).and_modify(|attempt| attempt.asked_at = self.now);
+                self.ask(id, peers);
             }
         }
     }

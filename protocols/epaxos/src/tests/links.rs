@@ -2,12 +2,14 @@
 
 use std::collections::VecDeque;
 
-use qlab_kernel::{Batch, Command, Input, NodeId, Request, Sequence, SessionId};
+use qlab_kernel::path::Path;
+use qlab_kernel::{Batch, Command, Input, NodeId, Request, Sequence, SessionId, Time};
 use qlab_parts::Steps;
 
 use super::Net;
 use crate::Config;
 use crate::config::BOUNDS;
+use crate::ids::Id;
 use crate::step::Step;
 
 /// One tick of all replicas. Delivers the messages on timely links, and returns the other messages.
@@ -97,4 +99,39 @@ fn a_distant_owner_commits_a_conflicting_write_and_its_back_off_decays() {
     assert_eq!(net.value(0, "k").matches('0').count(), 1);
     net.ticks(2000, &[0, 1, 2]);
     assert_eq!(net.core(1).peers.back_off(NodeId(0)), 0);
+}
+
+const UNDER_WAY: Path = Path { under_way_since: Some(Time(0)), ..Path::UNKNOWN };
+
+#[test]
+fn proposals_and_reads_are_not_sent_again_while_they_are_under_way() {
+    for (path, is_repeated) in [(UNDER_WAY, false), (Path::UNKNOWN, true)] {
+        let mut net = Net::new(3);
+        net.replicas[0].effects.set_paths(&[path; 3]);
+        net.append(0, "a");
+        let get = Command::Get { key: b"b" }.to_bytes();
+        net.request(0, Request::Read(Batch::of(SessionId(9), Sequence(1), &[&get])));
+        net.flying.clear();
+        net.ticks(8, &[0, 1, 2]);
+        assert_eq!(net.answers.len(), if is_repeated { 2 } else { 0 });
+    }
+}
+
+#[test]
+fn a_repeated_fetch_is_ignored_while_its_answer_is_under_way() {
+    let mut net = Net::new(3);
+    let fetch = |number| Step::Fetch { round: 1, ids: vec![Id::new(NodeId(0), number)] };
+    let copy = |place| Step::FetchRegisters { round: 1, place };
+    let mut is_answered = |path, step| {
+        net.replicas[0].effects.set_paths(&[path; 3]);
+        net.flying.clear();
+        net.deliver((2, 0, Steps { steps: vec![step] }));
+        !net.flying.is_empty()
+    };
+    for (step, next) in [(fetch(1), fetch(2)), (copy(0), copy(1))] {
+        assert!(is_answered(UNDER_WAY, step.clone()));
+        assert!(!is_answered(UNDER_WAY, step.clone()));
+        assert!(is_answered(Path::UNKNOWN, step));
+        assert!(is_answered(UNDER_WAY, next));
+    }
 }
