@@ -21,6 +21,8 @@ pub(crate) struct Attempt<V, C> {
     pub(crate) seen: Ballot,
     /// Number of back-offs since the last decision.
     pub(crate) rejections: u32,
+    /// Set while phase 1 waits for another proposer.
+    pub(crate) yields_until: Option<Time>,
     /// How often a step was repeated for lack of answers.
     pub(crate) repeats: u32,
     /// When the question of the phase was last sent.
@@ -56,6 +58,7 @@ impl<V, C> Attempt<V, C> {
             commands,
             seen: Ballot::ZERO,
             rejections: 0,
+            yields_until: None,
             repeats: 0,
             asked_at: Time(0),
             round_trips: 0,

@@ -52,6 +52,7 @@
 //! | [`requests`], `commands` | client requests; commands that wait for an answer |
 //! | [`change`] | change functions: what commands do |
 //! | [`proposer`] | phase 1, phase 2, **when a state is chosen** |
+//! | `contention` | how competing proposers take turns |
 //! | [`acceptor`] | promises and accepts |
 //! | [`read`] | reads |
 //!
@@ -59,7 +60,8 @@
 //!
 //! A change costs one round trip and one sync at the replica that made the last one, and two of each elsewhere. A log with a stable
 //! leader always needs one of each, but stops while it elects a leader. Replicas that change the same register at the same time
-//! reject each other's ballots and back off. The paper avoids this by sending all commands for a key to the same replica.
+//! take turns, each with both phases. The paper avoids this by sending all commands for a key to the same
+//! replica.
 //!
 //! Membership changes (§2.3) and the removal of deleted registers (§3.1) are not supported: deleted keys keep their ballots for
 //! ever, because another replica may still hold an older state.
@@ -68,6 +70,7 @@ pub mod acceptor;
 pub mod change;
 mod commands;
 pub mod config;
+mod contention;
 pub mod proposer;
 pub mod read;
 pub mod record;

@@ -36,6 +36,9 @@ impl CasPaxos {
                 return self.instances.answer(from, place, Step::Rejected { ballot, promised });
             }
             self.instances.accept(place, ballot, state);
+            if from != self.instances.seat.me {
+                self.end_yielding(place);
+            }
         }
         // The proposer's next ballot needs no phase 1 (§2.2.1). A repeated proposal needs this promise, too: a record can end
         // between an accept and its promise, and a crash can lose the next record.

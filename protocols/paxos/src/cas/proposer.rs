@@ -39,7 +39,10 @@ impl RegisterProtocol for CasPaxos {
 
     /// Phase 1a.
     fn prepare(&mut self, now: Time, place: Place) {
-        let ballot = self.instances.next_ballot(place, Ballot::ZERO);
+        if self.yield_to_rival(now, place) {
+            return;
+        }
+        let ballot = self.next_ballot(place);
         mutant!(CAS_SHARED_BALLOT, ballot = Ballot { node: NodeId(0), incarnation: 0, ..ballot });
         let round = self.instances.journal.incarnation.next_round();
         // Early: the ballot contains the incarnation. So no other proposer ever uses it, even if a crash loses this replica's own promise.
