@@ -211,6 +211,9 @@ pub struct Recorder {
     span_ns: Option<u64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     groups: Vec<GroupRecord>,
+    /// Commands sent again in each slice, up to the last slice that has any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    retries: Vec<u64>,
 }
 
 impl Recorder {
@@ -234,6 +237,7 @@ impl Recorder {
             tally: Tally::default(),
             span_ns: None,
             groups: Vec::new(),
+            retries: Vec::new(),
         }
     }
 
@@ -289,6 +293,27 @@ impl Recorder {
         }
     }
 
+    /// Records that commands were sent again at `now_ns`.
+    pub(crate) fn retried(&mut self, commands: u64, now_ns: u64) {
+        if self.window.contains(now_ns) {
+            self.add_retries(((now_ns - self.window.start_ns) / self.slice_ns) as usize, commands);
+        }
+    }
+
+    fn add_retries(&mut self, slice: usize, commands: u64) {
+        if self.retries.len() <= slice {
+            self.retries.resize(slice + 1, 0);
+        }
+        self.retries[slice] += commands;
+    }
+
+    /// The commands that were sent again in these slices of a continuous window.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn retries(&self, slices: std::ops::Range<usize>) -> u64 {
+        self.retries.iter().take(slices.end).skip(slices.start).sum()
+    }
+
     /// Records that a lock was granted at `now_ns`, after its last holder had released it, or had died if `dead`, at `left_ns`.
     pub fn handed_over(&mut self, left_ns: u64, dead: bool, now_ns: u64) {
         if self.window.contains(now_ns) {
@@ -336,6 +361,9 @@ impl Recorder {
             add(&mut mine.response, &theirs.response);
         }
         self.slices.extend(other.slices.iter().skip(self.slices.len()).cloned());
+        for (slice, commands) in other.retries.iter().enumerate() {
+            self.add_retries(slice, *commands);
+        }
         self.answers.merge(&other.answers);
         self.add_groups(other, 0);
         self.tracked.extend(&other.tracked);

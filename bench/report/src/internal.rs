@@ -19,6 +19,7 @@ pub use crate::format::{
     origin::Origin,
     outage::Outage,
     prediction::{Bottleneck, Doubled, Prediction, ReplicaUse, Resource},
+    recovery::{DEGRADED_SHARE, Recovery},
     run_dir::{
         compressed::compress,
         stored::{of_contents, read_any},

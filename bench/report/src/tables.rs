@@ -26,5 +26,6 @@ pub(crate) mod study;
 pub(crate) mod summary;
 pub mod table;
 pub(crate) mod table_csv;
+mod unrecovered;
 pub(crate) mod usage;
 pub(crate) mod what_if;

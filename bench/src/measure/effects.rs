@@ -11,19 +11,14 @@ use qlab_loadgen::answers::Answers;
 use qlab_loadgen::internal::Silence;
 use qlab_loadgen::recorder::{Recorder, Slice};
 use qlab_loadgen::window::Window;
+use qlab_report::internal::{DEGRADED_SHARE, Outage, Recovery};
 use qlab_report::quantiles::is_known;
-use qlab_report::{FaultEffect, OUTAGE};
+use qlab_report::{FaultEffect, OUTAGE, OVERLOAD_KIND};
 
 pub use self::promptness::Loop;
 use crate::measure::nemesis::Strike;
 use crate::plan::Kind;
 
-/// Share of the throughput before the first fault below which a slice counts as degraded.
-const DEGRADED_SHARE: f64 = 0.5;
-/// Share of that throughput from which a slice counts as recovered.
-const RECOVERED_SHARE: f64 = 0.95;
-/// Recovered slices in a row that end the effects of a fault.
-const RECOVERED_SLICES: usize = 3;
 /// Standard deviations by which chance alone may lower the number of Poisson arrivals in a slice.
 const CHANCE_DEVIATIONS: f64 = 4.0;
 
@@ -44,10 +39,37 @@ pub fn outage(recorder: &Recorder, kind: Loop) -> Option<FaultEffect> {
     Trace::of(recorder, kind).outage()
 }
 
-/// The longest time without an answer after each fault.
-pub(crate) fn silences(strikes: &[Strike], recorder: &Recorder) -> impl Iterator<Item = Option<Silence>> {
-    let spans = strikes.iter().map(|strike| span(strike, strikes, recorder.window()));
-    spans.map(|span| span.map(|(at_ns, until_ns)| recorder.longest_silence(at_ns, until_ns)))
+/// The further metrics of each of `faults`, which are the [`effects`] of `strikes` or the [`outage`].
+/// `client_ns` gives the clients' part of a silence.
+pub(super) fn outages(
+    faults: &[FaultEffect],
+    strikes: &[Strike],
+    recorder: &Recorder,
+    kind: Loop,
+    client_ns: impl Fn(&Silence) -> Option<u64>,
+) -> Vec<Outage> {
+    let (trace, window) = (Trace::of(recorder, kind), recorder.window());
+    let first_ns = faults.iter().filter_map(|fault| Some(window.start_ns + fault.at_ns?)).min();
+    let mut outages = Vec::new();
+    for (place, fault) in faults.iter().enumerate() {
+        let span = match strikes.get(place) {
+            Some(strike) => span(strike, strikes, window),
+            None => fault.at_ns.map(|at_ns| (window.start_ns + at_ns, window.end_ns)),
+        };
+        let (Some(span), Some(first_ns)) = (span, first_ns) else {
+            outages.push(Outage::default());
+            continue;
+        };
+        let (silence, is_planned) = (recorder.longest_silence(span.0, span.1), place < strikes.len());
+        let mut outage = Outage::new(fault.unavailable_ns, client_ns(&silence).filter(|_| is_planned));
+        outage.retries = Some(recorder.retries(trace.slices(span)));
+        if fault.recovered_ns.is_none() {
+            outage.is_cut_off = silence.time_ns.end == span.1;
+            outage.recovered_min_ns = trace.recovered_min_ns(fault, first_ns, span);
+        }
+        outages.push(outage);
+    }
+    outages
 }
 
 /// The time in which the effects of a fault are counted; `None` if it did not strike in the window, which may have been cut short.
@@ -235,15 +257,31 @@ impl<'a> Trace<'a> {
         (degraded.count() as u64 * self.slice_ns).min(span.1 - span.0)
     }
 
-    /// Time to the first recovered slices that no degraded one follows.
     fn recovered_ns(&self, span: (u64, u64), shares: &[f64]) -> Option<u64> {
-        let slices = self.slices(span);
-        let last_degraded = slices.clone().rev().find(|slice| shares[*slice] < DEGRADED_SHARE);
-        let from = last_degraded.map_or(slices.start, |slice| slice + 1);
-        let is_usual = |slice: usize| shares[slice] >= RECOVERED_SHARE;
-        let run_begins = |first: &usize| (*first..first + RECOVERED_SLICES).all(is_usual);
-        let first = (from..(slices.end + 1).saturating_sub(RECOVERED_SLICES)).find(run_begins)?;
-        Some((self.window.start_ns + first as u64 * self.slice_ns).saturating_sub(span.0))
+        match Recovery::of(&shares[self.slices(span)]) {
+            Recovery::At(slice) => Some(self.since_strike_ns(span, slice)),
+            Recovery::NotBefore(_) => None,
+        }
+    }
+
+    /// The earliest time of a recovery that the span does not show; `None` without a usual throughput.
+    fn recovered_min_ns(&self, fault: &FaultEffect, first_ns: u64, span: (u64, u64)) -> Option<u64> {
+        match &fault.kind[..] {
+            OUTAGE => fault.unavailable_ns,
+            OVERLOAD_KIND => Some(self.since_strike_ns(span, self.slices(span).len())),
+            _ => {
+                let shares = self.shares(first_ns, self.usual(first_ns)?);
+                let (Recovery::At(slice) | Recovery::NotBefore(slice)) =
+                    Recovery::of(&shares[self.slices(span)]);
+                Some(self.since_strike_ns(span, slice))
+            }
+        }
+    }
+
+    /// Time from the strike to the start of one of the span's slices.
+    fn since_strike_ns(&self, span: (u64, u64), slice: usize) -> u64 {
+        let slice = self.slices(span).start + slice;
+        (self.window.start_ns + slice as u64 * self.slice_ns).saturating_sub(span.0)
     }
 
     /// The slices from that of the strike to the last whole one before the horizon.

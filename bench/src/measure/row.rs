@@ -6,7 +6,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use qlab_loadgen::arrivals::Load as Offered;
 use qlab_loadgen::mix::Class;
-use qlab_report::internal::{Extras, MemoryReading, Outage, Sample};
+use qlab_report::internal::{Extras, MemoryReading, Sample};
 use qlab_report::quantiles::{is_known, samples};
 use qlab_report::tail::Course;
 use qlab_report::{
@@ -17,7 +17,7 @@ use qlab_system::Counter;
 
 use crate::cluster::used::Used;
 use crate::common::clock::milliseconds;
-use crate::measure::effects::{Loop, effects, outage, silences};
+use crate::measure::effects::{Loop, effects, outage, outages};
 use crate::measure::expected::{expected_cost, expected_latency};
 use crate::measure::validity::{Facts, validity};
 use crate::measure::{Measurement, busiest, sites};
@@ -63,11 +63,10 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
     };
     let [read_ns, write_ns] = sites::reads_and_writes(recorder, cell.operations_per_request);
     let lost = if survivors.is_some() { sites::lost(point) } else { Vec::new() };
-    let outages = silences(&measured.strikes, survivors.as_ref().unwrap_or(recorder))
-        .map(|silence| sites::client_ns(measured, silence, |site| !lost.contains(&site)))
-        .zip(&cell.faults)
-        .map(|(client_ns, fault)| Outage::new(fault.unavailable_ns, client_ns))
-        .collect();
+    let outages =
+        outages(&cell.faults, &measured.strikes, survivors.as_ref().unwrap_or(recorder), kind, |silence| {
+            sites::client_ns(measured, silence, |site| !lost.contains(&site))
+        });
     let (by_site, prediction) = (sites::figures(point, measured), measured.prediction.clone());
     let turns = window.turns.as_ref().map(|turns| turns.all.clone()).unwrap_or_default();
     let outstanding = match point.load {

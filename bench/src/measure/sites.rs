@@ -80,11 +80,11 @@ pub(super) fn lost(point: &Point) -> Vec<usize> {
 /// The part of a silence that is due to the clients at some sites. Load generators have the sites in turn.
 pub(super) fn client_ns(
     measured: &Measurement,
-    silence: Option<Silence>,
+    silence: &Silence,
     has_site: impl Fn(usize) -> bool,
 ) -> Option<u64> {
     let sites = measured.by_site.len().max(1);
-    measured.explained.as_ref()?.arrivals.client_ns(&silence?, |generator| has_site(generator % sites))
+    measured.explained.as_ref()?.arrivals.client_ns(silence, |generator| has_site(generator % sites))
 }
 
 /// What a fault did to the clients at `site`, if it is the loss of a site.
@@ -133,7 +133,7 @@ fn loss(
         is_lost,
         leader_site: strike.leader_after.map(|leader| placement.replicas[leader].clone()),
         unavailable_ns: silence.as_ref().map(Silence::len_ns),
-        client_ns: client_ns(measured, silence, |other| other == site),
+        client_ns: silence.and_then(|silence| client_ns(measured, &silence, |other| other == site)),
         after_ns: Quantiles::of_samples(
             &after,
             samples(after.len(), measured.outcome.counters.operations_per_request()),

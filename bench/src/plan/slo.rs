@@ -175,6 +175,9 @@ fn figure_miss(quantity: &Quantity, cell: &Cell, term: &Term) -> Option<String> 
     }
     let round = &Round::of(cell);
     match (quantity.of(round), quantity.longest(round)) {
+        (Some(value), _) if quantity.lower_bound(round).is_some() => {
+            Some(format!("it is at least {}: the system did not recover", quantity.form()(value)))
+        }
         (Some(value), _) => term.beyond(value).map(|value| format!("it is {value}")),
         (None, Some(longest)) => term.beyond(longest).map(|longest| too_few(&longest)),
         // That is not the system's miss. The run reports the fault as not tested.

@@ -293,7 +293,7 @@ fn products() {
     within(5.0.., [to_raft / ratio("etcd", "raft", "saturated /s")]);
     let gap = |system| page.figure(&[system], "unavailable");
     ascending([gap("raft"), 0.25, gap("zookeeper"), 0.5, 1.5, gap("etcd"), 1.7, 4.0, gap("valkey"), 4.2]);
-    assert_eq!(page.entries(&["valkey"], "recovered"), ["not"]);
+    assert_eq!(page.entries(&["valkey"], "recovered"), ["≥ 6.00 s (not 4/4)"]);
 }
 
 #[test]

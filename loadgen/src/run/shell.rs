@@ -33,6 +33,8 @@ pub(super) struct Shell<T> {
     history_taker: Option<Sender<Piece>>,
     pub(super) handed_over_ns: Option<u64>,
     pub(super) counters_before: Counters,
+    /// The driver's count of retries when they were last recorded.
+    recorded_retries: u64,
     /// `None` unless it runs in a model that counts work.
     reported: Option<Reported>,
 }
@@ -77,6 +79,7 @@ impl<T: Target> Shell<T> {
             history_taker: spec.history_taker.clone(),
             handed_over_ns: None,
             counters_before: Counters::default(),
+            recorded_retries: 0,
             reported: qlab_os::model::is_counted().then(Reported::default),
         })
     }
@@ -162,6 +165,11 @@ impl<T: Target> Shell<T> {
 
     pub(super) fn carry_out(&mut self) {
         self.driver.advance(self.now_ns);
+        let retries = self.driver.counters().retries;
+        if retries > self.recorded_retries {
+            self.driver.recorder().retried(retries - self.recorded_retries, self.now_ns);
+            self.recorded_retries = retries;
+        }
         if let Some(reported) = &mut self.reported {
             reported.update(self.driver.counters());
         }

@@ -1,5 +1,6 @@
 //! The figures of a row. Each is one line of the [`list`], from which tables, exports, `--slo`, `compare` and `trend` take it.
 
+mod bounds;
 mod definition;
 #[rustfmt::skip]
 mod list;
@@ -256,6 +257,11 @@ impl Quantity {
     /// Whether it is a time until writes are visible.
     pub fn is_visibility(&self) -> bool {
         self.times() == Some(Times::Visibility)
+    }
+
+    /// Whether release 0.4.0 lacks it.
+    pub(crate) fn is_added(&self) -> bool {
+        self.definition().is_added
     }
 
     pub(crate) fn is_capacity(&self) -> bool {

@@ -98,7 +98,14 @@ impl Extras {
             }
         }
         let outage = |at: usize| {
-            Outage::new(cell.faults[at].unavailable_ns, cell.counters.get(&outage_key(at)).copied())
+            let [client_ns, is_cut_off, recovered_min_ns, retries] =
+                outage_keys(at).map(|key| cell.counters.get(&key).copied());
+            Outage {
+                is_cut_off: is_cut_off.is_some(),
+                recovered_min_ns,
+                retries,
+                ..Outage::new(cell.faults[at].unavailable_ns, client_ns)
+            }
         };
         Self {
             by_site: json_in(cell, BY_SITE),
@@ -128,9 +135,12 @@ impl Extras {
             cell.counters
                 .extend(known.filter_map(|(name, value)| Some((format!("{group}.{name}"), value.as_u64()?))));
         }
-        cell.counters.extend(
-            self.outages.iter().enumerate().filter_map(|(at, it)| Some((outage_key(at), it.client_ns?))),
-        );
+        for (at, it) in self.outages.iter().enumerate() {
+            let values = [it.client_ns, it.is_cut_off.then_some(1), it.recovered_min_ns, it.retries];
+            for (key, value) in outage_keys(at).into_iter().zip(values) {
+                cell.counters.extend(value.map(|value| (key, value)));
+            }
+        }
         for (key, text) in [
             (BY_SITE, (!self.by_site.is_empty()).then(|| serde_json::to_string(&self.by_site))),
             (OUTSTANDING, self.outstanding.map(|it| serde_json::to_string(&it))),
@@ -263,8 +273,8 @@ fn split(key: &str) -> Option<(&str, &str)> {
     key.split_once('.').filter(|(group, _)| FAMILIES.contains(group))
 }
 
-fn outage_key(fault: usize) -> String {
-    format!("outage.{fault}.client_ns")
+fn outage_keys(fault: usize) -> [String; 4] {
+    ["client_ns", "is_cut_off", "recovered_min_ns", "retries"].map(|name| format!("outage.{fault}.{name}"))
 }
 
 #[cfg(test)]

@@ -177,7 +177,9 @@ mod tests {
         let missed = FaultEffect { node: None, at_ns: None, until_ns: None, recovered_ns: None, ..fault() };
         let mut first = cell();
         first.faults = vec![FaultEffect { answered: Some(7), successor: Some(2), ..fault() }, missed];
-        Extras { outages: vec![Outage::new(None, Some(5))], ..Extras::default() }.store(&mut first);
+        let (recovered_min_ns, retries) = (Some(6), Some(0));
+        let outage = Outage { is_cut_off: true, recovered_min_ns, retries, ..Outage::new(None, Some(5)) };
+        Extras { outages: vec![outage], ..Extras::default() }.store(&mut first);
         let mut csv = csv::Writer::from_writer(Vec::new());
         FaultRow::of(&first)
             .iter()

@@ -12,7 +12,7 @@ use crate::format::numbers::bytes;
 use crate::{Cell, Limits, Validity};
 
 /// Version of the file format.
-pub const FORMAT: u32 = 11;
+pub const FORMAT: u32 = 12;
 /// The plan's name if flags describe the cells.
 pub const FLAGS: &str = "command-line";
 

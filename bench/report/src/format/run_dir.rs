@@ -23,6 +23,7 @@ use crate::format::turn::{self, Turn};
 use crate::format::{
     columns::{ColumnsError, read_cells},
     course::Course,
+    earlier_faults::{self, COMPLETE_FORMAT},
     faults::{FaultRow, attach, correct_backlogs, count_failures, read_faults},
     hlog::{HlogError, read_hlog},
     manifest::FORMAT,
@@ -174,13 +175,19 @@ impl Run {
         let turns = run.turns()?;
         turn::attach(&mut run.cells, &turns);
         let has_failures = |cell: &Cell| cell.failed() > 0 && !cell.faults.is_empty();
-        let slices = if run.cells.iter().any(has_failures) { run.slices()? } else { Vec::new() };
-        for cell in run.cells.iter_mut().filter(|cell| has_failures(cell)) {
+        let format = run.manifest.format;
+        let is_incomplete = |cell: &Cell| format < COMPLETE_FORMAT && earlier_faults::is_incomplete(cell);
+        let needs_slices = |cell: &Cell| has_failures(cell) || is_incomplete(cell);
+        let slices = if run.cells.iter().any(needs_slices) { run.slices()? } else { Vec::new() };
+        for cell in run.cells.iter_mut().filter(|cell| needs_slices(cell)) {
             let key = cell.key();
             let slices: Vec<Slice> = slices.iter().filter(|slice| slice.key() == key).cloned().collect();
             count_failures(cell, &slices);
-            if run.manifest.format == 1 {
+            if format == 1 {
                 correct_backlogs(cell, &slices);
+            }
+            if is_incomplete(cell) {
+                earlier_faults::complete(cell, &slices);
             }
         }
         Ok(run)

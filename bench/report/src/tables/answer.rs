@@ -18,7 +18,7 @@ use crate::format::{
     place::{LOAD, short_name},
 };
 use crate::tables::ranking::{certainty, keep_comparable};
-use crate::tables::{groups, layout::Entry, lost_sites, sites, what_if};
+use crate::tables::{groups, layout::Entry, lost_sites, sites, unrecovered, what_if};
 use crate::{Cell, Place, Validity, spread::Spread};
 
 /// A wrong verdict if there is one; otherwise the capacities, the longest outage, or the fastest and the slowest row under one load.
@@ -37,6 +37,7 @@ pub fn sentence(cells: &[Cell]) -> String {
     Origin::of(cells).labelled(
         said.unwrap_or_else(|| verdicts_in_words(cells))
             + "."
+            + &unrecovered::sentence(plain)
             + &leaders
             + &groups::sentences(plain)
             + &what_if::sentences(cells),
@@ -100,18 +101,23 @@ fn of_faults(cells: &[Cell]) -> Option<String> {
             fault.kind
         ));
     }
-    let outages = struck.flat_map(|cell| {
-        let of_all = cell.faults.iter().map(|it| (it.unavailable_ns, it.kind.clone()));
+    let (mut outages, mut is_any_cut_off) = (Vec::new(), false);
+    for cell in struck {
+        let extras = Extras::of(cell);
+        is_any_cut_off |= extras.outages.iter().any(|it| it.is_cut_off);
+        for fault in &cell.faults {
+            outages.extend(fault.unavailable_ns.map(|ns| (ns, cell, fault.kind.clone())));
+        }
         // One site may wait while the others are answered.
-        let losses = Extras::of(cell).by_site.into_iter().flat_map(|site| site.losses);
-        let of_sites = losses.map(|it| (it.unavailable_ns, format!("lose-site:{}", it.lost_site)));
-        of_all.chain(of_sites).filter_map(move |(ns, kind)| Some((ns?, cell, kind)))
-    });
-    let (ns, cell, kind) = outages.max_by_key(|(ns, ..)| *ns)?;
-    let time = nanoseconds(ns as f64);
+        for loss in extras.by_site.iter().flat_map(|site| &site.losses) {
+            outages.extend(loss.unavailable_ns.map(|ns| (ns, cell, format!("lose-site:{}", loss.lost_site))));
+        }
+    }
+    let (ns, Cell { system, .. }, kind) = outages.into_iter().max_by_key(|(ns, ..)| *ns)?;
+    // Any time that was cut off may be the longest.
+    let time = if is_any_cut_off { "at least " } else { "" }.to_owned() + &nanoseconds(ns as f64);
     Some(format!(
-        "Every verdict is as expected, and the longest time without an answer is {time}, of {} under {kind}",
-        cell.system
+        "Every verdict is as expected, and the longest time without an answer is {time}, of {system} under {kind}"
     ))
 }
 
@@ -274,11 +280,18 @@ mod tests {
     fn a_search_is_answered_by_its_capacity_and_a_fault_by_its_outage() {
         let search = sentence(&[searched(1_000.0, 1), searched(2_000.0, 90)]);
         assert!(search.ends_with("raft has a capacity of 1k–2k operations per second."), "{search}");
-        assert!(
-            sentence(&fault_run().0).ends_with("of raft under kill-leader."),
-            "{}",
-            sentence(&fault_run().0)
-        );
+        let recovered = sentence(&fault_run().0[..2]);
+        assert!(recovered.ends_with("is 231 ms, of raft under kill-leader."), "{recovered}");
+    }
+
+    #[test]
+    fn an_outage_that_was_cut_off_is_a_lower_bound_and_its_system_is_named() {
+        let (mut cells, _) = fault_run();
+        let outages = vec![crate::internal::Outage { is_cut_off: true, ..Default::default() }];
+        Extras { outages, ..Extras::default() }.store(&mut cells[2]);
+        let said = sentence(&cells);
+        assert!(said.contains("is at least 231 ms, of raft under kill-leader. Not recovered"), "{said}");
+        assert!(said.ends_with("raft from kill-leader (1 of 3 rounds)."), "{said}");
     }
 
     #[test]

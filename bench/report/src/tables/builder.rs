@@ -8,7 +8,7 @@ use crate::analysis::{
 };
 use crate::format::{
     latencies::Latencies,
-    metrics::{self, FAILED, Metric, P99_BEFORE, VALIDITY},
+    metrics::{self, FAILED, FAULT_RETRIES, Metric, P99_BEFORE, VALIDITY},
     numbers::{ABSENT, count, or_absent, range},
 };
 use crate::tables::layout::{Entry, Layout, number, word};
@@ -169,7 +169,8 @@ impl<'a, R> Table<'a, R> {
         let column = |metric: &Metric| self.columns.iter().find(|it| it.0 == Some(*metric));
         let shown =
             BRIEF.iter().filter(|own| column(own).is_some_and(|it| **own == P99_BEFORE || varies(&it.2)));
-        let shown = Vec::from_iter(shown.take(BRIEF_COLUMNS_MAX).chain([&FAILED]).copied().map(Some));
+        let shown = shown.take(BRIEF_COLUMNS_MAX).chain([&FAULT_RETRIES, &FAILED]);
+        let shown = Vec::from_iter(shown.copied().map(Some));
         self.columns.retain(|it| shown.contains(&it.0));
         self.without_details()
     }

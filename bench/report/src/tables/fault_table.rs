@@ -8,13 +8,13 @@ use crate::analysis::{
 };
 use crate::format::{
     metrics::{CELL, FAULT, RECOVERED, STRUCK_AT, SYSTEM, VICTIM},
-    numbers::ABSENT,
+    numbers::{ABSENT, range},
 };
 use crate::tables::{
     builder::{Extent, MetricTable, Table, median_of, ranged},
     layout::{Entry, Layout, number, word},
 };
-use crate::{Cell, FaultEffect, TRANSFER_LEADER};
+use crate::{Cell, FaultEffect, TRANSFER_LEADER, spread::Spread};
 
 /// The fault at one place of a line, in the repeats that have it.
 struct Fault<'a> {
@@ -58,6 +58,11 @@ pub(crate) fn table(cells: &[Cell], extent: Extent) -> Option<MetricTable> {
 fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
     let any = |is: fn(&FaultEffect) -> bool| faults.iter().flat_map(|it| &it.repeats).any(|it| is(it));
     let mut outages = faults.iter().flat_map(|it| &it.line.rounds).flat_map(|it| &it.extras.outages);
+    let shows_bound = |it: &Fault<'_>| {
+        let times = Quantity::listed().map(|time| time.at(Part::Fault(it.place)));
+        let mut bounded = times.filter_map(|time| time.bounded(&it.line.rounds));
+        bounded.any(|time| !time.is_median_exact || is_whole && time.has_range())
+    };
     let has_groups = faults.iter().any(|it| it.line.first.groups() > 1);
     let parts = [
         (
@@ -71,6 +76,7 @@ fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
             "clients' part: until a request reached a replica that could serve it",
         ),
         (true, "below half, recovered: against the throughput before the first fault"),
+        (faults.iter().any(shows_bound), "≥: cut off by the next fault or the end of the window"),
         (any(|it| it.answered.is_some()), "meanwhile: throughput from when it struck until it was over"),
         (
             any(FaultEffect::is_change),
@@ -82,7 +88,8 @@ fn caption(faults: &[Fault<'_>], repeats: usize, is_whole: bool) -> String {
 }
 
 impl Fault<'_> {
-    /// The number of repeats without a value stands beside the median, which leaves them out.
+    /// The number of repeats without a value stands beside the median. That has the lower bounds of the
+    /// times that were cut off, and leaves out other repeats without a value.
     fn entry(&self, quantity: &Quantity) -> Entry {
         let none = match quantity.metric() {
             STRUCK_AT => "missed",
@@ -91,11 +98,20 @@ impl Fault<'_> {
         };
         let (own, rounds, all) =
             (quantity.at(Part::Fault(self.place)), &self.line.rounds, self.repeats.len());
-        match rounds.iter().filter_map(|round| own.of(round)).count() {
-            0 => number(none),
-            known if known == all => ranged(&own, rounds),
-            known => ranged(&own, rounds).followed_by(&format!(" ({none} {}/{all})", all - known)),
-        }
+        let known = rounds.iter().filter_map(|round| own.of(round)).count();
+        let entry = match own.bounded(rounds) {
+            Some(bounded) => {
+                let (Spread { median, min, max }, form) = (bounded.spread, own.form_in_column());
+                let sign = if bounded.is_median_exact { "" } else { "≥ " };
+                let range = range(min, max, form);
+                let has_range = bounded.has_range() && !range.is_empty();
+                let detail = if has_range { format!("≥ {range}") } else { String::new() };
+                number(format!("{sign}{}", form(median))).above(detail)
+            }
+            None if known == 0 => return number(none),
+            None => ranged(&own, rounds),
+        };
+        if known == all { entry } else { entry.followed_by(&format!(" ({none} {}/{all})", all - known)) }
     }
 }
 
@@ -113,6 +129,7 @@ fn replica(fault: &FaultEffect) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::internal::{Extras, Outage};
     use crate::metrics::MEANWHILE;
     use crate::tables::{latex, markdown};
     use crate::testing::{assert_golden, cell, fault, fault_run};
@@ -205,6 +222,49 @@ mod tests {
         let whole = layout(&cells).unwrap();
         for text in [markdown::table(&whole.brief()), latex::table(&whole)] {
             assert!(text.contains("ns (not 1/3)"), "{text}");
+        }
+    }
+
+    /// The table of rounds with outages of so many seconds, each of which may have been cut off.
+    fn of_outages(rounds: &[(u64, bool)]) -> Layout {
+        let round = |&(seconds, is_cut_off): &(u64, bool)| {
+            let ns = Some(seconds * 1_000_000_000);
+            let (recovered_ns, recovered_min_ns) = if is_cut_off { (None, ns) } else { (ns, None) };
+            let faults = vec![FaultEffect { unavailable_ns: ns, degraded_ns: ns, recovered_ns, ..fault() }];
+            let outage = Outage { is_cut_off, recovered_min_ns, retries: Some(seconds), ..Outage::default() };
+            let mut cell = Cell { faults, ..cell() };
+            Extras { outages: vec![outage], ..Extras::default() }.store(&mut cell);
+            cell
+        };
+        layout(&Vec::from_iter(rounds.iter().map(round))).unwrap()
+    }
+
+    #[test]
+    fn a_median_that_depends_on_a_time_that_was_cut_off_is_a_lower_bound() {
+        let half = of_outages(&[(2, false), (4, true), (2, false), (4, true)]);
+        assert_eq!(half.row(0)[5..8], ["≥ 3 s", "≥ 3 s", "≥ 3 s (not 2/4)"]);
+        assert!(half.caption.contains("≥: cut off"), "{}", half.caption);
+        assert_eq!(of_outages(&[(4, true)]).row(0)[5..8], ["≥ 4 s", "≥ 4 s", "≥ 4 s (not 1/1)"]);
+        let shortest_is_cut_off = of_outages(&[(1, true), (2, false), (3, false)]);
+        assert_eq!(shortest_is_cut_off.row(0)[5], "≥ 2 s");
+    }
+
+    #[test]
+    fn a_median_below_all_times_that_were_cut_off_is_exact() {
+        let table = of_outages(&[(1, false), (4, true), (2, false)]);
+        assert_eq!(table.row(0)[5..8], ["2 s", "2 s", "2 s (not 1/3)"]);
+        assert_eq!(table.rows[0][5].detail, "≥ 1–4 s");
+        assert!(!of_outages(&[(1, false), (2, false)]).caption.contains('≥'));
+    }
+
+    #[test]
+    fn retries_are_shown_even_in_brief_tables() {
+        let whole = of_outages(&[(1, false), (5, false), (2, false)]);
+        for table in [whole.brief(), whole] {
+            assert_eq!(
+                (&table.headings.last().unwrap()[..], table.row(0).pop()),
+                ("client\nretries", Some("2"))
+            );
         }
     }
 

@@ -39,11 +39,13 @@ pub(crate) fn write(cells: &[Cell], latencies: &Latencies) -> Vec<u8> {
     let wholes = BTreeSet::from_iter(Quantity::listed().filter(|it| !it.is_of_counters()));
     let rounds = records.iter().flat_map(|it| &it.line.rounds);
     let each = BTreeSet::from_iter(rounds.flat_map(|round| Quantity::listed().flat_map(|it| it.each(round))));
+    let mut quantities = Vec::from_iter(wholes.iter().chain(each.difference(&wholes)));
+    quantities.sort_by_key(|it| it.is_added());
     let mut csv = csv::Writer::from_writer(Vec::new());
     for (place, record) in records.iter().enumerate() {
         let mut fields = record.released(&keys, latencies, &origin);
         let taken = BTreeSet::from_iter(fields.iter().map(|(name, _)| name.clone()));
-        let others = wholes.iter().chain(each.difference(&wholes)).map(|it| record.figure(it));
+        let others = quantities.iter().map(|it| record.figure(it));
         fields.extend(others.filter(|(name, _)| !taken.contains(name)));
         let (names, values): (Vec<_>, Vec<_>) = fields.into_iter().unzip();
         for line in (place == 0).then_some(names).into_iter().chain([values]) {

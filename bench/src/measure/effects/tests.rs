@@ -98,6 +98,40 @@ fn fewer_than_three_slices_with_usual_throughput_are_no_recovery() {
 }
 
 #[test]
+fn one_empty_slice_before_the_next_fault_does_not_hide_a_recovery() {
+    let completed = [100, 100, 0, 0, 300, 100, 100, 100, 2, 0, 0];
+    let effects = slices(&completed).trace().effects(&strikes(&[Some(200), Some(915)]));
+    assert_eq!((effects[0].recovered_ns, effects[0].degraded_ns), (Some(200 * MS), Some(300 * MS)));
+}
+
+/// Whether the silence was cut off, and the lower bound of the recovery, in a window of 1 s. Operations are
+/// answered once per millisecond, except in `silent_ms`.
+fn bounds_ms(silent_ms: Range<u64>, strikes: &[Strike]) -> (bool, Option<u64>) {
+    let mut recorder = Recorder::new(window(&[0; 10]), 100 * MS);
+    for ms in (0..1_000).filter(|ms| !silent_ms.contains(ms)) {
+        let at_ns = START_NS + ms * MS;
+        let times = Times { intended_ns: at_ns, sent_ns: at_ns, completed_ns: at_ns };
+        recorder.answered(Class::Write, times, false);
+    }
+    let faults = match strikes {
+        [] => Vec::from_iter(outage(&recorder, Loop::Open)),
+        _ => effects(strikes, &recorder, Loop::Open),
+    };
+    let first = outages(&faults, strikes, &recorder, Loop::Open, |_| None)[0];
+    (first.is_cut_off, first.recovered_min_ns.map(|ns| ns / MS))
+}
+
+#[test]
+fn times_that_the_window_or_the_next_fault_cuts_off_are_lower_bounds() {
+    let [one, two] = [strikes(&[Some(200)]), strikes(&[Some(200), Some(600)])];
+    assert_eq!(bounds_ms(205..700, &one), (false, None));
+    assert_eq!(bounds_ms(205..800, &one), (false, Some(600)), "two normal slices may begin a recovery");
+    assert_eq!(bounds_ms(205..1_000, &one), (true, Some(800)));
+    assert_eq!(bounds_ms(205..700, &two), (true, Some(400)));
+    assert_eq!(bounds_ms(301..1_000, &[]), (true, Some(700)), "an outage that no fault explains");
+}
+
+#[test]
 fn the_effects_of_a_fault_are_counted_until_the_next_fault() {
     let completed = [100, 100, 0, 0, 100, 100, 100, 0, 100, 100, 100];
     let effects = slices(&completed).trace().effects(&strikes(&[Some(200), Some(700)]));

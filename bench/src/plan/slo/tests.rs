@@ -1,5 +1,5 @@
 use qlab_loadgen::{recorder::Times, window::Window};
-use qlab_report::internal::{AtSite, Extras};
+use qlab_report::internal::{AtSite, Extras, Outage};
 use qlab_report::{Clock, FaultEffect, Quantiles};
 
 use super::*;
@@ -123,6 +123,17 @@ fn every_figure_can_be_bounded_and_none_is_kept_without_a_measurement() {
     };
     assert!(miss(struck).contains("did not recover"));
     assert_eq!(miss(FaultEffect::default()), "", "a fault that never struck gives exit code 3");
+}
+
+#[test]
+fn an_outage_that_was_cut_off_keeps_no_upper_bound() {
+    let fault = FaultEffect { at_ns: Some(0), unavailable_ns: Some(900 * MS), ..FaultEffect::default() };
+    let mut cell = Cell { faults: vec![fault], measure_ms: 900, ..Cell::default() };
+    let recorder = recorded(1, 0, |_| {});
+    assert_eq!(misses("unavailable=1h", &recorder, &cell), "");
+    let outages = vec![Outage { is_cut_off: true, ..Outage::default() }];
+    Extras { outages, ..Extras::default() }.store(&mut cell);
+    assert!(misses("unavailable=1h", &recorder, &cell).contains("it is at least 900 ms"));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! What one line of the list states.
 
-use super::source::Source;
+use super::{bounds::Bound, source::Source};
 use crate::{Cell, format::metrics::Metric};
 
 #[derive(Clone, Copy)]
@@ -11,6 +11,8 @@ pub(super) struct Definition {
     pub(super) metric: Metric,
     pub(super) nature: Nature,
     pub(super) source: Source,
+    /// `None` for a figure that cannot be cut off.
+    pub(super) bound: Option<Bound>,
     pub(super) better: Better,
     /// In the figure's unit.
     pub(super) slack: f64,
@@ -25,6 +27,8 @@ pub(super) struct Definition {
     pub(super) has_column: fn(&Cell) -> bool,
     /// False for a row whose entry in the table of all figures stays empty.
     pub(super) is_shown: fn(&Cell) -> bool,
+    /// Whether release 0.4.0 lacks it. An export then has its columns after those of that release.
+    pub(super) is_added: bool,
     /// `None` for the usual form of its unit.
     pub(super) form: Option<fn(f64) -> String>,
 }
@@ -93,6 +97,7 @@ pub(super) const fn figure(
         metric,
         nature,
         source,
+        bound: None,
         better: Better::Less,
         slack: 0.0,
         is_compared: |_| true,
@@ -101,6 +106,7 @@ pub(super) const fn figure(
         tables: &[],
         has_column: |_| true,
         is_shown: |_| true,
+        is_added: false,
         form: None,
     }
 }
@@ -140,6 +146,10 @@ impl Definition {
         Self { form: Some(form), ..self }
     }
 
+    pub(super) const fn cut_off(self, bound: Bound) -> Self {
+        Self { bound: Some(bound), ..self }
+    }
+
     pub(super) const fn better(self, better: Better) -> Self {
         Self { better, ..self }
     }
@@ -150,6 +160,10 @@ impl Definition {
 
     pub(super) const fn compared_if(self, is_compared: fn(&Cell) -> bool) -> Self {
         Self { is_compared, ..self }
+    }
+
+    pub(super) const fn added(self) -> Self {
+        Self { is_added: true, ..self }
     }
 
     pub(super) const fn latency(self) -> Self {

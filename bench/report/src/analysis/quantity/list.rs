@@ -8,6 +8,7 @@ use super::definition::{Definition, Section::*, expected, figure};
 use super::source::{Source::*, real};
 use crate::analysis::capacity::visible_p99_ns;
 use crate::format::metrics::Unit::{Count, Microseconds, Nanoseconds, Number};
+use super::bounds;
 use crate::format::{latencies::Times::*, metrics::*, numbers::ratio, outage::Outage};
 use crate::{Cell, FaultEffect, Gossip, Verdict};
 
@@ -67,11 +68,11 @@ pub(super) static LIST: &[Definition] = &[
     figure("redirects", "redirects", REDIRECTS, Context, Whole(|it| it.cell.redirects)).on(&[Main]).if_any(|it| it.redirects > Some(0)),
     // Faults.
     expected("struck at", "struck_at_ns", STRUCK_AT, Fault(every, |it, _, _| real(it.at_ns))),
-    figure("unavailable", "unavailable_ns", UNAVAILABLE, Wait, Fault(every, |it, _, _| real(it.unavailable_ns))).slack(PAUSE_NS).on(&[Faults]),
-    figure("unavailable protocol", "unavailable_protocol_ns", PROTOCOL_PART, Context, Fault(every, |_, it, _| real(it.protocol_ns))).slack(PAUSE_NS).on(&[Faults]),
+    figure("unavailable", "unavailable_ns", UNAVAILABLE, Wait, Fault(every, |it, _, _| real(it.unavailable_ns))).cut_off(bounds::of_silence).slack(PAUSE_NS).on(&[Faults]),
+    figure("unavailable protocol", "unavailable_protocol_ns", PROTOCOL_PART, Context, Fault(every, |_, it, _| real(it.protocol_ns))).cut_off(bounds::of_protocol_part).slack(PAUSE_NS).on(&[Faults]),
     figure("unavailable client", "unavailable_client_ns", CLIENT_PART, Context, Fault(every, |_, it, _| real(it.client_ns))).slack(PAUSE_NS).on(&[Faults]),
-    figure("below half", "degraded_ns", DEGRADED, Wait, Fault(every, |it, _, _| real(it.degraded_ns))).slack(SLICE_NS).on(&[Faults]),
-    figure("recovered", "recovered_ns", RECOVERED, Wait, Fault(every, |it, _, _| real(it.recovered_ns))).slack(SLICE_NS).on(&[Faults]),
+    figure("below half", "degraded_ns", DEGRADED, Wait, Fault(every, |it, _, _| real(it.degraded_ns))).cut_off(bounds::of_degradation).slack(SLICE_NS).on(&[Faults]),
+    figure("recovered", "recovered_ns", RECOVERED, Wait, Fault(every, |it, _, _| real(it.recovered_ns))).cut_off(bounds::of_recovery).slack(SLICE_NS).on(&[Faults]),
     figure("unrecovered", "unrecovered", own(Count, "faults after which the throughput did not become normal again"), Failure, Whole(|it| it.unrecovered())).compared_if(|it| it.fault_schedule.is_some()).join(Total),
     figure("meanwhile", "meanwhile_per_s", MEANWHILE, Detail, Fault(every, |it, _, row| it.answered_per_s(row.measure_ms))).better(More).on(&[Faults]),
     figure("caught up", "caught_up_ns", CAUGHT_UP, Wait, Fault(adds_replica, |it, _, _| real(it.caught_up_ns))).slack(PAUSE_NS).on(&[Faults]),
@@ -201,6 +202,8 @@ pub(super) static LIST: &[Definition] = &[
     figure("busiest journal", "busiest_journal_share", BUSIEST_JOURNAL, Context, Real(|it| it.extras.busiest.journal)).better(Neither).compared_if(|_| false),
     figure("busiest link", "busiest_link_share", BUSIEST_LINK, Context, Real(|it| it.extras.busiest.link)).better(Neither).compared_if(|_| false),
     figure("busiest sender", "busiest_sent_bytes_per_s", BUSIEST_SENDER, Context, Real(|it| it.extras.busiest.sent_bytes_per_s)).better(Neither).compared_if(|_| false),
+    // Retries and congestion.
+    figure("retries in fault", "retries_in_fault", FAULT_RETRIES, Context, Fault(every, |_, it, _| real(it.retries))).on(&[Faults]).added(),
 ];
 
 /// The metric of a figure that no file stores.

@@ -57,7 +57,8 @@ pub(crate) const LEADER_AFTER: Metric = derived("leader_after", Text, "site of t
 pub(crate) const P50_AFTER: Metric = derived("p50_after", Nanoseconds, "median response time in the last third of the loss of a site", "p50\nafter");
 pub(crate) const P99_AFTER: Metric = derived("p99_after", Nanoseconds, "p99 of the response times in the last third of the loss of a site", "p99\nafter");
 pub(crate) const BY_LEADER: Metric = derived("p50_by_leader", Text, "where the next leader is chance: the lowest and the highest p50 after the loss of a site that follow from the distances, over all replicas that may lead then", "by chance of\nthe leader");
+pub(crate) const FAULT_RETRIES: Metric = derived("fault_retries", Count, "commands that clients sent again, from a fault until the next one or the end of the window", "client\nretries");
 pub(crate) const INTERPOLATED: Metric = derived("interpolated_capacity", PerSecond, "an estimate between the highest rate that passed and the lowest that failed, by the latency of the objective or the throughput of the failed rate", "inter-\npolated\n/s");
 
 /// What only tables have.
-pub(super) const ADDED_SHOWN: &[Metric] = &[READ_P50, READ_P99, WRITE_P50, WRITE_P99, SYNCING_SHARE, SERVER_CORES, BUSIEST_CPU, USED_BY, LOOP_USE, JOURNAL_USE, DISK_USE, SYNC_WAIT, LINK_USE, READ_EXPECTED, WRITE_EXPECTED, SITES_MEAN, WORST_SITE, WORST_MEAN, WORST_P99, LOST_SITE, LEADER_AFTER, P50_AFTER, P99_AFTER, BY_LEADER, INTERPOLATED];
+pub(super) const ADDED_SHOWN: &[Metric] = &[READ_P50, READ_P99, WRITE_P50, WRITE_P99, SYNCING_SHARE, SERVER_CORES, BUSIEST_CPU, USED_BY, LOOP_USE, JOURNAL_USE, DISK_USE, SYNC_WAIT, LINK_USE, READ_EXPECTED, WRITE_EXPECTED, SITES_MEAN, WORST_SITE, WORST_MEAN, WORST_P99, LOST_SITE, LEADER_AFTER, P50_AFTER, P99_AFTER, BY_LEADER, INTERPOLATED, FAULT_RETRIES];
