@@ -16,6 +16,7 @@
 //! | `busiest` | the highest use of a group, a process, a machine, a journal and a link |
 //! | `sites` | its figures for each site of clients |
 //! | [`tail`] | where the time of its requests went |
+//! | `simulated` | tests of whole measurements with counted steps |
 //! | [`expected`] | cost and latency by the protocol's formulas |
 
 mod busiest;
@@ -30,6 +31,8 @@ pub mod nemesis;
 pub mod probes;
 pub mod row;
 pub(crate) mod saturation;
+#[cfg(test)]
+mod simulated;
 mod sites;
 pub mod tail;
 pub(crate) mod turns;
@@ -173,6 +176,7 @@ fn carry_out(
     let history_taker = taker.clone().filter(|_| are_generators_here);
     let (settled, is_settled) = watch::channel(false);
     let mut watcher = Watcher::new(trial, check, condition_watch, live, settled);
+    let is_observed = observer.is_some();
     if let Some(observer) = observer {
         watcher.add_observer(observer);
     }
@@ -220,9 +224,8 @@ fn carry_out(
         evidence::require_order(point, recorders.zip(clock_errors_ns.iter().copied()), &mut judgement);
     }
     remarks.extend(failures(point, &outcome, &window));
-    // A simulation makes no row, and so needs no traces.
-    let is_traced =
-        point.has_load() && point.system.capabilities().instructions && !qlab_os::model::is_counted();
+    // An observed measurement makes no row, and so needs no traces.
+    let is_traced = point.has_load() && point.system.capabilities().instructions && !is_observed;
     // A violation gets its row even if a host machine is lost now.
     let is_violated = judgement.verdict == Verdict::Violated;
     let traces = is_traced.then(|| cluster.traces()).filter(|it| it.is_ok() || !is_violated).transpose()?;
@@ -305,6 +308,8 @@ fn explain(
         generators: &outcome.traces,
         replicas: &traces.into_iter().map(traced).collect::<Vec<_>>(),
         healed_ns: strikes.iter().filter_map(|strike| strike.until_ns).collect(),
+        // A Byzantine leader may send heartbeats and still order nothing, so only requests can show its failure.
+        do_elections_need_requests: trial.point.system.about().tolerates_byzantine,
         awaited_peers: trial.point.awaited_peers(),
         distances: &Distances::of(trial.point, strikes),
         are_answers_counted: trial.point.system.about().tolerates_byzantine,

@@ -53,6 +53,8 @@ pub struct Traces<'a> {
     pub replicas: &'a [Traced],
     /// When each fault ended.
     pub(crate) healed_ns: Vec<u64>,
+    /// Whether replicas replace their leader only if a request waits.
+    pub(crate) do_elections_need_requests: bool,
     /// Number of peers that a replica waits for before it answers.
     pub awaited_peers: usize,
     /// The times that datagrams take in any case.
@@ -92,6 +94,7 @@ impl Traces<'_> {
             ways: self.ways(),
             replicas: self.replicas.iter().map(life).collect(),
             healed_ns: self.healed_ns.clone(),
+            do_elections_need_requests: self.do_elections_need_requests,
         };
         Explained { tail: self.tail(&arrivals.ways), course, arrivals }
     }

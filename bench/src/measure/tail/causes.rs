@@ -55,6 +55,8 @@ pub(super) struct Way {
     /// Place of the replica that answered it.
     pub(super) replica: usize,
     resent_ns: u64,
+    /// The arrival as the replica has stamped it, which [`new`](Self::new) never moves to an earlier time.
+    pub(super) read_ns: u64,
     /// Intended start, first send, arrival, the ends of batch, journal, quorum and execution, and the answer's arrival.
     at_ns: [u64; 8],
 }
@@ -71,7 +73,7 @@ impl Way {
         for (stage, length_ns) in (3..).zip(lengths_ns) {
             at_ns[stage] = completed_ns.min(at_ns[stage - 1] + length_ns);
         }
-        Self { generator, replica, resent_ns, at_ns }
+        Self { generator, replica, resent_ns, read_ns: passage.arrived_ns.max(sent_ns), at_ns }
     }
 
     pub(super) const fn response_ns(&self) -> u64 {

@@ -1,0 +1,59 @@
+//! Whole measurements with counted steps. They are exact on any machine, and the model's census shows what
+//! really happened.
+
+mod outages;
+
+use std::path::Path;
+
+use qlab_os::model::census::{self, Sample};
+use qlab_report::{Cell, Verdict};
+
+use super::live::Live;
+use super::{Measurement, carry_out, load, row};
+use crate::common::interrupt::Interrupt;
+use crate::model::{Blueprint, Model};
+use crate::plan::{Draft, Slot};
+use crate::trial::Trial;
+
+/// What all clusters have in common.
+const MACHINE: &str = "processor = 'reference'\ncores = 2\nmtu = 9000\ndisk_bandwidth = '2 GB/s'";
+/// The rest of a cluster that limits no test.
+const FAST: &str = "bandwidth = '10 Gbit/s'\nsync = '2ms'\nsync_p99 = '4ms'";
+
+struct Simulated {
+    row: Cell,
+    measured: Measurement,
+    /// The census, every 10 ms.
+    samples: Vec<Sample>,
+}
+
+/// `cluster` has lines of a cluster file, and `cell` those of a plan's cell.
+fn simulate(cluster: &str, seed: u64, measure: &str, cell: &str) -> Simulated {
+    let text =
+        format!("name = 'test'\nwarmup = '500ms'\nmeasure = '{measure}'\n[[cell]]\nname = 'it'\n{cell}");
+    let mut plan = Draft::parse("the test's plan", &text).unwrap().finish().unwrap();
+    plan.seed = seed;
+    let model = Model::counted(Blueprint::parse("simulated", &format!("{MACHINE}\n{cluster}")).unwrap());
+    let (dir, interrupt) = (tempfile::tempdir().unwrap(), Interrupt::default());
+    let trial = Trial {
+        plan: &plan,
+        slot: Slot { round: 1, point: 0 },
+        point: &plan.points[0],
+        program: Path::new(""),
+        dir: dir.path().join("replicas"),
+        hosts: &[],
+        model: Some(&model),
+        handicap: None,
+        interrupt: &interrupt,
+    };
+    let mut spec = load::spec(&trial);
+    spec.entropy = seed;
+    let (measured, periods) = qlab_os::model::run(model.hardware(trial.point).unwrap(), trial.seed(), || {
+        let hidden = indicatif::ProgressBar::hidden();
+        let live = Live::new(&hidden, "", false, trial.point.generators);
+        (carry_out(&trial, &spec, None, None, live).unwrap().0, census::periods())
+    });
+    let row = row::cell(&trial, &measured);
+    assert_eq!(row.verdict, Verdict::Linearizable, "{cell}");
+    Simulated { row, measured, samples: periods.into_iter().flat_map(|period| period.samples).collect() }
+}
