@@ -308,7 +308,7 @@ fn explain(
         generators: &outcome.traces,
         replicas: &traces.into_iter().map(traced).collect::<Vec<_>>(),
         healed_ns: strikes.iter().filter_map(|strike| strike.until_ns).collect(),
-        // A Byzantine leader may send heartbeats and still order nothing, so only requests can show its failure.
+        // A Byzantine leader may send heartbeats and order nothing, so only requests show its failure.
         do_elections_need_requests: trial.point.system.about().tolerates_byzantine,
         awaited_peers: trial.point.awaited_peers(),
         distances: &Distances::of(trial.point, strikes),

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use qlab_report::Cell;
+use qlab_system::distance::in_flight_bytes;
 use qlab_transport::SOCKET_BUFFER_BYTES;
+use qlab_transport::internal::Tuning;
 
 use crate::common::clock::milliseconds;
 use crate::common::interrupt::Interrupt;
@@ -68,6 +70,24 @@ impl Trial<'_> {
     /// The longest time of an order and its answer; zero if everything runs on this host machine.
     pub(crate) fn control_round_trip(&self) -> Duration {
         self.used_hosts().map(Agent::round_trip).max().unwrap_or_default()
+    }
+
+    /// The congestion controller and the windows of replicas and clients. Windows beyond the bandwidth of a
+    /// modelled link would only lengthen its queue.
+    pub(crate) fn tuning(&self) -> Tuning {
+        let mut round_trip = self.point.round_trip();
+        let mut link_bytes_per_s = f64::INFINITY;
+        if let Some(hardware) = self.model.and_then(|model| model.hardware(self.point).ok()) {
+            let delays_ns = hardware.seats.iter().flat_map(|seat| &seat.delays_ns);
+            round_trip = round_trip.max(Duration::from_nanos(2 * delays_ns.max().unwrap_or(&0)));
+            let replicas = &hardware.seats[..hardware.seats.len() - 1];
+            let links = replicas.iter().map(|seat| hardware.links[seat.link]);
+            link_bytes_per_s =
+                links.map(|link| link.bytes_per_s.min(link.flow_bytes_per_s)).fold(0.0, f64::max);
+        }
+        let of_link = link_bytes_per_s * round_trip.as_secs_f64();
+        let in_flight_bytes = f64::from(in_flight_bytes(round_trip)).min(of_link) as u32;
+        Tuning { congestion: self.point.congestion, in_flight_bytes }
     }
 
     /// Whether a kernel grants its sockets smaller buffers than the transport asks for.

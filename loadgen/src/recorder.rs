@@ -214,6 +214,9 @@ pub struct Recorder {
     /// Commands sent again in each slice, up to the last slice that has any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     retries: Vec<u64>,
+    /// The time in which a connection had a full congestion window; of several generators, the longest.
+    #[serde(default)]
+    congested_ns: u64,
 }
 
 impl Recorder {
@@ -238,6 +241,7 @@ impl Recorder {
             span_ns: None,
             groups: Vec::new(),
             retries: Vec::new(),
+            congested_ns: 0,
         }
     }
 
@@ -314,6 +318,19 @@ impl Recorder {
         self.retries.iter().take(slices.end).skip(slices.start).sum()
     }
 
+    /// Records the time in which a connection of the generator had a full congestion window.
+    #[doc(hidden)]
+    pub const fn set_congested_ns(&mut self, time_ns: u64) {
+        self.congested_ns = time_ns;
+    }
+
+    /// That time; of several generators, the longest.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn congested_ns(&self) -> u64 {
+        self.congested_ns
+    }
+
     /// Records that a lock was granted at `now_ns`, after its last holder had released it, or had died if `dead`, at `left_ns`.
     pub fn handed_over(&mut self, left_ns: u64, dead: bool, now_ns: u64) {
         if self.window.contains(now_ns) {
@@ -364,6 +381,7 @@ impl Recorder {
         for (slice, commands) in other.retries.iter().enumerate() {
             self.add_retries(slice, *commands);
         }
+        self.congested_ns = self.congested_ns.max(other.congested_ns);
         self.answers.merge(&other.answers);
         self.add_groups(other, 0);
         self.tracked.extend(&other.tracked);
@@ -375,6 +393,7 @@ impl Recorder {
     pub(crate) fn append(&mut self, turn: &Self, length_ns: u64, deferred_ns: u64) {
         let later_ns = turn.window.start_ns.saturating_sub(self.window.start_ns);
         self.add_totals(turn);
+        self.congested_ns += turn.congested_ns;
         self.tracked.extend(turn.tracked.iter().map(|write| TrackedWrite {
             intended_ns: write.intended_ns + later_ns,
             completed_ns: write.completed_ns + later_ns,

@@ -9,6 +9,7 @@ pub use crate::analysis::{
 };
 pub use crate::format::{
     by_site::{AtSite, SiteLoss},
+    congestion::{CONGESTION, limiting_share},
     extras::{Extras, Server},
     faults::has_struck,
     groups::{Busiest, GROUPS, NO_COMMON_ORDER},

@@ -5,6 +5,7 @@ pub(crate) mod builder;
 pub(crate) mod campaign;
 pub(crate) mod capacity;
 pub(crate) mod comparison;
+mod congestion;
 pub mod counters;
 pub mod fault_table;
 pub(crate) mod figures;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use qlab_host::process::CLIENT_QUEUE_BYTES;
 use qlab_kernel::{NodeId, Request};
-use qlab_loadgen::internal::{Audit, Job, Offer, Portion, Turns, offer_job};
+use qlab_loadgen::internal::{Audit, Job, Offer, Portion, Taken, Turns, offer_job};
 use qlab_loadgen::offer::{self, Connections, Prover};
 use qlab_loadgen::run::{Moment, Outcome, RunError, Spec};
 use qlab_loadgen::targets::Reach;
@@ -23,6 +23,7 @@ use qlab_os::model;
 use qlab_products::contact;
 use qlab_products::internal::{Allowance, Care, Guard, let_close};
 use qlab_timed::packed;
+use qlab_transport::internal::{CongestionMeter, Tuning};
 use qlab_transport::{
     ClientEndpoint, Fingerprint, Identity, LinkControl, Options, ReplicaEntry, Roster, RosterError, Socket,
 };
@@ -96,6 +97,8 @@ pub struct Contact {
     pub placement: Option<Placement>,
     /// The largest datagram; `None` for all that the path carries.
     pub datagram_bytes: Option<u16>,
+    /// The congestion controller and the windows of its connections.
+    pub tuning: Tuning,
 }
 
 /// What a client must know of one group.
@@ -134,6 +137,7 @@ impl Contact {
         let suits = |port| self.placement.as_ref().is_none_or(|placement| placement.is_own_port(port));
         let mut socket = ports::open(bind, suits).context("cannot open the client's socket")?;
         self.datagram_bytes.into_iter().for_each(|bytes| socket.limit_datagrams(bytes));
+        socket.tune(self.tuning);
         Ok(socket)
     }
 
@@ -172,11 +176,7 @@ impl Load {
             turns,
         };
         match &self.target {
-            Target::Fleet(contact) => {
-                let runtime = (!model::is_active()).then(offer::runtime).transpose()?;
-                let _entered = runtime.as_ref().map(Runtime::enter);
-                Ok(offer_job(runtime.as_ref(), self.connect(contact)?, job, observe, stop)?)
-            }
+            Target::Fleet(contact) => self.offer_fleet(job, contact, observe, stop),
             Target::Outside(contact) | Target::Program(contact, _) => {
                 self.offer_outside(job, contact, None, observe, stop)
             }
@@ -188,6 +188,33 @@ impl Load {
                 self.offer_guarded(job, contact, &guard, observe, stop)
             }
         }
+    }
+
+    /// Also records for how long congestion windows were full, in the window or in each turn.
+    fn offer_fleet(
+        &self,
+        mut job: Job<'_>,
+        contact: &Contact,
+        observe: Observe<'_>,
+        stop: Stop<'_>,
+    ) -> anyhow::Result<Outcome> {
+        let runtime = (!model::is_active()).then(offer::runtime).transpose()?;
+        let _entered = runtime.as_ref().map(Runtime::enter);
+        let socket = contact.open_socket()?;
+        let meter = socket.congestion_meter();
+        job.turns = job.turns.map(|turns| metered(turns, meter.clone()));
+        let (mut before_ns, mut congested_ns) = (0, 0);
+        let observe = &mut |moment, now_ns| {
+            match moment {
+                Moment::MeasureStart => before_ns = meter.total_ns(),
+                Moment::MeasureEnd => congested_ns = meter.total_ns() - before_ns,
+                _ => {}
+            }
+            observe(moment, now_ns);
+        };
+        let mut outcome = offer_job(runtime.as_ref(), self.connect(contact, socket)?, job, observe, stop)?;
+        outcome.recorder.set_congested_ns(congested_ns);
+        Ok(outcome)
     }
 
     /// Fails if the guard ends the load.
@@ -239,11 +266,10 @@ impl Load {
         outcome.map_err(|error| explained(error, system, &errors))
     }
 
-    fn connect(&self, contact: &Contact) -> anyhow::Result<Connections> {
+    fn connect(&self, contact: &Contact, socket: Socket) -> anyhow::Result<Connections> {
         let identity = Identity::from_pem(contact.client.as_bytes())?;
         let rosters = contact.groups.iter().map(|group| group.roster(&identity));
         let mut rosters = rosters.collect::<Result<Vec<_>, _>>()?.into_iter();
-        let socket = contact.open_socket()?;
         let link = contact.emulated_link(self.spec.seed);
         let options = Options { client_queue_bytes_max: CLIENT_QUEUE_BYTES, link, ..Options::default() };
         let first = rosters.next().context("the cluster has no group")?;
@@ -277,6 +303,18 @@ impl Load {
             }
         })
     }
+}
+
+/// Gives each turn the time of full congestion windows since the turn before it.
+fn metered(Turns { offers, mut report }: Turns, meter: CongestionMeter) -> Turns {
+    let mut before_ns = 0;
+    let report = move |mut taken: Taken| {
+        let total_ns = meter.total_ns();
+        taken.recorder.set_congested_ns(total_ns - before_ns);
+        before_ns = total_ns;
+        report(taken);
+    };
+    Turns { offers, report: Box::new(report) }
 }
 
 /// The failure of a run, with the error of a system from outside that has caused it.

@@ -187,6 +187,7 @@ impl Fleet {
             client: self.client.to_pem(),
             placement: self.spec.placement.clone(),
             datagram_bytes: self.spec.sizing.datagram_bytes,
+            tuning: self.spec.sizing.tuning,
         }
     }
 

@@ -52,6 +52,8 @@ pub struct GroupUse {
     pub cpu_us: u64,
     /// The time in which its journal wrote and synced, in nanoseconds.
     pub journal_ns: u64,
+    /// The time in which one of its connections had a full congestion window, in nanoseconds.
+    pub congested_ns: u64,
 }
 
 impl Used {
@@ -107,6 +109,7 @@ impl Used {
         let group = |(own, other): (&GroupUse, &GroupUse)| GroupUse {
             cpu_us: join(own.cpu_us, other.cpu_us),
             journal_ns: join(own.journal_ns, other.journal_ns),
+            congested_ns: join(own.congested_ns, other.congested_ns),
         };
         Self {
             by_group: self.by_group.iter().zip(&other.by_group).map(group).collect(),

@@ -278,6 +278,10 @@ pub struct CellArgs {
     /// where that is also the most; elsewhere what the route carries].
     #[arg(long, value_name = "BYTES,…")]
     pub datagram_bytes: Vec<String>,
+    /// QUIC's congestion controller in the built-in systems and their clients: newreno, cubic or bbr, which
+    /// is experimental [default: newreno].
+    #[arg(long, value_name = "NAME,…")]
+    pub congestion: Vec<String>,
     /// Number of load generators that share the load [default: 1].
     #[arg(long, value_name = "N")]
     pub generators: Option<String>,
@@ -518,6 +522,7 @@ impl RunArgs {
             ("connections", &cell.connections),
             ("client_timeout_ms", &cell.client_timeout_ms),
             ("datagram_bytes", &cell.datagram_bytes),
+            ("congestion", &cell.congestion),
             ("client_site", &cell.client_site),
             ("leader_site", &cell.leader_site),
         ];

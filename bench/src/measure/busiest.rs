@@ -44,6 +44,19 @@ pub(super) fn of(trial: &Trial<'_>, measured: &Measurement) -> Busiest {
     }
 }
 
+/// The highest share of the window in which a replica's process or a load generator had a full congestion
+/// window; `None` for systems from outside. It has four decimals, which survive every text format.
+pub(super) fn congested_share(trial: &Trial<'_>, measured: &Measurement) -> Option<f64> {
+    let recorder = &measured.outcome.recorder;
+    let window_ns = recorder.window().len_ns();
+    if trial.point.system.outsider().is_some() || !trial.point.is_service() || window_ns == 0 {
+        return None;
+    }
+    let processes = measured.window.used.iter().flat_map(|used| &used.by_group);
+    let congested_ns = processes.map(|it| it.congested_ns).fold(recorder.congested_ns(), u64::max);
+    Some((1e4 * congested_ns.min(window_ns) as f64 / window_ns as f64).round() / 1e4)
+}
+
 fn cores(agent: Arc<Agent>) -> usize {
     let machine = &agent.ready.machine;
     machine.limits.processors.as_ref().map_or(machine.cores as usize, Vec::len)

@@ -83,6 +83,7 @@ pub fn cell(trial: &Trial<'_>, measured: &Measurement) -> Cell {
         outstanding,
         ops_per_datagram: ops_per_datagram(measured),
         busiest: busiest::of(trial, measured),
+        congested_share: busiest::congested_share(trial, measured),
         group_leaders: measured
             .leaders
             .iter()

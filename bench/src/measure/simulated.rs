@@ -1,6 +1,7 @@
 //! Whole measurements with counted steps. They are exact on any machine, and the model's census shows what
 //! really happened.
 
+mod congestion;
 mod outages;
 
 use std::path::Path;

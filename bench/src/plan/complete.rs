@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use qlab_loadgen::arrivals::Load as Offered;
+use qlab_transport::internal::Congestion;
 
 use super::point::REPLICAS_UNSET;
 use super::{Load, Point, Schedule, Sites, Slo};
@@ -45,6 +46,9 @@ impl Point {
         }
         if !self.has("datagram_bytes") {
             self.datagram_bytes = None;
+        }
+        if !self.has("congestion") {
+            self.congestion = Congestion::default();
         }
         if self.objective.is_none() && self.load.is_closed() || !self.has("gather_us") {
             self.gather_us = 0;

@@ -2,6 +2,7 @@
 
 use qlab_loadgen::mix::Mix;
 use qlab_report::{Durability, Verdict};
+use qlab_transport::internal::Congestion;
 
 use super::groups::GROUPS_MAX;
 use super::point::NOT_IN_NAMES;
@@ -30,7 +31,7 @@ const GENERATORS_MAX: i64 = 64;
 
 impl Point {
     /// The keys of a cell besides its name and the tables of switches.
-    pub const KEYS: [&'static str; 30] = [
+    pub const KEYS: [&'static str; 31] = [
         "system",
         "program",
         "replicas",
@@ -50,6 +51,7 @@ impl Point {
         "gather_us",
         "spin_us",
         "datagram_bytes",
+        "congestion",
         "generators",
         "faults",
         "expected",
@@ -70,6 +72,7 @@ impl Point {
             "system" => text.parse::<System>()?.to_string(),
             "load" => text.parse::<Load>()?.to_string(),
             "key_distribution" => key_distribution(text)?.to_string(),
+            "congestion" => congestion(text)?.name().to_owned(),
             "faults" => text.split_whitespace().collect(),
             "value_bytes" if range(text).is_some() => value_sizes(value)?.to_string(),
             "workload" => Preset::read(text)?.name,
@@ -107,6 +110,7 @@ impl Point {
             "gather_us" => self.gather_us = value.whole((0, GATHER_US_MAX))?,
             "spin_us" => self.spin_us = value.whole((0, SPIN_US_MAX))?,
             "datagram_bytes" => self.datagram_bytes = Some(value.whole(DATAGRAM_BYTES)?),
+            "congestion" => self.congestion = congestion(&value.word::<String>()?)?,
             "generators" => self.generators = value.whole((1, GENERATORS_MAX))?,
             "faults" => {
                 self.random = Random::read(&value.word::<String>()?)?;
@@ -131,6 +135,13 @@ fn durability(value: &Scalar) -> Result<Durability, String> {
             "unknown durability {name:?}; choose one of {}",
             Durability::ALL.map(Durability::name).join(", ")
         )
+    })
+}
+
+fn congestion(name: &str) -> Result<Congestion, String> {
+    qlab_input::name(name, Congestion::ALL, |it| it.name()).ok_or_else(|| {
+        let names = Congestion::ALL.map(Congestion::name).join(", ");
+        format!("unknown congestion controller {name:?}; choose one of {names}")
     })
 }
 

@@ -9,11 +9,12 @@ use qlab_loadgen::values::ValueSizes;
 use qlab_node::entry::{Configured, Entry};
 use qlab_node::internal::Variant;
 use qlab_report::cell::{OBJECTIVE, ROTATING_ROLES, UNKNOWN_DURABILITY};
-use qlab_report::internal::{Doubled, GROUPS, NO_COMMON_ORDER};
+use qlab_report::internal::{CONGESTION, Doubled, GROUPS, NO_COMMON_ORDER};
 use qlab_report::objective::Objective;
 use qlab_report::place::{Place, Step};
 use qlab_report::{Durability, Verdict};
 use qlab_system::{Eventual, OptionsError};
+use qlab_transport::internal::Congestion;
 
 use super::Random;
 use super::scalar::option_value;
@@ -79,6 +80,8 @@ pub struct Point {
     pub spin_us: u64,
     /// The largest datagram; `None` for all that the path carries.
     pub datagram_bytes: Option<u16>,
+    /// The congestion controller of replicas and clients.
+    pub congestion: Congestion,
     /// Load generators that share the load.
     pub generators: u32,
     /// The place of each one's host machine; none if they are threads of this program.
@@ -186,6 +189,7 @@ impl Point {
             gather_us: 0,
             spin_us: 0,
             datagram_bytes: None,
+            congestion: Congestion::default(),
             generators: 1,
             generator_places: Vec::new(),
             machine: Machine::default(),
@@ -280,6 +284,10 @@ impl Point {
             (GROUPS, (self.groups > 1).then(|| self.groups.to_string())),
             (NO_COMMON_ORDER.0, (self.groups > 1).then(|| NO_COMMON_ORDER.1.to_owned())),
             ("workload", self.preset.as_ref().map(|preset| as_one_word(&preset.name))),
+            (
+                CONGESTION,
+                (self.congestion != Congestion::default()).then(|| self.congestion.name().to_owned()),
+            ),
             ("rmw_fraction", share(self.mix.modify_fraction())),
             ("insert_fraction", share(self.mix.insert_fraction())),
             ("value_range", (self.values.mean() < self.values.largest()).then(|| self.values.to_string())),

@@ -328,6 +328,20 @@ mod tests {
     }
 
     #[test]
+    fn the_window_of_a_leader_follows_the_round_trip_unless_an_option_sets_it() {
+        for system in ["raft", "multi-paxos"] {
+            let window_bytes = |lines: &str| {
+                let plan = plan(&format!("system = '{system}'\n{lines}")).unwrap();
+                plan.points[0].options().get("window_bytes").and_then(toml::Value::as_integer)
+            };
+            assert_eq!(window_bytes("sites = 'ireland+london'"), None, "the default is enough");
+            assert_eq!(window_bytes("sites = 'virginia+ireland'"), Some(74 * 200_000));
+            assert_eq!(window_bytes("sites = 'tokyo+ireland'"), Some(32 << 20));
+            assert_eq!(window_bytes(&format!("sites = 'tokyo+ireland'\n{system}.window_bytes = 5")), Some(5));
+        }
+    }
+
+    #[test]
     fn each_site_of_clients_is_a_cell() {
         let plan =
             plan("sites = \"virginia+ireland+tokyo\"\nclient_site = [\"virginia\", \"tokyo\"]").unwrap();

@@ -146,7 +146,7 @@ impl System {
         match self.0.keys {
             _ if key == "program" => self == Self::PROGRAM,
             _ if key == Sites::LEADER => self.has_leader() && self.outsider().is_none(),
-            _ if key == "datagram_bytes" => self.outsider().is_none(),
+            _ if ["datagram_bytes", "congestion"].contains(&key) => self.outsider().is_none(),
             // Values are numbers, and a node says itself what they survive.
             _ if self.is_routed() => !["value_bytes", "durability", "spin_us"].contains(&key),
             Keys::Nothing => COMMON_KEYS.contains(&key),

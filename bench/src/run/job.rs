@@ -7,6 +7,7 @@ use qlab_loadgen::recorder::Recorder;
 use qlab_report::internal::{MemoryReading, Sample};
 use qlab_report::tail::Course;
 use qlab_report::{Cell, CellKey, LatencyRecord, Slice, Validity, Verdict};
+use qlab_transport::internal::Tuning;
 
 use crate::cluster::Seen;
 use crate::measure::saturation::Saturation;
@@ -52,6 +53,8 @@ pub(super) struct Measured {
     pub(super) has_left_keys: bool,
     /// The search that its warm-up has made for the load `saturate`.
     pub(super) saturation: Option<Saturation>,
+    /// What its connections were given.
+    pub(super) tuning: Tuning,
     pub(super) remarks: Vec<String>,
     /// Each objective that the row misses, in words.
     pub(super) misses: Vec<String>,
@@ -90,6 +93,7 @@ impl Measured {
         Self {
             remarks: [&measured.remarks[..], &seen.events, &validity::remarks(&cell, &measured)].concat(),
             misses: misses(trial, &cell, &measured.outcome.recorder),
+            tuning: trial.tuning(),
             version: measured.claims.version,
             has_left_keys: measured.has_left_keys,
             saturation: measured.window.turns.and_then(|turns| turns.saturation),

@@ -4,11 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use qlab_report::internal::Extras;
+use qlab_report::internal::{Extras, limiting_share};
 use qlab_report::numbers::{bytes, nanoseconds};
 use qlab_report::objective::Objective;
 use qlab_report::{Cell, Durability, Health, Limits, Machine, Reason};
-use qlab_transport::{SOCKET_BUFFER_BYTES, STREAM_WINDOW_BYTES};
+use qlab_transport::SOCKET_BUFFER_BYTES;
+use qlab_transport::internal::{Congestion, Tuning};
 
 use crate::cluster::Seen;
 use crate::common::{machine::machine, processors::FOREIGN_SHARE_MAX};
@@ -83,7 +84,7 @@ pub fn of_machine(machine: &Machine, plan: &Plan, has_journals: bool) -> Vec<Str
 }
 
 /// Remarks on a row. `round_trip` is the longest one between two of its processes.
-pub fn of_row(cell: &Cell, round_trip: Duration) -> Vec<String> {
+pub fn of_row(cell: &Cell, round_trip: Duration, tuning: Tuning) -> Vec<String> {
     // Faults, and searches for a capacity, fill buffers on purpose.
     let is_calm = cell.fault_schedule.is_none() && Objective::of(cell).is_none();
     let dropped = cell.interference.dropped_datagrams.filter(|dropped| is_calm && *dropped > 0);
@@ -92,7 +93,7 @@ pub fn of_row(cell: &Cell, round_trip: Duration) -> Vec<String> {
     let throttled = cell.interference.throttled_ns.filter(|time_ns| *time_ns > 0).map(|time_ns| {
         format!("the quota of processor time stopped the processes for {}", nanoseconds(time_ns as f64))
     });
-    let stream_per_s = f64::from(STREAM_WINDOW_BYTES) / round_trip.as_secs_f64();
+    let stream_per_s = f64::from(tuning.stream_window_bytes()) / round_trip.as_secs_f64();
     let operations_per_s = cell.offered_per_s.or(cell.throughput_per_s).unwrap_or_default();
     // Each group has streams of its own.
     let busiest_group = Extras::of(cell).busiest.group;
@@ -113,7 +114,21 @@ pub fn of_row(cell: &Cell, round_trip: Duration) -> Vec<String> {
     let stopped = (busiest_group.is_some() && cell.is_closed_loop() && cell.fault_schedule.is_some()).then(|| {
         "in a closed loop, all requests soon wait for a group that is down: use an open loop to see the others go on".to_owned()
     });
-    [dropped, throttled, stream, stopped].into_iter().flatten().collect()
+    [dropped, throttled, stream, of_congestion(cell, tuning.congestion), stopped]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+fn of_congestion(cell: &Cell, congestion: Congestion) -> Option<String> {
+    let percent = 100.0 * limiting_share(cell)?;
+    let other = if congestion == Congestion::Bbr { Congestion::NewReno } else { Congestion::Bbr };
+    Some(format!(
+        "a congestion window was full for {percent:.0} % of the time: unless a link is full, the row shows a \
+         limit of {}, not one of the protocol; compare with --congestion {}",
+        congestion.name(),
+        other.name()
+    ))
 }
 
 #[cfg(test)]
@@ -148,10 +163,29 @@ mod tests {
     fn a_load_near_the_bandwidth_of_a_stream_has_a_remark() {
         let said = |rate_per_s, round_trip_ms| {
             let cell = Cell { offered_per_s: Some(rate_per_s), value_bytes: 16_384, ..Cell::default() };
-            of_row(&cell, Duration::from_millis(round_trip_ms)).join("\n")
+            of_row(&cell, Duration::from_millis(round_trip_ms), Tuning::default()).join("\n")
         };
         assert!(said(1_800.0, 172).contains("at most 24.4 MB/s"), "{}", said(1_800.0, 172));
         assert_eq!([said(800.0, 172), said(1_800.0, 0)], ["", ""]);
+    }
+
+    #[test]
+    fn a_larger_window_raises_the_bandwidth_of_a_stream() {
+        let cell = Cell { offered_per_s: Some(1_800.0), value_bytes: 16_384, ..Cell::default() };
+        let tuning = Tuning { in_flight_bytes: 32 << 20, ..Tuning::default() };
+        assert_eq!(of_row(&cell, Duration::from_millis(172), tuning), [""; 0]);
+    }
+
+    #[test]
+    fn a_full_congestion_window_has_a_remark_that_names_the_controller() {
+        let said = |share, congestion| {
+            let mut cell = Cell::default();
+            Extras { congested_share: Some(share), ..Extras::default() }.store(&mut cell);
+            of_row(&cell, Duration::ZERO, Tuning { congestion, ..Tuning::default() }).join("\n")
+        };
+        let cubic = said(0.8, Congestion::Cubic);
+        assert!(cubic.contains("full for 80 %") && cubic.contains("limit of cubic"), "{cubic}");
+        assert_eq!(said(0.01, Congestion::NewReno), "");
     }
 
     #[test]
@@ -159,8 +193,10 @@ mod tests {
         let interference =
             Interference { dropped_datagrams: Some(2261), throttled_ns: Some(0), ..Interference::default() };
         let mut cell = Cell { interference, ..Cell::default() };
-        assert!(of_row(&cell, Duration::ZERO).join("\n").contains("dropped 2261 datagrams"));
+        assert!(
+            of_row(&cell, Duration::ZERO, Tuning::default()).join("\n").contains("dropped 2261 datagrams")
+        );
         cell.fault_schedule = Some("pause-leader@1s/1s".into());
-        assert_eq!(of_row(&cell, Duration::ZERO), [""; 0]);
+        assert_eq!(of_row(&cell, Duration::ZERO, Tuning::default()), [""; 0]);
     }
 }

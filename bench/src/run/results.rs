@@ -265,7 +265,7 @@ impl<'a> Results<'a> {
             own.extend(logs::keep(dir, cell, self.writer.dir()));
         }
         own.extend_from_slice(&measured.misses);
-        own.extend(remarks::of_row(cell, job.point.round_trip()));
+        own.extend(remarks::of_row(cell, job.point.round_trip(), measured.tuning));
         for remark in own {
             self.remark(format!("{step}: {remark}"));
         }

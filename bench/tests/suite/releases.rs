@@ -348,7 +348,7 @@ fn the_results_of_each_format_are_sound_and_have_a_page() {
         "1 runs, 1 campaigns",
         "5 runs, 1 campaigns",
         "6 runs, 1 campaigns",
-        "16 runs, 0 campaigns, 2 studies",
+        "17 runs, 0 campaigns, 2 studies",
     ];
     for (release, counts) in RELEASES.into_iter().chain(["later"]).zip(counts) {
         let dir = copy_of(&stored(release));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use qlab_kernel::Protocol;
-use qlab_system::distance::{elections, millis};
+use qlab_system::distance::{byte_window, elections, millis};
 use qlab_system::{About, Formulas, Keys, Leader, Options, System};
 
 use crate::{CasPaxos, MultiPaxos, Paxos};
@@ -22,7 +22,8 @@ impl System for MultiPaxos {
     const FORMULAS: Formulas = Formulas::MAJORITY;
 
     fn options_for_distance(round_trip: Duration) -> Options {
-        elections(round_trip)
+        let window = byte_window(round_trip, Self::Config::default().window_bytes);
+        elections(round_trip).into_iter().chain(window).collect()
     }
 }
 

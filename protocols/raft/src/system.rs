@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use qlab_kernel::Protocol;
-use qlab_system::distance::elections;
+use qlab_system::distance::{byte_window, elections};
 use qlab_system::{About, Formulas, Keys, Leader, Options, System};
 
 use crate::{Config, Raft};
@@ -24,5 +24,8 @@ impl System for Raft {
 
     fn options_for_distance(round_trip: Duration) -> Options {
         elections(round_trip)
+            .into_iter()
+            .chain(byte_window(round_trip, Config::default().window_bytes))
+            .collect()
     }
 }

@@ -29,6 +29,7 @@ const OUTSTANDING: &str = "(outstanding)";
 const PER_DATAGRAM: &str = "(ops_per_datagram)";
 const BUSIEST: &str = "(busiest)";
 const GROUP_LEADERS: &str = "(group_leaders)";
+const CONGESTED: &str = "(congested_share)";
 
 /// What rows have gained since format 7.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -65,6 +66,9 @@ pub struct Extras {
     /// The replica that leads each group at the end; empty with one group, and where no leader lasts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub group_leaders: Vec<Option<u16>>,
+    /// The highest share of the window in which a process had a full congestion window.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub congested_share: Option<f64>,
     /// `None` if the row was measured.
     #[serde(skip)]
     pub prediction: Option<Prediction>,
@@ -115,6 +119,7 @@ impl Extras {
             prediction: cell.prediction(),
             outstanding: cell.switches.get(OUTSTANDING).and_then(|it| it.parse().ok()),
             ops_per_datagram: cell.switches.get(PER_DATAGRAM).and_then(|it| it.parse().ok()),
+            congested_share: json_in(cell, CONGESTED),
             ..serde_json::from_value(groups.into()).unwrap_or_default()
         }
     }
@@ -145,6 +150,7 @@ impl Extras {
             (BY_SITE, (!self.by_site.is_empty()).then(|| serde_json::to_string(&self.by_site))),
             (OUTSTANDING, self.outstanding.map(|it| serde_json::to_string(&it))),
             (PER_DATAGRAM, self.ops_per_datagram.map(|it| serde_json::to_string(&it))),
+            (CONGESTED, self.congested_share.map(|it| serde_json::to_string(&it))),
             (
                 BUSIEST,
                 Some(self.busiest.rounded())
@@ -169,7 +175,7 @@ impl Extras {
         let numbers = Map::from_iter(
             FAMILIES
                 .iter()
-                .chain(&["outstanding", "ops_per_datagram", "busiest"])
+                .chain(&["outstanding", "ops_per_datagram", "busiest", "congested_share"])
                 .filter_map(|group| fields.remove_entry(*group)),
         );
         let text = |name: &str| fields.get(name).and_then(Value::as_str);
@@ -229,7 +235,7 @@ impl Cell {
     /// The switches that are parameters of the row.
     pub(crate) fn plain_switches(&self) -> BTreeMap<String, String> {
         let plain = self.switches.iter().filter(|(key, _)| {
-            ![PREDICTED, BY_SITE, TURNS, OUTSTANDING, PER_DATAGRAM, BUSIEST, GROUP_LEADERS]
+            ![PREDICTED, BY_SITE, TURNS, OUTSTANDING, PER_DATAGRAM, BUSIEST, GROUP_LEADERS, CONGESTED]
                 .contains(&&key[..])
         });
         plain.map(|(key, value)| (key.clone(), value.clone())).collect()

@@ -18,7 +18,7 @@ use crate::format::{
     place::{LOAD, short_name},
 };
 use crate::tables::ranking::{certainty, keep_comparable};
-use crate::tables::{groups, layout::Entry, lost_sites, sites, unrecovered, what_if};
+use crate::tables::{congestion, groups, layout::Entry, lost_sites, sites, unrecovered, what_if};
 use crate::{Cell, Place, Validity, spread::Spread};
 
 /// A wrong verdict if there is one; otherwise the capacities, the longest outage, or the fastest and the slowest row under one load.
@@ -38,6 +38,7 @@ pub fn sentence(cells: &[Cell]) -> String {
         said.unwrap_or_else(|| verdicts_in_words(cells))
             + "."
             + &unrecovered::sentence(plain)
+            + &congestion::sentence(plain)
             + &leaders
             + &groups::sentences(plain)
             + &what_if::sentences(cells),

@@ -306,6 +306,7 @@ fn sizing(trial: &Trial<'_>) -> Sizing {
         // The rest is for sessions that clients have given up.
         sessions: (2 * point.connections as usize).clamp(SESSIONS_MAX, SESSIONS_CEILING),
         datagram_bytes: point.datagram_bytes,
+        tuning: trial.tuning(),
         warm_bytes: if warms && !is_counted { growth.min(share).min(WARM_BYTES_MAX) } else { 0 },
         may_restart: trial.faults().kills(),
         cores: Vec::from_iter(emulated(trial).leader_core),
@@ -332,7 +333,11 @@ fn used(status: &Status) -> Used {
         memory_peak_bytes: Some(status.memory_peak_kib << 10).filter(|bytes| *bytes > 0),
         activity: Some(activity(status)),
         counters: status.counters.clone(),
-        by_group: vec![GroupUse { cpu_us: status.cpu_us, journal_ns: status.journal.commit_ns_total }],
+        by_group: vec![GroupUse {
+            cpu_us: status.cpu_us,
+            journal_ns: status.journal.commit_ns_total,
+            congested_ns: qlab_host::internal::congested_ns(status),
+        }],
         sent_bytes: Some(transport.peer_bytes_out + transport.client_bytes_out),
         bytes: Some(transport.peer_bytes_out + transport.client_bytes_in + transport.client_bytes_out),
     }

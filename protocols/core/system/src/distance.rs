@@ -5,6 +5,27 @@ use std::time::Duration;
 /// The options of a system by name, as in a plan.
 pub type Options = toml::Table;
 
+/// The bandwidth of one path for which windows are sized: 1.6 Gbit/s. That is about what a leader replicates
+/// on two cores.
+const PATH_BYTES_PER_MS: u128 = 200_000;
+/// The largest window, which bounds the memory for a peer. A larger one would overflow the transport's queue.
+const IN_FLIGHT_BYTES_MAX: u128 = 32 << 20;
+
+/// The bandwidth of a path times its round trip.
+#[doc(hidden)]
+#[must_use]
+pub fn in_flight_bytes(round_trip: Duration) -> u32 {
+    (PATH_BYTES_PER_MS * round_trip.as_millis()).min(IN_FLIGHT_BYTES_MAX) as u32
+}
+
+/// The option `window_bytes`, if the round trip needs more than the system's default.
+#[doc(hidden)]
+#[must_use]
+pub fn byte_window(round_trip: Duration, default_bytes: usize) -> Options {
+    let bytes = in_flight_bytes(round_trip);
+    Options::from_iter((bytes as usize > default_bytes).then(|| ("window_bytes".to_owned(), bytes.into())))
+}
+
 /// Timeouts of elections, and a large window.
 #[must_use]
 pub fn elections(round_trip: Duration) -> Options {

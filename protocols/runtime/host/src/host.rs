@@ -324,7 +324,7 @@ impl Host<'_> {
         census::report(|census| census.reported_backlog += self.replica.backlog() as u64);
         let mut status = self.counts.clone();
         let counters = self.replica.describe(self.core_clock.read(now), &mut status);
-        Status {
+        let mut status = Status {
             node: self.endpoint.node().0,
             at_ns: now.0,
             wall_ns: clock::wall().0,
@@ -337,7 +337,9 @@ impl Host<'_> {
             transport: self.endpoint.counts(),
             counters: counters.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
             ..status
-        }
+        };
+        crate::internal::set_congested_ns(&mut status, self.endpoint.congested_ns());
+        status
     }
 
     fn stop(self) -> anyhow::Result<()> {

@@ -5,8 +5,10 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use qlab_journal::SEGMENT_BYTES_DEFAULT;
 use qlab_kernel::limits::{SESSIONS_CEILING, SESSIONS_MAX};
+use qlab_transport::internal::Tuning;
 use serde::{Deserialize, Serialize};
 
+use crate::control::Status;
 pub use crate::core_clock::ClockOrder;
 pub use crate::usage::touch_memory;
 
@@ -18,6 +20,8 @@ pub struct Sizing {
     pub sessions: usize,
     /// The largest datagram that the replica takes; `None` for all that the path carries.
     pub datagram_bytes: Option<u16>,
+    /// The congestion controller and the windows of its connections.
+    pub tuning: Tuning,
     /// Memory that the replica takes from the kernel before its first start, so that the load causes no page faults.
     pub warm_bytes: u64,
     /// Whether it may be started again. If not, a modelled disk keeps no contents.
@@ -59,6 +63,7 @@ impl Default for Sizing {
         Self {
             sessions: SESSIONS_MAX,
             datagram_bytes: None,
+            tuning: Tuning::default(),
             warm_bytes: 0,
             may_restart: true,
             cores: Vec::new(),
@@ -66,5 +71,21 @@ impl Default for Sizing {
             link_bytes_per_s: None,
             client_delays: Vec::new(),
         }
+    }
+}
+
+/// The key of [`congested_ns`] among the counters of a status. Programs build a [`Status`], so that struct
+/// cannot grow. No counter of a protocol has such a name.
+const CONGESTED_NS: &str = "(congested_ns)";
+
+/// The time in which a connection of the replica had a full congestion window, since its start.
+#[must_use]
+pub fn congested_ns(status: &Status) -> u64 {
+    status.counters.get(CONGESTED_NS).copied().unwrap_or(0)
+}
+
+pub(crate) fn set_congested_ns(status: &mut Status, time_ns: u64) {
+    if time_ns > 0 {
+        status.counters.insert(CONGESTED_NS.to_owned(), time_ns);
     }
 }

@@ -174,6 +174,7 @@ fn connect(
         Err(_) => return Ok(None),
     };
     sizing.datagram_bytes.into_iter().for_each(|bytes| socket.limit_datagrams(bytes));
+    socket.tune(sizing.tuning);
     let link = config.emulated_link.then(|| emulated_link(config, sizing, &addresses));
     let options = Options {
         client_queue_bytes_max: CLIENT_QUEUE_BYTES,

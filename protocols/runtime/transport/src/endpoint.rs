@@ -267,6 +267,13 @@ impl Endpoint {
         self.network.counts()
     }
 
+    /// The time in which a connection had a full congestion window, since the endpoint started.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn congested_ns(&self) -> u64 {
+        self.network.meter.total_ns()
+    }
+
     /// Closes all connections and waits until the other sides are notified.
     pub fn close(mut self) {
         self.network.shut_down();

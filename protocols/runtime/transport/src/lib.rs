@@ -21,6 +21,7 @@
 //! | [`link`] | emulated delay, jitter, loss, duplication, bandwidth and partitions under QUIC |
 //! | `network` | all connections of a socket, and their timers |
 //! | `connection` | the streams of one connection |
+//! | `congestion` | the congestion controllers, and the time in which their windows are full |
 //! | `dialer` | keeps up the connection to a replica |
 //! | `udp` | datagrams, many in one system call |
 //! | `device` | the system calls of a real or a modelled socket |
@@ -44,6 +45,7 @@
 
 mod admission;
 pub mod client;
+mod congestion;
 mod connection;
 pub mod counters;
 mod device;
@@ -64,6 +66,13 @@ pub mod socket;
 mod tls;
 mod tuning;
 mod udp;
+
+/// For the laboratory only: any release may change these items.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::congestion::{Congestion, CongestionMeter};
+    pub use crate::tuning::Tuning;
+}
 
 pub use client::{ClientEndpoint, ClientEvent, DialError};
 #[doc(hidden)]

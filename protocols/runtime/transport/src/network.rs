@@ -21,12 +21,14 @@ use quinn_proto::{
 };
 
 use crate::admission::Admission;
+use crate::congestion::CongestionMeter;
 use crate::connection::{CloseReason, Connection, Room};
 use crate::counters::{Counts, Refused};
 use crate::device::Device;
 use crate::link::LinkControl;
 use crate::tuning::{
-    HANDSHAKES_MAX, RECEIVES_PER_TURN, TRANSMITS_PER_TURN, UNVALIDATED_HANDSHAKES_MAX, connections_per_turn,
+    HANDSHAKES_MAX, RECEIVES_PER_TURN, TRANSMITS_PER_TURN, Tuning, UNVALIDATED_HANDSHAKES_MAX,
+    connections_per_turn, transport,
 };
 use crate::udp::{Received, Udp};
 use crate::{Dropped, FrameSink, Identity, Socket, UnderWay, quic};
@@ -72,6 +74,8 @@ pub(crate) struct Network {
     readable: VecDeque<LinkId>,
     /// How connections are accepted; `None` for a client.
     accepts: Option<Arc<QuicServerConfig>>,
+    tuning: Tuning,
+    pub(crate) meter: CongestionMeter,
     handshakes: usize,
     /// Datagrams that were read from the socket, and wait for their turn.
     received: VecDeque<Received>,
@@ -96,7 +100,8 @@ impl Network {
         let udp = Udp::new(Device::new(socket.bound)?, admission, link, clock());
         // This configuration is replaced for each connection, once its remote address is known.
         let address = udp.device.local_address()?;
-        let server = crypto.clone().map(|crypto| Arc::new(quic::server_config(crypto, address)));
+        let transport = || transport(address, socket.tuning, &socket.meter);
+        let server = crypto.clone().map(|crypto| Arc::new(quic::server_config(crypto, transport())));
         let seed = model::seeded_bytes();
         let quic = quinn_proto::Endpoint::new(config, server, udp.device.can_discover_mtu(), seed);
         Ok(Self {
@@ -109,6 +114,8 @@ impl Network {
             changes: VecDeque::new(),
             readable: VecDeque::new(),
             accepts: crypto,
+            tuning: socket.tuning,
+            meter: socket.meter,
             handshakes: 0,
             received: VecDeque::new(),
             is_drained: true,
@@ -125,10 +132,11 @@ impl Network {
     /// Begins a handshake. [`Change::Up`] or [`Change::Down`] follows.
     pub(crate) fn dial(
         &mut self,
-        config: quinn_proto::ClientConfig,
+        mut config: quinn_proto::ClientConfig,
         address: SocketAddr,
     ) -> Result<LinkId, ConnectError> {
         let now = clock();
+        config.transport_config(transport(address, self.tuning, &self.meter));
         let (handle, connection) = self.quic.connect(now, config, address, quic::SERVER_NAME)?;
         Ok(self.add(handle, connection, now))
     }
@@ -388,7 +396,7 @@ impl Network {
             }
             return;
         }
-        let config = Arc::new(quic::server_config(crypto, remote));
+        let config = Arc::new(quic::server_config(crypto, transport(remote, self.tuning, &self.meter)));
         match self.quic.accept(incoming, now, &mut self.packet, Some(config)) {
             Ok((handle, connection)) => _ = self.add(handle, connection, now),
             Err(error) => {

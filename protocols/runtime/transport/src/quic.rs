@@ -1,17 +1,19 @@
 //! The configuration of QUIC: settings for each remote address, reset keys that survive a restart, and reasons of failed handshakes.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use quinn_proto::crypto::{CryptoError, HmacKey};
-use quinn_proto::{ConnectionError, ConnectionId, ConnectionIdGenerator, EndpointConfig, TransportErrorCode};
+use quinn_proto::{
+    ConnectionError, ConnectionId, ConnectionIdGenerator, EndpointConfig, TransportConfig, TransportErrorCode,
+};
 use quinn_udp::EcnCodepoint;
 
+use crate::congestion::CongestionMeter;
 use crate::counters::Refused;
 use crate::tls::{self, Plane, TlsError};
 use crate::tuning::{
-    HANDSHAKES_MAX, INCOMING_BUFFER_BYTES, INCOMING_BUFFER_TOTAL_BYTES, JUMBO_MTU_BYTES, transport,
+    HANDSHAKES_MAX, INCOMING_BUFFER_BYTES, INCOMING_BUFFER_TOTAL_BYTES, JUMBO_MTU_BYTES, Tuning, transport,
 };
 use crate::{Identity, ReplicaEntry, Roster};
 
@@ -24,14 +26,14 @@ const CONNECTION_ID_BYTES: usize = 8;
 /// A server name is required. It is neither sent nor checked.
 pub(crate) const SERVER_NAME: &str = "qlab";
 
-/// The configuration for connections that are accepted from `remote`.
+/// The configuration for connections that are accepted.
 pub(crate) fn server_config(
     crypto: Arc<dyn quinn_proto::crypto::ServerConfig>,
-    remote: SocketAddr,
+    transport: Arc<TransportConfig>,
 ) -> quinn_proto::ServerConfig {
     let mut config = quinn_proto::ServerConfig::with_crypto(crypto);
     config
-        .transport_config(transport(remote))
+        .transport_config(transport)
         .migration(false)
         .time_source(Arc::new(WallClock))
         .max_incoming(HANDSHAKES_MAX)
@@ -50,7 +52,7 @@ impl quinn_proto::TimeSource for WallClock {
     }
 }
 
-/// The configuration for dialling `replica`.
+/// The configuration for dialling `replica`. The network that dials adds the transport parameters.
 pub(crate) fn client_config(
     identity: &Identity,
     roster: &Roster,
@@ -58,9 +60,7 @@ pub(crate) fn client_config(
     replica: &ReplicaEntry,
 ) -> Result<quinn_proto::ClientConfig, TlsError> {
     let crypto = tls::dialing(identity, roster, plane, replica.fingerprint)?;
-    let mut config = quinn_proto::ClientConfig::new(Arc::new(crypto));
-    config.transport_config(transport(replica.address));
-    Ok(config)
+    Ok(quinn_proto::ClientConfig::new(Arc::new(crypto)))
 }
 
 /// The settings of this transport for [quinn](https://docs.rs/quinn), so that measurements can compare the two.
@@ -79,10 +79,13 @@ impl Reference {
     pub fn new(replica: &Identity, client: &Identity, roster: &Roster) -> Result<Self, TlsError> {
         let entry = &roster.replicas()[0];
         let crypto = tls::serving(replica, &Arc::new(roster.clone()))?;
+        let transport = transport(entry.address, Tuning::default(), &CongestionMeter::default());
+        let mut client = client_config(client, roster, Plane::Client, entry)?;
+        client.transport_config(Arc::clone(&transport));
         Ok(Self {
             endpoint: endpoint_config(replica, JUMBO_MTU_BYTES),
-            server: server_config(Arc::new(crypto), entry.address),
-            client: client_config(client, roster, Plane::Client, entry)?,
+            server: server_config(Arc::new(crypto), transport),
+            client,
         })
     }
 }

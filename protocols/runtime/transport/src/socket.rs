@@ -7,7 +7,8 @@ use qlab_os::model::{self, Port};
 use rustix::net::sockopt::{ip_mtu, ipv6_mtu};
 use socket2::{Domain, Protocol, Type};
 
-use crate::tuning::{INITIAL_MTU_BYTES, JUMBO_MTU_BYTES, SOCKET_BUFFER_BYTES};
+use crate::congestion::CongestionMeter;
+use crate::tuning::{INITIAL_MTU_BYTES, JUMBO_MTU_BYTES, SOCKET_BUFFER_BYTES, Tuning};
 
 /// A bound UDP socket with large buffers.
 #[derive(Debug)]
@@ -15,6 +16,8 @@ pub struct Socket {
     pub(crate) bound: Bound,
     address: SocketAddr,
     pub(crate) datagram_bytes_max: u16,
+    pub(crate) tuning: Tuning,
+    pub(crate) meter: CongestionMeter,
 }
 
 #[derive(Debug)]
@@ -28,11 +31,7 @@ impl Socket {
     pub fn bind(address: SocketAddr) -> io::Result<Self> {
         if model::is_active() {
             let port = Port::bind(address.port())?;
-            return Ok(Self {
-                address: port.address(),
-                bound: Bound::Modelled(port),
-                datagram_bytes_max: JUMBO_MTU_BYTES,
-            });
+            return Ok(Self::new(port.address(), Bound::Modelled(port)));
         }
         let socket = socket2::Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
         socket.set_nonblocking(true)?;
@@ -42,7 +41,25 @@ impl Socket {
         socket.bind(&address.into())?;
         let bound = socket.local_addr()?.as_socket();
         let address = bound.ok_or_else(|| io::Error::other("the bound address is not an IP address"))?;
-        Ok(Self { bound: Bound::Real(socket), address, datagram_bytes_max: JUMBO_MTU_BYTES })
+        Ok(Self::new(address, Bound::Real(socket)))
+    }
+
+    fn new(address: SocketAddr, bound: Bound) -> Self {
+        let (tuning, meter) = (Tuning::default(), CongestionMeter::default());
+        Self { bound, address, datagram_bytes_max: JUMBO_MTU_BYTES, tuning, meter }
+    }
+
+    /// Sets the congestion controller and the windows of its connections.
+    #[doc(hidden)]
+    pub const fn tune(&mut self, tuning: Tuning) {
+        self.tuning = tuning;
+    }
+
+    /// It goes on counting when an endpoint has taken the socket.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn congestion_meter(&self) -> CongestionMeter {
+        self.meter.clone()
     }
 
     /// Makes the other side of each connection send no larger datagrams. QUIC needs 1,200 bytes, which a lower limit becomes.

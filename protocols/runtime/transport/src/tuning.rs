@@ -25,9 +25,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn_proto::congestion::NewRenoConfig;
 use quinn_proto::{IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
+use serde::{Deserialize, Serialize};
 
+use crate::congestion::{Congestion, CongestionMeter, Factory};
 use crate::socket::route_mtu;
 
 /// Kernel buffers of the UDP socket, for each direction. With the default of 208 KiB a burst causes loss, and loss causes
@@ -49,15 +50,14 @@ const _: () = assert!(LOOPBACK_MTU_BYTES as usize * 10 < 65_507);
 
 /// Initial congestion window. A cluster's links have a short delay and a high bandwidth. With a smaller window, benchmarks would
 /// measure slow start.
-const INITIAL_WINDOW_BYTES: u64 = 8 << 20;
+pub(crate) const INITIAL_WINDOW_BYTES: u64 = 8 << 20;
 /// Unread bytes that one stream may hold at the receiver: several of the largest frames. A stream carries at most so many in a
-/// round trip.
+/// round trip. The laboratory gives a distant cluster a larger window.
 pub const STREAM_WINDOW_BYTES: u32 = 4 << 20;
-/// Unread bytes that one connection may hold at the receiver. With `Options::clients_max` this bounds the memory of all
-/// connections.
-const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
-/// Bytes sent and not acknowledged, per connection. Further frames wait in the bounded queues above QUIC.
-const SEND_WINDOW_BYTES: u64 = 8 << 20;
+/// Windows of streams that one connection may hold unread at the receiver, and unacknowledged at the sender.
+/// With `Options::clients_max` this bounds the memory of all connections. Further frames wait in the bounded
+/// queues above QUIC.
+const STREAM_WINDOWS_PER_CONNECTION: u32 = 2;
 /// Buffer for datagrams in each direction of a connection. When it is full, the oldest one received is lost, or the newest one to
 /// send.
 pub(crate) const DATAGRAM_BUFFER_BYTES: usize = 64 << 10;
@@ -130,14 +130,32 @@ pub(crate) fn connections_per_turn(connections: usize) -> usize {
     (connections / 2).clamp(32, 128)
 }
 
+/// What a measurement chooses for all connections of a socket.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tuning {
+    /// The controller of what this side sends.
+    pub congestion: Congestion,
+    /// The bandwidth of the paths times their longest round trip.
+    pub in_flight_bytes: u32,
+}
+
+impl Tuning {
+    /// What a stream carries in a round trip, at most.
+    #[must_use]
+    pub fn stream_window_bytes(self) -> u32 {
+        self.in_flight_bytes.max(STREAM_WINDOW_BYTES)
+    }
+}
+
 /// The transport parameters for a connection to `remote`.
-pub(crate) fn transport(remote: SocketAddr) -> Arc<TransportConfig> {
+pub(crate) fn transport(remote: SocketAddr, tuning: Tuning, meter: &CongestionMeter) -> Arc<TransportConfig> {
     let mut config = TransportConfig::default();
-    bound_memory(&mut config);
-    let mut congestion = NewRenoConfig::default();
-    congestion.initial_window(INITIAL_WINDOW_BYTES);
+    bound_memory(&mut config, tuning.stream_window_bytes());
     config
-        .congestion_controller_factory(Arc::new(congestion))
+        .congestion_controller_factory(Arc::new(Factory {
+            congestion: tuning.congestion,
+            meter: meter.clone(),
+        }))
         .initial_rtt(INITIAL_RTT)
         .max_idle_timeout(Some(IdleTimeout::from(VarInt::from_u32(IDLE_TIMEOUT_MS))))
         .keep_alive_interval(Some(KEEP_ALIVE));
@@ -157,11 +175,12 @@ fn datagram_bytes_max(packet_bytes: u32) -> u16 {
     packet_bytes.saturating_sub(HEADERS_BYTES).clamp(INITIAL_MTU_BYTES, JUMBO_MTU_BYTES)
 }
 
-fn bound_memory(config: &mut TransportConfig) {
+fn bound_memory(config: &mut TransportConfig, stream_window_bytes: u32) {
+    let connection_window_bytes = stream_window_bytes.saturating_mul(STREAM_WINDOWS_PER_CONNECTION);
     config
-        .stream_receive_window(VarInt::from_u32(STREAM_WINDOW_BYTES))
-        .receive_window(VarInt::from_u32(CONNECTION_WINDOW_BYTES))
-        .send_window(SEND_WINDOW_BYTES)
+        .stream_receive_window(VarInt::from_u32(stream_window_bytes))
+        .receive_window(VarInt::from_u32(connection_window_bytes))
+        .send_window(connection_window_bytes.into())
         .max_concurrent_uni_streams(VarInt::from_u32(UNI_STREAMS_MAX))
         .max_concurrent_bidi_streams(VarInt::from_u32(BIDI_STREAMS_MAX))
         .datagram_receive_buffer_size(Some(DATAGRAM_BUFFER_BYTES))

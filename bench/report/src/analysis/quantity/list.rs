@@ -9,7 +9,7 @@ use super::source::{Source::*, real};
 use crate::analysis::capacity::visible_p99_ns;
 use crate::format::metrics::Unit::{Count, Microseconds, Nanoseconds, Number};
 use super::bounds;
-use crate::format::{latencies::Times::*, metrics::*, numbers::ratio, outage::Outage};
+use crate::format::{congestion::limiting_share, latencies::Times::*, metrics::*, numbers::ratio, outage::Outage};
 use crate::{Cell, FaultEffect, Gossip, Verdict};
 
 /// Small virtual machines often pause for so long.
@@ -204,6 +204,7 @@ pub(super) static LIST: &[Definition] = &[
     figure("busiest sender", "busiest_sent_bytes_per_s", BUSIEST_SENDER, Context, Real(|it| it.extras.busiest.sent_bytes_per_s)).better(Neither).compared_if(|_| false),
     // Retries and congestion.
     figure("retries in fault", "retries_in_fault", FAULT_RETRIES, Context, Fault(every, |_, it, _| real(it.retries))).on(&[Faults]).added(),
+    figure("congested", "congested_share", CONGESTED, Context, Real(|it| it.extras.congested_share)).form(percent::<0>).compared_if(|_| false).on(&[Main]).if_any(|it| limiting_share(it).is_some()).added(),
 ];
 
 /// The metric of a figure that no file stores.
