@@ -23,6 +23,8 @@ const ALERT_UNKNOWN_KEY: u8 = 49;
 const ALERT_NO_PROTOCOL: u8 = 120;
 /// Length of connection identifiers. They distinguish the connections on one port and only have to be free of collisions.
 const CONNECTION_ID_BYTES: usize = 8;
+/// Length of the identifier in the first packet of a client, which must be unpredictable (RFC 9000 §7.2).
+const FIRST_ID_BYTES: usize = 20;
 /// A server name is required. It is neither sent nor checked.
 pub(crate) const SERVER_NAME: &str = "qlab";
 
@@ -60,7 +62,10 @@ pub(crate) fn client_config(
     replica: &ReplicaEntry,
 ) -> Result<quinn_proto::ClientConfig, TlsError> {
     let crypto = tls::dialing(identity, roster, plane, replica.fingerprint)?;
-    Ok(quinn_proto::ClientConfig::new(Arc::new(crypto)))
+    let mut config = quinn_proto::ClientConfig::new(Arc::new(crypto));
+    // The keys of the first packets follow from this identifier. They decide how a late one is misread.
+    config.initial_dst_cid_provider(Arc::new(random_id::<FIRST_ID_BYTES>));
+    Ok(config)
 }
 
 /// The settings of this transport for [quinn](https://docs.rs/quinn), so that measurements can compare the two.
@@ -127,12 +132,15 @@ pub(crate) fn endpoint_config(identity: &Identity, datagram_bytes_max: u16) -> E
     config
 }
 
+fn random_id<const BYTES: usize>() -> ConnectionId {
+    ConnectionId::new(&crate::random::bytes::<BYTES>().expect("the system's random generator works"))
+}
+
 struct RandomIds;
 
 impl ConnectionIdGenerator for RandomIds {
     fn generate_cid(&mut self) -> ConnectionId {
-        let id = crate::random::bytes::<CONNECTION_ID_BYTES>().expect("the system's random generator works");
-        ConnectionId::new(&id)
+        random_id::<CONNECTION_ID_BYTES>()
     }
 
     fn cid_len(&self) -> usize {

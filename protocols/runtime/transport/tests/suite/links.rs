@@ -6,6 +6,7 @@ use crate::cluster::{Host, TestCluster, eventually, now};
 use crate::virtual_time::in_virtual_time;
 use bytes::Bytes;
 use qlab_kernel::{Lane, NodeId, NodeSet, Sink};
+use qlab_os::model::Port;
 use qlab_transport::{Arrival, Dropped, Endpoint, LinkControl, LinkRule, Options, UnderWay};
 
 fn pair(cluster: &mut TestCluster, options: Options) -> (Host, Host) {
@@ -63,6 +64,25 @@ fn frames_are_under_way_until_the_peer_has_acknowledged_them() {
         (0..1000).for_each(|_| both.iter_mut().for_each(turn));
         assert_eq!(both[0].under_way(NodeId(1)), Some(UnderWay::default()));
     });
+}
+
+#[test]
+fn in_a_counted_model_the_first_identifier_of_a_connection_follows_from_the_seed() {
+    let first_header = || {
+        let mut cluster = TestCluster::new(2);
+        cluster.sockets[1] = None;
+        let port = Port::bind(cluster.address(1).port()).unwrap();
+        let mut dialer = cluster.endpoint(0, cluster.roster(), Options::default());
+        dialer.receive(&mut Vec::new(), 1024);
+        dialer.flush();
+        qlab_os::thread::sleep(Duration::from_millis(1));
+        let mut header = Vec::new();
+        // The version, the length of the identifier, and the identifier.
+        port.receive(1, |_, datagrams| header.extend(&datagrams.contents[1..26]));
+        header
+    };
+    let [first, second] = [(); 2].map(|()| in_virtual_time(first_header));
+    assert_eq!((first[4], &first), (20, &second));
 }
 
 #[test]
