@@ -1,8 +1,8 @@
 //! The entries in flight to one follower, and its progress, which shows whether any of them were lost.
 //!
 //! A leader sends entries again when heartbeat replies show no progress for a timeout. On a slow link, the
-//! replies overtake the entries. So the timeout begins only when the transport has delivered or dropped all
-//! of them. A follower that lacks an entry stops the window, so that time comes. See [`qlab_kernel::path`].
+//! replies overtake the entries. So the timeout begins only when the transport has delivered or dropped the
+//! first entry that the follower lacks. See [`qlab_kernel::path`].
 
 use std::collections::VecDeque;
 
@@ -12,7 +12,8 @@ use qlab_kernel::{Index, Time};
 /// Entries that a leader has sent to a follower and that are not acknowledged, in order.
 #[derive(Debug)]
 pub struct Window {
-    sent: VecDeque<Sent>,
+    /// Each with the time at which it was sent.
+    sent: VecDeque<(Sent, Time)>,
     bytes: usize,
     /// The last entry that the follower had received, according to its latest heartbeat reply.
     received: Index,
@@ -62,7 +63,7 @@ impl Window {
             self.progress_at = now;
         }
         self.bytes += sent.bytes;
-        self.sent.push_back(sent);
+        self.sent.push_back((sent, now));
         self.sent_at = now;
     }
 
@@ -75,7 +76,9 @@ impl Window {
     /// Whether the leader must wait for the transport before it repeats anything. That counts as progress.
     #[doc(hidden)]
     pub fn waits_for_transport(&mut self, now: Time, path: Path) -> bool {
-        let waits = matches!(path.fate(self.sent_at), Fate::UnderWay | Fate::Unreachable);
+        let lacked = self.sent.iter().find(|(sent, _)| sent.index > self.received);
+        let sent_at = lacked.map_or(self.sent_at, |(_, at)| *at);
+        let waits = matches!(path.fate(sent_at), Fate::UnderWay | Fate::Unreachable);
         if waits {
             self.progress_at = now;
         }
@@ -84,18 +87,18 @@ impl Window {
 
     /// The entries in flight, oldest first.
     pub fn sent(&self) -> impl DoubleEndedIterator<Item = &Sent> {
-        self.sent.iter()
+        self.sent.iter().map(|(sent, _)| sent)
     }
 
     /// The oldest entry in flight.
     #[must_use]
     pub fn first(&self) -> Option<Index> {
-        self.sent.front().map(|sent| sent.index)
+        self.sent.front().map(|(sent, _)| sent.index)
     }
 
     /// Keeps only the entries that are still in flight.
     pub fn retain(&mut self, is_in_flight: impl Fn(Index) -> bool) {
-        self.sent.retain(|sent| {
+        self.sent.retain(|(sent, _)| {
             let stays = is_in_flight(sent.index);
             if !stays {
                 self.bytes -= sent.bytes;
@@ -120,5 +123,24 @@ impl Window {
             self.progress_at = now;
         }
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_entries_that_are_under_way_do_not_hide_a_lost_one() {
+        let mut window = Window::new(Time(0));
+        for index in 1..=3 {
+            window.push(Time(10 * index), Sent { index: Index(index), bytes: 1, round: 0 });
+        }
+        let path = Path { under_way_since: Some(Time(25)), ..Path::UNKNOWN };
+        let waits = [1, 2].map(|received| {
+            window.hear(Time(40), 1, Index(received));
+            window.waits_for_transport(Time(40), path)
+        });
+        assert_eq!(waits, [false, true]);
     }
 }
