@@ -63,13 +63,10 @@ impl EPaxos {
     }
 
     /// The connected peers that need a question again if they have not answered it, once its retry is due.
+    /// A peer that lags ignores questions, so one that has arrived is repeated too.
     pub(crate) fn peers_to_ask_again(&self, asked_at: Time, effects: &Effects) -> NodeSet {
-        let interval = self.config.recovery_timeout * RETRY_TICKS as u32 / TIMEOUT_TICKS as u32;
-        let needs_it = |peer: &NodeId| {
-            let path = effects.path(*peer);
-            // The ticks have measured the wait for a lost question.
-            path.fate(asked_at) == Fate::Lost || path.is_resend_due(self.now, asked_at, interval)
-        };
+        let needs_it =
+            |peer: &NodeId| matches!(effects.path(*peer).fate(asked_at), Fate::Arrived | Fate::Lost);
         self.peers.connected().iter().filter(needs_it).collect()
     }
 

@@ -101,11 +101,12 @@ fn a_distant_owner_commits_a_conflicting_write_and_its_back_off_decays() {
     assert_eq!(net.core(1).peers.back_off(NodeId(0)), 0);
 }
 
+const ARRIVED: Path = Path { lost_until: Time(0), ..Path::UNKNOWN };
 const UNDER_WAY: Path = Path { under_way_since: Some(Time(0)), ..Path::UNKNOWN };
 
 #[test]
 fn proposals_and_reads_are_not_sent_again_while_they_are_under_way() {
-    for (path, is_repeated) in [(UNDER_WAY, false), (Path::UNKNOWN, true)] {
+    for (path, is_repeated) in [(UNDER_WAY, false), (ARRIVED, true), (Path::UNKNOWN, true)] {
         let mut net = Net::new(3);
         net.replicas[0].effects.set_paths(&[path; 3]);
         net.append(0, "a");
