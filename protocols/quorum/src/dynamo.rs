@@ -252,7 +252,7 @@ impl Protocol for Dynamo {
         self.answer_bytes = 0;
         self.write_incarnation(effects);
         self.send_handoffs(now, effects);
-        self.compare_lagging();
+        self.compare_lagging(now, effects);
         self.outbox.emit(self.incarnation.is_durable(self.durable), effects);
         self.rewrite(effects);
         self.alarms.forget_ended(|round| self.operations.contains(round));

@@ -9,11 +9,12 @@
 //! soon as the states are acknowledged. Writes in flight are younger, so they cause no repeat.
 //!
 //! A repeat only joins durable states, like any comparison, so it is safe at any time. It takes no turn away,
-//! so a lost repeat or a restart only delays the repair. Each repeat follows a repair, so the repeats end.
+//! so a lost repeat or a restart only delays the repair. Each repeat follows an outdated state, and waits
+//! while the path is backed up.
 
 use bytes::Bytes;
 use qlab_kernel::knob::Knob;
-use qlab_kernel::{Lsn, NodeId, Time, mutant};
+use qlab_kernel::{Effects, Lsn, NodeId, Time, mutant};
 
 use super::Dynamo;
 use super::content::is_tombstone;
@@ -48,9 +49,11 @@ impl Dynamo {
     }
 
     /// Compares all ranges with each lagging peer whose known differences are repaired.
-    pub(super) fn compare_lagging(&mut self) {
+    pub(super) fn compare_lagging(&mut self, now: Time, effects: &Effects<Self>) {
         for peer in self.lagging.iter() {
-            if self.hints[usize::from(peer.0)].is_repairing() {
+            if self.hints[usize::from(peer.0)].is_repairing()
+                || !effects.path(peer).is_clear(now, self.config.retry_interval)
+            {
                 continue;
             }
             self.lagging.remove(peer);

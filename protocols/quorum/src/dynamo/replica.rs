@@ -38,9 +38,12 @@ impl Dynamo {
             return;
         }
         let (has_value, last_record) = (state.values().any(|it| !it.is_deletion()), effects.last());
-        let lsn = self.absorb(now, &key, state, effects);
+        let lsn = self.absorb(now, &key, state.clone(), effects);
         if has_value && lsn <= last_record {
-            self.note_lag(from, &key, lsn);
+            // An equal state is only a late copy.
+            if self.store.get(&key).is_some_and(|entry| entry.state != state) {
+                self.note_lag(from, &key, lsn);
+            }
             self.tell_of_deletion(from, &key);
         }
         self.send_after(lsn, from, Step::Stored { round, key });
