@@ -1,5 +1,5 @@
-//! `qlab sim --stack`. Known faults still break laws of performance, so these tests ask only for exact
-//! replays and for verdicts.
+//! `qlab sim --stack`. Some seeds still break laws of performance, so most tests ask only for exact replays
+//! and for verdicts.
 
 use laboratory::cluster::fleet::Fleet;
 use laboratory::common::interrupt::Interrupt;
@@ -43,6 +43,23 @@ fn every_store_keeps_its_verdict_and_replays_a_restart_exactly() {
     }
     let digests = std::collections::BTreeSet::from_iter(first.iter().map(|it| it["digest"].to_string()));
     assert_eq!(digests.len(), first.len());
+}
+
+#[test]
+fn conditions_that_invite_a_collapse_keep_every_law() {
+    let cases = [
+        ("pbft", 1, "overlapping restarts, with slow cores"),
+        ("pbft", 11, "large values on full links"),
+        ("pbft", 340, "openings that take longer than the timeout"),
+        ("raft", 18, "a deep queue, with slow cores"),
+        ("multi-paxos", 29, "a follower that returns"),
+        ("dynamo", 289, "many hints"),
+        ("unreplicated", 42, "a request that takes longer than the timeout"),
+    ];
+    for (system, seed, condition) in cases {
+        let ended = program(&format!("sim {system} --stack --seed {seed}")).end();
+        assert_eq!(ended.code, Some(0), "{condition}: {ended}");
+    }
 }
 
 #[test]
