@@ -33,7 +33,9 @@ pub(crate) fn server_config(
     crypto: Arc<dyn quinn_proto::crypto::ServerConfig>,
     transport: Arc<TransportConfig>,
 ) -> quinn_proto::ServerConfig {
-    let mut config = quinn_proto::ServerConfig::with_crypto(crypto);
+    let secret = crate::random::bytes::<32>().expect("the system's random generator works");
+    let token_key = ring::hkdf::Salt::new(ring::hkdf::HKDF_SHA256, &[]).extract(&secret);
+    let mut config = quinn_proto::ServerConfig::new(crypto, Arc::new(token_key));
     config
         .transport_config(transport)
         .migration(false)
