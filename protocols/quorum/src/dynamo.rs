@@ -186,8 +186,12 @@ pub struct Dynamo {
     pairs: Vec<(NodeId, u16)>,
     compared: usize,
     compare_at: Time,
+    /// Further turns in which all ranges are compared with all their homes.
+    thorough_turns: u32,
     /// The peers that are compared again as soon as their differences are repaired.
     lagging: NodeSet,
+    /// The peers that have listed another digest for an old state, since the last turn or repeat.
+    differing: NodeSet,
     /// The last journal record at the turn before the last one, and at the last one.
     last_records: [Lsn; 2],
     counts: Counts,

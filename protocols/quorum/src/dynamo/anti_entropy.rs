@@ -9,12 +9,12 @@
 //! soon as the states are acknowledged. Writes in flight are younger, so they cause no repeat.
 //!
 //! A repeat only joins durable states, like any comparison, so it is safe at any time. It takes no turn away,
-//! so a lost repeat or a restart only delays the repair. Each repeat follows an outdated state, and waits
-//! while the path is backed up.
+//! so a lost repeat or a restart only delays the repair. Each repeat follows a difference or a
+//! restart, and waits while the path is backed up.
 
 use bytes::Bytes;
 use qlab_kernel::knob::Knob;
-use qlab_kernel::{Effects, Lsn, NodeId, Time, mutant};
+use qlab_kernel::{Effects, Lsn, NodeId, NodeSet, Time, mutant};
 
 use super::Dynamo;
 use super::content::is_tombstone;
@@ -33,6 +33,12 @@ impl Dynamo {
             return;
         }
         self.compare_at = now + self.config.anti_entropy_interval;
+        if self.thorough_turns > 0 {
+            // A restart has lost the hints. In the first turn, the writes that it has missed may hide its own.
+            self.thorough_turns -= 1;
+            self.lagging = self.seat.peers();
+        }
+        self.differing = NodeSet::EMPTY;
         self.last_records = [self.last_records[1], last_record];
         let Some((peer, range)) = self.pairs.get(self.compared % self.pairs.len().max(1)).copied() else {
             return;
@@ -57,6 +63,7 @@ impl Dynamo {
                 continue;
             }
             self.lagging.remove(peer);
+            self.differing.remove(peer);
             for range in 0..self.ring.ranges() as u16 {
                 let homes = self.ring.homes(range);
                 if homes.contains(peer) && homes.contains(self.seat.me) {
@@ -139,8 +146,13 @@ impl Dynamo {
         for (key, lsn) in lacked {
             // If the peer has another state, that state shows which of the two replicas lags.
             let is_absent = is_whole_bucket && !theirs.contains_key(&key[..]);
-            if self.hand_off_difference(now, from, key.clone()) && is_absent {
+            if !self.hand_off_difference(now, from, key.clone()) {
+                continue;
+            }
+            if is_absent {
                 self.note_lag(from, &key, lsn);
+            } else if lsn <= self.last_records[0] {
+                self.differing.insert(from);
             }
         }
     }

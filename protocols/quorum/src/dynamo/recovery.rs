@@ -15,6 +15,9 @@ use qlab_parts::internal::{HashSet, Rounds, Scratch};
 use qlab_parts::rewriting::Rewriting;
 use qlab_parts::{Alarms, Incarnation, Outbox, OwnSessions};
 
+/// Turns of anti-entropy after a restart in which all ranges are compared.
+const THOROUGH_TURNS: u32 = 4;
+
 pub(crate) fn recover(
     seat: Seat,
     config: &Config,
@@ -51,13 +54,18 @@ pub(crate) fn recover(
         tombstones: VecDeque::new(),
         pairs: pairs(ring, seat),
         compared: 0,
+        thorough_turns: 0,
         compare_at: now + config.anti_entropy_interval,
         lagging: NodeSet::EMPTY,
+        differing: NodeSet::EMPTY,
         last_records: [effects.last(); 2],
         counts: Counts::default(),
     };
     records.for_each(|(lsn, record)| dynamo.replay(lsn, record));
     dynamo.resume(now);
+    if dynamo.store.len() > 0 {
+        dynamo.thorough_turns = THOROUGH_TURNS;
+    }
     dynamo
 }
 

@@ -38,10 +38,10 @@ impl Dynamo {
             return;
         }
         let (has_value, last_record) = (state.values().any(|it| !it.is_deletion()), effects.last());
-        let lsn = self.absorb(now, &key, state.clone(), effects);
+        let lsn = self.absorb(now, &key, state, effects);
         if has_value && lsn <= last_record {
-            // An equal state is only a late copy.
-            if self.store.get(&key).is_some_and(|entry| entry.state != state) {
+            // Without a comparison, this is only a late copy.
+            if self.differing.contains(from) {
                 self.note_lag(from, &key, lsn);
             }
             self.tell_of_deletion(from, &key);
