@@ -10,6 +10,7 @@ use qlab_kernel::{NodeId, NodeSet, Time};
 use crate::ids::{Ballot, Id, Prefix};
 use crate::record::Decision;
 use crate::step::{Answer, Question, Step};
+use crate::ticks::Asked;
 use crate::{EPaxos, Effects};
 
 /// An attempt to commit an instance in the ballot that this replica has promised.
@@ -21,7 +22,7 @@ pub(crate) struct Attempt {
     /// Ticks since the stage began.
     pub(crate) ticks: u64,
     /// When the question was last sent, or the proposal that it needs.
-    pub(crate) asked_at: Time,
+    pub(crate) asked: Asked,
 }
 
 #[derive(Debug)]
@@ -47,7 +48,7 @@ pub(crate) enum Stage {
 
 impl Attempt {
     pub(crate) const fn new(stage: Stage, asked_at: Time) -> Self {
-        Self { stage, answered: NodeSet::EMPTY, ticks: 0, asked_at }
+        Self { stage, answered: NodeSet::EMPTY, ticks: 0, asked: Asked::at(asked_at) }
     }
 }
 

@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use qlab_kernel::command::{ABSENT, FOUND};
 use qlab_kernel::knob::Knob;
-use qlab_kernel::{Batch, NodeId, NodeSet, ReplyBody, Time, mutant};
+use qlab_kernel::{Batch, NodeId, NodeSet, ReplyBody, mutant};
 use qlab_parts::own_sessions::Client;
 
 use crate::ids::{Id, Prefix};
 use crate::requests::{Queue, items};
 use crate::step::Step;
-use crate::ticks::is_retry_due;
+use crate::ticks::{Asked, is_retry_due};
 use crate::{EPaxos, Effects};
 
 /// Size from which the reads of a burst share one copy of a value. Otherwise one request could copy it a hundred thousand times.
@@ -43,7 +43,7 @@ struct Round {
     answered: NodeSet,
     dependencies: Prefix,
     ticks: u64,
-    asked_at: Time,
+    asked: Asked,
 }
 
 impl Reads {
@@ -92,8 +92,8 @@ impl EPaxos {
         // Early: the question states nothing, and its round is unique across restarts.
         self.broadcast_early(&Step::Read { round, keys: keys.clone() });
         let (answered, dependencies) = (NodeSet::EMPTY, Prefix::default());
-        let asked_at = self.now;
-        self.reads.rounds.insert(round, Round { keys, clients, answered, dependencies, ticks: 0, asked_at });
+        let asked = Asked::at(self.now);
+        self.reads.rounds.insert(round, Round { keys, clients, answered, dependencies, ticks: 0, asked });
         self.on_read_ok(self.seat.me, round, &own);
     }
 
@@ -139,17 +139,14 @@ impl EPaxos {
     }
 
     pub(crate) fn retry_reads(&mut self, effects: &Effects) {
-        let mut rounds = std::mem::take(&mut self.reads.rounds);
-        for (number, round) in &mut rounds {
+        for (number, round) in &mut self.reads.rounds {
             if is_retry_due(&mut round.ticks) {
-                for peer in self.peers_to_ask_again(round.asked_at, effects).difference(round.answered).iter()
-                {
-                    round.asked_at = self.now;
+                let silent = self.peers.connected().difference(round.answered);
+                for peer in round.asked.repeat(self.now, silent, effects).iter() {
                     self.outbox.gated(peer, Step::Read { round: *number, keys: round.keys.clone() });
                 }
             }
         }
-        self.reads.rounds = rounds;
     }
 }
 

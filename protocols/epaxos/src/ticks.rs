@@ -9,6 +9,8 @@
 //! A question is repeated only to the peers for which [`qlab_kernel::path`] allows it, which it does after a
 //! bounded time on every working connection.
 
+use std::collections::BTreeMap;
+
 use qlab_kernel::path::Fate;
 use qlab_kernel::{NodeId, NodeSet, Time};
 
@@ -29,6 +31,33 @@ const BACK_OFF_MAX: u64 = 8;
 pub(crate) const fn is_retry_due(ticks: &mut u64) -> bool {
     *ticks += 1;
     ticks.is_multiple_of(RETRY_TICKS)
+}
+
+/// When each peer was last asked a question.
+#[derive(Debug)]
+pub(crate) struct Asked {
+    first: Time,
+    again: BTreeMap<NodeId, Time>,
+}
+
+impl Asked {
+    pub(crate) const fn at(first: Time) -> Self {
+        Self { first, again: BTreeMap::new() }
+    }
+
+    /// Those of the silent peers that are asked again now. A peer that lags ignores questions, so one that has
+    /// arrived is repeated too.
+    pub(crate) fn repeat(&mut self, now: Time, silent: NodeSet, effects: &Effects) -> NodeSet {
+        let mut peers = NodeSet::EMPTY;
+        for peer in silent.iter() {
+            let asked_at = self.again.get(&peer).copied().unwrap_or(self.first);
+            if matches!(effects.path(peer).fate(asked_at), Fate::Arrived | Fate::Lost) {
+                self.again.insert(peer, now);
+                peers.insert(peer);
+            }
+        }
+        peers
+    }
 }
 
 impl EPaxos {
@@ -62,24 +91,16 @@ impl EPaxos {
         }
     }
 
-    /// The connected peers that need a question again if they have not answered it, once its retry is due.
-    /// A peer that lags ignores questions, so one that has arrived is repeated too.
-    pub(crate) fn peers_to_ask_again(&self, asked_at: Time, effects: &Effects) -> NodeSet {
-        let needs_it =
-            |peer: &NodeId| matches!(effects.path(*peer).fate(asked_at), Fate::Arrived | Fate::Lost);
-        self.peers.connected().iter().filter(needs_it).collect()
-    }
-
     fn retry_attempts(&mut self, effects: &Effects) {
         let due = self.attempts.iter_mut().filter_map(|(id, it)| is_retry_due(&mut it.ticks).then_some(*id));
         for id in due.collect::<Vec<_>>() {
             if self.take_slow_path(id) {
                 continue;
             }
-            let attempt = &self.attempts[&id];
-            let peers = self.peers_to_ask_again(attempt.asked_at, effects).difference(attempt.answered);
+            let Some(attempt) = self.attempts.get_mut(&id) else { continue };
+            let silent = self.peers.connected().difference(attempt.answered);
+            let peers = attempt.asked.repeat(self.now, silent, effects);
             if !peers.is_empty() {
-                self.attempts.entry(id).and_modify(|attempt| attempt.asked_at = self.now);
                 self.ask(id, peers);
             }
         }
