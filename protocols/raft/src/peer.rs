@@ -147,6 +147,7 @@ impl Peer {
             let previous = self.next.previous();
             let Some(term) = view.log.term_at(previous) else {
                 self.phase = Phase::Snapshot(None);
+                self.window.retain(|_| false);
                 self.window.progress_at = view.now;
                 return;
             };
