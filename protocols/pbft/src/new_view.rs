@@ -211,12 +211,13 @@ impl Pbft {
     }
 
     /// Accepts the proposals of the new-view message that are in the window. At a replica that lags, the others follow when the
-    /// window moves.
+    /// window moves. Those that nobody lacks follow if a status shows that somebody does.
     pub(crate) fn accept_planned(&mut self, now: Time, effects: &mut Effects<Self>) {
         let begun =
             self.views.begun.as_ref().filter(|(new_view, _)| self.active && new_view.view == self.view);
         let Some(new_view) = begun.map(|(new_view, _)| Arc::clone(new_view)) else { return };
-        for proposal in &new_view.proposals {
+        let executed_by_all = self.executed_by_all();
+        for proposal in new_view.proposals.iter().filter(|proposal| proposal.seq > executed_by_all) {
             if self.is_in_window(proposal.seq) && self.accepted_at(proposal.seq).is_none() {
                 self.accept_proposal(now, proposal, effects);
             }

@@ -56,6 +56,13 @@ pub(crate) struct Status {
 }
 
 impl Pbft {
+    /// The last entry that this replica has executed, and each peer by its last status. A peer below the stable
+    /// checkpoint does not count: it needs that state first.
+    pub(crate) fn executed_by_all(&self) -> Index {
+        let of_peers = self.transfer.peers_executed.values().filter(|executed| **executed >= self.stable.seq);
+        of_peers.copied().fold(self.executed, Index::min)
+    }
+
     /// Whether a stable checkpoint is known that this replica has not reached.
     pub(crate) fn is_behind(&self) -> bool {
         self.checkpoints.wanted.as_ref().is_some_and(|wanted| wanted.seq > self.executed)
@@ -117,6 +124,9 @@ impl Pbft {
         effects: &mut Effects<Self>,
     ) {
         let makes_no_progress = self.transfer.peers_executed.insert(from, executed) == Some(executed);
+        if self.planned.is_some_and(|last| executed < last) {
+            self.accept_planned(now, effects);
+        }
         let is_far = |last: Index, ahead: Index| last.0 + (self.config.log_window / 2) as u64 <= ahead.0;
         // A peer that has executed as much lacks only checkpoint messages. They may be on their way, so it gets the proof only if
         // they seem lost.

@@ -58,6 +58,17 @@ fn a_cluster_that_restarts_whole_does_not_wait_for_a_view_timeout() {
     assert!(waited <= 2 * world.config.status_interval, "the first write took {waited:?}");
 }
 
+#[test]
+fn a_new_view_prepares_only_the_entries_that_a_replica_lacks() {
+    let mut world = World::new(config());
+    world.write_in_turn(0, clients(500));
+    world.pass(SECOND);
+    let prepares = tally(&mut world, Some(0), |message| matches!(message, Message::Prepare { .. }).into());
+    world.write_to_all(0);
+    world.run_until(5 * SECOND, |world| world.have_executed(1..4, 501));
+    assert!(prepares.get() < 20, "{} prepares", prepares.get());
+}
+
 /// Replica 3 accepts a last proposal, is cut off for a second, and has just returned.
 fn after_a_lone_vote() -> World {
     let mut world = World::new(config());

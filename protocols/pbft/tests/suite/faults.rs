@@ -356,7 +356,8 @@ fn relays_end_although_no_request_gets_enough_vouchers() {
         world.ask(2, request);
     }
     world.pass(5 * SECOND);
-    assert!(relays.replace(0) >= 6 * requests, "{}", world.summary());
+    // The backup keeps 64 requests of the client.
+    assert!(relays.replace(0) >= 3 * (requests + 64), "{}", world.summary());
     world.pass(SECOND);
     assert_eq!((relays.get(), world.core(2).view()), (0, Term(1)));
 }
