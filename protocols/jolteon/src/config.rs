@@ -101,7 +101,8 @@ impl Default for Config {
             retained_log_bytes: 64 << 20,
             snapshot_chunk_bytes: SNAPSHOT_CHUNK_BYTES,
             fetched_bytes: BATCH_BYTES_MAX / 2,
-            client_bytes_max: 8 << 20,
+            // More than a load has outstanding. Full pools would hold different requests.
+            client_bytes_max: 20 << 20,
             signed_checkpoints_max: 128,
             relays_max: 256,
             outlines_max: 16,

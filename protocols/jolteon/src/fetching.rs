@@ -44,9 +44,10 @@ impl Fetching {
 impl Jolteon {
     pub(crate) fn fetch(&mut self, now: Time, effects: &mut Effects<Self>) {
         let (qc, interval) = (Arc::clone(&self.safety.certificates.high), self.config.status_interval);
+        let patience = interval / PATIENCE_DIVISOR + self.intake.lateness.patience;
         if self.tree.contains(qc.block()) {
             self.fetching.due = None;
-        } else if *self.fetching.due.get_or_insert(now + interval / PATIENCE_DIVISOR) <= now {
+        } else if *self.fetching.due.get_or_insert(now + patience) <= now {
             let signers: NodeSet = qc.signatures.iter().map(|(signer, _)| *signer).collect();
             let source = self.peer_in_turn(signers, self.fetching.turn);
             let executed = self.tree.root();

@@ -15,6 +15,7 @@ use crate::Jolteon;
 use crate::block::body_bytes_max;
 use crate::config::Leader;
 use crate::message::{ITEMS_MAX, Message};
+use crate::outlines::Lateness;
 
 const ITEMS_KNOB: Knob = Knob { usual: ITEMS_MAX, tiny: 8 };
 
@@ -39,6 +40,7 @@ pub(crate) struct Intake {
     wary_until: Option<Time>,
     /// The relays of each peer in this status interval.
     relays: BTreeMap<NodeId, usize>,
+    pub(crate) lateness: Lateness,
 }
 
 impl Intake {
@@ -53,7 +55,7 @@ impl Intake {
 
     /// Whether a leader proposes this request only when it is confirmed.
     pub(crate) const fn needs_vouches(&self, request: &ClientRequest) -> bool {
-        self.is_wary() || is_tick(request)
+        self.is_wary() || self.lateness.is_high || is_tick(request)
     }
 }
 
@@ -75,6 +77,7 @@ impl Jolteon {
         let is_authentic =
             |request: &ClientRequest| is_tick(request) || self.authenticator.is_proved(request);
         let Some(request) = ClientRequest::new(request, proof).filter(is_authentic) else { return };
+        self.intake.lateness.note_arrival(now, request.digest(), self.config.round_timeout);
         let batch = request.batch().clone();
         if !self.admit(now, request) {
             effects.refuse(ticket, batch, Refusal::Busy);
@@ -168,6 +171,7 @@ impl Jolteon {
     pub(crate) fn review_requests(&mut self, now: Time) {
         self.intake.wary_until.take_if(|until| *until <= now);
         self.intake.relays.clear();
+        self.intake.lateness.decay(now, self.mempool.len(), &self.config);
         self.mempool.expire(now, self.config.round_timeout * KEPT_TIMEOUTS);
         let interval = self.config.status_interval;
         self.vouch_for_oldest(|since| since + interval <= now);

@@ -239,7 +239,7 @@ impl Jolteon {
     }
 
     /// Called in each status interval. A replica that has not voted asks one peer, so an idle cluster sends a linear number of messages.
-    pub(crate) fn repeat_and_ask(&mut self, effects: &mut Effects<Self>) {
+    pub(crate) fn repeat_and_ask(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.relay_awaited(effects);
         if self.safety.has_timed_out() {
             self.send_timeout(effects);
@@ -247,7 +247,7 @@ impl Jolteon {
         if std::mem::replace(&mut self.pacemaker.voted, self.safety.voted.round) != self.safety.voted.round {
             return;
         }
-        self.repeat_round(effects);
+        self.repeat_round(now, effects);
         self.pacemaker.turn += 1;
         let (round, high_round) = (self.safety.round(), self.safety.certificates.high.round());
         let status = Message::Status {

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use hashbrown::HashSet;
 use qlab_bft::request::{ClientRequest, REQUESTS_MAX, Requests};
-use qlab_kernel::{Effects, Event, NodeId, Time};
+use qlab_kernel::{Effects, Event, NodeId, NodeSet, Time};
 use qlab_keys::{Digest, Signature};
 
 use crate::Jolteon;
 use crate::block::{Block, body_bytes_max};
-use crate::certificate::{Certificate, Signable, Vote};
+use crate::certificate::{Certificate, Signable, Tc, Vote};
 use crate::config::Leader;
 use crate::mempool::Waiting;
 use crate::message::Message;
@@ -88,16 +88,27 @@ impl Jolteon {
         let block = Block::new(self.safety.round(), qc, Requests::new(taken));
         let tc = self.safety.certificates.tc.clone();
         self.counts.blocks += 1;
-        let proposal = match self.config.leader {
-            Leader::Rotating if !block.requests.is_empty() => {
-                Message::Outline(Arc::new(Outline::of(&block, tc.clone())))
-            }
-            _ => Message::Proposal { block: block.clone(), tc: tc.clone() },
-        };
-        self.tell_all(&proposal, effects);
+        self.announce(self.seat.peers(), &block, tc.clone(), effects);
         self.voting.add_own(block, tc);
         self.store_proposals(effects);
         self.vote(now, effects);
+    }
+
+    /// Sends an own block to these peers, as an outline if they have its requests from the clients.
+    pub(crate) fn announce(
+        &mut self,
+        peers: NodeSet,
+        block: &Block,
+        tc: Option<Arc<Tc>>,
+        effects: &mut Effects<Self>,
+    ) {
+        let proposal = match self.config.leader {
+            Leader::Rotating if !block.requests.is_empty() => {
+                Message::Outline(Arc::new(Outline::of(block, tc)))
+            }
+            _ => Message::Proposal { block: block.clone(), tc },
+        };
+        peers.iter().for_each(|peer| self.tell(peer, proposal.clone(), effects));
     }
 
     /// The requests for a block that extends `branch`.

@@ -107,7 +107,7 @@ impl Protocol for Jolteon {
                 self.sent_blocks.renew(self.config.status_interval);
                 self.sent_proposals.renew(self.config.status_interval);
                 self.review_requests(now);
-                self.repeat_and_ask(effects);
+                self.repeat_and_ask(now, effects);
                 self.review_checkpoints(now, effects);
                 self.receive_own(now, effects);
             }
@@ -130,7 +130,7 @@ impl Protocol for Jolteon {
     }
 
     fn deadline(&self) -> Option<Time> {
-        let outline = self.outlines.first().map(|oldest| oldest.until);
+        let outline = self.outlines.iter().map(|unfilled| unfilled.until).min();
         [Some(self.status_at), outline, self.view_deadline(), self.fetching.due].into_iter().flatten().min()
     }
 
@@ -149,7 +149,8 @@ impl Protocol for Jolteon {
     }
 
     fn backlog(&self) -> usize {
-        if !self.may_hold_clients() {
+        // The pool takes all that it has room for, so that it has the requests of its peers.
+        if !self.may_hold_clients() || !self.outlines.is_empty() || self.intake.lateness.is_high {
             return 0;
         }
         let proposed = self.requests_up_to(self.safety.voted);
@@ -175,11 +176,9 @@ impl Protocol for Jolteon {
 }
 
 impl Jolteon {
-    /// A replica goes on reading while it may need the same requests as its peers: for an outline, or to confirm
-    /// one.
+    /// A replica goes on reading while it may need the same requests as its peers, to confirm one.
     fn may_hold_clients(&self) -> bool {
-        let keeps_up =
-            self.outlines.is_empty() && self.status_at < self.voting.voted_at + self.config.round_timeout;
+        let keeps_up = self.status_at < self.voting.voted_at + self.config.round_timeout;
         let proposes = self.is_stable_leader() || self.config.leader == Leader::Rotating && keeps_up;
         proposes && !self.intake.is_wary()
     }
@@ -197,7 +196,7 @@ impl Jolteon {
             Message::Outline(outline) => self.on_outline(now, from, outline),
             Message::WantProposal(_) if !self.sent_proposals.has_room(from) => {}
             Message::WantProposal(round) => {
-                self.send_proposal(from, round, effects);
+                self.send_proposal(now, from, round, effects);
                 self.sent_proposals.charge_sent(&effects.sends()[sent..]);
             }
             Message::Vote { vote, signature } => self.on_vote(from, vote, signature, effects),

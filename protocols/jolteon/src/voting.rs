@@ -29,6 +29,8 @@ struct Proposal {
     tc: Option<Arc<Tc>>,
     /// The requests whose origin is not known yet; `None` until the proofs are checked.
     doubted: Option<Vec<Digest>>,
+    /// The peers that have asked for the whole of an own one.
+    asked_by: NodeSet,
 }
 
 impl Voting {
@@ -39,8 +41,15 @@ impl Voting {
         }
     }
 
+    pub(crate) fn has_proposal(&self, round: Round) -> bool {
+        self.proposals.contains_key(&round)
+    }
+
     pub(crate) fn add_own(&mut self, block: Block, tc: Option<Arc<Tc>>) {
-        self.proposals.insert(block.id.round, Proposal { block, tc, doubted: Some(Vec::new()) });
+        self.proposals.insert(
+            block.id.round,
+            Proposal { block, tc, doubted: Some(Vec::new()), asked_by: NodeSet::EMPTY },
+        );
     }
 }
 
@@ -59,15 +68,21 @@ impl Jolteon {
             self.verify_tc(tc)?;
             self.observe_tc(tc);
         }
-        self.voting.proposals.insert(round, Proposal { block, tc, doubted: None });
+        self.voting.proposals.insert(round, Proposal { block, tc, doubted: None, asked_by: NodeSet::EMPTY });
         Ok(())
     }
 
-    pub(crate) fn send_proposal(&mut self, to: NodeId, round: Round, effects: &mut Effects<Self>) {
-        let own = self.voting.proposals.get(&round).filter(|_| self.rotation.leader(round) == self.seat.me);
+    pub(crate) fn send_proposal(&mut self, now: Time, to: NodeId, round: Round, effects: &mut Effects<Self>) {
+        let is_clear = effects.path(to).is_clear(now, self.config.status_interval);
+        let own =
+            self.voting.proposals.get_mut(&round).filter(|_| self.rotation.leader(round) == self.seat.me);
         match own {
-            Some(Proposal { block, tc, .. }) => {
-                self.tell(to, Message::Proposal { block: block.clone(), tc: tc.clone() }, effects)
+            // The first answer may still be under way.
+            Some(Proposal { asked_by, .. }) if asked_by.contains(to) && !is_clear => {}
+            Some(Proposal { block, tc, asked_by, .. }) => {
+                asked_by.insert(to);
+                let proposal = Message::Proposal { block: block.clone(), tc: tc.clone() };
+                self.tell(to, proposal, effects);
             }
             None => self.send_certificates(to, effects),
         }
@@ -112,7 +127,7 @@ impl Jolteon {
     }
 
     /// Sends the vote of the current round again, and a leader also its block. A lost message or a restart then need not cost a view.
-    pub(crate) fn repeat_round(&mut self, effects: &mut Effects<Self>) {
+    pub(crate) fn repeat_round(&mut self, now: Time, effects: &mut Effects<Self>) {
         let is_due = self.safety.voted.round == self.safety.round() && !self.safety.has_timed_out();
         let Some(block) = self.tree.pending(self.safety.voted).filter(|_| is_due).cloned() else { return };
         let vote = block.vote();
@@ -121,7 +136,13 @@ impl Jolteon {
             let tc = self.safety.certificates.tc.clone();
             // A late QC may have replaced the TC that the block needs.
             if tc.is_some() || block.qc.round().next() == block.id.round {
-                self.tell_all(&Message::Proposal { block, tc }, effects);
+                let is_clear = |peer: &NodeId| effects.path(*peer).is_clear(now, self.config.status_interval);
+                let peers = self.seat.peers().iter().filter(is_clear).collect();
+                self.announce(peers, &block, tc.clone(), effects);
+                if !self.voting.has_proposal(block.id.round) {
+                    // It has restarted, and its peers may ask for the whole block.
+                    self.voting.add_own(block, tc);
+                }
             }
         }
     }
