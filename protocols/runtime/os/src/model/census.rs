@@ -16,6 +16,8 @@ pub struct Census {
     pub events: u64,
     /// Steps of threads that had waited.
     pub wake_ups: u64,
+    /// System calls that sent datagrams.
+    pub sends: u64,
     /// The contents of all datagrams.
     pub datagram_bytes: u64,
     /// Times that a replica became leader.
@@ -69,6 +71,7 @@ impl Census {
         Self {
             events: self.events - before.events,
             wake_ups: self.wake_ups - before.wake_ups,
+            sends: self.sends - before.sends,
             datagram_bytes: self.datagram_bytes - before.datagram_bytes,
             elections: self.elections - before.elections,
             reported_backlog: self.reported_backlog - before.reported_backlog,

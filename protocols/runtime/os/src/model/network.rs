@@ -18,6 +18,11 @@ use crate::clock::after_ns;
 const FRAMING_BYTES: usize = 66;
 /// Bytes that may wait for a link or in a socket. Further datagrams are lost. Linux grants twice the 4 MiB that the transport asks for.
 const BUFFER_BYTES: usize = 8 << 20;
+/// The longest wait for the link of a receiver. That queue is in a switch, whose buffer is sized for one
+/// long round trip (Villamizar and Song, 1994).
+const SWITCH_QUEUE_NS: u64 = 100_000_000;
+/// On a very slow link, it still holds the datagrams of one system call.
+const SWITCH_BYTES_MIN: usize = 64 << 10;
 /// What the kernel counts against a socket's buffer for each arrival, besides its contents.
 const BOOKKEEPING_BYTES: usize = 768;
 
@@ -81,6 +86,14 @@ struct Socket {
     owner: Thread,
     arrived: VecDeque<Datagrams>,
     bytes: usize,
+    /// What it has queued for its link: when each call will have left, and its bytes.
+    unsent: VecDeque<(u64, usize)>,
+}
+
+impl Socket {
+    fn forget_sent(&mut self, now_ns: u64) {
+        while self.unsent.pop_front_if(|(left_ns, _)| *left_ns <= now_ns).is_some() {}
+    }
 }
 
 impl Network {
@@ -109,7 +122,8 @@ impl Port {
             if model.network.sockets.contains_key(&port) {
                 return Err(io::ErrorKind::AddrInUse.into());
             }
-            model.network.sockets.insert(port, Socket { owner, arrived: VecDeque::new(), bytes: 0 });
+            let (arrived, unsent) = Default::default();
+            model.network.sockets.insert(port, Socket { owner, arrived, bytes: 0, unsent });
             Ok(Self(SocketAddr::new(model.hardware.seats[model.threads[owner.0].seat].address, port)))
         })
     }
@@ -125,11 +139,23 @@ impl Port {
             let port = std::mem::replace(&mut datagrams.remote, self.0).port();
             model.charge(datagrams.counted_ns(model.hardware.steps));
             model.charge_call(model.hardware.costs.send, datagrams.contents.len());
+            model.census.sends += 1;
             model.census.datagram_bytes += datagrams.contents.len() as u64;
             model.digest.add(datagrams.contents.len() as u64);
             let seat = model.caller().seat;
             model.script(Action::Send(Box::new(Flight { datagrams, port, seat, sending_ns: 0 })));
         });
+    }
+
+    /// The bytes that it has sent, and that still wait for the link of its machine.
+    pub fn unsent_bytes(&self) -> usize {
+        catch_up();
+        call(|model| {
+            model.charge(model.hardware.costs.look_ns);
+            let socket = model.network.sockets.get_mut(&self.0.port()).expect("the port is bound");
+            socket.forget_sent(model.now_ns);
+            socket.unsent.iter().map(|(_, bytes)| bytes).sum()
+        })
     }
 
     /// Passes up to `max` arrivals to `copy`, each with its number, and returns how many. The time of `copy` is part of the cost of the call.
@@ -218,6 +244,10 @@ impl Model {
             (self.hardware.seats[flight.seat].link, self.delay_ns(&flight, flight.seat, receiver));
         let (queue, per_s) = (&mut self.network.outgoing[link], self.hardware.links[link].bytes_per_s);
         let Some((start_ns, length_ns)) = flight.book(queue, per_s, self.now_ns) else { return };
+        if let Some(socket) = self.network.sockets.get_mut(&flight.datagrams.remote.port()) {
+            socket.forget_sent(self.now_ns);
+            socket.unsent.push_back((start_ns + length_ns, flight.datagrams.contents.len()));
+        }
         flight.sending_ns = flight.sending_ns.max(length_ns);
         self.schedule(start_ns + delay_ns, Event::Reached(flight));
     }
@@ -225,7 +255,9 @@ impl Model {
     pub(super) fn reached(&mut self, flight: Box<Flight>) {
         let Some(link) = self.receiver(&flight).map(|seat| self.hardware.seats[seat].link) else { return };
         let (queue, per_s) = (&mut self.network.incoming[link], self.hardware.links[link].bytes_per_s);
-        if let Some((start_ns, length_ns)) = flight.book(queue, per_s, self.now_ns) {
+        if queue.backlog_ns(self.now_ns) <= SWITCH_QUEUE_NS.max(time_ns(SWITCH_BYTES_MIN, per_s))
+            && let Some((start_ns, length_ns)) = flight.book(queue, per_s, self.now_ns)
+        {
             self.schedule(
                 (start_ns + length_ns).max(self.now_ns + flight.sending_ns),
                 Event::Arrived(flight),

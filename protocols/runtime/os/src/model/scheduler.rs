@@ -19,7 +19,8 @@ const LOAD_MEMORY_NS: f64 = 46e6;
 const FULL_LOAD: f64 = 0.85;
 /// The load above which an elastic core becomes faster, and the time in which it follows its demand.
 const ELASTIC_LOAD: f64 = 0.75;
-const DEMAND_MEMORY_NS: f64 = 5e6;
+pub(super) const DEMAND_MEMORY_NS: f64 = 5e6;
+pub(super) const STRETCH_MAX: f64 = 1000.0;
 
 /// What happens after a piece of work. All but the first two end a step.
 pub(super) enum Action {
@@ -65,7 +66,7 @@ pub(crate) struct ThreadState {
     /// What the futures that it has just polled wait for.
     pub(super) interest: (Wait, u64),
     /// Where it runs, or ran last.
-    core: usize,
+    pub(super) core: usize,
     alarm: Option<EventId>,
     is_unparked: bool,
     /// Whether a sibling has made a step since its own last one.
@@ -131,7 +132,7 @@ impl Model {
     /// How much faster than stated a core is now.
     fn stretch(&self, core: usize) -> f64 {
         match self.hardware.elastic_cores.contains(&core) {
-            true => (self.cores[core].demand / ELASTIC_LOAD).clamp(1.0, 1000.0),
+            true => (self.cores[core].demand / ELASTIC_LOAD).clamp(1.0, STRETCH_MAX),
             false => 1.0,
         }
     }

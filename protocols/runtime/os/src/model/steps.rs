@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use generator::{Generator, Gn};
 
-use super::scheduler::{Action, ThreadState, Wait};
+use super::scheduler::{Action, DEMAND_MEMORY_NS, STRETCH_MAX, ThreadState, Wait};
 use super::work::STEP_NS;
 use super::{Cost, Model, Steps, is_active, with};
 
@@ -123,10 +123,16 @@ impl Model {
 
     /// Adds work to the step that takes this long on a core of speed 1.
     pub(super) fn charge(&mut self, work_ns: u64) {
-        if let Some(step) = &mut self.step {
-            // Time must pass for a thread that polls, however fast its core is.
-            step.worked_ns += ((work_ns as f64 / step.speed) as u64).max(1);
+        let Some(step) = &mut self.step else { return };
+        let (core, mut time_ns) = (self.threads[step.thread.0].core, work_ns as f64 / step.speed);
+        let left_ns = (DEMAND_MEMORY_NS - step.worked_ns as f64).max(0.0);
+        if time_ns > left_ns && self.hardware.elastic_cores.contains(&core) {
+            // Such a core follows its demand within a long step, too.
+            let fastest = STRETCH_MAX * self.hardware.core_speeds[core];
+            time_ns = left_ns + (time_ns - left_ns) * step.speed / fastest;
         }
+        // Time must pass for a thread that polls, however fast its core is.
+        step.worked_ns += (time_ns as u64).max(1);
     }
 
     /// Charges a system call.

@@ -99,6 +99,7 @@ fn an_elastic_core_has_its_speed_for_light_work_and_never_fills() {
         assert_eq!(start(0, work(SECOND / 1000)).seconds(), 20.0);
         // The rests take one second, and are a quarter of the time.
         assert_eq!([0, 1].map(|seat| start(seat, work(SECOND / 10_000))).map(Timed::seconds), [4.0, 11.0]);
+        assert!(start(0, || compute(10 * SECOND)).seconds() < 0.1, "it also speeds up within a step");
     });
 }
 
@@ -135,6 +136,21 @@ fn datagrams_leave_after_the_work_before_them_and_wait_for_both_links() {
             [used[0].link_in, used[1].link_out, used[1].main_thread].map(|it| (19.0 * it).round()),
             [4.0, 2.0, 10.0]
         );
+    });
+}
+
+#[test]
+fn a_socket_knows_what_still_waits_for_its_link() {
+    run(three(), 0, || {
+        let _receiver = listen(1, 1, 2);
+        let sender = start(0, || {
+            let port = Port::bind(0).unwrap();
+            [1, 1].into_iter().for_each(|to| send(&port, to));
+            let all = port.unsent_bytes();
+            sleep(3 * SECOND / 2);
+            assert!(all > 0 && port.unsent_bytes() == all / 2);
+        });
+        assert!(sender.seconds() > 0.0);
     });
 }
 
