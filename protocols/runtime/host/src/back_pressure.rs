@@ -23,6 +23,8 @@ const COMMAND_GAP_US: usize = 3;
 const BYTES_MAX: usize = 2 << 20;
 /// Further bytes for each microsecond of the round trip, which allows 400 MB/s.
 const BYTES_PER_US: usize = 400;
+/// Answers that may wait for a client beyond QUIC's window. With more, that client is not read.
+pub(crate) const UNSENT_BYTES_MAX: usize = 1 << 20;
 /// The commands over which the mean size is taken, at most.
 const RECENT_COMMANDS: usize = 4096;
 /// A burst should be much shorter than an election timeout.

@@ -183,7 +183,8 @@ fn connect(
         ..Options::default()
     };
     let identity = Identity::load(&config.identity)?;
-    let endpoint = Endpoint::start(socket, identity, roster(config, &addresses)?, options)?;
+    let mut endpoint = Endpoint::start(socket, identity, roster(config, &addresses)?, options)?;
+    endpoint.limit_answers(crate::back_pressure::UNSENT_BYTES_MAX);
     Ok(Some(Connected { endpoint, link, orders, waker }))
 }
 

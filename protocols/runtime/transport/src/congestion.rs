@@ -16,8 +16,6 @@ use quinn_proto::RttEstimator;
 use quinn_proto::congestion::{BbrConfig, Controller, ControllerFactory, CubicConfig, NewRenoConfig};
 use serde::{Deserialize, Serialize};
 
-use crate::tuning::INITIAL_WINDOW_BYTES;
-
 /// The shortest period, in round trips.
 const PERIOD_ROUND_TRIPS: u32 = 4;
 /// The share of a period in which the window must be full. A sender with a backlog also waits for its pacer.
@@ -49,11 +47,11 @@ impl Congestion {
         }
     }
 
-    fn controller(self, now: Instant, mtu: u16) -> Box<dyn Controller> {
+    fn controller(self, window_bytes: u64, now: Instant, mtu: u16) -> Box<dyn Controller> {
         let factory: Arc<dyn ControllerFactory> = match self {
-            Self::NewReno => Arc::new(NewRenoConfig::default().initial_window(INITIAL_WINDOW_BYTES).clone()),
-            Self::Cubic => Arc::new(CubicConfig::default().initial_window(INITIAL_WINDOW_BYTES).clone()),
-            Self::Bbr => Arc::new(BbrConfig::default().initial_window(INITIAL_WINDOW_BYTES).clone()),
+            Self::NewReno => Arc::new(NewRenoConfig::default().initial_window(window_bytes).clone()),
+            Self::Cubic => Arc::new(CubicConfig::default().initial_window(window_bytes).clone()),
+            Self::Bbr => Arc::new(BbrConfig::default().initial_window(window_bytes).clone()),
         };
         factory.build(now, mtu)
     }
@@ -93,12 +91,13 @@ impl CongestionMeter {
 /// Makes the controller of each connection.
 pub(crate) struct Factory {
     pub(crate) congestion: Congestion,
+    pub(crate) initial_window_bytes: u64,
     pub(crate) meter: CongestionMeter,
 }
 
 impl ControllerFactory for Factory {
     fn build(self: Arc<Self>, now: Instant, mtu: u16) -> Box<dyn Controller> {
-        let inner = self.congestion.controller(now, mtu);
+        let inner = self.congestion.controller(self.initial_window_bytes, now, mtu);
         Box::new(Metered {
             inner,
             meter: self.meter.clone(),
@@ -213,11 +212,15 @@ mod tests {
     use crate::network::clock;
 
     #[test]
-    fn each_name_has_its_controller_with_the_large_initial_window() {
+    fn each_name_has_its_controller_with_the_initial_window() {
         let [new_reno, cubic, bbr] = Congestion::ALL.map(|congestion| {
-            let factory = Arc::new(Factory { congestion, meter: CongestionMeter::default() });
+            let factory = Arc::new(Factory {
+                congestion,
+                initial_window_bytes: 1 << 20,
+                meter: CongestionMeter::default(),
+            });
             let controller = factory.build(clock(), 1200);
-            assert_eq!(controller.window(), INITIAL_WINDOW_BYTES);
+            assert_eq!(controller.window(), 1 << 20);
             controller.into_any()
         });
         assert!(new_reno.is::<NewReno>() && cubic.is::<Cubic>() && bbr.is::<Bbr>());

@@ -90,6 +90,8 @@ pub(crate) struct Connection {
     pub(crate) is_closed: bool,
     /// Whether it is in the list of connections with something to do.
     pub(crate) is_active: bool,
+    /// Whether it is in the list of connections that wait for the link.
+    pub(crate) is_waiting: bool,
     /// Whether it is in the list of connections with something to read.
     pub(crate) is_readable: bool,
     /// Whether datagrams may wait to be read.
@@ -156,6 +158,7 @@ impl Connection {
             handshake_until: Some(now + HANDSHAKE_DEADLINE),
             is_closed: false,
             is_active: false,
+            is_waiting: false,
             is_readable: false,
             has_datagrams: false,
             wake_at: None,

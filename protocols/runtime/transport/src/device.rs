@@ -11,7 +11,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::counters::Counts;
 use crate::socket::Bound;
-use crate::tuning::SEND_WAIT_MAX;
+use crate::tuning::{LINK_QUEUE_BYTES, SEND_WAIT_MAX};
 
 /// Datagrams that Linux takes in one call.
 const SEGMENTS_MAX: usize = 64;
@@ -26,6 +26,8 @@ impl Device {
     pub(crate) fn new(socket: Bound) -> io::Result<Self> {
         Ok(match socket {
             Bound::Real(socket) => {
+                // Linux doubles this, and reports room while less than half of the result is used.
+                socket.set_send_buffer_size(LINK_QUEUE_BYTES)?;
                 let state = UdpSocketState::new((&socket).into())?;
                 Self::Real(socket.into(), state)
             }
@@ -80,6 +82,14 @@ impl Device {
                 segment_bytes: transmit.segment_size.unwrap_or(transmit.contents.len()).max(1),
                 ecn: transmit.ecn.map_or(0, |codepoint| codepoint as u8),
             }),
+        }
+    }
+
+    /// Whether less than [`LINK_QUEUE_BYTES`] wait for the link.
+    pub(crate) fn has_room(&self) -> bool {
+        match self {
+            Self::Real(socket, _) => wait(&mut [PollFd::new(socket, PollFlags::OUT)], Duration::ZERO),
+            Self::Modelled(port) => port.unsent_bytes() < LINK_QUEUE_BYTES,
         }
     }
 

@@ -117,6 +117,9 @@ pub struct Endpoint {
     readable_clients: VecDeque<LinkId>,
     /// What each call of `receive` may take from clients.
     client_room: Room,
+    /// A client is not read while more bytes wait in its queue, and is listed here meanwhile.
+    answer_bytes_max: usize,
+    stalled_clients: Vec<LinkId>,
 }
 
 impl Endpoint {
@@ -150,6 +153,8 @@ impl Endpoint {
             readable_peers: VecDeque::new(),
             readable_clients: VecDeque::new(),
             client_room: Room::for_frames(usize::MAX),
+            answer_bytes_max: usize::MAX,
+            stalled_clients: Vec::new(),
         })
     }
 
@@ -192,6 +197,12 @@ impl Endpoint {
         self.client_room = room;
     }
 
+    /// Reads nothing from a client for whom more than these bytes wait.
+    #[doc(hidden)]
+    pub const fn limit_answers(&mut self, bytes: usize) {
+        self.answer_bytes_max = bytes;
+    }
+
     /// Queues a frame for a replica. Never waits: without a connection or room in the queue, the frame is dropped and counted.
     /// Protocols may ignore the error, because they retransmit what matters. `encode` runs at most once.
     pub fn send(
@@ -228,6 +239,8 @@ impl Endpoint {
     /// Sends everything that is queued.
     pub fn flush(&mut self) {
         self.network.flush();
+        let has_room = |client: &mut LinkId| self.network.queued_bytes(*client) <= self.answer_bytes_max;
+        self.readable_clients.extend(self.stalled_clients.extract_if(.., has_room));
     }
 
     /// Blocks until there is something to [`receive`](Self::receive), `other` can be read, or `time_max` has passed.
@@ -400,6 +413,10 @@ impl Endpoint {
         while room.is_open()
             && let Some(from) = self.readable_clients.pop_front()
         {
+            if self.network.queued_bytes(from) > self.answer_bytes_max {
+                self.stalled_clients.push(from);
+                continue;
+            }
             let has_more = self.network.read(from, room, |_, frame| {
                 room.take(&frame);
                 burst.push(Arrival::Client { from, frame });

@@ -66,6 +66,7 @@ pub mod socket;
 mod tls;
 mod tuning;
 mod udp;
+mod waiting;
 
 /// For the laboratory only: any release may change these items.
 #[doc(hidden)]

@@ -5,12 +5,14 @@
 //! Datagrams that must wait are copied into a heap, and leave when they are due.
 
 use std::cmp::Reverse;
+use std::collections::binary_heap::PeekMut;
 use std::collections::{BinaryHeap, HashMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use qlab_kernel::mutant;
 use quinn_udp::EcnCodepoint;
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
@@ -200,7 +202,7 @@ impl Rules {
 /// Datagrams in transit on the emulated links of one socket.
 #[derive(Debug)]
 pub(crate) struct Transit {
-    pub(crate) control: LinkControl,
+    control: LinkControl,
     heap: BinaryHeap<Reverse<Datagram>>,
     bytes: usize,
     sequence: u64,
@@ -229,24 +231,32 @@ impl Transit {
         Self { control, heap: BinaryHeap::new(), bytes: 0, sequence: 0, free_at: HashMap::new() }
     }
 
-    /// Puts a datagram in transit, or loses it, as the rules say. Returns true if no rule applies: then it is to be sent at once.
-    pub(crate) fn passes(
+    /// Whether a rule, a distance or a partition applies to this destination. Other datagrams leave as usual,
+    /// so a fault of one link does not make the others more costly.
+    pub(crate) fn affects(&self, destination: SocketAddr) -> bool {
+        if !self.control.is_active() {
+            return false;
+        }
+        mutant!("transport: a partition slows the other links", { return true });
+        let rules = self.control.rules();
+        rules.blocked_to.contains(&destination) || rules.rule_to(destination) != LinkRule::default()
+    }
+
+    /// Puts a datagram in transit, or loses it, as the rules say.
+    pub(crate) fn enter(
         &mut self,
         destination: SocketAddr,
         ecn: Option<EcnCodepoint>,
         contents: &[u8],
         now: Instant,
-    ) -> bool {
+    ) {
         let control = self.control.clone();
         let mut rules = control.rules();
         if rules.blocked_to.contains(&destination) {
             rules.counts.blocked += 1;
-            return false;
+            return;
         }
         let rule = rules.rule_to(destination);
-        if rule == LinkRule::default() {
-            return true;
-        }
         let link = rules.shared_bytes_per_second.is_none().then_some(destination);
         for _ in 0..rules.copies(&rule) {
             let transmitted_at = self.transmitted(link, contents.len(), rule.bytes_per_second, now);
@@ -261,7 +271,6 @@ impl Transit {
             let contents = contents.to_vec();
             self.heap.push(Reverse(Datagram { due, sequence, destination, ecn, contents }));
         }
-        false
     }
 
     /// Whether a partition blocks what `source` sends.
@@ -294,12 +303,32 @@ impl Transit {
         self.heap.peek().map(|datagram| datagram.0.due)
     }
 
-    /// Takes a datagram that is due.
-    pub(crate) fn take_due(&mut self, now: Instant) -> Option<Datagram> {
-        if self.next_due()? > now {
-            return None;
+    /// Takes datagrams that are due and can leave in one system call, joined, with the length of each. The last
+    /// one may be shorter. `segments_max` says how many of a length one call takes.
+    pub(crate) fn take_due(
+        &mut self,
+        now: Instant,
+        segments_max: impl Fn(usize) -> usize,
+    ) -> Option<(Datagram, usize)> {
+        let mut joined = self.take_if(|first| first.due <= now)?;
+        let length = joined.contents.len();
+        for _ in 1..mutant!(segments_max(length), "transport: a partition slows the other links", 1) {
+            let is_alike = |next: &Datagram| (next.destination, next.ecn) == (joined.destination, joined.ecn);
+            let Some(next) =
+                self.take_if(|next| next.due <= now && is_alike(next) && next.contents.len() <= length)
+            else {
+                break;
+            };
+            joined.contents.extend_from_slice(&next.contents);
+            if next.contents.len() < length {
+                break;
+            }
         }
-        let Reverse(datagram) = self.heap.pop()?;
+        Some((joined, length))
+    }
+
+    fn take_if(&mut self, is_wanted: impl FnOnce(&Datagram) -> bool) -> Option<Datagram> {
+        let Reverse(datagram) = PeekMut::pop(self.heap.peek_mut().filter(|first| is_wanted(&first.0))?);
         self.bytes -= datagram.contents.len();
         Some(datagram)
     }
@@ -308,6 +337,28 @@ impl Transit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_partition_affects_no_other_link() {
+        let (link, address) = (LinkControl::new(0), |port| SocketAddr::from(([127, 0, 0, 1], port)));
+        link.cut(&[address(1)], &[address(1)]);
+        let transit = Transit::new(link);
+        assert_eq!([1, 2].map(|port| transit.affects(address(port))), [true, false]);
+    }
+
+    #[test]
+    fn due_datagrams_share_system_calls_and_keep_their_order() {
+        let (link, now, delay) = (LinkControl::new(0), crate::network::clock(), Duration::from_millis(1));
+        link.set(LinkRule { delay, ..LinkRule::default() });
+        let mut transit = Transit::new(link);
+        for (port, length) in [(1, 9), (1, 9), (1, 9), (1, 9), (1, 5), (1, 5), (1, 9), (2, 9)] {
+            transit.enter(SocketAddr::from(([127, 0, 0, 1], port)), None, &vec![0; length], now);
+        }
+        assert_eq!(transit.take_due(now, |_| 3), None);
+        let calls = std::iter::from_fn(|| transit.take_due(now + delay, |_| 3));
+        let calls = calls.map(|(joined, length)| (joined.destination.port(), joined.contents.len(), length));
+        assert_eq!(Vec::from_iter(calls), [(1, 27, 9), (1, 14, 9), (1, 5, 5), (1, 9, 9), (2, 9, 9)]);
+    }
 
     #[test]
     fn the_distance_to_a_destination_adds_to_the_delay_of_the_rule() {

@@ -27,10 +27,11 @@ use crate::counters::{Counts, Refused};
 use crate::device::Device;
 use crate::link::LinkControl;
 use crate::tuning::{
-    HANDSHAKES_MAX, RECEIVES_PER_TURN, TRANSMITS_PER_TURN, Tuning, UNVALIDATED_HANDSHAKES_MAX,
-    connections_per_turn, transport,
+    ACCEPTS_PER_TURN, HANDSHAKES_MAX, LINK_RETRY, RECEIVES_PER_TURN, TRANSMITS_PER_TURN, Tuning,
+    UNVALIDATED_HANDSHAKES_MAX, connections_per_turn, transport,
 };
 use crate::udp::{Received, Udp};
+use crate::waiting::Waiting;
 use crate::{Dropped, FrameSink, Identity, Socket, UnderWay, quic};
 
 /// Number of a connection. An endpoint never uses a number twice.
@@ -68,6 +69,7 @@ pub(crate) struct Network {
     started: u64,
     /// Connections with something to do in this turn.
     active: Vec<LinkId>,
+    waiting: Waiting,
     /// When to look at which connection. An entry may be outdated.
     timers: BinaryHeap<Reverse<(Instant, LinkId)>>,
     changes: VecDeque<Change>,
@@ -77,6 +79,8 @@ pub(crate) struct Network {
     tuning: Tuning,
     pub(crate) meter: CongestionMeter,
     handshakes: usize,
+    /// The handshakes that other nodes have asked for, and that wait for their turn.
+    incoming: VecDeque<Incoming>,
     /// Datagrams that were read from the socket, and wait for their turn.
     received: VecDeque<Received>,
     /// Whether the last turn has taken everything that had arrived.
@@ -100,7 +104,7 @@ impl Network {
         let udp = Udp::new(Device::new(socket.bound)?, admission, link, clock());
         // This configuration is replaced for each connection, once its remote address is known.
         let address = udp.device.local_address()?;
-        let transport = || transport(address, socket.tuning, &socket.meter);
+        let transport = || transport(address, false, socket.tuning, &socket.meter);
         let server = crypto.clone().map(|crypto| Arc::new(quic::server_config(crypto, transport())));
         let seed = model::seeded_bytes();
         let quic = quinn_proto::Endpoint::new(config, server, udp.device.can_discover_mtu(), seed);
@@ -110,6 +114,7 @@ impl Network {
             connections: Vec::new(),
             started: 0,
             active: Vec::new(),
+            waiting: Waiting::default(),
             timers: BinaryHeap::new(),
             changes: VecDeque::new(),
             readable: VecDeque::new(),
@@ -117,6 +122,7 @@ impl Network {
             tuning: socket.tuning,
             meter: socket.meter,
             handshakes: 0,
+            incoming: VecDeque::new(),
             received: VecDeque::new(),
             is_drained: true,
             received_at: clock(),
@@ -136,7 +142,7 @@ impl Network {
         address: SocketAddr,
     ) -> Result<LinkId, ConnectError> {
         let now = clock();
-        config.transport_config(transport(address, self.tuning, &self.meter));
+        config.transport_config(transport(address, self.accepts.is_none(), self.tuning, &self.meter));
         let (handle, connection) = self.quic.connect(now, config, address, quic::SERVER_NAME)?;
         Ok(self.add(handle, connection, now))
     }
@@ -172,7 +178,11 @@ impl Network {
                 break;
             }
         }
-        self.is_drained &= self.received.is_empty();
+        for _ in 0..ACCEPTS_PER_TURN {
+            let Some(incoming) = self.incoming.pop_front() else { break };
+            self.accept(incoming, now);
+        }
+        self.is_drained &= self.received.is_empty() && self.incoming.is_empty();
         self.expire(now);
         for at in 0..self.active.len() {
             self.process(self.active[at]);
@@ -247,6 +257,7 @@ impl Network {
     pub(crate) fn flush(&mut self) {
         let now = clock();
         let mut active = std::mem::take(&mut self.active);
+        let is_link_full = !self.waiting.is_empty();
         for (count, link) in (1..).zip(active.drain(..)) {
             self.transmit(link, now);
             if count % connections_per_turn(self.quic.open_connections()) == 0 {
@@ -256,6 +267,9 @@ impl Network {
         // Connections that have more to send stay active.
         active.append(&mut self.active);
         self.active = active;
+        if is_link_full {
+            self.transmit_waiting(now);
+        }
         self.udp.flush(now, &mut self.counts);
         self.put_off_timers();
     }
@@ -284,7 +298,8 @@ impl Network {
     pub(crate) fn time_to_deadline(&self) -> Duration {
         let timer = self.timers.peek().map(|Reverse((at, _))| *at);
         let deadline = timer.into_iter().chain(self.udp.deadline()).min();
-        deadline.map_or(Duration::MAX, |at| at.saturating_duration_since(clock()))
+        let time = deadline.map_or(Duration::MAX, |at| at.saturating_duration_since(clock()));
+        if self.waiting.is_empty() { time } else { time.min(LINK_RETRY) }
     }
 
     /// Blocks until something arrives, `other` can be read, a timer of this network expires, or `time_max` has passed.
@@ -322,6 +337,9 @@ impl Network {
 
     /// Closes all connections, and answers for a short time, in case the other sides have not noticed.
     pub(crate) fn shut_down(&mut self) {
+        for incoming in self.incoming.drain(..) {
+            self.quic.ignore(incoming);
+        }
         self.quic.set_server_config(None);
         self.close_all();
         let began = clock();
@@ -370,23 +388,22 @@ impl Network {
                     connection.quic.handle_event(event);
                 }
             }
-            Some(DatagramEvent::NewConnection(incoming)) => self.accept(incoming, now),
+            Some(DatagramEvent::NewConnection(incoming)) => self.admit(incoming, now),
             Some(DatagramEvent::Response(transmit)) => self.send(&transmit, now),
             None => {}
         }
     }
 
-    /// Begins a handshake that another node asks for, within limits.
-    fn accept(&mut self, incoming: Incoming, now: Instant) {
-        let Some(crypto) = self.accepts.clone() else { return self.quic.ignore(incoming) };
-        let remote = incoming.remote_address();
+    /// Queues a handshake that another node asks for, within limits.
+    fn admit(&mut self, incoming: Incoming, now: Instant) {
+        let handshakes = self.handshakes + self.incoming.len();
         self.packet.clear();
-        if self.handshakes >= HANDSHAKES_MAX {
+        if handshakes >= HANDSHAKES_MAX {
             self.counts.refused(Refused::Overload);
             let refusal = self.quic.refuse(incoming, &mut self.packet);
             return self.send(&refusal, now);
         }
-        if self.handshakes >= UNVALIDATED_HANDSHAKES_MAX
+        if handshakes >= UNVALIDATED_HANDSHAKES_MAX
             && incoming.may_retry()
             && !incoming.remote_address_validated()
         {
@@ -396,7 +413,15 @@ impl Network {
             }
             return;
         }
-        let config = Arc::new(quic::server_config(crypto, transport(remote, self.tuning, &self.meter)));
+        self.incoming.push_back(incoming);
+    }
+
+    fn accept(&mut self, incoming: Incoming, now: Instant) {
+        let Some(crypto) = self.accepts.clone() else { return self.quic.ignore(incoming) };
+        let remote = incoming.remote_address();
+        self.packet.clear();
+        let config =
+            Arc::new(quic::server_config(crypto, transport(remote, false, self.tuning, &self.meter)));
         match self.quic.accept(incoming, now, &mut self.packet, Some(config)) {
             Ok((handle, connection)) => _ = self.add(handle, connection, now),
             Err(error) => {
@@ -488,6 +513,12 @@ impl Network {
         connection.write(self.received_at);
         let segments_max = self.udp.segments_max(connection.quic.current_mtu());
         for number in 0..TRANSMITS_PER_TURN {
+            // A handshake has a deadline, and after the end of a connection there may be no further turn.
+            let may_wait = !connection.is_closed && connection.handshake_until.is_none();
+            if may_wait && (!self.waiting.is_empty() || !self.udp.has_room()) {
+                wait_for_link(&mut self.waiting, link, connection);
+                break;
+            }
             self.packet.clear();
             let Some(transmit) = connection.quic.poll_transmit(now, segments_max, &mut self.packet) else {
                 break;
@@ -505,6 +536,27 @@ impl Network {
             }
         }
         schedule(&mut self.timers, link, connection);
+    }
+
+    /// Gives the waiting connections one system call each in turn, while the link has room.
+    fn transmit_waiting(&mut self, now: Instant) {
+        while self.udp.has_room()
+            && let Some(link) = self.waiting.pop()
+        {
+            let Some(connection) = find(&mut self.connections, link) else { continue };
+            connection.is_waiting = false;
+            let segments_max = self.udp.segments_max(connection.quic.current_mtu());
+            self.packet.clear();
+            if let Some(transmit) = connection.quic.poll_transmit(now, segments_max, &mut self.packet) {
+                // No packet of this connection may be overtaken.
+                self.udp.flush(now, &mut self.counts);
+                self.udp.send(&quic::udp_transmit(&transmit, &self.packet), now, &mut self.counts);
+                if !connection.has_sent_all(transmit.size) {
+                    wait_for_link(&mut self.waiting, link, connection);
+                }
+            }
+            schedule(&mut self.timers, link, connection);
+        }
     }
 
     fn send(&mut self, transmit: &quinn_proto::Transmit, now: Instant) {
@@ -533,6 +585,13 @@ fn schedule(timers: &mut BinaryHeap<Reverse<(Instant, LinkId)>>, link: LinkId, c
     {
         connection.wake_at = Some(at);
         timers.push(Reverse((at, link)));
+    }
+}
+
+fn wait_for_link(waiting: &mut Waiting, link: LinkId, connection: &mut Connection) {
+    if !connection.is_waiting {
+        connection.is_waiting = true;
+        waiting.push(connection.plane(), link);
     }
 }
 

@@ -86,7 +86,7 @@ impl Reference {
     pub fn new(replica: &Identity, client: &Identity, roster: &Roster) -> Result<Self, TlsError> {
         let entry = &roster.replicas()[0];
         let crypto = tls::serving(replica, &Arc::new(roster.clone()))?;
-        let transport = transport(entry.address, Tuning::default(), &CongestionMeter::default());
+        let transport = transport(entry.address, false, Tuning::default(), &CongestionMeter::default());
         let mut client = client_config(client, roster, Plane::Client, entry)?;
         client.transport_config(Arc::clone(&transport));
         Ok(Self {

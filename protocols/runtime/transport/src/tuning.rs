@@ -32,8 +32,17 @@ use crate::congestion::{Congestion, CongestionMeter, Factory};
 use crate::socket::route_mtu;
 
 /// Kernel buffers of the UDP socket, for each direction. With the default of 208 KiB a burst causes loss, and loss causes
-/// congestion collapse: throughput falls to a seventh in bulk and to a twentieth in small frames.
+/// congestion collapse: throughput falls to a seventh in bulk and to a twentieth in small frames. An endpoint
+/// then shortens its queue for sending, and waits while that is full.
 pub const SOCKET_BUFFER_BYTES: usize = 4 << 20;
+
+/// Bytes that may [wait for the link](crate::waiting) in the kernel. They take 42 ms at 100 Mbit/s. At 1 Gbit/s
+/// they take 4 ms, which keeps the link busy during a burst.
+pub(crate) const LINK_QUEUE_BYTES: usize = 512 << 10;
+/// Bytes that are sent between two looks at that queue.
+pub(crate) const UNCHECKED_BYTES_MAX: usize = 128 << 10;
+/// Time until the next look at a full queue. An acknowledgement usually arrives sooner.
+pub(crate) const LINK_RETRY: Duration = Duration::from_millis(2);
 
 /// Size of datagrams on loopback. Ten of them must stay under 65,507 bytes, because quinn, the [reference](crate::Reference), passes
 /// so many to one GSO call.
@@ -50,7 +59,10 @@ const _: () = assert!(LOOPBACK_MTU_BYTES as usize * 10 < 65_507);
 
 /// Initial congestion window. A cluster's links have a short delay and a high bandwidth. With a smaller window, benchmarks would
 /// measure slow start.
-pub(crate) const INITIAL_WINDOW_BYTES: u64 = 8 << 20;
+const INITIAL_WINDOW_BYTES: u64 = 8 << 20;
+/// The same for a client that is near, but on another machine. Its slow start is short. With many large windows,
+/// the first requests would overflow the switch before a replica, and its peers' messages would be lost too.
+const CLIENT_WINDOW_BYTES: u64 = 32 << 10;
 /// Unread bytes that one stream may hold at the receiver: several of the largest frames. A stream carries at most so many in a
 /// round trip. The laboratory gives a distant cluster a larger window.
 pub const STREAM_WINDOW_BYTES: u32 = 4 << 20;
@@ -78,6 +90,8 @@ pub(crate) const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(3);
 pub(crate) const UNVALIDATED_HANDSHAKES_MAX: usize = 64;
 /// Maximum number of concurrent handshakes; more are refused.
 pub(crate) const HANDSHAKES_MAX: usize = 1024;
+/// Handshakes that one turn begins. Each costs three signatures, and heartbeats wait for the end of the turn.
+pub(crate) const ACCEPTS_PER_TURN: usize = 4;
 /// Bytes buffered for one handshake before it is accepted.
 pub(crate) const INCOMING_BUFFER_BYTES: u64 = 64 << 10;
 /// The same for all handshakes together.
@@ -147,19 +161,31 @@ impl Tuning {
     }
 }
 
-/// The transport parameters for a connection to `remote`.
-pub(crate) fn transport(remote: SocketAddr, tuning: Tuning, meter: &CongestionMeter) -> Arc<TransportConfig> {
+/// The transport parameters for a connection to `remote`. `is_client` says whether this side is no replica.
+pub(crate) fn transport(
+    remote: SocketAddr,
+    is_client: bool,
+    tuning: Tuning,
+    meter: &CongestionMeter,
+) -> Arc<TransportConfig> {
+    let is_loopback = remote.ip().to_canonical().is_loopback();
+    let initial_window_bytes = if is_client && !is_loopback {
+        u64::from(tuning.in_flight_bytes).clamp(CLIENT_WINDOW_BYTES, INITIAL_WINDOW_BYTES)
+    } else {
+        INITIAL_WINDOW_BYTES
+    };
     let mut config = TransportConfig::default();
     bound_memory(&mut config, tuning.stream_window_bytes());
     config
         .congestion_controller_factory(Arc::new(Factory {
             congestion: tuning.congestion,
+            initial_window_bytes,
             meter: meter.clone(),
         }))
         .initial_rtt(INITIAL_RTT)
         .max_idle_timeout(Some(IdleTimeout::from(VarInt::from_u32(IDLE_TIMEOUT_MS))))
         .keep_alive_interval(Some(KEEP_ALIVE));
-    if remote.ip().to_canonical().is_loopback() {
+    if is_loopback {
         config.initial_mtu(LOOPBACK_MTU_BYTES).mtu_discovery_config(None);
     } else {
         let mut discovery = MtuDiscoveryConfig::default();

@@ -10,13 +10,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
 use bytes::BytesMut;
+use qlab_kernel::mutant;
 use quinn_udp::{BATCH_SIZE, EcnCodepoint, RecvMeta, Transmit};
 
 use crate::admission::Admission;
 use crate::counters::Counts;
 use crate::device::Device;
 use crate::link::{LinkControl, Transit};
-use crate::tuning::RECEIVE_BLOCK_BYTES;
+use crate::tuning::{LINK_RETRY, RECEIVE_BLOCK_BYTES, UNCHECKED_BYTES_MAX};
 
 /// Largest number of bytes that one system call sends or receives in one buffer.
 const BUFFER_BYTES: usize = 65_507;
@@ -24,6 +25,9 @@ const BUFFER_BYTES: usize = 65_507;
 const STRIDE_BYTES: usize = (64 << 10) + 64;
 /// Longest datagram that waits for others. A longer one costs far more than its system call.
 const GATHERED_BYTES_MAX: usize = 1500;
+
+/// What the kernel counts against the socket's buffer for each call, besides its contents.
+const BOOKKEEPING_BYTES: usize = 768;
 
 /// A datagram that was received.
 #[derive(Debug)]
@@ -42,8 +46,12 @@ pub(crate) struct Udp {
     /// Received datagrams are slices of this block.
     block: BytesMut,
     gathered: Gathered,
+    /// Bytes that were sent since the device last had room.
+    unchecked_bytes: usize,
     admission: Option<(Admission, Instant)>,
     transit: Option<Transit>,
+    /// Due datagrams of the emulated link wait until this time, because the real one was full.
+    full_until: Instant,
 }
 
 impl Udp {
@@ -58,8 +66,10 @@ impl Udp {
             buffers: vec![0; BATCH_SIZE * STRIDE_BYTES],
             block: BytesMut::new(),
             gathered: Gathered::default(),
+            unchecked_bytes: 0,
             admission: admission.map(|admission| (admission, now)),
             transit: link.map(Transit::new),
+            full_until: now,
         }
     }
 
@@ -106,33 +116,50 @@ impl Udp {
         let segment = transmit.segment_size.unwrap_or(transmit.contents.len()).max(1);
         counts.udp_datagrams_out += transmit.contents.len().div_ceil(segment) as u64;
         counts.udp_bytes_out += transmit.contents.len() as u64;
-        if let Some(transit) = self.transit.as_mut().filter(|transit| transit.control.is_active()) {
+        if let Some(transit) = self.transit.as_mut().filter(|transit| transit.affects(transmit.destination)) {
             for contents in transmit.contents.chunks(segment) {
-                if transit.passes(transmit.destination, transmit.ecn, contents, now) {
-                    let alone = Transmit { contents, segment_size: None, ..transmit.clone() };
-                    self.device.send(&alone, counts);
-                }
+                transit.enter(transmit.destination, transmit.ecn, contents, now);
             }
-        } else if transmit.contents.len() <= GATHERED_BYTES_MAX && transmit.segment_size.is_none() {
+            return;
+        }
+        self.unchecked_bytes += transmit.contents.len() + BOOKKEEPING_BYTES;
+        if transmit.contents.len() <= GATHERED_BYTES_MAX && transmit.segment_size.is_none() {
             self.gathered.push(transmit);
         } else {
             self.device.send(transmit, counts);
         }
     }
 
+    /// Whether the queue before the link is short.
+    pub(crate) fn has_room(&mut self) -> bool {
+        mutant!("transport: heartbeats wait behind the queue of a full link", { return true });
+        if self.unchecked_bytes >= UNCHECKED_BYTES_MAX && self.device.has_room() {
+            self.unchecked_bytes = 0;
+        }
+        self.unchecked_bytes < UNCHECKED_BYTES_MAX
+    }
+
     /// Sends everything that waits and is due.
     pub(crate) fn flush(&mut self, now: Instant, counts: &mut Counts) {
-        let Self { device, gathered, transit, .. } = self;
+        let Self { device, gathered, .. } = self;
         gathered.drain(device.segments_max(), |transmit| device.send(transmit, counts));
-        while let Some(datagram) = transit.as_mut().and_then(|transit| transit.take_due(now)) {
+        while self.transit.as_ref().and_then(Transit::next_due).is_some_and(|due| due <= now) {
+            if !self.has_room() {
+                self.full_until = now + LINK_RETRY;
+                return;
+            }
+            let segments_max = |length: usize| self.device.segments_max().min(BUFFER_BYTES / length.max(1));
+            let due = self.transit.as_mut().and_then(|transit| transit.take_due(now, segments_max));
+            let Some((datagram, length)) = due else { return };
+            self.unchecked_bytes += datagram.contents.len() + BOOKKEEPING_BYTES;
             let transmit = Transmit {
                 destination: datagram.destination,
                 ecn: datagram.ecn(),
                 contents: &datagram.contents,
-                segment_size: None,
+                segment_size: (datagram.contents.len() > length).then_some(length),
                 src_ip: None,
             };
-            device.send(&transmit, counts);
+            self.device.send(&transmit, counts);
         }
     }
 
@@ -143,7 +170,7 @@ impl Udp {
 
     /// When a datagram on an emulated link is due.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.transit.as_ref()?.next_due()
+        Some(self.transit.as_ref()?.next_due()?.max(self.full_until))
     }
 
     /// Number of datagrams of this size that one system call can send. The kernel refuses a longer call, and its datagrams are lost

@@ -126,3 +126,26 @@ fn after_an_answer_an_idle_client_wakes_only_to_acknowledge_it() {
     });
     assert_eq!(wake_ups[10..], [1; 10]);
 }
+
+#[test]
+fn a_client_with_many_unsent_answers_is_read_again_only_when_they_have_left() {
+    in_virtual_time(|| {
+        let mut echo = Echo::connect(1, 6000);
+        echo.replica.limit_answers(1000);
+        let (link, mut arrivals) = (echo.links[0], Vec::new());
+        let mut ask = |echo: &mut Echo| {
+            echo.client.send(link, |sink| sink.put(b"?")).unwrap();
+            echo.client.flush();
+            echo.replica.wait(None, Duration::from_millis(1));
+            echo.replica.receive(&mut arrivals, 1024);
+            arrivals
+                .drain(..)
+                .find_map(|it| if let Arrival::Client { from, .. } = it { Some(from) } else { None })
+        };
+        let from = (0..10).find_map(|_| ask(&mut echo)).unwrap();
+        echo.replica.reply(from, |sink| sink.put(&[0; 2000])).unwrap();
+        assert_eq!((0..10).find_map(|_| ask(&mut echo)), None);
+        // The long answer, and the echoes of the ten requests that waited.
+        assert!(echo.events(11).len() >= 11);
+    });
+}
