@@ -60,6 +60,16 @@ pub trait Target {
     /// skipped. [`Event::Up`] follows once a connection is up.
     fn redirect(&mut self, link: usize, leader: Option<NodeId>);
 
+    /// Every key is written, and the load begins.
+    #[doc(hidden)]
+    fn begin_load(&mut self) {}
+
+    /// Takes a connection that should go back to this replica once it awaits no answer.
+    #[doc(hidden)]
+    fn take_returning(&mut self) -> Option<(usize, NodeId)> {
+        None
+    }
+
     /// Waits for events and appends them to `events`. Cancel safe: dropping the future loses no event.
     fn receive(&mut self, events: &mut Vec<Event>) -> impl Future<Output = ()>;
 }

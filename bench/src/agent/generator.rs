@@ -288,6 +288,9 @@ impl Load {
                 if self.failover.has_keepalive {
                     quic.keep_alive();
                 }
+                if self.failover.returns_home {
+                    quic.return_home();
+                }
                 Connections::Quic(quic)
             }
             Some(of_groups) => {

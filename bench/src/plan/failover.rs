@@ -20,6 +20,8 @@ pub(crate) struct Failover {
     pub(crate) has_standby: bool,
     /// Whether they leave a replica that acknowledges no ping.
     pub(crate) has_keepalive: bool,
+    /// Whether they go back to their first replica when it serves again.
+    pub(crate) returns_home: bool,
 }
 
 impl Point {
@@ -38,6 +40,7 @@ impl Point {
     pub(crate) fn failover(&self) -> Failover {
         let has_standby = self.is_service() && !self.faults.is_overload_only();
         let is_lengthened = self.client_timeout_ms.is_none() && self.client_timeout() > FAULT_TIMEOUT;
-        Failover { has_standby, has_keepalive: has_standby && is_lengthened }
+        let returns_home = has_standby && !self.system.has_leader();
+        Failover { has_standby, has_keepalive: has_standby && is_lengthened, returns_home }
     }
 }

@@ -68,6 +68,7 @@ struct Scout {
 impl Driver {
     /// A connection to some replica is up: its sessions resend the commands that await an answer.
     pub fn link_up(&mut self, link: usize) {
+        self.returning.remove(&link);
         let state = &mut self.links[link];
         if state.up {
             // The target itself has moved the connection.

@@ -87,6 +87,11 @@ impl Session {
         self.opening != Opening::Open || self.writes.len() + self.reads.len() > 0
     }
 
+    /// Whether an answer to a command is awaited.
+    pub(crate) fn has_sent(&self) -> bool {
+        self.writes.has_sent() || self.reads.has_sent()
+    }
+
     /// Delays parked commands, for longer with each refusal in a row. Returns when the pause ends.
     pub(crate) fn pause(&mut self, now_ns: u64) -> u64 {
         *self.again_at_ns.get_or_insert_with(|| {

@@ -4,7 +4,8 @@
 //! waited for the timeout, and for twice as long as recent answers of its group have taken. Then:
 //!
 //! - If a later command of its lane was answered, it was lost or ignored. It is sent again.
-//! - If its group has named another leader, or has answered later commands, its connection moves.
+//! - If its group has named another leader, or has answered later commands, its connection moves. So it does
+//!   if the group has answered another connection's probe since, and is now silent again.
 //! - Otherwise the whole group is silent. Only its scout moves, and the other connections wait: see `moving`.
 //!
 //! This follows TCP's loss detection by time, with a probe for the tail (RFC 8985).
@@ -100,6 +101,8 @@ impl Driver {
         let oldest_ns = lane.oldest_attempt_ns();
         self.results.counters.timeouts += lost as u64;
         if lost > 0 && self.may_be_censored {
+            // Complaints about one lane must not put off the timeouts of the others.
+            self.park_late(link, now_ns);
             self.complain(link, now_ns);
         } else if lost > 0 {
             self.resend_parked(number, now_ns);
@@ -115,9 +118,11 @@ impl Driver {
         let progress = &self.by_group[group].progress;
         let is_overtaken = progress.sent_ns[kind as usize] > since_ns;
         let is_moving = now_ns < progress.answered_ns[kind as usize] + nanoseconds(self.config.timeout);
+        // The group has served a connection that it had left waiting too, and has nothing more to answer.
+        let is_passed_over = progress.released_ns > since_ns && progress.timeouts == 0 && !is_moving;
         if self.is_held(link) {
             self.park_late(link, now_ns);
-        } else if is_overtaken || self.has_new_leader(link) {
+        } else if is_overtaken || is_passed_over || self.has_new_leader(link) {
             self.park_late(link, now_ns);
             self.leave(link, now_ns);
         } else if is_moving && !self.may_be_censored {

@@ -47,6 +47,7 @@ impl<T: Target> Shell<T> {
         self.now_ns = monotonic_ns();
         let window_ns = start_ns + nanoseconds(spec.warmup);
         let window = Window { start_ns: window_ns, end_ns: window_ns + nanoseconds(spec.measure) };
+        self.target.begin_load();
         self.driver.begin_load(start_ns, window, nanoseconds(spec.slice));
         let mut stopped = self.offer(window.start_ns, stop).await?;
         let cpu_ns = thread_cpu_ns();

@@ -141,6 +141,9 @@ impl<T: Target> Shell<T> {
                 Event::Frame { link, frame } => self.driver.frame(link, &frame, self.now_ns),
             }
         }
+        while let Some((link, home)) = self.target.take_returning() {
+            self.driver.return_home(link, home);
+        }
         self.carry_out();
         self.hand_over();
         Ok(())

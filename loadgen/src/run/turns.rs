@@ -127,6 +127,7 @@ impl<T: Target> Shell<T> {
         self.driver.recorder().begin_at(start_ns);
         self.driver.trace().window =
             if offer.is_warmup { Window::NONE } else { self.driver.recorder().window() };
+        self.target.begin_load();
         self.driver.offer_from(origin_ns, load);
         self.carry_out();
         if self.offer(start_ns + nanoseconds(offer.length), stop).await? {

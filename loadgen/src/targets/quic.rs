@@ -1,5 +1,6 @@
 //! The laboratory's replicas over QUIC.
 
+mod homing;
 mod keepalive;
 mod standby;
 
@@ -30,6 +31,7 @@ pub struct Quic {
     standby: Option<Box<Standby>>,
     /// Reused buffer: the events of its connections.
     received: Vec<Event>,
+    keeps_alive: bool,
 }
 
 impl Quic {
@@ -63,13 +65,22 @@ impl Quic {
             has_standby.then(|| Box::new(Standby::new(replicas.clone(), links, reach, monotonic_ns())));
         let (links, redial) = if has_standby { (links * size, Redial::Same) } else { (links, Redial::Next) };
         let links = Links::start(Wires::new(endpoint, replicas, links)?, groups, size, links, redial, reach)?;
-        Ok(Self { links, groups, standby, received: Vec::new() })
+        Ok(Self { links, groups, standby, received: Vec::new(), keeps_alive: false })
     }
 
-    /// Leaves a replica that acknowledges nothing, without waiting for a timeout.
+    /// Leaves a replica that acknowledges nothing, without waiting for a timeout. That begins with the load:
+    /// a move can lose the outcomes of writes, and without those of the first writes there is no run.
     #[doc(hidden)]
-    pub fn keep_alive(&mut self) {
-        self.links.connections.keep_alive();
+    pub const fn keep_alive(&mut self) {
+        self.keeps_alive = true;
+    }
+
+    /// Lets each client go back to its first replica once that serves again. Needs standby connections.
+    #[doc(hidden)]
+    pub fn return_home(&mut self) {
+        if let Some(standby) = &mut self.standby {
+            standby.keep_homes();
+        }
     }
 }
 
@@ -88,6 +99,9 @@ impl Target for Quic {
 
     fn send(&mut self, link: usize, request: Request) {
         let link = self.standby.as_mut().map_or(link, |standby| standby.ask(link));
+        if let Some(homing) = self.standby.as_mut().and_then(|standby| standby.homing.as_mut()) {
+            homing.asked(&request);
+        }
         self.links.connections.send(link, |sink| request.encode(sink));
     }
 
@@ -103,6 +117,16 @@ impl Target for Quic {
         standby.redials.drain(..).for_each(|link| self.links.redial(link));
     }
 
+    fn begin_load(&mut self) {
+        if self.keeps_alive {
+            self.links.connections.keep_alive();
+        }
+    }
+
+    fn take_returning(&mut self) -> Option<(usize, NodeId)> {
+        self.standby.as_mut()?.take_returning()
+    }
+
     async fn receive(&mut self, events: &mut Vec<Event>) {
         let Some(standby) = &mut self.standby else { return self.links.receive(events, None).await };
         loop {
@@ -115,7 +139,13 @@ impl Target for Quic {
                 }
                 standby.note(event);
             }
-            standby.advance(monotonic_ns());
+            let now_ns = monotonic_ns();
+            standby.advance(now_ns);
+            for (client, link) in standby.take_probes(now_ns) {
+                if let Some(probe) = standby.homing.as_ref().and_then(|homing| homing.probe(client)) {
+                    self.links.connections.notify(link, &probe.to_bytes());
+                }
+            }
             if !standby.events.is_empty() {
                 return events.append(&mut standby.events);
             }

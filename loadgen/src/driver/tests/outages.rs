@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use super::*;
+use crate::driver::session::number_of;
 
 /// How the replica behaves.
 #[derive(Clone, Copy)]
@@ -116,6 +117,48 @@ fn requests_that_were_lost_in_silence_are_sent_again_once_a_probe_is_answered() 
         outage.pass(TIMEOUT_MS + 16 * 60, QUICK);
         assert_eq!((outage.counters().completed, outage.counters().retries), (160, 160));
     }
+}
+
+#[test]
+fn a_connection_returns_home_only_when_its_commands_are_answered() {
+    let mut outage = Outage::loaded("closed:10", 1, false);
+    outage.pass(10, STALLED);
+    outage.world.driver.return_home(0, NodeId(2));
+    outage.pass(20, Replica::Serves(3));
+    assert_eq!((outage.world.redirects.len(), outage.queue.len()), (0, 4), "nothing new is sent");
+    outage.pass(100, QUICK);
+    assert_eq!(outage.world.redirects, [(0, Some(NodeId(2)))]);
+    let counters = outage.counters();
+    assert!(counters.completed > 20 && counters.unknown == 0 && counters.retries == 0, "{counters:?}");
+}
+
+#[test]
+fn complaints_about_one_lane_do_not_hide_a_censored_command_of_another() {
+    let config = DriverConfig { pack: 1, ..config(1, 2, 4096) };
+    let mut driver = driver("closed:9", "0", config);
+    driver.expect_censorship(true);
+    driver.link_up(0);
+    let mut outage = Outage { world: World::new(driver), queue: VecDeque::new() };
+    outage.pass(10, QUICK);
+    let start_ns = outage.world.now_ns;
+    outage.world.driver.begin_load(start_ns, Window { start_ns, end_ns: u64::MAX }, 1000 * MS);
+    let mut copies = 0;
+    for _ in 0..3 * TIMEOUT_MS / 10 {
+        outage.pass(10, STALLED);
+        // The primary ignores the second session, and in each step the first command of the other.
+        let mut is_first = true;
+        for (link, request) in std::mem::take(&mut outage.queue) {
+            let (Request::Write(batch) | Request::Read(batch)) = &request;
+            let burst = batch.bursts().next().unwrap();
+            if number_of(burst.session) == 1 {
+                copies += u32::from(burst.first.0 == 1);
+            } else if !(std::mem::take(&mut is_first) && burst.first.0 % 4 == 1) {
+                outage.world.execute(link, &request);
+            }
+        }
+        outage.world.deliver();
+    }
+    assert!(copies >= 2, "{copies}");
 }
 
 #[test]

@@ -7,9 +7,13 @@
 use qlab_kernel::NodeId;
 use qlab_kernel::client::{AnswerBody, answers};
 
+use super::homing::Homing;
 use crate::clock::nanoseconds;
 use crate::target::Event;
 use crate::targets::links::{DIAL_TIMEOUT_MAX, Reach};
+
+/// How often the wait for a connection to a named leader is doubled, at most.
+const WAIT_DOUBLINGS_MAX: u32 = 3;
 
 /// Which connection each client uses.
 #[derive(Debug)]
@@ -25,6 +29,8 @@ pub(super) struct Standby {
     pub(super) deadline_ns: Option<u64>,
     /// Events for the driver, whose links are the clients.
     pub(super) events: Vec<Event>,
+    /// `None` if clients stay where a fault has moved them.
+    pub(super) homing: Option<Homing>,
     /// Connections that are to be dialled anew.
     pub(super) redials: Vec<usize>,
 }
@@ -36,6 +42,8 @@ struct Client {
     state: State,
     /// The leader that its last redirect named.
     named: Option<usize>,
+    /// How often in a row that leader was named again while it took no connection.
+    waits: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +68,7 @@ impl Standby {
             place: if reach == Reach::Near { number / replicas.len() % size } else { 0 },
             state: State::Connecting { until_ns },
             named: None,
+            waits: 0,
         };
         Self {
             clients: (0..clients).map(client).collect(),
@@ -68,12 +77,35 @@ impl Standby {
             dial_timeout_ns: nanoseconds(reach.dial_timeout()),
             deadline_ns: Some(until_ns),
             events: Vec::new(),
+            homing: None,
             redials: Vec::new(),
         }
     }
 
     pub(super) fn clients(&self) -> usize {
         self.clients.len()
+    }
+
+    /// Makes the present replica of each client its home.
+    pub(super) fn keep_homes(&mut self) {
+        self.homing = Some(Homing::new(self.clients.iter().map(|client| client.place)));
+    }
+
+    /// The clients that now ask their homes whether they serve, each with its connection to there.
+    pub(super) fn take_probes(&mut self, now_ns: u64) -> Vec<(usize, usize)> {
+        let size = self.size();
+        let Some(homing) = &mut self.homing else { return Vec::new() };
+        let is_away = |client: usize, home: usize| {
+            self.clients[client].place != home && self.connected[client * size + home]
+        };
+        let due = homing.take_probes(now_ns, is_away).into_iter();
+        due.map(|(client, home)| (client, client * size + home)).collect()
+    }
+
+    /// Takes a client whose home serves again, with that replica.
+    pub(super) fn take_returning(&mut self) -> Option<(usize, NodeId)> {
+        let (client, home) = self.homing.as_mut()?.take_returning()?;
+        Some((client, self.replicas[client % self.replicas.len()][home]))
     }
 
     /// A client sends a request. Returns the connection for it.
@@ -87,7 +119,7 @@ impl Standby {
 
     /// Moves a client to the place of the leader, or to the next connected replica.
     pub(super) fn redirect(&mut self, client: usize, leader: Option<usize>, now_ns: u64) {
-        let Client { place, state, named } = self.clients[client];
+        let Client { place, state, named, waits } = self.clients[client];
         self.clients[client].named = leader;
         match state {
             // The reason for this redirect is older than the announcement.
@@ -98,13 +130,18 @@ impl Standby {
         }
         let Some(leader) = leader else { return self.move_on(client) };
         if self.connected[self.connection(client, leader)] {
+            self.clients[client].waits = 0;
             return self.switch(client, leader, State::Idle);
         }
         if named != Some(leader) {
             // It may have just restarted, and the pauses between attempts have grown meanwhile.
             self.redial(client, leader);
         }
-        let until_ns = now_ns + self.dial_timeout_ns;
+        // A busy leader is slow to take connections. A dead one is no reason to ask again: its successor
+        // announces itself.
+        let waits = if named == Some(leader) { WAIT_DOUBLINGS_MAX.min(waits + 1) } else { 0 };
+        self.clients[client].waits = waits;
+        let until_ns = now_ns + (self.dial_timeout_ns << waits);
         (self.clients[client].place, self.clients[client].state) = (leader, State::Connecting { until_ns });
         self.wake_at(until_ns);
     }
@@ -135,6 +172,8 @@ impl Standby {
                 if is_own {
                     self.clients[client].state = if state == State::Asking { State::Idle } else { state };
                     self.events.push(Event::Frame { link: client, frame });
+                } else if let Some(homing) = &mut self.homing {
+                    homing.note(client, place, &frame);
                 }
                 if is_announced {
                     self.switch(client, place, State::Announced);
