@@ -2,12 +2,13 @@
 //! really happened.
 
 mod congestion;
+mod costs;
 mod outages;
 
 use std::path::Path;
 
 use qlab_os::model::census::{self, Sample};
-use qlab_report::{Cell, Verdict};
+use qlab_report::Cell;
 
 use super::live::Live;
 use super::{Measurement, carry_out, load, row};
@@ -55,6 +56,6 @@ fn simulate(cluster: &str, seed: u64, measure: &str, cell: &str) -> Simulated {
         (carry_out(&trial, &spec, None, None, live).unwrap().0, census::periods())
     });
     let row = row::cell(&trial, &measured);
-    assert_eq!(row.verdict, Verdict::Linearizable, "{cell}");
+    assert!(row.verdict.holds(), "{cell}: {:?}", row.verdict);
     Simulated { row, measured, samples: periods.into_iter().flat_map(|period| period.samples).collect() }
 }

@@ -39,10 +39,10 @@ fn a_row_that_losses_limit_says_that_its_congestion_window_was_full() {
 
 #[test]
 fn clients_have_the_chosen_controller_and_measure_their_windows() {
-    // The server's link queues all requests, and loses none. Only BBR fits its window to that link.
+    // Only the clients send much. The deep loop overflows the queue before the server's link.
     let narrow = FAST.replace("10 Gbit/s", "100 Mbit/s");
-    for (congestion, expected) in [("newreno", 0.0..0.01), ("bbr", 0.5..f64::INFINITY)] {
-        let load = "keys = 20\nconnections = 1\nvalue_bytes = 65536\nload = 'closed:64'";
+    let share = |congestion: &str, outstanding: u32| {
+        let load = format!("keys = 20\nconnections = 1\nvalue_bytes = 65536\nload = 'closed:{outstanding}'");
         let run = simulate(
             &narrow,
             1,
@@ -51,11 +51,12 @@ fn clients_have_the_chosen_controller_and_measure_their_windows() {
         );
         let of_clients = run.measured.outcome.recorder.congested_ns() as f64 / 3e9;
         let of_row = Extras::of(&run.row).congested_share.unwrap();
-        assert!(
-            expected.contains(&of_clients) && expected.contains(&of_row),
-            "{congestion}: {of_clients}, {of_row}"
-        );
-    }
+        assert!((of_row - of_clients).abs() < 0.05, "{congestion}: {of_clients}, {of_row}");
+        of_clients
+    };
+    let [short, new_reno, cubic] = [share("newreno", 4), share("newreno", 64), share("cubic", 64)];
+    assert!(short < 0.01 && new_reno > 0.5 && cubic > 0.5, "{short}, {new_reno}, {cubic}");
+    assert!(new_reno.to_bits() != cubic.to_bits(), "the same controller gives the same run");
 }
 
 #[test]
