@@ -34,7 +34,7 @@ use self::conditions::Conditions;
 pub(crate) use self::explanation::DETAIL_LINES_MAX;
 pub(crate) use self::laws::Law;
 use self::laws::{Basis, Broken, Check};
-use self::runs::{Run, Runner};
+use self::runs::{Offer, Run, Runner};
 use crate::common::interrupt::Interrupt;
 use crate::plan::System;
 
@@ -90,8 +90,7 @@ fn simulate_under(conditions: &Conditions, dir: &Path, interrupt: &Interrupt) ->
     let mut simulation =
         Simulation { seed: conditions.seed, conditions: conditions.lines(), ..Simulation::default() };
     while let Some(offer) = search.next_offer() {
-        let run = runner.run(offer)?;
-        simulation.add(&run, laws::check(&Basis { conditions, capacity: search.best() }, &run));
+        let run = simulation.run(&runner, &Basis { conditions, capacity: search.best() }, offer)?;
         match &run.outcome {
             Ok(load) if load.end().census.answers > 0 => search.add(load),
             _ => return Ok(simulation),
@@ -100,13 +99,25 @@ fn simulate_under(conditions: &Conditions, dir: &Path, interrupt: &Interrupt) ->
     let basis = Basis { conditions, capacity: search.best() };
     simulation.capacity_per_s = Some(basis.capacity.per_s);
     if let Some(offer) = laws::offer(&basis) {
-        let run = runner.run(offer)?;
-        simulation.add(&run, laws::check(&basis, &run));
+        simulation.run(&runner, &basis, offer)?;
     }
     Ok(simulation)
 }
 
 impl Simulation {
+    /// Makes a run and checks it. Returns the longer one, if it needed that.
+    fn run(&mut self, runner: &Runner<'_>, basis: &Basis<'_>, offer: Offer) -> anyhow::Result<Run> {
+        let run = runner.run(offer)?;
+        let mut checks = laws::check(basis, &run);
+        let Some(longer) = laws::longer_offer(basis, &run) else {
+            self.add(&run, checks);
+            return Ok(run);
+        };
+        checks.retain(|check| check.law != Law::NoCollapse);
+        self.add(&run, checks);
+        self.run(runner, basis, longer)
+    }
+
     fn add(&mut self, run: &Run, checks: Vec<Check>) {
         self.digest.add(run.digest.value());
         self.events += run.events;

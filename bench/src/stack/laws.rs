@@ -84,6 +84,11 @@ pub(super) fn offer(basis: &Basis<'_>) -> Option<Offer> {
     }
 }
 
+/// The load that replaces a run which is too short to judge its throughput.
+pub(super) fn longer_offer(basis: &Basis<'_>, run: &Run) -> Option<Offer> {
+    no_collapse::longer_loop(basis, &run.offer, run.outcome.as_ref().ok()?)
+}
+
 /// Checks all laws that apply to a run.
 pub(super) fn check(basis: &Basis<'_>, run: &Run) -> Vec<Check> {
     let (conditions, offer, mut checks) = (basis.conditions, &run.offer, Vec::new());

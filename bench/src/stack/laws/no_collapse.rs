@@ -3,6 +3,10 @@
 //!
 //! A request that waits in a queue costs nothing, so a server that does each piece of work once keeps its
 //! throughput at any depth.
+//!
+//! A closed loop begins with one wave of requests. Until its operations have spread out, the links, cores and
+//! disks work one after the other, and the congestion windows have not found the links' rates. So a loop
+//! that misses a bound within its first waves is made again, for longer, and that run is judged.
 
 use std::time::Duration;
 
@@ -13,6 +17,7 @@ use qlab_system::Keys;
 use super::{Basis, Broken, quiet};
 use crate::plan::{Fault, Kind, OVERLOAD, Point};
 use crate::stack::capacity::{Capacity, bytes_per_operation, outstanding_max, throughput_per_s};
+use crate::stack::conditions::Conditions;
 use crate::stack::numbers::percent;
 use crate::stack::runs::{Arrivals, Load, Offer};
 
@@ -29,6 +34,10 @@ const MIX_OPERATIONS_MIN: u64 = 50;
 const QUEUE_TIME_MAX: Duration = Duration::from_secs(4);
 /// The shortest deep loop, in timeouts of its clients. Retries must have time to begin.
 const TIMEOUTS_MIN: f64 = 1.5;
+/// The length of a loop that is made again, in times that the capacity needs for its outstanding requests.
+const WAVES: f64 = 4.0;
+/// Its shortest length, in which NewReno leaves its initial window.
+const REPEATED_LENGTH_MIN: Duration = Duration::from_secs(2);
 /// The load around an overload, as a share of the capacity. The overload doubles it.
 const AROUND_OVERLOAD: f64 = 0.75;
 /// The time before the overload and after it, and its length.
@@ -36,9 +45,15 @@ const OVERLOAD_MARGIN: Duration = Duration::from_millis(500);
 const OVERLOAD_TIME: Duration = Duration::from_secs(2);
 
 /// A closed loop that is deeper than the one that gave the capacity; `None` if a plan allows none.
-pub(super) fn deep_queue(Basis { conditions, capacity }: &Basis<'_>, depth: f64) -> Option<Offer> {
+pub(super) fn deep_queue(basis: &Basis<'_>, depth: f64) -> Option<Offer> {
+    let Basis { conditions, capacity } = basis;
     let least = f64::from(2 * capacity.outstanding);
-    let most = f64::from(outstanding_max(conditions)).min(capacity.per_s * QUEUE_TIME_MAX.as_secs_f64());
+    let queue_max = capacity.per_s * QUEUE_TIME_MAX.as_secs_f64();
+    let mut most = f64::from(outstanding_max(conditions)).min(queue_max);
+    // Siblings may lower the throughput, which lengthens the wait.
+    while most * growth(basis, most as u32) > queue_max {
+        most *= 0.9;
+    }
     if most < least {
         return None;
     }
@@ -58,16 +73,33 @@ pub(super) fn overload(Basis { conditions, capacity }: &Basis<'_>) -> Offer {
     }
 }
 
+/// The longer loop that is judged in place of this one; `None` if this one is judged.
+pub(super) fn longer_loop(basis: &Basis<'_>, offer: &Offer, load: &Load) -> Option<Offer> {
+    let Arrivals::Closed { outstanding } = offer.arrivals else { return None };
+    let holds = check_throughput(basis, offer, load).is_ok() && check_bytes(basis, offer, load).is_ok();
+    // A longer run must not hide a stall or a missing verdict.
+    let is_judged = load.is_read_back && (load.verdict.holds() || load.has_only_reads);
+    if holds || !is_judged || load.end().census.answers == 0 {
+        return None;
+    }
+    // The first loop of a search has no capacity yet.
+    let waves_s =
+        if basis.capacity.per_s > 0.0 { WAVES * f64::from(outstanding) / basis.capacity.per_s } else { 0.0 };
+    let length =
+        basis.conditions.stretched(REPEATED_LENGTH_MIN).max(Duration::from_millis((1000.0 * waves_s) as u64));
+    (length > offer.length).then(|| Offer { length, ..offer.clone() })
+}
+
 /// The system has a backlog from the start of the queue or the overload until it has answered everything.
 pub(super) fn check_throughput(basis: &Basis<'_>, offer: &Offer, load: &Load) -> Result<(), Broken> {
-    let (point, capacity) = (&basis.conditions.point, basis.capacity);
+    let capacity = basis.capacity;
     if load.end().census.answers == 0 {
         return Err(Broken(format!("{} completed no operation", offer.load())));
     }
     let per_s = throughput_per_s(basis.conditions, load, offer.first_fault());
     let cause = if offer.faults.is_empty() { offer.load() } else { "the overload".to_owned() };
-    let growth = siblings(point, outstanding(basis, offer)) / siblings(point, capacity.outstanding);
-    let share_min = THROUGHPUT_SHARE_MIN / growth.max(1.0);
+    let share_min =
+        THROUGHPUT_SHARE_MIN * balance(basis.conditions, offer) / growth(basis, outstanding(basis, offer));
     if per_s >= share_min * capacity.per_s {
         return Ok(());
     }
@@ -113,6 +145,21 @@ fn outstanding(Basis { conditions, capacity }: &Basis<'_>, offer: &Offer) -> u32
             outstanding_max(conditions).min(capacity.outstanding + excess as u32)
         }
     }
+}
+
+/// The share of the capacity that an open loop can use. It gives all connections the same load, so without a
+/// leader, the replica with the most connections ends last. A closed loop gives that one less.
+fn balance(conditions: &Conditions, offer: &Offer) -> f64 {
+    let Point { system, connections, replicas, placement, .. } = &conditions.point;
+    if matches!(offer.arrivals, Arrivals::Closed { .. }) || system.has_leader() || placement.is_some() {
+        return 1.0;
+    }
+    f64::from(*connections) / f64::from(connections.div_ceil(*replicas) * replicas.min(connections))
+}
+
+/// How many times the work of an operation may grow, from the capacity's loop to a deeper one.
+fn growth(Basis { conditions, capacity }: &Basis<'_>, outstanding: u32) -> f64 {
+    (siblings(&conditions.point, outstanding) / siblings(&conditions.point, capacity.outstanding)).max(1.0)
 }
 
 /// The values that an operation meets at its key. The one exception to the law: a store with siblings must

@@ -2,6 +2,8 @@
 //!
 //! An idle cluster only exchanges heartbeats and digests, whatever it has been through. Twice the level
 //! before allows for their jitter. In a new cluster they are also shorter, because their vectors are empty.
+//! And its timers are in step, so one wake-up serves many messages. Once they have drifted apart, each message
+//! may wake its receiver, and its sender for a timer.
 
 use qlab_os::model::census::Census;
 use qlab_report::numbers::{bytes, count};
@@ -20,15 +22,15 @@ pub(super) fn holds(replicas: u32, before: &Census, after: &Census) -> bool {
 
 /// Compares two idle periods.
 pub(super) fn check(replicas: u32, before: &Census, after: &Census) -> Result<(), Broken> {
-    let exceeds = |of: fn(&Census) -> u64| of(after) > FACTOR_MAX * of(before);
-    // Each message of an idle cluster wakes a thread, and may gain an entry for each replica.
+    let wake_ups = before.wake_ups.max(before.sends);
+    // Each message may gain an entry for each replica.
     let entry_bytes = before.wake_ups * u64::from(replicas) * ENTRY_BYTES;
     let per_s = |sum: u64| sum as f64 / IDLE_PERIOD.as_secs_f64();
     let (what, [level, usual]) = if after.datagram_bytes > FACTOR_MAX * before.datagram_bytes + entry_bytes {
         ("sent", [after, before].map(|it| format!("{}/s", bytes(per_s(it.datagram_bytes)))))
-    } else if exceeds(|it| it.wake_ups) {
+    } else if after.wake_ups > FACTOR_MAX * wake_ups {
         ("woke up", [after, before].map(|it| format!("{} times/s", count(per_s(it.wake_ups)))))
-    } else if exceeds(|it| it.reported_backlog) {
+    } else if after.reported_backlog > FACTOR_MAX * before.reported_backlog {
         ("held", [after, before].map(|it| format!("{} commands", it.reported_backlog)))
     } else {
         return Ok(());

@@ -127,6 +127,21 @@ fn a_deep_queue_must_keep_four_fifths_of_the_capacity_until_its_end() {
 }
 
 #[test]
+fn only_a_short_loop_that_misses_a_bound_is_made_again_and_only_once() {
+    let deep = &deep_queue("");
+    let basis = &Basis { conditions: deep, capacity: CAPACITY };
+    assert!(longer_offer(basis, &closed_loop(deep, 850.0, 1.5, 1.5)).is_none());
+    let slow = closed_loop(deep, 750.0, 1.5, 1.5);
+    let offer = longer_offer(basis, &slow).unwrap();
+    assert!(offer.length > slow.offer.length && offer.load() == slow.offer.load());
+    let wedged = changed(closed_loop(deep, 750.0, 1.5, 1.5), |load| load.is_read_back = false);
+    assert!(longer_offer(basis, &wedged).is_none());
+    let again = Run { offer, ..slow };
+    assert!(longer_offer(basis, &again).is_none());
+    assert_eq!(broken(deep, &again), [Law::NoCollapse]);
+}
+
+#[test]
 fn only_siblings_of_one_key_may_lower_the_throughput() {
     for (cell, expected) in [
         ("system = 'dynamo'\nkeys = 16", &[][..]),
@@ -238,6 +253,9 @@ fn an_idle_cluster_may_have_twice_its_earlier_activity_and_no_queue() {
     assert!(is_quiet(Census { datagram_bytes: 25_000, wake_ups: 200, ..before }));
     assert!(!is_quiet(Census { datagram_bytes: 26_000, ..before }));
     assert!(!is_quiet(Census { wake_ups: 201, ..before }));
+    let in_step = Census { sends: 300, ..before };
+    let [apart, busy] = [600, 601].map(|wake_ups| quiet::holds(3, &in_step, &Census { wake_ups, ..in_step }));
+    assert!(apart && !busy);
     assert!(!is_quiet(Census { reported_backlog: 1, ..before }));
 }
 
