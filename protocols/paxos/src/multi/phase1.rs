@@ -9,7 +9,9 @@
 //! begin it again. So a candidate that receives a new part, and an acceptor that has more to report, act as if they had heard a leader: they
 //! start no election and grant no canvass. The acceptors that have finished are no quorum, so only replicas that have not promised can help
 //! one of them to win. This is safe, because any replica may wait or ignore a candidate. It ends, because reports are finite and repeated
-//! parts do not count for the candidate. Fetched values need no such rule: they remain valid in the next ballot.
+//! parts do not count for the candidate. The same goes for a candidate that receives a new value, and an acceptor
+//! that is asked for a later slot than before in its promised ballot. Others may still elect a rival then, but
+//! fetched values remain valid in the next ballot.
 //!
 //! A candidate repeats its fetches at short intervals. An acceptor ignores a repeated fetch while its answer
 //! is under way. That equals a lost message, and ends when the transport has delivered or dropped the answer.
@@ -60,6 +62,8 @@ pub(crate) struct SentValue {
     ballot: Ballot,
     index: Index,
     at: Time,
+    /// The highest slot that was sent in this ballot.
+    highest: Index,
 }
 
 impl Candidacy {
@@ -227,7 +231,12 @@ impl MultiPaxos {
         let known = if index <= self.chosen { Ballot::CHOSEN } else { slot.ballot };
         if known == accepted_in || known == Ballot::CHOSEN {
             let batch = slot.batch.clone();
-            self.sent_values.insert(from, SentValue { ballot, index, at: now });
+            let earlier = self.sent_values.get(&from).filter(|sent| sent.ballot == ballot);
+            let highest = earlier.map_or(Index::ZERO, |sent| sent.highest);
+            if index > highest && ballot == self.promised {
+                self.election_timer.hear_leader(now);
+            }
+            self.sent_values.insert(from, SentValue { ballot, index, at: now, highest: highest.max(index) });
             // Early: the ballot's value for this slot was fixed when it was proposed, and the promise has already stated that it
             // was accepted.
             effects.send_early(from, Message::Value { ballot, index, accepted_in: known, batch });
@@ -239,7 +248,7 @@ impl MultiPaxos {
         let is_wanted = candidacy.highest(index).is_some_and(|(ballot, _)| ballot <= accepted_in);
         if candidacy.closed && candidacy.fetching.remove(&index) && is_wanted {
             self.fetched.insert(index, (accepted_in, self.slots.memory.keep(batch)));
-            self.election_timer.restart(now);
+            self.election_timer.hear_leader(now);
         }
     }
 }
