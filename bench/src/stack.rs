@@ -19,6 +19,8 @@ mod experiment;
 mod explanation;
 mod laws;
 mod machine;
+#[cfg(all(test, feature = "mutants"))]
+mod mutants;
 mod numbers;
 mod observer;
 mod runs;

@@ -1,5 +1,5 @@
-//! `qlab sim --stack`. Some seeds still break laws of performance, so most tests ask only for exact replays
-//! and for verdicts.
+//! `qlab sim --stack`. Most tests ask only for exact replays and for verdicts. `.ci/simulate` checks the laws in
+//! further seeds.
 
 use laboratory::cluster::fleet::Fleet;
 use laboratory::common::interrupt::Interrupt;
