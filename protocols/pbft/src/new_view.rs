@@ -211,7 +211,7 @@ impl Pbft {
     }
 
     /// Accepts the proposals of the new-view message that are in the window. At a replica that lags, the others follow when the
-    /// window moves. Those that nobody lacks follow if a status shows that somebody does.
+    /// window moves. Entries that all replicas have executed wait until a status shows that a peer lacks them.
     pub(crate) fn accept_planned(&mut self, now: Time, effects: &mut Effects<Self>) {
         let begun =
             self.views.begun.as_ref().filter(|(new_view, _)| self.active && new_view.view == self.view);
