@@ -148,7 +148,8 @@ fn every_group_moves_its_leader_and_changes_its_voters() {
 #[test]
 fn spread_leaders_share_a_narrow_link_and_the_sweep_names_the_best_number() {
     let (dir, cluster) = (temp_dir(), format!("{FAST}bandwidth = '64 Mbit/s'\nmtu = 9000"));
-    let flags = "--system raft --groups 1,3 --keys 300 --value-bytes 8000 --load closed:96 --warmup 500ms --measure 2s";
+    // The first writes of all keys fit the switch's queue. Their loss could move a leader.
+    let flags = "--system raft --groups 1,3 --keys 60 --value-bytes 8000 --load closed:96 --warmup 500ms --measure 2s";
     let printed = predict_in(dir.path(), &cluster, flags).exits(0).json();
     let sweep = &printed["best_groups"][0];
     assert!(sweep["best_groups"] == 3 && sweep["ratio"].as_f64() > Some(1.5), "{sweep}");
