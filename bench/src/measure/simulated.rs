@@ -8,7 +8,7 @@ mod outages;
 use std::path::Path;
 
 use qlab_os::model::census::{self, Sample};
-use qlab_report::Cell;
+use qlab_report::{Cell, Verdict};
 
 use super::live::Live;
 use super::{Measurement, carry_out, load, row};
@@ -56,6 +56,7 @@ fn simulate(cluster: &str, seed: u64, measure: &str, cell: &str) -> Simulated {
         (carry_out(&trial, &spec, None, None, live).unwrap().0, census::periods())
     });
     let row = row::cell(&trial, &measured);
-    assert!(row.verdict.holds(), "{cell}: {:?}", row.verdict);
+    let expected = if trial.point.eventual().is_some() { Verdict::Converged } else { Verdict::Linearizable };
+    assert_eq!(row.verdict, expected, "{cell}");
     Simulated { row, measured, samples: periods.into_iter().flat_map(|period| period.samples).collect() }
 }
