@@ -21,8 +21,8 @@ const BUFFER_BYTES: usize = 8 << 20;
 /// The longest wait for the link of a receiver. That queue is in a switch, whose buffer is sized for one
 /// long round trip (Villamizar and Song, 1994).
 const SWITCH_QUEUE_NS: u64 = 100_000_000;
-/// On a very slow link, it still holds the datagrams of one system call.
-const SWITCH_BYTES_MIN: usize = 64 << 10;
+/// On a very slow link, it still holds the datagrams of two system calls.
+const SWITCH_BYTES_MIN: usize = 128 << 10;
 /// What the kernel counts against a socket's buffer for each arrival, besides its contents.
 const BOOKKEEPING_BYTES: usize = 768;
 
@@ -255,7 +255,9 @@ impl Model {
     pub(super) fn reached(&mut self, flight: Box<Flight>) {
         let Some(link) = self.receiver(&flight).map(|seat| self.hardware.seats[seat].link) else { return };
         let (queue, per_s) = (&mut self.network.incoming[link], self.hardware.links[link].bytes_per_s);
-        if queue.backlog_ns(self.now_ns) <= SWITCH_QUEUE_NS.max(time_ns(SWITCH_BYTES_MIN, per_s))
+        // The buffer counts bytes, so a small datagram may fit where a large one does not.
+        let needed_ns = queue.backlog_ns(self.now_ns) + time_ns(flight.datagrams.contents.len(), per_s);
+        if needed_ns <= SWITCH_QUEUE_NS.max(time_ns(SWITCH_BYTES_MIN, per_s))
             && let Some((start_ns, length_ns)) = flight.book(queue, per_s, self.now_ns)
         {
             self.schedule(
