@@ -122,12 +122,17 @@ impl ClientEndpoint {
         self.network.push(Some(link), Lane::Control, encode)
     }
 
-    /// Asks the replica for an acknowledgement. Returns the datagrams that it has sent on this connection, and the round-trip time.
+    /// Asks the replica for an acknowledgement. Returns what [`heard`](Self::heard) does.
     #[doc(hidden)]
     pub fn ping(&mut self, link: LinkId) -> Option<(u64, Duration)> {
-        let quic = &mut self.network.get(link)?.quic;
-        quic.ping();
-        Some((quic.stats().udp_rx.datagrams, quic.rtt()))
+        self.network.get(link)?.quic.ping();
+        self.heard(link)
+    }
+
+    /// The datagrams that the replica has sent on this connection, and the round-trip time.
+    #[doc(hidden)]
+    pub fn heard(&mut self, link: LinkId) -> Option<(u64, Duration)> {
+        self.network.heard(link)
     }
 
     /// Appends what has arrived to `events`. Never waits.

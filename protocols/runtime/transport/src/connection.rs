@@ -98,6 +98,10 @@ pub(crate) struct Connection {
     pub(crate) has_datagrams: bool,
     /// The earliest time at which a timer of the endpoint looks at it.
     pub(crate) wake_at: Option<Instant>,
+    /// When the pacer stopped its last turn; `None` if it did not.
+    pub(crate) paced_at: Option<Instant>,
+    /// When its last datagram arrived.
+    pub(crate) heard_at: Instant,
     plane: Plane,
     /// Whether it has ever carried a datagram beside its streams.
     sends_datagrams: bool,
@@ -162,6 +166,8 @@ impl Connection {
             is_readable: false,
             has_datagrams: false,
             wake_at: None,
+            paced_at: None,
+            heard_at: now,
             plane: Plane::Client,
             sends_datagrams: false,
             writers: Vec::new(),

@@ -3,6 +3,10 @@
 //! In each turn the owner calls [`Network::receive`], reads and queues frames, and calls [`Network::flush`]. Nothing happens between
 //! these calls. [`Network::wait`] blocks until there is something to do.
 
+mod accepting;
+mod restarts;
+mod sending;
+
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::net::SocketAddr;
@@ -27,8 +31,7 @@ use crate::counters::{Counts, Refused};
 use crate::device::Device;
 use crate::link::LinkControl;
 use crate::tuning::{
-    ACCEPTS_PER_TURN, HANDSHAKES_MAX, LINK_RETRY, RECEIVES_PER_TURN, TRANSMITS_PER_TURN, Tuning,
-    UNVALIDATED_HANDSHAKES_MAX, connections_per_turn, transport,
+    ACCEPTS_PER_TURN, LINK_RETRY, RECEIVES_PER_TURN, Tuning, connections_per_turn, transport,
 };
 use crate::udp::{Received, Udp};
 use crate::waiting::Waiting;
@@ -81,6 +84,8 @@ pub(crate) struct Network {
     handshakes: usize,
     /// The handshakes that other nodes have asked for, and that wait for their turn.
     incoming: VecDeque<Incoming>,
+    /// The nodes that have reset a connection in this turn.
+    restarted: Vec<SocketAddr>,
     /// Datagrams that were read from the socket, and wait for their turn.
     received: VecDeque<Received>,
     /// Whether the last turn has taken everything that had arrived.
@@ -123,6 +128,7 @@ impl Network {
             meter: socket.meter,
             handshakes: 0,
             incoming: VecDeque::new(),
+            restarted: Vec::new(),
             received: VecDeque::new(),
             is_drained: true,
             received_at: clock(),
@@ -187,6 +193,9 @@ impl Network {
         for at in 0..self.active.len() {
             self.process(self.active[at]);
         }
+        while let Some(remote) = self.restarted.pop() {
+            self.end_silent(remote, now);
+        }
     }
 
     /// The next change of a connection.
@@ -247,6 +256,11 @@ impl Network {
 
     pub(crate) fn queued_bytes(&mut self, link: LinkId) -> usize {
         find(&mut self.connections, link).map_or(0, |connection| connection.queued_bytes())
+    }
+
+    pub(crate) fn heard(&mut self, link: LinkId) -> Option<(u64, Duration)> {
+        let quic = &find(&mut self.connections, link)?.quic;
+        Some((quic.stats().udp_rx.datagrams, quic.rtt()))
     }
 
     pub(crate) fn under_way(&mut self, link: LinkId) -> Option<UnderWay> {
@@ -385,51 +399,13 @@ impl Network {
             Some(DatagramEvent::ConnectionEvent(handle, event)) => {
                 if let Some(Some((link, connection))) = self.connections.get_mut(handle.0) {
                     activate(&mut self.active, *link, connection);
+                    connection.heard_at = now;
                     connection.quic.handle_event(event);
                 }
             }
             Some(DatagramEvent::NewConnection(incoming)) => self.admit(incoming, now),
             Some(DatagramEvent::Response(transmit)) => self.send(&transmit, now),
             None => {}
-        }
-    }
-
-    /// Queues a handshake that another node asks for, within limits.
-    fn admit(&mut self, incoming: Incoming, now: Instant) {
-        let handshakes = self.handshakes + self.incoming.len();
-        self.packet.clear();
-        if handshakes >= HANDSHAKES_MAX {
-            self.counts.refused(Refused::Overload);
-            let refusal = self.quic.refuse(incoming, &mut self.packet);
-            return self.send(&refusal, now);
-        }
-        if handshakes >= UNVALIDATED_HANDSHAKES_MAX
-            && incoming.may_retry()
-            && !incoming.remote_address_validated()
-        {
-            // A sender with a forged address does not receive the retry token and costs nothing more.
-            if let Ok(retry) = self.quic.retry(incoming, &mut self.packet) {
-                self.send(&retry, now);
-            }
-            return;
-        }
-        self.incoming.push_back(incoming);
-    }
-
-    fn accept(&mut self, incoming: Incoming, now: Instant) {
-        let Some(crypto) = self.accepts.clone() else { return self.quic.ignore(incoming) };
-        let remote = incoming.remote_address();
-        self.packet.clear();
-        let config =
-            Arc::new(quic::server_config(crypto, transport(remote, false, self.tuning, &self.meter)));
-        match self.quic.accept(incoming, now, &mut self.packet, Some(config)) {
-            Ok((handle, connection)) => _ = self.add(handle, connection, now),
-            Err(error) => {
-                self.counts.refused(quic::refusal(&error.cause));
-                if let Some(response) = error.response {
-                    self.send(&response, now);
-                }
-            }
         }
     }
 
@@ -480,6 +456,9 @@ impl Network {
                         self.handshakes -= 1;
                         self.counts.refused(quic::refusal(&reason));
                     }
+                    if reason == ConnectionError::Reset && self.accepts.is_none() {
+                        self.restarted.push(connection.quic.remote_address());
+                    }
                     connection.end();
                     self.changes.push_back(Change::Down(link, reason));
                 }
@@ -504,58 +483,6 @@ impl Network {
                 self.connections[link.place()] = None;
                 return;
             }
-        }
-    }
-
-    fn transmit(&mut self, link: LinkId, now: Instant) {
-        let Some(connection) = find(&mut self.connections, link) else { return };
-        connection.is_active = false;
-        connection.write(self.received_at);
-        let segments_max = self.udp.segments_max(connection.quic.current_mtu());
-        for number in 0..TRANSMITS_PER_TURN {
-            // A handshake has a deadline, and after the end of a connection there may be no further turn.
-            let may_wait = !connection.is_closed && connection.handshake_until.is_none();
-            if may_wait && (!self.waiting.is_empty() || !self.udp.has_room()) {
-                wait_for_link(&mut self.waiting, link, connection);
-                break;
-            }
-            self.packet.clear();
-            let Some(transmit) = connection.quic.poll_transmit(now, segments_max, &mut self.packet) else {
-                break;
-            };
-            if number > 0 {
-                // The first packet of this connection may still wait. It must not be overtaken.
-                self.udp.flush(now, &mut self.counts);
-            }
-            self.udp.send(&quic::udp_transmit(&transmit, &self.packet), now, &mut self.counts);
-            if connection.has_sent_all(transmit.size) {
-                break;
-            }
-            if number + 1 == TRANSMITS_PER_TURN {
-                activate(&mut self.active, link, connection);
-            }
-        }
-        schedule(&mut self.timers, link, connection);
-    }
-
-    /// Gives the waiting connections one system call each in turn, while the link has room.
-    fn transmit_waiting(&mut self, now: Instant) {
-        while self.udp.has_room()
-            && let Some(link) = self.waiting.pop()
-        {
-            let Some(connection) = find(&mut self.connections, link) else { continue };
-            connection.is_waiting = false;
-            let segments_max = self.udp.segments_max(connection.quic.current_mtu());
-            self.packet.clear();
-            if let Some(transmit) = connection.quic.poll_transmit(now, segments_max, &mut self.packet) {
-                // No packet of this connection may be overtaken.
-                self.udp.flush(now, &mut self.counts);
-                self.udp.send(&quic::udp_transmit(&transmit, &self.packet), now, &mut self.counts);
-                if !connection.has_sent_all(transmit.size) {
-                    wait_for_link(&mut self.waiting, link, connection);
-                }
-            }
-            schedule(&mut self.timers, link, connection);
         }
     }
 
@@ -585,13 +512,6 @@ fn schedule(timers: &mut BinaryHeap<Reverse<(Instant, LinkId)>>, link: LinkId, c
     {
         connection.wake_at = Some(at);
         timers.push(Reverse((at, link)));
-    }
-}
-
-fn wait_for_link(waiting: &mut Waiting, link: LinkId, connection: &mut Connection) {
-    if !connection.is_waiting {
-        connection.is_waiting = true;
-        waiting.push(connection.plane(), link);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Conversations with clients: bursts both ways, limits, slow readers, broken frames.
 
 use std::sync::mpsc::channel;
+use std::time::Duration;
 
 use crate::cluster::{TIMEOUT, TestCluster, eventually, now};
 use bytes::Bytes;
@@ -188,4 +189,30 @@ fn one_turn_takes_more_datagrams_than_one_system_call() {
         (burst, client)
     });
     assert!(burst.len() > 64, "{}", burst.len());
+}
+
+#[test]
+fn one_reset_ends_the_idle_connections_to_a_restarted_replica() {
+    let mut cluster = TestCluster::new(1);
+    let mut killed = cluster.start(0, Options::default());
+    let (mut client, used) = cluster.connect(0);
+    let idle = client.dial(0);
+    client.wait_for(|event| (*event == ClientEvent::Up(idle)).then_some(()));
+    // The answers confirm the handshakes.
+    for link in [used, idle] {
+        client.send(link, b"request");
+        let (from, frame) = killed.request();
+        killed.with(move |endpoint| endpoint.reply(from, |sink| sink.put(&frame)).unwrap());
+        client.answer();
+    }
+    killed.kill();
+    let is_down = |event: &ClientEvent| matches!(event, ClientEvent::Down { .. }).then_some(());
+    assert_eq!(client.try_wait_for(Duration::from_millis(100), is_down), None, "the kill is silent");
+    let _restarted = cluster.start(0, Options::default());
+    client.send(used, b"a request that is long enough for a reset");
+    client.wait_for(is_down);
+    // Both end in one turn, which is over when a task runs.
+    let links = [used, idle];
+    let sent = client.with(move |endpoint| links.map(|link| endpoint.send(link, |sink| sink.put(b"?"))));
+    assert_eq!(sent, [Err(Dropped::NotConnected); 2]);
 }
