@@ -1,8 +1,9 @@
 //! Connections that are kept up: the common part of the targets over a network.
 //!
 //! Connections are distributed over the replicas at first, and can be redirected. If a replica cannot be reached, the connection
-//! dials the next one, or the same one again if it belongs to that replica alone. Only a few dozen connections dial a
-//! replica at a time, because thousands of handshakes at once would all miss their timeout.
+//! dials the next one, or the same one again if it belongs to that replica alone. Only a few connections dial a replica
+//! at a time, because thousands of handshakes at once would all miss their timeout. Their number grows while
+//! handshakes are quick, and one that waits behind others is not given up.
 //!
 //! The replicas of several groups have their places one group after the other, and a link stays within its group.
 
@@ -23,6 +24,8 @@ pub(super) const DIAL_TIMEOUT_MAX: Duration = Duration::from_secs(2);
 /// A replica is dialled by as many links at once as handshakes of this length fit into the shortest timeout. It is several times what
 /// one takes.
 const HANDSHAKE_TIME: Duration = Duration::from_millis(3);
+/// The links that may dial a replica at once before it has shown how fast it is, and if it is slow.
+const DIALING_MIN: usize = 8;
 /// Pause before the next dial.
 const REDIAL_PAUSE: Duration = Duration::from_millis(20);
 
@@ -93,12 +96,27 @@ pub(crate) struct Links<C> {
 struct Place {
     /// Number of links that dial it.
     dialing: usize,
+    /// How many may do so beyond [`DIALING_MIN`].
+    further_dialing: usize,
+    /// When a connection to it last came up.
+    answered_ns: u64,
     /// Links that wait for their turn to dial it.
     waiting: BTreeSet<usize>,
     /// Since when it has been dialled without any connection coming up.
     silent_since_ns: Option<u64>,
     /// What its last handshake took, while links wait. They allow twice as long, so that not each must time out to learn it.
     handshake_ns: u64,
+}
+
+impl Place {
+    fn note_handshake(&mut self, took_ns: u64, dial_timeout: Duration, now_ns: u64) {
+        (self.handshake_ns, self.answered_ns) = (took_ns, now_ns);
+        if took_ns > nanoseconds(dial_timeout) {
+            self.further_dialing = self.further_dialing.saturating_sub(1);
+        } else if self.dialing + 1 >= DIALING_MIN + self.further_dialing {
+            self.further_dialing += 1;
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -235,8 +253,9 @@ impl<C: Connections> Links<C> {
                 Event::Up { link } => {
                     let place = self.links[link].place;
                     if let State::Dialing { since_ns, .. } = self.set(link, place, State::Up) {
-                        self.links[link].handshake_ns = monotonic_ns() - since_ns;
-                        self.places[place].handshake_ns = self.links[link].handshake_ns;
+                        let now_ns = monotonic_ns();
+                        self.links[link].handshake_ns = now_ns - since_ns;
+                        self.places[place].note_handshake(now_ns - since_ns, self.dial_timeout, now_ns);
                     }
                     self.places[place].silent_since_ns = None;
                     self.links[link].dial_timeout = self.dial_timeout;
@@ -282,11 +301,18 @@ impl<C: Connections> Links<C> {
         }
         for link in 0..self.links.len() {
             let Link { place, state, dial_timeout, .. } = self.links[link];
+            let timeout_ns = self.timeout_ns(link, place);
             let stays = match state {
                 _ if now_ns < state.until_ns() => continue,
-                State::Waiting { .. } => self.places[place]
-                    .silent_since_ns
-                    .is_none_or(|since_ns| now_ns < since_ns + self.timeout_ns(link, place)),
+                State::Waiting { .. } => {
+                    self.places[place].silent_since_ns.is_none_or(|since_ns| now_ns < since_ns + timeout_ns)
+                }
+                State::Dialing { since_ns, until_ns }
+                    if self.places[place].answered_ns > until_ns.saturating_sub(timeout_ns) =>
+                {
+                    self.set(link, place, State::Dialing { since_ns, until_ns: now_ns + timeout_ns });
+                    continue;
+                }
                 State::Dialing { .. } => {
                     tracing::debug!(link, place, "no answer in time");
                     self.links[link].dial_timeout = (dial_timeout * 2).min(DIAL_TIMEOUT_MAX);
@@ -316,6 +342,7 @@ impl<C: Connections> Links<C> {
         let handshake_time = HANDSHAKE_TIME * self.groups.count() as u32;
         for place in 0..self.places.len() {
             while let Some(&link) = self.places[place].waiting.first()
+                && self.places[place].dialing < DIALING_MIN + self.places[place].further_dialing
                 && handshake_time * (self.places[place].dialing as u32) < self.dial_timeout
             {
                 let since_ns = monotonic_ns();
@@ -368,16 +395,16 @@ mod tests {
     async fn links_dial_a_few_at_a_time_and_wait_only_for_a_replica_that_answers() {
         let mut links = Links::start(Vec::new(), Groups::ONE, 2, 1000, Redial::Next, Reach::Near).unwrap();
         links.dial_waiting();
-        assert_eq!(std::mem::take(&mut links.connections).len(), 2 * 34);
+        assert_eq!(std::mem::take(&mut links.connections).len(), 2 * DIALING_MIN);
         links.happened.push(Event::Up { link: 0 });
         links.note(&mut Vec::new());
         links.dial_waiting();
-        assert_eq!(links.connections, [(68, 0)]);
-        links.happened.push(Event::Up { link: 68 });
+        assert_eq!(links.connections, [(16, 0), (18, 0)], "a quick handshake allows one more");
+        links.happened.push(Event::Up { link: 16 });
         links.note(&mut Vec::new());
         links.enqueue_due(monotonic_ns() + nanoseconds(DIAL_TIMEOUT_MIN));
         let waiting: Vec<usize> = links.places.iter().map(|place| place.waiting.len()).collect();
-        assert_eq!(waiting, [998 - 33, 33], "only those that have dialled in vain leave replica 0");
+        assert_eq!(waiting, [998 - 8, 0], "no handshake with replica 0 is given up while it answers");
     }
 
     #[tokio::test]
@@ -410,7 +437,13 @@ mod tests {
         let reach = Reach::Distant(Duration::from_millis(250));
         let mut links = Links::start(Vec::new(), Groups::ONE, 4, 1000, Redial::Same, reach).unwrap();
         links.dial_waiting();
-        assert_eq!(links.connections.len(), 4 * 200);
+        assert_eq!(links.connections.len(), 4 * DIALING_MIN);
+        for answered in 0..100 {
+            links.happened.push(Event::Up { link: 4 * answered });
+            links.note(&mut Vec::new());
+            links.dial_waiting();
+        }
+        assert_eq!(links.places[0].dialing, DIALING_MIN + 100);
         assert!(links.connections.iter().all(|(link, place)| link % 4 == *place));
     }
 }

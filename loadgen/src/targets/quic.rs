@@ -14,7 +14,7 @@ use rustc_hash::FxHashMap;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-use self::keepalive::Keepalive;
+use self::keepalive::{Findings, Keepalive};
 use self::standby::Standby;
 use super::links::{Connections, Links, Reach, Redial};
 use crate::clock::monotonic_ns;
@@ -163,6 +163,8 @@ pub(super) struct Wires {
     socket: Option<AsyncFd<OwnedFd>>,
     /// The present connection of each link.
     present: Vec<Option<LinkId>>,
+    /// The place of the replica that each link has dialled last.
+    places: Vec<usize>,
     links: FxHashMap<LinkId, usize>,
     arrived: Vec<ClientEvent>,
     keepalive: Option<Keepalive>,
@@ -180,8 +182,8 @@ impl Wires {
     ) -> io::Result<Self> {
         let register = || AsyncFd::with_interest(endpoint.as_fd().try_clone_to_owned()?, Interest::READABLE);
         let socket = endpoint.port().is_none().then(register).transpose()?;
-        let (present, links) = (vec![None; links], FxHashMap::default());
-        Ok(Self { endpoint, replicas, socket, present, links, arrived: Vec::new(), keepalive: None })
+        let (present, places, links) = (vec![None; links], vec![0; links], FxHashMap::default());
+        Ok(Self { endpoint, replicas, socket, present, places, links, arrived: Vec::new(), keepalive: None })
     }
 
     pub(super) fn keep_alive(&mut self) {
@@ -204,19 +206,26 @@ impl Wires {
         let sent =
             self.present[link].ok_or(Dropped::NotConnected).and_then(|id| self.endpoint.send(id, encode));
         match sent {
-            Ok(()) => self.keepalive.iter_mut().for_each(|keepalive| keepalive.watch(link)),
+            Ok(()) => {
+                self.keepalive.iter_mut().for_each(|keepalive| keepalive.watch(self.places[link], link))
+            }
             Err(reason) => tracing::debug!(link, %reason, "request not sent"),
         }
     }
 
     fn expect_nothing(&mut self, link: usize) {
-        self.keepalive.iter_mut().for_each(|keepalive| keepalive.forget(link));
+        self.keepalive.iter_mut().for_each(|keepalive| keepalive.forget(self.places[link], link));
     }
 
     /// Ends the connections whose replicas acknowledge nothing.
     fn end_silent(&mut self, events: &mut Vec<Event>) {
         let Some(keepalive) = &mut self.keepalive else { return };
-        for link in keepalive.check(monotonic_ns(), |link| self.endpoint.ping(self.present[link]?)) {
+        let Findings { to_ping, broken } =
+            keepalive.check(monotonic_ns(), |link| self.endpoint.heard(self.present[link]?));
+        for id in to_ping.into_iter().filter_map(|link| self.present[link]) {
+            self.endpoint.ping(id);
+        }
+        for link in broken {
             self.hang_up(link);
             events.push(Event::Down { link });
         }
@@ -243,7 +252,7 @@ impl Connections for Wires {
         let size = self.replicas[0].len();
         match self.endpoint.dial_in(place / size, self.replicas[place / size][place % size]) {
             Ok(id) => {
-                self.present[link] = Some(id);
+                (self.present[link], self.places[link]) = (Some(id), place);
                 self.links.insert(id, link);
             }
             // The link dials the next replica after its timeout.
@@ -259,7 +268,7 @@ impl Connections for Wires {
             match event {
                 ClientEvent::Frame { from, frame } => {
                     if let Some(&link) = self.links.get(&from) {
-                        self.expect_nothing(link);
+                        self.keepalive.iter_mut().for_each(|it| it.answered(self.places[link], link));
                         events.push(Event::Frame { link, frame });
                     }
                 }

@@ -23,8 +23,7 @@ pub(super) struct Standby {
     clients: Vec<Client>,
     /// Whether each connection is up.
     connected: Vec<bool>,
-    /// Time for which a client waits for its connection to a named leader.
-    dial_timeout_ns: u64,
+    reach: Reach,
     /// No client stops waiting before this time.
     pub(super) deadline_ns: Option<u64>,
     /// Events for the driver, whose links are the clients.
@@ -74,7 +73,7 @@ impl Standby {
             clients: (0..clients).map(client).collect(),
             connected: vec![false; clients * size],
             replicas,
-            dial_timeout_ns: nanoseconds(reach.dial_timeout()),
+            reach,
             deadline_ns: Some(until_ns),
             events: Vec::new(),
             homing: None,
@@ -141,7 +140,7 @@ impl Standby {
         // announces itself.
         let waits = if named == Some(leader) { WAIT_DOUBLINGS_MAX.min(waits + 1) } else { 0 };
         self.clients[client].waits = waits;
-        let until_ns = now_ns + (self.dial_timeout_ns << waits);
+        let until_ns = now_ns + (nanoseconds(self.reach.dial_timeout()) << waits);
         (self.clients[client].place, self.clients[client].state) = (leader, State::Connecting { until_ns });
         self.wake_at(until_ns);
     }
@@ -198,7 +197,12 @@ impl Standby {
 
     fn move_on(&mut self, client: usize) {
         let (own, places) = (self.clients[client].place, self.size());
-        let mut in_turn = (1..=places).map(|step| (own + step) % places);
+        // Without a leader, the clients of a failed replica spread over the others, unless these are distant.
+        let number = client / self.replicas.len();
+        let leaves_home = self.homing.is_some() && self.reach == Reach::Near && own == number % places;
+        let skipped = if leaves_home { number / places % (places - 1).max(1) } else { 0 };
+        let others = (0..places - 1).map(|step| (own + 1 + (skipped + step) % (places - 1)) % places);
+        let mut in_turn = others.chain([own]);
         match in_turn.find(|place| self.connected[self.connection(client, *place)]) {
             Some(place) => self.switch(client, place, State::Idle),
             None => self.clients[client].state = State::Disconnected,
@@ -252,6 +256,15 @@ mod tests {
         let mut answer = AnswerBuilder::new();
         answer.moved(Some(NodeId(leader)));
         Event::Frame { link, frame: answer.finish() }
+    }
+
+    #[test]
+    fn without_a_leader_the_clients_of_a_failed_replica_spread_over_the_others() {
+        let mut standby = Standby::new(vec![(0..4).map(NodeId).collect()], 12, Reach::Near, 0);
+        standby.keep_homes();
+        (0..48).for_each(|link| standby.note(Event::Up { link }));
+        (0..12).for_each(|client| standby.note(Event::Down { link: 4 * client + 1 }));
+        assert_eq!([1, 5, 9].map(|client| standby.ask(client) % 4), [2, 3, 0]);
     }
 
     #[test]
