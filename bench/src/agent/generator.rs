@@ -295,6 +295,7 @@ impl Load {
             }
             Some(of_groups) => {
                 let mut voting = Voting::start_in_groups(endpoint, of_groups, self.connections, reach)?;
+                voting.introduce_sessions();
                 if self.failover.has_keepalive {
                     voting.keep_alive();
                 }

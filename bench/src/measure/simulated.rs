@@ -5,6 +5,7 @@ mod congestion;
 mod costs;
 mod outages;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use qlab_os::model::census::{self, Sample};
@@ -27,6 +28,8 @@ struct Simulated {
     measured: Measurement,
     /// The census, every 10 ms.
     samples: Vec<Sample>,
+    /// The number of messages of each kind.
+    messages: BTreeMap<String, u64>,
 }
 
 /// `cluster` has lines of a cluster file, and `cell` those of a plan's cell.
@@ -58,5 +61,14 @@ fn simulate(cluster: &str, seed: u64, measure: &str, cell: &str) -> Simulated {
     let row = row::cell(&trial, &measured);
     let expected = if trial.point.eventual().is_some() { Verdict::Converged } else { Verdict::Linearizable };
     assert_eq!(row.verdict, expected, "{cell}");
-    Simulated { row, measured, samples: periods.into_iter().flat_map(|period| period.samples).collect() }
+    let mut messages = BTreeMap::new();
+    for (kind, traffic) in periods.iter().flat_map(|period| &period.traffic) {
+        *messages.entry(kind.clone()).or_default() += traffic.messages;
+    }
+    Simulated {
+        row,
+        measured,
+        messages,
+        samples: periods.into_iter().flat_map(|period| period.samples).collect(),
+    }
 }

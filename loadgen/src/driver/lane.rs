@@ -93,13 +93,14 @@ pub(crate) struct Lane {
     answered: u64,
     /// Number of slots to be sent again.
     parked: usize,
-    /// The latest time at which an answered command was last sent.
-    answered_attempt_ns: u64,
+    /// The latest time at which an answered command was first sent. The answer to a retry says nothing about
+    /// the commands before it: it may be that to the first copy, or the retry may have taken another way.
+    answered_sent_ns: u64,
 }
 
 impl Lane {
     pub(crate) fn new(id: SessionId) -> Self {
-        Self { id, base: 1, slots: VecDeque::new(), fresh: 0, answered: 0, parked: 0, answered_attempt_ns: 0 }
+        Self { id, base: 1, slots: VecDeque::new(), fresh: 0, answered: 0, parked: 0, answered_sent_ns: 0 }
     }
 
     pub(crate) fn id(&self) -> SessionId {
@@ -139,7 +140,7 @@ impl Lane {
         slot.state = State::Done;
         let op = slot.op;
         self.answered = self.answered.max(number.0);
-        self.answered_attempt_ns = self.answered_attempt_ns.max(op.attempt_ns);
+        self.answered_sent_ns = self.answered_sent_ns.max(op.sent_ns);
         self.parked -= usize::from(was_parked);
         self.settle();
         Some(op)
@@ -223,7 +224,7 @@ impl Lane {
 
     /// Commands that were last sent before this time were overtaken by one that is answered.
     pub(crate) const fn overtaken_before_ns(&self) -> u64 {
-        self.answered_attempt_ns
+        self.answered_sent_ns
     }
 
     /// Parks the first `count_max` commands that were last sent before `attempt_ns`. Returns how many.

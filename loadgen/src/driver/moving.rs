@@ -37,6 +37,8 @@ pub(super) struct Link {
     leader: Option<NodeId>,
     /// Whether the target keeps the connection in its present move, so that nothing is lost.
     is_kept: bool,
+    /// Whether it was kept in a move, and no command has been answered at its first attempt since.
+    pub(super) has_complained: bool,
 }
 
 /// A move that has not begun.
@@ -78,6 +80,7 @@ impl Driver {
         (state.up, state.delayed) = (true, None);
         (state.up_ns, state.last_frame_ns) = (self.woken_ns, self.woken_ns);
         let is_kept = std::mem::take(&mut state.is_kept);
+        state.has_complained = is_kept;
         for number in self.sessions_of(link) {
             let session = &mut self.sessions[number];
             match session.opening {
@@ -178,6 +181,12 @@ impl Driver {
         (state.delayed, state.leader) = (None, group.search.leader);
         state.is_probing = !is_loss && (leader.is_none() || state.moves > 1);
         self.actions.push(Action::Redirect { link, leader });
+    }
+
+    /// Whether the last complaint of a connection was answered, and nothing else. A leader may serve only what
+    /// other replicas demand of it.
+    pub(super) fn is_served_only_by_probes(&self, link: usize) -> bool {
+        self.links[link].has_complained && self.links[link].moves == 0
     }
 
     /// Whether the group has named a leader that this connection has not tried.

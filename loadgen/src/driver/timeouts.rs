@@ -11,7 +11,8 @@
 //! This follows TCP's loss detection by time, with a probe for the tail (RFC 8985).
 //!
 //! A Byzantine leader cannot starve a client by keeping a queue in motion. The wait ends well before a command
-//! is given up. Where a replica may censor, probes and lost commands go to all replicas.
+//! is given up. Where a replica may censor, probes and lost commands go to all replicas. If it then answers
+//! nothing but the probe, all late commands count as lost.
 
 use std::time::Duration;
 
@@ -122,6 +123,9 @@ impl Driver {
         let is_passed_over = progress.released_ns > since_ns && progress.timeouts == 0 && !is_moving;
         if self.is_held(link) {
             self.park_late(link, now_ns);
+        } else if self.is_served_only_by_probes(link) {
+            self.park_up_to(usize::MAX, link, now_ns);
+            self.complain(link, now_ns);
         } else if is_overtaken || is_passed_over || self.has_new_leader(link) {
             self.park_late(link, now_ns);
             self.leave(link, now_ns);
@@ -139,7 +143,10 @@ impl Driver {
     /// Marks the late commands of a connection to be sent again. Where a replica may censor, the connection
     /// stays, and so the oldest of each lane is enough.
     fn park_late(&mut self, link: usize, now_ns: u64) {
-        let count_max = if self.may_be_censored { 1 } else { usize::MAX };
+        self.park_up_to(if self.may_be_censored { 1 } else { usize::MAX }, link, now_ns);
+    }
+
+    fn park_up_to(&mut self, count_max: usize, link: usize, now_ns: u64) {
         for kind in LaneKind::BOTH {
             let before_ns = self.late_before_ns(link, kind, now_ns);
             for number in self.sessions_of(link) {

@@ -3,9 +3,10 @@
 //! A connection of this target is a bundle: one QUIC connection to each replica. Where replicas answer reads without ordering
 //! them, a read goes to all of them, without a proof. Any other request goes to the primary that the replicas named last,
 //! followed by a proof of the client's identity. If no answer comes, the driver sends a probe, to all replicas; then the
-//! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). Further requests go to all replicas too, until f + 1 of
-//! them name a primary again. An opening and the first request of a session go to all replicas, so that each knows which generator
-//! awaits its answers. Sessions of reads have no opening.
+//! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). New commands still go to the primary alone: backups would
+//! relay them, which multiplies the work of a cluster that is only slow. An opening and the first request of a session go to all replicas, so that each knows which generator
+//! awaits its answers. The laboratory's backups get an introduction in place of that request. Sessions of reads
+//! have no opening.
 //! Answers of all bundles are counted together, because a replica may answer over any of them.
 //!
 //! Replicas that lead in turn name no primary. Every request then goes to all of them, and a change of the leader sends nothing again.
@@ -14,13 +15,14 @@
 //!
 //! With several groups, a bundle belongs to one of them, and all this holds for each group by itself.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
 use qlab_kernel::client::AnswerBuilder;
-use qlab_kernel::{NodeId, NodeSet, Request, SessionId, Sink, Time, Wire};
+use qlab_kernel::{NodeId, NodeSet, Request, Sequence, SessionId, Sink, Time, Wire};
 use qlab_parts::Votes;
+use qlab_parts::votes::introduction::Introduction;
 use qlab_parts::votes::responders::Responders;
 use qlab_parts::votes::withholding::Delivery;
 use qlab_transport::ClientEndpoint;
@@ -58,6 +60,8 @@ pub struct Voting<P> {
     /// Events for the driver.
     output: Vec<Event>,
     agreed: Vec<Bytes>,
+    /// Whether the replicas understand an [`Introduction`].
+    introduces: bool,
 }
 
 #[derive(Debug)]
@@ -78,8 +82,18 @@ struct Bundle {
     connected: Vec<bool>,
     /// Whether the driver may use it. It comes up when all but f replicas are connected, and goes down when fewer than f + 1 are.
     up: bool,
-    /// The sessions that all replicas have heard of since the last of them connected, and since the last redirect.
-    introduced: BTreeSet<SessionId>,
+    /// Whether a command went to the backups because the primary was not connected.
+    has_bypassed: bool,
+    /// The sessions that all replicas have heard of since the last of them connected.
+    introduced: BTreeMap<SessionId, Introduced>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Introduced {
+    /// The first number that was never sent.
+    fresh: Sequence,
+    /// Whether the driver has found the primary silent, and has sent no new command since.
+    complains: bool,
 }
 
 impl Bundle {
@@ -130,7 +144,12 @@ impl<P: Prove> Voting<P> {
             links: Links::start(wires, groups, size, links * size, Redial::Same, reach)?,
             replicas,
             bundles: vec![
-                Bundle { connected: vec![false; size], up: false, introduced: BTreeSet::new() };
+                Bundle {
+                    connected: vec![false; size],
+                    up: false,
+                    has_bypassed: false,
+                    introduced: BTreeMap::new()
+                };
                 links
             ],
             groups,
@@ -138,6 +157,7 @@ impl<P: Prove> Voting<P> {
             received: Vec::new(),
             output: Vec::new(),
             agreed: Vec::new(),
+            introduces: false,
         })
     }
 
@@ -145,6 +165,12 @@ impl<P: Prove> Voting<P> {
     #[doc(hidden)]
     pub fn keep_alive(&mut self) {
         self.links.connections.keep_alive();
+    }
+
+    /// Sends backups an [`Introduction`] in place of the first request of a session.
+    #[doc(hidden)]
+    pub const fn introduce_sessions(&mut self) {
+        self.introduces = true;
     }
 
     /// Lets all but f + 1 replicas withhold their answers under load.
@@ -195,11 +221,31 @@ impl<P: Prove> Voting<P> {
     /// Index of the only replica that gets the request; `None` if it goes to all replicas.
     fn receiver(&mut self, link: usize, request: &Request) -> Option<usize> {
         let (Request::Write(batch) | Request::Read(batch)) = request;
-        let new_sessions =
-            batch.bursts().filter(|burst| self.bundles[link].introduced.insert(burst.session)).count();
-        let primary = self.group(link).votes.leader().and(self.group(link).primary);
-        let primary = primary.filter(|primary| self.bundles[link].connected[*primary])?;
-        (new_sessions == 0 && !batch.opens_session()).then_some(primary)
+        let (mut is_for_all, mut new_sessions) = (batch.opens_session(), Vec::new());
+        for burst in batch.bursts() {
+            let fresh = Sequence(burst.first.0 + u64::from(burst.count));
+            let session = self.bundles[link].introduced.entry(burst.session).or_insert_with(|| {
+                new_sessions.push(burst.session);
+                Introduced { fresh, complains: false }
+            });
+            session.complains &= burst.first < session.fresh;
+            session.fresh = session.fresh.max(fresh);
+            is_for_all |= session.complains;
+        }
+        let primary = self.group(link).primary?;
+        let bundle = &mut self.bundles[link];
+        bundle.has_bypassed |= !bundle.connected[primary] && !batch.opens_session();
+        if is_for_all || !bundle.connected[primary] || !self.introduces && !new_sessions.is_empty() {
+            return None;
+        }
+        for session in new_sessions {
+            for place in (0..self.replicas.len()).filter(|place| *place != primary) {
+                self.links
+                    .connections
+                    .notify(link * self.replicas.len() + place, &Introduction(session).frame());
+            }
+        }
+        Some(primary)
     }
 
     fn on_event(&mut self, now: Time, event: Event) {
@@ -215,11 +261,16 @@ impl<P: Prove> Voting<P> {
     fn connected(&mut self, link: usize, place: usize) {
         // The number of replicas that are left when all that may fail have failed.
         let enough = self.replicas.len() - (self.group(link).votes.matching() - 1);
+        let primary = self.group(link).primary;
         let bundle = &mut self.bundles[link];
         bundle.connected[place] = true;
         bundle.introduced.clear();
         if !bundle.up && bundle.connections() >= enough {
             bundle.up = true;
+            self.output.push(Event::Up { link });
+        } else if bundle.up && bundle.has_bypassed && primary == Some(place) {
+            // Backups keep only a few of the requests that they got in its place.
+            bundle.has_bypassed = false;
             self.output.push(Event::Up { link });
         }
         if self.by_group[self.groups.of_number(link)].withholding.contains(self.replicas[place]) {
@@ -306,16 +357,17 @@ impl<P: Prove> Target for Voting<P> {
         }
     }
 
-    /// Makes no new connection. Without a leader, requests go to all replicas until they name one, and so
-    /// does the next request of each session. A given leader is the one that this target reported, so it is the primary already.
+    /// Makes no new connection. Without a leader, the retries that follow go to all replicas. A given leader
+    /// is the one that this target reported, so it is the primary already.
     fn redirect(&mut self, link: usize, leader: Option<NodeId>) {
         self.update_responders(self.groups.of_number(link), |responders| {
             responders.recall(Time(monotonic_ns()))
         });
         if leader.is_none() {
+            // What a replica has named long ago must not outweigh what the others say now.
             self.group(link).votes.forget_leader();
-            self.bundles[link].introduced.clear();
         }
+        self.bundles[link].introduced.values_mut().for_each(|session| session.complains = leader.is_none());
         if self.bundles[link].up {
             self.output.push(Event::Up { link });
         }

@@ -21,7 +21,7 @@ fn an_opening_that_is_answered_after_the_timeout_counts() {
 
 #[test]
 fn a_deep_queue_on_a_full_link_keeps_the_throughput_and_the_leader() {
-    for system in ["raft", "multi-paxos", "caspaxos", "pbft", "jolteon"] {
+    for system in ["raft", "multi-paxos", "caspaxos", "epaxos", "abd", "pbft", "jolteon"] {
         let [short, deep] = [8, 256].map(|outstanding| {
             let load = format!("keys = 20\nvalue_bytes = 65536\nload = 'closed:{outstanding}'");
             simulate(NARROW, 1, "6s", &format!("system = '{system}'\n{load}"))
@@ -31,6 +31,13 @@ fn a_deep_queue_on_a_full_link_keeps_the_throughput_and_the_leader() {
         let [few, many] = [short, deep].map(|run| run.samples.last().unwrap().census.elections);
         assert_eq!(few, many, "{system}: elections");
     }
+}
+
+#[test]
+fn backups_relay_no_request_of_a_client_that_knows_its_primary() {
+    let cell = "system = 'pbft'\nkeys = 20\nvalue_bytes = 4096\nread_fraction = 0.5\nload = 'closed:64'";
+    let run = simulate(FAST, 1, "500ms", cell);
+    assert_eq!(["PrePrepare", "Relay"].map(|kind| run.messages.contains_key(kind)), [true, false]);
 }
 
 #[test]

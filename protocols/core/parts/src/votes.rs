@@ -22,6 +22,8 @@
 
 mod frames;
 #[doc(hidden)]
+pub mod introduction;
+#[doc(hidden)]
 pub mod responders;
 mod slot;
 #[doc(hidden)]

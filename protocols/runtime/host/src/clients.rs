@@ -68,6 +68,12 @@ struct Route {
     taken: Taken,
 }
 
+impl Route {
+    const fn new(link: LinkId, awaited: Sequence, taken: Taken) -> Self {
+        Self { link, awaited, reserved_answers: 0, next_entry: Index::ZERO, taken }
+    }
+}
+
 struct Connection {
     /// The client, by its position in the roster.
     owner: usize,
@@ -136,8 +142,7 @@ impl Clients {
         let mut is_repeated = true;
         for burst in batch.bursts() {
             let awaited = burst.settled.min(burst.first);
-            let route =
-                |taken| Route { link: client, awaited, reserved_answers: 0, next_entry: Index::ZERO, taken };
+            let route = |taken| Route::new(client, awaited, taken);
             if let Some(known) = self.routes.use_entry(&burst.session) {
                 is_repeated &= known.taken.note(&burst, self.leader_changes);
                 *known = route(std::mem::take(&mut known.taken));
@@ -145,11 +150,25 @@ impl Clients {
             }
             let mut taken = Taken::default();
             is_repeated &= taken.note(&burst, self.leader_changes);
-            let owner = burst.session.owner();
-            while self.routes.make_room(owner, 1).is_some() {}
-            self.routes.insert(owner, burst.session, 1, route(taken));
+            self.add_route(burst.session, route(taken));
         }
         is_repeated
+    }
+
+    /// Routes the answers of a session to a connection, if that belongs to its owner.
+    pub(crate) fn introduce(&mut self, client: LinkId, session: SessionId) {
+        if self.connections.get(&client).is_none_or(|it| it.owner != usize::from(session.owner())) {
+            return;
+        }
+        match self.routes.use_entry(&session) {
+            Some(known) => known.link = client,
+            None => self.add_route(session, Route::new(client, Sequence::ZERO, Taken::default())),
+        }
+    }
+
+    fn add_route(&mut self, session: SessionId, route: Route) {
+        while self.routes.make_room(session.owner(), 1).is_some() {}
+        self.routes.insert(session.owner(), session, 1, route);
     }
 
     /// Learns how many bytes still wait in the connections that were answered.

@@ -14,6 +14,7 @@ use qlab_kernel::client::split_request;
 use qlab_kernel::limits::BURST_INPUTS_MAX;
 use qlab_kernel::{Event, Index, Lsn, NodeId, NodeSet, Request, Sink, Ticket, Time};
 use qlab_os::model::{self, census};
+use qlab_parts::votes::introduction::Introduction;
 use qlab_parts::votes::withholding::{Delivery, KEPT_BYTES_MAX, Withheld};
 use qlab_transport::{Arrival, Endpoint, LinkControl, LinkId, LinkRule, Room};
 use rustc_hash::FxHashMap;
@@ -185,6 +186,12 @@ impl Host<'_> {
             }
             // An empty frame is a subscription. It also opens the stream, without which a client can be sent nothing.
             Arrival::Client { from, frame } if frame.is_empty() => self.clients.subscribe(from),
+            Arrival::Client { from, frame }
+                if self.every_replica_answers
+                    && let Some(Introduction(session)) = Introduction::of_frame(&frame) =>
+            {
+                self.clients.introduce(from, session);
+            }
             Arrival::Client { from, frame } => {
                 match Delivery::of_frame(&frame).filter(|_| self.every_replica_answers) {
                     None => self.take_request(from, frame),
