@@ -86,8 +86,20 @@ impl Pbft {
 
     /// Persists the digests of the entries executed since the last such record.
     pub(crate) fn record_history(&mut self, effects: &mut Effects<Self>) -> Lsn {
+        effects.persist(self.take_unrecorded())
+    }
+
+    /// The same between checkpoints. After a restart of all replicas, the next view then prepares only the last
+    /// entries again. No message waits for this record, because none says that it is durable.
+    pub(crate) fn record_progress(&mut self, effects: &mut Effects<Self>) {
+        if !self.checkpoints.unrecorded.is_empty() {
+            effects.persist_unawaited(self.take_unrecorded());
+        }
+    }
+
+    fn take_unrecorded(&mut self) -> Record {
         let digests = std::mem::take(&mut self.checkpoints.unrecorded);
-        effects.persist(Record::Executed { seq: self.executed, history: self.history, digests })
+        Record::Executed { seq: self.executed, history: self.history, digests }
     }
 
     /// Adds this replica's own signature for the checkpoint at `seq`, whose record is `lsn`.

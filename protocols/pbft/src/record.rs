@@ -1,4 +1,5 @@
-//! Journal records: the state that must survive a crash. Commits are not recorded, because peers report committed entries again.
+//! Journal records: the state that must survive a crash. Commits are recorded only some time after
+//! their execution, because peers report committed entries again.
 
 use std::sync::Arc;
 

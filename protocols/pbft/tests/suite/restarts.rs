@@ -119,3 +119,19 @@ fn a_view_that_only_a_restarted_replica_has_entered_ends_without_a_request() {
     assert_eq!([0, 2, 3].map(|place| world.core(place).executed().0), [0, 0, 1]);
     world.run_until(10 * SECOND, |world| world.have_executed([0, 2].into_iter(), 1));
 }
+
+#[test]
+fn a_restart_executes_the_entries_of_earlier_status_intervals_without_any_peer() {
+    let mut world = World::new(config());
+    world.write_in_turn(0, [0; 5]);
+    world.pass(config().status_interval);
+    // The sync of this entry covers the record of the others.
+    world.write_in_turn(0, [0]);
+    world.members.iter_mut().for_each(|member| member.restart());
+    assert_eq!(world.core(3).executed(), Index(5));
+    lose(&mut world, |_, _, message| {
+        assert!(!matches!(message, Message::Checkpoint { .. }), "entry 5 is no checkpoint");
+        false
+    });
+    world.run_until(SECOND, |world| (0..4).all(|place| world.core(place).executed() == Index(6)));
+}
