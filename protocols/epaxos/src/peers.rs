@@ -30,6 +30,8 @@ pub(crate) struct Peer {
     disconnected_ticks: u64,
     /// Ticks since its last fetch.
     fetch_ticks: Option<u64>,
+    /// Ticks since its last proposal or commit of an instance of its own.
+    work_ticks: Option<u64>,
     /// Whether it gets the reports of this replica.
     receives: bool,
     has_majority: bool,
@@ -56,6 +58,9 @@ impl Peers {
     pub(crate) fn on_step(&mut self, from: NodeId, step: &Step) {
         if !matches!(step, Step::Read { .. } | Step::ReadOk { .. }) {
             self.get_mut(from).silent_ticks = 0;
+        }
+        if matches!(step, Step::Proposal { id, .. } | Step::Commit { id, .. } if id.owner() == from) {
+            self.get_mut(from).work_ticks = Some(0);
         }
         if matches!(step, Step::Fetch { .. } | Step::FetchRegisters { .. }) {
             self.get_mut(from).fetch_ticks = Some(0);
@@ -84,13 +89,18 @@ impl Peers {
     }
 
     pub(crate) fn back_off(&self, owner: NodeId) -> u64 {
-        self.iter().find(|peer| peer.node == owner && peer.can_commit()).map_or(0, |peer| peer.back_off)
+        match self.iter().find(|peer| peer.node == owner && peer.can_commit()) {
+            Some(peer) if peer.work_ticks.is_some_and(|ticks| ticks < TIMEOUT_TICKS) => OWNER_BACK_OFF_MAX,
+            Some(peer) => peer.back_off,
+            None => 0,
+        }
     }
 
     pub(crate) fn tick(&mut self) {
         for peer in &mut self.0 {
             peer.disconnected_ticks = if peer.is_connected() { 0 } else { peer.disconnected_ticks + 1 };
             peer.fetch_ticks = peer.fetch_ticks.map(|ticks| ticks + 1);
+            peer.work_ticks = peer.work_ticks.map(|ticks| ticks + 1);
             peer.silent_ticks += 1;
             peer.overdue.join(&peer.committed);
             peer.back_off_ticks += 1;

@@ -5,6 +5,8 @@
 //!
 //! The writes of a no-op return in a new instance, whose ballots begin anew. So each owner has a back-off too, which grows when its proposals
 //! become no-ops. It applies only while the owner is connected to this replica and to a majority, and so can finish its instances.
+//! While the proposals or commits of such an owner keep arriving, it has the longest back-off. Its commit then waits
+//! in a queue that moves, and a recovery would only add copies of the proposal.
 //!
 //! A question is repeated only to the peers for which [`qlab_kernel::path`] allows it, which it does after a
 //! bounded time on every working connection.
