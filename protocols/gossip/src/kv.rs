@@ -266,7 +266,7 @@ impl GossipStore {
                 return is_valid;
             }
             Message::Round { digest, pulls, offer } => self.on_round(now, from, &digest, pulls, offer),
-            Message::Deltas(deltas) => self.on_deltas(from, &deltas, effects),
+            Message::Deltas(deltas) => self.on_deltas(now, from, &deltas, effects),
             Message::Received { digest, gap } => self.on_received(now, from, &digest, gap),
         }
         true

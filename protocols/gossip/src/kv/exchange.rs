@@ -105,9 +105,18 @@ impl GossipStore {
         Deltas { after, until, attempt: peer.attempt, writes: writes.finish(), knowledge }
     }
 
-    pub(super) fn on_deltas(&mut self, from: NodeId, deltas: &Deltas, effects: &mut Effects<Self>) {
+    pub(super) fn on_deltas(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        deltas: &Deltas,
+        effects: &mut Effects<Self>,
+    ) {
         // Writes count even after a gap: the order in which they arrive does not matter.
         self.take_in_all(&deltas.writes, effects);
+        if !deltas.writes.is_empty() {
+            self.prolong_exchange(now, from);
+        }
         let Deltas { after, until, attempt, .. } = *deltas;
         let peer = self.peer(from);
         peer.received_bytes += deltas.writes.bytes();

@@ -1,9 +1,11 @@
 //! When a replica asks its peers for exchanges.
 //!
 //! Peers that are asked at the same time send the same writes. So after a request for a long exchange, those to other peers wait
-//! until it ends: the knowledge that they then carry covers most of these writes. They wait for half a round at most, so that a slow
-//! or failed peer delays them little. An exchange is expected to be long if the last one with that peer filled a batch.
+//! until it ends: the knowledge that they then carry covers most of these writes. An exchange is expected to be long if the last one
+//! with that peer filled a batch.
 //!
+//! They wait only while its batches keep arriving, so that a failed peer delays them little, and for at most ten rounds
+//! for each exchange.
 //! A request that waits has the effect of a slow message, so safety does not depend on this.
 
 use std::collections::VecDeque;
@@ -12,46 +14,64 @@ use qlab_kernel::{NodeId, Time};
 
 use super::GossipStore;
 
+/// Rounds for which requests wait for one exchange, at most.
+const ROUNDS_MAX: u32 = 10;
+
 #[derive(Debug, Default)]
 pub(super) struct Pulls {
-    /// The peer of the long exchange in progress, and until when other requests wait for it.
-    long: Option<(NodeId, Time)>,
-    /// The peers that are asked afterwards, each once, with the time at which each is asked at the latest.
-    waiting: VecDeque<(NodeId, Time)>,
+    long: Option<LongExchange>,
+    /// The peers that are asked afterwards, each once.
+    waiting: VecDeque<NodeId>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct LongExchange {
+    peer: NodeId,
+    asked_at: Time,
+    /// Until when other requests wait for its next batch.
+    until: Time,
 }
 
 impl Pulls {
     pub(super) fn deadline(&self) -> Option<Time> {
-        self.waiting.front().map(|(_, until)| *until)
+        self.long.filter(|_| !self.waiting.is_empty()).map(|long| long.until)
     }
 
     /// The last batch of an exchange has arrived.
     pub(super) fn note_end(&mut self, from: NodeId) {
-        self.long.take_if(|(peer, _)| *peer == from);
+        self.long.take_if(|long| long.peer == from);
     }
 }
 
 impl GossipStore {
     /// Returns whether the caller may ask `peer` now. Otherwise the peer is asked later.
     pub(super) fn try_pull(&mut self, now: Time, peer: NodeId) -> bool {
-        if self.pulls.waiting.iter().any(|(waiting, _)| *waiting == peer) {
+        if self.pulls.waiting.contains(&peer) {
             return false;
         }
-        match self.pulls.long.filter(|(_, until)| now < *until) {
-            Some((other, until)) if other != peer => {
-                self.pulls.waiting.push_back((peer, until));
-                return false;
+        match self.pulls.long.filter(|long| now < long.until) {
+            Some(long) if long.peer == peer => return true,
+            None if self.pulls.waiting.is_empty() => {
+                self.note_pull(now, peer);
+                return true;
             }
-            Some(_) => {}
-            None => self.note_pull(now, peer),
+            _ => self.pulls.waiting.push_back(peer),
         }
-        true
+        false
+    }
+
+    /// A batch with writes has arrived.
+    pub(super) fn prolong_exchange(&mut self, now: Time, from: NodeId) {
+        let round = self.config.node.round_interval;
+        if let Some(long) = self.pulls.long.as_mut().filter(|long| long.peer == from) {
+            long.until = (now + round).min(long.asked_at + round * ROUNDS_MAX);
+        }
     }
 
     /// Sends the requests that need not wait any longer.
     pub(super) fn continue_pulls(&mut self, now: Time) {
-        while let Some((peer, _)) =
-            self.pulls.waiting.pop_front_if(|(_, until)| self.pulls.long.is_none() || *until <= now)
+        while self.pulls.long.is_none_or(|long| long.until <= now)
+            && let Some(peer) = self.pulls.waiting.pop_front()
         {
             self.note_pull(now, peer);
             self.pull(peer);
@@ -60,6 +80,7 @@ impl GossipStore {
 
     fn note_pull(&mut self, now: Time, peer: NodeId) {
         let is_long = std::mem::take(&mut self.peer(peer).received_bytes) >= self.config.batch_bytes;
-        self.pulls.long = is_long.then(|| (peer, now + self.config.node.round_interval / 2));
+        let until = now + self.config.node.round_interval;
+        self.pulls.long = is_long.then_some(LongExchange { peer, asked_at: now, until });
     }
 }

@@ -356,7 +356,7 @@ fn the_journal_of_a_node_without_a_store_opens() {
 }
 
 #[test]
-fn a_request_waits_for_a_long_exchange_with_another_peer_but_only_for_half_a_round() {
+fn a_request_waits_for_a_long_exchange_with_another_peer_while_its_batches_keep_arriving() {
     let at = |position| Cursor { life: Life::FIRST, position };
     let batch = |count| {
         let write = Write { written_at: HybridTime::default(), origin: NodeId(1), count, value: None };
@@ -387,7 +387,14 @@ fn a_request_waits_for_a_long_exchange_with_another_peer_but_only_for_half_a_rou
         let later = if ends {
             asked_after(Duration::ZERO, 1, batch(2))
         } else {
-            asked_after(config.node.round_interval / 2, 2, offer.clone())
+            let round = config.node.round_interval;
+            let mut further = batch(2);
+            if let Message::Deltas(deltas) = &mut further {
+                deltas.knowledge = None;
+            }
+            assert_eq!(asked_after(round * 3 / 4, 1, further), [0; 0]);
+            assert_eq!(asked_after(round * 3 / 4, 2, offer.clone()), [0; 0]);
+            asked_after(round / 4, 2, offer.clone())
         };
         assert_eq!((at_once, later), if batch_bytes == 1 { (vec![], vec![2]) } else { (vec![2], vec![]) });
     }
