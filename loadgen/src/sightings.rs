@@ -2,11 +2,11 @@
 //!
 //! Such stores return several values of a key side by side. A write carries a context, which covers the values that it replaces
 //! ([`qlab_causality::context`]). A generator acts as one application: its context of a key covers what all its
-//! sessions have read and written. A context cannot cover a write without the earlier ones of its replica, which another generator may
-//! have made. So generators that share such a load divide its keys, and each takes the arrivals of its own.
+//! sessions have read and written. Nothing replaces the writes of another generator if the load has no
+//! reads. So generators that share such a load divide its keys, and each takes the arrivals of its own.
 
 use bytes::Bytes;
-use qlab_causality::context::{ClientContext, Reading, put_update};
+use qlab_causality::context::{ClientContext, Reading};
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
@@ -92,7 +92,7 @@ pub(crate) struct Contexts {
 /// What the generator knows of a key.
 #[derive(Debug, Default)]
 struct Known {
-    context: ClientContext<u64>,
+    context: ClientContext<Current>,
     /// Values that the context covers and that no acknowledged write has replaced.
     current: Vec<Current>,
 }
@@ -128,16 +128,18 @@ impl Contexts {
     pub(crate) fn update(&mut self, key: u32, id: u64, value: &[u8], bytes: &mut Vec<u8>) {
         let known = self.keys.entry(key).or_default();
         // A write that is sent again may have been read already. It does not replace itself.
-        let replaced = known.current.iter().filter(|value| value.id != id);
+        let replaced =
+            known.current.iter().chain(known.context.single_writes()).filter(|value| value.id != id);
         replaced.for_each(|value| self.sightings.replaced(value.id, id));
-        put_update(bytes, known.context.covered(), Some(value));
+        known.context.put(bytes, Some(value));
     }
 
     /// A put that was first sent at `sent_ns` was acknowledged, with this number in its outcome.
     pub(crate) fn wrote(&mut self, key: u32, id: u64, sent_ns: u64, now_ns: u64, number: u64) {
         let Known { context, current } = self.keys.entry(key).or_default();
         current.retain(|value| value.since_ns >= sent_ns);
-        context.add_write(number, id, |id| cover(current, id, now_ns));
+        context.forget_replaced(|value| value.since_ns < sent_ns);
+        context.add_write(number, Current { id, since_ns: now_ns }, |value| cover(current, value.id, now_ns));
     }
 
     pub(crate) fn into_sightings(self) -> Sightings {
@@ -156,7 +158,8 @@ fn cover(current: &mut Vec<Current>, id: u64, now_ns: u64) {
 mod tests {
     use super::*;
     use crate::values::ValueSizes;
-    use qlab_causality::context::Update;
+    use qlab_causality::Dot;
+    use qlab_causality::context::Put;
     use qlab_kernel::NodeId;
 
     fn values() -> Values {
@@ -180,10 +183,11 @@ mod tests {
     }
 
     /// Number of writes of replica 0 that the context of the next put of key 1 covers.
-    fn covered(contexts: &mut Contexts, id: u64) -> u64 {
+    fn covered(contexts: &mut Contexts, id: u64) -> usize {
         let mut bytes = Vec::new();
         contexts.update(1, id, b"value", &mut bytes);
-        Update::decode(bytes.into()).unwrap().context.get(NodeId(0))
+        let context = Put::decode(bytes.into()).unwrap().context;
+        (1..10).filter(|count| context.covers(Dot { node: NodeId(0), count: *count })).count()
     }
 
     fn replacements(contexts: Contexts) -> Vec<(u64, u64)> {
@@ -218,12 +222,12 @@ mod tests {
         let mut contexts = Contexts::default();
         (7..9).for_each(|id| _ = covered(&mut contexts, id));
         contexts.wrote(1, 8, 10, 20, number(2));
-        assert_eq!(covered(&mut contexts, 9), 0, "the context would also cover write 7");
+        assert_eq!(covered(&mut contexts, 9), 1, "write 7 is not answered");
         contexts.wrote(1, 7, 10, 30, number(1));
         assert_eq!(covered(&mut contexts, 10), 2);
         contexts.wrote(1, 10, 40, 50, number(4));
         contexts.wrote(1, 9, 25, 60, number(3));
         assert_eq!(covered(&mut contexts, 11), 4);
-        assert_eq!(replacements(contexts), [(7, 10), (8, 10), (9, 11), (10, 11)]);
+        assert_eq!(replacements(contexts), [(8, 9), (7, 10), (8, 10), (9, 11), (10, 11)]);
     }
 }

@@ -26,8 +26,11 @@
 //! 2. A state consists of a version vector, which covers the dots of all writes that led to the state, and of the current values
 //!    with their dots. When two states are joined, a value is dropped only if the other state covers its dot but does not hold
 //!    it: then the other state contains a write that replaced the value.
-//! 3. A write replaces the values that its context covers: those that its client has read or written, and all that these had
-//!    replaced. So a value is replaced only by a client that knows it, or knows a value that replaced it.
+//! 3. A write replaces the values that its context covers: those that its client has read or written, and some that these had
+//!    replaced. So a value is replaced only by a client that knows it, or knows a value that replaced it. A context may name
+//!    single dots, of its client's acknowledged writes. One that the coordinator's vector does not cover is kept beside the
+//!    vector, and counts in step 2 as covered and not held. By step 1 it never names another write. What the named write had
+//!    replaced may stay at a lagging replica until that replica joins the state of the named write.
 //! 4. A replica reports only durable states, also to its own coordinator. So an acknowledged write is durable on W replicas.
 //! 5. Homes find their differences with Merkle trees and join each other's states. Joining is commutative, associative and
 //!    idempotent, so homes converge whatever the order of messages.
@@ -66,8 +69,10 @@
 //! | `requests` | client requests |
 //! | `coordinator`, `operation` | operations in progress |
 //! | `writing`, `reading` | writes; reads and read repair |
+//! | `deltas` | writes of keys with siblings |
 //! | `replica` | answers to coordinators |
 //! | `full_homes` | the limit on writes to the ranges of other replicas |
+//! | `pacing` | clients wait while the link of their coordinator is full |
 //! | `handoff` | hinted handoff |
 //! | `anti_entropy` | comparison of Merkle trees |
 //! | `tombstones` | removal of tombstones |
@@ -83,8 +88,9 @@
 //!
 //! W ≥ 2 costs a round trip and a second sync after the first one, because a dot must be durable before it is sent.
 //!
-//! Replicas send whole states, siblings included. States are short if clients read before they write, or if each key has one
-//! client and every replica is a home. They grow with every blind write, up to
+//! A home sends only the new value of a write. Reads and repairs carry whole states, siblings included.
+//! States are short if clients read before they write, or if each key has one
+//! client. They grow with every blind write, up to
 //! [`SIBLINGS_MAX`](qlab_causality::dotted::SIBLINGS_MAX) values or [`SIBLINGS_BYTES_MAX`] bytes; then writes are answered `FULL`
 //! until a client writes with the context of a new read. A client that forges a context can remove values only from the keys that
 //! it writes.
@@ -93,6 +99,7 @@ mod anti_entropy;
 pub mod config;
 pub mod content;
 mod coordinator;
+mod deltas;
 pub mod digest;
 pub mod envelope;
 mod full_homes;
@@ -101,6 +108,7 @@ mod invariant;
 mod journal;
 pub mod message;
 mod operation;
+mod pacing;
 mod prefetch;
 mod reading;
 pub mod record;
@@ -170,6 +178,7 @@ pub struct Dynamo {
     uncompared_at: Time,
     /// Keys whose state is being learnt from a home, with the number of writes that wait for it. Only looked up, never iterated.
     learning: HashMap<Bytes, u32>,
+    pacing: pacing::Pacing,
     /// By range.
     spent: BTreeMap<u16, full_homes::Spent>,
 
@@ -257,6 +266,7 @@ impl Protocol for Dynamo {
         self.write_incarnation(effects);
         self.send_handoffs(now, effects);
         self.compare_lagging(now, effects);
+        self.pace(now, effects);
         self.outbox.emit(self.incarnation.is_durable(self.durable), effects);
         self.rewrite(effects);
         self.alarms.forget_ended(|round| self.operations.contains(round));
@@ -268,7 +278,7 @@ impl Protocol for Dynamo {
         let handoff = self.hints.iter().filter_map(|hints| hints.check_at).min();
         let tombstone = self.tombstones.front().map(|(at, ..)| *at);
         let compare = (!self.pairs.is_empty()).then_some(self.compare_at);
-        [alarm, uncompared, handoff, tombstone, compare].into_iter().flatten().min()
+        [alarm, uncompared, handoff, tombstone, compare, self.pacing.closed_until].into_iter().flatten().min()
     }
 
     fn counters(&self, _: Time) -> Vec<(&'static str, u64)> {
@@ -307,6 +317,10 @@ impl Protocol for Dynamo {
 
     fn backlog(&self) -> usize {
         self.sessions.in_progress()
+    }
+
+    fn request_room(&self) -> usize {
+        if self.pacing.closed_until.is_some() { 0 } else { usize::MAX }
     }
 
     fn check(&self) {

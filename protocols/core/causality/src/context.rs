@@ -6,24 +6,79 @@
 //! replaces the values that the context covers, and no others. A client that knows nothing of the key sends an empty context, so
 //! its value becomes a sibling of the existing ones.
 //!
+//! A version vector cannot cover a write without the earlier ones of its replica, which the client may not know: other
+//! clients have made them, an answer was lost, or the replica has skipped their numbers. So a [`Put`] also carries single dots.
+//!
 //! A context travels with the command and not in the session, so a client may use a context that another client has read.
 //!
 //! ```text
 //! value of a put   := kind u8 (0 deletion, 1 value), version vector, value
+//!                   | kind u8 (2 deletion, 3 value), version vector, count, (replica u16, counter)*, value
 //! outcome of a put := status u8, dot u64 (counter · 2¹⁶ + replica)
 //! result of a get  := version vector, (value_bytes u32, value)*
 //! ```
+
+use std::ops::Range;
 
 use bytes::Bytes;
 use qlab_kernel::eventual::Version;
 use qlab_kernel::{NodeId, Reader, Wire, WireError};
 
-use crate::{Dot, VectorClock};
+use crate::dotted::Context;
+use crate::{Dot, VectorClock, varint};
 
 /// The highest dot counter that is valid in a context. No replica lives long enough to reach it, and counting on from it cannot overflow.
 const COUNT_MAX: u64 = (1 << 48) - 1;
 
+/// Ranges of replaced writes that a client remembers. With more gaps than these, some are for good.
+const RANGES_MAX: usize = 8;
+
+/// The bits of a put's kind.
+const HAS_VALUE: u8 = 1;
+const HAS_DOTS: u8 = 2;
+
 /// The content of a put.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Put {
+    /// The writes that this one replaces.
+    pub context: Context,
+    /// The value to write; `None` deletes the key.
+    pub value: Option<Bytes>,
+}
+
+impl Put {
+    /// Decodes the value of a put command, which [`ClientContext::put`] or [`Update`] has encoded.
+    pub fn decode(bytes: Bytes) -> Result<Self, WireError> {
+        let mut reader = Reader::new(bytes);
+        let kind = reader.u8()?;
+        if kind > HAS_VALUE | HAS_DOTS {
+            return Err(WireError::Invalid { what: "kind of a put", value: kind.into() });
+        }
+        let (vector, mut dots) = (VectorClock::decode(&mut reader)?, Vec::new());
+        if kind & HAS_DOTS != 0 {
+            for _ in 0..varint::take(&mut reader, "number of dots")? {
+                dots.push(Dot::take(&mut reader)?);
+            }
+        }
+        let value = (kind & HAS_VALUE != 0).then(|| reader.take_rest());
+        reader.finish()?;
+        Ok(Self { context: Context::new(vector, dots), value })
+    }
+
+    /// Whether the replicas of a cluster of this size can have created the context.
+    #[must_use]
+    pub fn has_valid_context(&self, replicas: usize) -> bool {
+        let Context { vector, dots } = &self.context;
+        is_valid(vector, replicas)
+            && dots.iter().all(|dot| usize::from(dot.node.0) < replicas && dot.count <= COUNT_MAX)
+    }
+}
+
+fn is_valid(vector: &VectorClock, replicas: usize) -> bool {
+    vector.len() <= replicas && (0..replicas).all(|node| vector.get(NodeId(node as u16)) <= COUNT_MAX)
+}
+
+/// The content of a put without single dots.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Update {
     /// Covers the writes that this one replaces.
@@ -54,8 +109,7 @@ impl Update {
     /// Whether the replicas of a cluster of this size can have created the context.
     #[must_use]
     pub fn has_valid_context(&self, replicas: usize) -> bool {
-        let Self { context, .. } = self;
-        context.len() <= replicas && (0..replicas).all(|node| context.get(NodeId(node as u16)) <= COUNT_MAX)
+        is_valid(&self.context, replicas)
     }
 }
 
@@ -107,16 +161,50 @@ pub struct ClientContext<W> {
     /// Own writes that `covered` does not include yet: a version vector that covers a dot also covers all earlier dots of the same
     /// replica, and the client may not have read their values.
     uncovered: Vec<(Dot, W)>,
+    /// Such writes that are replaced. The vector covers them too once the answers before them have arrived.
+    replaced: Vec<(NodeId, Range<u64>)>,
 }
 
 impl<W> Default for ClientContext<W> {
     fn default() -> Self {
-        Self { covered: VectorClock::new(), uncovered: Vec::new() }
+        Self { covered: VectorClock::new(), uncovered: Vec::new(), replaced: Vec::new() }
     }
 }
 
 impl<W> ClientContext<W> {
-    /// The context to send with the next put of the key.
+    /// Appends the value of the next put command of the key. A `value` of `None` deletes the key.
+    pub fn put(&self, bytes: &mut Vec<u8>, value: Option<&[u8]>) {
+        if self.uncovered.is_empty() {
+            return put_update(bytes, &self.covered, value);
+        }
+        bytes.push(if value.is_some() { HAS_DOTS | HAS_VALUE } else { HAS_DOTS });
+        self.covered.encode(bytes);
+        varint::put(bytes, self.uncovered.len() as u64);
+        self.uncovered.iter().for_each(|(dot, _)| dot.put(bytes));
+        bytes.extend_from_slice(value.unwrap_or_default());
+    }
+
+    /// The own writes that [`put`](Self::put) names by their dots.
+    pub fn single_writes(&self) -> impl Iterator<Item = &W> {
+        self.uncovered.iter().map(|(_, write)| write)
+    }
+
+    /// Forgets the single writes that an acknowledged put has named. Otherwise puts grow with each write.
+    pub fn forget_replaced(&mut self, is_replaced: impl Fn(&W) -> bool) {
+        for (Dot { node, count }, _) in self.uncovered.extract_if(.., |(_, write)| is_replaced(write)) {
+            let mut counts = count..count + 1;
+            let touches = |(of, it): &mut (NodeId, Range<u64>)| {
+                *of == node && (it.end == count || it.start == count + 1)
+            };
+            for (_, other) in self.replaced.extract_if(.., touches) {
+                counts = counts.start.min(other.start)..counts.end.max(other.end);
+            }
+            self.replaced.push((node, counts));
+            self.replaced.truncate(RANGES_MAX);
+        }
+    }
+
+    /// The version vector of the next put. It may lack own writes, which [`put`](Self::put) adds.
     #[must_use]
     pub const fn covered(&self) -> &VectorClock {
         &self.covered
@@ -133,11 +221,20 @@ impl<W> ClientContext<W> {
         let Version { writer: node, count } = version_of(number);
         let dot = Dot { node, count };
         self.uncovered.push((dot, write));
-        let Self { covered, uncovered } = self;
-        while let Some(next) = uncovered.iter().position(|(dot, _)| dot.count <= covered.get(dot.node) + 1) {
-            let (dot, write) = uncovered.swap_remove(next);
-            covered.raise(dot.node, dot.count);
-            cover(write);
+        let Self { covered, uncovered, replaced } = self;
+        loop {
+            let is_next = |node, count| count <= covered.get(node) + 1;
+            if let Some(next) = uncovered.iter().position(|(dot, _)| is_next(dot.node, dot.count)) {
+                let (dot, write) = uncovered.swap_remove(next);
+                covered.raise(dot.node, dot.count);
+                cover(write);
+            } else if let Some(next) = replaced.iter().position(|(node, counts)| is_next(*node, counts.start))
+            {
+                let (node, counts) = replaced.swap_remove(next);
+                covered.raise(node, counts.end - 1);
+            } else {
+                return;
+            }
         }
     }
 }
@@ -180,6 +277,26 @@ mod tests {
         assert_eq!(context.covered(), &read);
     }
 
+    #[test]
+    fn a_put_names_the_own_writes_after_a_gap_until_they_are_replaced() {
+        let dot = |count| Dot { node: NodeId(1), count };
+        let covered = |context: &ClientContext<u64>, value| {
+            let mut bytes = Vec::new();
+            context.put(&mut bytes, value);
+            let put = Put::decode(bytes.into()).unwrap();
+            assert_eq!(put.value.as_deref(), value);
+            assert_eq!([put.has_valid_context(1), put.has_valid_context(2)], [false, true]);
+            Vec::from_iter((1..10).filter(|count| put.context.covers(dot(*count))))
+        };
+        let mut context = ClientContext::default();
+        [1, 7, 3].into_iter().for_each(|count| context.add_write(dot_number(dot(count)), count, drop));
+        assert_eq!([covered(&context, None), covered(&context, Some(b"value"))], [[1, 3, 7]; 2]);
+        context.forget_replaced(|count| *count == 3);
+        assert_eq!(covered(&context, None), [1, 7]);
+        context.add_write(dot_number(dot(2)), 2, drop);
+        assert_eq!(context.covered().get(NodeId(1)), 3, "a late answer closes the gap");
+    }
+
     proptest! {
         #[test]
         fn decoding_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(0_u8..4, 0..60)) {
@@ -187,6 +304,7 @@ mod tests {
                 prop_assert_eq!(update.encoded(), bytes.clone());
                 let _ = update.has_valid_context(3);
             }
+            let _ = Put::decode(bytes.clone().into()).map(|put| put.has_valid_context(3));
             let _ = Reading::decode(bytes.into());
         }
     }

@@ -6,11 +6,18 @@
 //! write has replaced, each with its dot, and one version vector that covers every dot ever known. A covered dot without a value
 //! has been replaced, so a replaced value needs no other memory. Version vectors alone cannot distinguish two clients' concurrent
 //! writes through one replica from two successive writes; dots can.
+//!
+//! A client may also replace a single write without the earlier ones of its replica. If that write has not
+//! arrived yet, the vector cannot cover it. Its dot is then kept beside the vector until the vector does, as in
+//! the causal contexts of Almeida, Shoker and Baquero ("Delta State Replicated Data Types", 2018).
+//!
+//! A *delta*, from the same paper, is the state that consists of one write and of what that write replaces. Its
+//! context does not cover its value. It may be joined only to a state that knows the earlier writes of its replica.
 
 use qlab_kernel::{NodeId, Reader, Sink, Wire, WireError, mutant};
 
 use crate::varint;
-use crate::vector::{Order, VectorClock};
+use crate::vector::{COUNT_MAX, Order, PROCESSES_MAX, VectorClock};
 
 /// Maximum number of siblings after a write. Clients that write without reading accumulate siblings.
 pub const SIBLINGS_MAX: usize = 256;
@@ -23,6 +30,41 @@ pub struct Dot {
     pub node: NodeId,
     /// Number of the write at this replica.
     pub count: u64,
+}
+
+impl Dot {
+    pub(crate) fn put(self, sink: &mut impl Sink) {
+        self.node.encode(sink);
+        varint::put(sink, self.count);
+    }
+
+    pub(crate) fn take(reader: &mut Reader) -> Result<Self, WireError> {
+        Ok(Self { node: NodeId::decode(reader)?, count: varint::take(reader, "dot")? })
+    }
+}
+
+/// The writes that a client knows: those that a version vector covers, and single ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Context {
+    pub(crate) vector: VectorClock,
+    /// In order.
+    pub(crate) dots: Vec<Dot>,
+}
+
+impl Context {
+    /// The writes of a vector, and those of the dots.
+    pub fn new(vector: VectorClock, dots: impl IntoIterator<Item = Dot>) -> Self {
+        let mut dots = Vec::from_iter(dots);
+        dots.sort_unstable();
+        dots.dedup();
+        Self { vector, dots }
+    }
+
+    /// Whether it has this write.
+    #[must_use]
+    pub fn covers(&self, dot: Dot) -> bool {
+        covers(&self.vector, dot) || self.dots.binary_search(&dot).is_ok()
+    }
 }
 
 /// The write was refused: read the key, and write with the context that was read.
@@ -41,11 +83,13 @@ pub struct Siblings<V> {
     /// In the order of their dots, each of which `context` covers.
     /// None lies in place, so that a `V` can contain siblings itself.
     values: Vec<(Dot, V)>,
+    /// Replaced writes that `context` does not cover, in order.
+    ahead: Box<[Dot]>,
 }
 
 impl<V> Default for Siblings<V> {
     fn default() -> Self {
-        Self { context: VectorClock::new(), values: Vec::new() }
+        Self { context: VectorClock::new(), values: Vec::new(), ahead: Box::default() }
     }
 }
 
@@ -69,7 +113,14 @@ impl<V> Siblings<V> {
     /// Whether a write is known, its value current or replaced.
     #[must_use]
     pub fn knows(&self, dot: Dot) -> bool {
-        covers(&self.context, dot)
+        covers(&self.context, dot) || self.ahead.binary_search(&dot).is_ok()
+    }
+
+    /// The writes that were replaced before they arrived, and that the context does not cover yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ahead(&self) -> &[Dot] {
+        &self.ahead
     }
 
     /// Reserves the numbers of `node` up to `count`: no later write receives one of them. A store that discards keys and their
@@ -77,6 +128,7 @@ impl<V> Siblings<V> {
     /// another replica and not held here.
     pub fn skip(&mut self, node: NodeId, count: u64) {
         self.context.raise(node, count);
+        self.update_ahead(&[]);
     }
 
     /// Drops every value except the one with this dot, as if its write had replaced them all. This is for stores that resolve
@@ -87,14 +139,53 @@ impl<V> Siblings<V> {
 
     /// A write at `node` by a client that has read the context `read`. It replaces the values that `read` covers, and no others.
     pub fn write(&mut self, node: NodeId, read: &VectorClock, value: V) -> Result<Dot, TooManySiblings> {
-        let unread = self.values.iter().filter(|(dot, _)| !covers(read, *dot)).count();
+        self.replace(node, &Context { vector: read.clone(), dots: Vec::new() }, value)
+    }
+
+    /// The same for a context with single dots. Of the writes that have not arrived, a state remembers at
+    /// most [`SIBLINGS_MAX`]; further ones become siblings.
+    pub fn replace(&mut self, node: NodeId, seen: &Context, value: V) -> Result<Dot, TooManySiblings> {
+        let unread = self.values.iter().filter(|(dot, _)| !seen.covers(*dot)).count();
         if unread >= SIBLINGS_MAX {
             return Err(TooManySiblings);
         }
         mutant!(KEEPS_READ_VALUES, { return Ok(self.add(node, value)) });
-        self.values.retain(|(dot, _)| !covers(read, *dot));
-        self.context.merge(read);
-        Ok(self.add(node, value))
+        self.values.retain(|(dot, _)| !seen.covers(*dot));
+        self.context.merge(&seen.vector);
+        let dot = self.add(node, value);
+        let unknown = seen.dots.iter().copied().filter(|dot| !self.knows(*dot));
+        self.update_ahead(&Vec::from_iter(unknown.take(SIBLINGS_MAX.saturating_sub(self.ahead.len()))));
+        Ok(dot)
+    }
+
+    /// The delta of the write that has made this state, whose client had `seen` this.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn delta(&self, dot: Dot, seen: &Context) -> Self
+    where
+        V: Clone,
+    {
+        let values = Vec::from_iter(self.values.iter().filter(|(held, _)| *held == dot).cloned());
+        let is_replaced = |other: &Dot| *other != dot && !covers(&seen.vector, *other) && self.knows(*other);
+        Self {
+            context: seen.vector.clone(),
+            values,
+            ahead: seen.dots.iter().copied().filter(is_replaced).collect(),
+        }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_delta(&self) -> bool {
+        matches!(self.values[..], [(dot, _)] if !covers(&self.context, dot))
+    }
+
+    /// Whether the earlier writes of a delta's replica are known here, or are replaced by it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn precedes(&self, delta: &Self) -> bool {
+        let known = |node| self.context.get(node).max(delta.context.get(node));
+        delta.values.iter().all(|(dot, _)| dot.count - 1 <= known(dot.node))
     }
 
     /// Merges the state of another replica. This is commutative, associative and idempotent. A value is dropped only if `other`
@@ -103,9 +194,9 @@ impl<V> Siblings<V> {
     where
         V: Clone,
     {
-        self.values.retain(|(dot, _)| !covers(&other.context, *dot) || other.holds(*dot));
+        self.values.retain(|(dot, _)| !other.knows(*dot) || other.holds(*dot));
         for (dot, value) in &other.values {
-            let is_new = !covers(&self.context, *dot);
+            let is_new = !self.knows(*dot);
             mutant!(RESTORES_REPLACED, is_new = self.values.iter().all(|(held, _)| held != dot));
             if is_new {
                 self.values.push((*dot, value.clone()));
@@ -113,6 +204,11 @@ impl<V> Siblings<V> {
         }
         self.values.sort_unstable_by_key(|(dot, _)| *dot);
         self.context.merge(&other.context);
+        if let [(dot, _)] = other.values[..] {
+            // That of a delta is not covered yet.
+            self.context.raise(dot.node, dot.count);
+        }
+        self.update_ahead(&other.ahead);
     }
 
     /// Whether joining `other` would change nothing.
@@ -120,6 +216,8 @@ impl<V> Siblings<V> {
     #[must_use]
     pub fn includes(&self, other: &Self) -> bool {
         matches!(other.context.compare(&self.context), Order::Before | Order::Equal)
+            && other.ahead.iter().all(|dot| self.knows(*dot))
+            && (!other.is_delta() || covers(&self.context, other.values[0].0))
             && self.values.iter().all(|(dot, _)| !other.knows(*dot) || other.holds(*dot))
     }
 
@@ -141,10 +239,27 @@ impl<V> Siblings<V> {
             self.values.shrink_to_fit();
         }
         self.context.clone_from(&other.context);
+        self.ahead.clone_from(&other.ahead);
+    }
+
+    /// Adds replaced writes, and keeps those that the context does not cover.
+    fn update_ahead(&mut self, replaced: &[Dot]) {
+        if self.ahead.is_empty() && replaced.is_empty() {
+            return;
+        }
+        let mut ahead = [&self.ahead, replaced].concat();
+        ahead.retain(|dot| !covers(&self.context, *dot));
+        ahead.sort_unstable();
+        ahead.dedup();
+        self.ahead = ahead.into();
     }
 
     fn add(&mut self, node: NodeId, value: V) -> Dot {
-        let dot = Dot { node, count: self.context.tick(node) };
+        let mut dot = Dot { node, count: self.context.tick(node) };
+        // A forged context has named it, so other replicas would drop the value.
+        while self.ahead.binary_search(&dot).is_ok() {
+            dot.count = self.context.tick(node);
+        }
         let at = self.values.partition_point(|(before, _)| *before < dot);
         self.values.reserve_exact(1);
         self.values.insert(at, (dot, value));
@@ -156,21 +271,32 @@ impl<V> Siblings<V> {
     }
 }
 
+fn fits_vector(dot: Dot) -> bool {
+    usize::from(dot.node.0) < PROCESSES_MAX && dot.count <= COUNT_MAX
+}
+
 #[inline]
 fn covers(context: &VectorClock, dot: Dot) -> bool {
     dot.count <= context.get(dot.node)
 }
 
-/// Encoding: `context, count, (node, number, value)*` in the order of dots. Equal states have equal bytes.
+/// Encoding: `context, count, (node, number, value)*, (node, number)*`. The dots without a value are those that
+/// the context does not cover. Each part is in the order of dots, so equal states have equal bytes. A
+/// delta has its value as `(node, 0, number, value)`.
 impl<V: Wire> Wire for Siblings<V> {
     fn encode(&self, sink: &mut impl Sink) {
         self.context.encode(sink);
-        varint::put(sink, self.values.len() as u64);
+        varint::put(sink, (self.values.len() + self.ahead.len()) as u64);
         for (dot, value) in &self.values {
-            dot.node.encode(sink);
-            varint::put(sink, dot.count);
+            if covers(&self.context, *dot) {
+                dot.put(sink);
+            } else {
+                Dot { count: 0, ..*dot }.put(sink);
+                varint::put(sink, dot.count);
+            }
             value.encode(sink);
         }
+        self.ahead.iter().for_each(|dot| dot.put(sink));
     }
 
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
@@ -178,16 +304,26 @@ impl<V: Wire> Wire for Siblings<V> {
         let count = varint::take(reader, "number of siblings")?;
         // The input may claim any number, and most keys have one value.
         let mut values = Vec::with_capacity(1);
-        let mut before = None;
+        let (mut ahead, mut before) = (Vec::new(), None);
         for _ in 0..count {
-            let dot = Dot { node: NodeId::decode(reader)?, count: varint::take(reader, "dot")? };
-            if dot.count == 0 || Some(dot) <= before || !covers(&context, dot) {
-                return Err(WireError::Invalid { what: "dot", value: dot.count });
+            let mut dot = Dot::take(reader)?;
+            let is_delta = dot.count == 0;
+            if is_delta {
+                dot.count = varint::take(reader, "dot")?;
             }
-            before = Some(dot);
-            values.push((dot, V::decode(reader)?));
+            let is_ahead = !is_delta && !covers(&context, dot);
+            // The value of a delta is its only one.
+            let is_misplaced = is_delta && (before.is_some() || covers(&context, dot) || !fits_vector(dot))
+                || !is_ahead && values.first().is_some_and(|(first, _)| !covers(&context, *first));
+            if is_misplaced || before.replace((is_ahead, dot)) >= Some((is_ahead, dot)) {
+                return Err(WireError::Invalid { what: "dot", value: dot.count });
+            } else if is_ahead {
+                ahead.push(dot);
+            } else {
+                values.push((dot, V::decode(reader)?));
+            }
         }
-        Ok(Self { context, values })
+        Ok(Self { context, values, ahead: ahead.into() })
     }
 }
 
@@ -255,9 +391,55 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_single_write_is_replaced_without_the_earlier_ones_even_before_it_arrives() {
+        let (mut at_a, mut at_b) = (Siblings::default(), Siblings::default());
+        at_a.write(A, &VectorClock::new(), 1).unwrap();
+        let second = at_a.write(A, &VectorClock::new(), 2).unwrap();
+        at_b.replace(B, &Context::new(VectorClock::new(), [second]), 3).unwrap();
+        assert_eq!(at_b.ahead(), [second]);
+        let early = at_b.clone();
+        at_b.join(&at_a);
+        at_a.join(&early);
+        assert_eq!((values(&at_a), at_a.ahead()), (vec![1, 3], &[][..]));
+        assert_eq!(at_a, at_b);
+    }
+
+    #[test]
+    fn a_state_remembers_a_bounded_number_of_writes_that_never_arrive() {
+        let mut state = Siblings::default();
+        for first in [1, 1001] {
+            let forged = (first..first + 1000).map(|count| Dot { node: B, count });
+            state.replace(A, &Context::new(VectorClock::new(), forged), first).unwrap();
+        }
+        assert_eq!(state.ahead().len(), SIBLINGS_MAX);
+        let mut at_b = state.clone();
+        at_b.write(B, state.context(), 7).unwrap();
+        state.join(&at_b);
+        assert_eq!((values(&state), state.ahead()), (vec![7], &[][..]));
+    }
+
+    #[test]
+    fn a_delta_has_one_value_and_follows_only_the_earlier_writes_of_its_replica() {
+        let mut at_a = Siblings::default();
+        let first = at_a.write(A, &VectorClock::new(), 1_u64).unwrap();
+        let early = at_a.clone();
+        at_a.write(A, &VectorClock::new(), 2).unwrap();
+        let (mut at_b, seen) = (at_a.clone(), Context::new(VectorClock::new(), [first]));
+        let dot = at_a.replace(A, &seen, 3).unwrap();
+        let delta = Siblings::decode_all(at_a.delta(dot, &seen).to_bytes().into()).unwrap();
+        assert_eq!((delta.is_delta(), at_a.is_delta(), values(&delta)), (true, false, vec![3]));
+        assert_eq!(
+            [early.precedes(&delta), at_b.precedes(&delta), at_b.includes(&delta)],
+            [false, true, false]
+        );
+        at_b.join(&delta);
+        assert_eq!((&at_b, at_b.includes(&delta)), (&at_a, true));
+    }
+
     proptest::proptest! {
         #[test]
-        fn includes_agrees_with_join_and_copies_are_equal(steps in proptest::collection::vec((0_usize..3, 0_usize..3, 0..4), 0..30)) {
+        fn includes_agrees_with_join_and_copies_are_equal(steps in proptest::collection::vec((0_usize..3, 0_usize..3, 0..5), 0..30)) {
             let mut states: [Siblings<u64>; 3] = Default::default();
             for (value, (at, other, action)) in (0..).zip(steps) {
                 let (other, state) = (states[other].clone(), &mut states[at]);
@@ -265,9 +447,20 @@ mod tests {
                 joined.join(&other);
                 copy.copy_from(&other, |value, _| *value);
                 assert_eq!((state.includes(&other), &copy), (joined == *state, &other));
+                let mut reversed = other.clone();
+                reversed.join(state);
+                assert_eq!(Siblings::decode_all(reversed.to_bytes().into()), Ok(joined.clone()));
                 match (action, state.values.last()) {
                     (0, Some(&(last, _))) => state.keep_only(last),
                     (1, _) => *state = joined,
+                    (2, _) => {
+                        let seen = Context::new(VectorClock::new(), other.dotted().last().map(|(dot, _)| dot));
+                        let mut before = state.clone();
+                        let dot = state.replace(NodeId(at as u16), &seen, value).unwrap();
+                        assert!(before.precedes(&state.delta(dot, &seen)));
+                        before.join(&state.delta(dot, &seen));
+                        assert_eq!(&before, state);
+                    }
                     _ => _ = state.write(NodeId(at as u16), other.context(), value).unwrap(),
                 }
             }

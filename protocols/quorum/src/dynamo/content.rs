@@ -19,7 +19,7 @@ pub struct Content {
     pub value: Option<Bytes>,
 }
 
-/// Everything that a replica knows of a key. Clones share their memory until one of them changes, so the journal and
+/// Everything that a replica knows of a key, or the delta of one write. Clones share their memory until one of them changes, so the journal and
 /// the messages to all peers use one copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State(Arc<Siblings<Content>>);
@@ -41,7 +41,7 @@ impl DerefMut for State {
 wire!(struct State { 0 });
 
 /// Upper bound of the encoded size of a content without its value, and of its dot, in bytes.
-const CONTENT_BYTES: usize = 12 + 1 + 4 + 12;
+const CONTENT_BYTES: usize = 12 + 1 + 4 + 13;
 /// Upper bound of the encoded size of a version vector's entry, in bytes.
 const CLOCK_ENTRY_BYTES: usize = 10;
 
@@ -60,6 +60,16 @@ impl Content {
 }
 
 impl State {
+    pub(crate) fn of(siblings: Siblings<Content>) -> Self {
+        Self(Arc::new(siblings))
+    }
+
+    /// This state after a delta that it [precedes](Siblings::precedes).
+    pub(crate) fn with_delta(mut self, delta: &Self) -> Self {
+        Siblings::join(&mut self, delta);
+        self
+    }
+
     /// Merges the state of another replica.
     pub(crate) fn join(&mut self, other: &Self) {
         if other.includes(self) {
@@ -97,7 +107,7 @@ pub(crate) fn values_bytes(state: &State) -> usize {
 /// Upper bound of a state's encoded size, in bytes.
 pub(crate) fn state_bytes(state: &State) -> usize {
     values_bytes(state)
-        + state.values().len() * CONTENT_BYTES
+        + (state.values().len() + state.ahead().len()) * CONTENT_BYTES
         + (state.context().len() + 2) * CLOCK_ENTRY_BYTES
 }
 

@@ -63,7 +63,7 @@ impl Dynamo {
                 self.tombstone_confirmed(now, from, round, effects)
             }
             Task::ConfirmTombstone { .. } => self.tombstone_differs(now, round, state, effects),
-            Task::Store { .. } => {}
+            Task::Store { .. } => self.on_gap(from, round),
         }
     }
 
@@ -82,8 +82,9 @@ impl Dynamo {
     }
 
     /// Sends the request again where it may be lost, and to the replicas that were not asked at first.
-    fn resend(&mut self, now: Time, alarm: Alarm, effects: &Effects<Self>) {
+    fn resend(&mut self, now: Time, alarm: Alarm, effects: &mut Effects<Self>) {
         let round = alarm.round;
+        self.refresh_store(round, effects);
         let Some(operation) = self.operations.get_mut(round) else { return };
         let (key, homes) = (operation.key.clone(), operation.homes);
         let stand_ins: NodeSet = self.ring.stand_ins(&key).filter(|_| self.config.sloppy).collect();
@@ -92,7 +93,10 @@ impl Dynamo {
             Task::Read(read) => {
                 (std::mem::replace(&mut read.asked, all), all.difference(read.answered()), None)
             }
-            Task::Store { holders, state, .. } => (homes, all.difference(*holders), Some(state.clone())),
+            Task::Store { holders, state, delta, .. } => {
+                let for_homes = delta.as_ref().map_or(&*state, |delta| &delta.state).clone();
+                (homes, all.difference(*holders), Some((for_homes, state.clone())))
+            }
             Task::Learn(_) | Task::ConfirmTombstone { .. } => {
                 (self.ring.homes_in_order(&key).take(1).collect(), homes, None)
             }
@@ -104,7 +108,8 @@ impl Dynamo {
         let lsn = self.store.get(&key).map_or(Lsn::ZERO, |entry| entry.lsn);
         for peer in due.iter() {
             match &state {
-                Some(state) => {
+                Some((for_homes, whole)) => {
+                    let state = if homes.contains(peer) { for_homes } else { whole };
                     let step = Step::Store { round, key: key.clone(), state: state.clone() };
                     self.send_after(lsn, peer, step);
                 }

@@ -14,7 +14,7 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 use super::content::{State, is_tombstone};
 use super::ring::BUCKETS;
 
-/// Digest of a key, of its version vector and of the dots of its current values. Zero stands for an absent key.
+/// Digest of a key, of its version vector and of its dots. Zero stands for an absent key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Digest(pub u128);
 
@@ -25,7 +25,7 @@ impl Digest {
         let context = state.context();
         let mut hasher = SipHasher13::new_with_keys(key.len() as u64, context.len() as u64);
         (0..context.len()).for_each(|node| hasher.write_u64(context.get(NodeId(node as u16))));
-        for (dot, _) in state.dotted() {
+        for dot in state.dotted().map(|(dot, _)| dot).chain(state.ahead().iter().copied()) {
             hasher.write_u64(dot.node.0.into());
             hasher.write_u64(dot.count);
         }

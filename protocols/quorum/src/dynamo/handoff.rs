@@ -118,7 +118,7 @@ impl Dynamo {
         }
     }
 
-    /// Queues a key whose state differs at another home. Returns false if the home gets that state anyway.
+    /// Queues a key whose state differs at another home. Returns false if a hint or a write is under way.
     pub(super) fn hand_off_difference(&mut self, now: Time, home: NodeId, key: ShortKey) -> bool {
         let Some(entry) = self.store.get_mut(&key) else { return false };
         if entry.unacknowledged.contains(home) || self.operations.contains(entry.round) {

@@ -31,7 +31,8 @@ pub enum Step {
         /// Round of the request.
         round: u64,
     },
-    /// Answers [`Step::Ask`]: the replica durably holds another state.
+    /// Answers [`Step::Ask`]: the replica durably holds another state. As the answer to a delta in
+    /// [`Step::Store`], it has an empty state and says that earlier writes are missing.
     Told {
         /// Round of the request.
         round: u64,
@@ -44,7 +45,7 @@ pub enum Step {
         round: u64,
         /// The key.
         key: Bytes,
-        /// The state to join.
+        /// The state to join, or the delta of one write.
         state: State,
     },
     /// Answers [`Step::Store`]: the joined state is durable.

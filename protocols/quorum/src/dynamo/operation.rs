@@ -1,7 +1,7 @@
 //! The state of a coordinator's operations in progress.
 
 use bytes::Bytes;
-use qlab_causality::VectorClock;
+use qlab_causality::dotted::Context;
 use qlab_kernel::{NodeId, NodeSet, Outcome, Sequence, SessionId};
 
 use super::content::State;
@@ -27,6 +27,8 @@ pub(crate) enum Task {
     /// Stores a state on all homes. The replicas in `holders` hold it durably.
     Store {
         state: State,
+        /// What the homes get in its place.
+        delta: Option<Box<Delta>>,
         holders: NodeSet,
         outcome: Outcome,
     },
@@ -38,11 +40,21 @@ pub(crate) enum Task {
     },
 }
 
+/// See `deltas`.
+#[derive(Clone, Debug)]
+pub(crate) struct Delta {
+    pub(crate) state: State,
+    /// The round of the key's write before it.
+    pub(crate) previous: u64,
+    /// The homes that have reported a gap.
+    pub(crate) gaps: NodeSet,
+}
+
 /// A client's write.
 #[derive(Clone, Debug)]
 pub(crate) struct Write {
     /// Context of the put: it covers the writes that this one replaces.
-    pub(crate) seen: VectorClock,
+    pub(crate) seen: Context,
     /// `None` for a deletion.
     pub(crate) value: Option<Bytes>,
     /// The outcome without the dot, which the write gets later.

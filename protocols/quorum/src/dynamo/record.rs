@@ -9,7 +9,7 @@ use qlab_parts::rewriting::Items;
 
 use super::content::{State, state_bytes};
 
-/// One journal record. The last record about a key is valid.
+/// One journal record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
     /// The replica started.
@@ -28,7 +28,7 @@ pub enum Record {
     Held {
         /// The key.
         key: Bytes,
-        /// The state, which replaces any earlier one.
+        /// The state, which replaces any earlier one; or the delta of a write, which is joined to it.
         state: State,
     },
     /// The replica has forgotten a key: all homes hold its state, or the grace period of its tombstone is over.

@@ -1,4 +1,4 @@
-//! Restart from the journal. The last record about each key is valid.
+//! Restart from the journal. The last whole state of each key is valid, with the deltas after it.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -7,6 +7,7 @@ use qlab_kernel::{Effects, Lsn, NodeSet, Seat, Time, WallTime};
 
 use super::content::is_tombstone;
 use super::handoff::Hints;
+use super::pacing::Pacing;
 use super::record::{Forgotten, Record, item_bytes};
 use super::ring::Ring;
 use super::store::Store;
@@ -48,6 +49,7 @@ pub(crate) fn recover(
         uncompared_set: HashSet::new(),
         uncompared_at: now,
         learning: HashMap::new(),
+        pacing: Pacing::default(),
         spent: BTreeMap::new(),
         hints: vec![Hints::default(); seat.members.len()],
         forgetting: BTreeMap::new(),
@@ -95,7 +97,11 @@ impl Dynamo {
             Record::Opened { sessions } => self.sessions.expire(sessions),
             Record::Held { key, state } => {
                 self.rewriting.grew(item_bytes(&key, &state));
-                self.store.set(&key, &state, lsn);
+                if state.is_delta() {
+                    self.replay_delta(lsn, &key, &state);
+                } else {
+                    self.store.set(&key, &state, lsn);
+                }
             }
             Record::Forgotten { key, forgotten } => {
                 self.store.remove(&key);

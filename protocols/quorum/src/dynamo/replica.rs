@@ -33,12 +33,23 @@ impl Dynamo {
         state: State,
         effects: &mut Effects<Self>,
     ) {
-        if state.context().is_empty() && self.store.weight_bytes() >= self.config.limits.store_bytes_max {
+        if state.context().is_empty()
+            && !state.is_delta()
+            && self.store.weight_bytes() >= self.config.limits.store_bytes_max
+        {
             // See `full_homes`.
             return;
         }
         let (has_value, last_record) = (state.values().any(|it| !it.is_deletion()), effects.last());
-        let lsn = self.absorb(now, &key, state, effects);
+        let lsn = if state.is_delta() {
+            self.absorb_delta(now, &key, state, effects)
+        } else {
+            Some(self.absorb(now, &key, state, effects))
+        };
+        let Some(lsn) = lsn else {
+            // Early: the report of a gap promises nothing.
+            return self.outbox.early(from, Step::Told { round, state: State::default() });
+        };
         if has_value && lsn <= last_record {
             // Without a comparison, this is only a late copy.
             if self.differing.contains(from) {
@@ -76,21 +87,29 @@ impl Dynamo {
             None => {}
         }
         self.config.conflicts.resolve(&mut state);
-        let lsn = self.hold(now, key, state, effects);
+        let lsn = self.hold(now, key, &state, state.clone(), effects);
         self.renew_handoff(now, key);
         lsn
     }
 
-    /// Replaces the state held for a key. Returns the journal record of the new state.
-    pub(super) fn hold(&mut self, now: Time, key: &Bytes, state: State, effects: &mut Effects<Self>) -> Lsn {
-        self.rewriting.grew(item_bytes(key, &state));
-        let digest = self.store.set(key, &state, effects.last().next()).digest;
-        if is_tombstone(&state) {
+    /// Replaces the state held for a key. `recorded` is that state, or the delta that leads to it. Returns its
+    /// journal record.
+    pub(super) fn hold(
+        &mut self,
+        now: Time,
+        key: &Bytes,
+        state: &State,
+        recorded: State,
+        effects: &mut Effects<Self>,
+    ) -> Lsn {
+        self.rewriting.grew(item_bytes(key, &recorded));
+        let digest = self.store.set(key, state, effects.last().next()).digest;
+        if is_tombstone(state) {
             // Copied, because a slice would keep the whole received frame in memory for the grace period.
             self.keep_tombstone(now, Bytes::copy_from_slice(key), digest);
         }
-        self.report_holding(key, &state, effects);
-        effects.persist(Record::Held { key: key.clone(), state })
+        self.report_holding(key, state, effects);
+        effects.persist(Record::Held { key: key.clone(), state: recorded })
     }
 
     /// Tells observers which writes of a key this replica reflects, if it is a home of the key.

@@ -1,7 +1,7 @@
 //! Client requests. A write needs a session that was opened at this replica; a read needs none.
 
 use bytes::Bytes;
-use qlab_causality::context::Update;
+use qlab_causality::context::Put;
 use qlab_kernel::command::{DELETED, KEY_BYTES_MAX, STORED, TOO_LARGE, VALUE_BYTES_MAX};
 use qlab_kernel::{Command, Effects, Outcome, SessionId, Time};
 use qlab_parts::coordinator::ClientWrite;
@@ -60,7 +60,7 @@ impl Dynamo {
         // Only a put carries a context. Compare-and-set, append and delete commands do not.
         let malformed = || Outcome::of(Outcome::MALFORMED);
         let Ok(Command::Put { key, value }) = Command::parse(command) else { return Err(malformed()) };
-        let update = Update::decode(command.slice_ref(value)).map_err(|_| malformed())?;
+        let update = Put::decode(command.slice_ref(value)).map_err(|_| malformed())?;
         if !update.has_valid_context(self.seat.members.len()) {
             return Err(malformed());
         }

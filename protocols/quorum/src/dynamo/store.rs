@@ -36,7 +36,7 @@ impl Keyed for Entry {
 
 impl Entry {
     fn weight_bytes(&self) -> usize {
-        ENTRY_BYTES + self.key.len() + values_bytes(&self.state)
+        ENTRY_BYTES + self.key.len() + values_bytes(&self.state) + size_of_val(self.state.ahead())
     }
 }
 

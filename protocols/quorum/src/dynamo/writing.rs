@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use qlab_causality::context::dot_number;
-use qlab_causality::dotted::SIBLINGS_MAX;
-use qlab_causality::{HybridClock, HybridTime, VectorClock};
+use qlab_causality::context::{dot_number, version_of};
+use qlab_causality::dotted::{Context, SIBLINGS_MAX};
+use qlab_causality::{Dot, HybridClock, HybridTime};
 use qlab_kernel::command::FULL;
+use qlab_kernel::eventual::Version;
 use qlab_kernel::knob::Knob;
 use qlab_kernel::{Effects, NodeId, NodeSet, Outcome, ReplyBody, Time, mutant};
 use qlab_parts::own_sessions::Client;
@@ -14,7 +15,7 @@ use qlab_parts::own_sessions::Client;
 use super::content::{Content, State};
 use super::coordinator::counted;
 use super::message::Step;
-use super::operation::{Operation, Task, Write};
+use super::operation::{Delta, Operation, Task, Write};
 use super::{Conflicts, Dynamo, SIBLINGS_BYTES_MAX};
 
 const SIBLINGS_KNOB: Knob = Knob { usual: SIBLINGS_MAX, tiny: 3 };
@@ -29,7 +30,7 @@ impl Dynamo {
         if self.config.conflicts == Conflicts::LastWriterWins {
             return Ok(*outcome);
         }
-        let unread = entry.state.dotted().filter(|(dot, _)| dot.count > seen.get(dot.node));
+        let unread = entry.state.dotted().filter(|(dot, _)| !seen.covers(*dot));
         let (count, unread_bytes) =
             unread.fold((0, 0), |(count, sum), (_, content)| (count + 1, sum + content.value_bytes()));
         let is_full = count >= SIBLINGS_KNOB.get()
@@ -71,18 +72,20 @@ impl Dynamo {
         }
         let seen = match self.config.conflicts {
             Conflicts::Siblings => {
-                mutant!(seen, REPLACES_UNREAD, state.context().clone())
+                mutant!(seen, REPLACES_UNREAD, Context::new(state.context().clone(), []))
             }
-            Conflicts::LastWriterWins => VectorClock::new(),
+            Conflicts::LastWriterWins => Context::default(),
         };
         let written_at = self.timestamp(last);
         mutant!(CLOCK_FROM_ZERO, written_at = HybridTime { physical_ns: now.0, counter: 0 });
         let content = Content { written_at, value };
-        let dot =
-            state.write(self.seat.me, &seen, content).expect("`expected_outcome` checked that there is room");
+        let dot = state
+            .replace(self.seat.me, &seen, content)
+            .expect("`expected_outcome` checked that there is room");
         let outcome = Outcome { number: dot_number(dot), ..outcome };
         self.config.conflicts.resolve(&mut state);
-        let round = self.store_at_homes(now, client, key, state, outcome, effects);
+        let delta = self.delta_of(&key, &state, dot, &seen);
+        let round = self.store_at_homes(now, client, key, (state, delta), outcome, effects);
         self.progress_store(round, effects);
     }
 
@@ -95,19 +98,24 @@ impl Dynamo {
         clock.receive(self.wall.0, last).expect("the clock accepts timestamps of any distance")
     }
 
-    /// Stores a state here and sends it to all other homes. Returns the round.
+    /// Stores a state here and sends it, or its delta, to all other homes. Returns the round.
     fn store_at_homes(
         &mut self,
         now: Time,
         client: Client,
         key: Bytes,
-        state: State,
+        (state, delta): (State, Option<State>),
         outcome: Outcome,
         effects: &mut Effects<Self>,
     ) -> u64 {
         let (me, homes) = (self.seat.me, self.homes_of(&key));
-        let lsn = self.hold(now, &key, state.clone(), effects);
-        let task = Task::Store { state: state.clone(), holders: NodeSet::EMPTY, outcome };
+        let sent = delta.as_ref().unwrap_or(&state).clone();
+        let delta = delta.map(|state| {
+            let previous = self.store.get(&key).map_or(0, |entry| entry.round);
+            Box::new(Delta { state, previous, gaps: NodeSet::EMPTY })
+        });
+        let lsn = self.hold(now, &key, &state, sent.clone(), effects);
+        let task = Task::Store { state, delta, holders: NodeSet::EMPTY, outcome };
         let round = self.begin(now, Operation { key: key.clone(), homes, client: Some(client), task });
         if let Some(entry) = self.store.get_mut(&key) {
             entry.unacknowledged = homes.without(me);
@@ -115,7 +123,7 @@ impl Dynamo {
         }
         for home in homes.without(me).iter() {
             // Gated: the dot must be durable first, or it could be given to another write after a crash.
-            self.send_after(lsn, home, Step::Store { round, key: key.clone(), state: state.clone() });
+            self.send_after(lsn, home, Step::Store { round, key: key.clone(), state: sent.clone() });
         }
         if lsn <= self.durable {
             self.add_holder(round, self.seat.me);
@@ -153,6 +161,7 @@ impl Dynamo {
         key: &[u8],
         effects: &mut Effects<Self>,
     ) {
+        self.pacing.acknowledged_at = now;
         self.renew_credit(round);
         self.hints[usize::from(from.0)].acknowledge(now, round);
         self.add_holder(round, from);
@@ -180,6 +189,31 @@ impl Dynamo {
         if operation.client.is_none() && homes.iter().all(|home| held.contains(home)) {
             // No handoff is needed. A later state of the key has an operation or a hint of its own.
             self.operations.remove(round);
+        }
+    }
+
+    /// Before a write is sent again. If its value was replaced meanwhile, the present state takes its place: a
+    /// home may have removed the tombstone already. If this replica has done so too, the write ends.
+    pub(super) fn refresh_store(&mut self, round: u64, effects: &mut Effects<Self>) {
+        let Some(Operation { key, homes, client, task: Task::Store { state, delta, outcome, .. } }) =
+            self.operations.get_mut(round)
+        else {
+            return;
+        };
+        let Version { writer: node, count } = version_of(outcome.number);
+        let dot = Dot { node, count };
+        match self.store.get(key).map(|entry| &entry.state).filter(|held| held.knows(dot)) {
+            Some(held) if held.dotted().any(|(other, _)| other == dot) => {}
+            Some(held) => (*state, *delta) = (held.clone(), None),
+            None => {
+                // Outside the homes, a key is forgotten once all homes hold it.
+                let outcome = if homes.contains(node) { Outcome::of(Outcome::EXPIRED) } else { *outcome };
+                let client = client.expect("only a write whose client waits is sent again");
+                self.operations.remove(round);
+                self.sessions.complete_with(client, outcome);
+                // Early: the outcome is unknown, or durable at all homes.
+                effects.reply_early(client.0, client.1, ReplyBody::Written(outcome));
+            }
         }
     }
 

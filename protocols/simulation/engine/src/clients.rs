@@ -62,7 +62,7 @@ pub(crate) struct Client {
     /// The value last seen under each key, so that some comparisons succeed.
     seen: Vec<u64>,
     /// The causal context of each key.
-    contexts: Vec<ClientContext<()>>,
+    contexts: Vec<ClientContext<Time>>,
 }
 
 /// What to do next for the request in one place.

@@ -44,8 +44,9 @@ impl DynamoLaws {
             Record::Held { key, state } => {
                 self.history.record(key, state);
                 let before = self.disks.written(process, key);
-                self.history.check_change(key, &before, state)?;
-                self.disks.write(process, lsn, key, Some(state.clone()));
+                let after = if state.is_delta() { before.clone().with_delta(state) } else { state.clone() };
+                self.history.check_change(key, &before, &after)?;
+                self.disks.write(process, lsn, key, Some(after));
                 Ok(())
             }
             Record::Forgotten { key, .. } => {

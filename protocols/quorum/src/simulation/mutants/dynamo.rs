@@ -18,6 +18,7 @@ pub(crate) const MUTANTS: &[Mutant<Dynamo>] = &[
     mutant("dynamo: anti-entropy ignores Merkle trees with different roots", &["L", "V5"]),
     mutant(super::UNHELD, &["V6"]).with(forgetful),
     mutant("dynamo: a write quorum lacks one replica", &["V7"]),
+    mutant("dynamo: a delta is joined after a gap", &["V2"]),
     mutant(super::CLOCK_FROM_ZERO, &["V2", "V7"]).with(last_writer),
     mutant(super::WALL_CLOCK, &["V2", "V7"]).with(last_writer),
     mutant(super::OLDER_THAN_TOMBSTONE, &["V2", "V7"])

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_causality::VectorClock;
-use qlab_causality::context::Update;
+use qlab_causality::context::{ClientContext, Update};
 use qlab_kernel::command::{ABSENT, DELETED, FOUND};
 use qlab_kernel::{Command, NodeId, NodeSet, Outgoing, ReplyBody};
 use qlab_quorum::dynamo::{Config, Message, Step};
@@ -203,4 +203,53 @@ fn concurrent_deletions_are_joined_and_their_tombstones_are_removed() {
     }
     assert!(are_equal(&cluster));
     assert!((0..3).all(|node| cluster.members[node].core().keys().next().is_none()));
+}
+
+#[test]
+fn a_client_deletes_its_own_write_although_its_dot_has_jumped() {
+    for (coordinator, sequence) in [(0, 3), (2, 1)] {
+        let mut cluster = cluster(3, &Config { tombstone_grace: GRACE, ..intersecting() });
+        let deletion = Update { context: VectorClock::new(), value: None };
+        cluster.members[0].ask(0, 1, Command::Put { key: b"other", value: &deletion.encoded() });
+        cluster.settle();
+        cluster.pass(GRACE * 2);
+        // Replica 2 misses the write.
+        cluster.disconnected.insert(NodeId(2));
+        let (mut context, mut deletion) = (ClientContext::default(), Vec::new());
+        context.add_write(write(&mut cluster, 0, 2, &NO_CONTEXT, b"one"), (), drop);
+        assert_eq!(context.covered(), &VectorClock::new());
+        cluster.disconnected = NodeSet::EMPTY;
+        context.put(&mut deletion, None);
+        cluster.members[coordinator].ask(
+            coordinator as u64,
+            sequence,
+            Command::Put { key: b"key", value: &deletion },
+        );
+        cluster.settle();
+        assert_eq!(status(cluster.answer()), Some(DELETED));
+        assert_eq!(read(&mut cluster, 1, 1).1.values.len(), 0);
+        cluster.pass(GRACE * 3);
+        assert!(cluster.members.iter().all(|it| it.core().keys().next().is_none()));
+    }
+}
+
+#[test]
+fn a_write_that_waits_for_its_quorum_does_not_restore_its_deleted_value() {
+    let mut cluster = cluster(3, &Config { tombstone_grace: GRACE, ..intersecting() });
+    // No message is delayed. Only the acknowledgements to replica 0 are lost.
+    cluster.network = Box::new(|_, to, mut message: Message| {
+        message.steps.retain(|step| to != NodeId(0) || !matches!(step, Step::Stored { .. }));
+        Some(message)
+    });
+    put(&mut cluster, 0, 1, &NO_CONTEXT, Some(b"one"));
+    cluster.settle();
+    let (_, reading) = read(&mut cluster, 1, 1);
+    put(&mut cluster, 1, 1, &reading.context, None);
+    cluster.settle();
+    assert_eq!(status(cluster.answer()), Some(DELETED));
+    cluster.pass(GRACE * 2);
+    cluster.network = qlab_driver::cluster::reliable();
+    cluster.pass(GRACE * 10);
+    assert_eq!([0, 1, 2].map(|node| values(&cluster, node).len()), [0; 3]);
+    assert_eq!(cluster.members[0].core().writes_under_way(), 0);
 }

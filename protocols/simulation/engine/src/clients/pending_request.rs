@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use qlab_causality::context::{ClientContext, Update};
+use qlab_causality::context::ClientContext;
 use qlab_checker::{ABSENT, Function, Operation};
 use qlab_kernel::client::Answer;
 use qlab_kernel::ids::Generation;
@@ -40,7 +40,7 @@ pub(super) struct Writing<'a> {
     /// Bytes of each value.
     pub(super) value_bytes: usize,
     /// The causal context of each key, if writes carry it.
-    pub(super) contexts: Option<&'a [ClientContext<()>]>,
+    pub(super) contexts: Option<&'a [ClientContext<Time>]>,
 }
 
 impl PendingRequest {
@@ -128,9 +128,9 @@ impl Writing<'_> {
         match (operation.function, self.contexts) {
             (Function::Get, _) => Command::Get { key }.to_bytes(),
             (function, Some(contexts)) => {
-                let value = (function == Function::Put).then(|| value.into());
-                let update = Update { context: contexts[operation.key as usize].covered().clone(), value };
-                Command::Put { key, value: &update.encoded() }.to_bytes()
+                let mut put = Vec::new();
+                contexts[operation.key as usize].put(&mut put, (function == Function::Put).then_some(&value));
+                Command::Put { key, value: &put }.to_bytes()
             }
             (Function::Append, None) => {
                 Command::Append { key, value: operation.value.to_string().as_bytes() }.to_bytes()

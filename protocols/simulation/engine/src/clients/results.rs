@@ -82,7 +82,9 @@ impl Client {
             kv::STORED | kv::DELETED | kv::SWAPPED | kv::APPENDED => {
                 self.note_seen(operation.key, operation.value);
                 if shared.service.contexts {
-                    self.contexts[operation.key as usize].add_write(outcome.number, (), |()| {});
+                    let context = &mut self.contexts[operation.key as usize];
+                    context.forget_replaced(|answered_at| *answered_at < invoked);
+                    context.add_write(outcome.number, now, drop);
                 }
                 shared.history.push(operation.during(invoked.0, now.0));
             }

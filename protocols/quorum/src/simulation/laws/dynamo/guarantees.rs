@@ -6,7 +6,7 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use qlab_causality::Dot;
-use qlab_causality::context::{Reading, Update};
+use qlab_causality::context::{Put, Reading};
 use qlab_engine::laws::{Verdict, broken};
 use qlab_engine::world::WALL_CLOCKS_APART_MAX;
 use qlab_kernel::command::{ABSENT, FOUND, STORED};
@@ -81,8 +81,8 @@ impl Guarantees {
             let key = Bytes::copy_from_slice(command.key());
             let mut put = None;
             if let Command::Put { value, .. } = command {
-                let update = Update::decode(Bytes::copy_from_slice(value))
-                    .expect("clients encode their puts correctly");
+                let update =
+                    Put::decode(Bytes::copy_from_slice(value)).expect("clients encode their puts correctly");
                 history.ask(&key, update.value.clone(), update.context);
                 put = update.value;
             }

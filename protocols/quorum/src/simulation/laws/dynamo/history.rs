@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use qlab_causality::dotted::Context;
 use qlab_causality::{Dot, VectorClock};
 use qlab_engine::laws::{Verdict, broken};
 use qlab_kernel::NodeId;
@@ -25,12 +26,12 @@ pub(crate) struct History {
 #[derive(Debug, Default)]
 struct Key {
     /// What the author of each value had seen when it requested the write.
-    seen: HashMap<Bytes, VectorClock>,
+    seen: HashMap<Bytes, Context>,
     /// What the authors of deletions had seen. Deletions have no value that identifies them.
-    deletions: Vec<VectorClock>,
+    deletions: Vec<Context>,
     writes: HashMap<Dot, Write>,
     /// Dots in the order in which they were assigned, and what the authors of the writes had seen; empty for deletions.
-    order: Vec<(Dot, VectorClock)>,
+    order: Vec<(Dot, Context)>,
     dots: HashMap<Bytes, Dot>,
     /// Covers the writes that were deleted and then forgotten.
     forgotten: VectorClock,
@@ -54,7 +55,7 @@ impl History {
     }
 
     /// A client requests a write. `seen` is what it had read.
-    pub(crate) fn ask(&mut self, key: &Bytes, value: Option<Bytes>, seen: VectorClock) {
+    pub(crate) fn ask(&mut self, key: &Bytes, value: Option<Bytes>, seen: Context) {
         let key = self.keys.entry(key.clone()).or_default();
         match value {
             Some(value) => _ = key.seen.entry(value).or_insert(seen),
@@ -152,7 +153,9 @@ impl History {
         let is_covered = |dot: Dot| covers(context, dot);
         for dot in known.order.iter().rev().take(RECENT).map(|(dot, _)| *dot).filter(|dot| is_covered(*dot)) {
             let Some(Write { value: Some(value), .. }) = known.writes.get(&dot) else { continue };
-            if !values.contains(value) && !known.is_replaced(dot, is_covered) {
+            // A replica that has forgotten a deleted key covers its own writes again, without their successors.
+            let is_known = |by| is_covered(by) || covers(&known.forgotten, by);
+            if !values.contains(value) && !known.is_replaced(dot, is_known) {
                 return broken(
                     LOST,
                     format!(
@@ -193,20 +196,20 @@ impl Key {
     }
 
     /// What the author of a value had seen.
-    fn seen_by(&self, dot: Dot) -> Option<&VectorClock> {
+    fn seen_by(&self, dot: Dot) -> Option<&Context> {
         self.seen.get(self.writes.get(&dot)?.value.as_ref()?)
     }
 
     /// Whether the author of a known write, or of a deletion, had seen this write and so replaced it.
     fn is_replaced(&self, dot: Dot, is_known: impl Fn(Dot) -> bool) -> bool {
-        self.order.iter().rev().any(|(by, seen)| covers(seen, dot) && is_known(*by))
-            || self.deletions.iter().any(|seen| covers(seen, dot))
+        self.order.iter().rev().any(|(by, seen)| seen.covers(dot) && is_known(*by))
+            || self.deletions.iter().any(|seen| seen.covers(dot))
     }
 
     fn check_concurrency(&self, key: &Bytes, state: &State) -> Verdict {
         for (by, _) in state.dotted() {
             let Some(seen) = self.seen_by(by) else { continue };
-            if let Some((dot, _)) = state.dotted().find(|(dot, _)| *dot != by && covers(seen, *dot)) {
+            if let Some((dot, _)) = state.dotted().find(|(dot, _)| *dot != by && seen.covers(*dot)) {
                 return broken(
                     SIBLINGS,
                     format!(
