@@ -92,32 +92,54 @@ fn simulate_under(conditions: &Conditions, dir: &Path, interrupt: &Interrupt) ->
     let mut simulation =
         Simulation { seed: conditions.seed, conditions: conditions.lines(), ..Simulation::default() };
     while let Some(offer) = search.next_offer() {
-        let run = simulation.run(&runner, &Basis { conditions, capacity: search.best() }, offer)?;
+        let run = simulation.run(&runner, &mut search, offer)?;
         match &run.outcome {
             Ok(load) if load.end().census.answers > 0 => search.add(load),
             _ => return Ok(simulation),
         }
     }
-    let basis = Basis { conditions, capacity: search.best() };
-    simulation.capacity_per_s = Some(basis.capacity.per_s);
-    if let Some(offer) = laws::offer(&basis) {
-        simulation.run(&runner, &basis, offer)?;
+    if let Some(offer) = laws::offer(&search.basis()) {
+        simulation.run(&runner, &mut search, offer)?;
     }
+    simulation.capacity_per_s = Some(search.basis().capacity.per_s);
     Ok(simulation)
 }
 
 impl Simulation {
-    /// Makes a run and checks it. Returns the longer one, if it needed that.
-    fn run(&mut self, runner: &Runner<'_>, basis: &Basis<'_>, offer: Offer) -> anyhow::Result<Run> {
-        let run = runner.run(offer)?;
-        let mut checks = laws::check(basis, &run);
-        let Some(longer) = laws::longer_offer(basis, &run) else {
-            self.add(&run, checks);
+    /// Makes a run and checks it. Returns the run that was judged, which may have replaced it.
+    fn run(&mut self, runner: &Runner<'_>, search: &mut Search<'_>, offer: Offer) -> anyhow::Result<Run> {
+        let mut run = runner.run(offer)?;
+        if let Some(longer) = laws::longer_offer(&search.basis(), &run) {
+            self.add_without(Law::NoCollapse, &search.basis(), &run);
+            run = runner.run(longer)?;
+        }
+        let assumed = search.basis();
+        if let Some(offer) = laws::control_offer(&assumed, &run) {
+            let control = runner.run(offer)?;
+            if let Ok(load) = &control.outcome {
+                search.correct(load);
+            }
+            let mut checks = laws::check(&search.basis(), &control);
+            checks.push(laws::check_control(&assumed, &search.basis()));
+            self.add(&control, checks);
+        }
+        if let Some(lighter) = laws::lighter_offer(&assumed, &search.basis(), &run) {
+            self.add_without(Law::Recovery, &assumed, &run);
+            run = runner.run(lighter)?;
+        } else if !run.offer.faults.is_overload_only() {
+            // Its timetable follows from the capacity that was assumed.
+            self.add(&run, laws::check(&assumed, &run));
             return Ok(run);
-        };
-        checks.retain(|check| check.law != Law::NoCollapse);
-        self.add(&run, checks);
-        self.run(runner, basis, longer)
+        }
+        self.add(&run, laws::check(&search.basis(), &run));
+        Ok(run)
+    }
+
+    /// Adds a run that another one replaces for this law.
+    fn add_without(&mut self, law: Law, basis: &Basis<'_>, run: &Run) {
+        let mut checks = laws::check(basis, run);
+        checks.retain(|check| check.law != law);
+        self.add(run, checks);
     }
 
     fn add(&mut self, run: &Run, checks: Vec<Check>) {

@@ -1,4 +1,8 @@
 //! Finds the fault-free throughput with closed loops of growing depth.
+//!
+//! The loops are short, and the best of several short runs overstates the capacity. A new cluster also has no
+//! siblings, no compaction and no values to return yet. So before a law blames a system for missing the
+//! capacity, a *control* measures it again: the same depth, for as long as the run in question.
 
 use std::time::Duration;
 
@@ -6,6 +10,7 @@ use qlab_loadgen::clock::nanoseconds;
 use qlab_os::model::census::Sample;
 
 use super::conditions::Conditions;
+use super::laws::Basis;
 use super::runs::{Load, Offer};
 
 /// The first loop has so many requests, or fewer if their values would exceed these bytes.
@@ -76,8 +81,15 @@ impl<'a> Search<'a> {
         }
     }
 
-    pub(super) const fn best(&self) -> Capacity {
-        self.best
+    /// Takes the results of a longer loop at the best depth.
+    pub(super) fn correct(&mut self, load: &Load) {
+        if load.end().census.answers > 0 {
+            self.best.per_s = throughput_per_s(self.conditions, load, Duration::ZERO);
+        }
+    }
+
+    pub(super) const fn basis(&self) -> Basis<'a> {
+        Basis { conditions: self.conditions, capacity: self.best }
     }
 }
 

@@ -13,14 +13,19 @@ mod responses;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use qlab_report::Verdict;
 
 use self::recovery::Timetable;
 use super::capacity::Capacity;
 use super::conditions::Conditions;
-use super::experiment::Experiment;
+use super::experiment::{Experiment, Faults};
 use super::observer::Stage;
 use super::runs::{Failure, Load, Offer, Run};
+
+/// The share of the assumed capacity below which a corrected one replaces a run with faults.
+const CORRECTION_MIN: f64 = 0.8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Law {
@@ -79,7 +84,7 @@ pub(super) struct Basis<'a> {
 pub(super) fn offer(basis: &Basis<'_>) -> Option<Offer> {
     match &basis.conditions.experiment {
         Experiment::DeepQueue { depth } => no_collapse::deep_queue(basis, *depth),
-        Experiment::Overload => Some(no_collapse::overload(basis)),
+        Experiment::Overload => no_collapse::overload(basis),
         Experiment::Faults(faults) => Some(Timetable::of(basis, faults).offer(faults)),
     }
 }
@@ -87,6 +92,40 @@ pub(super) fn offer(basis: &Basis<'_>) -> Option<Offer> {
 /// The load that replaces a run which is too short to judge its throughput.
 pub(super) fn longer_offer(basis: &Basis<'_>, run: &Run) -> Option<Offer> {
     no_collapse::longer_loop(basis, &run.offer, run.outcome.as_ref().ok()?)
+}
+
+/// The control of the capacity; `None` if the run has missed no bound that follows from the capacity.
+pub(super) fn control_offer(basis: &Basis<'_>, run: &Run) -> Option<Offer> {
+    let load = run.outcome.as_ref().ok()?;
+    let outcome = match faults_of(basis, &run.offer) {
+        Some(faults) => Timetable::of(basis, faults).check_backlog(load),
+        None => no_collapse::check_throughput(basis, &run.offer, load),
+    };
+    let length = run.offer.length.max(Duration::from_millis(load.end().at_ns / 1_000_000));
+    (outcome.is_err() && basis.capacity.outstanding > 0)
+        .then(|| Offer::closed(basis.capacity.outstanding, length))
+}
+
+/// A control must not excuse a system that slows down with time.
+pub(super) fn check_control(assumed: &Basis<'_>, corrected: &Basis<'_>) -> Check {
+    let outcome = no_collapse::check_control(assumed, corrected.capacity.per_s);
+    Check { law: Law::NoCollapse, stage: Stage::Load, outcome }
+}
+
+/// The load that replaces a run with faults, if a control has shown that its load was too high. A small
+/// correction must not give a system a second chance, and none may hide a cluster that stayed broken.
+pub(super) fn lighter_offer(assumed: &Basis<'_>, corrected: &Basis<'_>, run: &Run) -> Option<Offer> {
+    let (faults, load) = (faults_of(assumed, &run.offer)?, run.outcome.as_ref().ok()?);
+    let has_converged = assumed.conditions.point.eventual().is_none() || load.converged_after.is_some();
+    let is_too_high = corrected.capacity.per_s < CORRECTION_MIN * assumed.capacity.per_s;
+    (is_too_high && has_converged && load.is_judged()).then(|| Timetable::of(corrected, faults).offer(faults))
+}
+
+fn faults_of<'a>(basis: &Basis<'a>, offer: &Offer) -> Option<&'a Faults> {
+    match &basis.conditions.experiment {
+        Experiment::Faults(faults) if !offer.faults.is_empty() => Some(faults),
+        _ => None,
+    }
 }
 
 /// Checks all laws that apply to a run.
@@ -101,8 +140,8 @@ pub(super) fn check(basis: &Basis<'_>, run: &Run) -> Vec<Check> {
             return checks;
         }
     };
-    match &conditions.experiment {
-        Experiment::Faults(faults) if !offer.faults.is_empty() => {
+    match faults_of(basis, offer) {
+        Some(faults) => {
             let timetable = Timetable::of(basis, faults);
             add(Law::Recovery, Stage::Load, timetable.check_backlog(load));
             add(Law::Recovery, Stage::LastReads, timetable.check_convergence(conditions, load));
@@ -110,7 +149,7 @@ pub(super) fn check(basis: &Basis<'_>, run: &Run) -> Vec<Check> {
                 add(Law::HarmlessMinority, Stage::Load, harmless_minority::check(conditions, offer, load));
             }
         }
-        _ => {
+        None => {
             add(Law::NoCollapse, Stage::Load, no_collapse::check_throughput(basis, offer, load));
             add(Law::NoCollapse, Stage::Load, no_collapse::check_bytes(basis, offer, load));
         }

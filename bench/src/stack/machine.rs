@@ -19,7 +19,7 @@ pub(super) const LARGE_BYTES: u32 = 4096;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Machine {
-    cores: u32,
+    pub(super) cores: u32,
     /// As a share of that of the reference processor.
     pub(super) speed: f64,
     link_mbit_per_s: u32,

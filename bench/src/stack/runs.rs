@@ -220,6 +220,11 @@ impl Load {
         }
     }
 
+    /// Whether every key was read in the end, and the verdict holds as far as there can be one.
+    pub(super) fn is_judged(&self) -> bool {
+        self.is_read_back && (self.verdict.holds() || self.has_only_reads)
+    }
+
     /// The sums of the whole load, and the time at which nothing was outstanding any more.
     pub(super) fn end(&self) -> Sample {
         self.samples.last().copied().unwrap_or_default()

@@ -23,6 +23,9 @@ use crate::stack::runs::{Arrivals, Load, Offer};
 
 /// The share of the capacity that must be left. The rest allows for the sizes of batches, and for short runs.
 const THROUGHPUT_SHARE_MIN: f64 = 0.8;
+/// The same for a control. An eventually consistent store may leave two thirds of the work of a short loop
+/// for the rounds after it, and reads of new keys return nothing at first.
+const CONTROL_SHARE_MIN: f64 = 1.0 / 3.0;
 /// The use from which a link counts as the limit, and how many times the needed bytes it may then carry.
 const FULL_LINK: f64 = 0.8;
 const BYTES_FACTOR_MAX: f64 = 2.0;
@@ -63,13 +66,22 @@ pub(super) fn deep_queue(basis: &Basis<'_>, depth: f64) -> Option<Offer> {
 }
 
 /// An open loop that offers 1.5 times the capacity for a while. The backlog then lasts until the load ends.
-pub(super) fn overload(Basis { conditions, capacity }: &Basis<'_>) -> Offer {
+/// If its siblings could make clients give up, the deepest queue that cannot takes its place.
+pub(super) fn overload(basis: &Basis<'_>) -> Option<Offer> {
+    let Basis { conditions, capacity } = basis;
     let [margin, duration] = [OVERLOAD_MARGIN, OVERLOAD_TIME].map(|time| conditions.stretched(time));
-    Offer {
+    let offer = Offer {
         arrivals: Arrivals::Open { per_s: AROUND_OVERLOAD * capacity.per_s },
         length: duration + 2 * margin,
         faults: [Fault { kind: Kind::Overload, start: margin, duration }].into_iter().collect(),
         is_quiet: Some(quiet::holds),
+    };
+    let waiting = outstanding(basis, &offer);
+    let siblings = f64::from(waiting - capacity.outstanding) * (growth(basis, waiting) - 1.0);
+    if siblings > capacity.per_s * QUEUE_TIME_MAX.as_secs_f64() {
+        deep_queue(basis, 1.0)
+    } else {
+        Some(offer)
     }
 }
 
@@ -78,8 +90,7 @@ pub(super) fn longer_loop(basis: &Basis<'_>, offer: &Offer, load: &Load) -> Opti
     let Arrivals::Closed { outstanding } = offer.arrivals else { return None };
     let holds = check_throughput(basis, offer, load).is_ok() && check_bytes(basis, offer, load).is_ok();
     // A longer run must not hide a stall or a missing verdict.
-    let is_judged = load.is_read_back && (load.verdict.holds() || load.has_only_reads);
-    if holds || !is_judged || load.end().census.answers == 0 {
+    if holds || !load.is_judged() || load.end().census.answers == 0 {
         return None;
     }
     // The first loop of a search has no capacity yet.
@@ -109,6 +120,21 @@ pub(super) fn check_throughput(basis: &Basis<'_>, offer: &Offer, load: &Load) ->
         percent(per_s / capacity.per_s),
         count(capacity.per_s),
         capacity.outstanding,
+        percent(share_min)
+    )))
+}
+
+/// The control of a capacity has given this throughput.
+pub(super) fn check_control(Basis { conditions, capacity }: &Basis<'_>, per_s: f64) -> Result<(), Broken> {
+    let share_min = CONTROL_SHARE_MIN / siblings(&conditions.point, capacity.outstanding);
+    if per_s >= share_min * capacity.per_s {
+        return Ok(());
+    }
+    Err(Broken(format!(
+        "closed:{} gave {}/s at first, and {}/s in a longer run; at least {} must be left",
+        capacity.outstanding,
+        count(capacity.per_s),
+        count(per_s),
         percent(share_min)
     )))
 }

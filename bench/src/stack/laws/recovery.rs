@@ -67,7 +67,8 @@ impl Timetable {
         let failover = faulty.client_timeout() + 2 * election(conditions);
         let outage = failover.max(faults.span());
         let per_s_max = RATE_PER_S_MAX.min(BYTES_PER_S_MAX / capacity.unqueued_bytes);
-        let mut per_s = (faults.load_share * capacity.per_s).min(per_s_max);
+        let assured_per_s = assured_per_s(conditions, capacity.per_s);
+        let mut per_s = (faults.load_share * assured_per_s).min(per_s_max);
         if faults.faults.iter().any(|fault| matches!(fault.kind, Kind::Loss(_))) {
             per_s = per_s.min(rate_after_loss_per_s(conditions, outage));
         }
@@ -80,7 +81,7 @@ impl Timetable {
             faults.faults.iter().filter(|fault| fault.kind.kills()).map(|fault| fault.start).max();
         let restarted = last_kill
             .map(|start| healed + restart(conditions, per_s * (calm + start).as_secs_f64(), capacity.per_s));
-        let drain = outage.mul_f64(DRAIN_FACTOR * per_s / (capacity.per_s - per_s).max(per_s));
+        let drain = outage.mul_f64(DRAIN_FACTOR * per_s / (assured_per_s - per_s).max(per_s));
         let deadline = whole_slices(restarted.unwrap_or(healed) + outage + drain);
         Self { per_s, failover, struck: calm, healed, restarted, deadline, end: deadline + calm }
     }
@@ -146,6 +147,19 @@ impl Timetable {
 /// The time in which replicas notice that one has failed, and take over its work.
 pub(super) fn election(conditions: &Conditions) -> Duration {
     ELECTION_ROUND_TRIPS * conditions.round_trip().max(ROUND_TRIP_MIN)
+}
+
+/// The capacity that a backlog can count on. Groups that share a core get equal parts of it from the kernel,
+/// and a group without a backlog still uses its part, for smaller batches. Without a leader, the connections
+/// of a faulty replica move to the others, and the one that then has the most limits the load.
+fn assured_per_s(conditions: &Conditions, capacity_per_s: f64) -> f64 {
+    let Point { system, groups, connections, replicas, placement, .. } = &conditions.point;
+    let per_s = capacity_per_s / f64::from(u32::from(*groups).div_ceil(conditions.machine.cores));
+    if system.has_leader() || placement.is_some() || *replicas == 1 {
+        return per_s;
+    }
+    per_s * f64::from(*connections)
+        / f64::from(connections.div_ceil(replicas - 1) * replicas.min(connections))
 }
 
 /// A replica executes its log again, which is no slower than the capacity. The log has the `operations` of

@@ -28,7 +28,7 @@ fn conditions(cell: &str, experiment: Experiment) -> Conditions {
     conditions
 }
 
-/// A load of 400 operations per second, whose fault begins after 0.8 s and ends after 2.8 s.
+/// A load of 400 operations per second, or less without a leader, whose fault begins after 0.8 s and ends after 2.8 s.
 fn with_fault(cell: &str, kind: &str) -> Conditions {
     let faults = vec![Fault { kind: kind.parse().unwrap(), start: Duration::ZERO, duration: 20 * SLICE }];
     let is_minority = kind.ends_with("follower");
@@ -83,9 +83,13 @@ fn run_of(conditions: &Conditions, due_s: &[f64], answered_s: impl Fn(f64) -> Op
 
 fn open_loop(conditions: &Conditions, answered_s: impl Fn(f64) -> Option<f64>) -> Run {
     let offer = offer(&Basis { conditions, capacity: CAPACITY }).unwrap();
-    assert!(matches!(offer.arrivals, Arrivals::Open { per_s: 400.0 }), "{offer:?}");
-    let count = 2 * offer.length.as_millis() / 5;
-    run_of(conditions, &Vec::from_iter((0..count).map(|number| (number as f64 + 0.5) / 400.0)), answered_s)
+    let Arrivals::Open { per_s } = offer.arrivals else { panic!("{offer:?}") };
+    let count = (per_s * offer.length.as_secs_f64()).round() as u32;
+    run_of(
+        conditions,
+        &Vec::from_iter((0..count).map(|number| (f64::from(number) + 0.5) / per_s)),
+        answered_s,
+    )
 }
 
 /// A closed loop that answers at this rate until `until_s`. Its last operations get their answers at
@@ -139,6 +143,31 @@ fn only_a_short_loop_that_misses_a_bound_is_made_again_and_only_once() {
     let again = Run { offer, ..slow };
     assert!(longer_offer(basis, &again).is_none());
     assert_eq!(broken(deep, &again), [Law::NoCollapse]);
+}
+
+#[test]
+fn a_control_corrects_the_capacity_only_after_a_miss_and_only_so_far() {
+    let deep = &deep_queue("");
+    let basis = &Basis { conditions: deep, capacity: CAPACITY };
+    assert!(control_offer(basis, &closed_loop(deep, 850.0, 1.5, 1.5)).is_none());
+    let control = control_offer(basis, &closed_loop(deep, 750.0, 1.5, 3.0)).unwrap();
+    assert_eq!((control.load().as_str(), control.length), ("closed:64", Duration::from_secs(3)));
+    let corrected = |per_s| Basis { conditions: deep, capacity: Capacity { per_s, ..CAPACITY } };
+    assert_eq!(
+        [400.0, 300.0].map(|per_s| check_control(basis, &corrected(per_s)).outcome.is_ok()),
+        [true, false]
+    );
+}
+
+#[test]
+fn a_run_with_faults_is_replaced_only_if_its_load_was_too_high_and_its_cluster_works() {
+    let cut = &with_fault("", "partition");
+    let with = |per_s| Basis { conditions: cut, capacity: Capacity { per_s, ..CAPACITY } };
+    let slow = || open_loop(cut, stalling(0.8, 2.8, 450.0));
+    let lighter = |per_s, run| lighter_offer(&with(1000.0), &with(per_s), &run).map(|offer| offer.load());
+    assert_eq!(lighter(500.0, slow()).as_deref(), Some("open:200.0/constant"));
+    assert_eq!(lighter(850.0, slow()), None);
+    assert_eq!(lighter(500.0, changed(slow(), |load| load.is_read_back = false)), None);
 }
 
 #[test]
@@ -239,7 +268,8 @@ fn a_returning_follower_may_cost_one_window_and_no_election() {
 #[test]
 fn without_a_leader_only_the_clients_of_the_victim_may_wait() {
     let away = &with_fault("system = 'abd'", "pause-follower");
-    let is_of_victim = |due: f64| due >= 0.8 && ((400.0 * due) as u32).is_multiple_of(4);
+    // Two replicas must be able to take the load of three.
+    let is_of_victim = |due: f64| due >= 0.8 && ((400.0 * 2.0 / 3.0 * due) as u32).is_multiple_of(4);
     let own_clients = |due: f64| Some(USUAL_S + if is_of_victim(due) { due.max(2.8) } else { due });
     assert_eq!(broken(away, &open_loop(away, own_clients)), []);
     assert!(broken(away, &open_loop(away, stalling(0.8, 2.8, 10_000.0))).contains(&Law::HarmlessMinority));
