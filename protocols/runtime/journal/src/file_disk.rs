@@ -2,13 +2,14 @@
 
 use std::fs::{self, DirEntry, File, OpenOptions};
 use std::io::{self, Read};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Sender};
 use std::thread;
 
 use bytes::Bytes;
-use rustix::fs::{FallocateFlags, FlockOperation, OFlags};
+use rustix::fs::{FallocateFlags, FlockOperation, OFlags, SeekFrom};
 use rustix::io::Errno;
 
 use crate::Disk;
@@ -144,8 +145,14 @@ impl Disk for FileDisk {
     }
 
     fn read(&mut self, segment: u64) -> io::Result<Bytes> {
-        // A new file handle reads from the start, whatever the position of the open one is.
-        fs::read(self.name(segment)).map(Bytes::from)
+        let file = File::open(self.name(segment))?;
+        let length = file.metadata()?.len();
+        // Pages that are never written take no memory, and no time to fill.
+        let mut bytes = vec![0; length as usize];
+        for written in written_ranges(&file, length)? {
+            file.read_exact_at(&mut bytes[written.start as usize..written.end as usize], written.start)?;
+        }
+        Ok(bytes.into())
     }
 
     fn write_at(&mut self, segment: u64, offset: u64, bytes: &[u8]) -> io::Result<()> {
@@ -186,6 +193,23 @@ impl Disk for FileDisk {
     fn sync_directory(&mut self) -> io::Result<()> {
         Ok(rustix::fs::fsync(&self.directory)?)
     }
+}
+
+/// The parts of a file that may hold more than zeros. Most of the last segment is only reserved, and reading
+/// that would take most of a restart. All are found before any is read: pages that are read ahead count too.
+fn written_ranges(file: &File, length: u64) -> io::Result<Vec<Range<u64>>> {
+    let (mut ranges, mut end) = (Vec::new(), 0);
+    while end < length {
+        let start = match rustix::fs::seek(file, SeekFrom::Data(end)) {
+            Err(Errno::NXIO) => break,
+            // The file system does not know its holes.
+            Err(Errno::INVAL | Errno::OPNOTSUPP) => return Ok(Vec::from_iter(std::iter::once(0..length))),
+            start => start?,
+        };
+        end = rustix::fs::seek(file, SeekFrom::Hole(start))?.min(length);
+        ranges.push(start.min(end)..end);
+    }
+    Ok(ranges)
 }
 
 /// Copies `bytes` to an address in `memory` that is a multiple of the size of a block.
@@ -273,6 +297,20 @@ mod tests {
         assert!(disk.write_at(7, 0, b"gone").is_err());
         disk.remove(9).unwrap();
         assert!(disk.list().unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_segment_is_read_whole_whatever_holes_it_has() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut disk = FileDisk::open(folder.path()).unwrap();
+        let mut expected = vec![0; 3 << 20];
+        disk.reserve(1, expected.len() as u64).unwrap();
+        for offset in [1 << 20, 0, 5000, expected.len() - 4] {
+            assert!(disk.read(1).unwrap() == expected, "before the write at {offset}");
+            disk.write_at(1, offset as u64, b"here").unwrap();
+            expected[offset..offset + 4].copy_from_slice(b"here");
+        }
+        assert!(disk.read(1).unwrap() == expected);
     }
 
     #[test]
