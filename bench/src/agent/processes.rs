@@ -33,7 +33,7 @@ use crate::common::cores::Cores;
 use crate::common::huge_pages::{SETTING as HUGE_PAGES, TUNABLES};
 use crate::common::interference::KernelCounters;
 use crate::common::log::without_backtraces;
-use crate::common::ports::{self, Lease};
+use crate::common::ports::Lease;
 use crate::common::usage::Usage;
 use crate::common::{folder, machine};
 
@@ -172,8 +172,11 @@ impl Processes {
 
     fn start(&mut self, mut start: Start) -> anyhow::Result<()> {
         let listen = &mut start.config.listen;
-        if listen.port() == 0 && ports::range().is_some() {
-            listen.set_port(self.lease(listen.ip())?);
+        let failed = || format!("cannot find a free port at {}", listen.ip());
+        if listen.port() == 0
+            && let Some(lease) = Lease::for_replica(listen.ip()).with_context(failed)?
+        {
+            listen.set_port(self.ports.push_mut(lease).port());
         }
         if let Some(groups) = start.cores_among {
             start.sizing.cores = cores_of(start.process.group.into(), groups.into(), &Cores::allowed());

@@ -1,12 +1,16 @@
 //! The ports of this host machine that a run uses: any, or those of one range.
 //!
 //! A replica binds its port only after it was chosen, and again when it restarts. Meanwhile a [`Lease`] keeps this program from giving
-//! that port to anything else.
+//! that port to anything else. Without a range, a replica gets a port that the kernel gives to no other program
+//! by itself, and other runs on this machine see its lease.
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, TcpListener, UdpSocket};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{self, UnixDatagram};
 use std::str::FromStr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -14,6 +18,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 const TRIES_MAX: usize = 4096;
 /// The ports below need privileges.
 const FIRST_MIN: u16 = 1024;
+/// The first port of a replica without a range. Few services use those between it and the kernel's own.
+const REPLICAS_FIRST: u16 = 12_000;
+const KERNEL_RANGE: &str = "/proc/sys/net/ipv4/ip_local_port_range";
 /// Those of an agent, its probes, one member of a product and one load generator, with some to spare.
 const COUNT_MIN: u16 = 10;
 
@@ -80,7 +87,11 @@ impl fmt::Display for Ports {
 
 /// A port that was free for UDP and TCP when it was chosen.
 #[derive(Debug)]
-pub struct Lease(u16);
+pub struct Lease {
+    port: u16,
+    /// A socket whose name shows the lease to other runs.
+    _claim: Option<UnixDatagram>,
+}
 
 impl Lease {
     /// Chooses one at this address.
@@ -89,18 +100,38 @@ impl Lease {
         let candidates = usage.candidates();
         let port = usage.open(candidates, |port| Ok(((), bind_both(address, port)?.2)), |_| true)?.1;
         usage.leased.insert(port);
-        Ok(Self(port))
+        Ok(Self { port, _claim: None })
+    }
+
+    /// Chooses one for a replica. `None` if the kernel's own ports leave none, so that it must choose.
+    pub fn for_replica(address: IpAddr) -> io::Result<Option<Self>> {
+        if range().is_some() {
+            return Self::new(address).map(Some);
+        }
+        let bind = |port| {
+            let claim =
+                UnixDatagram::bind_addr(&net::SocketAddr::from_abstract_name(format!("qlab-port-{port}"))?)?;
+            Ok((claim, bind_both(address, port)?.2))
+        };
+        let mut usage = usage();
+        let mut candidates = Vec::from_iter(REPLICAS_FIRST..kernel_first().unwrap_or(0));
+        // Each search begins elsewhere, so that late datagrams of one run do not reach the next.
+        let start = RandomState::new().hash_one(()) as usize % candidates.len().max(1);
+        candidates.rotate_left(start);
+        let Ok((claim, port)) = usage.open(candidates, bind, |_| true) else { return Ok(None) };
+        usage.leased.insert(port);
+        Ok(Some(Self { port, _claim: Some(claim) }))
     }
 
     /// Its number.
     pub const fn port(&self) -> u16 {
-        self.0
+        self.port
     }
 }
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        usage().leased.remove(&self.0);
+        usage().leased.remove(&self.port);
     }
 }
 
@@ -171,6 +202,11 @@ impl Use {
     }
 }
 
+/// The first port that the kernel gives to a socket which asks for any.
+fn kernel_first() -> Option<u16> {
+    std::fs::read_to_string(KERNEL_RANGE).ok()?.split_whitespace().next()?.parse().ok()
+}
+
 fn bind_both(address: IpAddr, port: u16) -> io::Result<(UdpSocket, TcpListener, u16)> {
     let listener = TcpListener::bind((address, port))?;
     let port = listener.local_addr()?.port();
@@ -192,6 +228,18 @@ mod tests {
         }
         for text in ["7000", "7100-7000", "7000-7008", "80-7000", "7000-70000", ""] {
             assert!(text.parse::<Ports>().unwrap_err().contains("like 7000-7100"), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_port_of_a_replica_is_none_of_the_kernels_and_other_runs_see_its_lease() {
+        let lease = Lease::for_replica([127, 0, 0, 1].into()).unwrap();
+        let first = kernel_first().unwrap();
+        assert_eq!(lease.is_some(), first > REPLICAS_FIRST);
+        for port in lease.iter().map(Lease::port) {
+            let name = net::SocketAddr::from_abstract_name(format!("qlab-port-{port}")).unwrap();
+            assert!(port < first);
+            assert_eq!(UnixDatagram::bind_addr(&name).unwrap_err().kind(), ErrorKind::AddrInUse);
         }
     }
 
