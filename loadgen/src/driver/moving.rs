@@ -15,7 +15,7 @@ use std::ops::Range;
 
 use qlab_kernel::NodeId;
 
-use super::session::{Opening, backoff_ns};
+use super::session::{LaneKind, Opening, backoff_ns};
 use super::{Action, Driver, Retry};
 
 /// A connection, as the driver sees it.
@@ -37,8 +37,8 @@ pub(super) struct Link {
     leader: Option<NodeId>,
     /// Whether the target keeps the connection in its present move, so that nothing is lost.
     is_kept: bool,
-    /// Whether it was kept in a move, and no command has been answered at its first attempt since.
-    pub(super) has_complained: bool,
+    /// Whether it was kept in a move, and no write, or no read, has been answered at its first attempt since.
+    pub(super) has_complained: [bool; 2],
 }
 
 /// A move that has not begun.
@@ -80,7 +80,7 @@ impl Driver {
         (state.up, state.delayed) = (true, None);
         (state.up_ns, state.last_frame_ns) = (self.woken_ns, self.woken_ns);
         let is_kept = std::mem::take(&mut state.is_kept);
-        state.has_complained = is_kept;
+        state.has_complained = [is_kept; 2];
         for number in self.sessions_of(link) {
             let session = &mut self.sessions[number];
             match session.opening {
@@ -185,8 +185,8 @@ impl Driver {
 
     /// Whether the last complaint of a connection was answered, and nothing else. A leader may serve only what
     /// other replicas demand of it.
-    pub(super) fn is_served_only_by_probes(&self, link: usize) -> bool {
-        self.links[link].has_complained && self.links[link].moves == 0
+    pub(super) fn is_served_only_by_probes(&self, link: usize, kind: LaneKind) -> bool {
+        self.links[link].has_complained[kind as usize] && self.links[link].moves == 0
     }
 
     /// Whether the group has named a leader that this connection has not tried.

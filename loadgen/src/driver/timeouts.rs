@@ -123,7 +123,7 @@ impl Driver {
         let is_passed_over = progress.released_ns > since_ns && progress.timeouts == 0 && !is_moving;
         if self.is_held(link) {
             self.park_late(link, now_ns);
-        } else if self.is_served_only_by_probes(link) {
+        } else if self.is_served_only_by_probes(link, kind) {
             self.park_up_to(usize::MAX, link, now_ns);
             self.complain(link, now_ns);
         } else if is_overtaken || is_passed_over || self.has_new_leader(link) {

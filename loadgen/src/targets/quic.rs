@@ -191,7 +191,7 @@ impl Wires {
     }
 
     /// Asks the replica to say when it becomes the leader, by an empty frame.
-    fn subscribe(&mut self, link: usize) {
+    pub(super) fn subscribe(&mut self, link: usize) {
         self.send(link, |_| {});
         self.expect_nothing(link);
     }

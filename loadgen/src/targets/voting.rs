@@ -17,6 +17,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use qlab_kernel::client::AnswerBuilder;
@@ -33,6 +34,12 @@ use crate::clock::monotonic_ns;
 use crate::driver::Retry;
 use crate::groups::Groups;
 use crate::target::{Event, Target};
+
+/// Requests of a session that go to all replicas after a redirect. Backups keep only a few dozen, and each costs
+/// them many messages.
+const COMPLAINTS_MAX: u32 = 16;
+/// The time in which replicas that have a primary name it, after a complaint.
+const NAMING_TIME: Duration = Duration::from_millis(500);
 
 /// Makes the proof of the client's identity that follows a request in its frame.
 pub trait Prove {
@@ -60,7 +67,7 @@ pub struct Voting<P> {
     /// Events for the driver.
     output: Vec<Event>,
     agreed: Vec<Bytes>,
-    /// Whether the replicas understand an [`Introduction`].
+    /// Whether the replicas understand an [`Introduction`] and a subscription.
     introduces: bool,
 }
 
@@ -74,6 +81,10 @@ struct Group<P> {
     withholding: NodeSet,
     /// Index of the primary that was named last.
     primary: Option<usize>,
+    /// When the replicas were asked to name it again; `None` once they have.
+    unnamed_since: Option<Time>,
+    /// Whether they answer and still name none, as wary replicas of Jolteon do.
+    asks_all: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -84,16 +95,17 @@ struct Bundle {
     up: bool,
     /// Whether a command went to the backups because the primary was not connected.
     has_bypassed: bool,
-    /// The sessions that all replicas have heard of since the last of them connected.
-    introduced: BTreeMap<SessionId, Introduced>,
+    sessions: BTreeMap<SessionId, Session>,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct Introduced {
+#[derive(Clone, Copy, Debug, Default)]
+struct Session {
+    /// Whether all replicas have heard of it since the last of them connected.
+    is_introduced: bool,
     /// The first number that was never sent.
     fresh: Sequence,
-    /// Whether the driver has found the primary silent, and has sent no new command since.
-    complains: bool,
+    /// Retries that still go to all replicas. A new command ends a complaint.
+    complaints: u32,
 }
 
 impl Bundle {
@@ -139,6 +151,8 @@ impl<P: Prove> Voting<P> {
             responders: None,
             withholding: NodeSet::EMPTY,
             primary: None,
+            unnamed_since: None,
+            asks_all: false,
         };
         Ok(Self {
             links: Links::start(wires, groups, size, links * size, Redial::Same, reach)?,
@@ -148,7 +162,7 @@ impl<P: Prove> Voting<P> {
                     connected: vec![false; size],
                     up: false,
                     has_bypassed: false,
-                    introduced: BTreeMap::new()
+                    sessions: BTreeMap::new()
                 };
                 links
             ],
@@ -167,7 +181,8 @@ impl<P: Prove> Voting<P> {
         self.links.connections.keep_alive();
     }
 
-    /// Sends backups an [`Introduction`] in place of the first request of a session.
+    /// Sends backups an [`Introduction`] in place of the first request of a session, and asks each replica for
+    /// its primary when it connects.
     #[doc(hidden)]
     pub const fn introduce_sessions(&mut self) {
         self.introduces = true;
@@ -224,15 +239,17 @@ impl<P: Prove> Voting<P> {
         let (mut is_for_all, mut new_sessions) = (batch.opens_session(), Vec::new());
         for burst in batch.bursts() {
             let fresh = Sequence(burst.first.0 + u64::from(burst.count));
-            let session = self.bundles[link].introduced.entry(burst.session).or_insert_with(|| {
+            let session = self.bundles[link].sessions.entry(burst.session).or_default();
+            if !std::mem::replace(&mut session.is_introduced, true) {
                 new_sessions.push(burst.session);
-                Introduced { fresh, complains: false }
-            });
-            session.complains &= burst.first < session.fresh;
+            }
+            is_for_all |= session.complaints > 0 && burst.first < session.fresh;
+            session.complaints =
+                if burst.first < session.fresh { session.complaints.saturating_sub(1) } else { 0 };
             session.fresh = session.fresh.max(fresh);
-            is_for_all |= session.complains;
         }
-        let primary = self.group(link).primary?;
+        let group = self.group(link);
+        let primary = group.primary.filter(|_| !group.asks_all)?;
         let bundle = &mut self.bundles[link];
         bundle.has_bypassed |= !bundle.connected[primary] && !batch.opens_session();
         if is_for_all || !bundle.connected[primary] || !self.introduces && !new_sessions.is_empty() {
@@ -264,7 +281,7 @@ impl<P: Prove> Voting<P> {
         let primary = self.group(link).primary;
         let bundle = &mut self.bundles[link];
         bundle.connected[place] = true;
-        bundle.introduced.clear();
+        bundle.sessions.values_mut().for_each(|session| session.is_introduced = false);
         if !bundle.up && bundle.connections() >= enough {
             bundle.up = true;
             self.output.push(Event::Up { link });
@@ -272,6 +289,9 @@ impl<P: Prove> Voting<P> {
             // Backups keep only a few of the requests that they got in its place.
             bundle.has_bypassed = false;
             self.output.push(Event::Up { link });
+        }
+        if self.introduces {
+            self.links.connections.subscribe(link * self.replicas.len() + place);
         }
         if self.by_group[self.groups.of_number(link)].withholding.contains(self.replicas[place]) {
             self.order(link, place, Delivery::Withhold);
@@ -296,17 +316,20 @@ impl<P: Prove> Voting<P> {
     }
 
     fn on_frame(&mut self, now: Time, link: usize, place: usize, frame: &[u8]) {
-        let Group { votes, responders, primary, .. } = &mut self.by_group[self.groups.of_number(link)];
+        let Group { votes, responders, primary, unnamed_since, asks_all, .. } =
+            &mut self.by_group[self.groups.of_number(link)];
         if let Err(error) = votes.take(self.replicas[place], frame, &mut self.agreed) {
             tracing::debug!(place, %error, "a replica sent a frame that cannot be decoded");
         }
         if let Some(responders) = responders {
             responders.answered(now, self.replicas[place], votes);
         }
+        *asks_all |= !self.agreed.is_empty() && unnamed_since.is_some_and(|since| since + NAMING_TIME <= now);
         self.output.extend(self.agreed.drain(..).map(|frame| Event::Frame { link, frame }));
         let Some(leader) = votes.leader().filter(|leader| usize::from(leader.0) < self.replicas.len()) else {
             return;
         };
+        (*unnamed_since, *asks_all) = (None, false);
         // Until a primary is known, requests go to all replicas.
         if primary.replace(leader.0.into()).is_some_and(|before| before != usize::from(leader.0)) {
             self.report_primary(self.groups.of_number(link), leader);
@@ -366,8 +389,10 @@ impl<P: Prove> Target for Voting<P> {
         if leader.is_none() {
             // What a replica has named long ago must not outweigh what the others say now.
             self.group(link).votes.forget_leader();
+            self.group(link).unnamed_since.get_or_insert(Time(monotonic_ns()));
         }
-        self.bundles[link].introduced.values_mut().for_each(|session| session.complains = leader.is_none());
+        let complaints = if leader.is_none() { COMPLAINTS_MAX } else { 0 };
+        self.bundles[link].sessions.values_mut().for_each(|session| session.complaints = complaints);
         if self.bundles[link].up {
             self.output.push(Event::Up { link });
         }

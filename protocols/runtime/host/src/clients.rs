@@ -53,6 +53,7 @@ pub(crate) struct Clients {
     growing: Option<(LinkId, usize)>,
     /// Bytes of earlier bursts that connections have not sent yet. Kept only if every session is answered.
     queued: FxHashMap<LinkId, usize>,
+    leader: Option<NodeId>,
     leader_changes: u64,
 }
 
@@ -97,6 +98,7 @@ impl Clients {
             client_bytes: FxHashMap::default(),
             growing: None,
             queued: FxHashMap::default(),
+            leader: None,
             leader_changes: 0,
         }
     }
@@ -116,9 +118,15 @@ impl Clients {
         }
     }
 
-    /// The client wants to know when this replica becomes the leader.
+    /// The client wants to know when this replica becomes the leader. One that counts votes is told the
+    /// present leader, because it may have missed a change while it was not connected.
     pub(crate) fn subscribe(&mut self, client: LinkId) {
         self.connections.entry(client).and_modify(|connection| connection.is_subscribed = true);
+        if let Some(leader) = self.leader.filter(|_| self.answers_every_session)
+            && let Some(answer) = self.builder(client, 64)
+        {
+            answer.moved(Some(leader));
+        }
     }
 
     /// Tells the subscribers that this replica has become the leader.
@@ -258,7 +266,7 @@ impl qlab_driver::Clients for Clients {
     }
 
     fn moved(&mut self, leader: Option<NodeId>) {
-        self.leader_changes += 1;
+        (self.leader, self.leader_changes) = (leader, self.leader_changes + 1);
         for client in self.connections.keys().copied().collect::<Vec<_>>() {
             if let Some(answer) = self.builder(client, 64) {
                 answer.moved(leader);
@@ -301,6 +309,22 @@ mod tests {
     use qlab_machines::{Kv, Service};
 
     use super::*;
+
+    #[test]
+    fn a_client_that_counts_votes_learns_the_leader_and_introduces_only_its_own_sessions() {
+        use qlab_driver::Clients as _;
+        let mut clients = Clients::new(true);
+        clients.moved(Some(NodeId(2)));
+        [(1, 0), (2, 0), (3, 1)].into_iter().for_each(|(link, owner)| clients.connect(LinkId(link), owner));
+        clients.subscribe(LinkId(1));
+        let mut moved = AnswerBuilder::new();
+        moved.moved(Some(NodeId(2)));
+        assert_eq!(Vec::from_iter(clients.take_frames()), [(LinkId(1), moved.finish())]);
+        let session = SessionId::owned(0, 7);
+        assert_eq!(clients.route(session), Some(LinkId(2)));
+        [1, 3].into_iter().for_each(|link| clients.introduce(LinkId(link), session));
+        assert_eq!(clients.route(session), Some(LinkId(1)));
+    }
 
     fn opening(sessions: impl Iterator<Item = SessionId>) -> Batch {
         let mut batch = BatchBuilder::new();

@@ -52,7 +52,7 @@ impl Network {
         if calls == TRANSMITS_PER_TURN {
             activate(&mut self.active, link, connection);
         }
-        // Only the pacer sets a timer that is so near.
+        // A timer that is so near is mostly the pacer's. If not, one sample of the round trip gains a turn.
         let is_paced =
             is_stopped && connection.quic.poll_timeout().is_some_and(|at| at <= now + 2 * PACING_STEP);
         connection.paced_at = is_paced.then_some(now);
