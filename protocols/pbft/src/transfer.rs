@@ -89,6 +89,13 @@ impl Pbft {
         }
     }
 
+    /// Restarts the timer of entries if one was executed in this status interval, or if this replica is behind.
+    pub(crate) fn note_progress(&mut self, now: Time) {
+        if self.transfer.executed != self.executed || self.is_behind() {
+            self.transfer.progress_at = now;
+        }
+    }
+
     /// Sends votes, checkpoints and waiting requests again. Asks for missing data if nothing was executed since the last interval.
     pub(crate) fn retransmit(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.repeat_vote(now, effects);
@@ -97,9 +104,6 @@ impl Pbft {
         self.repeat_demands(now, effects);
         let makes_no_progress =
             std::mem::replace(&mut self.transfer.executed, self.executed) == self.executed;
-        if !makes_no_progress || self.is_behind() {
-            self.transfer.progress_at = now;
-        }
         self.state_transfer.forget_old(now, self.config.status_interval);
         if !makes_no_progress {
             self.state_transfer.end();

@@ -236,10 +236,11 @@ impl Pbft {
         }
     }
 
-    /// The certificates of an entry in the valid votes held here, this replica's own included.
+    /// The certificates of an entry in the valid votes held here, and this replica's own.
     fn certificates(&self, seq: Index) -> impl Iterator<Item = &Prepared> {
         let votes = self.views.votes.values().chain(self.views.named.values());
-        votes.filter_map(move |vote| vote.prepared_at(seq))
+        let own = self.slots.get(seq).and_then(|slot| slot.prepared.as_ref()).map(|(prepared, _)| prepared);
+        votes.filter_map(move |vote| vote.prepared_at(seq)).chain(own)
     }
 
     /// Rejects the pending new-view messages that name an invalid vote. No correct primary does that.
