@@ -14,6 +14,7 @@ use crate::Jolteon;
 use crate::block::Block;
 use crate::certificate::{BlockId, Qc};
 use crate::message::{ITEMS_MAX, Message, Record};
+use crate::outlines::transfer_time;
 use crate::verification::{Checked, require};
 
 /// Most messages in one answer.
@@ -58,7 +59,11 @@ impl Jolteon {
                 .copied()
                 .filter(|it| self.tree.contains(*it))
                 .unwrap_or(executed);
-            (self.fetching.due, self.fetching.source) = (Some(now + interval), Some(source));
+            // The answer shares the link with the clients. Another peer would send the same blocks.
+            let rounds = qc.round().0.saturating_sub(executed.round.0) as usize;
+            let bytes = self.mempool.bytes().min(rounds.saturating_mul(self.config.block_bytes));
+            let wait = interval + 4 * transfer_time(bytes, &self.config);
+            (self.fetching.due, self.fetching.source) = (Some(now + wait), Some(source));
             self.fetching.turn += 1;
             self.tell(source, Message::Fetch { qc, fetched, executed }, effects);
         }

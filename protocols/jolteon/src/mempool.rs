@@ -81,6 +81,11 @@ impl AsRef<ClientRequest> for Waiting {
 }
 
 impl Mempool {
+    /// The size of its requests.
+    pub(crate) const fn bytes(&self) -> usize {
+        self.requests.queued_bytes()
+    }
+
     /// Returns false if there is no room. The first request of a client always has room, so faulty clients cannot exclude it.
     pub(crate) fn add(&mut self, now: Time, request: ClientRequest, client_bytes_max: usize) -> bool {
         let of_client = self.client_bytes.entry(request.client()).or_default();

@@ -30,12 +30,22 @@ use crate::message::{ITEMS_MAX, Message};
 const PATIENCE_DIVISOR: u32 = 20;
 /// A longer wait loses this part in each status interval.
 const DECAY_DIVISOR: u32 = 16;
+/// No request is late while only confirmed ones are proposed. So that lasts until the wait is this part of a
+/// status interval.
+const CALM_DIVISOR: u32 = 8;
+/// The time of a byte at 100 Mbit/s.
+const BYTE_NS: u64 = 80;
+
+/// What so many bytes take on a slow link, up to half a round timeout.
+pub(crate) fn transfer_time(bytes: usize, config: &Config) -> Duration {
+    Duration::from_nanos(BYTE_NS * bytes as u64).min(config.round_timeout / 2)
+}
 
 /// How late the requests of outlines have been.
 #[derive(Debug, Default)]
 pub(crate) struct Lateness {
     pub(crate) patience: Duration,
-    /// Whether that was a status interval or more at the end of the last one, while the pool had few requests.
+    /// Whether that has lately reached a status interval, while the pool had few requests.
     pub(crate) is_high: bool,
     /// A request that this replica has stopped waiting for, and when its outline came.
     missed: Option<(Digest, Time)>,
@@ -52,7 +62,8 @@ impl Lateness {
     /// Called in each status interval.
     pub(crate) fn decay(&mut self, now: Time, requests: usize, config: &Config) {
         // A replica vouches again only for so many, and the others would expire.
-        self.is_high = self.patience >= config.status_interval && requests <= ITEMS_MAX / 2;
+        let patience_min = config.status_interval / if self.is_high { CALM_DIVISOR } else { 1 };
+        self.is_high = self.patience >= patience_min && requests <= ITEMS_MAX / 2;
         self.patience -= self.patience / DECAY_DIVISOR;
         self.missed.take_if(|(_, since)| *since + config.round_timeout <= now);
     }
@@ -95,6 +106,9 @@ impl Jolteon {
         if !is_known && waiting < self.config.outlines_max && outline.block.round > self.tree.root().round {
             let found = Vec::with_capacity(outline.requests.len());
             let patience = self.intake.lateness.patience.max(self.config.status_interval / PATIENCE_DIVISOR);
+            let bytes = outline.requests.len() * self.mempool.bytes() / self.mempool.len().max(1);
+            // A whole proposal would not come sooner.
+            let patience = patience.max(transfer_time(bytes, &self.config));
             self.outlines.push(Unfilled { from, outline, found, since: now, until: now + patience });
         }
     }
