@@ -114,12 +114,9 @@ impl GossipStore {
     ) {
         // Writes count even after a gap: the order in which they arrive does not matter.
         self.take_in_all(&deltas.writes, effects);
-        if !deltas.writes.is_empty() {
-            self.prolong_exchange(now, from);
-        }
+        self.note_arrival(now, from, deltas.writes.bytes());
         let Deltas { after, until, attempt, .. } = *deltas;
         let peer = self.peer(from);
-        peer.received_bytes += deltas.writes.bytes();
         let is_current = peer.note_batch(after.life, attempt);
         if !mutant!(is_current, "gossip: a batch of an earlier attempt counts", true) {
             return;

@@ -21,8 +21,8 @@ pub(super) struct Peer {
     cursor_attempt: u32,
     /// The peer's knowledge, as far as it has reported it.
     pub(super) knowledge: VectorClock,
-    /// Bytes of the writes that the peer has sent since it was last asked for an exchange.
-    pub(super) received_bytes: usize,
+    /// Whether the peer has sent a batch since it was last asked for an exchange.
+    pub(super) has_answered: bool,
 
     /// The last position of this replica's feed that was sent.
     pub(super) sent: Position,
@@ -47,7 +47,7 @@ impl Default for Peer {
             cursor: Cursor { life: Life::FIRST, position: 0 },
             cursor_attempt: 0,
             knowledge: VectorClock::new(),
-            received_bytes: 0,
+            has_answered: false,
             sent: 0,
             attempt: 0,
             is_open: false,

@@ -1,8 +1,8 @@
 //! When a replica asks its peers for exchanges.
 //!
 //! Peers that are asked at the same time send the same writes. So after a request for a long exchange, those to other peers wait
-//! until it ends: the knowledge that they then carry covers most of these writes. An exchange is expected to be long if the last one
-//! with that peer filled a batch.
+//! until it ends: the knowledge that they then carry covers most of these writes. An exchange is expected to be long if any peer
+//! has lately sent half a batch, and this peer has answered the last request.
 //!
 //! They wait only while its batches keep arriving, so that a failed peer delays them little, and for at most ten rounds
 //! for each exchange.
@@ -16,9 +16,12 @@ use super::GossipStore;
 
 /// Rounds for which requests wait for one exchange, at most.
 const ROUNDS_MAX: u32 = 10;
+/// Rounds for which exchanges are expected to be long after a large batch.
+const BUSY_ROUNDS: u32 = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Pulls {
+    busy_until: Time,
     long: Option<LongExchange>,
     /// The peers that are asked afterwards, each once.
     waiting: VecDeque<NodeId>,
@@ -60,10 +63,14 @@ impl GossipStore {
         false
     }
 
-    /// A batch with writes has arrived.
-    pub(super) fn prolong_exchange(&mut self, now: Time, from: NodeId) {
+    /// A batch with so many bytes of writes has arrived.
+    pub(super) fn note_arrival(&mut self, now: Time, from: NodeId, bytes: usize) {
         let round = self.config.node.round_interval;
-        if let Some(long) = self.pulls.long.as_mut().filter(|long| long.peer == from) {
+        self.peer(from).has_answered = true;
+        if 2 * bytes >= self.config.batch_bytes {
+            self.pulls.busy_until = now + round * BUSY_ROUNDS;
+        }
+        if let Some(long) = self.pulls.long.as_mut().filter(|long| long.peer == from && bytes > 0) {
             long.until = (now + round).min(long.asked_at + round * ROUNDS_MAX);
         }
     }
@@ -79,7 +86,7 @@ impl GossipStore {
     }
 
     fn note_pull(&mut self, now: Time, peer: NodeId) {
-        let is_long = std::mem::take(&mut self.peer(peer).received_bytes) >= self.config.batch_bytes;
+        let is_long = std::mem::take(&mut self.peer(peer).has_answered) && now < self.pulls.busy_until;
         let until = now + self.config.node.round_interval;
         self.pulls.long = is_long.then_some(LongExchange { peer, asked_at: now, until });
     }
