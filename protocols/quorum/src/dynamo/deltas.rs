@@ -28,7 +28,7 @@ use qlab_kernel::{Effects, Lsn, NodeId, Time, mutant};
 use super::Dynamo;
 use super::content::{State, state_bytes};
 use super::message::Step;
-use super::operation::{Operation, Task};
+use super::operation::{Delta, Operation, Task};
 
 impl Dynamo {
     /// The delta of a write that has made `state` from the one held; `None` if that state is sent instead.
@@ -71,21 +71,23 @@ impl Dynamo {
     /// A home lacks writes before the delta of this round. All deltas that are under way then fail, and one
     /// state repairs them all. So a write whose predecessor has had the same report repeats its delta, once.
     pub(super) fn on_gap(&mut self, home: NodeId, round: u64) {
-        let gaps_of = |round| match self.operations.get(round) {
-            Some(Operation { task: Task::Store { delta: Some(delta), .. }, .. }) => Some(delta),
+        let delta_of = |round| match self.operations.get(round) {
+            Some(Operation { task: Task::Store { delta, .. }, .. }) => delta.as_deref(),
             _ => None,
         };
-        let Some(delta) = gaps_of(round) else { return };
-        let is_repaired =
-            !delta.gaps.contains(home) && gaps_of(delta.previous).is_some_and(|it| it.gaps.contains(home));
-        let Some(Operation { key, task: Task::Store { delta: Some(delta), .. }, .. }) =
-            self.operations.get_mut(round)
+        let follows_gap = |delta: &&Delta| {
+            !delta.gaps.contains(home) && delta_of(delta.previous).is_some_and(|it| it.gaps.contains(home))
+        };
+        let repeated = delta_of(round).filter(follows_gap).map(|delta| delta.state.clone());
+        let Some(Operation { key, task: Task::Store { delta, .. }, .. }) = self.operations.get_mut(round)
         else {
             return;
         };
-        delta.gaps.insert(home);
+        if let Some(delta) = delta {
+            delta.gaps.insert(home);
+        }
         let Some(entry) = self.store.get(key) else { return };
-        let state = if is_repaired { delta.state.clone() } else { entry.state.clone() };
+        let state = repeated.unwrap_or_else(|| entry.state.clone());
         let (lsn, step) = (entry.lsn, Step::Store { round, key: key.clone(), state });
         self.send_after(lsn, home, step);
     }

@@ -2,6 +2,7 @@
 
 use qlab_kernel::command::{ABSENT, FOUND};
 use qlab_kernel::knob::Knob;
+use qlab_kernel::path::Fate;
 use qlab_kernel::{Effects, NodeSet, ReplyBody, Time};
 use qlab_parts::internal::{AHEAD, Scratch, ShortKey};
 use qlab_parts::own_sessions::Client;
@@ -133,6 +134,14 @@ impl Dynamo {
         effects.reply_early(client.0, client.1, found(state, &mut self.scratch));
     }
 
+    /// When a write that is in progress here has sent the state with this digest. `None` if that state has a
+    /// value of another coordinator, which a delta does not bring.
+    fn own_write_under_way(&self, key: &[u8], digest: Digest) -> Option<Time> {
+        let entry =
+            self.store.get(key).filter(|it| it.digest == digest && self.operations.contains(it.round))?;
+        entry.sent_at.filter(|_| entry.state.dotted().all(|(dot, _)| dot.node == self.seat.me))
+    }
+
     /// Read repair (§5): sends the joined state to the homes that reported a different one.
     pub(super) fn end_read(&mut self, now: Time, round: u64, effects: &mut Effects<Self>) {
         let Some(Operation { key, homes, task: Task::Read(mut read), .. }) = self.operations.remove(round)
@@ -149,7 +158,14 @@ impl Dynamo {
             self.counts.repairs += 1;
             self.absorb(now, &key, read.joined().clone(), effects);
         }
+        let written_at = self.own_write_under_way(&key, joined);
         for peer in behind.without(self.seat.me).iter() {
+            // A question overtakes a write that is under way. Each read of the key would send that write again.
+            if written_at
+                .is_some_and(|at| matches!(effects.path(peer).fate(at), Fate::UnderWay | Fate::Arrived))
+            {
+                continue;
+            }
             self.counts.repairs += 1;
             // Early: the state is durable on the replicas that reported it. The answer is not awaited: if the message is lost,
             // anti-entropy repairs the home.
