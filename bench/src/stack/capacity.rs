@@ -116,7 +116,7 @@ pub(super) fn throughput_per_s(conditions: &Conditions, load: &Load, from: Durat
 }
 
 /// The bytes in all datagrams of a load, for each answered operation.
-pub(super) fn bytes_per_operation(load: &Load) -> f64 {
+fn bytes_per_operation(load: &Load) -> f64 {
     let census = load.end().census;
     census.datagram_bytes as f64 / census.answers.max(1) as f64
 }

@@ -23,7 +23,7 @@ pub(super) struct Machine {
     /// As a share of that of the reference processor.
     pub(super) speed: f64,
     link_mbit_per_s: u32,
-    mtu: u32,
+    pub(super) mtu: u32,
     sync: Duration,
     disk_mb_per_s: u32,
 }

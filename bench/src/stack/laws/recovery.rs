@@ -43,6 +43,8 @@ const PROMPT_FACTOR: u32 = 3;
 const PROMPT_SHARE_MIN: f64 = 0.9;
 /// What NewReno adds to its window in each round trip, at least (RFC 9002 §7.3.3).
 const DATAGRAM_BYTES: f64 = 1200.0;
+/// The time to which a busy replica limits a turn of its loop.
+const TURN: Duration = Duration::from_millis(50);
 /// The bytes of an operation in a connection besides its value.
 const OPERATION_BYTES: f64 = 100.0;
 
@@ -153,13 +155,18 @@ pub(super) fn election(conditions: &Conditions) -> Duration {
 /// and a group without a backlog still uses its part, for smaller batches. Without a leader, the connections
 /// of a faulty replica move to the others, and the one that then has the most limits the load.
 fn assured_per_s(conditions: &Conditions, capacity_per_s: f64) -> f64 {
-    let Point { system, groups, connections, replicas, placement, .. } = &conditions.point;
-    let per_s = capacity_per_s / f64::from(u32::from(*groups).div_ceil(conditions.machine.cores));
+    let Point { system, connections, replicas, placement, .. } = &conditions.point;
+    let per_s = capacity_per_s / f64::from(sharing(conditions));
     if system.has_leader() || placement.is_some() || *replicas == 1 {
         return per_s;
     }
     per_s * f64::from(*connections)
         / f64::from(connections.div_ceil(replicas - 1) * replicas.min(connections))
+}
+
+/// The replicas on one core.
+fn sharing(conditions: &Conditions) -> u32 {
+    u32::from(conditions.point.groups).div_ceil(conditions.machine.cores)
 }
 
 /// A replica executes its log again, which is no slower than the capacity. The log has the `operations` of
@@ -172,9 +179,11 @@ fn restart(conditions: &Conditions, operations: f64, capacity_per_s: f64) -> Dur
 }
 
 /// Random loss shrinks the congestion window, and NewReno then needs a round trip for each datagram of it.
-/// So a load with loss is no higher than the window that grows within an outage can carry.
+/// So a load with loss is no higher than the window that grows within an outage can carry. Where groups share a
+/// core, a round trip includes a turn of each.
 fn rate_after_loss_per_s(conditions: &Conditions, outage: Duration) -> f64 {
-    let round_trip_s = conditions.round_trip().as_secs_f64();
+    let turns = if sharing(conditions) > 1 { sharing(conditions) * TURN } else { Duration::ZERO };
+    let round_trip_s = conditions.round_trip().max(turns).as_secs_f64();
     let window_bytes = DATAGRAM_BYTES * outage.as_secs_f64() / round_trip_s;
     window_bytes / round_trip_s / (f64::from(conditions.point.values.mean()) + OPERATION_BYTES)
 }
