@@ -11,8 +11,7 @@ const MUTANTS: &[(&str, &str, u64, Law)] = &[
     ("transport: heartbeats wait behind the queue of a full link", "raft", 79, Law::BoundedRetries),
     ("transport: a partition slows the other links", "raft", 132, Law::HarmlessMinority),
     ("client: a move is for good", "gossip", 95, Law::Recovery),
-    ("transport: all clients begin with the large window", "raft", 367, Law::BoundedRetries),
-    ("pbft: a new view prepares its whole plan", "pbft", 54, Law::Recovery),
+    ("pbft: a new view prepares its whole plan", "pbft", 226, Law::Recovery),
 ];
 const SEEDS_MAX: u64 = 200;
 

@@ -4,9 +4,9 @@
 //! them, a read goes to all of them, without a proof. Any other request goes to the primary that the replicas named last,
 //! followed by a proof of the client's identity. If no answer comes, the driver sends a probe, to all replicas; then the
 //! backups watch the primary (Castro and Liskov, OSDI '99, §4.1). New commands still go to the primary alone: backups would
-//! relay them, which multiplies the work of a cluster that is only slow. An opening and the first request of a session go to all replicas, so that each knows which generator
-//! awaits its answers. The laboratory's backups get an introduction in place of that request. Sessions of reads
-//! have no opening.
+//! relay them, which multiplies the work of a cluster that is only slow. An opening and the first request of a
+//! session go to all replicas, so that each knows which generator awaits its answers. The laboratory's backups
+//! get an introduction in place of that request. Sessions of reads have no opening.
 //! Answers of all bundles are counted together, because a replica may answer over any of them.
 //!
 //! Replicas that lead in turn name no primary. Every request then goes to all of them, and a change of the leader sends nothing again.

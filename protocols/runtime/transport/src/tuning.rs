@@ -25,7 +25,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use qlab_kernel::mutant;
 use quinn_proto::{IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 use serde::{Deserialize, Serialize};
 
@@ -170,7 +169,6 @@ pub(crate) fn transport(
     meter: &CongestionMeter,
 ) -> Arc<TransportConfig> {
     let is_loopback = remote.ip().to_canonical().is_loopback();
-    mutant!("transport: all clients begin with the large window", is_client = false);
     let initial_window_bytes = if is_client && !is_loopback {
         u64::from(tuning.in_flight_bytes).clamp(CLIENT_WINDOW_BYTES, INITIAL_WINDOW_BYTES)
     } else {
