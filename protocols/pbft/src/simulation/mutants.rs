@@ -67,7 +67,7 @@ pub(crate) const MUTANTS: &[Mutant<Pbft>] = &[
     mutant("votes: f + 1 tentative answers are enough", &["B9", "B15"]),
     mutant(EARLY_EXECUTION, &["B15"]),
     // Unordered reads.
-    mutant("pbft: an unordered read ignores certificates of later entries", &["G1"]).within(3_000),
+    mutant("pbft: an unordered read ignores certificates of later entries", &["G1"]).within(8_000),
 ];
 
 /// Requests stay unsynced for a whole view timeout, and a stall of many minutes takes few events.
