@@ -207,14 +207,18 @@ impl Wires {
             self.present[link].ok_or(Dropped::NotConnected).and_then(|id| self.endpoint.send(id, encode));
         match sent {
             Ok(()) => {
-                self.keepalive.iter_mut().for_each(|keepalive| keepalive.watch(self.places[link], link))
+                if let Some(keepalive) = &mut self.keepalive {
+                    keepalive.watch(self.places[link], link);
+                }
             }
             Err(reason) => tracing::debug!(link, %reason, "request not sent"),
         }
     }
 
     fn expect_nothing(&mut self, link: usize) {
-        self.keepalive.iter_mut().for_each(|keepalive| keepalive.forget(self.places[link], link));
+        if let Some(keepalive) = &mut self.keepalive {
+            keepalive.forget(self.places[link], link);
+        }
     }
 
     /// Ends the connections whose replicas acknowledge nothing.
@@ -268,7 +272,9 @@ impl Connections for Wires {
             match event {
                 ClientEvent::Frame { from, frame } => {
                     if let Some(&link) = self.links.get(&from) {
-                        self.keepalive.iter_mut().for_each(|it| it.answered(self.places[link], link));
+                        if let Some(keepalive) = &mut self.keepalive {
+                            keepalive.answered(self.places[link], link);
+                        }
                         events.push(Event::Frame { link, frame });
                     }
                 }
