@@ -118,7 +118,7 @@ impl Lease {
         // Each search begins elsewhere, so that late datagrams of one run do not reach the next.
         let start = RandomState::new().hash_one(()) as usize % candidates.len().max(1);
         candidates.rotate_left(start);
-        let Ok((claim, port)) = usage.open(candidates, bind, |_| true) else { return Ok(None) };
+        let Some((claim, port)) = usage.try_open(candidates, bind, |_| true)? else { return Ok(None) };
         usage.leased.insert(port);
         Ok(Some(Self { port, _claim: Some(claim) }))
     }
@@ -184,21 +184,33 @@ impl Use {
         bind: impl Fn(u16) -> io::Result<(T, u16)>,
         suits: impl Fn(u16) -> bool,
     ) -> io::Result<(T, u16)> {
+        self.try_open(candidates, bind, suits)?.ok_or_else(|| {
+            io::Error::other(match self.range {
+                Some(range) => format!("no suitable port of {range} is free: widen --ports"),
+                None => "no suitable port is free: widen net.ipv4.ip_local_port_range".to_owned(),
+            })
+        })
+    }
+
+    /// `None` if no suitable candidate is free.
+    fn try_open<T>(
+        &mut self,
+        candidates: Vec<u16>,
+        bind: impl Fn(u16) -> io::Result<(T, u16)>,
+        suits: impl Fn(u16) -> bool,
+    ) -> io::Result<Option<(T, u16)>> {
         // A replica may be about to bind a leased port, so it is not even tried.
         for port in candidates.into_iter().filter(|port| !self.leased.contains(port)) {
             match bind(port) {
                 Ok((socket, port)) if suits(port) && !self.leased.contains(&port) => {
                     self.given = port;
-                    return Ok((socket, port));
+                    return Ok(Some((socket, port)));
                 }
                 Err(error) if error.kind() != ErrorKind::AddrInUse => return Err(error),
                 _ => {}
             }
         }
-        Err(io::Error::other(match self.range {
-            Some(range) => format!("no suitable port of {range} is free: widen --ports"),
-            None => "no suitable port is free: widen net.ipv4.ip_local_port_range".to_owned(),
-        }))
+        Ok(None)
     }
 }
 
