@@ -23,9 +23,11 @@ use crate::stack::runs::{Arrivals, Load, Offer};
 
 /// The share of the capacity that must be left. The rest allows for the sizes of batches, and for short runs.
 const THROUGHPUT_SHARE_MIN: f64 = 0.8;
-/// The same for a control. An eventually consistent store may leave two thirds of the work of a short loop
-/// for the rounds after it, and reads of new keys return nothing at first.
-const CONTROL_SHARE_MIN: f64 = 1.0 / 3.0;
+/// The same for a control. A short loop ends before the first compaction, which may write as much as the log.
+const CONTROL_SHARE_MIN: f64 = 0.5;
+/// An eventually consistent store may also leave two thirds of the work of a short loop for the rounds after
+/// it, and reads of new keys return nothing at first.
+const DEFERRING_CONTROL_SHARE_MIN: f64 = 1.0 / 3.0;
 /// The use from which a link counts as the limit, and how many times the needed bytes it may then carry.
 const FULL_LINK: f64 = 0.8;
 const BYTES_FACTOR_MAX: f64 = 2.0;
@@ -79,8 +81,8 @@ pub(super) fn overload(basis: &Basis<'_>) -> Option<Offer> {
         is_quiet: Some(quiet::holds),
     };
     let waiting = outstanding(basis, &offer);
-    let siblings = f64::from(waiting - capacity.outstanding) * (growth(basis, waiting) - 1.0);
-    if siblings > capacity.per_s * QUEUE_TIME_MAX.as_secs_f64() {
+    let added_operations = f64::from(waiting - capacity.outstanding) * (growth(basis, waiting) - 1.0);
+    if added_operations > capacity.per_s * QUEUE_TIME_MAX.as_secs_f64() {
         deep_queue(basis, 1.0)
     } else {
         Some(offer)
@@ -128,7 +130,11 @@ pub(super) fn check_throughput(basis: &Basis<'_>, offer: &Offer, load: &Load) ->
 
 /// The control of a capacity has given this throughput.
 pub(super) fn check_control(Basis { conditions, capacity }: &Basis<'_>, per_s: f64) -> Result<(), Broken> {
-    let share_min = CONTROL_SHARE_MIN / siblings(&conditions.point, capacity.outstanding);
+    let point = &conditions.point;
+    let reads_new_keys = point.key_distribution == KeyDistribution::Fresh && point.mix.read_fraction() > 0.0;
+    let defers_work = point.eventual().is_some() || reads_new_keys;
+    let share_min = if defers_work { DEFERRING_CONTROL_SHARE_MIN } else { CONTROL_SHARE_MIN };
+    let share_min = share_min / siblings(point, capacity.outstanding);
     if per_s >= share_min * capacity.per_s {
         return Ok(());
     }
@@ -154,15 +160,14 @@ pub(super) fn check_bytes(basis: &Basis<'_>, offer: &Offer, load: &Load) -> Resu
     let needed = by_formula.min(unqueued) * siblings(point, outstanding(basis, offer));
     // An eventually consistent store still spreads the first write of each key when the load begins.
     let spreading = if point.eventual().is_some() && point.preloads() { f64::from(point.keys) } else { 0.0 };
-    let answers = load.end().census.answers as f64;
-    let sent = (load.end().census.datagram_bytes as f64 - late_probe_bytes(basis.conditions))
-        / (answers + spreading).max(1.0);
-    if load.link_use < FULL_LINK || sent <= BYTES_FACTOR_MAX * needed {
+    let (answers, sent) = (load.end().census.answers.max(1) as f64, load.end().census.datagram_bytes as f64);
+    let allowed = BYTES_FACTOR_MAX * needed * (answers + spreading) + late_probe_bytes(basis.conditions);
+    if load.link_use < FULL_LINK || sent <= allowed {
         return Ok(());
     }
     Err(Broken(format!(
         "a link was full, and an operation sent {}; it needs {}, and may send twice that",
-        bytes(sent),
+        bytes(sent / answers),
         bytes(needed)
     )))
 }

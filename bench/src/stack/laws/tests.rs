@@ -152,11 +152,12 @@ fn a_control_corrects_the_capacity_only_after_a_miss_and_only_so_far() {
     assert!(control_offer(basis, &closed_loop(deep, 850.0, 1.5, 1.5)).is_none());
     let control = control_offer(basis, &closed_loop(deep, 750.0, 1.5, 3.0)).unwrap();
     assert_eq!((control.load().as_str(), control.length), ("closed:64", Duration::from_secs(3)));
-    let corrected = |per_s| Basis { conditions: deep, capacity: Capacity { per_s, ..CAPACITY } };
-    assert_eq!(
-        [400.0, 300.0].map(|per_s| check_control(basis, &corrected(per_s)).outcome.is_ok()),
-        [true, false]
-    );
+    for (cell, expected) in [("", [true, false, false]), ("system = 'gossip'", [true, true, false])] {
+        let conditions = &deep_queue(cell);
+        let with = |per_s| Basis { conditions, capacity: Capacity { per_s, ..CAPACITY } };
+        let holds = |per_s| check_control(&with(1000.0), &with(per_s)).outcome.is_ok();
+        assert_eq!([550.0, 400.0, 300.0].map(holds), expected, "{cell}");
+    }
 }
 
 #[test]
