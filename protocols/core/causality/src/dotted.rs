@@ -304,23 +304,27 @@ impl<V: Wire> Wire for Siblings<V> {
         let count = varint::take(reader, "number of siblings")?;
         // The input may claim any number, and most keys have one value.
         let mut values = Vec::with_capacity(1);
-        let (mut ahead, mut before) = (Vec::new(), None);
+        let mut ahead = Vec::new();
         for _ in 0..count {
             let mut dot = Dot::take(reader)?;
-            let is_delta = dot.count == 0;
-            if is_delta {
+            let last_value = values.last().map(|(last, _)| *last);
+            let is_in_place;
+            if dot.count == 0 {
                 dot.count = varint::take(reader, "dot")?;
-            }
-            let is_ahead = !is_delta && !covers(&context, dot);
-            // The value of a delta is its only one.
-            let is_misplaced = is_delta && (before.is_some() || covers(&context, dot) || !fits_vector(dot))
-                || !is_ahead && values.first().is_some_and(|(first, _)| !covers(&context, *first));
-            if is_misplaced || before.replace((is_ahead, dot)) >= Some((is_ahead, dot)) {
-                return Err(WireError::Invalid { what: "dot", value: dot.count });
-            } else if is_ahead {
-                ahead.push(dot);
-            } else {
+                let is_first = values.is_empty() && ahead.is_empty();
+                is_in_place = is_first && !covers(&context, dot) && fits_vector(dot);
                 values.push((dot, V::decode(reader)?));
+            } else if covers(&context, dot) {
+                // The value of a delta is its only one.
+                is_in_place =
+                    ahead.is_empty() && last_value.is_none_or(|last| last < dot && covers(&context, last));
+                values.push((dot, V::decode(reader)?));
+            } else {
+                is_in_place = ahead.last().is_none_or(|last| *last < dot);
+                ahead.push(dot);
+            }
+            if !is_in_place {
+                return Err(WireError::Invalid { what: "dot", value: dot.count });
             }
         }
         Ok(Self { context, values, ahead: ahead.into() })
