@@ -8,6 +8,8 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use qlab_causality::Dot;
+use qlab_causality::context::{ClientContext, dot_number};
 use qlab_driver::{Clients, News, Replica};
 use qlab_journal::{BLOCK_BYTES, FileDisk, Identity, Journal, JournalOptions};
 use qlab_kernel::client::{AnswerBody, AnswerBuilder, answers};
@@ -19,7 +21,7 @@ use qlab_kernel::{
 use qlab_keys::{Authentication, Keyring};
 use qlab_machines::answers::NoClients;
 use qlab_machines::{Answers, Application, Kv, MachineKind, Service, kv};
-use qlab_node::systems::{EPaxos, Jolteon, MultiPaxos, Pbft, Raft, Unreplicated};
+use qlab_node::systems::{Dynamo, EPaxos, Jolteon, MultiPaxos, Pbft, Raft, Unreplicated};
 use qlab_system::System;
 
 use crate::copy_of;
@@ -238,6 +240,40 @@ fn clusters_of_releases_keep_their_data_and_open_new_sessions() {
 fn a_stored_snapshot_with_generations_keeps_its_evicted_sessions_closed() {
     let opening = |number| Batch::opening(session(number), Generation(number));
     assert_continues::<Unreplicated>("later", SNAPSHOTS, opening, true);
+}
+
+/// Two writes that do not know each other, and a third that replaces the first and one that never arrives.
+/// The sample is what this left; its last two writes are deltas.
+fn write_siblings(cluster: &mut Cluster<Dynamo>) {
+    assert_eq!(cluster.write(Batch::opening(session(0), Generation::ZERO)).status, Outcome::OPENED);
+    let mut context = ClientContext::default();
+    for (sequence, value) in [(1, "replaced"), (2, "concurrent"), (3, "latest")] {
+        let mut update = Vec::new();
+        let known = if value == "latest" { &context } else { &ClientContext::default() };
+        known.put(&mut update, Some(value.as_bytes()));
+        let outcome = cluster.write(put(0, sequence, &update));
+        if value == "replaced" {
+            context.add_write(outcome.number, (), |()| {});
+            context.add_write(dot_number(Dot { node: NodeId(2), count: 7 }), (), |()| {});
+        }
+    }
+}
+
+#[test]
+fn a_stored_journal_with_deltas_gives_each_replica_of_dynamo_its_siblings() {
+    let sample = stored("later").join("replicas/dynamo");
+    let (stored_dir, new_dir) = (copy_of(&sample), tempfile::tempdir().unwrap());
+    let mut cluster = Cluster::start(new_dir.path(), "");
+    write_siblings(&mut cluster);
+    cluster.stop();
+    for dir in [stored_dir, new_dir] {
+        for (replica, _) in &Cluster::<Dynamo>::start(dir.path(), "").replicas {
+            let state = replica.driver().core().state(&0_u64.to_le_bytes());
+            let values = Vec::from_iter(state.values().map(|content| content.value.clone().unwrap()));
+            assert_eq!(values, ["concurrent", "latest"]);
+            assert_eq!(state.ahead(), [Dot { node: NodeId(2), count: 7 }]);
+        }
+    }
 }
 
 #[test]

@@ -48,7 +48,7 @@ struct Contents {
 fn read_format_1(dir: &Path) -> anyhow::Result<Option<Contents>> {
     let mut disk = FileDisk::open_to_read(dir)?;
     let segments = disk.list()?;
-    // Format 2 has its marks in segment 0.
+    // Later formats have their marks in segment 0.
     if segments.contains(&0) {
         return Ok(None);
     }

@@ -8,8 +8,8 @@ use qlab_kernel::{Lsn, NodeId, mutant};
 
 /// Frames begin and end at multiples of this, so that no write touches a block of an earlier frame.
 pub const BLOCK_BYTES: usize = 4096;
-/// The format this crate writes. It also reads format 1.
-pub const FORMAT_VERSION: u16 = 2;
+/// The format this crate writes. It also reads the earlier ones.
+pub const FORMAT_VERSION: u16 = 3;
 /// The format without marks. Its frames have zero in place of `segment_bytes`.
 const UNMARKED_VERSION: u16 = 1;
 

@@ -49,8 +49,9 @@
 //! write was lost or went to the wrong place, the digest in the next intact frame does not match. Zeros are not a valid frame.
 //! Reused space contains old frames; they are invalid because they name another segment.
 //!
-//! Format 1 has no marks, and zero in place of `segment_bytes`. Opening such a journal adds the marks and continues in format 2; its
-//! old segments stay as they are. Until then, damage to its last frame looks like a torn write.
+//! Format 2 has the same layout as format 3, whose records may also hold Dynamo's deltas. Format 1 has no marks,
+//! and zero in place of `segment_bytes`; until it is opened, damage to its last frame looks like a torn write.
+//! An earlier journal continues in format 3, and its old frames stay as they are.
 //!
 //! # Recovery
 //!

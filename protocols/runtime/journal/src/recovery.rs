@@ -209,7 +209,7 @@ impl Recovery {
             }
             Err(_) => {}
         }
-        // The first mark is durable before the first segment of format 2 is created.
+        // The first mark is durable before the first segment of a later format is created.
         let synced_below = match &self.synced_below {
             Ok(synced_below) => *synced_below,
             Err(_) if self.is_unmarked => Lsn::ZERO,
