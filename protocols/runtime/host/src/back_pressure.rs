@@ -4,8 +4,12 @@
 //! The core's [backlog](qlab_kernel::Protocol::backlog) is limited in commands and in bytes. Its bytes are
 //! estimated from recent requests and answers, so a small read of a large value counts as large.
 //!
+//! Distant replicas need a longer backlog to stay busy. It follows the highest rate that the replica has shown,
+//! so it grows as in slow start, and a slow replica never takes in more than a few round trips of work.
+//!
 //! Heartbeats and votes wait for the end of a burst. So a replica whose bursts take long reads fewer requests,
-//! which also makes its entries smaller. On a core that is neither slow nor crowded, that limit does not apply.
+//! which also makes its entries smaller. Packed requests count by their commands. On a core that is neither slow
+//! nor crowded, that limit does not apply.
 
 use std::time::Duration;
 
@@ -16,8 +20,11 @@ use qlab_transport::Room;
 /// Commands that may wait at a replica whose peers are near. With 2,048, so many commands of CASPaxos compete
 /// for their keys that some never succeed.
 const COMMANDS_MAX: usize = 512;
-/// One more may wait for every so many microseconds of the round trip. That allows 333,000 commands per
-/// second, or half as many if each takes two round trips.
+/// As many more may wait as the replica has answered within so many round trips. A command takes up to three,
+/// so the backlog grows until a resource is full.
+const PERIOD_ROUND_TRIPS: u32 = 8;
+/// But only one for every so many microseconds of the round trip. That allows 333,000 commands per second, or
+/// half as many if each takes two round trips.
 const COMMAND_GAP_US: usize = 3;
 /// Bytes that may wait at a replica whose peers are near: two of the largest entries.
 const BYTES_MAX: usize = 2 << 20;
@@ -37,8 +44,9 @@ const CALM_BURSTS: u32 = 4;
 
 #[derive(Debug)]
 pub(crate) struct BackPressure {
-    /// Commands that may wait because of the distance.
-    distant_commands: usize,
+    /// Commands that may wait because of the distance, at most.
+    distant_commands_max: usize,
+    peak: PeakCount,
     bytes_max: usize,
     /// A backup of a Byzantine system answers far more commands than it is sent.
     requested: MeanSize,
@@ -71,11 +79,31 @@ impl MeanSize {
     }
 }
 
+/// The most commands that were answered in one period.
+#[derive(Debug, Default)]
+struct PeakCount {
+    period: Duration,
+    ends_at: Time,
+    present: usize,
+    most: usize,
+}
+
+impl PeakCount {
+    fn add(&mut self, now: Time, commands: usize) {
+        if now >= self.ends_at {
+            (self.ends_at, self.present) = (now + self.period, 0);
+        }
+        self.present += commands;
+        self.most = self.most.max(self.present);
+    }
+}
+
 impl BackPressure {
     pub(crate) fn new(round_trip: Duration) -> Self {
         let round_trip_us = round_trip.as_micros() as usize;
         Self {
-            distant_commands: round_trip_us / COMMAND_GAP_US,
+            distant_commands_max: round_trip_us / COMMAND_GAP_US,
+            peak: PeakCount { period: PERIOD_ROUND_TRIPS * round_trip, ..PeakCount::default() },
             bytes_max: BYTES_MAX + round_trip_us * BYTES_PER_US,
             requested: MeanSize::default(),
             answered: MeanSize::default(),
@@ -85,12 +113,13 @@ impl BackPressure {
         }
     }
 
-    pub(crate) const fn requested(&mut self, commands: usize, bytes: usize) {
-        self.requests += 1;
+    pub(crate) fn requested(&mut self, commands: usize, bytes: usize) {
+        self.requests += commands.max(1);
         self.requested.add(commands, bytes);
     }
 
-    pub(crate) const fn answered(&mut self, commands: usize, bytes: usize) {
+    pub(crate) fn answered(&mut self, now: Time, commands: usize, bytes: usize) {
+        self.peak.add(now, commands);
         self.answered.add(commands, bytes);
     }
 
@@ -113,12 +142,18 @@ impl BackPressure {
 
     /// What the next burst may take from clients. `core_bytes` is what the core takes without a refusal.
     pub(crate) fn room(&self, backlog: usize, core_bytes: usize) -> Room {
-        if backlog >= COMMANDS_MAX.min(self.requests_max) + self.distant_commands {
+        let distant_commands = self.peak.most.min(self.distant_commands_max);
+        if backlog >= COMMANDS_MAX.min(self.requests_max) + distant_commands {
             return Room::NONE;
         }
         let command_bytes = (self.requested.bytes() + self.answered.bytes()).clamp(1, self.bytes_max);
-        let bytes = self.bytes_max.saturating_sub(backlog * command_bytes).min(core_bytes);
-        Room { frames: bytes.div_ceil(command_bytes).min(self.requests_max), bytes }
+        let mut bytes = self.bytes_max.saturating_sub(backlog * command_bytes).min(core_bytes);
+        let frames = bytes.div_ceil(command_bytes).min(self.requests_max);
+        if self.requests_max < BURST_INPUTS_MAX {
+            // Only its size shows how many commands an unread request has. Half of this is for chance.
+            bytes = bytes.min(2 * self.requests_max * self.requested.bytes().max(1));
+        }
+        Room { frames, bytes }
     }
 }
 
@@ -131,9 +166,9 @@ mod tests {
         let backlog_max = |round_trip_ms, request_bytes, answer_bytes| {
             let mut pressure = BackPressure::new(Duration::from_millis(round_trip_ms));
             pressure.requests_max = BURST_INPUTS_MAX;
-            for _ in 0..RECENT_COMMANDS {
+            for _ in 0..3 * RECENT_COMMANDS {
                 pressure.requested(1, request_bytes);
-                pressure.answered(1, answer_bytes);
+                pressure.answered(Time(1), 1, answer_bytes);
             }
             (0..).find(|backlog| pressure.room(*backlog, usize::MAX) == Room::NONE).unwrap()
         };
@@ -145,10 +180,33 @@ mod tests {
     }
 
     #[test]
+    fn a_distant_replica_takes_what_it_has_answered_in_eight_round_trips_and_keeps_that_limit() {
+        let mut pressure = BackPressure::new(Duration::from_millis(30));
+        pressure.requests_max = BURST_INPUTS_MAX;
+        let mut backlog_max = |milliseconds: std::ops::Range<u64>, commands_per_ms| {
+            milliseconds.for_each(|ms| pressure.answered(Time(ms * 1_000_000), commands_per_ms, 0));
+            (0..).find(|backlog| pressure.room(*backlog, usize::MAX) == Room::NONE).unwrap()
+        };
+        assert_eq!(backlog_max(0..0, 0), 512);
+        assert_eq!(backlog_max(0..2000, 5), 512 + 8 * 30 * 5);
+        assert_eq!(backlog_max(2000..4000, 0), 512 + 8 * 30 * 5, "an outage");
+        assert_eq!(backlog_max(4000..5000, 300), 10_512);
+    }
+
+    #[test]
+    fn short_bursts_take_few_packed_requests() {
+        let mut pressure = BackPressure::new(Duration::ZERO);
+        pressure.requested(64, 6400);
+        assert_eq!(pressure.room(0, usize::MAX).bytes, 4 * 6400);
+        pressure.requests_max = BURST_INPUTS_MAX;
+        assert_eq!(pressure.room(0, usize::MAX).bytes, BYTES_MAX);
+    }
+
+    #[test]
     fn a_backup_that_only_answers_does_not_take_its_commands_for_large_ones() {
         let mut pressure = BackPressure::new(Duration::ZERO);
         pressure.requested(1, 24);
-        (0..100_000).for_each(|_| pressure.answered(10, 10_000));
+        (0..100_000).for_each(|_| pressure.answered(Time(1), 10, 10_000));
         assert_eq!(pressure.room(100, usize::MAX).frames, pressure.requests_max);
     }
 

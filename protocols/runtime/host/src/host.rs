@@ -288,7 +288,8 @@ impl Host<'_> {
             // replica.
             let _ = self.endpoint.reply(client, |sink| sink.put_shared(&frame));
         }
-        self.back_pressure.answered((served_commands(&self.counts) - served_before) as usize, answer_bytes);
+        let answered = (served_commands(&self.counts) - served_before) as usize;
+        self.back_pressure.answered(now, answered, answer_bytes);
         Ok(())
     }
 
