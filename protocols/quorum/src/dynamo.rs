@@ -266,7 +266,8 @@ impl Protocol for Dynamo {
         self.write_incarnation(effects);
         self.send_handoffs(now, effects);
         self.compare_lagging(now, effects);
-        self.pace(now, effects);
+        let paths = self.seat.peers().iter().map(|peer| effects.path(peer));
+        self.pacing.update(now, self.config.retry_interval, paths);
         self.outbox.emit(self.incarnation.is_durable(self.durable), effects);
         self.rewrite(effects);
         self.alarms.forget_ended(|round| self.operations.contains(round));
@@ -320,7 +321,7 @@ impl Protocol for Dynamo {
     }
 
     fn request_room(&self) -> usize {
-        if self.pacing.closed_until.is_some() { 0 } else { usize::MAX }
+        self.pacing.room
     }
 
     fn check(&self) {

@@ -29,6 +29,8 @@ pub struct Path {
     pub lost_until: Time,
     /// The bytes that are under way.
     pub unacknowledged_bytes: usize,
+    /// The bytes that the present connection has delivered.
+    pub acknowledged_bytes: u64,
 }
 
 /// What became of a message.
@@ -51,6 +53,7 @@ impl Path {
         under_way_since: None,
         lost_until: Time(u64::MAX),
         unacknowledged_bytes: 0,
+        acknowledged_bytes: 0,
     };
 
     /// The fate of a message that the core sent at this time. One that waited for the disk has left later, so

@@ -5,8 +5,8 @@
 //!
 //! 1. Only a home makes deltas, and it sends them only to homes.
 //! 2. A replica joins a delta only if it knows the earlier writes of that coordinator, or the delta replaces
-//!    them. Otherwise it reports the *gap*, and the coordinator sends its present state. It does the same if
-//!    it would have to remember too many single dots.
+//!    them. Otherwise it reports the *gap*, and the coordinator sends its present state. A replica also reports
+//!    a gap if the delta would leave it with more than [`SIBLINGS_MAX`] dots beside its vector.
 //! 3. A restart skips a recorded delta that has a gap.
 //!
 //! # Why it is safe
@@ -54,10 +54,14 @@ impl Dynamo {
         if held.includes(&delta) {
             return Some(lsn);
         }
-        let follows = mutant!(held.precedes(&delta), "dynamo: a delta is joined after a gap", true);
+        if !mutant!(held.precedes(&delta), "dynamo: a delta is joined after a gap", true) {
+            return None;
+        }
         let ahead_max = held.ahead().len().max(SIBLINGS_MAX);
-        let state =
-            follows.then(|| held.with_delta(&delta)).filter(|state| state.ahead().len() <= ahead_max)?;
+        let state = held.with_delta(&delta);
+        if state.ahead().len() > ahead_max {
+            return None;
+        }
         Some(self.hold(now, key, &state, delta, effects))
     }
 

@@ -1,36 +1,122 @@
-//! Clients wait while the states that their coordinator sends are late at all its peers, and still arrive.
+//! A coordinator takes requests only as fast as it can copy them to one peer.
 //!
 //! With W = 1, nothing else keeps clients from writing faster than the coordinator's link can copy. Queues would
-//! overflow, and anti-entropy would send again what still waits in them. One peer that keeps up lets clients go
-//! on, and so does the silence of all: a partition must not make the store unavailable.
+//! overflow, and anti-entropy would send again what still waits in them.
+//!
+//! So each peer has a window in bytes: what it has acknowledged in a recent retry interval, and a little more.
+//! Clients wait while the windows of all connected peers are full. They go on if all have owed an answer for
+//! an interval and stored nothing, because a partition must not make the store unavailable.
 //!
 //! This decides only when a request is read, so safety does not depend on it.
 
-use qlab_kernel::path::Fate;
-use qlab_kernel::{Effects, Time};
+use std::time::Duration;
 
-use super::Dynamo;
+use qlab_kernel::Time;
+use qlab_kernel::path::Path;
 
-/// Retry intervals after which a state is late.
-const LATE_INTERVALS: u32 = 2;
+/// The window of a peer that has been idle: two of the largest values.
+const WINDOW_BYTES_MIN: usize = 256 << 10;
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct Pacing {
     /// When a peer last acknowledged a state.
-    pub(super) acknowledged_at: Time,
+    pub(super) stored_at: Time,
+    /// In the order of the peers.
+    windows: Vec<Window>,
+    interval_ends_at: Time,
+    /// The bytes that clients may send now.
+    pub(super) room: usize,
     /// Until when clients wait, unless further states are acknowledged; `None` if they do not wait.
     pub(super) closed_until: Option<Time>,
 }
 
-impl Dynamo {
-    pub(super) fn pace(&mut self, now: Time, effects: &Effects<Self>) {
-        let interval = self.config.retry_interval;
-        let until = self.pacing.acknowledged_at + interval;
-        let (mut is_any_late, mut is_any_clear) = (false, false);
-        for path in self.seat.peers().iter().map(|peer| effects.path(peer)) {
-            is_any_late |= path.fate(now - interval * LATE_INTERVALS) == Fate::UnderWay;
-            is_any_clear |= path.is_clear(now, interval * LATE_INTERVALS);
+/// The bytes that a peer has acknowledged.
+#[derive(Clone, Copy, Debug, Default)]
+struct Window {
+    until_this_interval: u64,
+    in_last_interval: u64,
+}
+
+impl Pacing {
+    pub(super) fn new(peers: usize) -> Self {
+        Self {
+            stored_at: Time(0),
+            windows: vec![Window::default(); peers],
+            interval_ends_at: Time(0),
+            room: usize::MAX,
+            closed_until: None,
         }
-        self.pacing.closed_until = (is_any_late && !is_any_clear && now < until).then_some(until);
+    }
+
+    /// Called after each burst, with the path to each peer.
+    pub(super) fn update(&mut self, now: Time, interval: Duration, paths: impl Iterator<Item = Path>) {
+        let ends_interval = now >= self.interval_ends_at;
+        if ends_interval {
+            self.interval_ends_at = now + interval;
+        }
+        let (mut widest, mut silent_since) = (None, self.stored_at);
+        for (window, path) in self.windows.iter_mut().zip(paths) {
+            // A new connection counts from zero.
+            let in_this_interval = path.acknowledged_bytes.saturating_sub(window.until_this_interval);
+            let bytes = WINDOW_BYTES_MIN + in_this_interval.max(window.in_last_interval) as usize;
+            if path.is_connected {
+                widest = widest.max(Some(bytes.saturating_sub(path.unacknowledged_bytes)));
+                silent_since = silent_since.max(path.under_way_since.unwrap_or_default());
+            }
+            if ends_interval {
+                *window = Window {
+                    until_this_interval: path.acknowledged_bytes,
+                    in_last_interval: in_this_interval,
+                };
+            }
+        }
+        let until = silent_since + interval;
+        self.room = widest.filter(|_| now < until).unwrap_or(usize::MAX);
+        self.closed_until = (self.room == 0).then_some(until);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INTERVAL: Duration = Duration::from_millis(250);
+    const MB: usize = 1 << 20;
+
+    fn at(ms: u64) -> Time {
+        Time(ms * 1_000_000)
+    }
+
+    fn path(acknowledged_bytes: usize, unacknowledged_bytes: usize) -> Path {
+        Path { acknowledged_bytes: acknowledged_bytes as u64, unacknowledged_bytes, ..Path::UNKNOWN }
+    }
+
+    #[test]
+    fn the_window_follows_the_acknowledged_bytes_and_the_quickest_peer_counts() {
+        let mut pacing = Pacing::new(2);
+        let mut room = |ms, acknowledged_bytes, unacknowledged_bytes| {
+            pacing.stored_at = at(ms);
+            let paths = [path(0, 8 * MB), path(acknowledged_bytes, unacknowledged_bytes)];
+            pacing.update(at(ms), INTERVAL, paths.into_iter());
+            pacing.room
+        };
+        assert_eq!([room(0, 0, 0), room(10, 0, MB)], [WINDOW_BYTES_MIN, 0]);
+        assert_eq!([room(20, MB, MB), room(250, MB, MB), room(500, MB, MB)], [WINDOW_BYTES_MIN; 3]);
+        assert_eq!(room(510, MB, MB), 0, "nothing was acknowledged for an interval");
+    }
+
+    #[test]
+    fn clients_wait_neither_for_silent_peers_nor_for_unreachable_ones() {
+        let mut pacing = Pacing::new(1);
+        pacing.stored_at = at(1000);
+        let mut state = |ms, path| {
+            pacing.update(at(ms), INTERVAL, [path].into_iter());
+            (pacing.room, pacing.closed_until)
+        };
+        assert_eq!(state(1100, path(0, MB)), (0, Some(at(1250))));
+        assert_eq!(state(1100, Path { is_connected: false, ..path(0, MB) }), (usize::MAX, None));
+        assert_eq!(state(1250, path(0, MB)), (usize::MAX, None));
+        let after_a_pause = Path { under_way_since: Some(at(5000)), ..path(0, MB) };
+        assert_eq!(state(5010, after_a_pause), (0, Some(at(5250))));
     }
 }

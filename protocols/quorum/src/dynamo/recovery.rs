@@ -49,7 +49,7 @@ pub(crate) fn recover(
         uncompared_set: HashSet::new(),
         uncompared_at: now,
         learning: HashMap::new(),
-        pacing: Pacing::default(),
+        pacing: Pacing::new(seat.peers().len()),
         spent: BTreeMap::new(),
         hints: vec![Hints::default(); seat.members.len()],
         forgetting: BTreeMap::new(),

@@ -111,7 +111,7 @@ impl Dynamo {
         let (me, homes) = (self.seat.me, self.homes_of(&key));
         let sent = delta.as_ref().unwrap_or(&state).clone();
         let delta = delta.map(|state| {
-            let previous = self.store.get(&key).map_or(0, |entry| entry.round);
+            let previous = self.store.get(&key).expect("a delta follows a state that is held").round;
             Box::new(Delta { state, previous, gaps: NodeSet::EMPTY })
         });
         let lsn = self.hold(now, &key, &state, sent.clone(), effects);
@@ -161,7 +161,7 @@ impl Dynamo {
         key: &[u8],
         effects: &mut Effects<Self>,
     ) {
-        self.pacing.acknowledged_at = now;
+        self.pacing.stored_at = now;
         self.renew_credit(round);
         self.hints[usize::from(from.0)].acknowledge(now, round);
         self.add_holder(round, from);

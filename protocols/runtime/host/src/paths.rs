@@ -33,6 +33,7 @@ impl Paths {
             path.is_connected = under_way.is_some();
             let under_way = under_way.unwrap_or_default();
             path.unacknowledged_bytes = under_way.bytes;
+            path.acknowledged_bytes = under_way.acknowledged_bytes;
             path.under_way_since = under_way.since.map(|since| {
                 now - instant.get_or_insert_with(qlab_os::clock::now).saturating_duration_since(since)
             });

@@ -17,11 +17,17 @@ pub struct UnderWay {
     pub since: Option<Instant>,
     /// Their bytes.
     pub bytes: usize,
+    /// The bytes of all earlier frames of this connection.
+    pub acknowledged_bytes: u64,
 }
 
 impl UnderWay {
     pub(crate) fn and(self, other: Self) -> Self {
-        Self { since: self.since.into_iter().chain(other.since).min(), bytes: self.bytes + other.bytes }
+        Self {
+            since: self.since.into_iter().chain(other.since).min(),
+            bytes: self.bytes + other.bytes,
+            acknowledged_bytes: self.acknowledged_bytes + other.acknowledged_bytes,
+        }
     }
 }
 
@@ -30,6 +36,7 @@ impl UnderWay {
 pub(crate) struct Receipts {
     writes: VecDeque<Write>,
     bytes: usize,
+    acknowledged_bytes: u64,
     /// The receipts that QUIC has dropped, and those of them that have left `writes`.
     dropped: Arc<AtomicU64>,
     removed: u64,
@@ -72,7 +79,8 @@ impl Receipts {
 
     pub(crate) fn under_way(&mut self) -> UnderWay {
         self.remove_acknowledged();
-        UnderWay { since: self.writes.front().map(|write| write.queued_after), bytes: self.bytes }
+        let since = self.writes.front().map(|write| write.queued_after);
+        UnderWay { since, bytes: self.bytes, acknowledged_bytes: self.acknowledged_bytes }
     }
 
     fn remove_acknowledged(&mut self) {
@@ -81,6 +89,7 @@ impl Receipts {
         {
             self.removed += 1;
             self.bytes -= write.bytes;
+            self.acknowledged_bytes += write.bytes as u64;
         }
     }
 }

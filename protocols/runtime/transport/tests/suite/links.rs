@@ -62,7 +62,11 @@ fn frames_are_under_way_until_the_peer_has_acknowledged_them() {
         assert_eq!(under_way.bytes, 12 * 500_004 + 8);
         assert!(under_way.since.is_some_and(|since| since <= began));
         (0..1000).for_each(|_| both.iter_mut().for_each(turn));
-        assert_eq!(both[0].under_way(NodeId(1)), Some(UnderWay::default()));
+        let acknowledged_bytes = under_way.acknowledged_bytes + under_way.bytes as u64;
+        assert_eq!(
+            both[0].under_way(NodeId(1)),
+            Some(UnderWay { since: None, bytes: 0, acknowledged_bytes })
+        );
     });
 }
 
