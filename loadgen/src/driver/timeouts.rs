@@ -12,7 +12,8 @@
 //!
 //! A Byzantine leader cannot starve a client by keeping a queue in motion. The wait ends well before a command
 //! is given up. Where a replica may censor, probes and lost commands go to all replicas. If it then answers
-//! nothing but the probe, all late commands count as lost.
+//! nothing but the probe, all late commands count as lost. One such complaint takes at most 16 requests to all
+//! replicas; the others go to the leader, as usual.
 
 use std::time::Duration;
 

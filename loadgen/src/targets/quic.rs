@@ -2,6 +2,7 @@
 
 mod homing;
 mod keepalive;
+mod silence;
 mod standby;
 
 use std::io;
@@ -15,6 +16,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
 use self::keepalive::{Findings, Keepalive};
+use self::silence::{Heard, Silence};
 use self::standby::Standby;
 use super::links::{Connections, Links, Reach, Redial};
 use crate::clock::monotonic_ns;
@@ -107,6 +109,9 @@ impl Target for Quic {
 
     fn redirect(&mut self, link: usize, leader: Option<NodeId>) {
         let group = self.groups.of_number(link);
+        if leader.is_none() {
+            self.links.connections.suspect_group(group);
+        }
         let replicas = &self.links.connections.replicas[group];
         let place = leader.and_then(|leader| replicas.iter().position(|replica| *replica == leader));
         let first = group * replicas.len();
@@ -168,6 +173,7 @@ pub(super) struct Wires {
     links: FxHashMap<LinkId, usize>,
     arrived: Vec<ClientEvent>,
     keepalive: Option<Keepalive>,
+    silence: Silence,
 }
 
 impl Wires {
@@ -183,11 +189,18 @@ impl Wires {
         let register = || AsyncFd::with_interest(endpoint.as_fd().try_clone_to_owned()?, Interest::READABLE);
         let socket = endpoint.port().is_none().then(register).transpose()?;
         let (present, places, links) = (vec![None; links], vec![0; links], FxHashMap::default());
-        Ok(Self { endpoint, replicas, socket, present, places, links, arrived: Vec::new(), keepalive: None })
+        let (arrived, silence) = (Vec::new(), Silence::default());
+        Ok(Self { endpoint, replicas, socket, present, places, links, arrived, keepalive: None, silence })
     }
 
     pub(super) fn keep_alive(&mut self) {
         self.keepalive.get_or_insert_default();
+    }
+
+    /// No replica of a group is known to serve.
+    pub(super) fn suspect_group(&mut self, group: usize) {
+        let size = self.replicas[group].len();
+        (group * size..(group + 1) * size).for_each(|place| self.silence.suspect(place));
     }
 
     /// Asks the replica to say when it becomes the leader, by an empty frame.
@@ -235,6 +248,21 @@ impl Wires {
         }
     }
 
+    fn ping_suspects(&mut self) {
+        if self.silence.deadline_ns().is_none() {
+            return;
+        }
+        let heard = |place| {
+            (0..self.present.len()).filter(|link| self.places[*link] == place).find_map(|link| {
+                let (datagrams, _) = self.endpoint.heard(self.present[link]?)?;
+                (datagrams > 0).then_some(Heard { link, datagrams })
+            })
+        };
+        for link in self.silence.take_pings(monotonic_ns(), heard) {
+            self.endpoint.ping(self.present[link].expect("the link was heard"));
+        }
+    }
+
     /// The link of a connection that has ended.
     fn remove(&mut self, id: LinkId) -> Option<usize> {
         let link = self.links.remove(&id)?;
@@ -265,6 +293,7 @@ impl Connections for Wires {
     }
 
     fn take(&mut self, events: &mut Vec<Event>) {
+        self.ping_suspects();
         self.endpoint.flush();
         self.endpoint.receive(&mut self.arrived);
         let mut arrived = std::mem::take(&mut self.arrived);
@@ -292,7 +321,8 @@ impl Connections for Wires {
     }
 
     fn time_to_deadline(&self) -> Duration {
-        let ping_ns = self.keepalive.as_ref().and_then(Keepalive::deadline_ns);
+        let keepalive_ns = self.keepalive.as_ref().and_then(Keepalive::deadline_ns);
+        let ping_ns = keepalive_ns.into_iter().chain(self.silence.deadline_ns()).min();
         let to_ping = ping_ns.map(|at_ns| Duration::from_nanos(at_ns.saturating_sub(monotonic_ns())));
         self.endpoint.time_to_deadline().min(to_ping.unwrap_or(Duration::MAX))
     }

@@ -387,6 +387,7 @@ impl<P: Prove> Target for Voting<P> {
             responders.recall(Time(monotonic_ns()))
         });
         if leader.is_none() {
+            self.links.connections.suspect_group(self.groups.of_number(link));
             // What a replica has named long ago must not outweigh what the others say now.
             self.group(link).votes.forget_leader();
             self.group(link).unnamed_since.get_or_insert(Time(monotonic_ns()));

@@ -71,6 +71,19 @@ fn byzantine_systems_recover_from_a_partition_at_a_third_of_their_capacity() {
 }
 
 #[test]
+fn clients_find_a_restarted_cluster_soon_however_long_it_was_down() {
+    for system in ["raft", "pbft", "jolteon", "abd"] {
+        for down_ms in [1700, 2300, 2900, 4100] {
+            let faults = format!("faults = 'kill-all@500ms/{down_ms}ms'");
+            let cell =
+                format!("system = '{system}'\nkeys = 10\nconnections = 2\nload = 'open:200'\n{faults}");
+            let fault = simulate(FAST, 1, "6s", &cell).row.faults.remove(0);
+            assert!(fault.unavailable_ns.is_some_and(|ns| ns <= (down_ms + 700) * MS), "{cell}: {fault:?}");
+        }
+    }
+}
+
+#[test]
 fn a_follower_that_catches_up_over_a_narrow_link_does_not_stall_the_clients() {
     for system in ["raft", "multi-paxos"] {
         let load = "keys = 1000\nvalue_bytes = 2048\nload = 'open:1000'\nfaults = 'kill-follower@1s/5s'";

@@ -197,13 +197,15 @@ impl Standby {
 
     fn move_on(&mut self, client: usize) {
         let (own, places) = (self.clients[client].place, self.size());
+        let mut in_turn = Vec::from_iter((1..places).map(|step| (own + step) % places));
         // Without a leader, the clients of a failed replica spread over the others, unless these are distant.
         let number = client / self.replicas.len();
         let leaves_home = self.homing.is_some() && self.reach == Reach::Near && own == number % places;
-        let skipped = if leaves_home { number / places % (places - 1).max(1) } else { 0 };
-        let others = (0..places - 1).map(|step| (own + 1 + (skipped + step) % (places - 1)) % places);
-        let mut in_turn = others.chain([own]);
-        match in_turn.find(|place| self.connected[self.connection(client, *place)]) {
+        if leaves_home && places > 1 {
+            in_turn.rotate_left(number / places % (places - 1));
+        }
+        in_turn.push(own);
+        match in_turn.into_iter().find(|place| self.connected[self.connection(client, *place)]) {
             Some(place) => self.switch(client, place, State::Idle),
             None => self.clients[client].state = State::Disconnected,
         }
