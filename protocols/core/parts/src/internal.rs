@@ -4,6 +4,7 @@ mod bulk_window;
 mod copies;
 mod prefetch;
 mod rounds;
+mod stream_window;
 
 pub use bulk_window::BulkWindow;
 pub use copies::{LogMemory, Scratch, ShortKey, detached, keep};
@@ -11,3 +12,4 @@ pub use copies::{LogMemory, Scratch, ShortKey, detached, keep};
 pub use hashbrown::{HashMap, HashSet};
 pub use prefetch::{AHEAD, Group, next_group, prefetch, prefetch_value};
 pub use rounds::Rounds;
+pub use stream_window::StreamWindow;

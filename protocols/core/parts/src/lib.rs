@@ -24,7 +24,7 @@
 //! | [`steps`], [`outbox`] | messages that carry steps about many keys |
 //! | [`alarms`] | timers of operations in progress |
 //! | [`votes`] | voting on answers, for clients of Byzantine replicas |
-//! | `internal` | for the built-in stores: prefetching, copies, operations by round, a window for bulk data |
+//! | `internal` | for the built-in stores: prefetching, copies, operations by round, windows in bytes |
 
 #![forbid(unsafe_code)]
 

@@ -13,7 +13,8 @@ pub struct Config {
     pub node: crate::Config,
     /// Bytes at which a batch of an exchange takes no further write.
     pub batch_bytes: usize,
-    /// Bytes of batches that a peer has not acknowledged, at which an exchange waits.
+    /// Bytes of batches that a peer has not acknowledged, at which an exchange waits. It waits sooner for a
+    /// peer that has lately acknowledged less.
     pub window_bytes: usize,
     /// Limits of each replica.
     pub limits: Limits,

@@ -59,9 +59,9 @@ impl GossipStore {
         let is_current = mutant!(life == self.life, "gossip: a cursor of an earlier life counts", true);
         let position = if is_current { position.min(self.registers.end()) } else { 0 };
         let replicas = self.seat.members.len();
-        let peer = self.peer(from);
+        let peer = &mut self.peers[usize::from(from.0)];
         peer.knowledge.merge(&digest.knowledge);
-        peer.note_received(now, position, replicas);
+        peer.note_received(now, position, replicas, &self.config);
         position
     }
 

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use qlab_causality::VectorClock;
 use qlab_kernel::Time;
+use qlab_parts::internal::StreamWindow;
 
 use super::Config;
 use super::feed::Position;
@@ -34,6 +35,7 @@ pub(super) struct Peer {
     /// The last position and the bytes of each batch that is not acknowledged, and the sum of these bytes.
     in_flight: VecDeque<(Position, usize)>,
     in_flight_bytes: usize,
+    window: StreamWindow,
 
     /// Bytes of client writes that may be accepted; `None` unless the present exchange has filled its window.
     credit_bytes: Option<usize>,
@@ -54,6 +56,7 @@ impl Default for Peer {
             has_asked: false,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
+            window: StreamWindow::default(),
             credit_bytes: None,
             acknowledged_at: None,
         }
@@ -78,12 +81,12 @@ impl Peer {
     }
 
     /// Whether a batch is due.
-    pub(super) const fn may_send(&self, config: &Config) -> bool {
+    pub(super) fn may_send(&self, config: &Config) -> bool {
         self.has_asked || self.is_open && self.has_room(config)
     }
 
-    pub(super) const fn has_room(&self, config: &Config) -> bool {
-        self.in_flight_bytes < config.window_bytes
+    pub(super) fn has_room(&self, config: &Config) -> bool {
+        self.in_flight_bytes < self.window.bytes().min(config.window_bytes)
     }
 
     /// A batch up to `until` is sent.
@@ -102,10 +105,12 @@ impl Peer {
 
     /// The peer has taken in the feed up to `position`. Each of the `replicas` may accept an equal share of what the peer takes in.
     /// The feed has the writes of all of them but the peer, so it then grows more slowly than it is sent, and the exchange ends.
-    pub(super) fn note_received(&mut self, now: Time, position: Position, replicas: usize) {
+    pub(super) fn note_received(&mut self, now: Time, position: Position, replicas: usize, config: &Config) {
         self.sent = self.sent.max(position);
         while let Some((_, bytes)) = self.in_flight.pop_front_if(|(until, _)| *until <= position) {
             self.in_flight_bytes -= bytes;
+            // The peer may be silent for two such periods before it no longer slows clients.
+            self.window.acknowledge(now, bytes, config.node.probe_interval / 2);
             self.credit_bytes = self.credit_bytes.map(|credit_bytes| credit_bytes + bytes.div_ceil(replicas));
             self.acknowledged_at = Some(now);
         }

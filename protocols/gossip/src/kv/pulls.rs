@@ -4,9 +4,9 @@
 //! until it ends: the knowledge that they then carry covers most of these writes. An exchange is expected to be long if any peer
 //! has lately sent half a batch, and this peer has answered the last request.
 //!
-//! They wait only while its batches keep arriving, so that a failed peer delays them little, and for at most ten rounds
-//! for each exchange.
-//! A request that waits has the effect of a slow message, so safety does not depend on this.
+//! They wait only while its batches keep arriving, so a failed peer delays them little. They also wait for at most
+//! ten rounds, because a peer throttles its clients only during an exchange. A request that waits has the effect
+//! of a slow message, so safety does not depend on this.
 
 use std::collections::VecDeque;
 

@@ -3,9 +3,9 @@
 //! With W = 1, nothing else keeps clients from writing faster than the coordinator's link can copy. Queues would
 //! overflow, and anti-entropy would send again what still waits in them.
 //!
-//! So each peer has a window in bytes: what it has acknowledged in a recent retry interval, and a little more.
-//! Clients wait while the windows of all connected peers are full. They go on if all have owed an answer for
-//! an interval and stored nothing, because a partition must not make the store unavailable.
+//! So each peer has a [`StreamWindow`], whose period is the retry interval. Clients wait while the windows of
+//! all connected peers are full. They go on if all have owed an answer for an interval and stored nothing,
+//! because a partition must not make the store unavailable.
 //!
 //! This decides only when a request is read, so safety does not depend on it.
 
@@ -13,61 +13,42 @@ use std::time::Duration;
 
 use qlab_kernel::Time;
 use qlab_kernel::path::Path;
-
-/// The window of a peer that has been idle: two of the largest values.
-const WINDOW_BYTES_MIN: usize = 256 << 10;
+use qlab_parts::internal::StreamWindow;
 
 #[derive(Clone, Debug)]
 pub(super) struct Pacing {
     /// When a peer last acknowledged a state.
     pub(super) stored_at: Time,
-    /// In the order of the peers.
-    windows: Vec<Window>,
-    interval_ends_at: Time,
+    peers: Vec<Peer>,
     /// The bytes that clients may send now.
     pub(super) room: usize,
     /// Until when clients wait, unless further states are acknowledged; `None` if they do not wait.
     pub(super) closed_until: Option<Time>,
 }
 
-/// The bytes that a peer has acknowledged.
 #[derive(Clone, Copy, Debug, Default)]
-struct Window {
-    until_this_interval: u64,
-    in_last_interval: u64,
+struct Peer {
+    window: StreamWindow,
+    /// That of its path in the last burst.
+    acknowledged_bytes: u64,
 }
 
 impl Pacing {
     pub(super) fn new(peers: usize) -> Self {
-        Self {
-            stored_at: Time(0),
-            windows: vec![Window::default(); peers],
-            interval_ends_at: Time(0),
-            room: usize::MAX,
-            closed_until: None,
-        }
+        Self { stored_at: Time(0), peers: vec![Peer::default(); peers], room: usize::MAX, closed_until: None }
     }
 
     /// Called after each burst, with the path to each peer.
     pub(super) fn update(&mut self, now: Time, interval: Duration, paths: impl Iterator<Item = Path>) {
-        let ends_interval = now >= self.interval_ends_at;
-        if ends_interval {
-            self.interval_ends_at = now + interval;
-        }
         let (mut widest, mut silent_since) = (None, self.stored_at);
-        for (window, path) in self.windows.iter_mut().zip(paths) {
+        for (peer, path) in self.peers.iter_mut().zip(paths) {
             // A new connection counts from zero.
-            let in_this_interval = path.acknowledged_bytes.saturating_sub(window.until_this_interval);
-            let bytes = WINDOW_BYTES_MIN + in_this_interval.max(window.in_last_interval) as usize;
+            let bytes = path.acknowledged_bytes.saturating_sub(peer.acknowledged_bytes);
+            peer.acknowledged_bytes = path.acknowledged_bytes;
+            peer.window.acknowledge(now, bytes as usize, interval);
             if path.is_connected {
-                widest = widest.max(Some(bytes.saturating_sub(path.unacknowledged_bytes)));
+                widest = widest.max(Some(peer.window.bytes().saturating_sub(path.unacknowledged_bytes)));
                 silent_since = silent_since.max(path.under_way_since.unwrap_or_default());
-            }
-            if ends_interval {
-                *window = Window {
-                    until_this_interval: path.acknowledged_bytes,
-                    in_last_interval: in_this_interval,
-                };
             }
         }
         let until = silent_since + interval;
@@ -100,9 +81,10 @@ mod tests {
             pacing.update(at(ms), INTERVAL, paths.into_iter());
             pacing.room
         };
-        assert_eq!([room(0, 0, 0), room(10, 0, MB)], [WINDOW_BYTES_MIN, 0]);
-        assert_eq!([room(20, MB, MB), room(250, MB, MB), room(500, MB, MB)], [WINDOW_BYTES_MIN; 3]);
-        assert_eq!(room(510, MB, MB), 0, "nothing was acknowledged for an interval");
+        let least = StreamWindow::default().bytes();
+        assert_eq!([room(0, 0, 0), room(10, 0, MB)], [least, 0]);
+        assert_eq!([room(20, MB, MB), room(250, MB, MB)], [least; 2]);
+        assert_eq!(room(500, MB, MB), 0, "nothing was acknowledged for an interval");
     }
 
     #[test]
